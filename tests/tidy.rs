@@ -156,7 +156,7 @@ const KNOWN_CIRCLES: &[&str] = &[
     "crates/cluster/src/probe/quorum.rs crates/cluster/src/probe/view.rs",
     "crates/history/src/read/chunk.rs crates/history/src/read/fast.rs",
     "src/bench/record.rs src/bench/summary.rs",
-    "src/prove/table.rs src/prove/trial.rs",
+    "src/campaign/prove/table.rs src/campaign/prove/trial.rs",
     "src/scenario/file.rs src/scenario/validate.rs",
 ];
 

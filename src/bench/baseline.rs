@@ -5,7 +5,7 @@ use std::path::Path;
 use super::plan::BenchPlan;
 use super::schedule::steps;
 use super::stored::StoredBench;
-use crate::exit::Failure;
+use crate::process::exit::Failure;
 
 /// Reads the `bench.json` given by `--against` and checks that it overlaps with `plan`.
 ///
@@ -49,7 +49,7 @@ mod tests {
 
     use super::*;
     use crate::bench::plan::tests::plan;
-    use crate::exit::Exit;
+    use crate::process::exit::Exit;
 
     #[test]
     fn baseline_without_planned_cases_is_rejected_with_its_contents() {

@@ -11,7 +11,7 @@ use super::metric::{Better, METRICS, Measure, Metric};
 use super::noise::shift;
 use super::stats::{Spread, spread};
 use super::stored::{StoredBench, StoredMeasurement};
-use crate::exit::Exit;
+use crate::process::exit::Exit;
 
 /// The result of comparing two benchmarks.
 #[derive(Clone, Debug, PartialEq, Serialize)]

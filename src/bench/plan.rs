@@ -9,8 +9,8 @@ use serde::{Serialize, Serializer};
 use super::metric::Measure;
 use super::warm_up::WarmUp;
 use crate::cli::{BenchArgs, ClusterArgs};
-use crate::exit::Failure;
 use crate::plan::{ClusterPlan, fresh_seed};
+use crate::process::exit::Failure;
 
 /// Brokers per cluster. Each is also a controller.
 const BROKERS: u32 = 3;
@@ -216,7 +216,7 @@ pub(super) mod tests {
 
     use super::*;
     use crate::cli::{Cli, Command};
-    use crate::exit::Exit;
+    use crate::process::exit::Exit;
 
     pub(in crate::bench) fn plan(flags: &str) -> Result<BenchPlan, Failure> {
         let words = ["highwater", "bench"].into_iter().chain(flags.split_whitespace());

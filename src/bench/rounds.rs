@@ -16,10 +16,10 @@ use super::record::{BenchFile, Taken, TurnRecord};
 use super::schedule::turns;
 use super::summary::summarise;
 use super::turn::TurnOf;
-use crate::exit::Failure;
-use crate::interrupt::Interrupts;
+use crate::process::exit::Failure;
+use crate::process::interrupt::Interrupts;
 use crate::run::Prepared;
-use crate::store::{RunDir, now_text, write_json};
+use crate::run::store::{RunDir, now_text, write_json};
 
 /// A benchmark's output directory: `bench.json`, `driver.log`, and a directory of node logs per
 /// trial.

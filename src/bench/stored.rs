@@ -8,7 +8,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::record::BenchFile;
-use crate::exit::Failure;
+use crate::process::exit::Failure;
 
 /// The parts of a `bench.json` that comparisons use. Only `turns` is required and unknown fields
 /// are ignored, so that files from other versions can be read.
@@ -174,7 +174,7 @@ fn decode(bytes: &[u8]) -> Result<String, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::exit::Exit;
+    use crate::process::exit::Exit;
 
     const SMALL: &str = "{\r\n \"turns\": [{\"round\": 1, \"system\": \"a\", \"new\": \"é\", \
         \"measurements\": [{\"measure\": \"start\", \"case\": \"cold\", \"result\": \"measured\", \

@@ -26,7 +26,7 @@ use super::record::{Measurement, Numbers, SystemFacts, Taken};
 use super::schedule::{Moment, Step, Work, steps};
 use super::warm_up::{LOOK, until_steady};
 use super::{memory, start};
-use crate::exit::Failure;
+use crate::process::exit::Failure;
 use crate::run::{BringUp, Prepared, bring_up};
 
 /// Quiet period before a ready cluster counts as idle.

@@ -33,7 +33,9 @@ impl WarmUp {
         if text.trim().eq_ignore_ascii_case("auto") {
             return Ok(Self::UntilSteady);
         }
-        crate::durations::duration(text).map(Self::For).map_err(|error| format!("{error}; or auto"))
+        crate::plan::durations::duration(text)
+            .map(Self::For)
+            .map_err(|error| format!("{error}; or auto"))
     }
 }
 

@@ -8,7 +8,7 @@ use tokio::task::spawn_blocking;
 use tracing::warn;
 
 use super::artifacts::{artifact_bytes, compress, strip};
-use crate::store::near;
+use crate::run::store::near;
 
 /// The eviction order: the lowest priority first, and within a priority the oldest run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

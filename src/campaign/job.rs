@@ -7,7 +7,7 @@ use std::time::Duration;
 use cluster::deadline::hard_limit;
 
 use crate::plan::Plan;
-use crate::system::SystemKind;
+use crate::plan::system::SystemKind;
 
 /// The time allowed for startup, final reads and checking on an idle host.
 const HANG_MARGIN: Duration = Duration::from_secs(180);

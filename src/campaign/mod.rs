@@ -15,10 +15,15 @@
 
 mod archive;
 mod artifacts;
+pub(crate) mod comparison;
+pub(crate) mod hunt;
 mod job;
+pub(crate) mod night;
 mod pressure;
 mod process;
+pub(crate) mod prove;
 mod record;
+pub(crate) mod replay;
 mod runner;
 mod scheduler;
 mod throttle;

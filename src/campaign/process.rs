@@ -16,10 +16,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::job::Job;
 use super::record::{Assessment, Outcome, RunRecord};
-use crate::exit::{Exit, Failure};
-use crate::interrupt::Interrupts;
+use crate::process::exit::{Exit, Failure};
+use crate::process::interrupt::Interrupts;
+use crate::run::store::{self, RunDir};
 use crate::scenario;
-use crate::store::{self, RunDir};
 
 /// The environment variable that passes the campaign's pid to its runs.
 const PARENT: &str = "HIGHWATER_PARENT";

@@ -8,7 +8,7 @@ use std::time::Duration;
 use checkers::{CheckReport, CheckStatus, Class, Validity, Verdict};
 use serde::{Deserialize, Serialize};
 
-use crate::history_lines::by_line;
+use crate::report::history_lines::by_line;
 
 /// The subdirectory of a job's directory that holds its rerun.
 pub(super) const RERUN_DIR: &str = "rerun";

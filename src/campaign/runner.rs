@@ -12,8 +12,8 @@ use super::process::execute;
 use super::record::RunRecord;
 use super::scheduler::{Scheduler, Task};
 use super::throttle::Throttle;
-use crate::exit::Failure;
-use crate::interrupt::Interrupts;
+use crate::process::exit::Failure;
+use crate::process::interrupt::Interrupts;
 
 /// The time for which CPU pressure is measured before the first run starts.
 const INITIAL_PRESSURE_WINDOW: Duration = Duration::from_millis(250);

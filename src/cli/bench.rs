@@ -7,7 +7,7 @@ use clap::Args;
 
 use super::OutputArgs;
 use crate::bench::{Measure, RecordSize, WarmUp};
-use crate::system::BackendKind;
+use crate::plan::system::BackendKind;
 
 /// Arguments of `bench`.
 #[derive(Debug, Args)]
@@ -35,7 +35,7 @@ pub(crate) struct BenchArgs {
     /// Measurement time per phase.
     ///
     /// Applies to the produce, consume, fetch and latency phases.
-    #[arg(long, default_value = "5s", value_name = "TIME", value_parser = crate::durations::duration)]
+    #[arg(long, default_value = "5s", value_name = "TIME", value_parser = crate::plan::durations::duration)]
     pub(crate) duration: Duration,
     /// Warm-up time before each phase.
     ///
@@ -84,7 +84,7 @@ pub(crate) struct BenchArgs {
     #[arg(long, value_name = "IMAGE")]
     pub(crate) kafka_image: Option<String>,
     /// Timeout for cluster startup.
-    #[arg(long, default_value = "120s", value_name = "TIME", value_parser = crate::durations::duration)]
+    #[arg(long, default_value = "120s", value_name = "TIME", value_parser = crate::plan::durations::duration)]
     pub(crate) ready_limit: Duration,
     /// Seed for payloads and cluster IDs.
     ///

@@ -6,7 +6,7 @@ use clap::{Args, ValueEnum};
 
 use super::Format;
 use super::allow::AllowArgs;
-use crate::explain::What;
+use crate::report::explain::What;
 
 /// Format of an imported history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

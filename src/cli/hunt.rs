@@ -13,7 +13,7 @@ pub(crate) struct HuntArgs {
     /// Time budget.
     ///
     /// Reruns that confirm a finding can exceed it.
-    #[arg(long, default_value = "10m", value_name = "TIME", value_parser = crate::durations::duration, help_heading = "Hunt")]
+    #[arg(long, default_value = "10m", value_name = "TIME", value_parser = crate::plan::durations::duration, help_heading = "Hunt")]
     pub(crate) budget: Duration,
     /// Maximum number of concurrent runs.
     ///

@@ -3,6 +3,7 @@
 mod allow;
 mod bench;
 mod cluster;
+pub(crate) mod commands;
 mod compare;
 mod given;
 mod histories;
@@ -32,9 +33,9 @@ pub(crate) use self::prove::ProveArgs;
 pub(crate) use self::replay::{AgainArgs, By, ReplayArgs, ShrinkArgs};
 pub(crate) use self::report::{ReportArgs, ServeArgs};
 pub(crate) use self::scenario::{ScenarioArgs, ScenarioCommand};
-use crate::offset_events::KeyOffset;
-use crate::probing::ProbingArgs;
-use crate::system::BackendKind;
+use crate::plan::probing::ProbingArgs;
+use crate::plan::system::BackendKind;
+use crate::report::offset_events::KeyOffset;
 
 /// Injects faults into Kafka-compatible clusters and checks their guarantees.
 #[derive(Debug, Parser)]
@@ -196,7 +197,7 @@ pub(crate) struct ClusterArgs {
     ///
     /// The cluster is ready when every broker is registered and every test partition has a full
     /// ISR.
-    #[arg(long, default_value = "120s", value_name = "TIME", value_parser = crate::durations::duration)]
+    #[arg(long, default_value = "120s", value_name = "TIME", value_parser = crate::plan::durations::duration)]
     pub(crate) ready_limit: Duration,
 }
 
@@ -210,7 +211,7 @@ pub(crate) struct WorkloadArgs {
     #[arg(long, default_value = "queue", value_name = "NAME")]
     pub(crate) workload: String,
     /// Duration of the workload and faults.
-    #[arg(long, alias = "duration", default_value = "60s", value_name = "TIME", value_parser = crate::durations::duration)]
+    #[arg(long, alias = "duration", default_value = "60s", value_name = "TIME", value_parser = crate::plan::durations::duration)]
     pub(crate) time_limit: Duration,
     /// Total operations per second.
     ///
@@ -282,7 +283,7 @@ pub(crate) struct ProducerArgs {
     #[arg(long, value_name = "BOOL")]
     pub(crate) idempotence: Option<bool>,
     /// Time to wait for a batch to fill.
-    #[arg(long, default_value = "5ms", value_name = "TIME", value_parser = crate::durations::duration)]
+    #[arg(long, default_value = "5ms", value_name = "TIME", value_parser = crate::plan::durations::duration)]
     pub(crate) linger: Duration,
     /// Maximum retries per send.
     ///
@@ -298,7 +299,7 @@ pub(crate) struct ProducerArgs {
     /// Timeout for a send.
     ///
     /// A send that gets no response in this time is recorded as indeterminate (`info`).
-    #[arg(long, default_value = "3s", value_name = "TIME", value_parser = crate::durations::duration)]
+    #[arg(long, default_value = "3s", value_name = "TIME", value_parser = crate::plan::durations::duration)]
     pub(crate) delivery_timeout: Duration,
     /// Minimum record value size in bytes.
     #[arg(long, default_value_t = 0, value_name = "N", value_parser = clap::value_parser!(u32).range(..=900_000))]
@@ -327,12 +328,12 @@ pub(crate) struct ConsumerArgs {
     /// Mean time between a consumer's assignment changes.
     ///
     /// Use 0s to disable them.
-    #[arg(long, default_value = "10s", value_name = "TIME", value_parser = crate::durations::duration)]
+    #[arg(long, default_value = "10s", value_name = "TIME", value_parser = crate::plan::durations::duration)]
     pub(crate) reassign_every: Duration,
     /// Mean time between crashes of a consumer.
     ///
     /// Use 0s to disable them.
-    #[arg(long, default_value = "30s", value_name = "TIME", value_parser = crate::durations::duration)]
+    #[arg(long, default_value = "30s", value_name = "TIME", value_parser = crate::plan::durations::duration)]
     pub(crate) crash_every: Duration,
     /// Use static group membership.
     ///
@@ -360,7 +361,7 @@ pub(crate) struct NemesisArgs {
     )]
     pub(crate) nemesis: Vec<String>,
     /// Time between the starts of two faults.
-    #[arg(long, default_value = "10s", value_name = "TIME", value_parser = crate::durations::duration)]
+    #[arg(long, default_value = "10s", value_name = "TIME", value_parser = crate::plan::durations::duration)]
     pub(crate) nemesis_interval: Duration,
     /// Fault timing pattern.
     ///
@@ -402,13 +403,13 @@ pub(crate) struct NemesisArgs {
     #[arg(long, num_args = 0..=1, default_value_t = false, default_missing_value = "true", value_name = "BOOL", action = clap::ArgAction::Set)]
     pub(crate) compare_after_restart: bool,
     /// Timeout for recovery after all faults are healed.
-    #[arg(long, default_value = "60s", value_name = "TIME", value_parser = crate::durations::duration)]
+    #[arg(long, default_value = "60s", value_name = "TIME", value_parser = crate::plan::durations::duration)]
     pub(crate) recovery_limit: Duration,
     /// Performance objective, e.g. `send p99 < 250ms`.
     ///
     /// Applies while no fault is active. The metrics are send, poll, commit, gap (time without an
     /// acknowledged send) and recovery. May be repeated.
-    #[arg(long, value_name = "LIMIT", value_parser = crate::slo::parse)]
+    #[arg(long, value_name = "LIMIT", value_parser = crate::plan::slo::parse)]
     pub(crate) slo: Vec<history::SloLimit>,
 }
 

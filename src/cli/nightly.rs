@@ -20,7 +20,7 @@ pub(crate) struct NightlyArgs {
     #[arg(value_name = "SUITE.toml")]
     pub(crate) suite: Option<PathBuf>,
     /// Time budget.
-    #[arg(long, default_value = "6h", value_name = "TIME", value_parser = crate::durations::duration)]
+    #[arg(long, default_value = "6h", value_name = "TIME", value_parser = crate::plan::durations::duration)]
     pub(crate) budget: Duration,
     /// Maximum number of concurrent runs.
     ///

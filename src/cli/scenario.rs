@@ -8,8 +8,8 @@ use tracing_subscriber::filter::Targets;
 
 use super::allow::AllowArgs;
 use super::{Format, OutputArgs};
-use crate::probing::ProbingArgs;
-use crate::system::BackendKind;
+use crate::plan::probing::ProbingArgs;
+use crate::plan::system::BackendKind;
 
 /// Subcommands of `scenario`.
 #[derive(Debug, Subcommand)]
@@ -83,7 +83,7 @@ pub(crate) struct ScenarioArgs {
     #[command(flatten)]
     pub(crate) allow: AllowArgs,
     /// Timeout for recovery after all faults are healed.
-    #[arg(long, default_value = "60s", value_name = "TIME", value_parser = crate::durations::duration)]
+    #[arg(long, default_value = "60s", value_name = "TIME", value_parser = crate::plan::durations::duration)]
     pub(crate) recovery_limit: Duration,
     /// Keep node data directories even if the run is valid.
     #[arg(long)]

@@ -18,11 +18,11 @@ use history::Key;
 use nemesis::Needs;
 use tracing::info;
 
-use crate::console::tell;
-use crate::exit::Failure;
 use crate::plan::ClusterPlan;
-use crate::preflight;
-use crate::system::{BackendKind, SystemKind};
+use crate::plan::preflight;
+use crate::plan::system::{BackendKind, SystemKind};
+use crate::process::console::tell;
+use crate::process::exit::Failure;
 
 /// The software that a cluster runs. It must be resolved before entering the sandbox, which has no
 /// network for downloads.

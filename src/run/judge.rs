@@ -6,7 +6,7 @@ use std::path::Path;
 use checkers::Verdict;
 use history::History;
 
-use crate::exit::Failure;
+use crate::process::exit::Failure;
 
 /// Runs the checkers on the history in `path`, which may be compressed.
 ///

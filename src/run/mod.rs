@@ -7,6 +7,8 @@ mod judge;
 mod observer;
 mod phases;
 mod read_back;
+pub(crate) mod recorder;
+pub(crate) mod store;
 
 pub(crate) use bring_up::{BringUp, Prepared, PreparedSystem, bring_up, prepare, run_id};
 pub(crate) use judge::judge;

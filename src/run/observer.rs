@@ -15,8 +15,8 @@ use tokio::time::sleep;
 use tracing::debug;
 use workloads::rng::Stream;
 
-use crate::probing::{Probing, seen};
-use crate::system::SystemKind;
+use crate::plan::probing::{Probing, seen};
+use crate::plan::system::SystemKind;
 
 /// Probe timeout. A paused node never responds.
 const LIMIT: Duration = Duration::from_secs(2);

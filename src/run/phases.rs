@@ -39,17 +39,17 @@ use super::disks;
 use super::judge::judge;
 use super::observer::{Observer, Way, watch_processors, watch_starvation};
 use super::read_back::ReadBack;
-use crate::console::{Console, Watched};
-use crate::exit::Failure;
-use crate::extra_topics;
-use crate::interrupt::Interrupts;
 use crate::plan::Plan;
-use crate::promise::promise;
-use crate::recorder::Recorder;
-use crate::run_config::run_config;
+use crate::plan::extra_topics;
+use crate::plan::guarantee::promise;
+use crate::plan::run_config::run_config;
+use crate::plan::system::{BackendKind, SystemKind};
+use crate::process::console::{Console, Watched};
+use crate::process::exit::Failure;
+use crate::process::interrupt::Interrupts;
+use crate::run::recorder::Recorder;
+use crate::run::store::{FileCallsSeen, RunDir, TestFile};
 use crate::scenario::{Player, parse_steps};
-use crate::store::{FileCallsSeen, RunDir, TestFile};
-use crate::system::{BackendKind, SystemKind};
 
 /// Timeout for writing one record to each partition of a healed cluster, including retries.
 const CLOSING_LIMIT: Duration = Duration::from_secs(60);
@@ -139,7 +139,7 @@ impl Run<'_> {
             biased;
             () = self.interrupts.stopped() => {
                 return Err(Failure {
-                    exit: crate::exit::Exit::Unknown,
+                    exit: crate::process::exit::Exit::Unknown,
                     message: "interrupted before the cluster was ready: nothing to judge".into(),
                 });
             }

@@ -11,7 +11,7 @@ use history::{Draft, Key, LOG_BOUNDS, LogBoundsValue, Process, Record};
 use serde_json::json;
 use tracing::{info, warn};
 
-use crate::exit::Failure;
+use crate::process::exit::Failure;
 
 /// A new leader rejects `ListOffsets` only until its high watermark has caught up.
 const BOUNDS_TIMEOUT: Duration = Duration::from_secs(3);

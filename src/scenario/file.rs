@@ -10,8 +10,8 @@ use workloads::ConsumerMode;
 
 use super::step::{Step, parse_steps};
 use super::validate;
-use crate::exit::Failure;
-use crate::system::SystemKind;
+use crate::plan::system::SystemKind;
+use crate::process::exit::Failure;
 
 static OURS: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/scenarios");
 

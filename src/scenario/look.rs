@@ -15,7 +15,7 @@ use tokio::time::sleep;
 use super::condition::{Backlog, Marks, Seen, closeness, lacking};
 use super::condition_syntax::Condition;
 use super::unmet::Unmet;
-use crate::probing::seen;
+use crate::plan::probing::seen;
 
 /// Poll interval.
 pub(super) const EVERY: Duration = Duration::from_millis(100);

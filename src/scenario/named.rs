@@ -6,7 +6,7 @@ use cluster::no_such;
 
 use super::file::{Scenario, ours, written_text};
 use super::problems::problems;
-use crate::exit::Failure;
+use crate::process::exit::Failure;
 
 /// Resolves `all`, `NAME`, `NAME/VARIANT` or a file path to scenarios, one per variant.
 ///

@@ -7,13 +7,13 @@ use workloads::{ConsumerPlan, ProducerPlan, QueuePlan};
 use super::file::{Expectation, Scenario};
 use super::step::Step;
 use crate::cli::ScenarioArgs;
-use crate::durations::millis;
-use crate::exit::Failure;
-use crate::known_settings::check_topic_settings;
-use crate::last_steps::LastSteps;
+use crate::plan::config_validation::check_topic_settings;
+use crate::plan::durations::millis;
+use crate::plan::final_steps::LastSteps;
+use crate::plan::probing::Probing;
+use crate::plan::system::{KafkaHome, SystemChoice};
 use crate::plan::{ClusterPlan, Plan, ScenarioPlan, fresh_seed, node_log, pairs};
-use crate::probing::Probing;
-use crate::system::{KafkaHome, SystemChoice};
+use crate::process::exit::Failure;
 
 /// Default replica probe interval. Kept low because scenarios are short.
 const LOOK_EVERY: Duration = Duration::from_millis(500);

@@ -19,7 +19,7 @@ use tracing::{debug, info, warn};
 use super::node_names::NodeNames;
 use super::step::{Action, DEFAULT_LIMIT, Step};
 use super::unmet::Unmet;
-use crate::exit::Failure;
+use crate::process::exit::Failure;
 
 mod expectations;
 mod operations;

@@ -6,7 +6,7 @@ use std::path::Path;
 use super::file::Scenario;
 use super::step::{Step, numbered_steps};
 use super::validate;
-use crate::toml_error;
+use crate::plan::toml_error;
 
 /// An error in a scenario file.
 #[derive(Clone, Debug, PartialEq, Eq)]

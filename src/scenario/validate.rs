@@ -11,7 +11,7 @@ use nemesis::{HealTarget, Known as There, Selector};
 use super::condition_syntax::Condition;
 use super::file::{Expectation, Scenario};
 use super::step::{Action, Step};
-use crate::known_settings::check_topic_settings;
+use crate::plan::config_validation::check_topic_settings;
 
 /// Validates the cluster and topic parameters, the expected anomalies and all steps.
 ///

@@ -14,8 +14,8 @@ use tracing::warn;
 use super::super::step::{Action, Step};
 use super::super::unmet::Unmet;
 use super::Player;
-use crate::promise::changed;
-use crate::run_config::retention_change;
+use crate::plan::guarantee::changed;
+use crate::plan::run_config::retention_change;
 
 /// Time allowed for the cluster to accept an admin request.
 const OPERATION_LIMIT: Duration = Duration::from_secs(20);

@@ -1,0 +1,29 @@
+//! Loads a stored run for a comparison.
+
+use std::fs::File;
+
+use checkers::Verdict;
+use history::History;
+
+use super::Sample;
+use crate::process::exit::Failure;
+use crate::report::figures::figures;
+use crate::run::store::RunDir;
+
+/// Reads `run` and computes its metrics. Runs the checkers if it has no readable verdict.
+pub(crate) fn sample(run: &RunDir) -> Result<Sample, Failure> {
+    let wrong = |error: String| Failure::bad_data(format!("{}: {error}", run.path().display()));
+    let test = run.read_test().map_err(|error| wrong(format!("{error:#}")))?;
+    let file = File::open(run.history()).map_err(|error| wrong(error.to_string()))?;
+    let history = History::read(file).map_err(|error| wrong(error.to_string()))?;
+    let verdict: Verdict = match run.read_verdict() {
+        Ok(Some(verdict)) => verdict,
+        _ => checkers::judge(&history),
+    };
+    Ok(Sample {
+        seed: test.plan.seed,
+        verdict: verdict.valid.to_string(),
+        anomalies: verdict.broken().map(str::to_owned).collect(),
+        figures: figures(&history, &verdict),
+    })
+}

@@ -1,0 +1,134 @@
+//! Generates a hunt's jobs and stores their results.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use tracing::info;
+
+use super::findings::{Findings, Origin, crashes};
+use crate::campaign::{Archive, Job, Outcome, Priority, RunRecord, Runner, Timeout, command_line};
+use crate::plan::durations::as_millis;
+use crate::process::exit::Failure;
+use crate::process::interrupt::Interrupts;
+use crate::run::store;
+
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(30);
+/// No run starts with less free disk space.
+const MIN_FREE_BYTES: u64 = 256 << 20;
+
+/// The parameters of a hunt.
+#[derive(Clone, Debug)]
+pub(crate) struct Hunt {
+    /// The seed of the first run.
+    pub(crate) seed: u64,
+    /// No run starts that is expected to end later, except for reruns.
+    pub(crate) budget: Duration,
+    /// The maximum number of concurrent runs.
+    pub(crate) jobs: usize,
+    /// The number of distinct confirmed findings that ends the hunt.
+    pub(crate) stop_at: Option<usize>,
+    /// The duration of each run's workload.
+    pub(crate) time_limit: Duration,
+    pub(crate) timeout: Timeout,
+    /// The arguments of each run, without its seed.
+    pub(crate) args: Vec<String>,
+    /// The hunt's directory.
+    pub(crate) results: PathBuf,
+    /// The disk quota for runs that were not valid.
+    pub(crate) keep_bytes: u64,
+}
+
+impl Hunt {
+    fn job(&self, seed: u64) -> Job {
+        let args = self.args.iter().cloned().chain([format!("--seed={seed}")]).collect();
+        Job::new(args, self.results.join(seed.to_string()), self.timeout)
+    }
+}
+
+/// Runs until the budget is spent, enough has been found or a signal arrives.
+///
+/// # Errors
+/// No cluster can be started, or the rig failed.
+pub(crate) async fn hunt(hunt: &Hunt, interrupts: &Interrupts) -> Result<Findings, Failure> {
+    let mut runner = Runner::adaptive(hunt.jobs, interrupts).await;
+    let mut archive = Archive::new(hunt.keep_bytes);
+    let mut findings = Findings { seed: hunt.seed, ..Findings::default() };
+    let mut seeds = hunt.seed..=u64::MAX;
+    let mut longest_run = hunt.time_limit;
+    let mut had_cluster = false;
+    let started = Instant::now();
+    let mut last_progress = started;
+    loop {
+        let source = || {
+            let is_first = *seeds.start() == hunt.seed;
+            if !is_first && started.elapsed() + longest_run > hunt.budget {
+                return None;
+            }
+            let reserved = archive.reserve(&hunt.results, MIN_FREE_BYTES);
+            findings.ended_early = reserved.as_ref().err().map(ToString::to_string);
+            reserved.ok()?;
+            seeds.next().map(|seed| (seed, hunt.job(seed)))
+        };
+        let Some((seed, record)) = runner.next(source).await? else { break };
+        longest_run = longest_run.max(record.took);
+        had_cluster |= record.outcome != Outcome::Unavailable;
+        if !had_cluster {
+            runner.shutdown().await;
+            return Err(Failure::unavailable(record.last_line));
+        }
+        let command = command_line(&hunt.job(seed).args);
+        let origin = Origin { seed, command, after_ms: as_millis(started.elapsed()) };
+        store_result(&record, &origin, &mut findings, &mut archive).await;
+        if hunt.stop_at.is_some_and(|max| findings.anomalies.len() >= max) {
+            runner.cancel();
+        }
+        if last_progress.elapsed() >= PROGRESS_INTERVAL {
+            last_progress = Instant::now();
+            info!("{} runs: {}", findings.runs, findings.counts());
+        }
+    }
+    findings.took_ms = as_millis(started.elapsed());
+    findings.evicted = archive.into_evicted();
+    Ok(findings)
+}
+
+/// Counts a run, then archives or deletes its directory.
+async fn store_result(
+    record: &RunRecord,
+    origin: &Origin,
+    findings: &mut Findings,
+    archive: &mut Archive,
+) {
+    // An interrupted run says nothing about the cluster by being inconclusive.
+    if record.interrupted && record.outcome == Outcome::Unknown && !record.has_findings() {
+        let _ = fs::remove_dir_all(&record.dir);
+        return;
+    }
+    add_crash_points(findings, &record.dir);
+    let is_new = findings.add(record, origin);
+    if record.outcome == Outcome::Passed {
+        let _ = fs::remove_dir_all(&record.dir);
+        return;
+    }
+    if is_new {
+        info!("seed {}: {record}", origin.seed);
+    }
+    let priority = match record.outcome {
+        Outcome::Failed if is_new => Priority::High,
+        _ if record.has_findings() => Priority::Normal,
+        _ => Priority::Low,
+    };
+    archive.keep(&record.dir, priority).await;
+}
+
+/// Counts the file system calls at which the `crash-at` fault killed, or could have killed, a node.
+fn add_crash_points(findings: &mut Findings, dir: &Path) {
+    let Some(run) = store::newest(dir) else { return };
+    let log = fs::read_to_string(run.path().join("nemesis.log")).unwrap_or_default();
+    for crash in crashes(&log) {
+        *findings.crashes.entry(crash.to_string()).or_default() += 1;
+    }
+    let calls = run.read_file_calls().into_values().flatten();
+    findings.file_calls.extend(calls.map(|call| call.to_string()));
+}

@@ -1,0 +1,208 @@
+//! Orders a nightly's runs: the most informative ones first, then fresh seeds.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use super::entry::{Entry, Why};
+use super::suite::{Cell, Kind};
+use crate::campaign::Outcome;
+use crate::plan::system::SystemKind;
+
+/// Maximum number of failed seeds that are rerun per cell.
+const FAILED_SEEDS: usize = 2;
+
+/// A scheduled run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Planned {
+    /// Index of the cell in the suite.
+    pub(crate) cell: usize,
+    pub(crate) seed: u64,
+    pub(crate) why: Why,
+    /// Estimated duration, based on earlier runs.
+    pub(crate) expected_ms: u64,
+}
+
+/// The remaining work of a nightly.
+#[derive(Debug)]
+pub(crate) struct Agenda {
+    first: VecDeque<Planned>,
+    /// Time allotted to each cell so far, or `None` if the cell does not take fresh seeds.
+    spent_ms: Vec<Option<u64>>,
+    expected_ms: Vec<u64>,
+    /// Cells that cannot be run here.
+    off: BTreeSet<usize>,
+    next_seed: u64,
+}
+
+impl Agenda {
+    /// Creates the agenda of a nightly whose first seed is `seed`. `nights` holds the earlier
+    /// nightlies, newest first, and `done` holds the runs finished before a resume.
+    pub(crate) fn new(cells: &[Cell], nights: &[Vec<Entry>], done: &[Entry], seed: u64) -> Self {
+        let expected_ms: Vec<u64> = cells.iter().map(|cell| expected_ms(cell, nights)).collect();
+        let mut agenda = Self {
+            first: first(cells, nights, seed, &expected_ms).into(),
+            spent_ms: cells.iter().map(|cell| (cell.kind == Kind::Test).then_some(0)).collect(),
+            expected_ms,
+            off: BTreeSet::new(),
+            next_seed: seed + cells.len() as u64,
+        };
+        for entry in done {
+            let Some(cell) = cells.iter().position(|cell| cell.name == entry.cell) else {
+                continue;
+            };
+            agenda.spend(cell, entry.took_ms);
+            agenda.first.retain(|planned| (planned.cell, planned.seed) != (cell, entry.seed));
+            agenda.next_seed = agenda.next_seed.max(entry.seed + 1);
+        }
+        agenda
+    }
+
+    /// Returns the next run that is expected to finish within `left_ms`.
+    pub(crate) fn next(&mut self, left_ms: u64) -> Option<Planned> {
+        let fits =
+            |planned: &Planned| planned.expected_ms <= left_ms && !self.off.contains(&planned.cell);
+        if let Some(place) = self.first.iter().position(fits) {
+            let planned = self.first.remove(place)?;
+            self.spend(planned.cell, planned.expected_ms);
+            return Some(planned);
+        }
+        let fresh = self.spent_ms.iter().enumerate().filter_map(|(cell, spent)| {
+            let fits = self.expected_ms[cell] <= left_ms && !self.off.contains(&cell);
+            Some((spent.as_ref().filter(|_| fits)?, cell))
+        });
+        let (_, cell) = fresh.min()?;
+        let (seed, expected_ms) = (self.next_seed, self.expected_ms[cell]);
+        self.next_seed += 1;
+        self.spend(cell, expected_ms);
+        Some(Planned { cell, seed, why: Why::Fresh, expected_ms })
+    }
+
+    /// Excludes `cells` from further scheduling.
+    pub(crate) fn leave_out(&mut self, cells: impl IntoIterator<Item = usize>) {
+        self.off.extend(cells);
+    }
+
+    fn spend(&mut self, cell: usize, ms: u64) {
+        if let Some(spent) = self.spent_ms.get_mut(cell).and_then(Option::as_mut) {
+            *spent += ms;
+        }
+    }
+}
+
+/// Plans the first pass over all cells: recent failures with their seeds, then new cells, then the
+/// least recently run.
+fn first(cells: &[Cell], nights: &[Vec<Entry>], seed: u64, expected_ms: &[u64]) -> Vec<Planned> {
+    let mut planned = Vec::new();
+    for (cell, Cell { name, .. }) in cells.iter().enumerate() {
+        let of_cell = |night: &Vec<Entry>| night.iter().any(|entry| entry.cell == *name);
+        let last = nights.iter().position(of_cell);
+        let failed = last.map_or_else(Vec::new, |last| failed_seeds(&nights[last], name));
+        let fresh = seed + cell as u64;
+        let expected_ms = expected_ms[cell];
+        let mut plan = |seed, why, order: (u8, usize)| {
+            planned.push((order, Planned { cell, seed, why, expected_ms }));
+        };
+        match last {
+            None => plan(fresh, Why::New, (1, 0)),
+            Some(_) if !failed.is_empty() => {
+                for seed in failed {
+                    plan(seed, Why::FailedLately, (0, 0));
+                }
+            }
+            Some(age) => plan(fresh, Why::Oldest, (2, usize::MAX - age)),
+        }
+    }
+    planned.sort_by_key(|(order, _)| *order);
+    planned.into_iter().map(|(_, planned)| planned).collect()
+}
+
+/// Returns the seeds with which `cell` failed, one per distinct set of anomalies.
+fn failed_seeds(night: &[Entry], cell: &str) -> Vec<u64> {
+    let failed = night.iter().filter(|one| one.cell == cell && one.outcome == Outcome::Failed);
+    let by_anomalies: BTreeMap<&[String], u64> =
+        failed.map(|one| (one.anomalies.as_slice(), one.seed)).collect();
+    by_anomalies.into_values().take(FAILED_SEEDS).collect()
+}
+
+/// Returns the mean duration of the cell's earlier runs, or a default if there are none.
+fn expected_ms(cell: &Cell, nights: &[Vec<Entry>]) -> u64 {
+    let took: Vec<u64> = nights
+        .iter()
+        .flatten()
+        .filter(|entry| entry.cell == cell.name && entry.outcome != Outcome::Unavailable)
+        .map(|entry| entry.took_ms)
+        .collect();
+    if !took.is_empty() {
+        return took.iter().sum::<u64>() / took.len() as u64;
+    }
+    match (cell.kind, cell.system_kind()) {
+        (Kind::Bug, _) => 60_000,
+        (_, SystemKind::Highwater) => 30_000,
+        (_, SystemKind::Kafka) => 75_000,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::suite::cells;
+    use super::*;
+
+    fn suite() -> Vec<Cell> {
+        let text = "systems = [\"highwater\"]\nscenarios = [\"calm\"]\n[faults]\na = \"\"\nb = \"\"\nc = \"\"";
+        cells(text, &[]).unwrap()
+    }
+
+    fn entry(cell: &str, seed: u64, outcome: Outcome, took_ms: u64) -> Entry {
+        Entry { seed, took_ms, ..Entry::example(cell, outcome) }
+    }
+
+    fn told(agenda: &mut Agenda, cells: &[Cell], count: usize) -> Vec<(String, u64, Why)> {
+        let next = (0..count).map_while(|_| agenda.next(1_000_000));
+        next.map(|one| (cells[one.cell].name.clone(), one.seed, one.why)).collect()
+    }
+
+    #[test]
+    fn cells_run_in_the_order_failed_new_least_recent() {
+        let cells = suite();
+        let last = vec![
+            entry("highwater a", 5, Outcome::Passed, 10_000),
+            entry("highwater b", 6, Outcome::Failed, 20_000),
+        ];
+        let before = vec![entry("highwater scenario calm", 1, Outcome::Passed, 8_000)];
+        let mut agenda = Agenda::new(&cells, &[last, before], &[], 100);
+        let order = told(&mut agenda, &cells, 7);
+        let expected = [
+            ("highwater b", 6, Why::FailedLately),
+            ("highwater c", 102, Why::New),
+            ("highwater scenario calm", 103, Why::Oldest),
+            ("highwater a", 100, Why::Oldest),
+            // Fresh seeds go to the cell with the least run time. Scenarios get none.
+            ("highwater a", 104, Why::Fresh),
+            ("highwater a", 105, Why::Fresh),
+            ("highwater b", 106, Why::Fresh),
+        ];
+        assert_eq!(order, expected.map(|(cell, seed, why)| (cell.to_owned(), seed, why)));
+    }
+
+    #[test]
+    fn resumed_nightly_skips_finished_runs() {
+        let cells = suite();
+        let done = [
+            entry("highwater a", 100, Outcome::Passed, 30_000),
+            entry("highwater b", 101, Outcome::Passed, 30_000),
+        ];
+        let mut agenda = Agenda::new(&cells, &[], &done, 100);
+        let seeds: Vec<u64> = told(&mut agenda, &cells, 6).iter().map(|one| one.1).collect();
+        assert_eq!(seeds[..2], [102, 103]);
+        assert!(seeds.iter().all(|seed| ![100, 101].contains(seed)), "{seeds:?}");
+    }
+
+    #[test]
+    fn excluded_cells_and_runs_over_budget_are_not_scheduled() {
+        let cells = suite();
+        let mut agenda = Agenda::new(&cells, &[], &[], 1);
+        assert_eq!(agenda.next(29_999), None);
+        agenda.leave_out([0, 1, 3]);
+        let all = told(&mut agenda, &cells, 3);
+        assert!(all.iter().all(|one| one.0 == "highwater c"), "{all:?}");
+    }
+}

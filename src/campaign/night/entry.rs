@@ -1,0 +1,160 @@
+//! The result of one run of a nightly, stored in the run's directory. The entries are sufficient to
+//! resume a nightly and to compare it with others.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::Result;
+use serde::{Deserialize, Serialize};
+
+use crate::campaign::{Assessment, Outcome};
+use crate::report::figures::Figures;
+use crate::run::store::{read_json, write_json};
+
+const FILE: &str = "entry.json";
+
+/// Why a run was chosen.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Why {
+    /// The cell failed with this seed in the last nightly that ran it.
+    FailedLately,
+    /// The cell was never run.
+    New,
+    /// The cell is the least recently run.
+    Oldest,
+    /// An additional seed that uses the remaining budget.
+    Fresh,
+}
+
+impl Why {
+    /// Returns the description shown in reports.
+    pub(crate) const fn words(self) -> &'static str {
+        match self {
+            Self::FailedLately => "failed with this seed lately",
+            Self::New => "new",
+            Self::Oldest => "not run for the longest time",
+            Self::Fresh => "a fresh seed",
+        }
+    }
+}
+
+/// The result of one run of a nightly.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Entry {
+    /// Name of the suite cell.
+    pub(crate) cell: String,
+    pub(crate) seed: u64,
+    pub(crate) why: Why,
+    pub(crate) outcome: Outcome,
+    /// Names of the anomalies that failed the run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) anomalies: Vec<String>,
+    /// An example of the most severe finding, or the reason for an inconclusive result.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(crate) told: String,
+    /// The command that repeats the run.
+    pub(crate) command: String,
+    /// The run's directory, relative to the nightly's.
+    pub(crate) run: PathBuf,
+    pub(crate) took_ms: u64,
+    /// Elapsed time of the nightly when the run ended.
+    pub(crate) ended_ms: u64,
+    /// Metrics for comparison with other runs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) figures: Option<Figures>,
+    /// Classes, findings and checks. Empty in entries stored by earlier releases.
+    #[serde(flatten)]
+    pub(crate) assessment: Assessment,
+}
+
+impl Entry {
+    /// Returns true if the run is unknown because none of its findings was confirmed.
+    pub(crate) fn is_unconfirmed(&self) -> bool {
+        self.outcome == Outcome::Unknown && !self.assessment.unconfirmed.is_empty()
+    }
+
+    /// Returns a key that is lowest for the run that determines the result of its cell. A passed
+    /// run outweighs an inconclusive one, but not an unconfirmed finding.
+    pub(crate) fn precedence(&self) -> u8 {
+        match self.outcome {
+            Outcome::Failed => 0,
+            Outcome::Unknown if self.is_unconfirmed() => 1,
+            Outcome::Passed => 2,
+            Outcome::Unknown => 3,
+            Outcome::Unavailable => 4,
+        }
+    }
+
+    /// Returns the directory that shows the most severe finding, relative to the night's.
+    pub(crate) fn evidence(&self) -> PathBuf {
+        self.assessment.worst().map_or_else(|| self.run.clone(), |worst| worst.evidence(&self.run))
+    }
+
+    /// Writes `entry.json` into the run directory `folder`.
+    pub(crate) fn write(&self, folder: &Path) -> Result<()> {
+        write_json(&folder.join(FILE), self)
+    }
+}
+
+/// Reads the entries of `night` in completion order. Interrupted runs have no entry and are
+/// skipped.
+pub(crate) fn entries(night: &Path) -> Vec<Entry> {
+    let runs = fs::read_dir(night.join("runs")).into_iter().flatten().flatten();
+    let mut entries: Vec<Entry> =
+        runs.filter_map(|run| read_json(&run.path().join(FILE)).ok()).collect();
+    entries.sort_by_key(|entry| entry.ended_ms);
+    entries
+}
+
+#[cfg(test)]
+impl Entry {
+    /// Builds a minimal entry for tests.
+    pub(crate) fn example(cell: &str, outcome: Outcome) -> Self {
+        Self {
+            cell: cell.to_owned(),
+            seed: 7,
+            why: Why::Fresh,
+            outcome,
+            anomalies: if outcome == Outcome::Failed { vec!["lost-write".into()] } else { vec![] },
+            told: String::new(),
+            command: "highwater test --seed=7".to_owned(),
+            run: "runs/x".into(),
+            took_ms: 1,
+            ended_ms: 0,
+            figures: None,
+            assessment: Assessment::default(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::campaign::fixtures::rerun;
+
+    /// An entry in the first storage format, which must stay readable for comparisons.
+    const OF_FORMAT_1: &str = r#"{
+        "cell": "kafka drawn", "seed": 7, "why": "failed-lately", "outcome": "failed",
+        "anomalies": ["lost-write"], "told": "how", "command": "highwater test --seed=7",
+        "run": "runs/kafka-drawn-7", "took_ms": 21000, "ended_ms": 34000,
+        "figures": { "longest_gap_ms": 900.5, "quiet": { "send_p99_ms": 12.0 }, "faults": { "kill": { "times": 2 } } }
+    }"#;
+
+    #[test]
+    fn assessment_survives_a_round_trip() {
+        let assessment = rerun(&["wrong-answer/a"], &["lost-write"]).assessment;
+        let entry = Entry { assessment, ..Entry::example("a", Outcome::Failed) };
+        let json = serde_json::to_string(&entry).unwrap();
+        assert_eq!(serde_json::from_str::<Entry>(&json).unwrap(), entry);
+    }
+
+    #[test]
+    fn entries_of_the_first_format_are_read() {
+        let entry: Entry = serde_json::from_str(OF_FORMAT_1).unwrap();
+        assert_eq!((entry.outcome, entry.why), (Outcome::Failed, Why::FailedLately));
+        let figures = entry.figures.unwrap();
+        assert_eq!(figures.faults["kill"].times, 2);
+        assert_eq!(figures.quiet.send_p99_ms, Some(12.0));
+    }
+}

@@ -1,0 +1,107 @@
+//! One run of a proof, with a bug or without.
+
+use std::path::PathBuf;
+
+use checkers::is_gray_box;
+use serde::{Deserialize, Serialize};
+
+use super::case::Case;
+use crate::campaign::{Job, Outcome, RunRecord, Timeout};
+use crate::process::interrupt::Interrupts;
+
+/// The test to run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Course {
+    Scenario(String),
+    /// `highwater test` with these flags.
+    Random(String),
+}
+
+impl Course {
+    /// Returns a short label.
+    pub(crate) fn words(&self) -> &str {
+        match self {
+            Self::Scenario(name) => name,
+            Self::Random(_) => "random schedule",
+        }
+    }
+}
+
+/// Context shared by all runs of a proof.
+pub(super) struct Place {
+    /// Where runs are stored.
+    pub(super) results: PathBuf,
+    /// Anomalies that only the observer sees do not count.
+    pub(super) black_box_only: bool,
+    /// Passed on to the runs.
+    pub(super) interrupts: Interrupts,
+}
+
+/// Builds the job that runs `course` with `bug` enabled, or without a bug as the control.
+pub(super) fn job(
+    place: &Place,
+    case: &Case,
+    bug: Option<&str>,
+    course: &Course,
+    seed: u64,
+    timeout: Timeout,
+) -> Job {
+    let kind = if bug.is_some() { "bug" } else { "control" };
+    let run = place.results.join(format!("{}-{kind}-{seed}-{}", case.bug, slug(course)));
+    let mut words = match course {
+        Course::Scenario(name) => ["scenario", "run", name].map(str::to_owned).to_vec(),
+        Course::Random(flags) => {
+            std::iter::once("test").chain(flags.split_whitespace()).map(str::to_owned).collect()
+        }
+    };
+    words.extend(bug.map(|bug| format!("--system-config=seeded.bugs={bug}")));
+    for (name, value) in [("--probe-interval", "100ms"), ("--recovery-limit", "10s")] {
+        if !words.iter().any(|word| word.starts_with(name)) {
+            words.push(format!("{name}={value}"));
+        }
+    }
+    words.push(format!("--seed={seed}"));
+    Job::new(words, run, timeout)
+}
+
+/// Describes a run's result for the proof's table.
+pub(super) fn describe(record: &RunRecord, black_box_only: bool) -> String {
+    let found = anomalies(record, black_box_only);
+    match record.outcome {
+        Outcome::Passed => "nothing".to_owned(),
+        Outcome::Failed if !found.is_empty() => found.join(", "),
+        Outcome::Failed if record.has_findings() => {
+            "no verdict: only the observer saw anything".to_owned()
+        }
+        Outcome::Failed => format!("no verdict: {}", record.last_line),
+        Outcome::Unknown | Outcome::Unavailable => {
+            format!("no verdict: {}", record.assessment.reason())
+        }
+    }
+}
+
+/// Returns the anomalies that count as catching a bug, those visible to clients first.
+pub(super) fn anomalies(record: &RunRecord, black_box_only: bool) -> Vec<String> {
+    let mut names = record.assessment.anomalies();
+    names.retain(|name| !(black_box_only && is_gray_box(name)));
+    names.sort_by_key(|name| is_gray_box(name));
+    names
+}
+
+fn slug(course: &Course) -> String {
+    course.words().replace(['/', ' ', '.'], "-")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::campaign::fixtures::record;
+
+    #[test]
+    fn gray_box_anomalies_sort_last_and_can_be_excluded() {
+        let record = record(&["hw-regression", "lost-write"]);
+        assert_eq!(anomalies(&record, false), ["lost-write", "hw-regression"]);
+        assert_eq!(anomalies(&record, true), ["lost-write"]);
+    }
+}

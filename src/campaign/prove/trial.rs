@@ -1,0 +1,164 @@
+//! Schedules the attempts and the control run for each bug.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use checkers::is_gray_box;
+use serde::{Deserialize, Serialize};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::task::JoinSet;
+use tracing::info;
+
+use super::attempt::{Course, Place, anomalies, describe, job};
+use super::case::Case;
+use super::table::{Catch, Control, Line, Proof, Try};
+use crate::campaign::{Outcome, Runner, Timeout, run_flags, run_one};
+use crate::plan::durations::as_millis;
+use crate::plan::system::SystemKind;
+use crate::process::exit::Failure;
+use crate::process::interrupt::Interrupts;
+
+/// Timeout for a control run, to which the budget does not apply.
+const CONTROL_LIMIT: Duration = Duration::from_secs(180);
+
+/// Options of `highwater prove`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Settings {
+    /// The bugs, in their order.
+    pub(crate) bugs: Vec<String>,
+    pub(crate) seed: u64,
+    /// Time limit for catching each bug.
+    pub(crate) budget_ms: u64,
+    /// Number of concurrent bugs or, with `random`, concurrent runs per bug.
+    pub(crate) jobs: usize,
+    /// Anomalies that only the observer sees do not count.
+    pub(crate) black_box_only: bool,
+    /// Skip scenarios and use randomized runs, as `hunt` does.
+    pub(crate) random: bool,
+    /// Where runs are stored.
+    pub(crate) results: PathBuf,
+}
+
+/// Tests each bug and returns the results in the order of `cases`, reusing settled results from
+/// `done`. Calls `told` with each new result and the proof so far. Starts no runs after an
+/// interrupt.
+///
+/// Fails only if the rig itself fails.
+pub(crate) async fn prove(
+    cases: &[Case],
+    settings: &Settings,
+    done: &[Line],
+    interrupts: &Interrupts,
+    mut told: impl FnMut(&Line, &Proof) -> Result<(), Failure>,
+) -> Result<Proof, Failure> {
+    let place = Arc::new(Place {
+        results: settings.results.clone(),
+        black_box_only: settings.black_box_only,
+        interrupts: interrupts.clone(),
+    });
+    // In random mode, one bug at a time uses all job slots.
+    let at_once = if settings.random { 1 } else { settings.jobs.max(1) };
+    let turns = Arc::new(Semaphore::new(at_once));
+    let mut running = JoinSet::new();
+    let mut lines = BTreeMap::new();
+    for (number, case) in cases.iter().copied().enumerate() {
+        if let Some(line) = done.iter().find(|line| line.bug == case.bug && line.is_settled()) {
+            lines.insert(number, line.clone());
+            continue;
+        }
+        let (place, turns, settings) = (Arc::clone(&place), Arc::clone(&turns), settings.clone());
+        running.spawn(async move {
+            let turn = turns.acquire_owned().await.ok();
+            // In random mode, give each bug its own seeds so that results do not all depend on the
+            // same few plans.
+            let first =
+                if settings.random { settings.seed + 1000 * number as u64 } else { settings.seed };
+            (number, trial(&place, &case, &settings, (first, turn)).await)
+        });
+    }
+    let whole = |lines: &BTreeMap<usize, Line>| Proof {
+        settings: settings.clone(),
+        lines: lines.values().cloned().collect(),
+    };
+    while let Some(joined) = running.join_next().await {
+        let (number, line) = joined.map_err(|error| Failure::internal(error.to_string()))?;
+        let line = line?;
+        lines.insert(number, line.clone());
+        told(&line, &whole(&lines))?;
+    }
+    Ok(whole(&lines))
+}
+
+async fn trial(
+    place: &Place,
+    case: &Case,
+    settings: &Settings,
+    (first_seed, turn): (u64, Option<OwnedSemaphorePermit>),
+) -> Result<Line, Failure> {
+    let mut line = Line::begin(case);
+    if case.unobservable.is_some() {
+        return Ok(line);
+    }
+    let begun = Instant::now();
+    let budget = Duration::from_millis(settings.budget_ms);
+    // Random mode runs attempts concurrently. Scenarios run in order, most effective first.
+    let (scenarios, random, side_by_side) = if settings.random {
+        let flags = run_flags(SystemKind::Highwater)
+            .into_iter()
+            .map(|(name, value)| format!(" --{name}={value}"));
+        (&[][..], format!("--swarm{}", flags.collect::<String>()), settings.jobs.max(1))
+    } else {
+        (case.scenarios, case.random.to_owned(), 1)
+    };
+    let written = scenarios.iter().cloned().map(Course::Scenario);
+    let mut courses = (first_seed..).zip(written.chain(std::iter::repeat(Course::Random(random))));
+    let mut runner = Runner::fixed(side_by_side, &place.interrupts);
+    let mut source = || {
+        let left = budget.checked_sub(begun.elapsed())?;
+        let (seed, course) = courses.next()?;
+        let job = job(place, case, Some(case.bug), &course, seed, Timeout::Budget(left));
+        Some(((seed, course), job))
+    };
+    while let Some(((seed, course), record)) = runner.next(&mut source).await? {
+        let found = describe(&record, place.black_box_only);
+        let anomalies = anomalies(&record, place.black_box_only);
+        info!("{}: {} with seed {seed}: {found}", case.bug, course.words());
+        let took_ms = as_millis(record.took);
+        line.tries.push(Try { course: course.clone(), seed, took_ms, found, run: record.dir });
+        if !anomalies.is_empty() {
+            runner.shutdown().await;
+            let gray_box = anomalies.iter().all(|name| is_gray_box(name));
+            line.caught =
+                Some(Catch { anomalies, gray_box, after_ms: as_millis(begun.elapsed()), seed });
+            // In random mode, release the permit so that the next bug starts during the control
+            // run.
+            let _turn = turn.filter(|_| !settings.random);
+            if !place.interrupts.is_stopped() {
+                line.control = control(place, case, &course, seed).await?;
+            }
+            line.cut_short = line.control.is_none();
+            return Ok(line);
+        }
+    }
+    line.cut_short = place.interrupts.is_stopped();
+    Ok(line)
+}
+
+/// Repeats a run without the bug. Returns `None` if it was interrupted without finding anomalies.
+async fn control(
+    place: &Place,
+    case: &Case,
+    course: &Course,
+    seed: u64,
+) -> Result<Option<Control>, Failure> {
+    let job = job(place, case, None, course, seed, Timeout::Hang(CONTROL_LIMIT));
+    let record = run_one(&job, &place.interrupts).await?;
+    let found = describe(&record, place.black_box_only);
+    info!("{}: control, {} with seed {seed}: {found}", case.bug, course.words());
+    if record.interrupted && anomalies(&record, place.black_box_only).is_empty() {
+        return Ok(None);
+    }
+    Ok(Some(Control { clean: record.outcome == Outcome::Passed, found, run: record.dir }))
+}

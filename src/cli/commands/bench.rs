@@ -1,0 +1,115 @@
+//! `highwater bench`.
+
+use std::path::Path;
+
+use serde::Serialize;
+use tracing::{info, warn};
+
+use crate::bench::{
+    BenchDir, BenchFile, BenchPlan, Comparison, StoredBench, baseline, changes, compare,
+    differences, regressions, report, run,
+};
+use crate::cli::{AgainstArgs, BenchArgs, Format};
+use crate::process::console::{Console, print};
+use crate::process::exit::{Exit, Failure};
+use crate::process::interrupt::Interrupts;
+use crate::run::store::can_store_in;
+use crate::run::{Prepared, prepare};
+
+/// Benchmarks the systems, or compares two stored results.
+///
+/// # Errors
+/// Fails on invalid flags, an invalid result file, an unavailable system or an internal error.
+pub(super) fn bench(args: &BenchArgs) -> Result<Exit, Failure> {
+    if let AgainstArgs { against: Some(old), compare: Some(new), .. } = &args.against {
+        return compare_stored(args, old, new);
+    }
+    let plan = BenchPlan::from_args(args)?;
+    let old = args.against.against.as_deref().map(|old| baseline(old, &plan)).transpose()?;
+    can_store_in(&args.results)?;
+    super::in_two_processes(
+        args.backend,
+        || prepare_all(&plan).map(drop),
+        || measure(args, &plan, old.as_ref()),
+    )
+}
+
+fn prepare_all(plan: &BenchPlan) -> Result<Vec<Prepared>, Failure> {
+    plan.systems.iter().map(|system| prepare(&system.cluster)).collect()
+}
+
+async fn measure(
+    args: &BenchArgs,
+    plan: &BenchPlan,
+    old: Option<&StoredBench>,
+) -> Result<Exit, Failure> {
+    let interrupts = Interrupts::watch()?;
+    let dir = BenchDir::create(&args.results, args.out.as_deref())?;
+    let console = Console::begin(&args.output, Some(dir.path()))
+        .map_err(|error| Failure::internal(format!("driver.log cannot be written: {error}")))?;
+    info!("seed {}; the bench is stored in {}", plan.seed, dir.path().display());
+    let file = BenchFile::begin(plan);
+    if let Some(old) = old {
+        // Warn before measuring, so that the user can restart under matching conditions.
+        for it in differences(old, &StoredBench::of(&file)?) {
+            warn!("differs from the --against bench: {it}");
+        }
+    }
+    let prepared = prepare_all(plan)?;
+    let file = run(file, &prepared, &dir, &interrupts).await?;
+    let comparison =
+        old.map(|old| StoredBench::of(&file).map(|new| compare(old, &new))).transpose()?;
+    match args.output.format {
+        Format::Json => {
+            super::stored::print_json(&Printed { file: &file, comparison: comparison.as_ref() })?;
+        }
+        Format::Human => {
+            let changes = comparison.as_ref().map(|it| format!("\n{}", told(it, &args.against)));
+            let files = format!("\nfiles  {}", dir.path().display());
+            console.print(&format!("{}{}{files}", report(&file), changes.unwrap_or_default()))?;
+        }
+    }
+    let compared = comparison.map_or(Exit::Valid, |comparison| exit(&comparison, &args.against));
+    Ok(if compared == Exit::Valid && !file.is_complete() { Exit::Unknown } else { compared })
+}
+
+/// The JSON output: the fields of `bench.json` plus the comparison with the baseline.
+#[derive(Serialize)]
+struct Printed<'a> {
+    #[serde(flatten)]
+    file: &'a BenchFile,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    comparison: Option<&'a Comparison>,
+}
+
+fn compare_stored(args: &BenchArgs, old: &Path, new: &Path) -> Result<Exit, Failure> {
+    let (before, after) = (StoredBench::read(old)?, StoredBench::read(new)?);
+    let comparison = compare(&before, &after);
+    if comparison.changes.is_empty() {
+        return Err(Failure::usage(format!(
+            "the two files have no metric in common:\n  {} has {}\n  {} has {}",
+            old.display(),
+            before.contents(),
+            new.display(),
+            after.contents()
+        )));
+    }
+    match args.output.format {
+        Format::Json => super::stored::print_json(&comparison)?,
+        Format::Human => print(&told(&comparison, &args.against))?,
+    }
+    Ok(exit(&comparison, &args.against))
+}
+
+fn told(comparison: &Comparison, args: &AgainstArgs) -> String {
+    let regressions = args
+        .fail_if_worse
+        .map(|percent| regressions(comparison.regressions(percent), percent))
+        .unwrap_or_default();
+    format!("{}{regressions}", changes(comparison))
+}
+
+/// Returns the exit code. A regression fails the command only with `--fail-if-worse`.
+fn exit(comparison: &Comparison, args: &AgainstArgs) -> Exit {
+    args.fail_if_worse.map_or(Exit::Valid, |percent| comparison.exit(percent))
+}

@@ -1,0 +1,169 @@
+//! Manual fault injection. The holder process accepts scenario fault and heal steps on a Unix
+//! socket.
+
+use std::convert::Infallible;
+use std::io::{self, Read as _, Write as _};
+use std::net::Shutdown;
+use std::os::unix::net::UnixStream;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use cluster::Cluster;
+use history::{Draft, Record};
+use nemesis::{ActiveFaults, FaultStep, HealStep, NemesisRunner, Outcome, Status, spaced};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::UnixListener;
+use tokio::time::timeout;
+
+use super::state::socket;
+use crate::process::console::print;
+use crate::process::exit::{Exit, Failure};
+use crate::scenario::NodeNames;
+
+/// Timeout for one step. A graceful node shutdown can take a minute.
+const STEP_LIMIT: Duration = Duration::from_secs(180);
+/// Timeout for reading a one-line request.
+const LINE_LIMIT: Duration = Duration::from_secs(5);
+/// Prefix of a successful response.
+const DONE: &str = "done";
+/// Request that lists the active faults.
+const FAULTS: &str = "faults";
+
+/// Sends `step` to the holder process and prints the response.
+///
+/// # Errors
+/// Fails if no cluster is running in namespaces or the step fails.
+pub(super) fn ask(step: &str) -> Result<Exit, Failure> {
+    let state = super::current()?;
+    if state.holder.is_none() {
+        return Err(Failure::usage(format!(
+            "the nodes are containers of the engine; break them with `docker`, by the names highwater-{}-n1, …",
+            state.run
+        )));
+    }
+    let answer = asked(&socket()?, step).map_err(|error| {
+        Failure::unavailable(format!("the cluster's holder does not answer: {error}"))
+    })?;
+    match answer.split_once(' ') {
+        Some((DONE, told)) => print(told).map(|()| Exit::Valid),
+        _ => Err(Failure::usage(answer)),
+    }
+}
+
+/// Returns the active faults, or `None` if there are none or the holder does not respond.
+pub(super) fn faults() -> Option<String> {
+    let answer = asked(&socket().ok()?, FAULTS).ok()?;
+    let (done, told) = answer.split_once(' ')?;
+    (done == DONE && !told.is_empty()).then(|| told.to_owned())
+}
+
+fn asked(path: &Path, step: &str) -> io::Result<String> {
+    let mut stream = UnixStream::connect(path)?;
+    stream.set_read_timeout(Some(STEP_LIMIT))?;
+    stream.write_all(step.as_bytes())?;
+    stream.shutdown(Shutdown::Write)?;
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer)?;
+    Ok(answer)
+}
+
+/// Serves step requests one at a time for the lifetime of the cluster.
+///
+/// # Errors
+/// Fails if the control socket cannot be bound.
+pub(super) async fn obey(cluster: &Arc<Cluster>) -> Result<Infallible, Failure> {
+    let path = socket()?;
+    let _ = std::fs::remove_file(&path);
+    let listener = UnixListener::bind(&path)
+        .map_err(|error| Failure::internal(format!("{}: {error}", path.display())))?;
+    let recorder = Arc::new(Unrecorded(Instant::now()));
+    let faults = Arc::new(ActiveFaults::default());
+    let mut hands = Hands {
+        cluster,
+        nemesis: NemesisRunner::new(Arc::clone(cluster), recorder, Arc::clone(&faults)),
+        faults,
+        steps: 0,
+    };
+    loop {
+        let Ok((mut stream, _)) = listener.accept().await else { continue };
+        let mut step = String::new();
+        let read = timeout(LINE_LIMIT, stream.read_to_string(&mut step)).await;
+        let answer = match read {
+            Ok(Ok(_)) => match hands.carry_out(step.trim()).await {
+                Ok(told) => format!("{DONE} {told}"),
+                Err(why) => format!("`{}`: {why}", step.trim()),
+            },
+            _ => "the step did not arrive".to_owned(),
+        };
+        let _ = stream.write_all(answer.as_bytes()).await;
+    }
+}
+
+struct Hands<'a> {
+    cluster: &'a Arc<Cluster>,
+    nemesis: NemesisRunner,
+    faults: Arc<ActiveFaults>,
+    steps: u64,
+}
+
+impl Hands<'_> {
+    async fn carry_out(&mut self, step: &str) -> Result<String, String> {
+        if step == FAULTS {
+            return Ok(self.faults.list().join("; "));
+        }
+        if step == "heal" {
+            let problems = self.nemesis.heal_all().await.problems;
+            return if problems.is_empty() {
+                Ok("all is healed".to_owned())
+            } else {
+                Err(problems.join("; "))
+            };
+        }
+        let words = spaced(step);
+        let words: Vec<&str> = words.split_whitespace().collect();
+        let names = NodeNames::new(self.cluster);
+        let situation = names.situation(true).await;
+        let at = (&situation, names.names());
+        self.steps += 1;
+        if let Some(fault) = FaultStep::read(&words) {
+            let outcome = self.nemesis.inject_step(self.steps, step, &fault?, 0, at).await?;
+            return told(step, &[outcome]);
+        }
+        let heal = HealStep::read(&words).ok_or("this breaks and undoes nothing")??;
+        let outcomes = self.nemesis.heal_step(&heal, at).await?;
+        if outcomes.is_empty() {
+            return Err("there is nothing to undo".to_owned());
+        }
+        told(step, &outcomes)
+    }
+}
+
+fn told(step: &str, outcomes: &[Outcome]) -> Result<String, String> {
+    let came_about =
+        |outcome: &&Outcome| matches!(outcome.status, Status::Installed | Status::Healed);
+    match outcomes.iter().find(|outcome| !came_about(outcome)) {
+        None => Ok(step.to_owned()),
+        Some(other) => {
+            let problems = other.problems.iter().map(|(place, why)| match place.as_str() {
+                "all" => why.clone(),
+                place if why.starts_with(place) => why.clone(),
+                place => format!("{place}: {why}"),
+            });
+            Err(problems.collect::<Vec<_>>().join("; "))
+        }
+    }
+}
+
+/// A recorder that discards events, since a manual cluster has no history to check.
+struct Unrecorded(Instant);
+
+impl Record for Unrecorded {
+    fn record(&self, _: Draft) -> u64 {
+        0
+    }
+
+    fn now_ns(&self) -> u64 {
+        u64::try_from(self.0.elapsed().as_nanos()).unwrap_or(u64::MAX)
+    }
+}

@@ -1,0 +1,150 @@
+//! The holder process that keeps a cluster's namespaces alive, and the startup code shared with the
+//! Docker backend.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+
+use cluster::docker::Lifetime;
+use cluster::namespaces::sandbox;
+use cluster::probe::TopicSpec;
+use cluster::{Cluster, Status};
+use tracing::info;
+
+use super::control;
+use super::state::{ClusterState, Holder, NodeState};
+use crate::cli::ClusterUpArgs;
+use crate::plan::ClusterPlan;
+use crate::plan::system::BackendKind;
+use crate::process::console::Console;
+use crate::process::exit::{Exit, Failure};
+use crate::process::interrupt::Interrupts;
+use crate::run::{BringUp, bring_up, prepare, run_id};
+
+/// Starts a cluster in namespaces and keeps it running until a signal arrives.
+pub(super) fn hold(args: &ClusterUpArgs) -> Result<Exit, Failure> {
+    let plan = plan_by_hand(args)?;
+    let leave_terminal = || {
+        // Start a new session to outlive the terminal. This can fail if `hold` was started
+        // manually.
+        let _ = nix::unistd::setsid();
+        Ok(())
+    };
+    super::super::in_two_processes(BackendKind::Namespaces, leave_terminal, || async {
+        let interrupts = Interrupts::watch()?;
+        // On interruption, the started nodes die with the namespaces when this process exits.
+        let cluster = tokio::select! {
+            cluster = bring_up_by_hand(args, &plan, &args.dir, Lifetime::Driver) => cluster?,
+            () = interrupts.stopped() => return Err(Failure::unavailable("interrupted while the cluster came up")),
+        };
+        let holder = sandbox::outer_pid()
+            .and_then(|pid| Some(Holder { pid, start_ticks: sandbox::outer_start_ticks()? }));
+        write_state(&cluster, BackendKind::Namespaces, &args.dir, holder).await?;
+        tokio::select! {
+            () = interrupts.stopped() => {}
+            Err(failure) = control::obey(&cluster) => {
+                // The cluster remains usable without the control socket.
+                tracing::warn!("it takes no steps: {failure}");
+                interrupts.stopped().await;
+            }
+        }
+        info!("taken down by hand");
+        ClusterState::remove()?;
+        cluster.destroy().await?;
+        Ok(Exit::Valid)
+    })
+}
+
+/// Starts a cluster in Docker containers that outlive this process.
+pub(super) fn keep_in_docker(
+    args: &ClusterUpArgs,
+    plan: &ClusterPlan,
+    dir: &Path,
+) -> Result<(), Failure> {
+    super::super::runtime()?.block_on(async {
+        let cluster = bring_up_by_hand(args, plan, dir, Lifetime::Kept).await?;
+        write_state(&cluster, BackendKind::Docker, dir, None).await
+    })
+}
+
+/// Validates the flags of `up` and builds the cluster plan. Enables automatic topic creation by
+/// default, as interactive users expect.
+pub(super) fn plan_by_hand(args: &ClusterUpArgs) -> Result<ClusterPlan, Failure> {
+    let mut plan = ClusterPlan::from_args(&args.cluster)?;
+    topics(&args.topic, plan.brokers)?;
+    let on_first_use = "auto.create.topics.enable".to_owned();
+    plan.system_config.entry(on_first_use).or_insert_with(|| "true".to_owned());
+    Ok(plan)
+}
+
+/// Parses `NAME[:PARTITIONS]` arguments such as `orders:6`.
+fn topics(asked: &[String], brokers: u32) -> Result<Vec<TopicSpec>, Failure> {
+    let topic = |text: &String| {
+        let (name, partitions) = text.split_once(':').unwrap_or((text, "1"));
+        let partitions = partitions.parse().ok().filter(|partitions| *partitions > 0);
+        let partitions = partitions.ok_or_else(|| {
+            Failure::usage(format!("--topic {text}: write NAME:PARTITIONS, such as orders:6"))
+        })?;
+        Ok(TopicSpec {
+            name: name.to_owned(),
+            partitions,
+            replication_factor: i16::try_from(brokers.min(3)).unwrap_or(3),
+            config: BTreeMap::new(),
+        })
+    };
+    asked.iter().map(topic).collect()
+}
+
+async fn bring_up_by_hand(
+    args: &ClusterUpArgs,
+    plan: &ClusterPlan,
+    dir: &Path,
+    lifetime: Lifetime,
+) -> Result<Arc<Cluster>, Failure> {
+    // A failure here only loses log output.
+    let _ = Console::begin(&args.output, None);
+    let prepared = prepare(plan)?;
+    let mut made = None;
+    let topics = topics(&args.topic, plan.brokers)?;
+    let how = BringUp { plan, seed: args.seed, dir, topics: &topics, lifetime };
+    let up = bring_up(&how, prepared, |cluster| {
+        made = Some(Arc::clone(cluster));
+        Ok(())
+    })
+    .await;
+    match up {
+        Ok((cluster, _)) => Ok(cluster),
+        Err(failure) => {
+            if let Some(cluster) = made {
+                cluster.destroy().await?;
+            }
+            Err(failure)
+        }
+    }
+}
+
+async fn write_state(
+    cluster: &Cluster,
+    backend: BackendKind,
+    dir: &Path,
+    holder: Option<Holder>,
+) -> Result<(), Failure> {
+    let mut nodes = Vec::new();
+    for spec in cluster.nodes() {
+        let pid = match cluster.backend().status(spec.name).await? {
+            Status::Running { pid } | Status::Paused { pid } => Some(pid),
+            Status::NotStarted | Status::Exited { .. } => None,
+        };
+        nodes.push(NodeState { spec: spec.clone(), pid });
+    }
+    let system = cluster.system();
+    let state = ClusterState {
+        backend,
+        system: format!("{} {}", system.name(), system.version()),
+        run: run_id(dir),
+        holder,
+        bootstrap: cluster.bootstrap(),
+        nodes,
+    };
+    state.write().map_err(Failure::from)
+}

@@ -1,0 +1,110 @@
+//! `highwater cluster`: a cluster for manual testing.
+//!
+//! Namespaces need a live process, so `up` starts a holder (`hold`) in the background. With Docker,
+//! the engine keeps the containers running.
+
+mod control;
+mod exec;
+mod hold;
+mod state;
+mod status;
+mod up;
+
+use std::thread;
+use std::time::{Duration, Instant};
+
+use cluster::docker::{Engine, Sweep, remove_leftovers};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+
+use self::state::ClusterState;
+use crate::cli::ClusterCommand;
+use crate::process::console::{print, tell};
+use crate::process::exit::{Exit, Failure};
+
+/// Time allowed after SIGTERM for the holder to stop its cluster.
+const DOWN_LIMIT: Duration = Duration::from_secs(60);
+
+pub(super) fn dispatch(command: ClusterCommand) -> Result<Exit, Failure> {
+    match command {
+        ClusterCommand::Up(args) => up::up(&args),
+        ClusterCommand::Hold(args) => hold::hold(&args),
+        ClusterCommand::Status => status::status(),
+        ClusterCommand::Exec(args) => exec::exec(&args),
+        ClusterCommand::Down => down(),
+        ClusterCommand::Kill { nodes } => control::ask(&format!("kill {}", nodes.join(","))),
+        ClusterCommand::Pause { nodes } => control::ask(&format!("pause {}", nodes.join(","))),
+        ClusterCommand::Start { nodes } => control::ask(&format!("start {}", nodes.join(","))),
+        ClusterCommand::Resume { nodes } => control::ask(&format!("resume {}", nodes.join(","))),
+        ClusterCommand::Cut { nodes, from } => cut(&nodes, &from),
+        ClusterCommand::Heal => control::ask("heal"),
+        ClusterCommand::Step { words } => control::ask(&words.join(" ")),
+    }
+}
+
+/// Returns the state of the running cluster, or an error if there is none.
+fn current() -> Result<ClusterState, Failure> {
+    ClusterState::read()?.ok_or_else(|| {
+        Failure::unavailable("no cluster is up; `highwater cluster up` brings one up")
+    })
+}
+
+/// Disconnects `nodes` from `from`, or from all other nodes if `from` is empty.
+fn cut(nodes: &[String], from: &[String]) -> Result<Exit, Failure> {
+    let others = || {
+        let all = current()?.nodes.into_iter().map(|node| node.spec.name.to_string());
+        Ok::<Vec<String>, Failure>(all.filter(|node| !nodes.contains(node)).collect())
+    };
+    if let ([one, other], []) = (nodes, from) {
+        tell(&format!(
+            "{one} and {other} still reach each other; `highwater cluster cut {one} --from {other}` cuts the link between them"
+        ));
+    }
+    let from = if from.is_empty() { others()? } else { from.to_vec() };
+    control::ask(&format!("cut {} from {}", nodes.join(","), from.join(",")))
+}
+
+/// Stops the cluster and cleans up after killed runs.
+fn down() -> Result<Exit, Failure> {
+    let mut told = Vec::new();
+    if let Some(state) = ClusterState::read()? {
+        if let Some(holder) = state.holder {
+            end(holder)?;
+        }
+        told.push(format!("took down {} on {}", state.system, state.backend));
+    }
+    let swept = super::runtime()?.block_on(async {
+        // Without an engine there are no containers to remove.
+        let Ok(engine) = Engine::connect().await else {
+            return Ok(None);
+        };
+        remove_leftovers(&engine, Sweep::KeptToo).await.map(Some)
+    })?;
+    if let Some(removed) = swept.filter(|removed| !removed.is_empty()) {
+        let names = [removed.containers, removed.networks].concat();
+        told.push(format!("removed {}", names.join(", ")));
+    }
+    ClusterState::remove()?;
+    if told.is_empty() {
+        told.push("nothing was up, and nothing was left behind".into());
+    }
+    print(&told.join("\n"))?;
+    Ok(Exit::Valid)
+}
+
+fn end(holder: state::Holder) -> Result<(), Failure> {
+    let failed = |error: nix::Error| {
+        Failure::internal(format!("cannot signal the holder (pid {}): {error}", holder.pid))
+    };
+    let pid = Pid::from_raw(holder.pid);
+    kill(pid, Signal::SIGTERM).map_err(failed)?;
+    let begun = Instant::now();
+    while holder.is_alive() {
+        if begun.elapsed() > DOWN_LIMIT {
+            // The kernel removes everything in its namespaces.
+            kill(pid, Signal::SIGKILL).map_err(failed)?;
+        }
+        thread::sleep(Duration::from_millis(50));
+    }
+    Ok(())
+}

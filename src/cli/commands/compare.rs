@@ -1,0 +1,207 @@
+//! `highwater compare`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use checkers::Validity;
+use tracing::info;
+
+use super::runtime;
+use crate::campaign::comparison::{
+    Column, Comparison, Sample, compare as side_by_side, markdown, sample, text,
+};
+use crate::campaign::night::entries;
+use crate::campaign::{Job, Outcome, Timeout, run_one};
+use crate::cli::{CompareArgs, Format, GivenFlag, given_flags};
+use crate::plan::system::parse_system;
+use crate::plan::{Plan, fresh_seed};
+use crate::process::console::{Console, print};
+use crate::process::exit::{Exit, Failure};
+use crate::process::interrupt::Interrupts;
+use crate::run::store::{self, RunDir, can_store_in, write_json};
+
+/// Flags that are not passed on to the runs.
+const OWN: &[&str] = &[
+    "systems", "system", "seeds", "markdown", "seed", "name", "results", "format", "quiet",
+    "verbose",
+];
+
+/// Prints a comparison of stored runs, or of new runs of one plan on several systems.
+pub(super) fn compare(args: &CompareArgs) -> Result<Exit, Failure> {
+    let seed = args.test.seed.unwrap_or_else(fresh_seed);
+    if args.runs.is_empty() {
+        return run_and_compare(args, seed);
+    }
+    if args.runs.len() < 2 {
+        return Err(Failure::usage("one run alone has nothing to be compared with"));
+    }
+    let results = &args.test.results;
+    let nights: Vec<_> =
+        args.runs.iter().filter_map(|name| Some((name, night(results, name)?))).collect();
+    if nights.len() == args.runs.len() {
+        let nights = nights.into_iter().map(|(name, night)| (name.clone(), cells(name, &night)));
+        print(&by_cell(args, &nights.collect::<Vec<_>>(), seed)?)?;
+        return Ok(Exit::Valid);
+    }
+    let columns =
+        args.runs.iter().map(|run| stored(results, run)).collect::<Result<Vec<_>, _>>()?;
+    let comparison = side_by_side(&columns, seed);
+    told(args, &comparison).and_then(|told| print(&told))?;
+    Ok(Exit::Valid)
+}
+
+/// Compares nightlies per suite cell, because cells differ in system, faults and load.
+fn by_cell(
+    args: &CompareArgs,
+    nights: &[(String, BTreeMap<String, Column>)],
+    seed: u64,
+) -> Result<String, Failure> {
+    let all: BTreeSet<&String> = nights.iter().flat_map(|(_, cells)| cells.keys()).collect();
+    let of_cell = |cell: &String| -> Option<Vec<Column>> {
+        nights.iter().map(|(_, cells)| cells.get(cell).cloned()).collect()
+    };
+    let mut compared: BTreeMap<&String, Comparison> = BTreeMap::new();
+    let mut others: Vec<&str> = Vec::new();
+    for cell in all {
+        match of_cell(cell) {
+            Some(columns) => drop(compared.insert(cell, side_by_side(&columns, seed))),
+            None => others.push(cell),
+        }
+    }
+    if compared.is_empty() {
+        return Err(Failure::usage("these nights have no cell in common"));
+    }
+    if args.test.output.format == Format::Json {
+        return serde_json::to_string_pretty(&compared)
+            .map_err(|error| Failure::internal(error.to_string()));
+    }
+    let mut all = String::new();
+    for (cell, comparison) in compared {
+        let title =
+            if args.markdown { format!("\n## {cell}\n") } else { format!("\ncell {cell}\n") };
+        all.push_str(&title);
+        all.push_str(&told(args, &comparison)?);
+    }
+    if !others.is_empty() {
+        all.extend(["\nNot run in each night: ", &others.join(", "), "\n"]);
+    }
+    Ok(all)
+}
+
+fn run_and_compare(args: &CompareArgs, seed: u64) -> Result<Exit, Failure> {
+    let given = given_flags(std::env::args_os());
+    let flags = given.iter().filter(|flag| !OWN.contains(&flag.name.as_str()));
+    let words: Vec<String> = flags.flat_map(GivenFlag::words).collect();
+    for system in &args.systems {
+        parse_system(system)?;
+    }
+    let plan = Plan::from_args(&args.test)?;
+    can_store_in(&args.test.results)?;
+    let dir = RunDir::create_beside(
+        &args.test.results,
+        args.test.name.as_deref().unwrap_or("comparison"),
+    )?;
+    let console = Console::begin(&args.test.output, Some(dir.path()))
+        .map_err(|error| Failure::internal(format!("driver.log cannot be written: {error}")))?;
+    info!("seed {seed}; the runs are stored in {}", dir.path().display());
+    let timeout = Timeout::of_plan(&plan);
+    let columns = runtime()?.block_on(async {
+        let interrupts = Interrupts::watch()?;
+        let mut columns: Vec<Column> = args
+            .systems
+            .iter()
+            .map(|name| Column { name: name.clone(), samples: vec![] })
+            .collect();
+        // Alternate between the systems, so that changes in host load affect all of them.
+        for seed in (seed..).take(usize::from(args.seeds)) {
+            for column in &mut columns {
+                if interrupts.is_stopped() {
+                    return Ok::<_, Failure>(columns);
+                }
+                let own = [format!("--system={}", column.name), format!("--seed={seed}")];
+                let words: Vec<String> =
+                    std::iter::once("test".to_owned()).chain(words.clone()).chain(own).collect();
+                let folder = dir.path().join(format!("{}-{seed}", column.name.replace(':', "-")));
+                let record = run_one(&Job::new(words, folder, timeout), &interrupts).await?;
+                let failure = format!("{}: {}", column.name, record.last_line);
+                if record.outcome == Outcome::Unavailable {
+                    return Err(Failure::unavailable(failure));
+                }
+                let run = store::newest(&record.dir).ok_or_else(|| Failure::internal(failure))?;
+                let sample = sample(&run)?;
+                info!("{}, seed {seed}: {}", column.name, sample.verdict);
+                column.samples.push(sample);
+            }
+        }
+        Ok(columns)
+    })?;
+    let comparison = side_by_side(&columns, seed);
+    write_json(&dir.path().join("comparison.json"), &comparison)?;
+    let page = dir.path().join("comparison.md");
+    fs::write(&page, markdown(&comparison))
+        .map_err(|error| Failure::internal(format!("{}: {error}", page.display())))?;
+    console.print(&told(args, &comparison)?)?;
+    let samples = || columns.iter().flat_map(|column| &column.samples);
+    let has = |wanted: Validity| samples().any(|one| one.verdict == wanted.to_string());
+    Ok(if has(Validity::False) {
+        Exit::Invalid
+    } else if has(Validity::True) {
+        Exit::Valid
+    } else {
+        Exit::Unknown
+    })
+}
+
+fn told(args: &CompareArgs, comparison: &Comparison) -> Result<String, Failure> {
+    Ok(match args.test.output.format {
+        Format::Json => serde_json::to_string_pretty(comparison)
+            .map_err(|error| Failure::internal(error.to_string()))?,
+        Format::Human if args.markdown => markdown(comparison),
+        Format::Human => text(comparison),
+    })
+}
+
+/// Resolves `name` to a nightly's directory, if it refers to one.
+fn night(results: &Path, name: &str) -> Option<PathBuf> {
+    let places =
+        [Path::new(name).to_owned(), results.join(name), results.join(name).join("latest")];
+    places.into_iter().find(|night| night.join("night.json").exists())
+}
+
+/// Loads a stored nightly or a single run as a column with one sample per run.
+fn stored(results: &Path, text: &str) -> Result<Column, Failure> {
+    if let Some(night) = night(results, text) {
+        let samples = cells(text, &night).into_values().flat_map(|column| column.samples);
+        return Ok(Column { name: text.to_owned(), samples: samples.collect() });
+    }
+    let run = store::find(results, text).map_err(super::stored::bad_data)?;
+    Ok(Column { name: text.to_owned(), samples: vec![sample(&run)?] })
+}
+
+/// Groups a nightly's runs by suite cell.
+fn cells(name: &str, night: &Path) -> BTreeMap<String, Column> {
+    let samples = entries(night).into_iter().filter_map(|entry| {
+        let verdict = match entry.outcome {
+            Outcome::Passed => Validity::True,
+            Outcome::Failed => Validity::False,
+            Outcome::Unknown => Validity::Unknown,
+            Outcome::Unavailable => return None,
+        };
+        let sample = Sample {
+            seed: entry.seed,
+            verdict: verdict.to_string(),
+            anomalies: entry.anomalies,
+            figures: entry.figures?,
+        };
+        Some((entry.cell, sample))
+    });
+    let mut cells: BTreeMap<String, Column> = BTreeMap::new();
+    for (cell, sample) in samples {
+        let column = cells
+            .entry(cell)
+            .or_insert_with(|| Column { name: name.to_owned(), samples: Vec::new() });
+        column.samples.push(sample);
+    }
+    cells
+}

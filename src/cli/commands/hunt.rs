@@ -1,0 +1,75 @@
+//! `highwater hunt`.
+
+use std::time::Duration;
+
+use tracing::info;
+
+use super::runtime;
+use crate::campaign::hunt::{Hunt, hunt as search, text};
+use crate::campaign::{Timeout, default_jobs, run_flags};
+use crate::cli::{Format, GivenFlag, HuntArgs, given_flags};
+use crate::plan::fresh_seed;
+use crate::plan::swarm;
+use crate::plan::system::parse_system;
+use crate::process::console::Console;
+use crate::process::exit::{Exit, Failure};
+use crate::process::interrupt::Interrupts;
+use crate::run::store::{RunDir, can_store_in, write_json};
+
+/// Flags of a hunt that are not passed on to its runs.
+const OWN: &[&str] = &[
+    "budget", "jobs", "stop-at", "keep", "seed", "name", "results", "format", "quiet", "verbose",
+    "swarm",
+];
+
+/// Executes randomized runs concurrently until the time budget is spent.
+pub(super) fn hunt(args: &HuntArgs) -> Result<Exit, Failure> {
+    let given = given_flags(std::env::args_os());
+    let passed_on = given.into_iter().filter(|flag| !OWN.contains(&flag.name.as_str()));
+    let mut flags: Vec<GivenFlag> = passed_on.collect();
+    let (system, _) = parse_system(&args.test.cluster.system)?;
+    for (name, value) in run_flags(system) {
+        if !flags.iter().any(|flag| flag.name == name) {
+            flags.push(GivenFlag { name: name.to_owned(), values: vec![value.to_owned()] });
+        }
+    }
+    // Reject invalid flags before starting any run.
+    let run_plan = swarm::plan(&args.test, &flags)?;
+    let time_limit = Duration::from_millis(run_plan.time_limit_ms);
+    if args.budget < time_limit {
+        return Err(Failure::usage(format!(
+            "--budget {}: a run takes at least its --time-limit of {}",
+            humantime::format_duration(args.budget),
+            humantime::format_duration(time_limit)
+        )));
+    }
+    let seed = args.test.seed.unwrap_or_else(fresh_seed);
+    can_store_in(&args.test.results)?;
+    let dir =
+        RunDir::create_beside(&args.test.results, args.test.name.as_deref().unwrap_or("hunt"))?;
+    let console = Console::begin(&args.test.output, Some(dir.path()))
+        .map_err(|error| Failure::internal(format!("driver.log cannot be written: {error}")))?;
+    let command = ["test", "--swarm"].map(str::to_owned).into_iter();
+    let plan = Hunt {
+        seed,
+        budget: args.budget,
+        jobs: args.jobs.map_or(default_jobs(system), usize::from),
+        stop_at: args.stop_at.map(usize::from),
+        time_limit,
+        timeout: Timeout::of_plan(&run_plan),
+        args: command.chain(flags.iter().flat_map(GivenFlag::words)).collect(),
+        keep_bytes: args.keep,
+        results: dir.path().to_owned(),
+    };
+    info!("seed {seed}; up to {} runs at a time, stored in {}", plan.jobs, dir.path().display());
+    let findings = runtime()?.block_on(async {
+        let interrupts = Interrupts::watch()?;
+        search(&plan, &interrupts).await
+    })?;
+    write_json(&dir.path().join("hunt.json"), &findings)?;
+    match args.test.output.format {
+        Format::Json => super::stored::print_json(&findings)?,
+        Format::Human => console.print(&text(&findings))?,
+    }
+    Ok(findings.validity().into())
+}

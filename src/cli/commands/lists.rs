@@ -1,0 +1,71 @@
+//! `highwater nemeses` and `highwater workloads`.
+
+use std::fmt::Write as _;
+
+use nemesis::{FaultKind, Needs, PartitionKind, Target, Victims};
+
+use crate::plan::preflight;
+use crate::plan::system::SystemKind;
+use crate::process::console::print;
+use crate::process::exit::{Exit, Failure};
+
+/// Lists the faults and their availability on this host.
+pub(crate) fn nemeses() -> Result<Exit, Failure> {
+    let namespaces = availability(preflight::namespaces());
+    let mut text = String::new();
+    for kind in FaultKind::all() {
+        let fault = kind.spec();
+        let _ = writeln!(text, "{:<10} {}", fault.name, fault.sentence);
+        if kind.has_shape() {
+            let shapes: Vec<String> = PartitionKind::all().map(|shape| shape.to_string()).collect();
+            let _ = writeln!(text, "{:<10} shapes: {}", "", shapes.join(", "));
+        }
+        let can_be_had = |system| match fault.needs {
+            Needs::Nothing => Ok(()),
+            needs => namespaces.clone().and(availability(preflight::fitting(needs, system))),
+        };
+        if let Err(why) = can_be_had(SystemKind::Highwater) {
+            let _ = writeln!(text, "{:<10} NOT HERE: {why}", "");
+        } else if let Err(why) = can_be_had(SystemKind::Kafka) {
+            let _ = writeln!(text, "{:<10} NOT HERE with --system kafka: {why}", "");
+        }
+    }
+    let targets: Vec<String> = Target::USUAL.iter().map(ToString::to_string).collect();
+    let struck = FaultKind::scheduled().map(FaultKind::spec);
+    let struck = struck.filter(|fault| fault.victims != Victims::Nobody);
+    let struck: Vec<&str> = struck.map(|fault| fault.name).collect();
+    let _ = writeln!(text, "\ntargets of {}: {}", struck.join(", "), targets.join(", "));
+    text.push_str(&here(&namespaces));
+    print(&text)?;
+    Ok(Exit::Valid)
+}
+
+/// Converts a failed preflight check to its message.
+fn availability(can: Result<(), Failure>) -> Result<(), String> {
+    can.map_err(|why| why.to_string())
+}
+
+/// Lists the workloads and their availability on this host.
+pub(crate) fn workloads() -> Result<Exit, Failure> {
+    let mut text = String::new();
+    for workload in workloads::WORKLOADS {
+        let _ = writeln!(text, "{:<10} {}", workload.name, workload.summary);
+    }
+    text.push_str(&here(&availability(preflight::namespaces())));
+    print(&text)?;
+    Ok(Exit::Valid)
+}
+
+/// Formats the availability of each backend on this host.
+fn here(namespaces: &Result<(), String>) -> String {
+    let mut text = String::from("\nbackend    can it run here\n");
+    for (name, can) in [("namespaces", namespaces), ("docker", &availability(preflight::docker()))]
+    {
+        let availability = match can {
+            Ok(()) => "yes".to_owned(),
+            Err(why) => format!("no: {why}"),
+        };
+        let _ = writeln!(text, "{name:<10} {availability}");
+    }
+    text
+}

@@ -1,0 +1,111 @@
+//! Command implementations.
+
+mod bench;
+mod broker;
+mod cluster;
+mod compare;
+mod explain;
+mod histories;
+mod hunt;
+mod image;
+mod lists;
+mod nightly;
+mod packaging;
+mod prove;
+mod replay;
+mod report;
+mod scenario;
+mod serve;
+mod stored;
+mod test;
+
+use std::process::ExitStatus;
+
+use ::cluster::namespaces::sandbox;
+
+use crate::cli::{Cli, Command};
+use crate::plan::system::BackendKind;
+use crate::process::console::tell;
+use crate::process::exit::{Exit, Failure};
+
+/// Runs the selected command. On error, the [`Failure`] carries the exit code.
+pub(crate) fn dispatch(cli: Cli) -> Result<Exit, Failure> {
+    match cli.command {
+        Command::Test(args) => test::test(&args),
+        Command::Broker(args) => broker::broker(&args),
+        Command::Cluster(command) => cluster::dispatch(command),
+        Command::Image(command) => image::dispatch(&command),
+        Command::Prove(args) => prove::prove(&args),
+        Command::Hunt(args) => hunt::hunt(&args),
+        Command::Nightly(args) => nightly::nightly(&args),
+        Command::Compare(args) => compare::compare(&args),
+        Command::Report(args) => report::report(&args),
+        Command::Serve(args) => serve::serve(&args),
+        Command::Completions { shell } => packaging::completions(shell),
+        Command::Manual { dir } => packaging::manual(&dir),
+        Command::Scenario(command) => scenario::dispatch(&command),
+        Command::Bench(args) => bench::bench(&args),
+        Command::Nemeses => lists::nemeses(),
+        Command::Workloads => lists::workloads(),
+        Command::Check(args) => histories::check(&args),
+        Command::Import(args) => histories::import(&args),
+        Command::Export(args) => histories::export(&args),
+        Command::Replay(args) => replay::replay(&args),
+        Command::Shrink(args) => replay::shrink(&args),
+        Command::Explain(args) => explain::explain(&args),
+        Command::Runs(args) => stored::runs(&args),
+        Command::Show(args) => stored::show(&args),
+    }
+}
+
+/// Runs a command that needs a cluster.
+///
+/// With namespaces, this process first runs `outside` to download anything missing, because the
+/// sandbox has no external network. It then starts the program again in new namespaces, where
+/// `inside` runs, and returns that child's exit code. With Docker, only `inside` runs.
+fn in_two_processes<I>(
+    backend: BackendKind,
+    outside: impl FnOnce() -> Result<(), Failure>,
+    inside: impl FnOnce() -> I,
+) -> Result<Exit, Failure>
+where
+    I: Future<Output = Result<Exit, Failure>>,
+{
+    // Nodes inherit the raised limit.
+    if let Err(error) = ::broker::open_files::raise_limit() {
+        tell(&format!("the limit of open files cannot be raised: {error}"));
+    }
+    match backend {
+        BackendKind::Namespaces if sandbox::is_inside() => sandbox::settle_inside()?,
+        BackendKind::Namespaces => {
+            outside()?;
+            return sandbox::run_inside().map_err(Failure::from).and_then(exit_of);
+        }
+        BackendKind::Docker => crate::plan::preflight::docker()?,
+    }
+    runtime()?.block_on(inside())
+}
+
+fn exit_of(status: ExitStatus) -> Result<Exit, Failure> {
+    let exits = [
+        Exit::Valid,
+        Exit::Invalid,
+        Exit::Unknown,
+        Exit::Usage,
+        Exit::BadData,
+        Exit::Unavailable,
+        Exit::Internal,
+    ];
+    status.code().and_then(|code| exits.into_iter().find(|exit| *exit as i32 == code)).ok_or_else(
+        || Failure::internal(format!("the driver inside the namespaces ended: {status}")),
+    )
+}
+
+/// Builds the tokio runtime for a command.
+fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
+    tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(2)
+        .enable_all()
+        .build()
+        .map_err(|error| Failure::internal(format!("no threads can be started: {error}")))
+}

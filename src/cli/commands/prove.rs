@@ -1,0 +1,97 @@
+//! `highwater prove`.
+
+use std::fs;
+use std::path::Path;
+
+use cluster::no_such;
+use tracing::info;
+
+use crate::campaign::prove::{
+    Case, Proof, Settings, catalog, page, prove as put_to_the_proof, text,
+};
+use crate::cli::{Format, ProveArgs};
+use crate::plan::durations::millis;
+use crate::plan::fresh_seed;
+use crate::process::console::Console;
+use crate::process::exit::{Exit, Failure};
+use crate::process::interrupt::Interrupts;
+use crate::run::store::{RunDir, can_store_in, write_json};
+
+/// Enables each seeded bug and checks that the rig catches it.
+///
+/// Fails if the build has no seeded bugs, a bug name is unknown, or the rig itself fails.
+pub(super) fn prove(args: &ProveArgs) -> Result<Exit, Failure> {
+    let earlier = args.go_on.as_deref().map(read).transpose()?;
+    let cases = chosen(earlier.as_ref().map_or(&args.bugs, |proof| &proof.settings.bugs))?;
+    if !cfg!(feature = "seeded-bugs") {
+        return Err(Failure::usage(
+            "this build has no seeded bugs, as no release has; build one with \
+             `cargo build --release --features seeded-bugs`",
+        ));
+    }
+    can_store_in(&args.results)?;
+    crate::plan::preflight::namespaces()?;
+    let dir = RunDir::create_beside(&args.results, "proof")?;
+    let console = Console::begin(&args.output, Some(dir.path()))
+        .map_err(|error| Failure::internal(format!("driver.log cannot be written: {error}")))?;
+    let results = dir.path().to_owned();
+    let (settings, done) = if let Some(proof) = earlier {
+        (Settings { results, ..proof.settings }, proof.lines)
+    } else {
+        let settings = Settings {
+            bugs: cases.iter().map(|case| case.bug.to_owned()).collect(),
+            seed: args.seed.unwrap_or_else(fresh_seed),
+            budget_ms: millis("--budget", args.budget)?,
+            jobs: args.jobs,
+            black_box_only: args.black_box_only,
+            random: args.random,
+            results,
+        };
+        (settings, Vec::new())
+    };
+    info!("seed {}; the proof is stored in {}", settings.seed, dir.path().display());
+    let stored = dir.path().join("proof.json");
+    let summary = |line: &crate::campaign::prove::Line, proof: &Proof| {
+        let how = line.caught.as_ref().map(|catch| catch.anomalies.join(", "));
+        let otherwise = if line.cut_short { "interrupted" } else { "not caught" };
+        info!("{}: {}", line.bug, how.unwrap_or_else(|| otherwise.to_owned()));
+        // Save progress so that an interrupted proof can be resumed.
+        write_json(&stored, proof).map_err(Failure::from)
+    };
+    let proof = super::runtime()?.block_on(async {
+        let interrupts = Interrupts::watch()?;
+        put_to_the_proof(&cases, &settings, &done, &interrupts, summary).await
+    })?;
+    write_json(&stored, &proof)?;
+    for place in [Some(&dir.path().join("proof.md")), args.page.as_ref()].into_iter().flatten() {
+        // Keep the other mode's section.
+        let before = fs::read_to_string(place).unwrap_or_default();
+        fs::write(place, page(&before, &proof))
+            .map_err(|error| Failure::internal(format!("{}: {error}", place.display())))?;
+    }
+    match args.output.format {
+        Format::Json => super::stored::print_json(&proof)?,
+        Format::Human => console.print(&text(&proof))?,
+    }
+    Ok(proof.validity().into())
+}
+
+/// Loads a stored proof.
+fn read(path: &Path) -> Result<Proof, Failure> {
+    let wrong = |why: String| Failure::bad_data(format!("{}: {why}", path.display()));
+    let text = fs::read_to_string(path).map_err(|error| wrong(error.to_string()))?;
+    serde_json::from_str(&text).map_err(|error| wrong(format!("no proof: {error}")))
+}
+
+fn chosen(names: &[String]) -> Result<Vec<Case>, Failure> {
+    if names.is_empty() {
+        return Ok(catalog().collect());
+    }
+    let find = |name: &String| {
+        catalog().find(|case| case.bug == name).ok_or_else(|| {
+            let all = catalog().map(|case| case.bug);
+            Failure::usage(format!("--bugs: {}", no_such("bug", name, all)))
+        })
+    };
+    names.iter().map(find).collect()
+}

@@ -1,0 +1,32 @@
+//! `highwater serve`.
+
+use super::runtime;
+use crate::cli::ServeArgs;
+use crate::process::console::tell;
+use crate::process::exit::{Exit, Failure};
+use crate::process::interrupt::Interrupts;
+use crate::report::serve::{exposes, serve as show};
+
+/// Serves the results directory over HTTP until interrupted.
+///
+/// # Errors
+/// Fails if the directory does not exist or the address cannot be bound.
+pub(super) fn serve(args: &ServeArgs) -> Result<Exit, Failure> {
+    if !args.results.is_dir() {
+        return Err(Failure::usage(format!(
+            "--results: there is no folder {}; `highwater test` makes one",
+            args.results.display()
+        )));
+    }
+    if let Some(warning) = exposes(args.bind, &args.results) {
+        tell(&format!("warning: {warning}"));
+    }
+    runtime()?.block_on(async {
+        let interrupts = Interrupts::watch()?;
+        show(args.results.clone(), args.bind, &interrupts, |bind| {
+            tell(&format!("the store is at http://{bind}; Ctrl-C ends this"));
+        })
+        .await
+    })?;
+    Ok(Exit::Valid)
+}

@@ -1,0 +1,132 @@
+//! `highwater test`.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+use checkers::Validity;
+use cluster::kafka::java_for;
+use serde_json::Value as Json;
+use tracing::{info, warn};
+
+use crate::cli::{Format, GivenFlag, TestArgs, given_flags};
+use crate::plan::Plan;
+use crate::plan::swarm;
+use crate::plan::text::plan_text;
+use crate::process::console::{Console, print};
+use crate::process::exit::{Exit, Failure};
+use crate::process::interrupt::Interrupts;
+use crate::report::page::leave_page;
+use crate::report::terminal::run_report;
+use crate::run::store::{RunDir, TestFile, can_store_in};
+use crate::run::{Ended, Prepared, PreparedSystem, prepare, run_test};
+
+/// Builds the plan, runs the test and returns the exit code for its verdict.
+pub(crate) fn test(args: &TestArgs) -> Result<Exit, Failure> {
+    let plan = match &args.plan {
+        Some(path) => stored_plan(path, &given_flags(std::env::args_os()))?,
+        None if args.swarm => swarm::plan(args, &given_flags(std::env::args_os()))?,
+        None => Plan::from_args(args)?,
+    };
+    if args.print_plan {
+        return print_plan(args, &plan);
+    }
+    can_store_in(&args.results)?;
+    let cluster = plan.cluster.clone();
+    super::in_two_processes(cluster.backend, || prepare(&cluster).map(drop), || run(args, plan))
+}
+
+/// Flags that do not change the plan, and so can be combined with `--plan`.
+const BESIDE_A_PLAN: &[&str] = &["plan", "results", "print-plan", "format", "quiet", "verbose"];
+
+fn stored_plan(path: &Path, given: &[GivenFlag]) -> Result<Plan, Failure> {
+    if let Some(other) = given.iter().find(|flag| !BESIDE_A_PLAN.contains(&flag.name.as_str())) {
+        return Err(Failure::usage(format!(
+            "--plan says all of the run; --{} cannot stand beside it",
+            other.name
+        )));
+    }
+    let wrong = |error: String| Failure::bad_data(format!("{}: {error}", path.display()));
+    let text = fs::read(path).map_err(|error| wrong(error.to_string()))?;
+    let mut json: Json = serde_json::from_slice(&text).map_err(|error| wrong(error.to_string()))?;
+    let plan = json.get_mut("plan").map(Json::take).unwrap_or(json);
+    serde_json::from_value(plan)
+        .map_err(|error| wrong(format!("this is no plan of a run: {error}")))
+}
+
+fn print_plan(args: &TestArgs, plan: &Plan) -> Result<Exit, Failure> {
+    match args.output.format {
+        Format::Json => super::stored::print_json(plan)?,
+        Format::Human => print(&plan_text(plan))?,
+    }
+    Ok(Exit::Valid)
+}
+
+async fn run(args: &TestArgs, plan: Plan) -> Result<Exit, Failure> {
+    let interrupts = Interrupts::watch()?;
+    let run_dir = RunDir::create(&args.results, &plan.name)?;
+    let ended = run_in(&run_dir, args, plan, &interrupts).await;
+    if ended.as_ref().is_err_and(|failure| failure.exit == Exit::Usage) {
+        run_dir.discard(&args.results);
+    }
+    ended
+}
+
+async fn run_in(
+    run_dir: &RunDir,
+    args: &TestArgs,
+    plan: Plan,
+    interrupts: &Interrupts,
+) -> Result<Exit, Failure> {
+    let console = Console::begin(&args.output, Some(run_dir.path()))
+        .map_err(|error| Failure::internal(format!("driver.log cannot be written: {error}")))?;
+    info!("seed {}; the run is stored in {}", plan.seed, run_dir.path().display());
+    let prepared = prepare(&plan.cluster)?;
+    let mut test = TestFile::begin(plan, versions(&prepared));
+    run_dir.write_test(&test)?;
+    let plan = test.plan.clone();
+    let ended =
+        Box::pin(run_test(&plan, prepared, run_dir, &mut test, &console, interrupts)).await?;
+    let Ended::Judged(verdict) = ended else {
+        warn!("no verdict; `highwater check {}` judges what there is", run_dir.path().display());
+        return Ok(Exit::Unknown);
+    };
+    run_dir.write_verdict(&verdict)?;
+    leave_page(run_dir, &verdict);
+    if !plan.keep_data && verdict.valid == Validity::True {
+        run_dir.remove_data();
+    }
+    match args.output.format {
+        Format::Json => super::stored::print_json(&*verdict)?,
+        Format::Human if args.output.quiet => console.print(&format!("{}", verdict.valid))?,
+        Format::Human => console.print(&run_report(run_dir, &test, &verdict, false))?,
+    }
+    Ok(verdict.valid.into())
+}
+
+/// Collects the known versions of the software involved in a run.
+pub(super) fn versions(prepared: &Prepared) -> BTreeMap<String, String> {
+    let mut versions = BTreeMap::from([
+        ("highwater".to_owned(), env!("CARGO_PKG_VERSION").to_owned()),
+        ("librdkafka".to_owned(), client::librdkafka_version()),
+    ]);
+    let kafka = matches!(prepared.system, PreparedSystem::Kafka(_));
+    if kafka {
+        versions.insert("kafka".to_owned(), prepared.system.version().to_owned());
+    }
+    if kafka
+        && prepared.image.is_none()
+        && let Ok((path, version)) = java_for()
+    {
+        versions.insert("java".to_owned(), format!("{version} ({})", path.display()));
+    }
+    if let Some(image) = &prepared.image {
+        versions.insert("image".to_owned(), image.reference());
+    }
+    if let Ok(kernel) = nix::sys::utsname::uname() {
+        let words = [kernel.sysname(), kernel.release(), kernel.machine()];
+        let words = words.map(|word| word.to_string_lossy().into_owned());
+        versions.insert("kernel".to_owned(), words.join(" "));
+    }
+    versions
+}

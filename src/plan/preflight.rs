@@ -1,0 +1,39 @@
+//! Checks host prerequisites before a run. Each error says what is missing and how to fix it.
+
+use cluster::can_have_disks;
+use cluster::kafka::can_have_clocks;
+use cluster::namespaces::sandbox;
+use nemesis::Needs;
+
+use crate::plan::system::SystemKind;
+use crate::process::exit::Failure;
+
+/// Checks that the namespaces backend is available.
+pub(crate) fn namespaces() -> Result<(), Failure> {
+    if sandbox::is_inside() {
+        return Ok(());
+    }
+    sandbox::probe().map_err(Failure::from)
+}
+
+/// Checks that this host can provide `needs` for nodes of `system`. Assumes that the namespaces
+/// backend is available.
+pub(crate) fn fitting(needs: Needs, system: SystemKind) -> Result<(), Failure> {
+    match needs {
+        Needs::Clocks if system == SystemKind::Kafka => can_have_clocks().map_err(Failure::from),
+        Needs::Nothing | Needs::Namespaces | Needs::Relays | Needs::FileCalls | Needs::Clocks => {
+            Ok(())
+        }
+        Needs::Disks => can_have_disks(false).map_err(Failure::from),
+        Needs::SlowDisks => can_have_disks(true).map_err(Failure::from),
+    }
+}
+
+/// Checks that the Docker backend is available.
+pub(crate) fn docker() -> Result<(), Failure> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(|error| Failure::internal(format!("no runtime: {error}")))?;
+    runtime.block_on(cluster::docker::preflight()).map(drop).map_err(Failure::from)
+}

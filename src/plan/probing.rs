@@ -1,0 +1,96 @@
+//! Replica probes: their flags, their part of the plan and their history events.
+
+use std::time::Duration;
+
+use clap::Args;
+use cluster::NodeSpec;
+use cluster::probe::Replica;
+use history::{Draft, PROBE, ProbeValue, Process};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use crate::plan::durations::millis_or_zero;
+use crate::process::exit::Failure;
+
+/// Replica probe options.
+#[derive(Debug, Args)]
+pub(crate) struct ProbingArgs {
+    /// Interval between replica state probes.
+    ///
+    /// The replica state checkers depend on these probes. Use 0s to disable them. Defaults to 1s,
+    /// or 500ms in scenarios.
+    #[arg(long, value_name = "TIME", value_parser = crate::plan::durations::duration, help_heading = "Run")]
+    pub(crate) probe_interval: Option<Duration>,
+    /// Maximum random variation of the probe interval.
+    ///
+    /// Keeps probes from synchronizing with broker timers.
+    #[arg(long, default_value_t = half(), value_name = "PERCENT", value_parser = clap::value_parser!(u8).range(0..=100), help_heading = "Run")]
+    pub(crate) probe_jitter: u8,
+}
+
+/// The probe timing of a run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Probing {
+    /// Mean interval between probes of a node. 0 disables probing.
+    #[serde(default, rename = "probe_interval_ms")]
+    pub(crate) interval_ms: u64,
+    /// Maximum deviation from the mean interval.
+    #[serde(default = "half", rename = "probe_jitter_percent")]
+    pub(crate) jitter_percent: u8,
+}
+
+const fn half() -> u8 {
+    50
+}
+
+impl Probing {
+    /// Validates the flags. `usual` is the default interval.
+    pub(crate) fn from_args(args: &ProbingArgs, usual: Duration) -> Result<Self, Failure> {
+        let interval = args.probe_interval.unwrap_or(usual);
+        Ok(Self {
+            interval_ms: millis_or_zero("--probe-interval", interval)?,
+            jitter_percent: args.probe_jitter,
+        })
+    }
+
+    /// Returns a jittered interval, given a random `chance` between 0 and 1.
+    pub(crate) fn next(&self, chance: f64) -> Duration {
+        let jitter = f64::from(self.jitter_percent) / 100.0;
+        Duration::from_millis(self.interval_ms).mul_f64(1.0 - jitter + 2.0 * jitter * chance)
+    }
+}
+
+/// Converts a replica's reported state to a `probe` event. `asked_ns` is the time of the request.
+pub(crate) fn seen(node: &NodeSpec, asked_ns: u64, replica: Replica) -> Draft {
+    let value = ProbeValue {
+        node: node.name.to_string(),
+        id: i32::try_from(node.name.id()).unwrap_or(i32::MAX),
+        key: replica.key,
+        topic_id: replica.topic_id,
+        asked_ns,
+        leads: replica.role == "leader",
+        state: replica.state,
+        epochs: replica.epochs.iter().map(|epoch| (epoch.epoch, epoch.start)).collect(),
+    };
+    Draft::note(Process::Observer, PROBE, json!(value))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn intervals_stay_within_the_jitter() {
+        let probing = Probing { interval_ms: 1_000, jitter_percent: 20 };
+        let ms = |chance| probing.next(chance).as_millis();
+        assert_eq!((ms(0.0), ms(0.5), ms(1.0)), (800, 1_000, 1_200));
+        let steady = Probing { jitter_percent: 0, ..probing };
+        assert_eq!(steady.next(0.9), Duration::from_secs(1));
+    }
+
+    #[test]
+    fn stored_plan_without_jitter_gets_the_default() {
+        let of_before: Probing = serde_json::from_str(r#"{"probe_interval_ms":500}"#).unwrap();
+        assert_eq!(of_before, Probing { interval_ms: 500, jitter_percent: 50 });
+    }
+}

@@ -1,0 +1,580 @@
+//! Randomizes a run's configs, clients and faults from its seed (swarm testing, Groce et al. 2012).
+//!
+//! The choices are flags of `highwater test`, so a run can be repeated and modified without
+//! `--swarm`. Each option keeps its default in many runs, because enabling everything at once hides
+//! bugs. No generated combination permits data loss.
+
+mod timeouts;
+
+use std::collections::BTreeSet;
+
+use clap::Parser as _;
+use nemesis::FaultKind;
+use rand::RngExt as _;
+use rand::seq::IndexedRandom as _;
+use workloads::rng::{Stream, stream};
+
+use self::timeouts::{NEW_GROUPS, SHORT_SESSIONS, SHORT_TIMEOUTS, SHORT_TIMEOUTS_OF_JVMS};
+use crate::cli::{Cli, Command, GivenFlag, TestArgs};
+use crate::plan::fault_schedule::LIMIT_FETCHES;
+use crate::plan::system::SystemKind;
+use crate::plan::{ClusterPlan, Plan, all_faults, fresh_seed};
+use crate::process::exit::Failure;
+
+/// Builds a randomized plan. The flags in `given` take precedence.
+///
+/// # Errors
+/// Fails if the given flags are invalid, alone or in combination with the generated ones.
+pub(crate) fn plan(args: &TestArgs, given: &[GivenFlag]) -> Result<Plan, Failure> {
+    let seed = args.seed.unwrap_or_else(fresh_seed);
+    let cluster = ClusterPlan::from_args(&args.cluster)?;
+    let brokers = given.iter().any(|flag| flag.name == "brokers").then_some(cluster.brokers);
+    let ground = Ground { system: cluster.system, brokers, faults: all_faults(&cluster).0 };
+    let drawn = draw(seed, &ground, given);
+    let mut plan = Plan::from_args(&together(&drawn, given)?)?;
+    plan.seed = seed;
+    plan.drawn = drawn.iter().flat_map(GivenFlag::words).collect();
+    Ok(plan)
+}
+
+/// Parses the generated and the given flags as one command line.
+fn together(drawn: &[GivenFlag], given: &[GivenFlag]) -> Result<TestArgs, Failure> {
+    let words = drawn.iter().chain(given).flat_map(GivenFlag::words);
+    let line = ["highwater", "test"].map(str::to_owned).into_iter().chain(words);
+    match Cli::try_parse_from(line).map(|cli| cli.command) {
+        Ok(Command::Test(args)) => Ok(*args),
+        Ok(_) => Err(Failure::internal("what was drawn is no `highwater test`")),
+        Err(error) => Err(Failure::internal(format!("what was drawn cannot be read: {error}"))),
+    }
+}
+
+/// The inputs to randomization other than the seed.
+#[derive(Clone, Debug)]
+pub(crate) struct Ground {
+    pub(crate) system: SystemKind,
+    /// The broker count, if set explicitly.
+    pub(crate) brokers: Option<u32>,
+    /// Faults available on this host.
+    pub(crate) faults: Vec<FaultKind>,
+}
+
+/// A flag or config name and its candidate values.
+type Choice = (&'static str, &'static [&'static str]);
+
+/// Flags that are randomized for every system.
+const CHOICES: &[Choice] = &[
+    ("controllers", &["3"]),
+    ("partitions", &["1", "2", "8"]),
+    ("topics", &["orders", "a,b,c"]),
+    ("producers", &["1", "4"]),
+    ("pipelined-producers", &["1", "2"]),
+    ("linger", &["0ms", "1ms", "30ms", "100ms"]),
+    ("delivery-timeout", &["5s", "10s"]),
+    ("compression", &["gzip", "snappy", "lz4"]),
+    ("consumer-mode", &["assign", "subscribe"]),
+    ("reassign-every", &["0s", "2s"]),
+    ("crash-every", &["0s", "4s"]),
+    ("target", &["leader", "followers", "n2", "all", "majority", "controller"]),
+];
+
+/// Probability of `--extra-topics`, whose checks no other workload covers.
+const EXTRA_TOPICS: f64 = 0.7;
+
+/// Weighted choices for `--nemesis-rhythm`. Incidents find the most bugs, and the other patterns
+/// find unanticipated ones.
+const RHYTHMS: &[&str] = &[
+    "incidents",
+    "incidents",
+    "incidents",
+    "incidents",
+    "incidents",
+    "incidents",
+    "bursts",
+    "steady",
+];
+
+/// The faults that incidents rely on most.
+const OF_INCIDENTS: &[&str] = &["kill", "stop", "partition", "intercept", "impair", "reassign"];
+
+/// Record value sizes, each with a rate that is low enough for several concurrent runs.
+const SIZES: &[(&str, &str)] =
+    &[("100", "500"), ("1000", "300"), ("20000", "80"), ("200000", "15")];
+
+/// Topic configs for both systems.
+const OF_TOPICS: &[Choice] = &[
+    ("min.insync.replicas", &["1", "1", "3"]),
+    ("index.interval.bytes", &["0", "100"]),
+    ("segment.ms", &["500", "2000"]),
+    ("compression.type", &["lz4", "gzip", "snappy", "uncompressed"]),
+    ("message.timestamp.type", &["LogAppendTime"]),
+    ("flush.messages", &["1"]),
+];
+
+/// Topic configs for the in-repo broker only. Kafka rejects values this small.
+const OF_SMALL_TOPICS: &[Choice] = &[("segment.bytes", &["1000", "5000", "100000"])];
+
+/// Broker configs for both systems.
+const OF_NODES: &[Choice] = &[
+    ("replica.fetch.max.bytes", &["1000", "50000"]),
+    ("replica.fetch.response.max.bytes", &["2000", "100000"]),
+    ("fetch.max.bytes", &["2000", "100000"]),
+    ("replica.fetch.wait.max.ms", &["10", "400"]),
+    ("num.io.threads", &["1", "8"]),
+    ("offsets.topic.num.partitions", &["1", "5"]),
+    ("replica.high.watermark.checkpoint.interval.ms", &["100"]),
+    ("log.flush.offset.checkpoint.interval.ms", &["200"]),
+];
+
+/// Broker configs for the in-repo broker only.
+const OF_OWN_NODES: &[Choice] = &[("leader.elections.per.pass", &["1"])];
+/// Disables ELR in half of the in-repo broker's runs, which changes how the last ISR member is
+/// handled.
+const NO_ELR: &str = "eligible.leader.replicas.enable=false";
+
+/// Snapshot intervals small enough for several metadata snapshots per run.
+const SNAPSHOTS_AFTER: [&str; 2] =
+    ["metadata.log.entries.between.snapshots=10", "metadata.log.entries.between.snapshots=40"];
+
+/// Defaults for incident runs, so that each partition gets a few writes between two steps.
+const OF_INCIDENT_RUNS: &[(&str, &str)] = &[("topics", "orders"), ("partitions", "2")];
+/// A low rate allows many concurrent runs: each write costs the cluster about 1 ms of CPU, and a
+/// large one several.
+const RATE_OF_INCIDENT_RUNS: &str = "100";
+const LARGEST_OF_INCIDENT_RUNS: u32 = 1000;
+
+/// Probability that an incident run tests in-sync followers on high-latency links. Such a run omits
+/// [`LIMIT_FETCHES`] and [`NOT_AFAR`], so that one small Fetch response holds all new data.
+const AFAR: f64 = 0.1;
+const NOT_AFAR: [&str; 3] = ["segment.ms", "replica.lag.time.max.ms", "preallocate"];
+const LAG_AFAR: &str = "replica.lag.time.max.ms=2000";
+
+const MIN_ISR: &str = "min.insync.replicas";
+
+/// Makes the broker fsync before it acknowledges a write.
+const SYNCED: &str = "log.durability=fsync";
+const SYNCED_BY_KAFKA: &str = "log.flush.interval.messages=1";
+
+/// Additional configs for both systems, covering full indexes and time-based behavior.
+const MORE: &[(&str, Choice)] = &[
+    ("topic-config", ("segment.index.bytes", &["100", "1000"])),
+    ("topic-config", ("segment.jitter.ms", &["300"])),
+    ("topic-config", ("flush.ms", &["100"])),
+    ("system-config", ("leader.imbalance.check.interval.seconds", &["1"])),
+    ("system-config", ("connections.max.idle.ms", &["3000"])),
+    ("system-config", ("replica.fetch.min.bytes", &["1000"])),
+    ("system-config", ("group.initial.rebalance.delay.ms", &["0", "300"])),
+];
+/// Segment preallocation for the in-repo broker. `segment.bytes` keeps the allocated files small.
+const PREALLOCATED: [&str; 2] = ["preallocate=true", "segment.bytes=100000"];
+
+/// Consumer configs.
+const OF_CONSUMERS: &[Choice] = &[
+    ("fetch.min.bytes", &["1", "100000"]),
+    ("fetch.wait.max.ms", &["5", "300"]),
+    ("fetch.message.max.bytes", &["1000", "30000"]),
+    ("check.crcs", &["true"]),
+];
+
+/// Generates the flags for `seed`, omitting those that `given` already sets.
+pub(crate) fn draw(seed: u64, ground: &Ground, given: &[GivenFlag]) -> Vec<GivenFlag> {
+    let mut draw = Draw { rng: stream(seed, "swarm"), drawn: Vec::new() };
+    let interval = *["1500ms", "2500ms", "4s"].choose(&mut draw.rng).unwrap_or(&"3s");
+    draw.flag("nemesis-interval", interval);
+    let brokers = *[3, 3, 4, 5].choose(&mut draw.rng).unwrap_or(&3);
+    if brokers != 3 {
+        draw.flag("brokers", &brokers.to_string());
+    }
+    draw.clients();
+    if draw.rng.random_bool(0.5)
+        && let Some((bytes, rate)) = SIZES.choose(&mut draw.rng)
+    {
+        draw.flag("value-bytes", bytes);
+        draw.flag("rate", rate);
+    }
+    let rhythm = *RHYTHMS.choose(&mut draw.rng).unwrap_or(&"steady");
+    if rhythm != "steady" {
+        draw.flag("nemesis-rhythm", rhythm);
+    }
+    let incidents = rhythm == "incidents";
+    if incidents {
+        draw.load_of_incidents();
+    }
+    let own = ground.system == SystemKind::Highwater;
+    for (share, settings) in if own { SHORT_TIMEOUTS } else { SHORT_TIMEOUTS_OF_JVMS } {
+        let is_drawn = draw.rng.random_bool(*share);
+        // Incidents wait until a dead broker is fenced.
+        if is_drawn || (incidents && settings[0].starts_with("broker.session")) {
+            draw.settings(settings);
+        }
+    }
+    for (flag, setting) in SHORT_SESSIONS.iter().filter(|_| own) {
+        draw.flag(flag, setting);
+    }
+    for (flag, choices, is_known) in [
+        ("topic-config", OF_TOPICS, true),
+        ("topic-config", OF_SMALL_TOPICS, own),
+        ("system-config", OF_NODES, true),
+        ("system-config", OF_OWN_NODES, own),
+        ("consumer-config", OF_CONSUMERS, true),
+    ] {
+        for choice in choices {
+            // Sample unsupported configs too, so that later choices do not depend on the system.
+            let before = draw.drawn.len();
+            draw.maybe(choice, Some(flag));
+            if !is_known {
+                draw.drawn.truncate(before);
+            }
+        }
+    }
+    draw.groups(seed, own);
+    draw.restart(seed, own);
+    draw.election(seed);
+    draw.comparison(seed, own);
+    draw.more(seed, own);
+    draw.afar(seed, incidents);
+    let faults = draw.faults(&ground.faults, if incidents { OF_INCIDENTS } else { &[] });
+    draw.power(seed, (own, incidents), &faults, given);
+    let mut drawn = draw.drawn;
+    if drawn.iter().any(is_large) {
+        // Each large record would roll a segment, which makes crash recovery slow.
+        drawn.retain(|flag| !flag.values.iter().any(|value| value.starts_with("segment.bytes=")));
+    }
+    drawn.retain(|flag| !is_given(flag, given));
+    if ground.brokers.is_some_and(|brokers| brokers < 3) {
+        drawn.retain(|flag| !flag.values.iter().any(|value| value == "min.insync.replicas=3"));
+    }
+    drawn
+}
+
+/// Returns true if the given faults, or else the generated ones, include `fault`.
+fn may_inject(fault: &str, drawn: &[String], given: &[GivenFlag]) -> bool {
+    let given = given.iter().find(|flag| flag.name == "nemesis").map(|flag| &flag.values);
+    let mut faults = given.map_or(drawn, Vec::as_slice).iter().flat_map(|value| value.split(','));
+    faults.any(|name| name == fault || name == "all")
+}
+
+/// Returns true if `flag` sets a record size that is too large for incident runs.
+fn is_large(flag: &GivenFlag) -> bool {
+    let large =
+        |bytes: &String| bytes.parse().is_ok_and(|bytes: u32| bytes > LARGEST_OF_INCIDENT_RUNS);
+    flag.name == "value-bytes" && flag.values.iter().any(large)
+}
+
+/// Returns true if `given` overrides `drawn`. Configs match by name, and `--nemesis-script`
+/// overrides all nemesis flags.
+fn is_given(drawn: &GivenFlag, given: &[GivenFlag]) -> bool {
+    let setting = |value: &String| value.split('=').next().map(str::to_owned);
+    let names: BTreeSet<_> = drawn.values.iter().map(setting).collect();
+    given.iter().any(|given| {
+        let of_nemesis = ["nemesis", "nemesis-interval", "nemesis-rhythm", "target", "partition"];
+        if given.name == "nemesis-script" && of_nemesis.contains(&drawn.name.as_str()) {
+            return true;
+        }
+        given.name == drawn.name
+            && (!drawn.name.ends_with("-config")
+                || given.values.iter().any(|value| names.contains(&setting(value))))
+    })
+}
+
+struct Draw {
+    rng: Stream,
+    drawn: Vec<GivenFlag>,
+}
+
+impl Draw {
+    fn flag(&mut self, name: &str, value: &str) {
+        self.drawn.push(GivenFlag { name: name.to_owned(), values: vec![value.to_owned()] });
+    }
+
+    fn has_setting(&self, name: &str) -> bool {
+        let mut values = self.drawn.iter().flat_map(|flag| &flag.values);
+        values.any(|value| value.split_once('=').is_some_and(|(known, _)| known == name))
+    }
+
+    /// Samples the options that apply to every run.
+    fn clients(&mut self) {
+        for choice in CHOICES {
+            self.maybe(choice, None);
+        }
+        if self.rng.random_bool(EXTRA_TOPICS) {
+            self.flag("extra-topics", "true");
+        }
+    }
+
+    /// Selects a light load of small records on few partitions.
+    fn load_of_incidents(&mut self) {
+        for (name, value) in OF_INCIDENT_RUNS {
+            if !self.drawn.iter().any(|flag| flag.name == *name) {
+                self.flag(name, value);
+            }
+        }
+        self.drawn.retain(|flag| flag.name != "rate" && !is_large(flag));
+        self.flag("rate", RATE_OF_INCIDENT_RUNS);
+    }
+
+    /// Configures some incident runs for high-latency followers.
+    fn afar(&mut self, seed: u64, incidents: bool) {
+        if !incidents || !stream(seed, "swarm, afar").random_bool(AFAR) {
+            return;
+        }
+        let is_in_the_way = |value: &String| {
+            let name = value.split('=').next().unwrap_or_default();
+            LIMIT_FETCHES.contains(&name) || NOT_AFAR.contains(&name)
+        };
+        self.drawn
+            .retain(|flag| flag.name != "extra-topics" && !flag.values.iter().any(is_in_the_way));
+        self.settings(&[LAG_AFAR]);
+    }
+
+    /// Samples `--final-restart` and frequent metadata snapshots, to test recovery of state that
+    /// exists only in a snapshot.
+    fn restart(&mut self, seed: u64, own: bool) {
+        let mut rng = stream(seed, "swarm, restart");
+        if rng.random_bool(0.6) && !self.is_refused_after_restart(own) {
+            self.flag("final-restart", "true");
+        }
+        if let Some(entries) = SNAPSHOTS_AFTER.choose(&mut rng).filter(|_| own)
+            && rng.random_bool(0.7)
+        {
+            self.settings(&[entries]);
+        }
+    }
+
+    /// Returns true for Kafka with pipelined producers, which it rejects after a full restart. See
+    /// `docs/findings.md`.
+    fn is_refused_after_restart(&self, own: bool) -> bool {
+        !own && self.drawn.iter().any(|flag| flag.name == "pipelined-producers")
+    }
+
+    /// Samples `--final-election`, which checks that returning leaders have the complete log.
+    fn election(&mut self, seed: u64) {
+        if stream(seed, "swarm, election").random_bool(0.5) {
+            self.flag("final-election", "true");
+        }
+    }
+
+    /// Samples `--compare-after-restart`, which reveals state that was never persisted.
+    fn comparison(&mut self, seed: u64, own: bool) {
+        if stream(seed, "swarm, comparison").random_bool(0.5) && !self.is_refused_after_restart(own)
+        {
+            self.flag("compare-after-restart", "true");
+        }
+    }
+
+    /// Samples more configs from separate random streams, so that existing seeds keep their other
+    /// choices.
+    fn more(&mut self, seed: u64, own: bool) {
+        if own && stream(seed, "swarm, eligible leader replicas").random_bool(0.5) {
+            self.settings(&[NO_ELR]);
+        }
+        let mut rng = stream(seed, "swarm, more settings");
+        for (flag, (name, values)) in MORE {
+            let (is_drawn, value) = (rng.random_bool(0.2), values.choose(&mut rng));
+            if let Some(value) = value.filter(|_| is_drawn && !self.has_setting(name)) {
+                self.flag(flag, &format!("{name}={value}"));
+            }
+        }
+        if rng.random_bool(0.2) && own && !self.has_setting("segment.bytes") {
+            for setting in PREALLOCATED {
+                self.flag("topic-config", setting);
+            }
+        }
+    }
+
+    /// Samples static membership and the group protocol. The in-repo broker does not support
+    /// KIP-848.
+    fn groups(&mut self, seed: u64, own: bool) {
+        let mut rng = stream(seed, "swarm, groups");
+        if rng.random_bool(0.5) {
+            self.flag("static-members", "false");
+        }
+        if rng.random_bool(0.3) && !own {
+            for (flag, setting) in NEW_GROUPS {
+                self.flag(flag, setting);
+            }
+        }
+    }
+
+    /// Keeps acknowledged writes durable under `power-off`, which discards the page cache. Also
+    /// enables fsync in some other runs.
+    fn power(
+        &mut self,
+        seed: u64,
+        (own, incidents): (bool, bool),
+        faults: &[String],
+        given: &[GivenFlag],
+    ) {
+        let is_worth_a_look = self.rng.random_bool(0.15);
+        let may_be_lost = may_inject("power-off", faults, given);
+        let moves = may_inject("reassign", faults, given);
+        if may_be_lost && own && !incidents && !moves && self.power_of_one(seed, given) {
+            return;
+        }
+        if may_be_lost || is_worth_a_look {
+            self.flag("system-config", if own { SYNCED } else { SYNCED_BY_KAFKA });
+        }
+    }
+
+    /// May confine all faults to one node, and returns true if it does. Another replica then has
+    /// every acknowledged record, so fsync can stay off. This produces torn logs, which synced runs
+    /// never have.
+    fn power_of_one(&mut self, seed: u64, given: &[GivenFlag]) -> bool {
+        let is_set = |flag: &GivenFlag| {
+            flag.name == "target" || flag.values.iter().any(|value| value.starts_with(MIN_ISR))
+        };
+        if given.iter().any(is_set) || !stream(seed, "swarm, power of one").random_bool(0.8) {
+            return false;
+        }
+        self.drawn.retain(|flag| !is_set(flag));
+        self.flag("target", "n2");
+        for flag in ["topic-config", "system-config"] {
+            self.flag(flag, &format!("{MIN_ISR}=2"));
+        }
+        true
+    }
+
+    /// Adds the broker configs that have not been chosen yet.
+    fn settings(&mut self, settings: &[&str]) {
+        for setting in settings {
+            if !self.has_setting(setting.split('=').next().unwrap_or_default()) {
+                self.flag("system-config", setting);
+            }
+        }
+    }
+
+    /// Picks one of the values or keeps the default. If `flag` is given, the choice is a config
+    /// that is passed with that flag.
+    fn maybe(&mut self, (name, values): &Choice, flag: Option<&str>) {
+        // There are many configs, so change only a few per run.
+        let share = if flag.is_some() { 0.25 } else { 0.4 };
+        let (is_drawn, value) = (self.rng.random_bool(share), values.choose(&mut self.rng));
+        let Some(value) = value.filter(|_| is_drawn) else { return };
+        match flag {
+            None => self.flag(name, value),
+            Some(flag) => self.flag(flag, &format!("{name}={value}")),
+        }
+    }
+
+    /// Samples a subset of the `possible` faults, with a higher probability for the `favoured`
+    /// ones.
+    fn faults(&mut self, possible: &[FaultKind], favoured: &[&str]) -> Vec<String> {
+        let share = *[0.2, 0.4, 0.7].choose(&mut self.rng).unwrap_or(&0.4);
+        let mut drawn = Vec::new();
+        // Iterate over the whole catalog, so that an unavailable fault does not shift the other
+        // choices.
+        for fault in FaultKind::scheduled() {
+            let name = fault.to_string();
+            let share = if favoured.contains(&name.as_str()) { 0.85 } else { share };
+            if self.rng.random_bool(share) && possible.contains(&fault) {
+                drawn.push(name);
+            }
+        }
+        if drawn.is_empty() {
+            drawn.push("kill".to_owned());
+        }
+        self.flag("nemesis", &drawn.join(","));
+        drawn
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn ground() -> Ground {
+        Ground {
+            system: SystemKind::Highwater,
+            brokers: None,
+            faults: FaultKind::scheduled().collect(),
+        }
+    }
+
+    fn words(flags: &[GivenFlag]) -> String {
+        flags.iter().flat_map(GivenFlag::words).collect::<Vec<_>>().join(" ")
+    }
+
+    #[test]
+    fn generated_flags_are_deterministic_and_vary_by_seed() {
+        assert_eq!(draw(7, &ground(), &[]), draw(7, &ground(), &[]));
+        let all: BTreeSet<String> =
+            (0..100).map(|seed| words(&draw(seed, &ground(), &[]))).collect();
+        assert!(all.len() > 95, "{}", all.len());
+    }
+
+    #[test]
+    fn generated_flags_always_form_a_valid_plan() {
+        for system in [SystemKind::Highwater, SystemKind::Kafka] {
+            for seed in 0..500 {
+                let drawn = draw(seed, &Ground { system, ..ground() }, &[]);
+                let args = together(&drawn, &[]).unwrap_or_else(|error| panic!("{error}"));
+                if let Err(error) = Plan::from_args(&args) {
+                    panic!("seed {seed}: {error}: {}", words(&drawn));
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn power_off_is_generated_only_with_fsync_or_a_single_target() {
+        for system in [SystemKind::Highwater, SystemKind::Kafka] {
+            let drawn =
+                (0..300).map(|seed| words(&draw(seed, &Ground { system, ..ground() }, &[])));
+            let (lost, _): (Vec<_>, Vec<_>) = drawn.partition(|drawn| drawn.contains("power-off"));
+            assert!(lost.len() > 50);
+            let synced =
+                |drawn: &&String| drawn.contains(SYNCED) || drawn.contains(SYNCED_BY_KAFKA);
+            let (synced, others): (Vec<_>, Vec<_>) = lost.iter().partition(synced);
+            assert!(synced.len() > 30);
+            assert_eq!(others.len() > 3, system == SystemKind::Highwater);
+            for drawn in others {
+                let faults = drawn.split(' ').find(|word| word.starts_with("--nemesis="));
+                assert!(faults.is_some_and(|faults| !faults.contains("reassign")), "{drawn}");
+                assert!(drawn.contains("--target=n2"), "{drawn}");
+                assert_eq!(drawn.matches("min.insync.replicas=2").count(), 2, "{drawn}");
+                assert_eq!(drawn.matches("min.insync.replicas").count(), 2, "{drawn}");
+            }
+        }
+    }
+
+    #[test]
+    fn given_power_off_with_reassignment_always_enables_fsync() {
+        for faults in ["reassign,power-off", "all"] {
+            let given = [GivenFlag { name: "nemesis".to_owned(), values: vec![faults.to_owned()] }];
+            for seed in 0..50 {
+                let drawn = words(&draw(seed, &ground(), &given));
+                assert!(drawn.contains(SYNCED), "seed {seed}: {drawn}");
+            }
+        }
+    }
+
+    #[test]
+    fn explicit_flags_are_not_randomized() {
+        let given = |name: &str, value: &str| GivenFlag {
+            name: name.to_owned(),
+            values: vec![value.to_owned()],
+        };
+        let mine = [given("linger", "5ms"), given("topic-config", "segment.bytes=9999")];
+        let script = [given("nemesis-script", "5s kill n1")];
+        for seed in 0..200 {
+            let drawn = words(&draw(seed, &ground(), &mine));
+            assert!(!drawn.contains("--linger") && !drawn.contains("segment.bytes"), "{drawn}");
+            let drawn = words(&draw(seed, &ground(), &script));
+            assert!(!drawn.contains("nemesis") && !drawn.contains("--target"), "{drawn}");
+        }
+    }
+
+    #[test]
+    fn all_choices_occur_and_kafka_gets_only_supported_configs() {
+        let kafka = Ground { system: SystemKind::Kafka, ..ground() };
+        let all: String = (0..300).map(|seed| words(&draw(seed, &kafka, &[]))).collect();
+        assert!(all.contains("nemesis-rhythm=incidents") && all.contains("nemesis-rhythm=bursts"));
+        for (name, values) in CHOICES.iter().chain(OF_TOPICS).chain(OF_NODES).chain(OF_CONSUMERS) {
+            for value in *values {
+                assert!(all.contains(&format!("{name}={value}")), "{name}={value}");
+            }
+        }
+        for (name, _) in OF_SMALL_TOPICS.iter().chain(OF_OWN_NODES) {
+            assert!(!all.contains(name), "{name}");
+        }
+    }
+}

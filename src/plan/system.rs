@@ -1,0 +1,183 @@
+//! Selects the system under test and the backend that runs its nodes.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use clap::ValueEnum;
+use cluster::kafka::Distribution;
+use cluster::no_such;
+use serde::{Deserialize, Serialize};
+
+use crate::process::exit::Failure;
+
+/// A system under test.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum SystemKind {
+    /// The in-repo broker, which is part of this executable.
+    Highwater,
+    /// Apache Kafka.
+    Kafka,
+}
+
+impl SystemKind {
+    pub(crate) const ALL: [Self; 2] = [Self::Highwater, Self::Kafka];
+
+    /// Returns the name used on the command line and in stored runs.
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Highwater => "highwater",
+            Self::Kafka => "kafka",
+        }
+    }
+}
+
+impl fmt::Display for SystemKind {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.pad(self.name())
+    }
+}
+
+/// The backend that runs the nodes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum BackendKind {
+    /// Processes in Linux namespaces; needs neither a daemon nor root.
+    #[default]
+    Namespaces,
+    /// Docker containers.
+    Docker,
+}
+
+impl fmt::Display for BackendKind {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.pad(match self {
+            Self::Namespaces => "namespaces",
+            Self::Docker => "docker",
+        })
+    }
+}
+
+/// Parses `highwater`, `kafka` or `kafka:4.1.1` into a system and its version.
+pub(crate) fn parse_system(text: &str) -> Result<(SystemKind, String), Failure> {
+    let (name, version) = match text.split_once(':') {
+        Some((name, version)) => (name, Some(version)),
+        None => (text, None),
+    };
+    let Some(system) = SystemKind::ALL.into_iter().find(|system| system.name() == name) else {
+        let names = ["highwater", "kafka", "kafka:VERSION"];
+        return Err(Failure::usage(no_such("system", name, names)));
+    };
+    let version = match (system, version) {
+        (SystemKind::Highwater, None) => env!("CARGO_PKG_VERSION"),
+        (SystemKind::Highwater, Some(_)) => {
+            return Err(Failure::usage(format!(
+                "--system {text}: the in-repo broker is this very program and has no other version"
+            )));
+        }
+        (SystemKind::Kafka, version) => version.unwrap_or(cluster::kafka::DEFAULT_VERSION),
+    };
+    let legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-');
+    if version.is_empty() || !version.chars().all(legal) {
+        return Err(Failure::usage(format!(
+            "--system {text}: `{version}` is not a version; write for example kafka:{}",
+            cluster::kafka::DEFAULT_VERSION
+        )));
+    }
+    Ok((system, version.to_owned()))
+}
+
+/// An unpacked Kafka distribution that a command may use instead of the Maven cache.
+#[derive(Clone, Debug)]
+pub(crate) enum KafkaHome {
+    /// From `--kafka-home`. A conflict with `kafka:VERSION` is an error.
+    Explicit(PathBuf),
+    /// From `KAFKA_HOME` or a stored run. `kafka:VERSION` takes precedence.
+    Inherited(PathBuf),
+}
+
+impl KafkaHome {
+    /// Returns `--kafka-home` if it was given, and `KAFKA_HOME` otherwise.
+    pub(crate) fn from_flag_or_env(flag: Option<&Path>) -> Option<Self> {
+        flag.map(|home| Self::Explicit(home.to_owned())).or_else(|| {
+            let home = std::env::var_os("KAFKA_HOME").filter(|home| !home.is_empty())?;
+            Some(Self::Inherited(home.into()))
+        })
+    }
+}
+
+/// The system and version that a command will run.
+#[derive(Debug)]
+pub(crate) struct SystemChoice {
+    pub(crate) system: SystemKind,
+    pub(crate) version: String,
+    /// The unpacked distribution to run, or `None` for the Maven cache.
+    pub(crate) kafka_home: Option<PathBuf>,
+}
+
+impl SystemChoice {
+    /// Parses a `--system` value and decides whether `home` provides it.
+    ///
+    /// # Errors
+    /// A usage failure if `text` is invalid or conflicts with `--kafka-home`.
+    pub(crate) fn resolve(text: &str, home: Option<KafkaHome>) -> Result<Self, Failure> {
+        let (system, version) = parse_system(text)?;
+        let Some(home) = home.filter(|_| system == SystemKind::Kafka) else {
+            return Ok(Self { system, version, kafka_home: None });
+        };
+        let (KafkaHome::Explicit(path) | KafkaHome::Inherited(path)) = &home;
+        let installed = Distribution::version_at(path);
+        let conflicts = text.contains(':') && installed.as_ref() != Some(&version);
+        match (home, installed) {
+            (KafkaHome::Inherited(_), _) if conflicts => {
+                Ok(Self { system, version, kafka_home: None })
+            }
+            (KafkaHome::Explicit(path), Some(installed)) if conflicts => {
+                Err(Failure::usage(format!(
+                    "{text} conflicts with --kafka-home {}, which contains Kafka {installed}",
+                    path.display()
+                )))
+            }
+            // A directory without Kafka is reported when the distribution is loaded.
+            (KafkaHome::Explicit(path) | KafkaHome::Inherited(path), installed) => {
+                Ok(Self { system, version: installed.unwrap_or(version), kafka_home: Some(path) })
+            }
+        }
+    }
+
+    /// Like [`Self::resolve`], but ignores `home` for containers, which run the jars of an image.
+    pub(crate) fn for_backend(
+        text: &str,
+        home: Option<KafkaHome>,
+        backend: BackendKind,
+    ) -> Result<Self, Failure> {
+        Self::resolve(text, home.filter(|_| backend != BackendKind::Docker))
+    }
+}
+
+/// Formats a `--system` value. This is the inverse of [`parse_system`].
+pub(crate) fn system_text(system: SystemKind, version: &str) -> String {
+    match system {
+        SystemKind::Highwater => system.to_string(),
+        SystemKind::Kafka => format!("{system}:{version}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::ValueEnum as _;
+
+    use super::*;
+
+    #[test]
+    fn command_line_names_match_serialized_names() {
+        for system in SystemKind::ALL {
+            assert_eq!(serde_json::to_string(&system).unwrap(), format!("\"{system}\""));
+            assert_eq!(parse_system(system.name()).unwrap().0, system);
+        }
+        for backend in BackendKind::value_variants() {
+            assert_eq!(serde_json::to_string(backend).unwrap(), format!("\"{backend}\""));
+            assert_eq!(BackendKind::from_str(&backend.to_string(), false), Ok(*backend));
+        }
+    }
+}

@@ -1,0 +1,341 @@
+//! Console output during a run: log lines and, on a terminal, a live progress panel below them.
+
+use std::fmt::Write as _;
+use std::fs::{File, OpenOptions};
+use std::io::{self, IsTerminal, Write};
+use std::path::Path;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use anstream::{AutoStream, ColorChoice};
+use client::LiveStats;
+use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
+use nemesis::ActiveFaults;
+use tokio::sync::watch;
+use tracing::info;
+use tracing::level_filters::LevelFilter;
+use tracing_subscriber::Layer as _;
+use tracing_subscriber::filter::Targets;
+use tracing_subscriber::fmt::MakeWriter;
+use tracing_subscriber::layer::SubscriberExt as _;
+use tracing_subscriber::util::SubscriberInitExt as _;
+
+use crate::cli::{Format, OutputArgs};
+use crate::process::exit::Failure;
+use crate::process::log_line::LogLine;
+
+/// Refresh interval of the panel.
+const REDRAW_EVERY: Duration = Duration::from_millis(250);
+/// Interval between progress lines when there is no panel.
+const LINE_EVERY: Duration = Duration::from_secs(5);
+/// Number of outstanding sends above which the backlog is abnormal and is shown.
+const MANY_WAIT: u64 = 100;
+/// Maximum number of lagging partitions that the panel lists.
+const LAGGING_SHOWN: usize = 3;
+
+/// Handle to the log output and the progress panel.
+#[derive(Clone, Debug)]
+pub(crate) struct Console {
+    panel: Option<MultiProgress>,
+    quiet: bool,
+    log: DriverLog,
+}
+
+/// Writer for `driver.log`. Discards output until a file is set.
+#[derive(Clone, Debug, Default)]
+struct DriverLog(Arc<Mutex<Option<File>>>);
+
+impl Write for DriverLog {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        match &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner) {
+            Some(file) => file.write(bytes),
+            None => Ok(bytes.len()),
+        }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl MakeWriter<'_> for DriverLog {
+    type Writer = Self;
+
+    fn make_writer(&self) -> Self {
+        self.clone()
+    }
+}
+
+/// The live state that the progress panel displays.
+#[derive(Clone, Debug)]
+pub(crate) struct Watched {
+    /// Operation counters.
+    pub(crate) live: Arc<LiveStats>,
+    pub(crate) faults: Arc<ActiveFaults>,
+    /// Name of the current phase.
+    pub(crate) phase: watch::Receiver<&'static str>,
+    /// Planned duration of the workload, if known.
+    pub(crate) limit: Option<Duration>,
+}
+
+impl Console {
+    /// Starts logging to standard error and, if `run_dir` is given, to its `driver.log`.
+    /// [`Console::log_into`] changes the file later.
+    pub(crate) fn begin(output: &OutputArgs, run_dir: Option<&Path>) -> io::Result<Self> {
+        let on_terminal = io::stderr().is_terminal();
+        let panel = (on_terminal && !output.quiet && output.format == Format::Human)
+            .then(|| MultiProgress::with_draw_target(ProgressDrawTarget::stderr_with_hz(10)));
+        let level = match (output.quiet, output.verbose) {
+            (true, _) => LevelFilter::ERROR,
+            (false, 0) => LevelFilter::INFO,
+            (false, 1) => LevelFilter::DEBUG,
+            (false, _) => LevelFilter::TRACE,
+        };
+        // librdkafka logs every lost connection, which is noise during fault injection.
+        let librdkafka = if output.verbose == 0 { LevelFilter::OFF } else { level };
+        let screen = tracing_subscriber::fmt::layer()
+            .with_writer(Above(panel.clone()))
+            .event_format(LogLine { begun: Instant::now() })
+            .with_ansi(has_colours(&io::stderr()))
+            .with_filter(targets(level).with_target("librdkafka", librdkafka));
+        let log = DriverLog::default();
+        let file = tracing_subscriber::fmt::layer()
+            .with_writer(log.clone())
+            .with_ansi(false)
+            .with_filter(targets(LevelFilter::DEBUG));
+        // A second call in one process (tests) keeps the first one's outputs.
+        let _ = tracing_subscriber::registry().with(screen).with(file).try_init();
+        let console = Self { panel, quiet: output.quiet, log };
+        if let Some(dir) = run_dir {
+            console.log_into(dir)?;
+        }
+        Ok(console)
+    }
+
+    /// Redirects the file log to `driver.log` in `dir`.
+    pub(crate) fn log_into(&self, dir: &Path) -> io::Result<()> {
+        let file = OpenOptions::new().create(true).append(true).open(dir.join("driver.log"))?;
+        *self.log.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(file);
+        Ok(())
+    }
+
+    /// Shows progress until dropped.
+    pub(crate) fn watch(&self, watched: Watched) -> Progress {
+        let panel = self.panel.clone();
+        let quiet = self.quiet;
+        let task = tokio::spawn(async move {
+            match panel {
+                Some(panel) => draw(&panel, &watched).await,
+                None if quiet => {}
+                None => tell_progress(&watched).await,
+            }
+        });
+        Progress { task, panel: self.panel.clone() }
+    }
+
+    /// Shows the latest `text` below the log until dropped. Does nothing without a terminal.
+    pub(crate) fn show(&self, mut text: watch::Receiver<String>) -> Progress {
+        let panel = self.panel.clone();
+        let task = tokio::spawn(async move {
+            let Some(panel) = panel else { return };
+            let bar = panel.add(ProgressBar::new_spinner());
+            if let Ok(style) = ProgressStyle::with_template("{msg}") {
+                bar.set_style(style);
+            }
+            while text.changed().await.is_ok() {
+                bar.set_message(text.borrow_and_update().clone());
+                bar.tick();
+            }
+        });
+        Progress { task, panel: self.panel.clone() }
+    }
+
+    /// Prints a result on standard output while the panel is suspended.
+    pub(crate) fn print(&self, text: &str) -> Result<(), Failure> {
+        match &self.panel {
+            Some(panel) => panel.suspend(|| print(text)),
+            None => print(text),
+        }
+    }
+}
+
+/// Returns true if `stream` is a terminal, subject to `NO_COLOR`, `CLICOLOR_FORCE` and `TERM`.
+fn has_colours(stream: &io::Stderr) -> bool {
+    AutoStream::choice(stream) != ColorChoice::Never
+}
+
+/// Prints a result on standard output.
+///
+/// # Errors
+/// Fails on write errors such as a full disk. A broken pipe is ignored.
+pub(crate) fn print(text: &str) -> Result<(), Failure> {
+    // Strip ANSI colors if the output does not support them.
+    let mut output = AutoStream::auto(io::stdout()).lock();
+    match writeln!(output, "{}", text.trim_end()).and_then(|()| output.flush()) {
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(Failure::internal(format!(
+            "the result cannot be written to standard output: {error}"
+        ))),
+        _ => Ok(()),
+    }
+}
+
+/// Prints a status message on standard error. Works before logging is initialized.
+pub(crate) fn tell(text: &str) {
+    let _ = writeln!(io::stderr().lock(), "highwater: {text}");
+}
+
+/// Guard that stops the progress display when dropped.
+#[derive(Debug)]
+pub(crate) struct Progress {
+    task: tokio::task::JoinHandle<()>,
+    panel: Option<MultiProgress>,
+}
+
+impl Drop for Progress {
+    fn drop(&mut self) {
+        self.task.abort();
+        if let Some(panel) = &self.panel {
+            let _ = panel.clear();
+        }
+    }
+}
+
+async fn draw(panel: &MultiProgress, watched: &Watched) {
+    let bar = panel.add(ProgressBar::new_spinner());
+    if let Ok(style) = ProgressStyle::with_template("{spinner} {msg}") {
+        bar.set_style(style);
+    }
+    let begun = Instant::now();
+    let mut rates = Rates::default();
+    let mut ticks = tokio::time::interval(REDRAW_EVERY);
+    loop {
+        ticks.tick().await;
+        bar.set_message(describe(watched, begun.elapsed(), &mut rates).join("\n  "));
+        bar.tick();
+    }
+}
+
+async fn tell_progress(watched: &Watched) {
+    let begun = Instant::now();
+    let mut rates = Rates::default();
+    let mut ticks = tokio::time::interval(LINE_EVERY);
+    ticks.tick().await;
+    loop {
+        ticks.tick().await;
+        info!("{}", describe(watched, begun.elapsed(), &mut rates).join("; "));
+    }
+}
+
+/// The previous counter sample, used to compute rates.
+#[derive(Debug, Default)]
+struct Rates {
+    at: Duration,
+    counts: [u64; 3],
+    shown: [f64; 3],
+}
+
+impl Rates {
+    fn update(&mut self, now: Duration, counts: [u64; 3]) -> [f64; 3] {
+        let passed = now.saturating_sub(self.at).as_secs_f64();
+        // Average over at least a second, so that the numbers do not flicker.
+        if passed >= 1.0 {
+            for (shown, (new, old)) in self.shown.iter_mut().zip(counts.iter().zip(self.counts)) {
+                *shown = new.saturating_sub(old) as f64 / passed;
+            }
+            self.at = now;
+            self.counts = counts;
+        }
+        self.shown
+    }
+}
+
+fn describe(watched: &Watched, elapsed: Duration, rates: &mut Rates) -> Vec<String> {
+    let live = &watched.live;
+    let sum = |pick: fn(&client::Counts) -> u64| pick(&live.send) + pick(&live.poll);
+    let counts = [
+        sum(|counts| counts.ok.load(Relaxed)),
+        sum(|counts| counts.fail.load(Relaxed)),
+        sum(|counts| counts.info.load(Relaxed)),
+    ];
+    let [ok, fail, info] = rates.update(elapsed, counts);
+    let phase = *watched.phase.borrow();
+    let seconds = elapsed.as_secs();
+    let mut told = match watched.limit.map(|limit| limit.as_secs()) {
+        Some(limit) if seconds <= limit => format!("{seconds} s of {limit} s"),
+        _ => format!("{phase}, {seconds} s"),
+    };
+    let _ = write!(told, ", {ok:.0} ok/s");
+    for (count, word) in [(fail, "failed"), (info, "unanswered")] {
+        if count >= 0.5 {
+            let _ = write!(told, ", {count:.0} {word}/s");
+        }
+    }
+    let waiting = live.outstanding.load(Relaxed);
+    if waiting > MANY_WAIT {
+        let _ = write!(told, "; {waiting} sends wait");
+    }
+    let mut lines = vec![told];
+    let faults = watched.faults.list();
+    if !faults.is_empty() {
+        lines.push(format!("faults: {}", faults.join(", ")));
+    }
+    let mut lags: Vec<(i64, String)> = live
+        .keys()
+        .iter()
+        .map(|key| {
+            let lag = key.acked_end.load(Relaxed) - key.read_end.load(Relaxed);
+            (lag, key.key.to_string())
+        })
+        .filter(|(lag, _)| *lag > 1000)
+        .collect();
+    lags.sort_by_key(|(lag, _)| std::cmp::Reverse(*lag));
+    if !lags.is_empty() {
+        let worst: Vec<String> =
+            lags.iter().take(LAGGING_SHOWN).map(|(lag, key)| format!("{key} by {lag}")).collect();
+        lines.push(format!("consumers behind on {} partitions: {}", lags.len(), worst.join(", ")));
+    }
+    lines
+}
+
+fn targets(level: LevelFilter) -> Targets {
+    // Other crates log only warnings and errors.
+    let ours = [
+        "highwater",
+        "checkers",
+        "client",
+        "cluster",
+        "nemesis",
+        "scenario",
+        "workloads",
+        "librdkafka",
+    ];
+    Targets::new()
+        .with_default(level.min(LevelFilter::WARN))
+        .with_targets(ours.map(|target| (target, level)))
+}
+
+/// Writes log lines to standard error, above the panel.
+#[derive(Clone, Debug)]
+struct Above(Option<MultiProgress>);
+
+impl Write for Above {
+    fn write(&mut self, buffer: &[u8]) -> io::Result<usize> {
+        match &self.0 {
+            Some(panel) => panel.suspend(|| io::stderr().write(buffer)),
+            None => io::stderr().write(buffer),
+        }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        io::stderr().flush()
+    }
+}
+
+impl<'a> MakeWriter<'a> for Above {
+    type Writer = Self;
+
+    fn make_writer(&'a self) -> Self::Writer {
+        self.clone()
+    }
+}

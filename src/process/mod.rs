@@ -1,0 +1,6 @@
+//! The driver's process interface: console output, signals and exit codes.
+
+pub(crate) mod console;
+pub(crate) mod exit;
+pub(crate) mod interrupt;
+pub(crate) mod log_line;

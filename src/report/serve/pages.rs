@@ -1,0 +1,218 @@
+//! HTML pages for browsing results. The templates escape all text from runs and users.
+
+use std::fmt::Write as _;
+use std::path::Path;
+
+use maud::{DOCTYPE, Markup, html};
+
+use super::rows::{CellInNight, Filter, Nights, RunRow, counts};
+use crate::campaign::Outcome;
+use crate::campaign::comparison::{Comparison, Row};
+
+const STYLE: &str = include_str!("site.css");
+
+fn page(title: &str, refresh: bool, body: &Markup) -> String {
+    html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                @if refresh { meta http-equiv="refresh" content="5"; }
+                title { (title) " - Highwater" }
+                style { (maud::PreEscaped(STYLE)) }
+            }
+            body {
+                nav { a href="/" { "Runs" } a href="/nights" { "Nights" } }
+                main { h1 { (title) } (body) }
+            }
+        }
+    }
+    .into_string()
+}
+
+/// Renders a page with a single message.
+pub(super) fn told(text: &str) -> String {
+    page("Nothing to show", false, &html! { p { (text) } })
+}
+
+/// Renders the filter form and the list of runs.
+pub(super) fn runs(rows: &[RunRow], filter: &Filter) -> String {
+    let fields = [
+        ("name", "Name", &filter.name),
+        ("system", "System", &filter.system),
+        ("fault", "Fault", &filter.fault),
+        ("anomaly", "Anomaly", &filter.anomaly),
+        ("seed", "Seed", &filter.seed),
+    ];
+    let body = html! {
+        form method="get" action="/" {
+            label { "Verdict "
+                select name="verdict" {
+                    @for (value, word) in [("", "any"), ("valid", "valid"), ("invalid", "invalid"), ("unknown", "unknown"), ("running", "running"), ("none", "none")] {
+                        option value=(value) selected[filter.verdict == value] { (word) }
+                    }
+                }
+            }
+            @for (name, label, value) in fields {
+                label { (label) " " input name=(name) value=(value) size="12"; }
+            }
+            button { "Filter" }
+        }
+        p.faint {
+            @for (verdict, count) in counts(rows) { span { (count) " " (verdict) } " " }
+            @if rows.is_empty() { "No run fits. `highwater test` stores one." }
+        }
+        form method="get" action="/compare" {
+            div.scroll { table {
+                thead { tr { th { span.hidden { "Compare" } } th { "Verdict" } th { "Run" } th { "System" } th { "Faults" } th { "Anomalies" } th.number { "Seed" } th.number { "Length" } } }
+                tbody {
+                    @for row in rows {
+                        tr {
+                            td { input type="checkbox" name="run" value=(row.run) aria-label=(format!("compare {}", row.run)); }
+                            td { (verdict(&row.verdict)) }
+                            td { a href=(address("run", &row.run)) { (row.run) } " " a.faint href=(address("file", &row.run)) { "files" } }
+                            td { (row.system) }
+                            td { (row.faults.join(", ")) }
+                            td { (row.anomalies.join(", ")) }
+                            td.number { (row.seed) }
+                            td.number { (row.seconds) " s" }
+                        }
+                    }
+                }
+            } }
+            @if rows.len() > 1 { button { "Compare what is ticked" } }
+        }
+    };
+    page("Runs", rows.iter().any(|row| row.verdict == "running"), &body)
+}
+
+/// Renders a verdict with a symbol, so that it does not depend on color alone.
+fn verdict(word: &str) -> Markup {
+    let sign = match word {
+        "valid" | "passed" => "\u{2713}",
+        "invalid" | "failed" => "\u{2717}",
+        "running" => "\u{25b6}",
+        _ => "?",
+    };
+    html! { span.verdict.(word) { (sign) " " (word) } }
+}
+
+/// Builds the URL of a stored path, percent-encoding each segment.
+fn address(view: &str, path: &str) -> String {
+    let mut address = format!("/{view}");
+    for part in path.split('/') {
+        address.push('/');
+        for byte in part.bytes() {
+            if byte.is_ascii_alphanumeric() || b".-_~".contains(&byte) {
+                address.push(char::from(byte));
+            } else {
+                let _ = write!(address, "%{byte:02X}");
+            }
+        }
+    }
+    address
+}
+
+/// Renders the grid of suite cells by nightly.
+pub(super) fn nights(nights: &Nights) -> String {
+    let body = html! {
+        @if nights.nights.is_empty() { p { "There is no night yet: `highwater nightly` runs one." } }
+        @else {
+            p.faint { "A framed cell failed and had not in the night before." }
+            div.scroll { table.grid {
+                thead { tr { th { "Cell" } @for night in &nights.nights { th { a href=(address("file", &format!("nightly/{night}"))) { (short(night)) } } } } }
+                tbody { @for row in &nights.cells { tr {
+                    th scope="row" { (row.cell) }
+                    @for one in &row.nights { td { (cell(one.as_ref())) } }
+                } } }
+            } }
+        }
+    };
+    page("Nights", false, &body)
+}
+
+fn cell(one: Option<&CellInNight>) -> Markup {
+    let Some(one) = one else { return html! {} };
+    let word = match one.outcome {
+        Outcome::Passed => "passed",
+        Outcome::Failed => "failed",
+        Outcome::Unknown => "unknown",
+        Outcome::Unavailable => "unavailable",
+    };
+    let what = format!("{word}, {} runs: {}", one.runs, one.anomalies.join(", "));
+    let view = if one.has_report { "run" } else { "file" };
+    html! { a.cell.(word).new[one.is_new] href=(address(view, &one.run)) title=(what) {
+        (verdict(word)) @if one.outcome == Outcome::Failed { br; small { (one.anomalies.join(", ")) } }
+    } }
+}
+
+/// Shortens a timestamp such as `20261220T190859.111Z` to `12-20 19:08`.
+fn short(stamp: &str) -> String {
+    match (stamp.get(4..6), stamp.get(6..8), stamp.get(9..11), stamp.get(11..13)) {
+        (Some(month), Some(day), Some(hour), Some(minute)) => {
+            format!("{month}-{day} {hour}:{minute}")
+        }
+        _ => stamp.to_owned(),
+    }
+}
+
+/// Renders a comparison of runs.
+pub(super) fn comparison(comparison: &Comparison) -> String {
+    let table = |title: &str, rows: &[Row], unit: &str| {
+        html! { div.scroll { table {
+            thead { tr { th { (title) } @for name in &comparison.columns { th.number { a href=(address("run", name)) { (name) } } } } }
+            tbody { @for row in rows { tr {
+                td { (row.name) }
+                @for value in &row.values { td.number { @match value { Some(value) => { (format!("{:.1}{unit}", value.median)) } None => "-" } } }
+            } } }
+        } } }
+    };
+    let body = html! {
+        (table("Behaviour", &comparison.behaviour, ""))
+        (table("Speed", &comparison.speed, " ms"))
+        p.faint { "Single runs: what differs by chance and what does not, `highwater compare --seeds 5` tells." }
+    };
+    page("Side by side", false, &body)
+}
+
+/// Renders a directory listing.
+pub(super) fn folder(path: &Path, names: &[String]) -> String {
+    let body =
+        html! { ul { @for name in names { li { a href=(relative(path, name)) { (name) } } } } };
+    page(&path.file_name().unwrap_or_default().to_string_lossy(), false, &body)
+}
+
+/// Returns the link to `name` relative to the directory's URL, which has no trailing slash.
+fn relative(path: &Path, name: &str) -> String {
+    let folder = path.file_name().unwrap_or_default().to_string_lossy();
+    address("x", &format!("{folder}/{name}")).trim_start_matches("/x/").to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn user_text_is_escaped_in_html_and_urls() {
+        let row = RunRow {
+            run: "a b/<x>\"?".to_owned(),
+            started_at: String::new(),
+            system: "<script>".to_owned(),
+            verdict: "valid".to_owned(),
+            anomalies: Vec::new(),
+            faults: Vec::new(),
+            seed: 1,
+            seconds: 2,
+        };
+        let page = runs(&[row], &Filter { name: "\"><b>".to_owned(), ..Filter::default() });
+        assert!(!page.contains("<script>") && !page.contains("<b>") && !page.contains("<x>"));
+        assert!(page.contains("/run/a%20b/%3Cx%3E%22%3F"), "{page}");
+    }
+
+    #[test]
+    fn nightly_timestamp_is_shortened_to_date_and_time() {
+        assert_eq!(short("20261220T190859.111Z"), "12-20 19:08");
+        assert_eq!(short("odd"), "odd");
+    }
+}

@@ -1,0 +1,320 @@
+//! Loads stored runs and nightlies as table rows.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::place::{Place, place};
+use crate::campaign::Outcome;
+use crate::campaign::comparison::{Column, Comparison, compare, sample};
+use crate::campaign::night::{Entry, entries};
+use crate::process::exit::Failure;
+use crate::run::store::{self, RunDir};
+
+/// A run counts as in progress if its history was modified within this time.
+const FRESH: Duration = Duration::from_secs(15);
+/// Maximum number of runs listed.
+const MOST_ROWS: usize = 500;
+/// Maximum number of nightlies, limited by the width of the grid.
+const MOST_NIGHTS: usize = 30;
+
+/// Query parameters of the run list. An empty field matches everything.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default)]
+pub(super) struct Filter {
+    pub(super) verdict: String,
+    pub(super) system: String,
+    pub(super) fault: String,
+    pub(super) anomaly: String,
+    pub(super) seed: String,
+    pub(super) name: String,
+}
+
+/// A stored run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(super) struct RunRow {
+    /// Path relative to the results directory.
+    pub(super) run: String,
+    pub(super) started_at: String,
+    pub(super) system: String,
+    /// `valid`, `invalid`, `unknown`, `running`, or `none`.
+    pub(super) verdict: String,
+    pub(super) anomalies: Vec<String>,
+    pub(super) faults: Vec<String>,
+    pub(super) seed: u64,
+    pub(super) seconds: u64,
+}
+
+impl RunRow {
+    fn fits(&self, filter: &Filter) -> bool {
+        let is = |wanted: &str, value: &str| {
+            wanted.is_empty() || value.to_lowercase().contains(&wanted.trim().to_lowercase())
+        };
+        let any = |wanted: &str, values: &[String]| {
+            wanted.is_empty() || values.iter().any(|value| is(wanted, value))
+        };
+        (filter.verdict.is_empty() || filter.verdict == self.verdict)
+            && is(&filter.system, &self.system)
+            && is(&filter.name, &self.run)
+            && any(&filter.fault, &self.faults)
+            && any(&filter.anomaly, &self.anomalies)
+            && (filter.seed.is_empty() || filter.seed.trim() == self.seed.to_string())
+    }
+}
+
+/// The grid of results by suite cell and nightly.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub(super) struct Nights {
+    /// Directory names, newest first.
+    pub(super) nights: Vec<String>,
+    pub(super) cells: Vec<CellRow>,
+}
+
+/// The results of one suite cell across nightlies.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(super) struct CellRow {
+    pub(super) cell: String,
+    /// One result per nightly, or `None` if the cell did not run.
+    pub(super) nights: Vec<Option<CellInNight>>,
+}
+
+/// The result of one suite cell in one nightly.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(super) struct CellInNight {
+    pub(super) outcome: Outcome,
+    pub(super) runs: usize,
+    pub(super) anomalies: Vec<String>,
+    /// The first run with this outcome, relative to the results directory.
+    pub(super) run: String,
+    /// True if that run has a `report.html`.
+    pub(super) has_report: bool,
+    /// True if the cell failed, but did not fail in the previous nightly that ran it.
+    pub(super) is_new: bool,
+}
+
+/// A reader of the results directory.
+pub(super) struct Rows {
+    store: PathBuf,
+    /// Cache of finished runs, which never change.
+    known: Mutex<HashMap<PathBuf, RunRow>>,
+}
+
+impl Rows {
+    pub(super) fn new(store: PathBuf) -> Self {
+        Self { store, known: Mutex::default() }
+    }
+
+    pub(super) fn place(&self, asked: &str) -> Option<Place> {
+        place(&self.store, asked)
+    }
+
+    /// Returns the runs that match `filter`, newest first.
+    pub(super) fn runs(&self, filter: &Filter) -> Result<Vec<RunRow>, Failure> {
+        let mut runs = store::list(&self.store)?;
+        runs.reverse();
+        let rows = runs.iter().filter_map(|run| self.row(run)).filter(|row| row.fits(filter));
+        Ok(rows.take(MOST_ROWS).collect())
+    }
+
+    fn row(&self, run: &RunDir) -> Option<RunRow> {
+        let known = || self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(row) = known().get(run.path()) {
+            return Some(row.clone());
+        }
+        let test = run.read_test().ok()?;
+        let verdict = run.read_verdict().ok().flatten();
+        let plan = &test.plan;
+        let word = match &verdict {
+            Some(verdict) => verdict.valid.to_string(),
+            None if is_going_on(run.path()) => "running".to_owned(),
+            None => "none".to_owned(),
+        };
+        let stats = verdict.as_ref().map(|verdict| &verdict.stats);
+        let faults: BTreeSet<String> = stats
+            .into_iter()
+            .flat_map(|stats| &stats.fault_windows)
+            .map(|window| window.fault.clone())
+            .collect();
+        let row = RunRow {
+            run: run.path().strip_prefix(&self.store).ok()?.display().to_string(),
+            started_at: test.started_at.clone(),
+            system: format!("{} {}", plan.cluster.system, plan.cluster.version),
+            verdict: word,
+            anomalies: verdict
+                .iter()
+                .flat_map(checkers::Verdict::broken)
+                .map(str::to_owned)
+                .collect(),
+            faults: faults.into_iter().collect(),
+            seed: plan.seed,
+            seconds: stats.map_or(0, |stats| stats.duration_ns / 1_000_000_000),
+        };
+        if verdict.is_some() {
+            known().insert(run.path().to_owned(), row.clone());
+        }
+        Some(row)
+    }
+
+    /// Builds the grid of the most recent nightlies.
+    pub(super) fn nights(&self) -> Nights {
+        let folder = self.store.join("nightly");
+        let mut names = names(&folder);
+        names.retain(|name| folder.join(name).join("night.json").exists() && name != "latest");
+        names.reverse();
+        names.truncate(MOST_NIGHTS);
+        let all: Vec<Vec<Entry>> = names.iter().map(|name| entries(&folder.join(name))).collect();
+        let mut nights = side_by_side(names, &all);
+        for one in nights.cells.iter_mut().flat_map(|row| &mut row.nights).flatten() {
+            // Link to the report in the nested run directory, if it was kept.
+            let inside = store::find(&self.store.join(&one.run), "latest");
+            let inside = inside.ok().filter(|run| run.path().join("report.html").exists());
+            let path =
+                inside.and_then(|run| Some(run.path().strip_prefix(&self.store).ok()?.to_owned()));
+            if let Some(path) = path {
+                one.run = path.display().to_string();
+                one.has_report = true;
+            }
+        }
+        nights
+    }
+
+    /// Compares `runs`, with one column per run.
+    pub(super) fn side_by_side(&self, runs: &[String]) -> Result<Comparison, Failure> {
+        let columns = runs.iter().map(|run| {
+            let place = self.place(run).filter(|place| place.path.join("test.json").exists());
+            let place = place.ok_or_else(|| Failure::bad_data(format!("there is no run {run}")))?;
+            let sample = sample(&RunDir::open(place.path))?;
+            Ok(Column { name: run.clone(), samples: vec![sample] })
+        });
+        let columns = columns.collect::<Result<Vec<_>, Failure>>()?;
+        Ok(compare(&columns, 0))
+    }
+}
+
+fn side_by_side(names: Vec<String>, all: &[Vec<Entry>]) -> Nights {
+    let cells: BTreeSet<&String> = all.iter().flatten().map(|entry| &entry.cell).collect();
+    let mut rows: Vec<CellRow> = cells
+        .into_iter()
+        .map(|cell| {
+            let mut nights: Vec<Option<CellInNight>> = all
+                .iter()
+                .zip(&names)
+                .map(|(entries, night)| in_night(cell, entries, night))
+                .collect();
+            for place in 0..nights.len() {
+                let failed = |one: Option<&Option<CellInNight>>| {
+                    one.and_then(Option::as_ref).map(|one| one.outcome == Outcome::Failed)
+                };
+                let before = nights[place + 1..].iter().find(|one| one.is_some());
+                let is_new =
+                    failed(nights.get(place)) == Some(true) && failed(before) != Some(true);
+                if let Some(one) = &mut nights[place] {
+                    one.is_new = is_new;
+                }
+            }
+            CellRow { cell: cell.clone(), nights }
+        })
+        .collect();
+    let failed_last = |row: &CellRow| {
+        let last = row.nights.first().and_then(Option::as_ref);
+        last.is_none_or(|last| last.outcome != Outcome::Failed)
+    };
+    rows.sort_by_key(failed_last);
+    Nights { nights: names, cells: rows }
+}
+
+fn in_night(cell: &str, entries: &[Entry], night: &str) -> Option<CellInNight> {
+    let runs: Vec<&Entry> = entries.iter().filter(|entry| entry.cell == cell).collect();
+    let worst = runs.iter().min_by_key(|entry| entry.precedence())?;
+    let failed = runs.iter().flat_map(|entry| &entry.anomalies).cloned();
+    Some(CellInNight {
+        outcome: worst.outcome,
+        runs: runs.len(),
+        anomalies: failed.collect::<BTreeSet<String>>().into_iter().collect(),
+        run: format!("nightly/{night}/{}", worst.evidence().display()),
+        has_report: false,
+        is_new: false,
+    })
+}
+
+/// Returns true if the run's history was modified recently.
+pub(super) fn is_going_on(run: &Path) -> bool {
+    let written = fs::metadata(run.join("history.jsonl")).and_then(|data| data.modified());
+    written.is_ok_and(|at| at.elapsed().is_ok_and(|age| age < FRESH))
+}
+
+/// Returns the sorted entry names of a directory.
+pub(super) fn names(folder: &Path) -> Vec<String> {
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    let names = entries.map(|entry| entry.file_name().to_string_lossy().into_owned());
+    names.collect::<BTreeSet<_>>().into_iter().collect()
+}
+
+/// Counts the runs per verdict.
+pub(super) fn counts(rows: &[RunRow]) -> BTreeMap<&str, usize> {
+    let mut counts = BTreeMap::new();
+    for row in rows {
+        *counts.entry(row.verdict.as_str()).or_default() += 1;
+    }
+    counts
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failure_is_marked_new_unless_the_previous_nightly_failed() {
+        let entry = Entry::example;
+        let (failed, passed) = (Outcome::Failed, Outcome::Passed);
+        let nights = [
+            vec![entry("a", passed), entry("b", failed), entry("c", failed)],
+            vec![entry("b", failed), entry("c", passed)],
+        ];
+        let nights = side_by_side(vec!["2".into(), "1".into()], &nights);
+        let told: Vec<(&str, Vec<Option<bool>>)> = nights
+            .cells
+            .iter()
+            .map(|row| {
+                (
+                    row.cell.as_str(),
+                    row.nights.iter().map(|one| Some(one.as_ref()?.is_new)).collect(),
+                )
+            })
+            .collect();
+        assert_eq!(
+            told,
+            [
+                ("b", vec![Some(false), Some(true)]),
+                ("c", vec![Some(true), Some(false)]),
+                ("a", vec![Some(false), None]),
+            ]
+        );
+    }
+
+    #[test]
+    fn filters_match_substrings_except_verdict_and_seed() {
+        let row = RunRow {
+            run: "kafka-queue/1".into(),
+            started_at: String::new(),
+            system: "kafka 4.4.0".into(),
+            verdict: "invalid".into(),
+            anomalies: vec!["lost-write".into()],
+            faults: vec!["kill".into()],
+            seed: 12,
+            seconds: 0,
+        };
+        let filter = |change: fn(&mut Filter)| {
+            let mut filter = Filter::default();
+            change(&mut filter);
+            row.fits(&filter)
+        };
+        assert!(filter(|_| {}) && filter(|f| f.anomaly = "LOST ".into()));
+        assert!(filter(|f| f.seed = "12".into()) && !filter(|f| f.seed = "1".into()));
+        assert!(!filter(|f| f.verdict = "valid".into()) && !filter(|f| f.fault = "pause".into()));
+    }
+}

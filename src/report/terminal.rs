@@ -1,0 +1,261 @@
+//! Formats a verdict for the terminal.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+
+use checkers::{
+    Anomaly, CheckerReport, Class, Example, FaultWindow, Latency, SHORTAGE, Stats, Validity,
+    Verdict,
+};
+use nemesis::FaultKind;
+use textwrap::{Options, fill};
+
+use crate::plan::text::drawn_text;
+use crate::report::anomaly_order::rank;
+use crate::report::history_lines::by_line;
+use crate::report::moment::moment;
+use crate::report::verdict_summary::summary_rows;
+use crate::run::store::{RunDir, TestFile, near};
+
+/// Default terminal width in columns.
+const WIDTH: usize = 80;
+/// Width of the column for a fault's name and target.
+const FAULT_WIDTH: usize = 30;
+/// Number of examples shown per anomaly; `verdict.json` has more.
+const EXAMPLES_SHOWN: usize = 2;
+
+/// Maximum number of reasons shown for one checker; `verdict.json` has all.
+const MAX_REASONS: usize = 8;
+
+/// Selects the examples to show for each anomaly.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Shown {
+    /// The first few, followed by this command or flag for showing the rest.
+    FirstOf(&'static str),
+    /// All stored examples.
+    All,
+}
+
+/// Formats the report of a stored run. Shows every example if `all` is set.
+pub(crate) fn run_report(run: &RunDir, test: &TestFile, verdict: &Verdict, all: bool) -> String {
+    let mut report = String::new();
+    let plan = &test.plan;
+    let _ = writeln!(
+        report,
+        "{} {} on {}, {} brokers{}, workload {}, seed {}",
+        plan.cluster.system,
+        test.versions.get(plan.cluster.system.name()).unwrap_or(&plan.cluster.version),
+        plan.cluster.backend,
+        plan.cluster.brokers,
+        match plan.cluster.controllers {
+            0 => String::new(),
+            count => format!(" + {count} controllers"),
+        },
+        plan.workload,
+        plan.seed
+    );
+    if !plan.nemesis.left_out.is_empty() {
+        let _ = writeln!(report, "{}", left_out(&plan.nemesis.left_out));
+    }
+    report.push_str(&drawn_text(&plan.drawn));
+    let shown = if all { Shown::All } else { Shown::FirstOf("highwater show --all") };
+    report.push_str(&verdict_report(verdict, shown));
+    let place = near(run.path());
+    let place = place.display();
+    let _ = writeln!(report, "\nfiles  {place}");
+    if run.path().join("report.html").exists() {
+        let _ = writeln!(report, "page   {place}/report.html");
+    }
+    if verdict.valid == Validity::False {
+        let _ = writeln!(report, "why    highwater explain {place}");
+    }
+    let _ = writeln!(report, "judge  highwater check {place}");
+    report
+}
+
+/// Formats the unavailable faults on one line, grouped by reason.
+fn left_out(faults: &BTreeMap<FaultKind, String>) -> String {
+    let mut by_reason: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for (fault, why) in faults {
+        by_reason.entry(why).or_default().push(fault.spec().name);
+    }
+    let groups = by_reason
+        .iter()
+        .map(|(why, names)| format!("{} ({})", names.join(", "), why.trim_end_matches('.')));
+    format!("faults left out: {}", groups.collect::<Vec<_>>().join("; "))
+}
+
+/// Formats a verdict without run metadata, as needed for a standalone history.
+pub(crate) fn verdict_report(verdict: &Verdict, shown: Shown) -> String {
+    let mut text = format!("\n{}\n", headline(verdict));
+    let open = verdict.checkers.iter().filter(|(_, result)| result.valid != Validity::True);
+    let (first, rest): (Vec<_>, Vec<_>) = open.partition(|(name, _)| *name == SHORTAGE);
+    let reasons = |checkers: Vec<(&String, &CheckerReport)>| -> String {
+        let told = |(name, result): (&String, &CheckerReport)| {
+            let told = |reason: &String| wrapped(&format!("{name}: {}", by_line(reason)), 2) + "\n";
+            let max = if shown == Shown::All { usize::MAX } else { MAX_REASONS };
+            let mut lines: String = result.reasons.iter().take(max).map(told).collect();
+            if let (Shown::FirstOf(rest), more @ 1..) =
+                (shown, result.reasons.len().saturating_sub(max))
+            {
+                let _ = writeln!(lines, "  {name}: {more} more: {rest}");
+            }
+            lines
+        };
+        checkers.into_iter().map(told).collect()
+    };
+    text.push_str(&reasons(first));
+    text.push('\n');
+    for (label, row) in summary_rows(verdict) {
+        let _ = writeln!(text, "  {label:<12} {row}");
+    }
+    let mut anomalies: Vec<_> = verdict.anomalies.iter().collect();
+    anomalies.sort_by_key(|(name, anomaly)| rank(name, anomaly));
+    for (name, anomaly) in anomalies {
+        text.push_str(&anomaly_report(name, anomaly, &verdict.stats.fault_windows, shown));
+    }
+    let rest = reasons(rest);
+    if !rest.is_empty() {
+        let _ = write!(text, "\n{rest}");
+    }
+    for warning in &verdict.stats.warnings {
+        let _ = writeln!(text, "{}", wrapped(&format!("warning: {warning}"), 2));
+    }
+    text.push_str(&stats_report(&verdict.stats));
+    text
+}
+
+/// Formats the headline with a colored verdict. Printing strips the color if it is unsupported.
+fn headline(verdict: &Verdict) -> String {
+    let (colour, word) = match verdict.valid {
+        Validity::True => (32, "VALID"),
+        Validity::False => (31, "INVALID"),
+        Validity::Unknown => (33, "UNKNOWN"),
+    };
+    format!("\x1b[1;{colour}m{word}\x1b[0m: {}", verdict.headline())
+}
+
+/// Wraps `text` to [`WIDTH`] columns, indented by `indent` spaces.
+fn wrapped(text: &str, indent: usize) -> String {
+    let blanks = " ".repeat(indent);
+    let options = Options::new(WIDTH).initial_indent(&blanks).subsequent_indent(&blanks);
+    fill(text, options.break_words(false))
+}
+
+fn anomaly_report(name: &str, anomaly: &Anomaly, faults: &[FaultWindow], shown: Shown) -> String {
+    let class = anomaly.class.unwrap_or_else(|| Class::of(name));
+    let label = match anomaly.valid {
+        Validity::True => "allowed",
+        Validity::False => class.name(),
+        Validity::Unknown => "inconclusive",
+    };
+    let mut text = format!("\n  {name} x {} ({label})\n", anomaly.count);
+    // By default, show only the count of an allowed anomaly.
+    let most = match shown {
+        Shown::All => anomaly.examples.len(),
+        Shown::FirstOf(_) if anomaly.valid == Validity::True => 0,
+        Shown::FirstOf(_) => EXAMPLES_SHOWN,
+    };
+    for example in anomaly.examples.iter().take(most) {
+        let _ = writeln!(text, "{}", wrapped(&example_line(example, faults), 4));
+    }
+    if let Shown::FirstOf(rest) = shown
+        && most > 0
+        && anomaly.examples.len() > most
+    {
+        let _ = writeln!(text, "    {} more: {rest}", anomaly.examples.len() - most);
+    }
+    text
+}
+
+fn example_line(example: &Example, faults: &[FaultWindow]) -> String {
+    let text = by_line(&example.text);
+    let lines: Vec<String> = example.ops.iter().map(|index| (index + 1).to_string()).collect();
+    let when = example.time_ns.map(|time_ns| moment(time_ns, faults));
+    let is_told = |line: &String| text.contains(&format!("line {line}"));
+    let lines = (!lines.iter().all(is_told)).then(|| format!("history lines {}", lines.join(", ")));
+    let more: Vec<String> = when.into_iter().chain(lines).collect();
+    if more.is_empty() { text } else { format!("{text} [{}]", more.join("; ")) }
+}
+
+fn stats_report(stats: &Stats) -> String {
+    let mut text = String::from(
+        "\n  operations          ok      fail      info       p50       p99       max\n",
+    );
+    for (f, function) in &stats.by_f {
+        let outcomes = &function.outcomes;
+        let _ =
+            write!(text, "  {f:<12} {:>9} {:>9} {:>9}", outcomes.ok, outcomes.fail, outcomes.info);
+        let _ = match &function.latency {
+            Some(latency) => writeln!(text, " {}", quantiles(latency)),
+            None => writeln!(text),
+        };
+    }
+    if !stats.fault_windows.is_empty() {
+        let _ = writeln!(
+            text,
+            "\n  {:<30} {:>7} {:>7} {:>6} {:>5} {:>6} {:>9}",
+            "faults", "from", "to", "ok", "fail", "info", "send p99"
+        );
+        for window in &stats.fault_windows {
+            text.push_str(&window_line(window));
+        }
+    }
+    if let Some(gap) = &stats.availability {
+        let _ = writeln!(
+            text,
+            "\n  longest time without an ok send  {} (from {:.1} s)",
+            length(gap.longest_gap_ns),
+            seconds(gap.start_ns)
+        );
+    }
+    if let Some(lag) = &stats.realtime_lag {
+        let _ = writeln!(
+            text,
+            "  stalest poll                     {} ({})",
+            length(lag.max_ns),
+            lag.key
+        );
+    }
+    text
+}
+
+fn window_line(window: &FaultWindow) -> String {
+    let mut name = match &window.target {
+        Some(target) => format!("{} {target}", window.fault),
+        None => window.fault.clone(),
+    };
+    if name.chars().count() > FAULT_WIDTH {
+        name = name.chars().take(FAULT_WIDTH - 1).chain(['…']).collect();
+    }
+    let until = format!("{:.1} s", seconds(window.end_ns));
+    let until = if window.healed { until } else { "open".into() };
+    let p99 = window.latency.get("send").map_or(String::new(), |latency| millis(latency.p99_ns));
+    let outcomes = &window.outcomes;
+    format!(
+        "  {name:<FAULT_WIDTH$} {:>5.1} s {until:>7} {:>6} {:>5} {:>6} {p99:>9}\n",
+        seconds(window.start_ns),
+        outcomes.ok,
+        outcomes.fail,
+        outcomes.info
+    )
+}
+
+fn quantiles(latency: &Latency) -> String {
+    let [p50, p99, max] = [latency.p50_ns, latency.p99_ns, latency.max_ns].map(millis);
+    format!("{p50:>9} {p99:>9} {max:>9}")
+}
+
+fn seconds(ns: u64) -> f64 {
+    ns as f64 / 1e9
+}
+
+/// Formats a duration in milliseconds or seconds, depending on its size.
+fn length(ns: u64) -> String {
+    if ns < 1_000_000_000 { millis(ns) } else { format!("{:.1} s", seconds(ns)) }
+}
+
+fn millis(ns: u64) -> String {
+    let ms = ns as f64 / 1e6;
+    if ms < 10.0 { format!("{ms:.1} ms") } else { format!("{ms:.0} ms") }
+}

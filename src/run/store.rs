@@ -1,0 +1,296 @@
+//! The store of runs: `results/<name>/<UTC timestamp>/`.
+//!
+//! | file | contents | written |
+//! |---|---|---|
+//! | `test.json` | plan, versions and configs | before startup, and again once configs are known |
+//! | `history.jsonl` | all events | during the run |
+//! | `nemesis.log` | nemesis events as text | during the run |
+//! | `driver.log` | the driver's log | during the run |
+//! | `n1/`, `n2/`, … | node configs and logs, and data until it is removed | during the run |
+//! | `file-calls.json` | the nodes' file system calls, if traced | after the faults |
+//! | `verdict.json` | checker results | last |
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io;
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result};
+use checkers::Verdict;
+use chrono::{SecondsFormat, Utc};
+use cluster::{CallSeen, NodeName};
+use nix::unistd::{AccessFlags, access};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::plan::Plan;
+use crate::process::exit::Failure;
+
+/// The contents of `test.json`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct TestFile {
+    pub(crate) plan: Plan,
+    /// Start time in UTC, in RFC 3339 format.
+    pub(crate) started_at: String,
+    /// Software versions by component name.
+    #[serde(default)]
+    pub(crate) versions: BTreeMap<String, String>,
+    /// The configs that the rig set, by node and name.
+    #[serde(default)]
+    pub(crate) settings: serde_json::Value,
+    /// The effective configs that the nodes reported after startup, including defaults.
+    #[serde(default)]
+    pub(crate) effective_settings: serde_json::Value,
+    /// Cluster startup time.
+    #[serde(default)]
+    pub(crate) ready_ms: Option<u64>,
+}
+
+impl TestFile {
+    /// Creates the metadata of a run that starts now.
+    pub(crate) fn begin(plan: Plan, versions: BTreeMap<String, String>) -> Self {
+        Self {
+            plan,
+            started_at: now_text(),
+            versions,
+            settings: serde_json::Value::Null,
+            effective_settings: serde_json::Value::Null,
+            ready_ms: None,
+        }
+    }
+}
+
+/// The file system calls that each node made, by kind of file.
+pub(crate) type FileCallsSeen = BTreeMap<NodeName, Vec<CallSeen>>;
+
+/// The directory of one run.
+#[derive(Clone, Debug)]
+pub(crate) struct RunDir(PathBuf);
+
+/// Creates `results` if necessary, and returns a usage failure unless it is writable.
+///
+/// Call this before checking host prerequisites, so that a bad flag gives the same error on every
+/// host.
+pub(crate) fn can_store_in(results: &Path) -> Result<(), Failure> {
+    let writable =
+        || access(results, AccessFlags::W_OK | AccessFlags::X_OK).map_err(io::Error::from);
+    fs::create_dir_all(results).and_then(|()| writable()).map_err(|error| {
+        Failure::usage(format!(
+            "--results: nothing can be stored in {}: {error}",
+            results.display()
+        ))
+    })
+}
+
+impl RunDir {
+    /// Creates a run directory and points both `NAME/latest` and the top-level `latest` at it.
+    pub(crate) fn create(results: &Path, name: &str) -> Result<Self, Failure> {
+        let dir = Self::create_beside(results, name)?;
+        let stamp = dir.0.file_name().unwrap_or_default();
+        // The symlink is optional, so tolerate file systems that do not support it.
+        let _ = point_latest(&results.join("latest"), &Path::new(name).join(stamp));
+        Ok(dir)
+    }
+
+    /// Creates the directory of a campaign and points only `NAME/latest` at it. The top-level
+    /// `latest` keeps pointing at the most recent single run.
+    pub(crate) fn create_beside(results: &Path, name: &str) -> Result<Self, Failure> {
+        let stamp = Utc::now().format("%Y%m%dT%H%M%S%.3fZ").to_string();
+        let parent = results.join(name);
+        let make = || -> io::Result<PathBuf> {
+            fs::create_dir_all(&parent)?;
+            let dir = parent.join(&stamp);
+            fs::create_dir(&dir)?;
+            dir.canonicalize()
+        };
+        let dir = make().map_err(|error| {
+            let parent = parent.display();
+            Failure::usage(format!(
+                "--results: the run's folder cannot be made under {parent}: {error}"
+            ))
+        })?;
+        let _ = point_latest(&parent.join("latest"), Path::new(&stamp));
+        Ok(Self(dir))
+    }
+
+    /// Deletes a run that was rejected before it started, and points the `latest` links at the
+    /// newest remaining runs.
+    pub(crate) fn discard(&self, results: &Path) {
+        let _ = fs::remove_dir_all(&self.0);
+        let Some(name) = self.0.parent().and_then(Path::file_name) else { return };
+        let parent = results.join(name);
+        let mut own = folders(&parent).unwrap_or_default();
+        own.sort();
+        let own = own.pop().and_then(|run| Some(PathBuf::from(run.file_name()?)));
+        let all = list(results).unwrap_or_default().pop();
+        let all = all.and_then(|run| Some(run.0.strip_prefix(results).ok()?.to_owned()));
+        for (link, newest) in [(parent.join("latest"), own), (results.join("latest"), all)] {
+            let _ = match newest {
+                Some(newest) => point_latest(&link, &newest),
+                None => fs::remove_file(&link),
+            };
+        }
+        // Fails if the directory holds other runs.
+        let _ = fs::remove_dir(&parent);
+    }
+
+    /// Wraps an existing run directory.
+    pub(crate) fn open(dir: PathBuf) -> Self {
+        Self(dir)
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.0
+    }
+
+    /// Returns the path of the history, or of its compressed form if only that exists.
+    pub(crate) fn history(&self) -> PathBuf {
+        let plain = self.0.join("history.jsonl");
+        let packed = self.0.join("history.jsonl.zst");
+        if !plain.exists() && packed.exists() { packed } else { plain }
+    }
+
+    /// Writes `test.json`.
+    pub(crate) fn write_test(&self, test: &TestFile) -> Result<()> {
+        write_json(&self.0.join("test.json"), test)
+    }
+
+    /// Reads `test.json`.
+    pub(crate) fn read_test(&self) -> Result<TestFile> {
+        read_json(&self.0.join("test.json"))
+    }
+
+    /// Writes `file-calls.json`.
+    pub(crate) fn write_file_calls(&self, seen: &FileCallsSeen) -> Result<()> {
+        write_json(&self.0.join("file-calls.json"), seen)
+    }
+
+    /// Reads `file-calls.json`. Returns an empty map if no calls were traced.
+    pub(crate) fn read_file_calls(&self) -> FileCallsSeen {
+        read_json(&self.0.join("file-calls.json")).unwrap_or_default()
+    }
+
+    /// Writes `verdict.json`.
+    pub(crate) fn write_verdict(&self, verdict: &Verdict) -> Result<()> {
+        write_json(&self.0.join("verdict.json"), verdict)
+    }
+
+    /// Reads `verdict.json`. Returns `None` if the run has no verdict.
+    pub(crate) fn read_verdict(&self) -> Result<Option<Verdict>> {
+        let path = self.0.join("verdict.json");
+        if path.exists() { read_json(&path).map(Some) } else { Ok(None) }
+    }
+
+    /// Removes the copy of this program that the nodes ran. It is needed only while they can
+    /// restart; `test.json` records its version.
+    pub(crate) fn remove_program(&self) {
+        let _ = fs::remove_dir_all(self.0.join("program"));
+    }
+
+    /// Removes the nodes' data, temporary files and executable. For a valid run, the history is
+    /// sufficient.
+    pub(crate) fn remove_data(&self) {
+        self.remove_program();
+        for node in folders(&self.0).unwrap_or_default() {
+            // Ignore errors: leftover files only use disk space.
+            for part in ["data", "tmp"] {
+                let _ = fs::remove_dir_all(node.join(part));
+            }
+            let _ = fs::remove_file(node.join("data.img"));
+        }
+    }
+}
+
+/// Lists the runs under `results`, oldest first.
+pub(crate) fn list(results: &Path) -> Result<Vec<RunDir>> {
+    let mut runs = Vec::new();
+    for name in folders(results)? {
+        runs.extend(folders(&name)?.into_iter().filter(|run| run.join("test.json").exists()));
+    }
+    runs.sort_by(|a, b| a.file_name().cmp(&b.file_name()));
+    Ok(runs.into_iter().map(RunDir).collect())
+}
+
+/// Returns the newest run under `results`. Unlike [`find`], ignores the working directory.
+pub(crate) fn newest(results: &Path) -> Option<RunDir> {
+    list(results).ok()?.pop()
+}
+
+/// Resolves `text` to a run. Accepts a run directory, a directory that contains `latest`,
+/// `NAME/TIMESTAMP`, `NAME` for its latest run, or `latest`.
+pub(crate) fn find(results: &Path, text: &str) -> Result<RunDir> {
+    let (here, stored) = (PathBuf::from(text), results.join(text));
+    let candidates = [here.clone(), stored.clone(), stored.join("latest"), here.join("latest")];
+    candidates
+        .into_iter()
+        .find(|dir| dir.join("test.json").exists())
+        .map(RunDir)
+        .with_context(|| {
+            if list(results).is_ok_and(|runs| runs.is_empty()) {
+                return format!(
+                    "there is no run `{text}`: no run is stored under {}; `highwater test` makes one",
+                    results.display()
+                );
+            }
+            format!(
+                "there is no run `{text}`, neither as a folder nor under {}; `highwater runs` lists them",
+                results.display()
+            )
+        })
+}
+
+/// Makes `path` relative to the working directory for display, if it is inside it.
+pub(crate) fn near(path: &Path) -> PathBuf {
+    let here = std::env::current_dir().ok().and_then(|here| here.canonicalize().ok());
+    let below = here.and_then(|here| path.strip_prefix(here).ok().map(Path::to_owned));
+    below.unwrap_or_else(|| path.to_owned())
+}
+
+/// Returns the current UTC time in RFC 3339 format.
+pub(crate) fn now_text() -> String {
+    Utc::now().to_rfc3339_opts(SecondsFormat::Millis, true)
+}
+
+fn folders(dir: &Path) -> Result<Vec<PathBuf>> {
+    let entries = match fs::read_dir(dir) {
+        Ok(entries) => entries,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        Err(error) => return Err(error).with_context(|| format!("cannot read {}", dir.display())),
+    };
+    Ok(entries
+        .flatten()
+        // Skip the `latest` symlinks, which would list a run twice.
+        .filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()))
+        .map(|entry| entry.path())
+        .collect())
+}
+
+/// Replaces a symlink atomically.
+fn point_latest(link: &Path, target: &Path) -> io::Result<()> {
+    let fresh = link.with_extension("new");
+    let _ = fs::remove_file(&fresh);
+    symlink(target, &fresh)?;
+    fs::rename(&fresh, link)
+}
+
+/// Writes a JSON file atomically.
+pub(crate) fn write_json(path: &Path, value: &impl Serialize) -> Result<()> {
+    let fresh = path.with_extension("json.new");
+    let write = || -> Result<()> {
+        let mut text = serde_json::to_vec_pretty(value)?;
+        text.push(b'\n');
+        fs::write(&fresh, text)?;
+        fs::File::open(&fresh)?.sync_all()?;
+        fs::rename(&fresh, path)?;
+        Ok(())
+    };
+    write().with_context(|| format!("cannot write {}", path.display()))
+}
+
+/// Reads and deserializes a JSON file.
+pub(crate) fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T> {
+    let text =
+        fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
+    serde_json::from_str(&text).with_context(|| format!("{} is broken", path.display()))
+}
