@@ -181,7 +181,7 @@ pub(crate) fn print(text: &str) -> Result<(), Failure> {
 }
 
 /// Prints a status message on standard error. Works before logging is initialized.
-pub(crate) fn tell(text: &str) {
+pub(crate) fn print_notice(text: &str) {
     let _ = writeln!(io::stderr().lock(), "highwater: {text}");
 }
 

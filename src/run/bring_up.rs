@@ -21,7 +21,7 @@ use tracing::info;
 use crate::plan::ClusterPlan;
 use crate::plan::preflight;
 use crate::plan::system::{BackendKind, SystemKind};
-use crate::process::console::tell;
+use crate::process::console::print_notice;
 use crate::process::exit::Failure;
 
 /// The software that a cluster runs. It must be resolved before entering the sandbox, which has no
@@ -73,7 +73,7 @@ pub(crate) fn prepare(plan: &ClusterPlan) -> Result<Prepared, Failure> {
     }
     // Logging is not initialized outside the sandbox.
     let is_logged = tracing::dispatcher::has_been_set();
-    let mut log = |text: &str| if is_logged { info!("{text}") } else { tell(text) };
+    let mut log = |text: &str| if is_logged { info!("{text}") } else { print_notice(text) };
     let unavailable = |error: DistributionError| match error {
         DistributionError::NoRelease { .. } => Failure::usage(format!("--system: {error}")),
         _ => Failure::unavailable(error.to_string()),

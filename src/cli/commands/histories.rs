@@ -11,7 +11,7 @@ use import::{Format as From, Imported, Input, to_jepsen};
 
 use super::stored::{history_of, print_json};
 use crate::cli::{CheckArgs, ExportArgs, Format, ImportArgs, SourceFormat};
-use crate::process::console::{print, tell};
+use crate::process::console::{print, print_notice};
 use crate::process::exit::{Exit, Failure};
 use crate::report::terminal::{Shown, verdict_report};
 use crate::run::judge;
@@ -85,7 +85,7 @@ pub(super) fn import(args: &ImportArgs) -> Result<Exit, Failure> {
     let Imported { events, notes } = imported(args.from, &args.files)?;
     write(args.output.as_deref(), &lines(&events)?)?;
     for note in notes {
-        tell(&format!("note: {note}"));
+        print_notice(&format!("note: {note}"));
     }
     Ok(Exit::Valid)
 }

@@ -8,7 +8,7 @@ use cluster::kafka::Distribution;
 
 use crate::cli::{ImageBuildArgs, ImageCommand};
 use crate::plan::system::{KafkaHome, SystemChoice, SystemKind};
-use crate::process::console::{print, tell};
+use crate::process::console::{print, print_notice};
 use crate::process::exit::{Exit, Failure};
 
 pub(super) fn dispatch(command: &ImageCommand) -> Result<Exit, Failure> {
@@ -22,7 +22,7 @@ fn build(args: &ImageBuildArgs) -> Result<Exit, Failure> {
     let SystemChoice { system, version, kafka_home } = SystemChoice::resolve(&args.system, home)?;
     let kafka = match system {
         SystemKind::Kafka => Some(
-            Distribution::resolve_libs(&version, kafka_home.as_deref(), &mut tell)
+            Distribution::resolve_libs(&version, kafka_home.as_deref(), &mut print_notice)
                 .map_err(|error| Failure::unavailable(error.to_string()))?,
         ),
         SystemKind::Highwater => None,
@@ -30,7 +30,7 @@ fn build(args: &ImageBuildArgs) -> Result<Exit, Failure> {
     let told = Mutex::new(());
     let progress = |text: &str| {
         let _turn = told.lock();
-        tell(text);
+        print_notice(text);
     };
     let image = super::runtime()?.block_on(async {
         let engine = Engine::connect().await.map_err(BackendError::from)?;

@@ -25,7 +25,7 @@ use ::cluster::namespaces::sandbox;
 
 use crate::cli::{Cli, Command};
 use crate::plan::system::BackendKind;
-use crate::process::console::tell;
+use crate::process::console::print_notice;
 use crate::process::exit::{Exit, Failure};
 
 /// Runs the selected command. On error, the [`Failure`] carries the exit code.
@@ -73,7 +73,7 @@ where
 {
     // Nodes inherit the raised limit.
     if let Err(error) = ::broker::open_files::raise_limit() {
-        tell(&format!("the limit of open files cannot be raised: {error}"));
+        print_notice(&format!("the limit of open files cannot be raised: {error}"));
     }
     match backend {
         BackendKind::Namespaces if sandbox::is_inside() => sandbox::settle_inside()?,

@@ -2,7 +2,7 @@
 
 use super::runtime;
 use crate::cli::ServeArgs;
-use crate::process::console::tell;
+use crate::process::console::print_notice;
 use crate::process::exit::{Exit, Failure};
 use crate::process::interrupt::Interrupts;
 use crate::report::serve::{exposes, serve as show};
@@ -19,12 +19,12 @@ pub(super) fn serve(args: &ServeArgs) -> Result<Exit, Failure> {
         )));
     }
     if let Some(warning) = exposes(args.bind, &args.results) {
-        tell(&format!("warning: {warning}"));
+        print_notice(&format!("warning: {warning}"));
     }
     runtime()?.block_on(async {
         let interrupts = Interrupts::watch()?;
         show(args.results.clone(), args.bind, &interrupts, |bind| {
-            tell(&format!("the store is at http://{bind}; Ctrl-C ends this"));
+            print_notice(&format!("the store is at http://{bind}; Ctrl-C ends this"));
         })
         .await
     })?;

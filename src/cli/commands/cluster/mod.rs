@@ -19,7 +19,7 @@ use nix::unistd::Pid;
 
 use self::state::ClusterState;
 use crate::cli::ClusterCommand;
-use crate::process::console::{print, tell};
+use crate::process::console::{print, print_notice};
 use crate::process::exit::{Exit, Failure};
 
 /// Time allowed after SIGTERM for the holder to stop its cluster.
@@ -56,7 +56,7 @@ fn cut(nodes: &[String], from: &[String]) -> Result<Exit, Failure> {
         Ok::<Vec<String>, Failure>(all.filter(|node| !nodes.contains(node)).collect())
     };
     if let ([one, other], []) = (nodes, from) {
-        tell(&format!(
+        print_notice(&format!(
             "{one} and {other} still reach each other; `highwater cluster cut {one} --from {other}` cuts the link between them"
         ));
     }

@@ -11,7 +11,7 @@ use super::hold;
 use super::state::{ClusterState, Holder};
 use crate::cli::ClusterUpArgs;
 use crate::plan::system::BackendKind;
-use crate::process::console::{print, tell};
+use crate::process::console::{print, print_notice};
 use crate::process::exit::{Exit, Failure};
 use crate::process::interrupt::Interrupts;
 use crate::run::prepare;
@@ -36,7 +36,7 @@ pub(super) fn up(args: &ClusterUpArgs) -> Result<Exit, Failure> {
     }
     prepare(&plan)?;
     let dir = fresh_dir(&args.dir)?;
-    tell(&format!("starting {} {} on {}", plan.system, plan.version, plan.backend));
+    print_notice(&format!("starting {} {} on {}", plan.system, plan.version, plan.backend));
     if plan.backend == BackendKind::Docker {
         hold::keep_in_docker(args, &plan, &dir)?;
     } else {
