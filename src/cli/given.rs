@@ -4,25 +4,7 @@ use clap::parser::ValueSource;
 use clap::{ArgAction, ArgMatches, Command, CommandFactory as _};
 
 use super::Cli;
-
-/// An explicitly set flag and its values.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct GivenFlag {
-    /// Long name, without the leading dashes.
-    pub(crate) name: String,
-    /// One value per occurrence. Empty if the flag takes no value.
-    pub(crate) values: Vec<String>,
-}
-
-impl GivenFlag {
-    /// Formats the flag as command-line arguments.
-    pub(crate) fn words(&self) -> Vec<String> {
-        if self.values.is_empty() {
-            return vec![format!("--{}", self.name)];
-        }
-        self.values.iter().map(|value| format!("--{}={value}", self.name)).collect()
-    }
-}
+use crate::plan::flag::GivenFlag;
 
 /// Returns the explicit flags of the subcommand in `words`, a complete command line that has
 /// already been validated.

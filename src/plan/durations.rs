@@ -21,9 +21,9 @@ pub(crate) fn millis(flag: &str, duration: Duration) -> Result<u64, Failure> {
 /// Like [`millis`], but accepts zero.
 pub(crate) fn millis_or_zero(flag: &str, duration: Duration) -> Result<u64, Failure> {
     /// 31 days. Keeps nanosecond and deadline arithmetic clear of overflow.
-    const MOST_MS: u128 = 31 * 24 * 3_600_000;
+    const MAX_MS: u128 = 31 * 24 * 3_600_000;
     match duration.as_millis() {
-        ms if ms <= MOST_MS => Ok(u64::try_from(ms).unwrap_or(u64::MAX)),
+        ms if ms <= MAX_MS => Ok(u64::try_from(ms).unwrap_or(u64::MAX)),
         _ => Err(Failure::usage(format!("{flag}: must be at most 31 days"))),
     }
 }

@@ -2,8 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::cli::NemesisArgs;
-
 /// The optional steps selected by the flags of `highwater test`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LastSteps {
@@ -16,14 +14,4 @@ pub(crate) struct LastSteps {
     /// Restart all nodes and check that brokers report the same state as before.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) compare_after_restart: bool,
-}
-
-impl LastSteps {
-    pub(crate) const fn from_args(args: &NemesisArgs) -> Self {
-        Self {
-            final_restart: args.final_restart,
-            final_election: args.final_election,
-            compare_after_restart: args.compare_after_restart,
-        }
-    }
 }

@@ -68,8 +68,8 @@ mod tests {
         assert_eq!(then("t-0", MIN_ISR, "1"), Some(TopicPromise { min_isr: 1, ..before }));
         assert_eq!(then("t-0", MIN_ISR, "9"), Some(TopicPromise { min_isr: 3, ..before }));
         assert_eq!(then("t-1", UNCLEAN, "true"), Some(TopicPromise { unclean: true, ..before }));
-        assert_eq!(then("t-0", UNCLEAN, "false"), None, "as it was");
+        assert_eq!(then("t-0", UNCLEAN, "false"), None, "unchanged");
         assert_eq!(then("t-0", "cleanup.policy", "compact"), None);
-        assert_eq!(then("u-0", MIN_ISR, "1"), None, "nothing is promised there");
+        assert_eq!(then("u-0", MIN_ISR, "1"), None, "the topic has no guarantee");
     }
 }

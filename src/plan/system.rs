@@ -13,7 +13,7 @@ use crate::process::exit::Failure;
 /// A system under test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum SystemKind {
+pub enum SystemKind {
     /// The in-repo broker, which is part of this executable.
     Highwater,
     /// Apache Kafka.
@@ -41,7 +41,7 @@ impl fmt::Display for SystemKind {
 /// The backend that runs the nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum BackendKind {
+pub enum BackendKind {
     /// Processes in Linux namespaces; needs neither a daemon nor root.
     #[default]
     Namespaces,

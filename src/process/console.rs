@@ -26,13 +26,13 @@ use crate::process::exit::Failure;
 use crate::process::log_line::LogLine;
 
 /// Refresh interval of the panel.
-const REDRAW_EVERY: Duration = Duration::from_millis(250);
+const REDRAW_INTERVAL: Duration = Duration::from_millis(250);
 /// Interval between progress lines when there is no panel.
-const LINE_EVERY: Duration = Duration::from_secs(5);
+const LOG_INTERVAL: Duration = Duration::from_secs(5);
 /// Number of outstanding sends above which the backlog is abnormal and is shown.
-const MANY_WAIT: u64 = 100;
+const BACKLOG_THRESHOLD: u64 = 100;
 /// Maximum number of lagging partitions that the panel lists.
-const LAGGING_SHOWN: usize = 3;
+const MAX_LAGGING_SHOWN: usize = 3;
 
 /// Handle to the log output and the progress panel.
 #[derive(Clone, Debug)]
@@ -95,7 +95,7 @@ impl Console {
         // librdkafka logs every lost connection, which is noise during fault injection.
         let librdkafka = if output.verbose == 0 { LevelFilter::OFF } else { level };
         let screen = tracing_subscriber::fmt::layer()
-            .with_writer(Above(panel.clone()))
+            .with_writer(PanelWriter(panel.clone()))
             .event_format(LogLine { begun: Instant::now() })
             .with_ansi(has_colours(&io::stderr()))
             .with_filter(targets(level).with_target("librdkafka", librdkafka));
@@ -128,7 +128,7 @@ impl Console {
             match panel {
                 Some(panel) => draw(&panel, &watched).await,
                 None if quiet => {}
-                None => tell_progress(&watched).await,
+                None => log_progress(&watched).await,
             }
         });
         Progress { task, panel: self.panel.clone() }
@@ -174,7 +174,7 @@ pub(crate) fn print(text: &str) -> Result<(), Failure> {
     let mut output = AutoStream::auto(io::stdout()).lock();
     match writeln!(output, "{}", text.trim_end()).and_then(|()| output.flush()) {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(Failure::internal(format!(
-            "the result cannot be written to standard output: {error}"
+            "cannot write to standard output: {error}"
         ))),
         _ => Ok(()),
     }
@@ -208,7 +208,7 @@ async fn draw(panel: &MultiProgress, watched: &Watched) {
     }
     let begun = Instant::now();
     let mut rates = Rates::default();
-    let mut ticks = tokio::time::interval(REDRAW_EVERY);
+    let mut ticks = tokio::time::interval(REDRAW_INTERVAL);
     loop {
         ticks.tick().await;
         bar.set_message(describe(watched, begun.elapsed(), &mut rates).join("\n  "));
@@ -216,10 +216,10 @@ async fn draw(panel: &MultiProgress, watched: &Watched) {
     }
 }
 
-async fn tell_progress(watched: &Watched) {
+async fn log_progress(watched: &Watched) {
     let begun = Instant::now();
     let mut rates = Rates::default();
-    let mut ticks = tokio::time::interval(LINE_EVERY);
+    let mut ticks = tokio::time::interval(LOG_INTERVAL);
     ticks.tick().await;
     loop {
         ticks.tick().await;
@@ -272,7 +272,7 @@ fn describe(watched: &Watched, elapsed: Duration, rates: &mut Rates) -> Vec<Stri
         }
     }
     let waiting = live.outstanding.load(Relaxed);
-    if waiting > MANY_WAIT {
+    if waiting > BACKLOG_THRESHOLD {
         let _ = write!(told, "; {waiting} sends wait");
     }
     let mut lines = vec![told];
@@ -292,7 +292,7 @@ fn describe(watched: &Watched, elapsed: Duration, rates: &mut Rates) -> Vec<Stri
     lags.sort_by_key(|(lag, _)| std::cmp::Reverse(*lag));
     if !lags.is_empty() {
         let worst: Vec<String> =
-            lags.iter().take(LAGGING_SHOWN).map(|(lag, key)| format!("{key} by {lag}")).collect();
+            lags.iter().take(MAX_LAGGING_SHOWN).map(|(lag, key)| format!("{key} by {lag}")).collect();
         lines.push(format!("consumers behind on {} partitions: {}", lags.len(), worst.join(", ")));
     }
     lines
@@ -317,9 +317,9 @@ fn targets(level: LevelFilter) -> Targets {
 
 /// Writes log lines to standard error, above the panel.
 #[derive(Clone, Debug)]
-struct Above(Option<MultiProgress>);
+struct PanelWriter(Option<MultiProgress>);
 
-impl Write for Above {
+impl Write for PanelWriter {
     fn write(&mut self, buffer: &[u8]) -> io::Result<usize> {
         match &self.0 {
             Some(panel) => panel.suspend(|| io::stderr().write(buffer)),
@@ -332,7 +332,7 @@ impl Write for Above {
     }
 }
 
-impl<'a> MakeWriter<'a> for Above {
+impl<'a> MakeWriter<'a> for PanelWriter {
     type Writer = Self;
 
     fn make_writer(&'a self) -> Self::Writer {

@@ -9,7 +9,7 @@ use cluster::{BackendError, NotDone};
 
 /// Process exit codes. Scripts rely on these values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Exit {
+pub enum Exit {
     /// All checks passed, or the command succeeded.
     Valid = 0,
     /// A violation was found.
@@ -44,9 +44,9 @@ impl From<Exit> for ExitCode {
 
 /// A user-facing error message and its exit code.
 #[derive(Debug)]
-pub(crate) struct Failure {
-    pub(crate) exit: Exit,
-    pub(crate) message: String,
+pub struct Failure {
+    pub exit: Exit,
+    pub message: String,
 }
 
 impl Failure {
@@ -77,6 +77,8 @@ impl fmt::Display for Failure {
     }
 }
 
+impl std::error::Error for Failure {}
+
 impl From<anyhow::Error> for Failure {
     fn from(error: anyhow::Error) -> Self {
         Self::internal(format!("{error:#}"))
@@ -99,8 +101,8 @@ impl From<NotDone> for Failure {
     /// Maps a request that the cluster rejected to a usage failure, and a timeout to unavailable.
     fn from(error: NotDone) -> Self {
         match error {
-            NotDone::Refused(said) => Self::usage(said),
-            NotDone::InTime(said) => Self::unavailable(said),
+            NotDone::Refused(message) => Self::usage(message),
+            NotDone::InTime(message) => Self::unavailable(message),
         }
     }
 }

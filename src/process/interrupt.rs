@@ -18,14 +18,14 @@ pub(crate) struct Interrupts {
 impl Interrupts {
     /// Installs the signal handlers. Must be called inside a tokio runtime.
     pub(crate) fn watch() -> Result<Self, Failure> {
-        let heard = |kind| {
+        let listen = |kind| {
             signal(kind)
-                .map_err(|error| Failure::internal(format!("signals cannot be watched: {error}")))
+                .map_err(|error| Failure::internal(format!("cannot install signal handlers: {error}")))
         };
         let mut signals = [
-            heard(SignalKind::interrupt())?,
-            heard(SignalKind::terminate())?,
-            heard(SignalKind::hangup())?,
+            listen(SignalKind::interrupt())?,
+            listen(SignalKind::terminate())?,
+            listen(SignalKind::hangup())?,
         ];
         let (stop_sender, stop) = watch::channel(false);
         let (abort_sender, abort) = watch::channel(false);
@@ -45,11 +45,11 @@ impl Interrupts {
                 seen += 1;
                 if seen == 1 {
                     warn!(
-                        "interrupted: healing, reading back and judging what there is; once more to stop at once"
+                        "interrupted: healing faults, reading back and checking the history; interrupt again to abort"
                     );
                     stop_sender.send_replace(true);
                 } else {
-                    warn!("interrupted again: stopping at once, the history is kept");
+                    warn!("interrupted again: aborting; the history is kept");
                     abort_sender.send_replace(true);
                 }
             }
@@ -73,8 +73,8 @@ impl Interrupts {
     }
 }
 
-async fn until_true(mut asked: watch::Receiver<bool>) {
-    if asked.wait_for(|asked| *asked).await.is_err() {
+async fn until_true(mut flag: watch::Receiver<bool>) {
+    if flag.wait_for(|flag| *flag).await.is_err() {
         // The signal task has exited, so the flag can never be set.
         std::future::pending::<()>().await;
     }

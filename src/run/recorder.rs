@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use history::{Draft, Event, Process, Record, Value};
 
 /// Interval between batch writes. Waking the writer for each event would cost more than the write.
-const WRITE_EVERY: Duration = Duration::from_millis(50);
+const WRITE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Writes events to `history.jsonl`, and nemesis events also as text to `nemesis.log`.
 pub(crate) struct Recorder {
@@ -49,7 +49,7 @@ impl Queue {
     /// Waits for the next batch and swaps it into the empty `events`. Returns false if it is the
     /// last.
     fn next(&self, events: &mut Vec<Event>) -> bool {
-        let waited = self.closed.wait_timeout_while(self.lock(), WRITE_EVERY, |state| state.open);
+        let waited = self.closed.wait_timeout_while(self.lock(), WRITE_INTERVAL, |state| state.open);
         let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
         std::mem::swap(&mut state.events, events);
         state.open
@@ -72,7 +72,7 @@ impl Recorder {
                 line: Vec::new(),
             };
             if let Err(error) = files.write_all(&source) {
-                let _ = told.set(format!("the history cannot be written: {error}"));
+                let _ = told.set(format!("cannot write the history: {error}"));
                 source.close();
             }
         })?;

@@ -77,7 +77,7 @@ pub(crate) fn can_store_in(results: &Path) -> Result<(), Failure> {
         || access(results, AccessFlags::W_OK | AccessFlags::X_OK).map_err(io::Error::from);
     fs::create_dir_all(results).and_then(|()| writable()).map_err(|error| {
         Failure::usage(format!(
-            "--results: nothing can be stored in {}: {error}",
+            "--results: cannot write to {}: {error}",
             results.display()
         ))
     })
@@ -107,7 +107,7 @@ impl RunDir {
         let dir = make().map_err(|error| {
             let parent = parent.display();
             Failure::usage(format!(
-                "--results: the run's folder cannot be made under {parent}: {error}"
+                "--results: cannot create the run directory in {parent}: {error}"
             ))
         })?;
         let _ = point_latest(&parent.join("latest"), Path::new(&stamp));
@@ -120,7 +120,7 @@ impl RunDir {
         let _ = fs::remove_dir_all(&self.0);
         let Some(name) = self.0.parent().and_then(Path::file_name) else { return };
         let parent = results.join(name);
-        let mut own = folders(&parent).unwrap_or_default();
+        let mut own = subdirectories(&parent).unwrap_or_default();
         own.sort();
         let own = own.pop().and_then(|run| Some(PathBuf::from(run.file_name()?)));
         let all = list(results).unwrap_or_default().pop();
@@ -192,7 +192,7 @@ impl RunDir {
     /// sufficient.
     pub(crate) fn remove_data(&self) {
         self.remove_program();
-        for node in folders(&self.0).unwrap_or_default() {
+        for node in subdirectories(&self.0).unwrap_or_default() {
             // Ignore errors: leftover files only use disk space.
             for part in ["data", "tmp"] {
                 let _ = fs::remove_dir_all(node.join(part));
@@ -205,8 +205,8 @@ impl RunDir {
 /// Lists the runs under `results`, oldest first.
 pub(crate) fn list(results: &Path) -> Result<Vec<RunDir>> {
     let mut runs = Vec::new();
-    for name in folders(results)? {
-        runs.extend(folders(&name)?.into_iter().filter(|run| run.join("test.json").exists()));
+    for name in subdirectories(results)? {
+        runs.extend(subdirectories(&name)?.into_iter().filter(|run| run.join("test.json").exists()));
     }
     runs.sort_by(|a, b| a.file_name().cmp(&b.file_name()));
     Ok(runs.into_iter().map(RunDir).collect())
@@ -229,12 +229,12 @@ pub(crate) fn find(results: &Path, text: &str) -> Result<RunDir> {
         .with_context(|| {
             if list(results).is_ok_and(|runs| runs.is_empty()) {
                 return format!(
-                    "there is no run `{text}`: no run is stored under {}; `highwater test` makes one",
+                    "run `{text}` not found: {} has no runs; create one with `highwater test`",
                     results.display()
                 );
             }
             format!(
-                "there is no run `{text}`, neither as a folder nor under {}; `highwater runs` lists them",
+                "run `{text}` not found as a path or in {}; see `highwater runs`",
                 results.display()
             )
         })
@@ -252,7 +252,7 @@ pub(crate) fn now_text() -> String {
     Utc::now().to_rfc3339_opts(SecondsFormat::Millis, true)
 }
 
-fn folders(dir: &Path) -> Result<Vec<PathBuf>> {
+fn subdirectories(dir: &Path) -> Result<Vec<PathBuf>> {
     let entries = match fs::read_dir(dir) {
         Ok(entries) => entries,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 
 use crate::campaign::{Timeout, command_line, run_flags};
+use crate::cli::plan::swarm_plan;
 use crate::cli::{Cli, Command, given_flags};
 use crate::plan::Plan;
-use crate::plan::swarm;
 use crate::plan::system::{SystemKind, parse_system};
 use crate::plan::toml_error;
 use crate::process::exit::Failure;
@@ -217,7 +217,7 @@ fn plan(name: &str, words: &[String]) -> Result<Plan, Failure> {
         return Err(wrong("these are no flags of `highwater test`".to_owned()));
     };
     let plan = if args.swarm {
-        swarm::plan(&args, &given_flags(line().map(Into::into)))
+        swarm_plan(&args, &given_flags(line().map(Into::into)))
     } else {
         Plan::from_args(&args)
     };

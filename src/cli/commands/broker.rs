@@ -28,15 +28,15 @@ pub(super) fn broker(args: &BrokerArgs) -> Result<Exit, Failure> {
     // A huge page stays resident while any part of it is in use, which triples the memory use of a
     // loaded node.
     if let Err(error) = set_thp_disable(true) {
-        tracing::warn!(%error, "cannot do without transparent huge pages; the node will take more memory");
+        tracing::warn!(%error, "cannot disable transparent huge pages; the node will use more memory");
     }
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(config.threads)
         .enable_all()
         .build()
-        .map_err(|error| Failure::internal(format!("no threads can be started: {error}")))?;
+        .map_err(|error| Failure::internal(format!("cannot start the async runtime: {error}")))?;
     let outcome = runtime.block_on(async {
-        let failed = |error| Failure::internal(format!("signals cannot be watched: {error}"));
+        let failed = |error| Failure::internal(format!("cannot install signal handlers: {error}"));
         let mut term = signal(SignalKind::terminate()).map_err(failed)?;
         let mut interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
         let stop = async move {

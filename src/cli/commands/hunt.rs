@@ -7,9 +7,9 @@ use tracing::info;
 use super::runtime;
 use crate::campaign::hunt::{Hunt, hunt as search, text};
 use crate::campaign::{Timeout, default_jobs, run_flags};
+use crate::cli::plan::swarm_plan;
 use crate::cli::{Format, GivenFlag, HuntArgs, given_flags};
 use crate::plan::fresh_seed;
-use crate::plan::swarm;
 use crate::plan::system::parse_system;
 use crate::process::console::Console;
 use crate::process::exit::{Exit, Failure};
@@ -34,7 +34,7 @@ pub(super) fn hunt(args: &HuntArgs) -> Result<Exit, Failure> {
         }
     }
     // Reject invalid flags before starting any run.
-    let run_plan = swarm::plan(&args.test, &flags)?;
+    let run_plan = swarm_plan(&args.test, &flags)?;
     let time_limit = Duration::from_millis(run_plan.time_limit_ms);
     if args.budget < time_limit {
         return Err(Failure::usage(format!(

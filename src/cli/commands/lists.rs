@@ -58,7 +58,7 @@ pub(crate) fn workloads() -> Result<Exit, Failure> {
 
 /// Formats the availability of each backend on this host.
 fn here(namespaces: &Result<(), String>) -> String {
-    let mut text = String::from("\nbackend    can it run here\n");
+    let mut text = String::from("\nbackend    available\n");
     for (name, can) in [("namespaces", namespaces), ("docker", &availability(preflight::docker()))]
     {
         let availability = match can {

@@ -73,7 +73,7 @@ where
 {
     // Nodes inherit the raised limit.
     if let Err(error) = ::broker::open_files::raise_limit() {
-        print_notice(&format!("the limit of open files cannot be raised: {error}"));
+        print_notice(&format!("cannot raise the open file limit: {error}"));
     }
     match backend {
         BackendKind::Namespaces if sandbox::is_inside() => sandbox::settle_inside()?,
@@ -97,7 +97,7 @@ fn exit_of(status: ExitStatus) -> Result<Exit, Failure> {
         Exit::Internal,
     ];
     status.code().and_then(|code| exits.into_iter().find(|exit| *exit as i32 == code)).ok_or_else(
-        || Failure::internal(format!("the driver inside the namespaces ended: {status}")),
+        || Failure::internal(format!("the sandboxed driver exited unexpectedly: {status}")),
     )
 }
 
@@ -107,5 +107,5 @@ fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
         .worker_threads(2)
         .enable_all()
         .build()
-        .map_err(|error| Failure::internal(format!("no threads can be started: {error}")))
+        .map_err(|error| Failure::internal(format!("cannot start the async runtime: {error}")))
 }

@@ -9,9 +9,9 @@ use cluster::kafka::java_for;
 use serde_json::Value as Json;
 use tracing::{info, warn};
 
+use crate::cli::plan::swarm_plan;
 use crate::cli::{Format, GivenFlag, TestArgs, given_flags};
 use crate::plan::Plan;
-use crate::plan::swarm;
 use crate::plan::text::plan_text;
 use crate::process::console::{Console, print};
 use crate::process::exit::{Exit, Failure};
@@ -25,7 +25,7 @@ use crate::run::{Ended, Prepared, PreparedSystem, prepare, run_test};
 pub(crate) fn test(args: &TestArgs) -> Result<Exit, Failure> {
     let plan = match &args.plan {
         Some(path) => stored_plan(path, &given_flags(std::env::args_os()))?,
-        None if args.swarm => swarm::plan(args, &given_flags(std::env::args_os()))?,
+        None if args.swarm => swarm_plan(args, &given_flags(std::env::args_os()))?,
         None => Plan::from_args(args)?,
     };
     if args.print_plan {
@@ -37,12 +37,12 @@ pub(crate) fn test(args: &TestArgs) -> Result<Exit, Failure> {
 }
 
 /// Flags that do not change the plan, and so can be combined with `--plan`.
-const BESIDE_A_PLAN: &[&str] = &["plan", "results", "print-plan", "format", "quiet", "verbose"];
+const ALLOWED_WITH_PLAN: &[&str] = &["plan", "results", "print-plan", "format", "quiet", "verbose"];
 
 fn stored_plan(path: &Path, given: &[GivenFlag]) -> Result<Plan, Failure> {
-    if let Some(other) = given.iter().find(|flag| !BESIDE_A_PLAN.contains(&flag.name.as_str())) {
+    if let Some(other) = given.iter().find(|flag| !ALLOWED_WITH_PLAN.contains(&flag.name.as_str())) {
         return Err(Failure::usage(format!(
-            "--plan says all of the run; --{} cannot stand beside it",
+            "--plan cannot be combined with --{}",
             other.name
         )));
     }
@@ -51,7 +51,7 @@ fn stored_plan(path: &Path, given: &[GivenFlag]) -> Result<Plan, Failure> {
     let mut json: Json = serde_json::from_slice(&text).map_err(|error| wrong(error.to_string()))?;
     let plan = json.get_mut("plan").map(Json::take).unwrap_or(json);
     serde_json::from_value(plan)
-        .map_err(|error| wrong(format!("this is no plan of a run: {error}")))
+        .map_err(|error| wrong(format!("invalid plan: {error}")))
 }
 
 fn print_plan(args: &TestArgs, plan: &Plan) -> Result<Exit, Failure> {
@@ -79,7 +79,7 @@ async fn run_in(
     interrupts: &Interrupts,
 ) -> Result<Exit, Failure> {
     let console = Console::begin(&args.output, Some(run_dir.path()))
-        .map_err(|error| Failure::internal(format!("driver.log cannot be written: {error}")))?;
+        .map_err(|error| Failure::internal(format!("cannot write driver.log: {error}")))?;
     info!("seed {}; the run is stored in {}", plan.seed, run_dir.path().display());
     let prepared = prepare(&plan.cluster)?;
     let mut test = TestFile::begin(plan, versions(&prepared));
@@ -88,7 +88,7 @@ async fn run_in(
     let ended =
         Box::pin(run_test(&plan, prepared, run_dir, &mut test, &console, interrupts)).await?;
     let Ended::Judged(verdict) = ended else {
-        warn!("no verdict; `highwater check {}` judges what there is", run_dir.path().display());
+        warn!("no verdict; run `highwater check {}` to check the partial history", run_dir.path().display());
         return Ok(Exit::Unknown);
     };
     run_dir.write_verdict(&verdict)?;

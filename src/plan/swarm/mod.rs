@@ -8,49 +8,21 @@ mod timeouts;
 
 use std::collections::BTreeSet;
 
-use clap::Parser as _;
 use nemesis::FaultKind;
 use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 use workloads::rng::{Stream, stream};
 
-use self::timeouts::{NEW_GROUPS, SHORT_SESSIONS, SHORT_TIMEOUTS, SHORT_TIMEOUTS_OF_JVMS};
-use crate::cli::{Cli, Command, GivenFlag, TestArgs};
+use self::timeouts::{
+    CONSUMER_PROTOCOL_CONFIGS, SHORT_JVM_TIMEOUTS, SHORT_SESSIONS, SHORT_TIMEOUTS,
+};
 use crate::plan::fault_schedule::LIMIT_FETCHES;
+use crate::plan::flag::GivenFlag;
 use crate::plan::system::SystemKind;
-use crate::plan::{ClusterPlan, Plan, all_faults, fresh_seed};
-use crate::process::exit::Failure;
-
-/// Builds a randomized plan. The flags in `given` take precedence.
-///
-/// # Errors
-/// Fails if the given flags are invalid, alone or in combination with the generated ones.
-pub(crate) fn plan(args: &TestArgs, given: &[GivenFlag]) -> Result<Plan, Failure> {
-    let seed = args.seed.unwrap_or_else(fresh_seed);
-    let cluster = ClusterPlan::from_args(&args.cluster)?;
-    let brokers = given.iter().any(|flag| flag.name == "brokers").then_some(cluster.brokers);
-    let ground = Ground { system: cluster.system, brokers, faults: all_faults(&cluster).0 };
-    let drawn = draw(seed, &ground, given);
-    let mut plan = Plan::from_args(&together(&drawn, given)?)?;
-    plan.seed = seed;
-    plan.drawn = drawn.iter().flat_map(GivenFlag::words).collect();
-    Ok(plan)
-}
-
-/// Parses the generated and the given flags as one command line.
-fn together(drawn: &[GivenFlag], given: &[GivenFlag]) -> Result<TestArgs, Failure> {
-    let words = drawn.iter().chain(given).flat_map(GivenFlag::words);
-    let line = ["highwater", "test"].map(str::to_owned).into_iter().chain(words);
-    match Cli::try_parse_from(line).map(|cli| cli.command) {
-        Ok(Command::Test(args)) => Ok(*args),
-        Ok(_) => Err(Failure::internal("what was drawn is no `highwater test`")),
-        Err(error) => Err(Failure::internal(format!("what was drawn cannot be read: {error}"))),
-    }
-}
 
 /// The inputs to randomization other than the seed.
 #[derive(Clone, Debug)]
-pub(crate) struct Ground {
+pub(crate) struct Environment {
     pub(crate) system: SystemKind,
     /// The broker count, if set explicitly.
     pub(crate) brokers: Option<u32>,
@@ -94,14 +66,14 @@ const RHYTHMS: &[&str] = &[
 ];
 
 /// The faults that incidents rely on most.
-const OF_INCIDENTS: &[&str] = &["kill", "stop", "partition", "intercept", "impair", "reassign"];
+const INCIDENT_FAULTS: &[&str] = &["kill", "stop", "partition", "intercept", "impair", "reassign"];
 
 /// Record value sizes, each with a rate that is low enough for several concurrent runs.
 const SIZES: &[(&str, &str)] =
     &[("100", "500"), ("1000", "300"), ("20000", "80"), ("200000", "15")];
 
 /// Topic configs for both systems.
-const OF_TOPICS: &[Choice] = &[
+const TOPIC_CONFIGS: &[Choice] = &[
     ("min.insync.replicas", &["1", "1", "3"]),
     ("index.interval.bytes", &["0", "100"]),
     ("segment.ms", &["500", "2000"]),
@@ -111,10 +83,10 @@ const OF_TOPICS: &[Choice] = &[
 ];
 
 /// Topic configs for the in-repo broker only. Kafka rejects values this small.
-const OF_SMALL_TOPICS: &[Choice] = &[("segment.bytes", &["1000", "5000", "100000"])];
+const SMALL_SEGMENT_CONFIGS: &[Choice] = &[("segment.bytes", &["1000", "5000", "100000"])];
 
 /// Broker configs for both systems.
-const OF_NODES: &[Choice] = &[
+const BROKER_CONFIGS: &[Choice] = &[
     ("replica.fetch.max.bytes", &["1000", "50000"]),
     ("replica.fetch.response.max.bytes", &["2000", "100000"]),
     ("fetch.max.bytes", &["2000", "100000"]),
@@ -126,7 +98,7 @@ const OF_NODES: &[Choice] = &[
 ];
 
 /// Broker configs for the in-repo broker only.
-const OF_OWN_NODES: &[Choice] = &[("leader.elections.per.pass", &["1"])];
+const IN_REPO_BROKER_CONFIGS: &[Choice] = &[("leader.elections.per.pass", &["1"])];
 /// Disables ELR in half of the in-repo broker's runs, which changes how the last ISR member is
 /// handled.
 const NO_ELR: &str = "eligible.leader.replicas.enable=false";
@@ -136,17 +108,17 @@ const SNAPSHOTS_AFTER: [&str; 2] =
     ["metadata.log.entries.between.snapshots=10", "metadata.log.entries.between.snapshots=40"];
 
 /// Defaults for incident runs, so that each partition gets a few writes between two steps.
-const OF_INCIDENT_RUNS: &[(&str, &str)] = &[("topics", "orders"), ("partitions", "2")];
+const INCIDENT_DEFAULTS: &[(&str, &str)] = &[("topics", "orders"), ("partitions", "2")];
 /// A low rate allows many concurrent runs: each write costs the cluster about 1 ms of CPU, and a
 /// large one several.
-const RATE_OF_INCIDENT_RUNS: &str = "100";
-const LARGEST_OF_INCIDENT_RUNS: u32 = 1000;
+const INCIDENT_RATE: &str = "100";
+const MAX_INCIDENT_VALUE_BYTES: u32 = 1000;
 
 /// Probability that an incident run tests in-sync followers on high-latency links. Such a run omits
-/// [`LIMIT_FETCHES`] and [`NOT_AFAR`], so that one small Fetch response holds all new data.
-const AFAR: f64 = 0.1;
-const NOT_AFAR: [&str; 3] = ["segment.ms", "replica.lag.time.max.ms", "preallocate"];
-const LAG_AFAR: &str = "replica.lag.time.max.ms=2000";
+/// [`LIMIT_FETCHES`] and [`LOW_LATENCY_CONFIGS`], so that one small Fetch response holds all new data.
+const HIGH_LATENCY_PROBABILITY: f64 = 0.1;
+const LOW_LATENCY_CONFIGS: [&str; 3] = ["segment.ms", "replica.lag.time.max.ms", "preallocate"];
+const HIGH_LATENCY_LAG: &str = "replica.lag.time.max.ms=2000";
 
 const MIN_ISR: &str = "min.insync.replicas";
 
@@ -155,7 +127,7 @@ const SYNCED: &str = "log.durability=fsync";
 const SYNCED_BY_KAFKA: &str = "log.flush.interval.messages=1";
 
 /// Additional configs for both systems, covering full indexes and time-based behavior.
-const MORE: &[(&str, Choice)] = &[
+const TIMER_CONFIGS: &[(&str, Choice)] = &[
     ("topic-config", ("segment.index.bytes", &["100", "1000"])),
     ("topic-config", ("segment.jitter.ms", &["300"])),
     ("topic-config", ("flush.ms", &["100"])),
@@ -168,7 +140,7 @@ const MORE: &[(&str, Choice)] = &[
 const PREALLOCATED: [&str; 2] = ["preallocate=true", "segment.bytes=100000"];
 
 /// Consumer configs.
-const OF_CONSUMERS: &[Choice] = &[
+const CONSUMER_CONFIGS: &[Choice] = &[
     ("fetch.min.bytes", &["1", "100000"]),
     ("fetch.wait.max.ms", &["5", "300"]),
     ("fetch.message.max.bytes", &["1000", "30000"]),
@@ -176,7 +148,7 @@ const OF_CONSUMERS: &[Choice] = &[
 ];
 
 /// Generates the flags for `seed`, omitting those that `given` already sets.
-pub(crate) fn draw(seed: u64, ground: &Ground, given: &[GivenFlag]) -> Vec<GivenFlag> {
+pub(crate) fn draw(seed: u64, environment: &Environment, given: &[GivenFlag]) -> Vec<GivenFlag> {
     let mut draw = Draw { rng: stream(seed, "swarm"), drawn: Vec::new() };
     let interval = *["1500ms", "2500ms", "4s"].choose(&mut draw.rng).unwrap_or(&"3s");
     draw.flag("nemesis-interval", interval);
@@ -197,10 +169,10 @@ pub(crate) fn draw(seed: u64, ground: &Ground, given: &[GivenFlag]) -> Vec<Given
     }
     let incidents = rhythm == "incidents";
     if incidents {
-        draw.load_of_incidents();
+        draw.incident_load();
     }
-    let own = ground.system == SystemKind::Highwater;
-    for (share, settings) in if own { SHORT_TIMEOUTS } else { SHORT_TIMEOUTS_OF_JVMS } {
+    let own = environment.system == SystemKind::Highwater;
+    for (share, settings) in if own { SHORT_TIMEOUTS } else { SHORT_JVM_TIMEOUTS } {
         let is_drawn = draw.rng.random_bool(*share);
         // Incidents wait until a dead broker is fenced.
         if is_drawn || (incidents && settings[0].starts_with("broker.session")) {
@@ -211,11 +183,11 @@ pub(crate) fn draw(seed: u64, ground: &Ground, given: &[GivenFlag]) -> Vec<Given
         draw.flag(flag, setting);
     }
     for (flag, choices, is_known) in [
-        ("topic-config", OF_TOPICS, true),
-        ("topic-config", OF_SMALL_TOPICS, own),
-        ("system-config", OF_NODES, true),
-        ("system-config", OF_OWN_NODES, own),
-        ("consumer-config", OF_CONSUMERS, true),
+        ("topic-config", TOPIC_CONFIGS, true),
+        ("topic-config", SMALL_SEGMENT_CONFIGS, own),
+        ("system-config", BROKER_CONFIGS, true),
+        ("system-config", IN_REPO_BROKER_CONFIGS, own),
+        ("consumer-config", CONSUMER_CONFIGS, true),
     ] {
         for choice in choices {
             // Sample unsupported configs too, so that later choices do not depend on the system.
@@ -230,17 +202,17 @@ pub(crate) fn draw(seed: u64, ground: &Ground, given: &[GivenFlag]) -> Vec<Given
     draw.restart(seed, own);
     draw.election(seed);
     draw.comparison(seed, own);
-    draw.more(seed, own);
-    draw.afar(seed, incidents);
-    let faults = draw.faults(&ground.faults, if incidents { OF_INCIDENTS } else { &[] });
-    draw.power(seed, (own, incidents), &faults, given);
+    draw.timer_configs(seed, own);
+    draw.high_latency(seed, incidents);
+    let faults = draw.faults(&environment.faults, if incidents { INCIDENT_FAULTS } else { &[] });
+    draw.fsync(seed, own, incidents, &faults, given);
     let mut drawn = draw.drawn;
     if drawn.iter().any(is_large) {
         // Each large record would roll a segment, which makes crash recovery slow.
         drawn.retain(|flag| !flag.values.iter().any(|value| value.starts_with("segment.bytes=")));
     }
     drawn.retain(|flag| !is_given(flag, given));
-    if ground.brokers.is_some_and(|brokers| brokers < 3) {
+    if environment.brokers.is_some_and(|brokers| brokers < 3) {
         drawn.retain(|flag| !flag.values.iter().any(|value| value == "min.insync.replicas=3"));
     }
     drawn
@@ -248,6 +220,11 @@ pub(crate) fn draw(seed: u64, ground: &Ground, given: &[GivenFlag]) -> Vec<Given
 
 /// Returns true if the given faults, or else the generated ones, include `fault`.
 fn may_inject(fault: &str, drawn: &[String], given: &[GivenFlag]) -> bool {
+    if let Some(script) = given.iter().find(|flag| flag.name == "nemesis-script") {
+        // Steps spell `fsync-off` as `fsync off`, and a script in a file may contain any fault.
+        let keyword = fault.split('-').next().unwrap_or(fault);
+        return script.values.iter().any(|text| text.starts_with('@') || text.contains(keyword));
+    }
     let given = given.iter().find(|flag| flag.name == "nemesis").map(|flag| &flag.values);
     let mut faults = given.map_or(drawn, Vec::as_slice).iter().flat_map(|value| value.split(','));
     faults.any(|name| name == fault || name == "all")
@@ -256,7 +233,7 @@ fn may_inject(fault: &str, drawn: &[String], given: &[GivenFlag]) -> bool {
 /// Returns true if `flag` sets a record size that is too large for incident runs.
 fn is_large(flag: &GivenFlag) -> bool {
     let large =
-        |bytes: &String| bytes.parse().is_ok_and(|bytes: u32| bytes > LARGEST_OF_INCIDENT_RUNS);
+        |bytes: &String| bytes.parse().is_ok_and(|bytes: u32| bytes > MAX_INCIDENT_VALUE_BYTES);
     flag.name == "value-bytes" && flag.values.iter().any(large)
 }
 
@@ -302,35 +279,34 @@ impl Draw {
     }
 
     /// Selects a light load of small records on few partitions.
-    fn load_of_incidents(&mut self) {
-        for (name, value) in OF_INCIDENT_RUNS {
+    fn incident_load(&mut self) {
+        for (name, value) in INCIDENT_DEFAULTS {
             if !self.drawn.iter().any(|flag| flag.name == *name) {
                 self.flag(name, value);
             }
         }
         self.drawn.retain(|flag| flag.name != "rate" && !is_large(flag));
-        self.flag("rate", RATE_OF_INCIDENT_RUNS);
+        self.flag("rate", INCIDENT_RATE);
     }
 
     /// Configures some incident runs for high-latency followers.
-    fn afar(&mut self, seed: u64, incidents: bool) {
-        if !incidents || !stream(seed, "swarm, afar").random_bool(AFAR) {
+    fn high_latency(&mut self, seed: u64, incidents: bool) {
+        if !incidents || !stream(seed, "swarm, afar").random_bool(HIGH_LATENCY_PROBABILITY) {
             return;
         }
-        let is_in_the_way = |value: &String| {
+        let conflicts = |value: &String| {
             let name = value.split('=').next().unwrap_or_default();
-            LIMIT_FETCHES.contains(&name) || NOT_AFAR.contains(&name)
+            LIMIT_FETCHES.contains(&name) || LOW_LATENCY_CONFIGS.contains(&name)
         };
-        self.drawn
-            .retain(|flag| flag.name != "extra-topics" && !flag.values.iter().any(is_in_the_way));
-        self.settings(&[LAG_AFAR]);
+        self.drawn.retain(|flag| flag.name != "extra-topics" && !flag.values.iter().any(conflicts));
+        self.settings(&[HIGH_LATENCY_LAG]);
     }
 
     /// Samples `--final-restart` and frequent metadata snapshots, to test recovery of state that
     /// exists only in a snapshot.
     fn restart(&mut self, seed: u64, own: bool) {
         let mut rng = stream(seed, "swarm, restart");
-        if rng.random_bool(0.6) && !self.is_refused_after_restart(own) {
+        if rng.random_bool(0.6) && !self.is_rejected_after_restart(own) {
             self.flag("final-restart", "true");
         }
         if let Some(entries) = SNAPSHOTS_AFTER.choose(&mut rng).filter(|_| own)
@@ -342,7 +318,7 @@ impl Draw {
 
     /// Returns true for Kafka with pipelined producers, which it rejects after a full restart. See
     /// `docs/findings.md`.
-    fn is_refused_after_restart(&self, own: bool) -> bool {
+    fn is_rejected_after_restart(&self, own: bool) -> bool {
         !own && self.drawn.iter().any(|flag| flag.name == "pipelined-producers")
     }
 
@@ -355,7 +331,8 @@ impl Draw {
 
     /// Samples `--compare-after-restart`, which reveals state that was never persisted.
     fn comparison(&mut self, seed: u64, own: bool) {
-        if stream(seed, "swarm, comparison").random_bool(0.5) && !self.is_refused_after_restart(own)
+        if stream(seed, "swarm, comparison").random_bool(0.5)
+            && !self.is_rejected_after_restart(own)
         {
             self.flag("compare-after-restart", "true");
         }
@@ -363,12 +340,12 @@ impl Draw {
 
     /// Samples more configs from separate random streams, so that existing seeds keep their other
     /// choices.
-    fn more(&mut self, seed: u64, own: bool) {
+    fn timer_configs(&mut self, seed: u64, own: bool) {
         if own && stream(seed, "swarm, eligible leader replicas").random_bool(0.5) {
             self.settings(&[NO_ELR]);
         }
         let mut rng = stream(seed, "swarm, more settings");
-        for (flag, (name, values)) in MORE {
+        for (flag, (name, values)) in TIMER_CONFIGS {
             let (is_drawn, value) = (rng.random_bool(0.2), values.choose(&mut rng));
             if let Some(value) = value.filter(|_| is_drawn && !self.has_setting(name)) {
                 self.flag(flag, &format!("{name}={value}"));
@@ -389,28 +366,29 @@ impl Draw {
             self.flag("static-members", "false");
         }
         if rng.random_bool(0.3) && !own {
-            for (flag, setting) in NEW_GROUPS {
+            for (flag, setting) in CONSUMER_PROTOCOL_CONFIGS {
                 self.flag(flag, setting);
             }
         }
     }
 
-    /// Keeps acknowledged writes durable under `power-off`, which discards the page cache. Also
+    /// Keeps acknowledged writes durable under `fsync-off`, which discards the page cache. Also
     /// enables fsync in some other runs.
-    fn power(
+    fn fsync(
         &mut self,
         seed: u64,
-        (own, incidents): (bool, bool),
+        own: bool,
+        incidents: bool,
         faults: &[String],
         given: &[GivenFlag],
     ) {
-        let is_worth_a_look = self.rng.random_bool(0.15);
+        let samples_fsync = self.rng.random_bool(0.15);
         let may_be_lost = may_inject("power-off", faults, given);
         let moves = may_inject("reassign", faults, given);
-        if may_be_lost && own && !incidents && !moves && self.power_of_one(seed, given) {
+        if may_be_lost && own && !incidents && !moves && self.target_single_node(seed, given) {
             return;
         }
-        if may_be_lost || is_worth_a_look {
+        if may_be_lost || samples_fsync {
             self.flag("system-config", if own { SYNCED } else { SYNCED_BY_KAFKA });
         }
     }
@@ -418,9 +396,10 @@ impl Draw {
     /// May confine all faults to one node, and returns true if it does. Another replica then has
     /// every acknowledged record, so fsync can stay off. This produces torn logs, which synced runs
     /// never have.
-    fn power_of_one(&mut self, seed: u64, given: &[GivenFlag]) -> bool {
+    fn target_single_node(&mut self, seed: u64, given: &[GivenFlag]) -> bool {
         let is_set = |flag: &GivenFlag| {
-            flag.name == "target" || flag.values.iter().any(|value| value.starts_with(MIN_ISR))
+            matches!(flag.name.as_str(), "target" | "nemesis-script")
+                || flag.values.iter().any(|value| value.starts_with(MIN_ISR))
         };
         if given.iter().any(is_set) || !stream(seed, "swarm, power of one").random_bool(0.8) {
             return false;
@@ -481,8 +460,8 @@ impl Draw {
 mod tests {
     use super::*;
 
-    fn ground() -> Ground {
-        Ground {
+    fn environment() -> Environment {
+        Environment {
             system: SystemKind::Highwater,
             brokers: None,
             faults: FaultKind::scheduled().collect(),
@@ -495,30 +474,17 @@ mod tests {
 
     #[test]
     fn generated_flags_are_deterministic_and_vary_by_seed() {
-        assert_eq!(draw(7, &ground(), &[]), draw(7, &ground(), &[]));
+        assert_eq!(draw(7, &environment(), &[]), draw(7, &environment(), &[]));
         let all: BTreeSet<String> =
-            (0..100).map(|seed| words(&draw(seed, &ground(), &[]))).collect();
+            (0..100).map(|seed| words(&draw(seed, &environment(), &[]))).collect();
         assert!(all.len() > 95, "{}", all.len());
-    }
-
-    #[test]
-    fn generated_flags_always_form_a_valid_plan() {
-        for system in [SystemKind::Highwater, SystemKind::Kafka] {
-            for seed in 0..500 {
-                let drawn = draw(seed, &Ground { system, ..ground() }, &[]);
-                let args = together(&drawn, &[]).unwrap_or_else(|error| panic!("{error}"));
-                if let Err(error) = Plan::from_args(&args) {
-                    panic!("seed {seed}: {error}: {}", words(&drawn));
-                }
-            }
-        }
     }
 
     #[test]
     fn power_off_is_generated_only_with_fsync_or_a_single_target() {
         for system in [SystemKind::Highwater, SystemKind::Kafka] {
-            let drawn =
-                (0..300).map(|seed| words(&draw(seed, &Ground { system, ..ground() }, &[])));
+            let drawn = (0..300)
+                .map(|seed| words(&draw(seed, &Environment { system, ..environment() }, &[])));
             let (lost, _): (Vec<_>, Vec<_>) = drawn.partition(|drawn| drawn.contains("power-off"));
             assert!(lost.len() > 50);
             let synced =
@@ -541,8 +507,18 @@ mod tests {
         for faults in ["reassign,power-off", "all"] {
             let given = [GivenFlag { name: "nemesis".to_owned(), values: vec![faults.to_owned()] }];
             for seed in 0..50 {
-                let drawn = words(&draw(seed, &ground(), &given));
+                let drawn = words(&draw(seed, &environment(), &given));
                 assert!(drawn.contains(SYNCED), "seed {seed}: {drawn}");
+            }
+        }
+    }
+
+    #[test]
+    fn scripted_power_off_always_enables_fsync() {
+        for script in ["5s power-off all", "@steps.txt"] {
+            let given = [GivenFlag { name: "nemesis-script".into(), values: vec![script.into()] }];
+            for seed in 0..50 {
+                assert!(words(&draw(seed, &environment(), &given)).contains(SYNCED), "seed {seed}");
             }
         }
     }
@@ -556,24 +532,26 @@ mod tests {
         let mine = [given("linger", "5ms"), given("topic-config", "segment.bytes=9999")];
         let script = [given("nemesis-script", "5s kill n1")];
         for seed in 0..200 {
-            let drawn = words(&draw(seed, &ground(), &mine));
+            let drawn = words(&draw(seed, &environment(), &mine));
             assert!(!drawn.contains("--linger") && !drawn.contains("segment.bytes"), "{drawn}");
-            let drawn = words(&draw(seed, &ground(), &script));
+            let drawn = words(&draw(seed, &environment(), &script));
             assert!(!drawn.contains("nemesis") && !drawn.contains("--target"), "{drawn}");
         }
     }
 
     #[test]
     fn all_choices_occur_and_kafka_gets_only_supported_configs() {
-        let kafka = Ground { system: SystemKind::Kafka, ..ground() };
+        let kafka = Environment { system: SystemKind::Kafka, ..environment() };
         let all: String = (0..300).map(|seed| words(&draw(seed, &kafka, &[]))).collect();
         assert!(all.contains("nemesis-rhythm=incidents") && all.contains("nemesis-rhythm=bursts"));
-        for (name, values) in CHOICES.iter().chain(OF_TOPICS).chain(OF_NODES).chain(OF_CONSUMERS) {
+        for (name, values) in
+            CHOICES.iter().chain(TOPIC_CONFIGS).chain(BROKER_CONFIGS).chain(CONSUMER_CONFIGS)
+        {
             for value in *values {
                 assert!(all.contains(&format!("{name}={value}")), "{name}={value}");
             }
         }
-        for (name, _) in OF_SMALL_TOPICS.iter().chain(OF_OWN_NODES) {
+        for (name, _) in SMALL_SEGMENT_CONFIGS.iter().chain(IN_REPO_BROKER_CONFIGS) {
             assert!(!all.contains(name), "{name}");
         }
     }

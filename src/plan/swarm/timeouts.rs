@@ -23,7 +23,7 @@ pub(super) const SHORT_TIMEOUTS: &[Timeouts] = &[
 ];
 
 /// Longer timeouts for Kafka, whose JVMs can pause for a second.
-pub(super) const SHORT_TIMEOUTS_OF_JVMS: &[Timeouts] = &[
+pub(super) const SHORT_JVM_TIMEOUTS: &[Timeouts] = &[
     (0.85, &["broker.session.timeout.ms=2500", "broker.heartbeat.interval.ms=300"]),
     (0.65, &["replica.lag.time.max.ms=1500"]),
     (0.7, &["replica.lag.time.max.ms=20000"]),
@@ -39,7 +39,7 @@ pub(super) const SHORT_SESSIONS: [(&str, &str); 3] = [
 
 /// Configs for KIP-848 consumer groups. The coordinator sets their session timeout, here to match
 /// that of classic groups.
-pub(super) const NEW_GROUPS: [(&str, &str); 5] = [
+pub(super) const CONSUMER_PROTOCOL_CONFIGS: [(&str, &str); 5] = [
     ("consumer-config", "group.protocol=consumer"),
     ("system-config", "group.consumer.min.session.timeout.ms=6000"),
     ("system-config", "group.consumer.session.timeout.ms=6000"),

@@ -1,0 +1,118 @@
+//! Help layout: commands grouped by task, and short help that fits one screen.
+
+use std::fmt::Write as _;
+
+use clap::{Arg, Command, CommandFactory as _};
+
+use super::Cli;
+
+const GROUPS: &[(&str, &[&str])] = &[
+    ("Run tests", &["test", "scenario", "hunt", "nightly"]),
+    ("Compare systems", &["compare", "bench"]),
+    ("Investigate an incident", &["check", "explain", "replay", "shrink", "import", "export"]),
+    ("Browse results", &["runs", "show", "report", "serve"]),
+    ("Run a cluster", &["cluster", "broker", "image"]),
+    ("About Highwater", &["nemeses", "workloads", "prove", "completions", "manual"]),
+];
+
+/// The flags of `test` that `-h` shows. `--help` shows all of them.
+const COMMON_FLAGS: &[&str] = &[
+    "system",
+    "brokers",
+    "workload",
+    "time-limit",
+    "rate",
+    "topic-config",
+    "acks",
+    "nemesis",
+    "seed",
+    "swarm",
+    "results",
+    "format",
+];
+
+const TEST_EXAMPLES: &str = "\
+Examples:
+  Run the in-repo broker for one minute with the default faults:
+    highwater test
+  Kill and isolate the partition leaders of Apache Kafka:
+    highwater test --system kafka --nemesis kill,partition --target leader
+  Lose acknowledged writes, then find the cause:
+    highwater test --acks 1 --nemesis partition --partition leader-from-followers
+    highwater explain
+  Print a randomized plan without running it:
+    highwater test --swarm --seed 7 --print-plan";
+
+/// Returns the command-line definition with the help layout applied.
+pub(super) fn command() -> Command {
+    let command = Cli::command();
+    let test_flags: Vec<String> = command
+        .find_subcommand("test")
+        .into_iter()
+        .flat_map(Command::get_arguments)
+        .filter_map(|flag| flag.get_long().map(str::to_owned))
+        .collect();
+    let template = grouped_template(&command);
+    command
+        .help_template(template)
+        .mut_subcommands(|command| shorten(command, &test_flags))
+        .mut_subcommand("test", |test| test.after_long_help(TEST_EXAMPLES))
+}
+
+/// Clap lists all subcommands under one heading, so the groups are part of the template.
+fn grouped_template(command: &Command) -> String {
+    let (header, literal) = (command.get_styles().get_header(), command.get_styles().get_literal());
+    let mut text = "{about}\n\n{usage-heading} {usage}\n".to_owned();
+    for (heading, names) in GROUPS {
+        let _ = writeln!(text, "\n{header}{heading}:{header:#}");
+        for name in *names {
+            if let Some(about) = command.find_subcommand(name).and_then(Command::get_about) {
+                let _ = writeln!(text, "  {literal}{name:<12}{literal:#} {about}");
+            }
+        }
+    }
+    let _ = write!(text, "\n{header}Options:{header:#}\n{{options}}{{after-help}}");
+    text
+}
+
+/// Hides the uncommon flags of `test` from the short help of a command that accepts all of them.
+fn shorten(command: Command, test_flags: &[String]) -> Command {
+    let is_test_flag = |flag: &Arg| test_flags.iter().any(|name| flag.get_long() == Some(name));
+    if command.get_arguments().filter(|flag| is_test_flag(flag)).count() < test_flags.len() {
+        return command;
+    }
+    command.after_help("Use --help for all options.").after_long_help("").mut_args(|flag| {
+        if flag.get_long().is_some_and(|name| COMMON_FLAGS.contains(&name)) {
+            flag.help_heading(None)
+        } else if is_test_flag(&flag) {
+            flag.hide_short_help(true)
+        } else {
+            flag
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_command_is_in_exactly_one_group() {
+        let command = Cli::command();
+        let mut defined: Vec<_> = command.get_subcommands().map(Command::get_name).collect();
+        let mut grouped: Vec<_> = GROUPS.iter().flat_map(|(_, names)| *names).copied().collect();
+        defined.sort_unstable();
+        grouped.sort_unstable();
+        assert_eq!(grouped, defined);
+    }
+
+    #[test]
+    fn short_help_of_test_fits_one_screen_and_long_help_has_the_rest() {
+        let mut test = command().find_subcommand("test").unwrap().clone().term_width(100);
+        let short = test.render_help().to_string();
+        assert!(short.lines().count() <= 24, "{short}");
+        assert!(COMMON_FLAGS.iter().all(|flag| short.contains(&format!("--{flag} "))), "{short}");
+        let long = test.render_long_help().to_string();
+        assert!(long.contains("--linger") && long.contains("Examples:"), "{long}");
+    }
+}

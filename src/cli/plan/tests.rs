@@ -1,0 +1,117 @@
+use std::collections::BTreeSet;
+
+use cluster::Role;
+use nemesis::{FaultKind, NemesisPlan};
+
+use super::*;
+use crate::cli::given_flags;
+use crate::plan::system::SystemKind;
+use crate::process::exit::Exit;
+
+fn plan(flags: &str) -> Result<Plan, Failure> {
+    let words = ["highwater", "test"].into_iter().chain(flags.split_whitespace());
+    let Command::Test(args) = Cli::try_parse_from(words).unwrap().command else {
+        panic!("not a test command")
+    };
+    Plan::from_args(&args)
+}
+
+fn rejection(flags: &str) -> String {
+    let failure = plan(flags).unwrap_err();
+    assert_eq!(failure.exit, Exit::Usage);
+    failure.message
+}
+
+#[test]
+fn plan_round_trips_through_json() {
+    let plan = plan("--system kafka --workload queue --nemesis kill,pause,partition").unwrap();
+    assert_eq!(plan.cluster.roles().len(), 3);
+    assert_eq!(plan.replication_factor, 3);
+    let json = serde_json::to_string(&plan).unwrap();
+    assert_eq!(serde_json::from_str::<Plan>(&json).unwrap(), plan);
+}
+
+#[test]
+fn dedicated_controllers_are_numbered_after_brokers() {
+    let roles = plan("--brokers 2 --controllers 1").unwrap().cluster.roles();
+    let seen: Vec<_> = roles.iter().map(|(name, role)| (name.to_string(), *role)).collect();
+    assert_eq!(
+        seen,
+        [("n1".into(), Role::Broker), ("n2".into(), Role::Broker), ("n3".into(), Role::Controller)]
+    );
+}
+
+#[test]
+fn nemesis_all_selects_available_faults_and_records_the_rest() {
+    for backend in ["namespaces", "docker"] {
+        let plan = plan(&format!("--nemesis all --backend {backend}")).unwrap();
+        let NemesisPlan { faults, left_out, .. } = &plan.nemesis;
+        let listed: BTreeSet<_> = faults.iter().chain(left_out.keys()).copied().collect();
+        assert_eq!(listed, FaultKind::scheduled().collect());
+        assert_eq!(faults.len() + left_out.len(), listed.len());
+        assert!(faults.contains(&"kill".parse().unwrap()));
+        assert_eq!(left_out.contains_key(&"intercept".parse().unwrap()), backend == "docker");
+        let json = serde_json::to_string(&plan).unwrap();
+        assert_eq!(serde_json::from_str::<Plan>(&json).unwrap(), plan);
+    }
+}
+
+#[test]
+fn invalid_flags_are_rejected_with_a_hint() {
+    assert!(rejection("--nemesis explode").contains("there are kill, stop, pause, "));
+    assert!(rejection("--rate 0").contains("above 0"));
+    assert!(rejection("--replication-factor 4").contains("from 1 to 3, the number of brokers"));
+    assert!(rejection("--brokers 0").contains("from 1 to 60"));
+    assert!(rejection("--system rabbit").contains("there are highwater, kafka"));
+    assert!(rejection("--system kafka:").contains("is not a version"));
+    assert!(rejection("--system highwater:1").contains("no other version"));
+    assert!(rejection("--kafka-image a/b:1").contains("needs --system kafka"));
+    assert!(rejection("--workload bank").contains("there is queue"));
+    assert!(rejection("--system-config acks").contains("write KEY=VALUE"));
+    assert!(rejection("--system-config a=1 --system-config a=2").contains("given twice"));
+    assert!(rejection("--target leader:nope-0").contains("its first is `orders-0`"));
+    assert!(rejection("--target n9").contains("it has n1 to n3"));
+    assert!(rejection("--partition majorities-ring").contains("at least 5 nodes"));
+    assert!(rejection("--nemesis kill --partition halves").contains("not in --nemesis"));
+    assert!(rejection("--time-limit 5s").contains("no fault fits"));
+    assert!(rejection("--time-limit 0s").contains("at least 1ms"));
+    assert!(rejection("--topic-config retnetion.ms=5").contains("`retention.ms`?"));
+    assert!(rejection("--producer-config linger.msx=5").contains("linger.msx=5: librdkafka"));
+    assert!(rejection("--name ../x").contains("use letters"));
+    assert!(rejection("--name latest").contains("not `latest`"));
+    assert!(rejection("--nemesis-script ;").contains("has no steps"));
+    assert!(rejection("--system kafka --kafka-image a/b:1").contains("needs --backend docker"));
+    assert!(rejection("--idempotence true --acks 1").contains("acks=all"));
+}
+
+fn overridden(plan: Plan, flags: &str) -> Plan {
+    let words = ["highwater", "test"].into_iter().chain(flags.split_whitespace());
+    let given = given_flags(words.map(Into::into));
+    override_plan(plan, &parse_test_args(&[], &given).unwrap(), &given).unwrap()
+}
+
+#[test]
+fn default_plan_equals_the_default_flags() {
+    assert_eq!(Plan { seed: 1, ..Plan::default() }.resolve().unwrap(), plan("--seed 1").unwrap());
+}
+
+#[test]
+fn override_changes_only_the_given_flags() {
+    let flags = "--seed 1 --brokers 5 --rate 7 --nemesis kill --topic-config segment.ms=500";
+    let base = plan(&format!("{flags} --producer-config acks=1")).unwrap();
+    assert_eq!(overridden(base.clone(), ""), plan(&format!("{flags} --acks 1")).unwrap());
+    assert_eq!(overridden(base, "--acks all"), plan(flags).unwrap());
+}
+
+#[test]
+fn randomized_flags_always_form_a_valid_plan() {
+    for system in SystemKind::ALL {
+        let environment =
+            Environment { system, brokers: None, faults: FaultKind::scheduled().collect() };
+        for seed in 0..500 {
+            let drawn = draw(seed, &environment, &[]);
+            let plan = Plan::from_args(&parse_test_args(&drawn, &[]).unwrap());
+            assert!(plan.is_ok(), "seed {seed}: {plan:?}: {drawn:?}");
+        }
+    }
+}

@@ -1,0 +1,187 @@
+//! Validates a plan before its cluster starts. Errors name the flag that sets the invalid field.
+
+use std::collections::BTreeSet;
+
+use cluster::no_such;
+use nemesis::{Known, Step, StepAction, Target};
+use workloads::QueuePlan;
+
+use super::config_validation::{check_system_settings, check_topic_settings};
+use super::system::{BackendKind, SystemKind};
+use super::{ClusterPlan, Plan};
+use crate::process::exit::Failure;
+
+impl ClusterPlan {
+    pub(crate) fn validate(&self) -> Result<(), Failure> {
+        for (flag, value, min, max) in
+            [("--brokers", self.brokers, 1, 60), ("--controllers", self.controllers, 0, 15)]
+        {
+            if !(min..=max).contains(&value) {
+                return Err(Failure::usage(format!("{flag} {value}: must be from {min} to {max}")));
+            }
+        }
+        if self.kafka_image.is_some() && self.system != SystemKind::Kafka {
+            return Err(Failure::usage("--kafka-image needs --system kafka"));
+        }
+        if self.kafka_image.is_some() && self.backend != BackendKind::Docker {
+            return Err(Failure::usage("--kafka-image needs --backend docker"));
+        }
+        check_system_settings(self.system, &self.system_config)
+            .map_err(|reason| Failure::usage(format!("--system-config: {reason}")))
+    }
+}
+
+impl Plan {
+    pub(super) fn validate(&self) -> Result<(), Failure> {
+        self.cluster.validate()?;
+        if self.workload != "queue" {
+            return Err(Failure::usage(no_such("workload", &self.workload, ["queue"])));
+        }
+        self.queue.validate().map_err(|error| match flag_of(error.setting) {
+            Some(flag) => Failure::usage(format!("{flag}: {}", error.reason)),
+            None => Failure::usage(error.to_string()),
+        })?;
+        client::check_settings(&self.queue.producer, &self.queue.consumer)
+            .map_err(Failure::usage)?;
+        self.validate_faults()?;
+        let brokers = self.cluster.brokers;
+        if !(1..=brokers).contains(&self.replication_factor) {
+            return Err(Failure::usage(format!(
+                "--replication-factor {}: must be from 1 to {brokers}, the number of brokers",
+                self.replication_factor
+            )));
+        }
+        check_topic_settings(Some(self.cluster.system), &self.topic_config)
+            .map_err(|reason| Failure::usage(format!("--topic-config: {reason}")))?;
+        check_name(&self.name)
+    }
+
+    fn validate_faults(&self) -> Result<(), Failure> {
+        let Self { nemesis, cluster, queue, time_limit_ms, .. } = self;
+        check_script(&nemesis.script, cluster, queue)?;
+        if let Some(late) = nemesis.script.iter().find(|step| step.at_ms > *time_limit_ms) {
+            return Err(Failure::usage(format!(
+                "--nemesis-script: the step at {} ms is beyond --time-limit ({time_limit_ms} ms)",
+                late.at_ms
+            )));
+        }
+        if cluster.backend != BackendKind::Namespaces
+            && let Some((fault, _)) = nemesis.needs().next()
+        {
+            return Err(Failure::usage(format!("{fault} needs --backend namespaces")));
+        }
+        let nodes = cluster.roles().len();
+        if let Some(shape) = nemesis.partitions.iter().find(|shape| shape.min_nodes() > nodes) {
+            return Err(Failure::usage(format!(
+                "--partition {shape}: needs at least {} nodes, this cluster has {nodes}",
+                shape.min_nodes()
+            )));
+        }
+        if !nemesis.partitions.is_empty() && !nemesis.faults.iter().any(|fault| fault.has_shape()) {
+            return Err(Failure::usage("--partition is set, but `partition` is not in --nemesis"));
+        }
+        check_targets(&nemesis.targets, cluster, queue)?;
+        let no_fault_fits = nemesis.interval_ms.saturating_mul(7) / 10 > *time_limit_ms;
+        if !nemesis.faults.is_empty() && no_fault_fits {
+            return Err(Failure::usage(format!(
+                "no fault fits into --time-limit {time_limit_ms} ms with --nemesis-interval {} ms; \
+                 shorten the interval, or use --nemesis none",
+                nemesis.interval_ms
+            )));
+        }
+        Ok(())
+    }
+}
+
+fn check_name(name: &str) -> Result<(), Failure> {
+    let is_legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
+    // `latest` is reserved for the symlink to the newest run.
+    if name == "latest" || name.is_empty() || name.starts_with('.') || !name.chars().all(is_legal) {
+        return Err(Failure::usage(format!(
+            "--name `{name}`: use letters, digits, `.`, `_` and `-`, without a leading `.`, and not `latest`"
+        )));
+    }
+    Ok(())
+}
+
+/// Maps a field of the workload plan to the flag that sets it.
+fn flag_of(setting: &str) -> Option<&'static str> {
+    Some(match setting {
+        "rate_per_s" => "--rate",
+        "poll_share" => "--poll-share",
+        "topics" => "--topics",
+        "partitions_per_topic" => "--partitions",
+        "producers" => "--producers",
+        "consumers" => "--consumers",
+        "time_limit_ms" => "--time-limit",
+        "producer.idempotence" => "--idempotence",
+        "producer.max_in_flight" => "--max-in-flight",
+        "producer.delivery_timeout_ms" => "--delivery-timeout",
+        _ => return None,
+    })
+}
+
+/// Checks that a script's nodes and partitions exist, and that its network partition shapes fit the
+/// cluster.
+fn check_script(script: &[Step], cluster: &ClusterPlan, queue: &QueuePlan) -> Result<(), Failure> {
+    let nodes = cluster.roles().len();
+    let known = Known {
+        keys: queue.keys().into_iter().collect(),
+        nodes: cluster.brokers + cluster.controllers,
+        names: BTreeSet::new(),
+    };
+    for step in script {
+        let inject = match &step.action {
+            StepAction::Inject(inject) => inject,
+            StepAction::FaultStep(fault_step) => {
+                let keys = fault_step.key().into_iter().map(|key| known.key(key));
+                let who = fault_step.who().flatten().map(|who| known.who(who));
+                let checked = keys.chain(who).collect::<Result<(), String>>();
+                checked.map_err(|why| {
+                    Failure::usage(format!("--nemesis-script: `{fault_step}`: {why}"))
+                })?;
+                continue;
+            }
+            StepAction::Heal | StepAction::HealStep(_) => continue,
+        };
+        check_targets(inject.target.as_slice(), cluster, queue)?;
+        if let Some(shape) = inject.partition.filter(|shape| shape.min_nodes() > nodes) {
+            return Err(Failure::usage(format!(
+                "--nemesis-script: {shape} needs at least {} nodes, this cluster has {nodes}",
+                shape.min_nodes()
+            )));
+        }
+    }
+    Ok(())
+}
+
+fn check_targets(
+    targets: &[Target],
+    cluster: &ClusterPlan,
+    queue: &QueuePlan,
+) -> Result<(), Failure> {
+    let keys = queue.keys();
+    let nodes = cluster.roles();
+    for target in targets {
+        match target {
+            Target::Leader(Some(key)) | Target::Followers(Some(key)) if !keys.contains(key) => {
+                return Err(Failure::usage(format!(
+                    "--target {target}: this run has no partition `{key}`; its first is `{}`",
+                    keys.first().map(ToString::to_string).unwrap_or_default()
+                )));
+            }
+            Target::Nodes(named) => {
+                let unknown =
+                    named.iter().find(|node| !nodes.iter().any(|(name, _)| name == *node));
+                if let Some(unknown) = unknown {
+                    return Err(Failure::usage(format!(
+                        "--target {target}: this cluster has no node {unknown}; it has n1 to n{}",
+                        nodes.len()
+                    )));
+                }
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}
