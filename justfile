@@ -1,4 +1,4 @@
-# What one does all day, the quickest first. `just` lists it.
+# Common development tasks. Run `just` to list them.
 
 _default:
     @just --list --unsorted
@@ -11,11 +11,11 @@ cases name="":
 broker part="":
     cargo test -p highwater-broker --lib {{part}}
 
-# end-to-end cases whose name has this in it
+# end-to-end cases whose name contains NAME
 e2e name:
     cargo test --test e2e {{name}}
 
-# one scenario against the program as it is now
+# one scenario against the current build
 play name *flags:
     cargo run -- scenario run {{name}} {{flags}}
 

@@ -1,5 +1,5 @@
 //! Checks that the functions and tests that `docs/rules.md` lists for each rule exist.
-#![allow(clippy::expect_used, reason = "a test may fail loudly")]
+#![allow(clippy::expect_used, reason = "tests panic on failure")]
 
 use std::fs;
 use std::path::Path;
@@ -61,7 +61,7 @@ fn every_rule_has_a_row_with_code_and_tests() {
     let rows = rows();
     let rules: Vec<&str> = rows.iter().map(|row| row.rule.as_str()).collect();
     let expected: Vec<String> = (1..=36).map(|number| format!("R{number}")).collect();
-    assert_eq!(rules, expected, "one row a rule, in order");
+    assert_eq!(rules, expected, "one row per rule, in order");
     for row in &rows {
         assert!(!row.held.is_empty(), "{}: no code", row.rule);
         assert!(!row.tested.is_empty(), "{}: no test", row.rule);
@@ -85,7 +85,7 @@ fn functions_and_tests_listed_for_each_rule_exist() {
             match declares(place) {
                 Err(problem) => problems.push(format!("{}: {problem}", row.rule)),
                 Ok(text) if !is_test(&text, &place.function) => {
-                    problems.push(format!("{}: {} is no test", row.rule, place.function));
+                    problems.push(format!("{}: {} is not a test", row.rule, place.function));
                 }
                 Ok(_) => {}
             }

@@ -1,5 +1,5 @@
 //! Compatibility with runs stored by earlier releases (CONTRIBUTING.md, "Promises").
-#![allow(clippy::expect_used, reason = "a test may fail loudly")]
+#![allow(clippy::expect_used, reason = "tests panic on failure")]
 
 use std::fs;
 use std::path::Path;
@@ -9,7 +9,7 @@ use serde_json::Value;
 
 fn highwater(arguments: &[&str], path: &Path) -> Output {
     let program = env!("CARGO_BIN_EXE_highwater");
-    Command::new(program).args(arguments).arg(path).output().expect("it can be run")
+    Command::new(program).args(arguments).arg(path).output().expect("the command runs")
 }
 
 /// Asserts that `now` has every field of `then` with the same value. New fields are allowed.
@@ -20,11 +20,11 @@ fn says_all(of: &str, now: &Value, then: &Value) {
 
 #[test]
 fn run_stored_by_b35f487_keeps_its_verdict() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("a directory");
     let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored/b35f487.tar.gz");
     let unpacked =
         Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(folder.path()).status();
-    assert!(unpacked.expect("tar can be run").success());
+    assert!(unpacked.expect("tar runs").success());
     let run = folder.path().join("run");
     let then = fs::read(run.join("verdict.json")).expect("a verdict");
     let then: Value = serde_json::from_slice(&then).expect("JSON");

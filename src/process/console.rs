@@ -173,9 +173,9 @@ pub(crate) fn print(text: &str) -> Result<(), Failure> {
     // Strip ANSI colors if the output does not support them.
     let mut output = AutoStream::auto(io::stdout()).lock();
     match writeln!(output, "{}", text.trim_end()).and_then(|()| output.flush()) {
-        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(Failure::internal(format!(
-            "cannot write to standard output: {error}"
-        ))),
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
+            Err(Failure::internal(format!("cannot write to standard output: {error}")))
+        }
         _ => Ok(()),
     }
 }
@@ -261,21 +261,21 @@ fn describe(watched: &Watched, elapsed: Duration, rates: &mut Rates) -> Vec<Stri
     let [ok, fail, info] = rates.update(elapsed, counts);
     let phase = *watched.phase.borrow();
     let seconds = elapsed.as_secs();
-    let mut told = match watched.limit.map(|limit| limit.as_secs()) {
+    let mut status = match watched.limit.map(|limit| limit.as_secs()) {
         Some(limit) if seconds <= limit => format!("{seconds} s of {limit} s"),
         _ => format!("{phase}, {seconds} s"),
     };
-    let _ = write!(told, ", {ok:.0} ok/s");
-    for (count, word) in [(fail, "failed"), (info, "unanswered")] {
+    let _ = write!(status, ", {ok:.0} ok/s");
+    for (count, word) in [(fail, "failed"), (info, "indeterminate")] {
         if count >= 0.5 {
-            let _ = write!(told, ", {count:.0} {word}/s");
+            let _ = write!(status, ", {count:.0} {word}/s");
         }
     }
     let waiting = live.outstanding.load(Relaxed);
     if waiting > BACKLOG_THRESHOLD {
-        let _ = write!(told, "; {waiting} sends wait");
+        let _ = write!(status, "; {waiting} sends outstanding");
     }
-    let mut lines = vec![told];
+    let mut lines = vec![status];
     let faults = watched.faults.list();
     if !faults.is_empty() {
         lines.push(format!("faults: {}", faults.join(", ")));
@@ -291,8 +291,11 @@ fn describe(watched: &Watched, elapsed: Duration, rates: &mut Rates) -> Vec<Stri
         .collect();
     lags.sort_by_key(|(lag, _)| std::cmp::Reverse(*lag));
     if !lags.is_empty() {
-        let worst: Vec<String> =
-            lags.iter().take(MAX_LAGGING_SHOWN).map(|(lag, key)| format!("{key} by {lag}")).collect();
+        let worst: Vec<String> = lags
+            .iter()
+            .take(MAX_LAGGING_SHOWN)
+            .map(|(lag, key)| format!("{key} by {lag}"))
+            .collect();
         lines.push(format!("consumers behind on {} partitions: {}", lags.len(), worst.join(", ")));
     }
     lines
@@ -303,6 +306,8 @@ fn targets(level: LevelFilter) -> Targets {
     let ours = [
         "highwater",
         "checkers",
+        "drivers",
+        "wire",
         "client",
         "cluster",
         "nemesis",

@@ -6,7 +6,7 @@ use std::process::{Command, Output, Stdio};
 
 use libtest_mimic::Trial;
 
-use crate::driver::{PROGRAM, said};
+use crate::driver::{PROGRAM, output_text};
 use crate::needs::{Need, trial};
 
 /// Case name, command line, expected exit code, and substrings expected in the output.
@@ -36,7 +36,7 @@ const COMMAND_LINES: &[Case] = &[
         "more_replicas_than_brokers",
         "test --replication-factor 4",
         64,
-        &["--replication-factor 4", "3 brokers"],
+        &["--replication-factor 4", "from 1 to 3"],
     ),
     ("no_brokers", "test --brokers 0", 64, &["--brokers 0", "from 1"]),
     ("time_not_a_time", "test --time-limit soon", 64, &["--time-limit"]),
@@ -93,7 +93,7 @@ pub(crate) fn trials() -> Vec<Trial> {
             let needs = if *code == 69 { [Need::Namespaces].as_slice() } else { &[] };
             trial(&format!("bad_input::{name}"), needs, move || {
                 let arguments: Vec<&str> = line.split_whitespace().collect();
-                refused(&run(&arguments, &[]), *code, words);
+                rejected(&run(&arguments, &[]), *code, words);
             })
         })
         .collect();
@@ -107,25 +107,25 @@ pub(crate) fn trials() -> Vec<Trial> {
 
 /// Runs `highwater` in an empty directory, with a stub `java` that only prints its version.
 fn run(arguments: &[&str], env: &[(&str, &str)]) -> Output {
-    let folder = tempfile::tempdir().expect("a folder");
-    let java = tempfile::tempdir().expect("a folder");
+    let test_dir = tempfile::tempdir().expect("a directory");
+    let java = tempfile::tempdir().expect("a directory");
     let program = java.path().join("bin/java");
-    fs::create_dir(java.path().join("bin")).expect("a folder");
+    fs::create_dir(java.path().join("bin")).expect("a directory");
     fs::write(&program, "#!/bin/sh\necho 'openjdk version \"17.0.1\"' >&2\n").expect("a file");
-    fs::set_permissions(program, fs::Permissions::from_mode(0o755)).expect("it can be made to run");
+    fs::set_permissions(program, fs::Permissions::from_mode(0o755)).expect("chmod succeeds");
     Command::new(PROGRAM)
         .args(arguments)
         .env("JAVA_HOME", java.path())
         .envs(env.iter().copied())
         .env_remove("KAFKA_HOME")
-        .current_dir(folder.path())
+        .current_dir(test_dir.path())
         .stdin(Stdio::null())
         .output()
-        .expect("it can be run")
+        .expect("the command runs")
 }
 
-fn refused(output: &Output, code: i32, words: &[&str]) {
-    let text = said(output);
+fn rejected(output: &Output, code: i32, words: &[&str]) {
+    let text = output_text(output);
     assert_eq!(output.status.code(), Some(code), "{text}");
     assert!(!text.contains("panicked"), "{text}");
     for word in words {
@@ -134,24 +134,28 @@ fn refused(output: &Output, code: i32, words: &[&str]) {
 }
 
 fn no_java() {
-    let empty = tempfile::tempdir().expect("a folder");
+    let empty = tempfile::tempdir().expect("a directory");
     let path = empty.path().to_string_lossy();
     let output = run(&["test", "--system", "kafka"], &[("PATH", &path), ("JAVA_HOME", "/nowhere")]);
-    refused(&output, 69, &["java", "apt-get install openjdk-17-jre-headless"]);
+    rejected(&output, 69, &["java", "apt-get install openjdk-17-jre-headless"]);
 }
 
 fn no_maven() {
-    let empty = tempfile::tempdir().expect("a folder");
+    let empty = tempfile::tempdir().expect("a directory");
     let path = empty.path().to_string_lossy();
     let output = run(&["test", "--system", "kafka"], &[("PATH", &path), ("XDG_CACHE_HOME", &path)]);
-    refused(&output, 69, &["mvn", "--kafka-home", "KAFKA_HOME", "--kafka-image"]);
+    rejected(&output, 69, &["mvn", "--kafka-home", "KAFKA_HOME", "--kafka-image"]);
 }
 
 fn no_docker_engine() {
     let output =
         run(&["test", "--backend", "docker"], &[("DOCKER_HOST", "unix:///nowhere/docker.sock")]);
-    refused(&output, 69, &["/nowhere/docker.sock", "apt-get install docker.io"]);
-    assert!(!said(&output).contains("is stored in"), "a run was begun: {}", said(&output));
+    rejected(&output, 69, &["/nowhere/docker.sock", "apt-get install docker.io"]);
+    assert!(
+        !output_text(&output).contains("is stored in"),
+        "a run was started: {}",
+        output_text(&output)
+    );
 }
 
 fn results_not_writable() {
@@ -159,7 +163,7 @@ fn results_not_writable() {
     for backend in ["namespaces", "docker"] {
         for command in [&["test"][..], &["bench"], &["scenario", "run", "calm"]] {
             let place = ["--backend", backend, "--results", "/proc/nowhere"];
-            refused(&run(&[command, &place].concat(), &[]), 64, &["--results", "/proc/nowhere"]);
+            rejected(&run(&[command, &place].concat(), &[]), 64, &["--results", "/proc/nowhere"]);
         }
     }
 }
@@ -184,19 +188,19 @@ fn broken_histories() -> Vec<Trial> {
         .iter()
         .map(|(name, history, words)| {
             trial(&format!("bad_input::history_{name}"), &[], move || {
-                let folder = tempfile::tempdir().expect("a folder");
-                let path = folder.path().join("history.jsonl");
+                let test_dir = tempfile::tempdir().expect("a directory");
+                let path = test_dir.path().join("history.jsonl");
                 fs::write(&path, history).expect("a file");
                 let output = run(&["check", &path.to_string_lossy()], &[]);
-                refused(&output, 65, words);
-                refused(&output, 65, &["history.jsonl"]);
+                rejected(&output, 65, words);
+                rejected(&output, 65, &["history.jsonl"]);
             })
         })
         .collect();
-    trials.push(trial("bad_input::folder_without_history", &[], || {
-        let folder = tempfile::tempdir().expect("a folder");
-        let output = run(&["check", &folder.path().to_string_lossy()], &[]);
-        refused(&output, 65, &["no history.jsonl"]);
+    trials.push(trial("bad_input::directory_without_history", &[], || {
+        let test_dir = tempfile::tempdir().expect("a directory");
+        let output = run(&["check", &test_dir.path().to_string_lossy()], &[]);
+        rejected(&output, 65, &["no history.jsonl"]);
     }));
     trials
 }

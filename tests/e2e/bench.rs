@@ -9,13 +9,15 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
-use crate::driver::{PATIENCE, PROGRAM, eventually, highwater, processes_naming, said, send};
-use crate::evidence::Folder;
+use crate::driver::{
+    PROGRAM, RUN_TIMEOUT, eventually, highwater, output_text, processes_naming, send,
+};
+use crate::evidence::TestDir;
 
 /// A minimal benchmark of one system reports every measurement.
-pub(crate) fn everything_is_measured_and_written_down() {
-    let folder = Folder::new();
-    let results = folder.path().canonicalize().expect("a path").display().to_string();
+pub(crate) fn records_all_metrics() {
+    let test_dir = TestDir::new();
+    let results = test_dir.path().canonicalize().expect("a path").display().to_string();
     let out = format!("{results}/out.json");
     let output = highwater(&[
         "bench",
@@ -40,7 +42,7 @@ pub(crate) fn everything_is_measured_and_written_down() {
         "--format",
         "json",
     ]);
-    assert_eq!(output.status.code(), Some(0), "{}", said(&output));
+    assert_eq!(output.status.code(), Some(0), "{}", output_text(&output));
     let printed: Value = serde_json::from_slice(&output.stdout).expect("JSON");
     let text = fs::read_to_string(&out).expect("--out was written");
     let written: Value = serde_json::from_str(&text).expect("JSON");
@@ -49,8 +51,8 @@ pub(crate) fn everything_is_measured_and_written_down() {
     assert!(written["machine"]["cores"].as_u64().expect("a number") > 0);
     assert_eq!(written["systems"]["highwater"]["settings"]["n1"]["min.insync.replicas"], "2");
     every_case_has_numbers(&written);
-    every_number_is_summed_up(&written);
-    assert!(processes_naming(&results).is_empty(), "a process is left");
+    every_metric_is_summarized(&written);
+    assert!(processes_naming(&results).is_empty(), "a process leaked");
 }
 
 /// Asserts that the single trial has every expected case, each with positive values.
@@ -86,20 +88,23 @@ fn every_case_has_numbers(written: &Value) {
     assert_eq!(cases, expected.map(str::to_owned).into());
 }
 
-fn every_number_is_summed_up(written: &Value) {
+fn every_metric_is_summarized(written: &Value) {
     for row in written["summary"].as_array().expect("rows") {
         let system = &row["systems"][0];
         assert_eq!(system["system"], "highwater");
         assert_eq!(system["failed_rounds"], 0);
         assert_eq!(system["spread"]["values"], 1, "{row}");
-        assert!(row["ratios"].as_array().expect("ratios").is_empty(), "with nobody to compare");
+        assert!(
+            row["ratios"].as_array().expect("ratios").is_empty(),
+            "a single system has no ratios"
+        );
     }
 }
 
 /// If a cluster fails to start, its measurements are reported as failed, with the reason.
-pub(crate) fn what_fails_is_told_with_its_reason() {
-    let folder = Folder::new();
-    let results = folder.path().canonicalize().expect("a path").display().to_string();
+pub(crate) fn failed_measurement_reports_its_reason() {
+    let test_dir = TestDir::new();
+    let results = test_dir.path().canonicalize().expect("a path").display().to_string();
     let old = format!("{results}/old.json");
     fs::write(&old, starts(&[300], 1000)).expect("a file");
     let output = highwater(&[
@@ -117,7 +122,7 @@ pub(crate) fn what_fails_is_told_with_its_reason() {
         "--against",
         &old,
     ]);
-    assert_eq!(output.status.code(), Some(2), "{}", said(&output));
+    assert_eq!(output.status.code(), Some(2), "{}", output_text(&output));
     let table = String::from_utf8_lossy(&output.stdout);
     assert!(table.contains("round 1, highwater, start cold: "), "{table}");
     assert!(
@@ -126,14 +131,14 @@ pub(crate) fn what_fails_is_told_with_its_reason() {
     );
     assert!(table.contains("highwater start cold: 0 in old and 1 in new"), "{table}");
     let log = String::from_utf8_lossy(&output.stderr);
-    let (told, begun) = (log.find("machine.cores: 1000 -> "), log.find("round 1/1"));
-    assert!(told.is_some() && told < begun, "what differs was not told before: {log}");
+    let (printed, begun) = (log.find("machine.cores: 1000 -> "), log.find("round 1/1"));
+    assert!(printed.is_some() && printed < begun, "the differences were not reported first: {log}");
 }
 
 /// SIGINT stops the benchmark, keeps the results so far, and leaves no processes running.
 pub(crate) fn an_interrupt_leaves_nothing_behind() {
-    let folder = Folder::new();
-    let results = folder.path().canonicalize().expect("a path");
+    let test_dir = TestDir::new();
+    let results = test_dir.path().canonicalize().expect("a path");
     let log = results.join("stderr.log");
     let child = Command::new(PROGRAM)
         .args(["bench", "--systems", "highwater", "--rounds", "2", "--sizes", "1KiB"])
@@ -143,16 +148,16 @@ pub(crate) fn an_interrupt_leaves_nothing_behind() {
         .stdout(fs::File::create(results.join("stdout.log")).expect("a file"))
         .stderr(fs::File::create(&log).expect("a file"))
         .spawn()
-        .expect("it can be started");
+        .expect("the process starts");
     let begun = Instant::now();
     while !fs::read_to_string(&log).is_ok_and(|text| text.contains("start cold: ")) {
-        assert!(begun.elapsed() < PATIENCE, "the cluster was not up within {PATIENCE:?}");
+        assert!(begun.elapsed() < RUN_TIMEOUT, "the cluster was not up within {RUN_TIMEOUT:?}");
         thread::sleep(Duration::from_millis(50));
     }
     send(Signal::SIGINT, &child);
     let output = child.wait_with_output().expect("it ends");
-    let told = fs::read_to_string(&log).expect("its log");
-    assert_eq!(output.status.code(), Some(2), "{told}");
+    let printed = fs::read_to_string(&log).expect("its log");
+    assert_eq!(output.status.code(), Some(2), "{printed}");
     let table = fs::read_to_string(results.join("stdout.log")).expect("its output");
     assert!(table.contains("round 1, highwater, produce 1KiB: interrupted"), "{table}");
     assert!(table.contains("first process to acks=all write"), "{table}");
@@ -179,8 +184,8 @@ fn starts(cold_start_ms: &[u32], cores: u32) -> String {
 /// Stored benchmarks can be compared without a cluster, in any supported encoding. A regression
 /// affects the exit code only with `--fail-if-worse`.
 pub(crate) fn stored_benches_are_compared() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = |name: &str| folder.path().join(name).to_string_lossy().into_owned();
+    let test_dir = tempfile::tempdir().expect("a directory");
+    let path = |name: &str| test_dir.path().join(name).to_string_lossy().into_owned();
     let (old, new, broken) = (path("old.json"), path("bench.json"), path("broken.json"));
     let marked: Vec<u8> = format!("\u{feff}{}\r\n", starts(&[299, 300, 301], 2))
         .encode_utf16()
@@ -189,25 +194,29 @@ pub(crate) fn stored_benches_are_compared() {
     fs::write(&old, marked).expect("a file");
     fs::write(&new, starts(&[359, 360, 361], 4)).expect("a file");
     fs::write(&broken, &starts(&[1], 2)[..40]).expect("a file");
-    let stored = folder.path().to_string_lossy();
+    let stored = test_dir.path().to_string_lossy();
     let compare = |more: &[&str]| {
         highwater(&[&["bench", "--compare", &stored, "--against", &old], more].concat())
     };
     let output = compare(&[]);
-    assert_eq!(output.status.code(), Some(0), "{}", said(&output));
+    assert_eq!(output.status.code(), Some(0), "{}", output_text(&output));
     let text = String::from_utf8_lossy(&output.stdout);
     let (cores, row) = (text.find("machine.cores: 2 -> 4"), text.find("300  360  +20.0%  worse"));
     assert!(cores.is_some() && cores < row, "{text}");
     assert_eq!(compare(&["--fail-if-worse", "25%"]).status.code(), Some(0));
     let output = compare(&["--fail-if-worse", "5", "--format", "json"]);
-    assert_eq!(output.status.code(), Some(1), "{}", said(&output));
+    assert_eq!(output.status.code(), Some(1), "{}", output_text(&output));
     let printed: Value = serde_json::from_slice(&output.stdout).expect("JSON");
     assert_eq!(printed["changes"][0]["finding"], "worse");
 
     // An invalid baseline is rejected before the results directory is created.
     let results = path("results");
     let output = highwater(&["bench", "--against", &broken, "--results", &results]);
-    assert_eq!(output.status.code(), Some(65), "{}", said(&output));
-    assert!(said(&output).contains("broken.json: it is not JSON"), "{}", said(&output));
-    assert!(!folder.path().join("results").exists(), "something was begun");
+    assert_eq!(output.status.code(), Some(65), "{}", output_text(&output));
+    assert!(
+        output_text(&output).contains("broken.json: it is not JSON"),
+        "{}",
+        output_text(&output)
+    );
+    assert!(!test_dir.path().join("results").exists(), "a benchmark was started");
 }

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use crate::by_hand::ByHand;
 use crate::driver::eventually;
+use crate::manual_cluster::ManualCluster;
 
 /// kcat can list metadata, produce with acks=all, and consume with and without a group.
 pub(crate) fn kcat() {
     // kcat can create topics only through auto-creation.
-    let cluster = ByHand::up(&["--system-config", "auto.create.topics.enable=true"]);
+    let cluster = ManualCluster::up(&["--system-config", "auto.create.topics.enable=true"]);
     let broker = cluster.bootstrap.clone();
     let kcat = |arguments: &[&str], input: &str| {
         cluster.run(&[&["kcat", "-b", &broker], arguments].concat(), input)
@@ -29,7 +29,7 @@ pub(crate) fn kcat() {
         kcat(&[all.as_slice(), &["-X", "enable.idempotence=true"]].concat(), &input);
         let read = kcat(&["-C", "-t", &topic, "-o", "beginning", "-e", "-q", "-K", ":"], "");
         let read: Vec<&str> = read.lines().collect();
-        assert_eq!(read, lines, "{codec}: what comes back is not what was sent");
+        assert_eq!(read, lines, "{codec}: consumed records differ from the produced ones");
     }
     let watermarks = kcat(&["-Q", "-t", "of-none:0:-1"], "");
     assert!(watermarks.contains("offset 500"), "{watermarks}");
@@ -47,7 +47,7 @@ pub(crate) fn kcat() {
 pub(crate) fn compaction() {
     const KEYS: usize = 20;
     const SENT: usize = 3000;
-    let cluster = ByHand::up(&[
+    let cluster = ManualCluster::up(&[
         "--system-config",
         "auto.create.topics.enable=true",
         "--system-config",
@@ -81,10 +81,10 @@ pub(crate) fn compaction() {
     let mut last = BTreeMap::new();
     for line in read.lines() {
         let [offset, key, value] = line.split(' ').collect::<Vec<_>>()[..] else {
-            panic!("{line} is not what was asked for");
+            panic!("{line} does not have the requested format");
         };
         let number: usize = value.parse().expect("a number");
-        assert_eq!(offset.parse(), Ok(number), "a record has moved");
+        assert_eq!(offset.parse(), Ok(number), "a record's offset changed");
         last.insert(key.to_owned(), number);
     }
     let expected: BTreeMap<String, usize> =

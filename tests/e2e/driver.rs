@@ -16,16 +16,16 @@ use crate::evidence::started;
 /// The binary that cargo built.
 pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_highwater");
 /// Timeout for a run of a few seconds, allowing for a busy host.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(300);
+pub(crate) const RUN_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Runs `highwater` to completion.
 pub(crate) fn highwater(arguments: &[&str]) -> Output {
     started(PROGRAM, arguments);
-    Command::new(PROGRAM).args(arguments).stdin(Stdio::null()).output().expect("it can be run")
+    Command::new(PROGRAM).args(arguments).stdin(Stdio::null()).output().expect("the command runs")
 }
 
 /// Returns stdout followed by stderr.
-pub(crate) fn said(output: &Output) -> String {
+pub(crate) fn output_text(output: &Output) -> String {
     format!(
         "{}{}",
         String::from_utf8_lossy(&output.stdout),
@@ -55,8 +55,8 @@ impl Running {
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn()
-            .expect("it can be started");
-        let mut stream = child.stderr.take().expect("it is piped");
+            .expect("the process starts");
+        let mut stream = child.stderr.take().expect("the output is piped");
         let stderr = thread::spawn(move || {
             let mut text = String::new();
             let _ = stream.read_to_string(&mut text);
@@ -73,9 +73,12 @@ impl Running {
             if log.is_ok_and(|log| log.contains(text)) {
                 return;
             }
-            let ended = self.child.try_wait().expect("it can be waited for");
-            assert!(ended.is_none(), "it ended ({ended:?}) before it said `{text}`");
-            assert!(begun.elapsed() < PATIENCE, "it has not said `{text}` within {PATIENCE:?}");
+            let ended = self.child.try_wait().expect("the exit status is available");
+            assert!(ended.is_none(), "the driver exited ({ended:?}) before logging `{text}`");
+            assert!(
+                begun.elapsed() < RUN_TIMEOUT,
+                "the driver did not log `{text}` within {RUN_TIMEOUT:?}"
+            );
             thread::sleep(Duration::from_millis(20));
         }
     }
@@ -89,12 +92,12 @@ impl Running {
     pub(crate) fn wait(mut self) -> (Option<i32>, String) {
         let begun = Instant::now();
         let status = loop {
-            if let Some(status) = self.child.try_wait().expect("it can be waited for") {
+            if let Some(status) = self.child.try_wait().expect("the exit status is available") {
                 break status;
             }
-            if begun.elapsed() > PATIENCE {
+            if begun.elapsed() > RUN_TIMEOUT {
                 let _ = self.child.kill();
-                panic!("it did not end within {PATIENCE:?}");
+                panic!("the driver did not exit within {RUN_TIMEOUT:?}");
             }
             thread::sleep(Duration::from_millis(50));
         };

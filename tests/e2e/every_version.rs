@@ -68,7 +68,7 @@ use kafka_protocol::records::{
 use uuid::Uuid;
 
 use crate::driver::eventually;
-use crate::loopback::{Loopback, ask};
+use crate::loopback::{Loopback, call};
 
 /// The topic that requests refer to.
 const TOPIC: &str = "t";
@@ -78,7 +78,7 @@ const GROUP: &str = "g";
 
 /// A client for one node that tracks the API versions sent and the requests that got no valid
 /// response.
-struct Asking {
+struct Requester {
     node: SocketAddrV4,
     topic_id: Uuid,
     asked: BTreeMap<i16, Vec<i16>>,
@@ -97,14 +97,14 @@ fn group() -> GroupId {
     GroupId(text(GROUP))
 }
 
-impl Asking {
-    fn ask<R: Request>(&mut self, version: i16, request: &R) -> Option<R::Response> {
+impl Requester {
+    fn call<R: Request>(&mut self, version: i16, request: &R) -> Option<R::Response> {
         let versions = self.asked.entry(R::KEY).or_default();
         if versions.last() != Some(&version) {
             versions.push(version);
         }
-        match ask(self.node, version, request) {
-            Ok(answer) => Some(answer),
+        match call(self.node, version, request) {
+            Ok(response) => Some(response),
             Err(error) => {
                 let key = ApiKey::try_from(R::KEY).expect("an API");
                 self.missed.push(format!("{key:?} {version}: {error}"));
@@ -115,7 +115,7 @@ impl Asking {
 }
 
 /// Tests every node, which covers the partition leader, both followers and the group coordinator.
-pub(crate) fn every_announced_version_is_answered() {
+pub(crate) fn every_advertised_version_is_served() {
     let cluster = Loopback::up(
         "auto.create.topics.enable=false\ngroup.initial.rebalance.delay.ms=0\n\
          offsets.topic.replication.factor=3\noffsets.topic.num.partitions=1\n",
@@ -128,25 +128,25 @@ pub(crate) fn every_announced_version_is_answered() {
         // Controllers also advertise APIs that only brokers may use.
         announced.retain(|(key, ..)| for_clients.contains(key));
         assert!(!announced.is_empty());
-        let mut asking =
-            Asking { node: *node, topic_id, asked: BTreeMap::new(), missed: Vec::new() };
+        let mut requester =
+            Requester { node: *node, topic_id, asked: BTreeMap::new(), missed: Vec::new() };
         for (key, min, max) in &announced {
             for version in *min..=*max {
-                asking.of(*key, version);
+                requester.of(*key, version);
             }
         }
-        let missed = asking.missed.join("\n");
-        assert!(missed.is_empty(), "not answered:\n{missed}\n{}", cluster.warnings());
+        let missed = requester.missed.join("\n");
+        assert!(missed.is_empty(), "no response:\n{missed}\n{}", cluster.warnings());
         for (key, min, max) in announced {
-            let asked = asking.asked.get(&(key as i16)).cloned().unwrap_or_default();
-            assert_eq!(asked, (min..=max).collect::<Vec<_>>(), "{key:?} is not asked for");
+            let asked = requester.asked.get(&(key as i16)).cloned().unwrap_or_default();
+            assert_eq!(asked, (min..=max).collect::<Vec<_>>(), "{key:?} has no test request");
         }
     }
 }
 
 /// Returns each API that the node advertises, with its minimum and maximum version.
 fn announced(node: SocketAddrV4) -> Vec<(ApiKey, i16, i16)> {
-    let announced = ask(node, 0, &ApiVersionsRequest::default()).expect("versions");
+    let announced = call(node, 0, &ApiVersionsRequest::default()).expect("versions");
     let api = |api: &ApiVersion| {
         let key = ApiKey::try_from(api.api_key).expect("a known API");
         // As in Kafka, Produce is advertised from v0 for old clients, but rejected below v3.
@@ -165,8 +165,8 @@ fn set_up(node: SocketAddrV4) -> Uuid {
             .with_num_partitions(1)
             .with_replication_factor(3),
     ]);
-    eventually("the topic to be made", || {
-        ask(node, 5, &made).is_ok_and(|made| {
+    eventually("the topic to be created", || {
+        call(node, 5, &made).is_ok_and(|made| {
             made.topics.iter().all(|topic| {
                 [0, ResponseError::TopicAlreadyExists.code()].contains(&topic.error_code)
             })
@@ -175,7 +175,7 @@ fn set_up(node: SocketAddrV4) -> Uuid {
     let mut id = Uuid::nil();
     let all = MetadataRequest::default().with_topics(None);
     eventually("a leader", || {
-        ask(node, 12, &all).is_ok_and(|metadata| {
+        call(node, 12, &all).is_ok_and(|metadata| {
             let Some(topic) = metadata.topics.first() else { return false };
             id = topic.topic_id;
             topic
@@ -185,11 +185,11 @@ fn set_up(node: SocketAddrV4) -> Uuid {
         })
     });
     let find = FindCoordinatorRequest::default().with_key(text(GROUP));
-    eventually("a coordinator", || ask(node, 3, &find).is_ok_and(|found| found.error_code == 0));
+    eventually("a coordinator", || call(node, 3, &find).is_ok_and(|found| found.error_code == 0));
     id
 }
 
-impl Asking {
+impl Requester {
     /// Sends all test requests for API `key` at `version`.
     fn of(&mut self, key: ApiKey, version: i16) {
         match key {
@@ -197,19 +197,19 @@ impl Asking {
             | ApiKey::Fetch
             | ApiKey::ListOffsets
             | ApiKey::InitProducerId
-            | ApiKey::OffsetForLeaderEpoch => self.of_records(key, version),
+            | ApiKey::OffsetForLeaderEpoch => self.record_apis(key, version),
             ApiKey::OffsetCommit
             | ApiKey::OffsetFetch
             | ApiKey::FindCoordinator
             | ApiKey::OffsetDelete
             | ApiKey::DescribeGroups
             | ApiKey::ListGroups
-            | ApiKey::DeleteGroups => self.of_groups(key, version),
+            | ApiKey::DeleteGroups => self.group_apis(key, version),
             ApiKey::JoinGroup
             | ApiKey::SyncGroup
             | ApiKey::Heartbeat
             | ApiKey::LeaveGroup
-            | ApiKey::ConsumerGroupHeartbeat => self.of_members(key, version),
+            | ApiKey::ConsumerGroupHeartbeat => self.membership_apis(key, version),
             ApiKey::CreateTopics
             | ApiKey::DeleteTopics
             | ApiKey::CreatePartitions
@@ -218,16 +218,16 @@ impl Asking {
             | ApiKey::AlterPartitionReassignments
             | ApiKey::UnregisterBroker
             | ApiKey::AlterConfigs
-            | ApiKey::IncrementalAlterConfigs => self.of_changes(key, version),
-            _ => self.of_looks(key, version),
+            | ApiKey::IncrementalAlterConfigs => self.alter_apis(key, version),
+            _ => self.describe_apis(key, version),
         }
     }
 
-    fn of_records(&mut self, key: ApiKey, version: i16) {
+    fn record_apis(&mut self, key: ApiKey, version: i16) {
         match key {
             ApiKey::Produce => {
                 for (name, records) in [(TOPIC, batch()), (TOPIC, Bytes::new()), (NONE, batch())] {
-                    self.ask(version, &produce(name, records));
+                    self.call(version, &produce(name, records));
                 }
             }
             ApiKey::Fetch => {
@@ -248,7 +248,7 @@ impl Asking {
                         of.with_topic(topic(name))
                     };
                     let fetch = FetchRequest::default().with_topics(vec![of]);
-                    self.ask(version, &fetch.with_session_epoch(-1));
+                    self.call(version, &fetch.with_session_epoch(-1));
                 }
             }
             ApiKey::ListOffsets => {
@@ -257,24 +257,24 @@ impl Asking {
                     let of = ListOffsetsTopic::default().with_name(topic(name));
                     let of = of.with_partitions(vec![partition]);
                     let list = ListOffsetsRequest::default().with_replica_id(BrokerId(-1));
-                    self.ask(version, &list.with_topics(vec![of]));
+                    self.call(version, &list.with_topics(vec![of]));
                 }
             }
             ApiKey::InitProducerId => {
-                self.ask(version, &InitProducerIdRequest::default());
+                self.call(version, &InitProducerIdRequest::default());
             }
             ApiKey::OffsetForLeaderEpoch => {
                 let of = OffsetForLeaderTopic::default()
                     .with_topic(topic(TOPIC))
                     .with_partitions(vec![OffsetForLeaderPartition::default()]);
                 let request = OffsetForLeaderEpochRequest::default().with_topics(vec![of]);
-                self.ask(version, &request);
+                self.call(version, &request);
             }
             _ => {}
         }
     }
 
-    fn of_groups(&mut self, key: ApiKey, version: i16) {
+    fn group_apis(&mut self, key: ApiKey, version: i16) {
         match key {
             ApiKey::OffsetCommit => {
                 let partition = OffsetCommitRequestPartition::default().with_committed_offset(1);
@@ -282,12 +282,12 @@ impl Asking {
                     .with_name(topic(TOPIC))
                     .with_partitions(vec![partition]);
                 let commit = OffsetCommitRequest::default().with_group_id(group());
-                self.ask(version, &commit.with_topics(vec![of]));
+                self.call(version, &commit.with_topics(vec![of]));
             }
             ApiKey::OffsetFetch => {
                 for whole in [false, true] {
                     if !whole || version >= 2 {
-                        self.ask(version, &offset_fetch(version, whole));
+                        self.call(version, &offset_fetch(version, whole));
                     }
                 }
             }
@@ -299,10 +299,10 @@ impl Asking {
                 } else {
                     find.with_key(text(GROUP))
                 };
-                self.ask(version, &by_key);
+                self.call(version, &by_key);
                 if version >= 1 {
                     // Key type 1 requests a transaction coordinator, which is not supported.
-                    self.ask(version, &by_key.with_key_type(1));
+                    self.call(version, &by_key.with_key_type(1));
                 }
             }
             ApiKey::OffsetDelete => {
@@ -310,23 +310,23 @@ impl Asking {
                     .with_name(topic(TOPIC))
                     .with_partitions(vec![OffsetDeleteRequestPartition::default()]);
                 let delete = OffsetDeleteRequest::default().with_group_id(group());
-                self.ask(version, &delete.with_topics(vec![of]));
+                self.call(version, &delete.with_topics(vec![of]));
             }
             ApiKey::DescribeGroups => {
                 let groups = vec![group(), GroupId(text(NONE))];
-                self.ask(version, &DescribeGroupsRequest::default().with_groups(groups));
+                self.call(version, &DescribeGroupsRequest::default().with_groups(groups));
             }
             ApiKey::ListGroups => {
-                self.ask(version, &ListGroupsRequest::default());
+                self.call(version, &ListGroupsRequest::default());
             }
             _ => {
                 let groups = vec![GroupId(text(NONE))];
-                self.ask(version, &DeleteGroupsRequest::default().with_groups_names(groups));
+                self.call(version, &DeleteGroupsRequest::default().with_groups_names(groups));
             }
         }
     }
 
-    fn of_members(&mut self, key: ApiKey, version: i16) {
+    fn membership_apis(&mut self, key: ApiKey, version: i16) {
         match key {
             ApiKey::ConsumerGroupHeartbeat => {
                 let joins = ConsumerGroupHeartbeatRequest::default()
@@ -335,7 +335,7 @@ impl Asking {
                     .with_rebalance_timeout_ms(10_000)
                     .with_subscribed_topic_names(Some(vec![topic(TOPIC)]))
                     .with_topic_partitions(Some(Vec::new()));
-                self.ask(version, &joins);
+                self.call(version, &joins);
             }
             ApiKey::JoinGroup => {
                 let protocol = JoinGroupRequestProtocol::default().with_name(text("range"));
@@ -345,17 +345,17 @@ impl Asking {
                     .with_rebalance_timeout_ms(10_000)
                     .with_protocol_type(text("consumer"))
                     .with_protocols(vec![protocol]);
-                let first = self.ask(version, &join);
+                let first = self.call(version, &join);
                 // From v4, the first response only assigns a member ID.
                 if let Some(first) = first.filter(|first| first.error_code != 0) {
-                    self.ask(version, &join.with_member_id(first.member_id));
+                    self.call(version, &join.with_member_id(first.member_id));
                 }
             }
             ApiKey::SyncGroup => {
-                self.ask(version, &SyncGroupRequest::default().with_group_id(group()));
+                self.call(version, &SyncGroupRequest::default().with_group_id(group()));
             }
             ApiKey::Heartbeat => {
-                self.ask(version, &HeartbeatRequest::default().with_group_id(group()));
+                self.call(version, &HeartbeatRequest::default().with_group_id(group()));
             }
             _ => {
                 let leave = LeaveGroupRequest::default().with_group_id(group());
@@ -364,22 +364,22 @@ impl Asking {
                 } else {
                     leave.with_member_id(text("m"))
                 };
-                self.ask(version, &leave);
+                self.call(version, &leave);
             }
         }
     }
 
-    fn of_changes(&mut self, key: ApiKey, version: i16) {
+    fn alter_apis(&mut self, key: ApiKey, version: i16) {
         match key {
             ApiKey::CreateTopics => {
                 let name = StrBytes::from_string(format!("made-{version}-{}", self.node.port()));
-                for _ in ["it is made", "it is there"] {
+                for _ in ["the topic is created", "the entry exists"] {
                     let made = CreatableTopic::default()
                         .with_name(TopicName(name.clone()))
                         .with_num_partitions(1)
                         .with_replication_factor(1);
                     let made = CreateTopicsRequest::default().with_topics(vec![made]);
-                    self.ask(version, &made.with_timeout_ms(10_000));
+                    self.call(version, &made.with_timeout_ms(10_000));
                 }
             }
             ApiKey::DeleteTopics => {
@@ -390,26 +390,26 @@ impl Asking {
                 } else {
                     gone.with_topic_names(vec![topic(NONE)])
                 };
-                self.ask(version, &gone);
+                self.call(version, &gone);
             }
             ApiKey::CreatePartitions => {
                 let more = CreatePartitionsTopic::default().with_name(topic(NONE)).with_count(2);
                 let more = CreatePartitionsRequest::default().with_topics(vec![more]);
-                self.ask(version, &more.with_timeout_ms(10_000));
+                self.call(version, &more.with_timeout_ms(10_000));
             }
             ApiKey::DeleteRecords => {
                 let of = DeleteRecordsTopic::default()
                     .with_name(topic(TOPIC))
                     .with_partitions(vec![DeleteRecordsPartition::default()]);
                 let delete = DeleteRecordsRequest::default().with_topics(vec![of]);
-                self.ask(version, &delete.with_timeout_ms(10_000));
+                self.call(version, &delete.with_timeout_ms(10_000));
             }
             ApiKey::ElectLeaders => {
                 for name in [TOPIC, NONE] {
                     let of = TopicPartitions::default().with_topic(topic(name));
                     let of = vec![of.with_partitions(vec![0])];
                     let elect = ElectLeadersRequest::default().with_timeout_ms(10_000);
-                    self.ask(version, &elect.with_topic_partitions(Some(of)));
+                    self.call(version, &elect.with_topic_partitions(Some(of)));
                 }
             }
             ApiKey::AlterPartitionReassignments => {
@@ -418,11 +418,11 @@ impl Asking {
                     .with_name(topic(TOPIC))
                     .with_partitions(vec![partition]);
                 let request = AlterPartitionReassignmentsRequest::default().with_timeout_ms(10_000);
-                self.ask(version, &request.with_topics(vec![of]));
+                self.call(version, &request.with_topics(vec![of]));
             }
             ApiKey::UnregisterBroker => {
-                let nobody = UnregisterBrokerRequest::default().with_broker_id(BrokerId(99));
-                self.ask(version, &nobody);
+                let unknown = UnregisterBrokerRequest::default().with_broker_id(BrokerId(99));
+                self.call(version, &unknown);
             }
             ApiKey::AlterConfigs => {
                 let setting = whole_configs::AlterableConfig::default()
@@ -432,7 +432,7 @@ impl Asking {
                     .with_resource_type(2)
                     .with_resource_name(text(TOPIC))
                     .with_configs(vec![setting]);
-                self.ask(version, &AlterConfigsRequest::default().with_resources(vec![of]));
+                self.call(version, &AlterConfigsRequest::default().with_resources(vec![of]));
             }
             _ => {
                 let change = AlterableConfig::default()
@@ -443,29 +443,29 @@ impl Asking {
                     .with_resource_name(text(TOPIC))
                     .with_configs(vec![change]);
                 let request = IncrementalAlterConfigsRequest::default();
-                self.ask(version, &request.with_resources(vec![of]));
+                self.call(version, &request.with_resources(vec![of]));
             }
         }
     }
 
-    fn of_looks(&mut self, key: ApiKey, version: i16) {
+    fn describe_apis(&mut self, key: ApiKey, version: i16) {
         match key {
             ApiKey::ApiVersions => {
                 let request = ApiVersionsRequest::default()
                     .with_client_software_name(text("a"))
                     .with_client_software_version(text("1"));
                 let old = ApiVersionsRequest::default();
-                self.ask(version, if version >= 3 { &request } else { &old });
+                self.call(version, if version >= 3 { &request } else { &old });
             }
             ApiKey::Metadata => {
                 // Request all topics. In v0, an empty list means all.
                 let all = MetadataRequest::default();
                 let all = if version == 0 { all } else { all.with_topics(None) };
-                self.ask(version, &all);
+                self.call(version, &all);
                 let named = [TOPIC, NONE]
                     .map(|name| MetadataRequestTopic::default().with_name(Some(topic(name))));
                 let named = MetadataRequest::default().with_topics(Some(named.to_vec()));
-                self.ask(version, &named);
+                self.call(version, &named);
             }
             ApiKey::DescribeConfigs => {
                 let of = [(2, text(TOPIC)), (4, text("1"))].map(|(kind, name)| {
@@ -475,68 +475,68 @@ impl Asking {
                         .with_configuration_keys(None)
                 });
                 let request = DescribeConfigsRequest::default().with_resources(of.to_vec());
-                self.ask(version, &request);
+                self.call(version, &request);
             }
             ApiKey::DescribeLogDirs => {
-                self.ask(version, &DescribeLogDirsRequest::default().with_topics(None));
+                self.call(version, &DescribeLogDirsRequest::default().with_topics(None));
             }
             ApiKey::ListPartitionReassignments => {
                 let request = ListPartitionReassignmentsRequest::default().with_topics(None);
-                self.ask(version, &request.with_timeout_ms(10_000));
+                self.call(version, &request.with_timeout_ms(10_000));
             }
             ApiKey::DescribeQuorum => {
                 let of = quorum::TopicData::default()
                     .with_topic_name(topic("__cluster_metadata"))
                     .with_partitions(vec![quorum::PartitionData::default()]);
-                self.ask(version, &DescribeQuorumRequest::default().with_topics(vec![of]));
+                self.call(version, &DescribeQuorumRequest::default().with_topics(vec![of]));
             }
             ApiKey::AlterUserScramCredentials => {
-                let nobody = ScramCredentialDeletion::default().with_name(text("nobody"));
+                let unknown = ScramCredentialDeletion::default().with_name(text("unknown"));
                 let request = AlterUserScramCredentialsRequest::default();
-                self.ask(version, &request.with_deletions(vec![nobody.with_mechanism(1)]));
+                self.call(version, &request.with_deletions(vec![unknown.with_mechanism(1)]));
             }
             ApiKey::DescribeUserScramCredentials => {
                 let all = DescribeUserScramCredentialsRequest::default().with_users(None);
-                self.ask(version, &all);
+                self.call(version, &all);
             }
             ApiKey::DescribeProducers => {
                 let of = ProducersOf::default().with_name(topic(TOPIC));
                 let of = vec![of.with_partition_indexes(vec![0])];
-                self.ask(version, &DescribeProducersRequest::default().with_topics(of));
+                self.call(version, &DescribeProducersRequest::default().with_topics(of));
             }
             ApiKey::DescribeTopicPartitions => {
                 let of = vec![TopicRequest::default().with_name(topic(TOPIC))];
                 let request = DescribeTopicPartitionsRequest::default().with_topics(of);
-                self.ask(version, &request.with_response_partition_limit(10));
+                self.call(version, &request.with_response_partition_limit(10));
             }
-            _ => self.of_least(key, version),
+            _ => self.minimal_request(key, version),
         }
     }
 }
 
-impl Asking {
+impl Requester {
     /// Sends a minimal request, for APIs that have no dedicated one above.
-    fn of_least(&mut self, key: ApiKey, version: i16) {
+    fn minimal_request(&mut self, key: ApiKey, version: i16) {
         self.asked.entry(key as i16).or_default().push(version);
         let api = SERVED_APIS.iter().find(|api| api.request.key == key as i16);
         let request = &api.expect("an API").request;
         let mut body = Vec::new();
-        write_least(request.fields, version, request.is_flexible(version), &mut body);
-        if let Err(error) = ask_bytes(self.node, key, version, &body) {
+        write_minimal(request.fields, version, request.is_flexible(version), &mut body);
+        if let Err(error) = call_raw(self.node, key, version, &body) {
             self.missed.push(format!("{key:?} {version}: {error}"));
         }
     }
 }
 
 /// Encodes a minimal body: numbers are zero, strings and arrays empty, and nullable structs null.
-fn write_least(fields: &[Field], version: i16, flexible: bool, body: &mut Vec<u8>) {
+fn write_minimal(fields: &[Field], version: i16, flexible: bool, body: &mut Vec<u8>) {
     for field in fields.iter().filter(|field| field.is_in(version) && field.tag.is_none()) {
         match field.value {
             Value::Struct(..) if !field.is_array && field.is_nullable_in(version) => {
                 body.push(0xff);
             }
             Value::Struct(fields, _) if !field.is_array => {
-                write_least(fields, version, flexible, body);
+                write_minimal(fields, version, flexible, body);
             }
             // Compact encodings store length + 1; 0 means null.
             Value::String | Value::Bytes if flexible => body.push(1),
@@ -551,12 +551,12 @@ fn write_least(fields: &[Field], version: i16, flexible: bool, body: &mut Vec<u8
 }
 
 /// Sends a raw request body and checks the response's correlation ID.
-fn ask_bytes(node: SocketAddrV4, key: ApiKey, version: i16, body: &[u8]) -> io::Result<()> {
-    const QUESTION: i32 = 7;
+fn call_raw(node: SocketAddrV4, key: ApiKey, version: i16, body: &[u8]) -> io::Result<()> {
+    const CORRELATION_ID: i32 = 7;
     let header = RequestHeader::default()
         .with_request_api_key(key as i16)
         .with_request_api_version(version)
-        .with_correlation_id(QUESTION);
+        .with_correlation_id(CORRELATION_ID);
     let mut frame = BytesMut::new();
     header.encode(&mut frame, key.request_header_version(version)).map_err(io::Error::other)?;
     frame.extend_from_slice(body);
@@ -567,7 +567,7 @@ fn ask_bytes(node: SocketAddrV4, key: ApiKey, version: i16, body: &[u8]) -> io::
     stream.write_all(&frame)?;
     let mut begin = [0; 8];
     stream.read_exact(&mut begin)?;
-    assert_eq!(begin[4..], QUESTION.to_be_bytes());
+    assert_eq!(begin[4..], CORRELATION_ID.to_be_bytes());
     Ok(())
 }
 

@@ -31,34 +31,34 @@ pub(crate) fn started(program: &str, arguments: &[&str]) {
 }
 
 /// A temporary directory that is deleted unless the test fails.
-pub(crate) struct Folder(Option<TempDir>);
+pub(crate) struct TestDir(Option<TempDir>);
 
-impl Folder {
+impl TestDir {
     /// Creates an empty directory and clears the recorded command. Call at the start of a test.
     pub(crate) fn new() -> Self {
         LAST_COMMAND.take();
-        Self(Some(tempfile::tempdir().expect("a folder")))
+        Self(Some(tempfile::tempdir().expect("a directory")))
     }
 
     pub(crate) fn path(&self) -> &Path {
-        self.0.as_ref().expect("it is there until it is dropped").path()
+        self.0.as_ref().expect("the directory exists until drop").path()
     }
 }
 
-impl Drop for Folder {
+impl Drop for TestDir {
     fn drop(&mut self) {
-        if let Some(folder) = self.0.take().filter(|_| thread::panicking()) {
-            let path = folder.keep();
-            eprintln!("{}", told(&path));
+        if let Some(test_dir) = self.0.take().filter(|_| thread::panicking()) {
+            let path = test_dir.keep();
+            eprintln!("{}", printed(&path));
         }
     }
 }
 
 /// Formats the failure report: the directory, the tail of each log, and the command to rerun.
-fn told(folder: &Path) -> String {
-    let mut text = format!("\nthe run is kept in {}", folder.display());
+fn printed(test_dir: &Path) -> String {
+    let mut text = format!("\nthe run is kept in {}", test_dir.display());
     let mut logs = Vec::new();
-    find_logs(folder, &mut logs);
+    find_logs(test_dir, &mut logs);
     for log in logs {
         let content = fs::read(&log).unwrap_or_default();
         let content = String::from_utf8_lossy(&content);
@@ -75,8 +75,8 @@ fn told(folder: &Path) -> String {
 
 /// Collects driver and node logs in path order. Skips symlinks such as `latest` to avoid
 /// duplicates.
-fn find_logs(folder: &Path, logs: &mut Vec<PathBuf>) {
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+fn find_logs(test_dir: &Path, logs: &mut Vec<PathBuf>) {
+    let entries = fs::read_dir(test_dir).into_iter().flatten().flatten();
     let mut paths: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
     paths.sort();
     for path in paths {
@@ -93,21 +93,21 @@ fn find_logs(folder: &Path, logs: &mut Vec<PathBuf>) {
 
 /// A failing test keeps its directory, and a passing test does not.
 pub(crate) fn a_failed_case_keeps_its_run() {
-    let path = Folder::new().path().to_owned();
+    let path = TestDir::new().path().to_owned();
     assert!(!path.exists());
-    let (tell, told_path) = std::sync::mpsc::channel();
+    let (sender, receiver) = std::sync::mpsc::channel();
     let failed = thread::spawn(move || {
-        let folder = Folder::new();
-        let logs = folder.path().join("run/n1/logs");
-        fs::create_dir_all(&logs).expect("a folder");
+        let test_dir = TestDir::new();
+        let logs = test_dir.path().join("run/n1/logs");
+        fs::create_dir_all(&logs).expect("a directory");
         fs::write(logs.join("stdout.log"), "first\nlast words\n").expect("a log");
-        tell.send(folder.path().to_owned()).expect("somebody listens");
-        panic!("on purpose: this case shows what a failed one leaves");
+        sender.send(test_dir.path().to_owned()).expect("the receiver is alive");
+        panic!("deliberate failure, to test that the run is kept");
     });
     assert!(failed.join().is_err());
-    let path = told_path.recv().expect("it was told");
+    let path = receiver.recv().expect("the path was sent");
     started("highwater", &["test", "--name", "it's"]);
-    let text = told(&path);
+    let text = printed(&path);
     assert!(text.contains("last words") && text.contains(r"test --name 'it'\''s'"), "{text}");
-    fs::remove_dir_all(&path).expect("it was kept");
+    fs::remove_dir_all(&path).expect("the directory was kept");
 }

@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use crate::driver::{highwater, said};
-use crate::evidence::Folder;
+use crate::driver::{highwater, output_text};
+use crate::evidence::TestDir;
 
 /// A lost write: offset 11 is acknowledged but never read, although offset 12 is.
 const LOST: &str = "time,event,topic,partition,offset,value\n\
@@ -17,16 +17,16 @@ const LOST: &str = "time,event,topic,partition,offset,value\n\
     2026-12-20T10:00:07Z,read,orders,0,12,3\n";
 
 /// The verdict is independent of encoding and delimiter. Parse errors give the line and the cause.
-pub(crate) fn records_of_applications_are_judged() {
-    let folder = Folder::new();
-    let path = folder.path().join("orders.csv");
+pub(crate) fn application_records_are_checked() {
+    let test_dir = TestDir::new();
+    let path = test_dir.path().join("orders.csv");
     let path = path.to_string_lossy();
     let whole = LOST.replace(
         "read,orders,0,12,3",
         "read,orders,0,11,2\n2026-12-20T10:00:08Z,Read,orders,0,12,3",
     );
     let wide: Vec<u8> = LOST.encode_utf16().flat_map(u16::to_le_bytes).collect();
-    for (bytes, code, told) in [
+    for (bytes, code, printed) in [
         (LOST.as_bytes().to_vec(), 1, "lost-write"),
         (LOST.replace(',', ";").replace('\n', "\r\n").into_bytes(), 1, "lost-write"),
         ([b"\xff\xfe".to_vec(), wide].concat(), 1, "lost-write"),
@@ -35,15 +35,15 @@ pub(crate) fn records_of_applications_are_judged() {
     ] {
         fs::write(&*path, bytes).expect("a file");
         let checked = highwater(&["check", "--from", "records", &path]);
-        assert_eq!(checked.status.code(), Some(code), "{}", said(&checked));
-        assert!(said(&checked).contains(told), "{told}: {}", said(&checked));
+        assert_eq!(checked.status.code(), Some(code), "{}", output_text(&checked));
+        assert!(output_text(&checked).contains(printed), "{printed}: {}", output_text(&checked));
     }
 }
 
 /// An imported history round-trips through the Jepsen format.
-pub(crate) fn a_history_goes_to_jepsen_and_back() {
-    let folder = Folder::new();
-    let place = |name: &str| folder.path().join(name).to_string_lossy().into_owned();
+pub(crate) fn history_round_trips_through_jepsen() {
+    let test_dir = TestDir::new();
+    let place = |name: &str| test_dir.path().join(name).to_string_lossy().into_owned();
     fs::write(place("orders.csv"), LOST).expect("a file");
     for words in [
         ["import", "--from=records", &place("orders.csv"), "--output", &place("first.jsonl")],
@@ -51,7 +51,7 @@ pub(crate) fn a_history_goes_to_jepsen_and_back() {
         ["import", "--from=jepsen", &place("history.edn"), "--output", &place("second.jsonl")],
     ] {
         let done = highwater(&words);
-        assert_eq!(done.status.code(), Some(0), "{}", said(&done));
+        assert_eq!(done.status.code(), Some(0), "{}", output_text(&done));
     }
     let read = |name: &str| fs::read_to_string(place(name)).expect("a history");
     assert_eq!(read("first.jsonl"), read("second.jsonl"));

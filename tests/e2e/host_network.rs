@@ -12,7 +12,7 @@ const GET_CHAINS: u16 = (10 << 8) | 4;
 /// `RTM_GETRULE`: lists policy routing rules.
 const GET_RULES: u16 = 34;
 /// `NLM_F_REQUEST | NLM_F_DUMP`
-const ALL_OF_THEM: u16 = 0x301;
+const DUMP_REQUEST: u16 = 0x301;
 /// `NLMSG_ERROR` and `NLMSG_DONE`, either of which ends a response.
 const ENDS: [u16; 2] = [2, 3];
 /// Size of `nlmsghdr`: length, type, flags, sequence number and port ID.
@@ -29,16 +29,16 @@ impl HostNetwork {
     }
 
     /// Panics if a run has left an interface or chain, or changed the routing rules.
-    pub(crate) fn is_as_before(&self) {
+    pub(crate) fn assert_unchanged(&self) {
         let links = fs::read_to_string("/proc/net/dev").expect("the interfaces");
         assert!(links.contains("lo:"), "no interfaces: {links}");
         let ours = links.lines().find(|line| line.trim_start().starts_with("hw"));
-        assert_eq!(ours, None, "an interface is left");
+        assert_eq!(ours, None, "an interface leaked");
         for chain in all(SockProtocol::NetlinkNetFilter, GET_CHAINS, 4) {
             let chain = String::from_utf8_lossy(&chain);
-            assert!(!chain.to_uppercase().contains("HIGHWATER"), "a chain is left: {chain}");
+            assert!(!chain.to_uppercase().contains("HIGHWATER"), "a chain leaked: {chain}");
         }
-        assert_eq!(Self::now().policy_rules, self.policy_rules, "a policy rule is left, or lost");
+        assert_eq!(Self::now().policy_rules, self.policy_rules, "the policy routing rules changed");
     }
 }
 
@@ -47,17 +47,17 @@ impl HostNetwork {
 /// either.
 fn all(protocol: SockProtocol, kind: u16, body: usize) -> Vec<Vec<u8>> {
     let kernel = socket(AddressFamily::Netlink, SockType::Raw, SockFlag::SOCK_CLOEXEC, protocol);
-    let kernel = kernel.expect("a way to the kernel");
+    let kernel = kernel.expect("a netlink socket");
     let length = u32::try_from(HEADER + body).expect("a short message");
     let mut request = length.to_ne_bytes().to_vec();
-    request.extend([kind, ALL_OF_THEM].map(u16::to_ne_bytes).concat());
+    request.extend([kind, DUMP_REQUEST].map(u16::to_ne_bytes).concat());
     request.resize(HEADER + body, 0);
     sendto(kernel.as_raw_fd(), &request, &NetlinkAddr::new(0, 0), MsgFlags::empty())
-        .expect("the kernel can be asked");
+        .expect("the netlink request is sent");
     let mut messages = Vec::new();
     let mut buffer = vec![0; 1 << 16];
     loop {
-        let read = recv(kernel.as_raw_fd(), &mut buffer, MsgFlags::empty()).expect("an answer");
+        let read = recv(kernel.as_raw_fd(), &mut buffer, MsgFlags::empty()).expect("a response");
         let mut rest = &buffer[..read];
         while rest.len() >= HEADER {
             let length = u32::from_ne_bytes(rest[..4].try_into().expect("four bytes")) as usize;

@@ -4,17 +4,17 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::driver::{highwater, said};
-use crate::evidence::Folder;
+use crate::driver::{highwater, output_text};
+use crate::evidence::TestDir;
 
 /// All runs of a short hunt are valid, and their directories are removed.
-pub(crate) fn a_sound_broker_passes() {
-    let results = Folder::new();
+pub(crate) fn correct_broker_has_no_findings() {
+    let results = TestDir::new();
     let place = results.path().to_string_lossy();
     let flags = ["--budget", "30s", "--jobs", "2", "--seed", "1", "--time-limit", "4s"];
     let hunt = [&["hunt", "--results", &place, "--format", "json"], &flags[..]].concat();
     let hunted = highwater(&hunt);
-    assert_eq!(hunted.status.code(), Some(0), "{}", said(&hunted));
+    assert_eq!(hunted.status.code(), Some(0), "{}", output_text(&hunted));
     let found: Value = serde_json::from_slice(&hunted.stdout).expect("JSON");
     assert!(found["valid"].as_u64() >= Some(2), "{found}");
     assert_eq!(found["valid"], found["runs"], "{found}");
@@ -24,18 +24,18 @@ pub(crate) fn a_sound_broker_passes() {
 }
 
 /// Hunts one seed with a latency limit that no cluster can meet, and returns `hunt.json`.
-fn hunt_with_impossible_slo(results: &Folder, flags: &[&str], exit_code: i32) -> Value {
+fn hunt_with_impossible_slo(results: &TestDir, flags: &[&str], exit_code: i32) -> Value {
     let command = "hunt --format=json --seed=1 --jobs=1 --budget=4s --time-limit=4s \
                    --nemesis=none --slo=recovery<0ms";
     let results = results.path().to_string_lossy();
     let command: Vec<&str> = command.split(' ').chain(["--results", &results]).collect();
     let output = highwater(&[&command, flags].concat());
-    assert_eq!(output.status.code(), Some(exit_code), "{}", said(&output));
+    assert_eq!(output.status.code(), Some(exit_code), "{}", output_text(&output));
     serde_json::from_slice(&output.stdout).expect("JSON")
 }
 
 pub(crate) fn recurring_finding_is_confirmed_and_kept_compressed() {
-    let results = Folder::new();
+    let results = TestDir::new();
     let found = hunt_with_impossible_slo(&results, &[], 1);
     assert_eq!([&found["runs"], &found["invalid_runs"]], [1, 1], "{found}");
     let group = &found["anomalies"]["sluggish"];
@@ -45,18 +45,18 @@ pub(crate) fn recurring_finding_is_confirmed_and_kept_compressed() {
         assert!(dir.join("latest/history.jsonl.zst").exists(), "{}", dir.display());
         assert!(!dir.join("latest/program").exists(), "{}", dir.display());
         for command in ["show", "explain"] {
-            let output = said(&highwater(&[command, &dir.to_string_lossy()]));
+            let output = output_text(&highwater(&[command, &dir.to_string_lossy()]));
             assert!(output.contains("sluggish"), "{command}: {output}");
         }
     }
 }
 
 /// The same seed generates the same plan, and explicit flags override random choices.
-pub(crate) fn a_plan_is_shown_and_not_run() {
+pub(crate) fn print_plan_starts_no_run() {
     let shown = |flags: &[&str]| {
         let shown =
             highwater(&[&["test", "--swarm", "--seed", "7", "--print-plan"], flags].concat());
-        assert_eq!(shown.status.code(), Some(0), "{}", said(&shown));
+        assert_eq!(shown.status.code(), Some(0), "{}", output_text(&shown));
         String::from_utf8(shown.stdout).expect("text")
     };
     let plan = shown(&[]);

@@ -3,9 +3,9 @@
 
 use nix::sys::signal::Signal::{self, SIGINT, SIGKILL, SIGTERM};
 
-use crate::driver::{Running, eventually, highwater, json, processes_naming, said};
+use crate::driver::{Running, eventually, highwater, json, output_text, processes_naming};
 use crate::engine::labelled;
-use crate::evidence::Folder;
+use crate::evidence::TestDir;
 use crate::host_network::HostNetwork;
 
 /// A phase of a run, and the driver log text that marks its start.
@@ -28,7 +28,7 @@ pub(crate) const PHASES: [Phase; 3] = [
         signals: &[SIGINT, SIGKILL],
     },
     Phase {
-        name: "a_fault_holds",
+        name: "a_fault_is_active",
         begun: "\"outcome\":\"installed\"",
         has_history: true,
         signals: &[SIGINT, SIGTERM, SIGKILL],
@@ -43,8 +43,8 @@ pub(crate) const PHASES: [Phase; 3] = [
 
 /// Signals a run in `phase`, then checks its exit code, history and cleanup.
 pub(crate) fn case(system: &str, backend: &str, phase: Phase, signal: Signal) {
-    let folder = Folder::new();
-    let results = folder.path().canonicalize().expect("a path");
+    let test_dir = TestDir::new();
+    let results = test_dir.path().canonicalize().expect("a path");
     let before = HostNetwork::now();
     let limit = if phase.name == "reading_back" { "3s" } else { "60s" };
     let mut run = Running::start(
@@ -76,18 +76,23 @@ pub(crate) fn case(system: &str, backend: &str, phase: Phase, signal: Signal) {
     if phase.has_history {
         let latest = results.join("latest");
         let checked = highwater(&["check", &latest.to_string_lossy()]);
-        assert!(matches!(checked.status.code(), Some(0..=2)), "{}", said(&checked));
-        let tells = said(&checked).contains("the run was interrupted after");
-        assert_eq!(tells, phase.name == "a_fault_holds" && signal != SIGKILL, "{}", said(&checked));
+        assert!(matches!(checked.status.code(), Some(0..=2)), "{}", output_text(&checked));
+        let reports_interrupt = output_text(&checked).contains("the run was interrupted after");
+        assert_eq!(
+            reports_interrupt,
+            phase.name == "a_fault_is_active" && signal != SIGKILL,
+            "{}",
+            output_text(&checked)
+        );
         assert!(json(&results, "test.json")["plan"]["seed"].is_u64());
     }
     nothing_is_left(backend, &results.to_string_lossy(), &before);
 }
 
 /// The second Ctrl-C ends the run at once and keeps the history.
-pub(crate) fn twice_ends_at_once() {
-    let folder = Folder::new();
-    let results = folder.path().canonicalize().expect("a path");
+pub(crate) fn second_signal_aborts() {
+    let test_dir = TestDir::new();
+    let results = test_dir.path().canonicalize().expect("a path");
     let before = HostNetwork::now();
     let mut run =
         Running::start("highwater", &results, &["--time-limit", "60s", "--nemesis", "none"]);
@@ -97,17 +102,17 @@ pub(crate) fn twice_ends_at_once() {
     run.signal(SIGINT);
     let (code, text) = run.wait();
     assert_eq!(code, Some(2), "{text}");
-    assert!(!results.join("latest/verdict.json").exists(), "it did not end at once");
+    assert!(!results.join("latest/verdict.json").exists(), "the driver did not exit immediately");
     let checked = highwater(&["check", &results.join("latest").to_string_lossy()]);
-    assert!(matches!(checked.status.code(), Some(0..=2)), "{}", said(&checked));
+    assert!(matches!(checked.status.code(), Some(0..=2)), "{}", output_text(&checked));
     nothing_is_left("namespaces", &results.to_string_lossy(), &before);
 }
 
 /// SIGKILL must end a run during a `slow-disk` injection. A driver blocked on that disk in the
 /// kernel would be unkillable while the disk is still being served.
 pub(crate) fn killed_while_a_disk_becomes_slow() {
-    let folder = Folder::new();
-    let results = folder.path().canonicalize().expect("a path");
+    let test_dir = TestDir::new();
+    let results = test_dir.path().canonicalize().expect("a path");
     let before = HostNetwork::now();
     let script = ["--time-limit", "60s", "--nemesis-script", "1s slow-disk n1,n2"];
     let mut run = Running::start("highwater", &results, &script);
@@ -122,11 +127,11 @@ fn nothing_is_left(backend: &str, results: &str, before: &HostNetwork) {
     if backend == "docker" {
         // The next invocation, here `cluster down`, removes a killed driver's Docker resources.
         let down = highwater(&["cluster", "down"]);
-        assert_eq!(down.status.code(), Some(0), "{}", said(&down));
-        assert_eq!(labelled("highwater"), Vec::<String>::new(), "the engine still has some");
+        assert_eq!(down.status.code(), Some(0), "{}", output_text(&down));
+        assert_eq!(labelled("highwater"), Vec::<String>::new(), "Docker resources leaked");
     }
     eventually("every process of the run to be gone", || processes_naming(results).is_empty());
     let mounts = std::fs::read_to_string("/proc/self/mountinfo").expect("mounts");
-    assert!(!mounts.contains(results), "a mount is left: {mounts}");
-    before.is_as_before();
+    assert!(!mounts.contains(results), "a mount leaked: {mounts}");
+    before.assert_unchanged();
 }

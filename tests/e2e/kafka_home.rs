@@ -7,7 +7,7 @@ use std::process::{Command, Output};
 use libtest_mimic::Trial;
 use serde_json::Value;
 
-use crate::driver::{PROGRAM, said};
+use crate::driver::{PROGRAM, output_text};
 use crate::needs::{Need, trial};
 
 /// Every command that resolves a distribution itself. The others run one of these.
@@ -61,7 +61,7 @@ fn plan_records_selection() {
         ("kafka --backend docker", cluster::kafka::DEFAULT_VERSION, None),
     ] {
         let output = run(&format!("test --print-plan --format json --system {flags}"));
-        assert!(output.status.success(), "{flags}: {}", said(&output));
+        assert!(output.status.success(), "{flags}: {}", output_text(&output));
         let plan: Value = serde_json::from_slice(&output.stdout).unwrap();
         assert_eq!(plan["cluster"]["version"], version, "{flags}");
         assert_eq!(plan["cluster"]["kafka_home"].as_str(), home, "{flags}");
@@ -71,7 +71,7 @@ fn plan_records_selection() {
 fn version_wins() {
     for command in COMMANDS {
         let output = run(&format!("{command} kafka:4.1.1"));
-        let text = said(&output);
+        let text = output_text(&output);
         assert_eq!(output.status.code(), Some(69), "{command}: {text}");
         assert!(text.contains("fetching Kafka 4.1.1"), "{command}: {text}");
     }
@@ -80,7 +80,7 @@ fn version_wins() {
 fn conflicting_flags() {
     for command in COMMANDS {
         let output = run(&format!("{command} kafka:4.1.1 --kafka-home other"));
-        let text = said(&output);
+        let text = output_text(&output);
         assert_eq!(output.status.code(), Some(64), "{command}: {text}");
         assert!(text.contains("contains Kafka 4.0.0"), "{command}: {text}");
     }

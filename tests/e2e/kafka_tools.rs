@@ -6,8 +6,8 @@ use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
 
-use crate::by_hand::ByHand;
-use crate::driver::{eventually, said};
+use crate::driver::{eventually, output_text};
+use crate::manual_cluster::ManualCluster;
 
 const POM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/e2e/kafka_tools_pom.xml");
 /// Records that the console producer sends.
@@ -19,7 +19,7 @@ const REASSIGN: &str = "reassign.ReassignPartitionsCommand";
 
 /// A cluster and the classpath for running the tools against it.
 struct Tools {
-    cluster: ByHand,
+    cluster: ManualCluster,
     classpath: String,
 }
 
@@ -30,15 +30,15 @@ fn jars() -> PathBuf {
     if jars.exists() {
         return jars;
     }
-    let fetched = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a folder");
+    let fetched = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
     let output = Command::new("mvn")
         .args(["-q", "-B", "-f", POM, "dependency:copy-dependencies", "-DincludeScope=runtime"])
         .arg(format!("-DoutputDirectory={}", fetched.path().display()))
         .stdin(Stdio::null())
         .output()
         .expect("mvn runs");
-    assert!(output.status.success(), "the tools cannot be fetched: {}", said(&output));
-    fs::rename(fetched.keep(), &jars).expect("they can be kept");
+    assert!(output.status.success(), "the tools cannot be fetched: {}", output_text(&output));
+    fs::rename(fetched.keep(), &jars).expect("the jars are cached");
     jars
 }
 
@@ -68,17 +68,17 @@ fn column(text: &str, heading: &str, row: &str) -> i64 {
     let at = line(text, &[heading])
         .split_whitespace()
         .position(|word| word == heading)
-        .expect("it is there");
+        .expect("the entry exists");
     let cell = row.split_whitespace().nth(at).unwrap_or_else(|| panic!("{row} is too short"));
-    cell.parse().unwrap_or_else(|_| panic!("{cell} is no number, in {row}"))
+    cell.parse().unwrap_or_else(|_| panic!("{cell} is not a number, in {row}"))
 }
 
 /// Runs all tool tests against one cluster.
 pub(crate) fn all() {
     let classpath = format!("{}/*", jars().display());
-    let cluster = ByHand::up(&["--system-config", "auto.create.topics.enable=false"]);
+    let cluster = ManualCluster::up(&["--system-config", "auto.create.topics.enable=false"]);
     let tools = Tools { cluster, classpath };
-    topics_are_made_and_described(&tools);
+    topics_are_created_and_described(&tools);
     console_producer_and_consumer(&tools);
     groups_are_described_reset_and_deleted(&tools);
     verifiable_producer_and_consumer(&tools);
@@ -90,7 +90,7 @@ pub(crate) fn all() {
     records_and_topics_are_deleted(&tools);
 }
 
-fn topics_are_made_and_described(tools: &Tools) {
+fn topics_are_created_and_described(tools: &Tools) {
     let shape = ["--partitions", "3", "--replication-factor", "3"];
     let made = ["--create", "--topic", "words", "--config", "min.insync.replicas=2"];
     let made = tools.run("TopicCommand", &[made.as_slice(), &shape].concat());
@@ -239,7 +239,7 @@ fn replicas_are_moved_and_leaders_elected(tools: &Tools) {
     eventually("the reassignment to be done", || {
         tools.run(REASSIGN, &[file.as_slice(), &["--verify"]].concat()).contains("is completed")
     });
-    assert_eq!(replicas(tools), (wanted.clone(), leader), "it led before, and is a replica still");
+    assert_eq!(replicas(tools), (wanted.clone(), leader), "the previous leader is still a replica");
     let elected = ["--election-type", "preferred", "--topic", "words", "--partition", "0"];
     tools.run("LeaderElectionCommand", &elected);
     eventually("the preferred replica to lead", || replicas(tools) == (wanted.clone(), wanted[0]));

@@ -5,8 +5,8 @@ use std::fs;
 use libtest_mimic::Trial;
 use serde_json::Value;
 
-use crate::driver::{Running, highwater, json, said};
-use crate::evidence::Folder;
+use crate::driver::{Running, highwater, json, output_text};
+use crate::evidence::TestDir;
 use crate::needs::{Need, trial};
 
 pub(crate) fn trials() -> Vec<Trial> {
@@ -19,19 +19,19 @@ pub(crate) fn trials() -> Vec<Trial> {
 }
 
 /// Plays `steps` on one broker and returns the verdict.
-fn play(results: &Folder, steps: &str) -> Value {
+fn play(results: &TestDir, steps: &str) -> Value {
     let file = results.path().join("case.toml");
     let text =
         format!("title = 'case'\nabout = 'case'\nsteps = '''{steps}'''\n[cluster]\nbrokers = 1\n");
     fs::write(&file, text).unwrap();
     let (file, store) = (file.to_string_lossy(), results.path().to_string_lossy());
     let output = highwater(&["scenario", "run", &file, "--results", &store, "--recovery-limit=3s"]);
-    assert!(matches!(output.status.code(), Some(0..=2)), "{}", said(&output));
+    assert!(matches!(output.status.code(), Some(0..=2)), "{}", output_text(&output));
     json(results.path(), "verdict.json")
 }
 
 fn lost_tail_is_found_without_a_closing_write() {
-    let results = Folder::new();
+    let results = TestDir::new();
     let steps = "
         send 3 to t-0 acks=all
         send 1 to t-0 acks=all
@@ -47,17 +47,17 @@ fn lost_tail_is_found_without_a_closing_write() {
     assert_eq!(verdict["ledger"]["read_back"], 3, "{verdict}");
     let run = results.path().join("latest");
     let allowed = highwater(&["check", &run.to_string_lossy(), "--allow", "safety,liveness"]);
-    assert_eq!(allowed.status.code(), Some(0), "{}", said(&allowed));
+    assert_eq!(allowed.status.code(), Some(0), "{}", output_text(&allowed));
 }
 
 fn closing_writes_alone_test_nothing() {
-    let verdict = play(&Folder::new(), "kill n1\nstart n1");
+    let verdict = play(&TestDir::new(), "kill n1\nstart n1");
     assert_eq!(verdict["valid"], "unknown", "{verdict}");
     assert_eq!(verdict["checkers"]["exposure"]["valid"], "unknown", "{verdict}");
 }
 
 fn retention_is_not_a_loss() {
-    let results = Folder::new();
+    let results = TestDir::new();
     let flags = [
         "--time-limit=4s",
         "--nemesis=none",

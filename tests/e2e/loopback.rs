@@ -11,7 +11,7 @@ use kafka_protocol::protocol::Request;
 use tokio::runtime::Builder;
 
 use crate::driver::PROGRAM;
-use crate::evidence::Folder;
+use crate::evidence::TestDir;
 
 /// Request timeout.
 const LIMIT: Duration = Duration::from_secs(20);
@@ -21,7 +21,7 @@ const LOG: &str = "logs/stdout.log";
 
 /// A loopback cluster whose nodes are killed on drop.
 pub(crate) struct Loopback {
-    folder: Folder,
+    test_dir: TestDir,
     nodes: Vec<Child>,
     /// Client listener addresses, in node order.
     pub(crate) clients: Vec<SocketAddrV4>,
@@ -47,7 +47,7 @@ fn free_ports<const N: usize>(address: Ipv4Addr) -> [u16; N] {
 impl Loopback {
     /// Starts three nodes, appending `settings` to their config files.
     pub(crate) fn up(settings: &str) -> Self {
-        let folder = Folder::new();
+        let test_dir = TestDir::new();
         let address = own_address();
         let ports: [u16; 9] = free_ports(address);
         let of = |node: usize| <[u16; 3]>::try_from(&ports[node * 3..][..3]).expect("three");
@@ -57,9 +57,9 @@ impl Loopback {
         let mut nodes = Vec::new();
         for node in 0..3 {
             let [client, broker, controller] = of(node);
-            let here = folder.path().join(format!("n{}", node + 1));
+            let here = test_dir.path().join(format!("n{}", node + 1));
             let log = here.join(LOG);
-            fs::create_dir_all(log.parent().expect("its folder")).expect("a folder");
+            fs::create_dir_all(log.parent().expect("its folder")).expect("a directory");
             let config = here.join("server.properties");
             let text = format!(
                 "node.id={}\ncontroller.quorum.voters={voters}\n\
@@ -78,17 +78,17 @@ impl Loopback {
                     .stdout(log.try_clone().expect("a file"))
                     .stderr(log)
                     .spawn()
-                    .expect("it can be started"),
+                    .expect("the process starts"),
             );
         }
         let listeners =
             |which: usize| (0..3).map(|node| SocketAddrV4::new(address, of(node)[which])).collect();
-        Self { folder, nodes, clients: listeners(0), controllers: listeners(2) }
+        Self { test_dir, nodes, clients: listeners(0), controllers: listeners(2) }
     }
 
     /// Returns the WARN lines of all node logs.
     pub(crate) fn warnings(&self) -> String {
-        let logs = (1..=3).map(|node| self.folder.path().join(format!("n{node}")).join(LOG));
+        let logs = (1..=3).map(|node| self.test_dir.path().join(format!("n{node}")).join(LOG));
         let text: String = logs.filter_map(|log| fs::read_to_string(log).ok()).collect();
         let warnings: Vec<&str> = text.lines().filter(|line| line.contains(" WARN ")).collect();
         warnings.join("\n")
@@ -105,12 +105,12 @@ impl Drop for Loopback {
 }
 
 /// Sends `request` at `version` over a new connection and returns the response.
-pub(crate) fn ask<R: Request>(
+pub(crate) fn call<R: Request>(
     address: SocketAddrV4,
     version: i16,
     request: &R,
 ) -> Result<R::Response, ProbeError> {
     let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
     let (ip, port) = (*address.ip(), address.port());
-    runtime.block_on(probe::ask(ip, port, version..=version, request, LIMIT))
+    runtime.block_on(probe::call(ip, port, version..=version, request, LIMIT))
 }

@@ -4,12 +4,11 @@
     clippy::unwrap_used,
     clippy::print_stderr,
     clippy::print_stdout,
-    reason = "a test may fail loudly, and tells what it could not try"
+    reason = "tests panic on failure and print what they skipped"
 )]
 
 mod bad_input;
 mod bench;
-mod by_hand;
 mod clients;
 mod driver;
 #[path = "../../crates/cluster/tests/needs/engine.rs"]
@@ -24,6 +23,7 @@ mod kafka_home;
 mod kafka_tools;
 mod ledger;
 mod loopback;
+mod manual_cluster;
 #[path = "../../crates/cluster/tests/needs/mod.rs"]
 mod needs;
 mod nights;
@@ -46,7 +46,7 @@ const LONG: [&str; 5] = [
     "runs::highwater_an_unclean_election_loses_acknowledged_writes",
     "scenarios::highwater_kip-966-last-replica-standing",
     "scenarios::highwater_slow-catch-up",
-    "bench::everything_is_measured_and_written_down",
+    "bench::records_all_metrics",
 ];
 
 fn main() {
@@ -79,11 +79,11 @@ fn whole_runs() -> Vec<Trial> {
         } else {
             ([Namespaces].as_slice(), [Docker].as_slice())
         };
-        on("in_namespaces_is_valid_and_judged_alike_later", host, |system| {
-            runs::valid_and_judged_alike_later(system, "namespaces");
+        on("in_namespaces_is_valid_and_recheck_agrees", host, |system| {
+            runs::valid_and_recheck_agrees(system, "namespaces");
         });
-        on("in_docker_is_valid_and_judged_alike_later", image, |system| {
-            runs::valid_and_judged_alike_later(system, "docker");
+        on("in_docker_is_valid_and_recheck_agrees", image, |system| {
+            runs::valid_and_recheck_agrees(system, "docker");
         });
         on("separate_controllers", host, runs::separate_controllers);
         on(
@@ -95,40 +95,40 @@ fn whole_runs() -> Vec<Trial> {
         trials.push(trial(&name, host, move || runs::works_without_root(system)));
     }
     trials.push(trial(
-        "histories::records_of_applications_are_judged",
+        "histories::application_records_are_checked",
         &[],
-        histories::records_of_applications_are_judged,
+        histories::application_records_are_checked,
     ));
     trials.push(trial(
-        "histories::a_history_goes_to_jepsen_and_back",
+        "histories::history_round_trips_through_jepsen",
         &[],
-        histories::a_history_goes_to_jepsen_and_back,
+        histories::history_round_trips_through_jepsen,
     ));
     trials.push(trial(
-        "hunt::a_sound_broker_passes",
+        "hunt::correct_broker_has_no_findings",
         &[Namespaces, Alone],
-        hunt::a_sound_broker_passes,
+        hunt::correct_broker_has_no_findings,
     ));
-    trials.push(trial("hunt::a_plan_is_shown_and_not_run", &[], hunt::a_plan_is_shown_and_not_run));
+    trials.push(trial("hunt::print_plan_starts_no_run", &[], hunt::print_plan_starts_no_run));
     trials.push(trial(
-        "runs::highwater_a_lack_of_files_is_no_fault_of_the_cluster",
+        "runs::highwater_open_file_limit_is_not_a_violation",
         &[Namespaces],
-        runs::a_lack_of_files_is_no_fault_of_the_cluster,
+        runs::open_file_limit_is_not_a_violation,
     ));
     trials.push(trial(
-        "runs::highwater_a_full_disk_is_freed_once_it_works_again",
+        "runs::highwater_disk_full_heals_after_disk_error",
         &[Namespaces, Disks],
-        runs::a_full_disk_is_freed_once_it_works_again,
+        runs::disk_full_heals_after_disk_error,
     ));
     trials.push(trial(
-        "runs::highwater_a_full_disk_is_freed_while_its_power_is_off",
+        "runs::highwater_disk_full_heals_during_power_off",
         &[Namespaces, Disks],
-        runs::a_full_disk_is_freed_while_its_power_is_off,
+        runs::disk_full_heals_during_power_off,
     ));
     trials.push(trial(
-        "runs::highwater_nodes_end_with_their_power",
+        "runs::highwater_power_off_kills_the_nodes",
         &[Namespaces, Disks],
-        runs::nodes_end_with_their_power,
+        runs::power_off_kills_the_nodes,
     ));
     trials.push(trial(
         "runs::highwater_the_active_controller_restarts_under_load",
@@ -154,9 +154,9 @@ fn interruptions() -> Vec<Trial> {
         interrupted::case("kafka", "namespaces", interrupted::PHASES[0], Signal::SIGKILL);
     }));
     trials.push(trial(
-        "interrupted::twice_ends_at_once",
+        "interrupted::second_signal_aborts",
         &[Namespaces],
-        interrupted::twice_ends_at_once,
+        interrupted::second_signal_aborts,
     ));
     trials.push(trial(
         "interrupted::killed_while_a_disk_becomes_slow",
@@ -169,26 +169,22 @@ fn interruptions() -> Vec<Trial> {
 fn others() -> Vec<Trial> {
     let here = [Namespaces];
     vec![
-        trial("by_hand::on_namespaces", &here, || {
-            by_hand::up_status_exec_down("highwater", "namespaces");
+        trial("manual_cluster::on_namespaces", &here, || {
+            manual_cluster::up_status_exec_down("highwater", "namespaces");
         }),
-        trial("by_hand::on_docker", &[Docker], || {
-            by_hand::up_status_exec_down("highwater", "docker");
+        trial("manual_cluster::on_docker", &[Docker], || {
+            manual_cluster::up_status_exec_down("highwater", "docker");
         }),
-        trial("by_hand::kafka", &[Namespaces, Kafka], || {
-            by_hand::up_status_exec_down("kafka", "namespaces");
+        trial("manual_cluster::kafka", &[Namespaces, Kafka], || {
+            manual_cluster::up_status_exec_down("kafka", "namespaces");
         }),
-        trial(
-            "bench::everything_is_measured_and_written_down",
-            &here,
-            bench::everything_is_measured_and_written_down,
-        ),
+        trial("bench::records_all_metrics", &here, bench::records_all_metrics),
         trial("bench::stored_benches_are_compared", &[], bench::stored_benches_are_compared),
         trial("evidence::a_failed_case_keeps_its_run", &[], evidence::a_failed_case_keeps_its_run),
         trial(
-            "bench::what_fails_is_told_with_its_reason",
+            "bench::failed_measurement_reports_its_reason",
             &here,
-            bench::what_fails_is_told_with_its_reason,
+            bench::failed_measurement_reports_its_reason,
         ),
         trial(
             "bench::an_interrupt_leaves_nothing_behind",
@@ -201,19 +197,23 @@ fn others() -> Vec<Trial> {
             hunt::recurring_finding_is_confirmed_and_kept_compressed,
         ),
         trial(
-            "nights::a_killed_night_goes_on",
+            "nights::killed_nightly_resumes",
             &[Namespaces, Alone],
-            nights::a_killed_night_goes_on,
+            nights::killed_nightly_resumes,
         ),
-        trial("pages::an_anomaly_opens_its_proof", &[Chromium], pages::an_anomaly_opens_its_proof),
+        trial(
+            "pages::selecting_an_anomaly_shows_its_evidence",
+            &[Chromium],
+            pages::selecting_an_anomaly_shows_its_evidence,
+        ),
         trial("pages::only_the_store_is_served", &[], pages::only_the_store_is_served),
         trial("clients::kcat", &[Namespaces, Kcat], clients::kcat),
         trial("clients::compaction", &[Namespaces, Kcat], clients::compaction),
         trial("clients::kafka_tools", &[Namespaces, Kafka, Maven], kafka_tools::all),
         trial(
-            "clients::every_announced_version_is_answered",
+            "clients::every_advertised_version_is_served",
             &[],
-            every_version::every_announced_version_is_answered,
+            every_version::every_advertised_version_is_served,
         ),
     ]
 }

@@ -7,8 +7,8 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use crate::driver::{PROGRAM, eventually, highwater, processes_naming, said};
-use crate::evidence::Folder;
+use crate::driver::{PROGRAM, eventually, highwater, output_text, processes_naming};
+use crate::evidence::TestDir;
 
 const SUITE: &str = r#"
 systems = ["highwater"]
@@ -33,11 +33,11 @@ fn entries(night: &Path) -> BTreeSet<(String, u64, u64)> {
 }
 
 /// After SIGKILL and a restart, completed runs are not repeated and the summary includes them.
-pub(crate) fn a_killed_night_goes_on() {
-    let folder = Folder::new();
-    let suite = folder.path().join("suite.toml");
+pub(crate) fn killed_nightly_resumes() {
+    let test_dir = TestDir::new();
+    let suite = test_dir.path().join("suite.toml");
     fs::write(&suite, SUITE).expect("a suite");
-    let results = folder.path().join("results");
+    let results = test_dir.path().join("results");
     let (suite, stored) = (suite.to_string_lossy(), results.to_string_lossy());
     let night =
         ["nightly", &suite, "--results", &stored, "--budget", "45s", "--jobs", "2", "--seed", "7"];
@@ -47,7 +47,7 @@ pub(crate) fn a_killed_night_goes_on() {
         .stdout(Stdio::null())
         .stderr(Stdio::null())
         .spawn()
-        .expect("it can be started");
+        .expect("the process starts");
     let dir = || -> Option<PathBuf> { results.join("nightly/latest").canonicalize().ok() };
     eventually("two runs to have ended", || dir().is_some_and(|dir| entries(&dir).len() >= 2));
     child.kill().expect("it runs");
@@ -58,10 +58,10 @@ pub(crate) fn a_killed_night_goes_on() {
     assert!(!dir.join("summary.json").exists());
 
     let ended = highwater(&night);
-    assert_eq!(ended.status.code(), Some(0), "{}", said(&ended));
-    assert!(said(&ended).contains("goes on"), "{}", said(&ended));
+    assert_eq!(ended.status.code(), Some(0), "{}", output_text(&ended));
+    assert!(output_text(&ended).contains("goes on"), "{}", output_text(&ended));
     let after = entries(&dir);
-    assert!(after.is_superset(&before), "something was run again: {before:?} {after:?}");
+    assert!(after.is_superset(&before), "a completed run was repeated: {before:?} {after:?}");
     let summary: Value =
         serde_json::from_str(&fs::read_to_string(dir.join("summary.json")).expect("a summary"))
             .expect("JSON");

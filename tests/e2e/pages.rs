@@ -8,11 +8,11 @@ use std::process::{Child, Command, Stdio};
 
 use nix::sys::signal::Signal;
 
-use crate::driver::{PROGRAM, highwater, said, send};
-use crate::evidence::Folder;
+use crate::driver::{PROGRAM, highwater, output_text, send};
+use crate::evidence::TestDir;
 
 /// Writes a history with a lost write, and with HTML markup in a topic name. Returns its path.
-fn lossy(folder: &Path) -> String {
+fn lossy(test_dir: &Path) -> String {
     let key = "<b>x</b>-0";
     let lines = [
         format!(r#""process":0,"type":"invoke","f":"send","value":[["send","{key}",1]]"#),
@@ -44,14 +44,14 @@ fn lossy(folder: &Path) -> String {
             .concat(),
         );
     }
-    let path = folder.join("lossy.jsonl");
+    let path = test_dir.join("lossy.jsonl");
     fs::write(&path, text).expect("a history");
     path.to_string_lossy().into_owned()
 }
 
 /// Loads a page in Chromium and returns the DOM after scripts have run, and the console output.
 fn rendered(address: &str) -> (String, String) {
-    let profile = tempfile::tempdir().expect("a folder");
+    let profile = tempfile::tempdir().expect("a directory");
     let output = Command::new("chromium")
         .args(["--headless=new", "--no-sandbox", "--disable-gpu", "--enable-logging=stderr"])
         .args(["--virtual-time-budget=5000", "--window-size=1280,900", "--dump-dom"])
@@ -67,22 +67,22 @@ fn rendered(address: &str) -> (String, String) {
 }
 
 /// Plots render, an anomaly's URL fragment opens its evidence, and the console stays empty.
-pub(crate) fn an_anomaly_opens_its_proof() {
-    let folder = Folder::new();
-    let history = lossy(folder.path());
+pub(crate) fn selecting_an_anomaly_shows_its_evidence() {
+    let test_dir = TestDir::new();
+    let history = lossy(test_dir.path());
     let made = highwater(&["report", &history]);
-    assert_eq!(made.status.code(), Some(0), "{}", said(&made));
-    let page = folder.path().join("lossy.html");
+    assert_eq!(made.status.code(), Some(0), "{}", output_text(&made));
+    let page = test_dir.path().join("lossy.html");
     let (plain, console) = rendered(&format!("file://{}", page.display()));
-    assert_eq!(console, "", "the page's scripts complain");
+    assert_eq!(console, "", "the page has script errors");
     assert!(plain.matches("<canvas").count() >= 4, "plots are missing");
     assert!(plain.contains("data-anomaly=\"lost-write\"") && !plain.contains("class=\"proof\""));
-    assert!(!plain.contains("<b>x</b>"), "text of users became markup");
+    assert!(!plain.contains("<b>x</b>"), "user text was not escaped");
     let (open, console) = rendered(&format!("file://{}#lost-write", page.display()));
     assert_eq!(console, "");
     assert!(
         open.contains("class=\"proof\"") && open.contains("History lines"),
-        "no proof is shown"
+        "no evidence is shown"
     );
 }
 
@@ -100,9 +100,9 @@ impl Served {
             .stdin(Stdio::null())
             .stderr(Stdio::piped())
             .spawn()
-            .expect("it can be started");
+            .expect("the process starts");
         let mut line = String::new();
-        BufReader::new(child.stderr.take().expect("it is piped"))
+        BufReader::new(child.stderr.take().expect("the output is piped"))
             .read_line(&mut line)
             .expect("a line");
         let address = line.split("http://").nth(1).and_then(|rest| rest.split(';').next());
@@ -111,15 +111,15 @@ impl Served {
     }
 
     /// Sends `request` without normalizing its path, and returns the status code and raw response.
-    fn ask(&self, request: &str, host: &str) -> (u16, String) {
+    fn call(&self, request: &str, host: &str) -> (u16, String) {
         let mut stream = TcpStream::connect(&self.address).expect("it listens");
         let request = format!("{request} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n");
         stream.write_all(request.as_bytes()).expect("it reads");
-        let mut answer = Vec::new();
-        stream.read_to_end(&mut answer).expect("it answers");
-        let answer = String::from_utf8_lossy(&answer).into_owned();
-        let status = answer.split(' ').nth(1).and_then(|code| code.parse().ok());
-        (status.unwrap_or_else(|| panic!("{answer}")), answer)
+        let mut response = Vec::new();
+        stream.read_to_end(&mut response).expect("a response");
+        let response = String::from_utf8_lossy(&response).into_owned();
+        let status = response.split(' ').nth(1).and_then(|code| code.parse().ok());
+        (status.unwrap_or_else(|| panic!("{response}")), response)
     }
 }
 
@@ -133,16 +133,16 @@ impl Drop for Served {
 /// The server rejects paths outside the results directory, foreign `Host` headers and mutating
 /// methods.
 pub(crate) fn only_the_store_is_served() {
-    let folder = Folder::new();
-    let results = folder.path().join("results");
+    let test_dir = TestDir::new();
+    let results = test_dir.path().join("results");
     let run = results.join("kept/20260101T000000.000Z");
-    fs::create_dir_all(&run).expect("a folder");
-    fs::copy(lossy(folder.path()), run.join("history.jsonl")).expect("a history");
-    fs::write(folder.path().join("secret"), "secret").expect("a file");
-    std::os::unix::fs::symlink(folder.path().join("secret"), run.join("out")).expect("a link");
+    fs::create_dir_all(&run).expect("a directory");
+    fs::copy(lossy(test_dir.path()), run.join("history.jsonl")).expect("a history");
+    fs::write(test_dir.path().join("secret"), "secret").expect("a file");
+    std::os::unix::fs::symlink(test_dir.path().join("secret"), run.join("out")).expect("a link");
     let served = Served::start(&results);
     let here = served.address.clone();
-    let at = |path: &str| served.ask(&format!("GET {path}"), &here);
+    let at = |path: &str| served.call(&format!("GET {path}"), &here);
     assert_eq!(at("/").0, 200);
     assert_eq!(at("/nights.json").0, 200);
     let (status, page) = at("/run/kept/20260101T000000.000Z");
@@ -155,11 +155,11 @@ pub(crate) fn only_the_store_is_served() {
         "/file/kept/20260101T000000.000Z/out",
         "/file//etc/passwd",
     ] {
-        let (status, answer) = at(outside);
-        assert!(status == 404 && !answer.contains("secret\n"), "{outside}: {status}");
+        let (status, response) = at(outside);
+        assert!(status == 404 && !response.contains("secret\n"), "{outside}: {status}");
     }
-    assert_eq!(served.ask("GET /", "rebound.example").0, 403);
+    assert_eq!(served.call("GET /", "rebound.example").0, 403);
     for method in ["POST", "PUT", "DELETE"] {
-        assert_eq!(served.ask(&format!("{method} /"), &here).0, 405, "{method}");
+        assert_eq!(served.call(&format!("{method} /"), &here).0, 405, "{method}");
     }
 }

@@ -9,17 +9,17 @@ use std::process::Command;
 use nix::unistd::geteuid;
 use serde_json::Value;
 
-use crate::driver::{PROGRAM, Running, highwater, json, said};
-use crate::evidence::Folder;
+use crate::driver::{PROGRAM, Running, highwater, json, output_text};
+use crate::evidence::TestDir;
 use crate::needs::{Need, Ran};
 
 /// UID and GID of the unprivileged `nobody` account.
-const NOBODY: u32 = 65534;
+const UNPRIVILEGED_ID: u32 = 65534;
 
 /// A kill, a pause and a network partition each affect clients. The verdict is valid, and `check`
 /// reproduces it.
-pub(crate) fn valid_and_judged_alike_later(system: &str, backend: &str) {
-    let results = Folder::new();
+pub(crate) fn valid_and_recheck_agrees(system: &str, backend: &str) {
+    let results = TestDir::new();
     // Each fault targets a leader and outlasts the 3 s send timeout.
     let script = "2s pause leader as p; 8s heal p; 10s kill leader as k; 16s heal k; \
                   18s partition clients-from-leader as c; 24s heal c";
@@ -32,51 +32,51 @@ pub(crate) fn valid_and_judged_alike_later(system: &str, backend: &str) {
     assert_eq!(code, Some(0), "{said_then}");
     let verdict = json(results.path(), "verdict.json");
     assert_eq!(verdict["valid"], Value::Bool(true), "{verdict}");
-    faults_were_installed_and_felt(&verdict);
+    faults_were_injected_and_affected_clients(&verdict);
     files_are_complete(results.path());
     if system == "highwater" {
-        replicas_were_looked_at(results.path());
+        replicas_were_probed(results.path());
     }
 
     let later =
         highwater(&["check", &results.path().join("latest").to_string_lossy(), "--format", "json"]);
-    assert_eq!(later.status.code(), Some(0), "{}", said(&later));
+    assert_eq!(later.status.code(), Some(0), "{}", output_text(&later));
     let judged: Value = serde_json::from_slice(&later.stdout).expect("JSON");
-    assert_eq!(judged, verdict, "the stored history is judged otherwise than the run was");
+    assert_eq!(judged, verdict, "`check` and the run disagree on the verdict");
     let listed = highwater(&["runs", "--results", &results.path().to_string_lossy()]);
-    assert!(said(&listed).contains("valid"), "{}", said(&listed));
+    assert!(output_text(&listed).contains("valid"), "{}", output_text(&listed));
     let shown = highwater(&["show", "--results", &results.path().to_string_lossy()]);
-    assert!(said(&shown).contains("VALID"), "{}", said(&shown));
+    assert!(output_text(&shown).contains("VALID"), "{}", output_text(&shown));
 }
 
 /// If nodes exit for lack of file descriptors, the verdict is unknown and the report leads with
 /// that cause.
-pub(crate) fn a_lack_of_files_is_no_fault_of_the_cluster() {
-    let results = Folder::new();
+pub(crate) fn open_file_limit_is_not_a_violation() {
+    let results = TestDir::new();
     let run = format!(
         "ulimit -n 128; exec {PROGRAM} test --results {} --partitions 4 --topic-config segment.bytes=1000 \
          --nemesis none --time-limit 5s --recovery-limit 5s",
         results.path().display()
     );
-    let output = Command::new("sh").args(["-c", &run]).output().expect("it can be run");
-    let said = said(&output);
-    assert_eq!(output.status.code(), Some(2), "{said}");
-    let report = said.split("UNKNOWN").nth(1).unwrap_or_default();
+    let output = Command::new("sh").args(["-c", &run]).output().expect("the command runs");
+    let output_text = output_text(&output);
+    assert_eq!(output.status.code(), Some(2), "{output_text}");
+    let report = output_text.split("UNKNOWN").nth(1).unwrap_or_default();
     let first = report.lines().skip(1).take(2).collect::<Vec<_>>().join(" ");
-    assert!(first.contains("ran out of open files"), "{said}");
+    assert!(first.contains("ran out of open files"), "{output_text}");
 }
 
 /// Regression test: a `disk-full` heal that failed during a `disk-error` was never retried.
-pub(crate) fn a_full_disk_is_freed_once_it_works_again() {
-    let results = Folder::new();
+pub(crate) fn disk_full_heals_after_disk_error() {
+    let results = TestDir::new();
     let script = "1s disk-full n3 as f; 2s disk-error n3 as e; 3s heal f; 4s heal e";
     let run = Running::start(
         "highwater",
         results.path(),
         &["--time-limit", "6s", "--recovery-limit", "20s", "--nemesis-script", script],
     );
-    let (code, said) = run.wait();
-    assert_eq!(code, Some(0), "{said}");
+    let (code, output_text) = run.wait();
+    assert_eq!(code, Some(0), "{output_text}");
     let log = fs::read_to_string(results.path().join("latest/nemesis.log")).expect("a log");
     let heals: Vec<&str> = log
         .lines()
@@ -89,14 +89,14 @@ pub(crate) fn a_full_disk_is_freed_once_it_works_again() {
 }
 
 /// Regression test: a `disk-full` fault healed during a power-off reappeared at power-on.
-pub(crate) fn a_full_disk_is_freed_while_its_power_is_off() {
+pub(crate) fn disk_full_heals_during_power_off() {
     stays_valid("1s disk-full n3 as f; 2s power-off n3 as p; 3s heal f; 4s heal p");
 }
 
 /// Runs `script` with `log.durability=fsync`, asserts a valid verdict, and returns the results
 /// directory.
-fn stays_valid(script: &str) -> Folder {
-    let results = Folder::new();
+fn stays_valid(script: &str) -> TestDir {
+    let results = TestDir::new();
     let run = Running::start(
         "highwater",
         results.path(),
@@ -108,14 +108,14 @@ fn stays_valid(script: &str) -> Folder {
             script,
         ],
     );
-    let (code, said) = run.wait();
-    assert_eq!(code, Some(0), "{said}");
+    let (code, output_text) = run.wait();
+    assert_eq!(code, Some(0), "{output_text}");
     results
 }
 
 /// A node must not keep running after its disk loses power, or it could see a sync succeed and
 /// acknowledge lost data. Most such nodes would exit on an I/O error, which the exit codes reveal.
-pub(crate) fn nodes_end_with_their_power() {
+pub(crate) fn power_off_kills_the_nodes() {
     let results = stays_valid(
         "1s power-off n1,n2,n3 as a; 1300ms heal a; 2s power-off n1,n2,n3 as b; 2300ms heal b; \
          3s power-off n1,n2,n3 as c; 3300ms heal c; 4s power-off n1,n2,n3 as d; 4300ms heal d",
@@ -126,19 +126,19 @@ pub(crate) fn nodes_end_with_their_power() {
     assert_eq!((killed, log.matches(r#""code":"#).count()), (12, 12), "{log}");
 }
 
-fn faults_were_installed_and_felt(verdict: &Value) {
+fn faults_were_injected_and_affected_clients(verdict: &Value) {
     let windows = verdict["stats"]["fault_windows"].as_array().expect("windows");
     for fault in ["kill", "pause", "partition"] {
         let felt = windows.iter().filter(|window| window["fault"] == fault).any(|window| {
             let outcomes = &window["outcomes"];
             outcomes["info"].as_u64().unwrap_or(0) + outcomes["fail"].as_u64().unwrap_or(0) > 0
         });
-        assert!(felt, "no client felt a {fault}: {windows:?}");
+        assert!(felt, "{fault} affected no client: {windows:?}");
     }
 }
 
 /// Asserts that the observer probed each node directly and saw it lead a partition.
-fn replicas_were_looked_at(results: &Path) {
+fn replicas_were_probed(results: &Path) {
     let history = fs::read_to_string(results.join("latest/history.jsonl")).expect("a history");
     let events = history.lines().filter(|line| line.contains(r#""f":"probe""#));
     let seen: Vec<Value> =
@@ -146,7 +146,8 @@ fn replicas_were_looked_at(results: &Path) {
     for node in ["n1", "n2", "n3"] {
         let led =
             |event: &&Value| event["value"]["node"] == node && event["value"]["leads"] == true;
-        let led = seen.iter().find(led).unwrap_or_else(|| panic!("{node} was not seen to lead"));
+        let led =
+            seen.iter().find(led).unwrap_or_else(|| panic!("{node} was never observed as leader"));
         assert_eq!(led["process"], "observer", "{led}");
         assert!(led["value"]["asked_ns"].as_u64() <= led["time"].as_u64(), "{led}");
     }
@@ -176,7 +177,7 @@ fn files_are_complete(results: &Path) {
 
 /// A run works unprivileged: as the current user, or as `nobody` if that is root.
 pub(crate) fn works_without_root(system: &str) -> Ran {
-    let results = Folder::new();
+    let results = TestDir::new();
     fs::set_permissions(results.path(), Permissions::from_mode(0o777)).expect("it can be opened");
     // The binary and the jars may be in directories that only root can access.
     let program = results.path().join("highwater");
@@ -185,12 +186,12 @@ pub(crate) fn works_without_root(system: &str) -> Ran {
     if system == "kafka" {
         let home = || PathBuf::from(std::env::var_os("HOME").expect("HOME")).join(".cache");
         let caches = std::env::var_os("XDG_CACHE_HOME").map_or_else(home, PathBuf::from);
-        copy_for_all(&caches.join("highwater"), &cache);
+        copy_world_readable(&caches.join("highwater"), &cache);
     }
     let unprivileged = |arguments: &[&str]| {
         let mut command = Command::new(&program);
         if geteuid().is_root() {
-            command.uid(NOBODY).gid(NOBODY);
+            command.uid(UNPRIVILEGED_ID).gid(UNPRIVILEGED_ID);
         }
         command
             .args(arguments)
@@ -198,29 +199,30 @@ pub(crate) fn works_without_root(system: &str) -> Ran {
             .env("XDG_CACHE_HOME", results.path().join("xdg"))
             .current_dir(results.path())
             .output()
-            .expect("it can be run")
+            .expect("the command runs")
     };
-    let told = said(&unprivileged(&["nemeses"]));
-    let namespaces = told.lines().find_map(|line| line.strip_prefix("namespaces "));
-    let namespaces = namespaces.unwrap_or_else(|| panic!("no word of the backend: {told}")).trim();
+    let printed = output_text(&unprivileged(&["nemeses"]));
+    let namespaces = printed.lines().find_map(|line| line.strip_prefix("namespaces "));
+    let namespaces =
+        namespaces.unwrap_or_else(|| panic!("the backend is not mentioned: {printed}")).trim();
     if let Some(why) = namespaces.strip_prefix("no: ") {
         return Ran::Lacking(Need::Namespaces, format!("without root, {why}"));
     }
     let test = ["test", "--system", system, "--rate", "300", "--seed", "6", "--results", "runs"];
     let output =
         unprivileged(&[&test[..], &["--time-limit", "12s", "--nemesis-interval", "5s"]].concat());
-    assert_eq!(output.status.code(), Some(0), "{}", said(&output));
+    assert_eq!(output.status.code(), Some(0), "{}", output_text(&output));
     ().into()
 }
 
 /// Copies a directory recursively and makes the copy world-readable and world-writable.
-fn copy_for_all(from: &Path, to: &Path) {
-    fs::create_dir_all(to).expect("a folder");
+fn copy_world_readable(from: &Path, to: &Path) {
+    fs::create_dir_all(to).expect("a directory");
     fs::set_permissions(to, Permissions::from_mode(0o777)).expect("it can be opened");
-    for entry in fs::read_dir(from).expect("a folder").flatten() {
+    for entry in fs::read_dir(from).expect("a directory").flatten() {
         let to = to.join(entry.file_name());
         if entry.path().is_dir() {
-            copy_for_all(&entry.path(), &to);
+            copy_world_readable(&entry.path(), &to);
         } else {
             fs::copy(entry.path(), &to).expect("it can be copied");
             fs::set_permissions(&to, Permissions::from_mode(0o666)).expect("it can be opened");
@@ -230,7 +232,7 @@ fn copy_for_all(from: &Path, to: &Path) {
 
 /// A run with two brokers and a dedicated controller is valid.
 pub(crate) fn separate_controllers(system: &str) {
-    let results = Folder::new();
+    let results = TestDir::new();
     let run = Running::start(
         system,
         results.path(),
@@ -260,7 +262,7 @@ pub(crate) fn separate_controllers(system: &str) {
 
 /// Regression test: checkpointing and the fetchers deadlocked, so shutdown never finished.
 pub(crate) fn the_active_controller_restarts_under_load() {
-    let results = Folder::new();
+    let results = TestDir::new();
     let run = Running::start(
         "highwater",
         results.path(),
@@ -276,7 +278,7 @@ pub(crate) fn the_active_controller_restarts_under_load() {
 /// A true positive on an unmodified system: the leader acknowledges writes while its followers are
 /// down, and then one of them is elected uncleanly.
 pub(crate) fn an_unclean_election_loses_acknowledged_writes(system: &str) {
-    let results = Folder::new();
+    let results = TestDir::new();
     let script =
         "2s kill followers:orders-0 as f; 12s kill leader:orders-0 as l; 13s heal f; 28s heal l";
     let run = Running::start(
@@ -315,6 +317,6 @@ pub(crate) fn an_unclean_election_loses_acknowledged_writes(system: &str) {
     assert!(!example["ops"].as_array().expect("indices").is_empty(), "{example}");
     let latest = results.path().join("latest");
     let explained = highwater(&["explain", &latest.to_string_lossy(), "lost-write"]);
-    assert_eq!(explained.status.code(), Some(0), "{}", said(&explained));
-    assert!(said(&explained).contains("an unclean election"), "{}", said(&explained));
+    assert_eq!(explained.status.code(), Some(0), "{}", output_text(&explained));
+    assert!(output_text(&explained).contains("an unclean election"), "{}", output_text(&explained));
 }

@@ -8,8 +8,8 @@ use std::path::Path;
 use libtest_mimic::Trial;
 use serde_json::Value;
 
-use crate::driver::{highwater, json, said};
-use crate::evidence::Folder;
+use crate::driver::{highwater, json, output_text};
+use crate::evidence::TestDir;
 use crate::needs::{Need, trial};
 
 /// First of the sequential values that `send` steps produce.
@@ -47,7 +47,9 @@ pub(crate) fn trials() -> Vec<Trial> {
         .iter()
         .map(|(system, name, needs)| {
             let needs = [&[Need::Namespaces], *needs].concat();
-            trial(&format!("scenarios::{system}_{name}"), &needs, || comes_out(system, name))
+            trial(&format!("scenarios::{system}_{name}"), &needs, || {
+                has_expected_outcome(system, name)
+            })
         })
         .collect();
     trials.push(trial(
@@ -61,9 +63,9 @@ pub(crate) fn trials() -> Vec<Trial> {
         the_active_controller_is_found_behind_relays,
     ));
     trials.push(trial(
-        "scenarios::steps_about_deleted_topics_accuse_nobody",
+        "scenarios::deleting_a_topic_is_not_data_loss",
         &[Need::Namespaces],
-        steps_about_deleted_topics_accuse_nobody,
+        deleting_a_topic_is_not_data_loss,
     ));
     trials.push(trial(
         "scenarios::expectations_are_reported_as_checks",
@@ -74,29 +76,29 @@ pub(crate) fn trials() -> Vec<Trial> {
 }
 
 fn expectations_are_reported_as_checks() {
-    let folder = Folder::new();
+    let test_dir = TestDir::new();
     let steps = [
         "send 10 to t-0 acks=all",
         "expect hw of t-0 reaches end",
         "restart n1",
         "expect refused: configure t-0 with min.insync.replicas=1",
     ];
-    let file = written(&folder, &steps.join("\n"));
-    let results = folder.path().display().to_string();
+    let file = written(&test_dir, &steps.join("\n"));
+    let results = test_dir.path().display().to_string();
     let output = highwater(&["scenario", "run", &file, "--results", &results]);
-    let verdict = json(&folder.path().join("scenario-steps"), "verdict.json");
+    let verdict = json(&test_dir.path().join("scenario-steps"), "verdict.json");
     for (check, status) in [
         ("scenario.high-watermark", "passed"),
         ("recovery.rolling-restart", "passed"),
         ("scenario.rejected", "failed"),
         ("recovery.after-heal", "passed"),
     ] {
-        assert_eq!(verdict["checks"][check]["status"], status, "{check}: {}", said(&output));
+        assert_eq!(verdict["checks"][check]["status"], status, "{check}: {}", output_text(&output));
     }
 }
 
 /// Deleting a topic on purpose is not reported as data loss.
-fn steps_about_deleted_topics_accuse_nobody() {
+fn deleting_a_topic_is_not_data_loss() {
     let ends_between =
         "send 10 to t-0 acks=all\nkill n1\ndelete t\nawait n1 answer within 1s\ncreate t";
     let records_of_the_next =
@@ -104,18 +106,18 @@ fn steps_about_deleted_topics_accuse_nobody() {
     for (steps, valid) in
         [(ends_between, Value::from("unknown")), (records_of_the_next, Value::from(true))]
     {
-        let folder = Folder::new();
-        let file = written(&folder, steps);
-        let results = folder.path().display().to_string();
+        let test_dir = TestDir::new();
+        let file = written(&test_dir, steps);
+        let results = test_dir.path().display().to_string();
         let output = highwater(&["scenario", "run", &file, "--results", &results]);
-        let verdict = json(&folder.path().join("scenario-steps"), "verdict.json");
-        assert_eq!(verdict["valid"], valid, "{}", said(&output));
+        let verdict = json(&test_dir.path().join("scenario-steps"), "verdict.json");
+        assert_eq!(verdict["valid"], valid, "{}", output_text(&output));
     }
 }
 
 /// Writes a scenario with these steps to `steps.toml` and returns its path.
-fn written(folder: &Folder, steps: &str) -> String {
-    let file = folder.path().join("steps.toml");
+fn written(test_dir: &TestDir, steps: &str) -> String {
+    let file = test_dir.path().join("steps.toml");
     let text = format!("title = \"Steps\"\nabout = \"\"\nsteps = \"\"\"\n{steps}\n\"\"\"\n");
     fs::write(&file, text).expect("a scenario");
     file.display().to_string()
@@ -124,7 +126,7 @@ fn written(folder: &Folder, steps: &str) -> String {
 /// The driver can still query the controllers when their ports are proxied for message
 /// interception.
 fn the_active_controller_is_found_behind_relays() {
-    let folder = Folder::new();
+    let test_dir = TestDir::new();
     let steps = [
         "send 1 to t-0 acks=all",
         "let C = controller",
@@ -133,15 +135,15 @@ fn the_active_controller_is_found_behind_relays() {
         "let-through",
         "send 10 to t-0 acks=all",
     ];
-    let file = written(&folder, &steps.join("\n"));
-    let lines = play("highwater", &file, folder.path());
+    let file = written(&test_dir, &steps.join("\n"));
+    let lines = play("highwater", &file, test_dir.path());
     assert_eq!(lines[0]["outcome"], "as-expected", "{}", lines[0]);
 }
 
-fn comes_out(system: &str, name: &str) {
-    let folder = Folder::new();
-    let lines = play(system, name, folder.path());
-    assert!(!lines.is_empty(), "nothing was played");
+fn has_expected_outcome(system: &str, name: &str) {
+    let test_dir = TestDir::new();
+    let lines = play(system, name, test_dir.path());
+    assert!(!lines.is_empty(), "no scenario ran");
     for line in &lines {
         assert_eq!(line["outcome"], "as-expected", "{line}");
     }
@@ -149,8 +151,8 @@ fn comes_out(system: &str, name: &str) {
 
 /// All nodes lose power after ten synced and ten unsynced records.
 fn power_loss_drops_exactly_what_was_not_synced() {
-    let folder = Folder::new();
-    let lines = play("highwater", "power-loss-of-all", folder.path());
+    let test_dir = TestDir::new();
+    let lines = play("highwater", "power-loss-of-all", test_dir.path());
     for (variant, survivors) in [("page-cache", 10), ("fsync", 20)] {
         let name = format!("power-loss-of-all/{variant}");
         let line = lines.iter().find(|line| line["scenario"] == name.as_str()).expect("it ran");
@@ -168,7 +170,7 @@ fn play(system: &str, name: &str, results: &Path) -> Vec<Value> {
     let results = results.display().to_string();
     let how = ["--system", system, "--seed", "9", "--results", &results, "--format", "json"];
     let output = highwater(&[&["scenario", "run", name][..], &how].concat());
-    assert_eq!(output.status.code(), Some(0), "{}", said(&output));
+    assert_eq!(output.status.code(), Some(0), "{}", output_text(&output));
     let text = String::from_utf8_lossy(&output.stdout);
     serde_json::from_str(&text).unwrap_or_else(|error| panic!("{error}: {text}"))
 }

@@ -4,7 +4,7 @@
     dead_code,
     clippy::expect_used,
     clippy::print_stdout,
-    reason = "a test program tells how it went; what leaves the cases is for the others"
+    reason = "prints the summary; only the other test binaries record skips"
 )]
 
 #[path = "../../crates/cluster/tests/needs/not_run.rs"]
@@ -13,6 +13,6 @@ mod all;
 fn main() {
     // No tests run with `--list`, so there is nothing to report.
     if !std::env::args().any(|argument| argument == "--list") {
-        all::NotRun::take().expect("what the other programs have left").tell();
+        all::NotRun::take().expect("the list of skipped tests").tell();
     }
 }

@@ -5,15 +5,15 @@ use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::driver::{eventually, highwater, processes_naming, said};
-use crate::evidence::Folder;
+use crate::driver::{eventually, highwater, output_text, processes_naming};
+use crate::evidence::TestDir;
 
 /// Serializes the tests, since a user can have only one such cluster at a time.
 static ONE: Mutex<()> = Mutex::new(());
 
 /// A cluster started with `cluster up`, and stopped on drop.
-pub(crate) struct ByHand {
-    _folder: Folder,
+pub(crate) struct ManualCluster {
+    _folder: TestDir,
     /// The directory passed as `--dir`.
     pub(crate) dir: PathBuf,
     /// Parent of the nodes' directories.
@@ -23,29 +23,29 @@ pub(crate) struct ByHand {
     _only: MutexGuard<'static, ()>,
 }
 
-impl ByHand {
+impl ManualCluster {
     /// Starts three nodes of the in-repo broker, passing `arguments` to `cluster up`.
     pub(crate) fn up(arguments: &[&str]) -> Self {
         let only = ONE.lock().unwrap_or_else(PoisonError::into_inner);
-        let folder = Folder::new();
-        let dir = folder.path().canonicalize().expect("a path");
+        let test_dir = TestDir::new();
+        let dir = test_dir.path().canonicalize().expect("a path");
         let here = dir.to_string_lossy();
         let up = highwater(&[&["cluster", "up", "--dir", &here], arguments].concat());
-        assert_eq!(up.status.code(), Some(0), "{}", said(&up));
-        let text = said(&up);
-        let told = |what: &str| {
+        assert_eq!(up.status.code(), Some(0), "{}", output_text(&up));
+        let text = output_text(&up);
+        let printed = |what: &str| {
             let line = text.lines().find_map(|line| line.strip_prefix(what));
             line.unwrap_or_else(|| panic!("no {what} in {text}")).trim().to_owned()
         };
-        let (files, bootstrap) = (told("files ").into(), told("bootstrap "));
-        Self { _folder: folder, dir, files, bootstrap, _only: only }
+        let (files, bootstrap) = (printed("files ").into(), printed("bootstrap "));
+        Self { _folder: test_dir, dir, files, bootstrap, _only: only }
     }
 
     /// Runs a command on the driver's side of the cluster network and returns its stdout. Panics if
     /// it fails.
     pub(crate) fn run(&self, command: &[&str], input: &str) -> String {
         let output = self.exec(command, input);
-        assert!(output.status.success(), "{command:?} failed: {}", said(&output));
+        assert!(output.status.success(), "{command:?} failed: {}", output_text(&output));
         String::from_utf8_lossy(&output.stdout).into_owned()
     }
 
@@ -60,15 +60,15 @@ impl ByHand {
             .args(command)
             .stdin(Stdio::from(fs::File::open(place).expect("the input")))
             .output()
-            .expect("it can be run")
+            .expect("the command runs")
     }
 }
 
-impl Drop for ByHand {
+impl Drop for ManualCluster {
     fn drop(&mut self) {
         let down = highwater(&["cluster", "down"]);
         if !std::thread::panicking() {
-            assert_eq!(down.status.code(), Some(0), "{}", said(&down));
+            assert_eq!(down.status.code(), Some(0), "{}", output_text(&down));
             let here = self.dir.to_string_lossy().into_owned();
             eventually("the nodes to be gone", || processes_naming(&here).is_empty());
         }
@@ -76,36 +76,41 @@ impl Drop for ByHand {
 }
 
 /// Kills and heals a node of the running cluster, and checks that an invalid step is rejected.
-fn broken_by_hand() {
+fn inject_and_heal() {
     let asked = |words: &[&str]| {
         let done = highwater(&[&["cluster"], words].concat());
-        (done.status.code(), said(&done))
+        (done.status.code(), output_text(&done))
     };
-    let sees = |who: &str| said(&highwater(&["cluster", "status"])).contains(who);
-    let (code, told) = asked(&["kill", "n2"]);
-    assert_eq!(code, Some(0), "{told}");
-    eventually("the others to miss n2", || sees("sees n1 n3 alive"));
-    let (code, told) = asked(&["step", "explode", "n1"]);
-    assert!(code == Some(64) && told.contains("explode n1"), "{told}");
-    let (code, told) = asked(&["heal"]);
-    assert_eq!(code, Some(0), "{told}");
+    let sees = |who: &str| output_text(&highwater(&["cluster", "status"])).contains(who);
+    let (code, printed) = asked(&["kill", "n2"]);
+    assert_eq!(code, Some(0), "{printed}");
+    eventually("n2 to be fenced", || sees("sees n1 n3 alive"));
+    let (code, printed) = asked(&["step", "explode", "n1"]);
+    assert!(code == Some(64) && printed.contains("explode n1"), "{printed}");
+    let (code, printed) = asked(&["heal"]);
+    assert_eq!(code, Some(0), "{printed}");
     eventually("n2 to be back", || !sees("sees n1 n3 alive") && sees("sees n1 n2 n3 alive"));
 }
 
 /// Exercises `cluster up`, `status`, `exec` and `down`.
 pub(crate) fn up_status_exec_down(system: &str, backend: &str) {
     let _only = ONE.lock().unwrap_or_else(PoisonError::into_inner);
-    let folder = Folder::new();
-    let dir = folder.path().canonicalize().expect("a path");
+    let test_dir = TestDir::new();
+    let dir = test_dir.path().canonicalize().expect("a path");
     let here = dir.to_string_lossy();
     let up = ["cluster", "up", "--system", system, "--backend", backend, "--dir", &here];
     let up = highwater(&up);
-    assert_eq!(up.status.code(), Some(0), "{}", said(&up));
+    assert_eq!(up.status.code(), Some(0), "{}", output_text(&up));
     let twice = highwater(&["cluster", "up", "--backend", backend]);
-    assert_eq!(twice.status.code(), Some(64), "{}", said(&twice));
+    assert_eq!(twice.status.code(), Some(64), "{}", output_text(&twice));
     let status = highwater(&["cluster", "status"]);
-    assert_eq!(status.status.code(), Some(0), "{}", said(&status));
-    assert_eq!(said(&status).matches("sees n1 n2 n3 alive").count(), 3, "{}", said(&status));
+    assert_eq!(status.status.code(), Some(0), "{}", output_text(&status));
+    assert_eq!(
+        output_text(&status).matches("sees n1 n2 n3 alive").count(),
+        3,
+        "{}",
+        output_text(&status)
+    );
     let inside = highwater(&[
         "cluster",
         "exec",
@@ -116,19 +121,23 @@ pub(crate) fn up_status_exec_down(system: &str, backend: &str) {
         "-c",
         "cat /proc/net/fib_trie; exit 7",
     ]);
-    assert_eq!(inside.status.code(), Some(7), "{}", said(&inside));
-    let address = said(&status)
+    assert_eq!(inside.status.code(), Some(7), "{}", output_text(&inside));
+    let address = output_text(&status)
         .lines()
         .find_map(|line| line.strip_prefix("n2")?.split_whitespace().next().map(str::to_owned))
         .expect("n2 has an address");
-    assert!(said(&inside).contains(&address), "{address} is not in {}", said(&inside));
+    assert!(
+        output_text(&inside).contains(&address),
+        "{address} is not in {}",
+        output_text(&inside)
+    );
     let unknown = highwater(&["cluster", "exec", "--node", "n9", "--", "true"]);
-    assert_eq!(unknown.status.code(), Some(64), "{}", said(&unknown));
+    assert_eq!(unknown.status.code(), Some(64), "{}", output_text(&unknown));
     if backend == "namespaces" {
-        broken_by_hand();
+        inject_and_heal();
     }
     let down = highwater(&["cluster", "down"]);
-    assert_eq!(down.status.code(), Some(0), "{}", said(&down));
+    assert_eq!(down.status.code(), Some(0), "{}", output_text(&down));
     assert_eq!(highwater(&["cluster", "status"]).status.code(), Some(69));
     eventually("the nodes to be gone", || processes_naming(&dir.to_string_lossy()).is_empty());
 }
