@@ -3,6 +3,7 @@
 
 mod check_report;
 mod checks;
+mod citations;
 mod class;
 mod cursor;
 mod faults;
@@ -71,6 +72,7 @@ pub fn judge_allowing(history: &History, allow: &[String]) -> Verdict {
     match catch_unwind(AssertUnwindSafe(|| stats::measure(&orders, history))) {
         Ok(stats) => {
             verdict.stats = stats;
+            citations::cite(&mut verdict, history);
             verdict
         }
         Err(panic) => checks::crashed(verdict, "stats", &*panic),

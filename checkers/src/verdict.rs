@@ -107,6 +107,9 @@ pub struct Verdict {
     /// Counts, latencies, faults.
     #[serde(default)]
     pub stats: Stats,
+    /// The files of an imported history.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub inputs: Vec<history::source::SourceFile>,
 }
 
 impl Verdict {
@@ -151,6 +154,12 @@ pub struct Example {
     pub offsets: Vec<i64>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub values: Vec<i64>,
+    /// The user's id for each of `values`, in an imported history.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ids: Vec<String>,
+    /// `FILE:LINE` of the events in `ops`, in an imported history.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sources: Vec<String>,
     /// Indices of the events that prove the anomaly, in ascending order.
     pub ops: Vec<u64>,
     /// The time of the first such event, in nanoseconds since the start of the run.

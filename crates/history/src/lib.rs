@@ -29,7 +29,7 @@ mod run_config;
 mod sequence;
 mod shortage;
 mod slo;
-mod source;
+pub mod source;
 pub mod wait;
 
 pub use admin::{
@@ -54,7 +54,7 @@ pub use operations::{
 };
 pub use probe::{PROBE, Probe, ProbeValue, ReplicaState};
 pub use promise::{EXEMPT, ExemptValue, PROMISE, PromiseValue, TopicPromise};
-pub use read::LineError;
+pub use read::{LineError, MAX_LINE_BYTES, decoded};
 pub use read_back::{CLOSING, ClosingValue, LOG_BOUNDS, LogBoundsValue};
 pub use record::Record;
 pub use recovery::{INTERRUPTED, RECOVERY, RecoveryValue};

@@ -26,6 +26,7 @@ use crate::run_config::{RetentionValue, RunConfigValue};
 use crate::sequence::SequenceRefusedValue;
 use crate::shortage::{BusyValue, ShortageValue};
 use crate::slo::SloLimit;
+use crate::source::Provenance;
 use crate::wait::{StarvedValue, WaitValue};
 
 /// The id of an operation. Ids follow completion order. Operations that never completed come last,
@@ -268,6 +269,8 @@ pub struct History {
     pub log_bounds: Vec<At<LogBoundsValue>>,
     /// Error counts by `f` and error code.
     pub errors: BTreeMap<(NameId, String), u64>,
+    /// The files, lines and record ids of an imported history.
+    pub source: Provenance,
     /// The number of events read.
     pub events: u64,
     /// Time of the last event.

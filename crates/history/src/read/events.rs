@@ -2,7 +2,7 @@
 
 use std::io::{BufRead as _, BufReader, Read};
 
-use super::saved::text;
+use super::saved::decoded;
 use crate::error::ReadError;
 use crate::event::Event;
 
@@ -12,7 +12,7 @@ impl Event {
     /// # Errors
     /// Fails on an I/O error or a malformed line.
     pub fn read_all(input: impl Read) -> Result<Vec<Self>, ReadError> {
-        let mut input = BufReader::new(text(input)?.0);
+        let mut input = BufReader::new(decoded(input)?.0);
         let mut events = Vec::new();
         let mut text = Vec::new();
         for line in 1.. {

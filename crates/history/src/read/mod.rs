@@ -30,6 +30,7 @@ use crate::operations::History;
 use assemble::Assembly;
 use chunk::Chunk;
 pub use line::LineError;
+pub use saved::{MAX_LINE_BYTES, decoded};
 
 /// Large enough to amortize the handoff between threads, and small enough to fit in the CPU cache
 /// and keep memory use low.
@@ -45,7 +46,7 @@ impl History {
     /// # Errors
     /// Fails on an I/O error or a malformed line.
     pub fn read(input: impl Read) -> Result<Self, ReadError> {
-        let (text, cut) = saved::text(input)?;
+        let (text, cut) = decoded(input)?;
         let mut history = read_lines(text)?;
         if cut.load(Ordering::Relaxed) {
             let warning = "the compressed file was cut: what follows is not there to be judged";

@@ -23,7 +23,7 @@ use crate::run_config::{RETENTION, RUN_CONFIG};
 use crate::sequence::SEQUENCE_REFUSED;
 use crate::shortage::{BUSY, SHORTAGE};
 use crate::slo::SLO;
-use crate::source::{SOURCE, SourceValue};
+use crate::source::{SOURCE, SOURCE_IDS, SOURCE_INFO, SOURCE_LINES, SourceValue};
 use crate::wait::{STARVED, WAIT};
 
 /// The known observer event names. Other observer events are discarded.
@@ -53,6 +53,9 @@ pub(super) const UNDERSTOOD: &[&str] = &[
     OBSERVATION,
     SLO,
     SOURCE,
+    SOURCE_INFO,
+    SOURCE_IDS,
+    SOURCE_LINES,
     PRODUCER_ID,
     TOPIC,
     REASSIGNMENT,
@@ -128,6 +131,9 @@ pub(super) fn take(
             let value: SourceValue = read(value, "what an imported history cannot say")?;
             history.warnings.extend(value.notes);
         }
+        SOURCE_INFO => history.source.info = read(value, "a description of imported files")?,
+        SOURCE_IDS => history.source.ids.append(&mut read(value, "a list of record ids")?),
+        SOURCE_LINES => history.source.origins.append(&mut read(value, "a list of source lines")?),
         INTERRUPTED => history.warnings.push(interrupted(index, time_ns)),
         EXEMPT => history.exempt.push(read(value, "values that are promised less")?),
         _ => take_as_it_is(history, function, at, value)?,

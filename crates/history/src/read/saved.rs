@@ -14,9 +14,14 @@ const GZIP: [u8; 2] = [0x1f, 0x8b];
 /// Byte order marks of UTF-8 and of both kinds of UTF-16.
 const MARKS: [&[u8]; 3] = [&[0xef, 0xbb, 0xbf], &[0xff, 0xfe], &[0xfe, 0xff]];
 
-/// Returns a reader that yields `input` as UTF-8 without a byte order mark, and a flag that is set
-/// at EOF if the compressed stream was truncated.
-pub(super) fn text<'a>(input: impl Read + 'a) -> io::Result<(Box<dyn Read + 'a>, Arc<AtomicBool>)> {
+/// The maximum length of a line in any input. It bounds the memory that a small compressed file
+/// can make a reader allocate.
+pub const MAX_LINE_BYTES: usize = 64 << 20;
+
+/// Returns a reader that decompresses `input` and applies its byte order mark, and a flag that is
+/// set at EOF if the compressed stream was truncated. Reading fails on a line that exceeds
+/// [`MAX_LINE_BYTES`].
+pub fn decoded<'a>(input: impl Read + 'a) -> io::Result<(Box<dyn Read + 'a>, Arc<AtomicBool>)> {
     let cut = Arc::new(AtomicBool::new(false));
     let (head, input) = begun(input)?;
     let unpacked: Box<dyn Read + 'a> = if head.starts_with(&ZSTD) {
@@ -42,9 +47,29 @@ fn begun<'a>(mut input: impl Read + 'a) -> io::Result<(Vec<u8>, impl Read + 'a)>
 fn marked<'a>(head: &[u8], input: impl Read + 'a) -> Box<dyn Read + 'a> {
     if MARKS.iter().any(|mark| head.starts_with(mark)) {
         let mut builder = DecodeReaderBytesBuilder::new();
-        Box::new(builder.bom_sniffing(true).strip_bom(true).build(input))
+        let input = builder.bom_sniffing(true).strip_bom(true).build(input);
+        Box::new(LineLimit { input, line_bytes: 0 })
     } else {
-        Box::new(input)
+        Box::new(LineLimit { input, line_bytes: 0 })
+    }
+}
+
+/// A reader that enforces [`MAX_LINE_BYTES`].
+struct LineLimit<R> {
+    input: R,
+    line_bytes: usize,
+}
+
+impl<R: Read> Read for LineLimit<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.input.read(buffer)?;
+        let last_newline = memchr::memrchr(b'\n', &buffer[..count]);
+        self.line_bytes = last_newline.map_or(self.line_bytes + count, |at| count - at - 1);
+        if self.line_bytes > MAX_LINE_BYTES {
+            let message = format!("a line exceeds the limit of {} MiB", MAX_LINE_BYTES >> 20);
+            return Err(io::Error::new(io::ErrorKind::InvalidData, message));
+        }
+        Ok(count)
     }
 }
 
@@ -73,7 +98,7 @@ mod tests {
     use super::*;
 
     fn read(bytes: &[u8]) -> (String, bool) {
-        let (mut input, cut) = text(bytes).unwrap();
+        let (mut input, cut) = decoded(bytes).unwrap();
         let mut read = String::new();
         input.read_to_string(&mut read).unwrap();
         drop(input);
@@ -84,6 +109,13 @@ mod tests {
         let mut packed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
         packed.write_all(bytes).unwrap();
         packed.finish().unwrap()
+    }
+
+    #[test]
+    fn endless_line_is_rejected() {
+        let (mut input, _) = decoded(io::repeat(b'a')).unwrap();
+        let error = io::copy(&mut input, &mut io::sink()).unwrap_err();
+        assert_eq!(error.to_string(), "a line exceeds the limit of 64 MiB");
     }
 
     #[test]
