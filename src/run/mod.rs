@@ -3,6 +3,7 @@
 mod bring_up;
 mod comparison;
 mod disks;
+pub(crate) mod input;
 mod judge;
 mod observer;
 mod phases;
