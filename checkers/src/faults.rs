@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use history::{History, Note};
+use history::{Effect, History, Note};
 use serde_json::Value as Json;
 
 /// A fault whose injection was confirmed.
@@ -23,24 +23,19 @@ pub(crate) struct Fault {
     pub(crate) ended: Option<(u64, u64)>,
     /// True if the heal succeeded.
     pub(crate) healed: bool,
+    /// True if the fault is an ordinary admin operation, which never excuses an anomaly.
+    is_admin_only: bool,
 }
-
-/// Returns true if the fault is an ordinary admin operation, which never excuses an anomaly.
-pub(crate) fn is_operation(name: &str) -> bool {
-    ["reassign", "topics"].contains(&name)
-}
-
-/// Faults that fill a disk or simulate a full one.
-const TAKES_ROOM: [&str; 2] = ["disk-full", "io-error-at"];
 
 /// Returns true if a fault that can exhaust disk space was requested.
-pub(crate) fn took_room(history: &History) -> bool {
-    history.nemesis.iter().any(|note| TAKES_ROOM.contains(&note.function.as_str()))
+pub(crate) fn disk_may_be_full(history: &History) -> bool {
+    history.nemesis.iter().any(|note| note.has_effect(Effect::DiskFull))
 }
 
 /// Returns true if a clock fault was injected, which can make a broker expire records early.
 pub(crate) fn clocks_jumped(history: &History) -> bool {
-    faults(history).iter().any(|fault| fault.name == "clock")
+    let mut installed = history.nemesis.iter().filter(|note| note.value["outcome"] == "installed");
+    installed.any(|note| note.has_effect(Effect::ClockSkew))
 }
 
 /// Returns a fault that was active at event `index`, whatever its target. Any node that is down may
@@ -49,38 +44,39 @@ pub(crate) fn not_healed_by(history: &History, index: u64) -> Option<Fault> {
     let healed = |fault: &Fault| fault.healed && fault.ended.is_some_and(|(end, _)| end < index);
     faults(history)
         .into_iter()
-        .find(|fault| fault.installed.0 < index && !healed(fault) && !is_operation(&fault.name))
+        .find(|fault| fault.installed.0 < index && !healed(fault) && !fault.is_admin_only)
 }
 
 /// Returns the confirmed faults in injection order.
 pub(crate) fn faults(history: &History) -> Vec<Fault> {
     let mut faults: Vec<Fault> = Vec::new();
     let mut by_id: BTreeMap<u64, usize> = BTreeMap::new();
-    let mut asked: BTreeMap<u64, &Note> = BTreeMap::new();
+    let mut request: BTreeMap<u64, &Note> = BTreeMap::new();
     for note in &history.nemesis {
         let Some(id) = note.value.get("id").and_then(Json::as_u64) else {
             continue;
         };
-        let word = |field: &str| note.value.get(field).and_then(Json::as_str);
-        if word("phase") != Some("done") {
-            asked.entry(id).or_insert(note);
+        let text = |field: &str| note.value.get(field).and_then(Json::as_str);
+        if text("phase") != Some("done") {
+            request.entry(id).or_insert(note);
             continue;
         }
         let here = (note.index, note.time_ns);
-        match word("outcome") {
+        match text("outcome") {
             Some("installed") => {
                 by_id.insert(id, faults.len());
                 faults.push(Fault {
                     id,
                     name: note.function.clone(),
-                    target: struck(note, asked.get(&id).copied()),
+                    target: affected(note, request.get(&id).copied()),
                     installed: here,
                     ended: None,
                     healed: false,
+                    is_admin_only: note.has_effect(Effect::AdminOnly),
                 });
             }
             Some(end @ ("healed" | "failed")) => {
-                if let Some(fault) = by_id.get(&id).and_then(|place| faults.get_mut(*place)) {
+                if let Some(fault) = by_id.get(&id).and_then(|position| faults.get_mut(*position)) {
                     fault.ended = Some(here);
                     fault.healed = end == "healed";
                 }
@@ -92,27 +88,27 @@ pub(crate) fn faults(history: &History) -> Vec<Fault> {
 }
 
 /// Describes a fault's target: the network partition's shape, if any, and the nodes or links.
-fn struck(done: &Note, asked: Option<&Note>) -> Option<String> {
-    let told = |fields: &[&str]| {
-        let notes = [Some(done), asked];
+fn affected(done: &Note, request: Option<&Note>) -> Option<String> {
+    let first_of = |fields: &[&str]| {
+        let notes = [Some(done), request];
         notes
             .into_iter()
             .flatten()
-            .find_map(|note| fields.iter().find_map(|field| words(note.value.get(field)?)))
+            .find_map(|note| fields.iter().find_map(|field| names(note.value.get(field)?)))
     };
-    let whom = told(&["nodes", "links", "target"]);
-    match (told(&["partition"]), whom) {
-        (Some(shape), Some(whom)) => Some(format!("{shape}: {whom}")),
-        (shape, whom) => shape.or(whom),
+    let targets = first_of(&["nodes", "links", "target"]);
+    match (first_of(&["partition"]), targets) {
+        (Some(shape), Some(targets)) => Some(format!("{shape}: {targets}")),
+        (shape, targets) => shape.or(targets),
     }
 }
 
-fn words(json: &Json) -> Option<String> {
+fn names(json: &Json) -> Option<String> {
     match json {
-        Json::String(word) => Some(word.clone()),
+        Json::String(text) => Some(text.clone()),
         Json::Array(list) => {
-            let words: Vec<&str> = list.iter().filter_map(Json::as_str).collect();
-            (!words.is_empty()).then(|| words.join(", "))
+            let names: Vec<&str> = list.iter().filter_map(Json::as_str).collect();
+            (!names.is_empty()).then(|| names.join(", "))
         }
         _ => None,
     }
@@ -152,11 +148,29 @@ mod tests {
             ("reassign", done(3, "installed")),
         ]);
         let excuse = |index| not_healed_by(&history, index).map(|fault| fault.id);
-        assert_eq!(excuse(0), None, "it was not there yet");
+        assert_eq!(excuse(0), None, "the fault is not yet injected");
         assert_eq!(excuse(1), Some(1));
         assert_eq!(excuse(2), None);
         assert_eq!(excuse(4), Some(2), "its heal failed");
-        assert_eq!(excuse(9), Some(2), "what was only asked of the cluster is none");
+        assert_eq!(excuse(9), Some(2), "an admin operation is not an excuse");
+    }
+
+    #[test]
+    fn unknown_fault_is_interpreted_by_its_effects() {
+        let interpret = |effect: &str, outcome: &str| {
+            let mut value = done(1, outcome);
+            value["effects"] = json!([effect]);
+            let history = history(&[("custom", value)]);
+            (
+                clocks_jumped(&history),
+                disk_may_be_full(&history),
+                not_healed_by(&history, 1).is_some(),
+            )
+        };
+        assert_eq!(interpret("clock-skew", "installed"), (true, false, true));
+        assert_eq!(interpret("clock-skew", "skipped"), (false, false, false));
+        assert_eq!(interpret("disk-full", "installed"), (false, true, true));
+        assert_eq!(interpret("admin-only", "installed"), (false, false, false));
     }
 
     #[test]
@@ -166,16 +180,16 @@ mod tests {
             value.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
             value
         };
-        let target = |asked: Json, more: Json| {
-            let asked = [("cut", asked), ("cut", installed(more))];
-            faults(&history(&asked)).remove(0).target
+        let target = |request: Json, more: Json| {
+            let request = [("cut", request), ("cut", installed(more))];
+            faults(&history(&request)).remove(0).target
         };
         let none = || json!({});
-        let asked = json!({"id": 1, "phase": "asked", "nodes": ["n1", "n2"]});
-        assert_eq!(target(asked.clone(), none()).as_deref(), Some("n1, n2"));
-        assert_eq!(target(asked.clone(), json!({"nodes": ["n3"]})).as_deref(), Some("n3"));
+        let request = json!({"id": 1, "phase": "asked", "nodes": ["n1", "n2"]});
+        assert_eq!(target(request.clone(), none()).as_deref(), Some("n1, n2"));
+        assert_eq!(target(request.clone(), json!({"nodes": ["n3"]})).as_deref(), Some("n3"));
         let shape = json!({"partition": "halves"});
-        assert_eq!(target(asked, shape.clone()).as_deref(), Some("halves: n1, n2"));
+        assert_eq!(target(request, shape.clone()).as_deref(), Some("halves: n1, n2"));
         assert_eq!(target(none(), shape).as_deref(), Some("halves"));
         assert_eq!(target(none(), json!({"nodes": []})), None);
     }

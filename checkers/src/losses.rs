@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::{History, NameId, Note};
+use history::{Effect, History, NameId, Note};
 use serde_json::Value as Json;
 
 /// The earliest times of possible loss, indexed by partition id in [`History::probed`]. `u64::MAX`
@@ -13,12 +13,12 @@ use serde_json::Value as Json;
 #[derive(Debug)]
 pub(crate) struct Losses {
     from_ns: Vec<u64>,
-    asked_ns: Vec<u64>,
+    requested_ns: Vec<u64>,
 }
 
 /// The time of the first destructive fault, by target.
 #[derive(Default)]
-struct First<'a> {
+struct FirstLoss<'a> {
     by_key: BTreeMap<&'a str, u64>,
     by_node: BTreeMap<&'a str, u64>,
     /// For faults without a recorded target.
@@ -27,28 +27,27 @@ struct First<'a> {
 
 impl Losses {
     pub(crate) fn new(history: &History) -> Self {
-        let (mut from, mut asked) = (First::default(), First::default());
-        for (place, note) in history.nemesis.iter().enumerate() {
-            match note.function.as_str() {
-                // Both faults name a partition. Even a rejected reassignment may have been applied.
-                "spoil" | "reassign" => {
-                    let key = note.value["key"].as_str();
-                    from.add_key(key, note.time_ns);
-                    asked.add_key(key, note.time_ns);
+        let (mut from, mut request) = (FirstLoss::default(), FirstLoss::default());
+        for (position, note) in history.nemesis.iter().enumerate() {
+            // Even a rejected reassignment may have been applied.
+            if note.has_effect(Effect::ReplicaCorruption) || note.has_effect(Effect::Reassignment) {
+                let key = note.value["key"].as_str();
+                from.add_key(key, note.time_ns);
+                request.add_key(key, note.time_ns);
+            }
+            let loses_data =
+                note.has_effect(Effect::UnsyncedDataLoss) || note.has_effect(Effect::DiskLoss);
+            if loses_data && note.value["phase"] != "done" {
+                let nodes = nodes(note);
+                request.add_nodes(&nodes, note.time_ns);
+                if let Some(time_ns) = may_run_again(&history.nemesis[position..]) {
+                    from.add_nodes(&nodes, time_ns);
                 }
-                "power-off" | "replace-disk" if note.value["phase"] != "done" => {
-                    let nodes = nodes(note);
-                    asked.add_nodes(&nodes, note.time_ns);
-                    if let Some(time_ns) = may_run_again(&history.nemesis[place..]) {
-                        from.add_nodes(&nodes, time_ns);
-                    }
-                }
-                _ => {}
             }
         }
         let unclean = unclean(history);
         let holders = holders(history);
-        let times = |first: &First<'_>| {
+        let times = |first: &FirstLoss<'_>| {
             let of = |(key, name): (NameId, &str)| {
                 let topic = name.rsplit_once('-').map_or(name, |(topic, _)| topic);
                 // A topic without a recorded durability config may lose records from the start.
@@ -57,7 +56,7 @@ impl Losses {
             };
             (0..).zip(history.probed.iter()).map(of).collect()
         };
-        Self { from_ns: times(&from), asked_ns: times(&asked) }
+        Self { from_ns: times(&from), requested_ns: times(&request) }
     }
 
     /// Returns the time from which the partition may have lost committed records. Only earlier
@@ -69,11 +68,11 @@ impl Losses {
     /// Returns true if any disk may lack committed records of the partition, including the disk of
     /// a node that never restarted.
     pub(crate) fn concern(&self, key: NameId) -> bool {
-        self.asked_ns.get(key as usize).is_none_or(|time_ns| *time_ns < u64::MAX)
+        self.requested_ns.get(key as usize).is_none_or(|time_ns| *time_ns < u64::MAX)
     }
 }
 
-impl<'a> First<'a> {
+impl<'a> FirstLoss<'a> {
     fn add_key(&mut self, key: Option<&'a str>, time_ns: u64) {
         let known = match key {
             Some(key) => self.by_key.entry(key).or_insert(time_ns),
@@ -95,9 +94,9 @@ impl<'a> First<'a> {
     /// Returns the time of the first fault that affects a partition. If `holders` is `None`, any
     /// node may host a replica.
     fn of(&self, key: &str, holders: Option<&BTreeSet<&str>>) -> u64 {
-        let struck = self.by_node.iter();
-        let struck = struck.filter(|(node, _)| holders.is_none_or(|all| all.contains(*node)));
-        let times = struck.map(|(_, time_ns)| time_ns).chain(self.by_key.get(key));
+        let affected = self.by_node.iter();
+        let affected = affected.filter(|(node, _)| holders.is_none_or(|all| all.contains(*node)));
+        let times = affected.map(|(_, time_ns)| time_ns).chain(self.by_key.get(key));
         times.chain(&self.anywhere).copied().min().unwrap_or(u64::MAX)
     }
 }
@@ -110,31 +109,32 @@ fn nodes(note: &Note) -> Vec<&str> {
 /// they stay down. Until then, their data loss cannot spread to other replicas. The nemesis is
 /// sequential, so no node starts before its next action.
 fn may_run_again(notes: &[Note]) -> Option<u64> {
-    let starts_none = |note: &&Note| {
+    let starts_no_node = |note: &&Note| {
         let step = note.value["step"].as_str().unwrap_or("boot");
         note.function == "step" && !step.starts_with("boot")
     };
-    let asked = notes.first()?;
+    let request = notes.first()?;
     let done = notes.get(1).filter(|done| {
-        let whole = done.value["outcome"] == "installed" && done.value.get("problems").is_none();
-        whole && done.function == asked.function && done.value["id"] == asked.value["id"]
+        let confirmed =
+            done.value["outcome"] == "installed" && done.value.get("problems").is_none();
+        confirmed && done.function == request.function && done.value["id"] == request.value["id"]
     });
-    // Unless the fault was confirmed on every node, some may have kept running after losing data.
-    if done.is_none() {
-        return Some(asked.time_ns);
+    // Unless a crash was confirmed on every node, some may have kept running after losing data.
+    if done.is_none() || !request.has_effect(Effect::Crash) {
+        return Some(request.time_ns);
     }
-    notes[2..].iter().find(|note| !starts_none(note)).map(|note| note.time_ns)
+    notes[2..].iter().find(|note| !starts_no_node(note)).map(|note| note.time_ns)
 }
 
 /// Returns the time at which unclean leader election was first enabled for each topic. Disabling it
 /// again is ignored, because the time and effect of the last unclean election are unknown.
 fn unclean(history: &History) -> BTreeMap<&str, u64> {
     let mut first: BTreeMap<&str, u64> = BTreeMap::new();
-    for said in &history.promises {
-        for (topic, promise) in &said.value.topics {
+    for event in &history.promises {
+        for (topic, promise) in &event.value.topics {
             let known = first.entry(topic).or_insert(u64::MAX);
             if promise.unclean {
-                *known = said.time_ns.min(*known);
+                *known = event.time_ns.min(*known);
             }
         }
     }
@@ -149,8 +149,8 @@ fn holders(history: &History) -> BTreeMap<NameId, BTreeSet<&str>> {
         holders.entry(probe.key).or_default().insert(history.probed.get(probe.node));
     }
     let replicas = |key: NameId| {
-        let said = history.promises.first()?;
-        said.value.of(history.probed.get(key)).map(|promise| promise.replicas)
+        let event = history.promises.first()?;
+        event.value.of(history.probed.get(key)).map(|promise| promise.replicas)
     };
     holders.retain(|key, nodes| replicas(*key) == Some(nodes.len()));
     holders
@@ -187,6 +187,18 @@ mod tests {
     }
 
     #[test]
+    fn data_loss_without_a_crash_can_spread_immediately() {
+        let until = |effects: Json| {
+            may_run_again(&[
+                note(1, "custom", json!({ "id": 7, "phase": "asked", "effects": effects })),
+                note(2, "custom", json!({ "id": 7, "outcome": "installed" })),
+            ])
+        };
+        assert_eq!(until(json!(["disk-loss"])), Some(1));
+        assert_eq!(until(json!(["disk-loss", "crash"])), None);
+    }
+
+    #[test]
     fn powered_off_nodes_stay_down_until_boot_if_fault_was_confirmed() {
         let until = |done: Json| {
             let notes = [
@@ -198,8 +210,8 @@ mod tests {
             may_run_again(&notes)
         };
         assert_eq!(until(json!({ "id": 7, "outcome": "installed" })), Some(4));
-        let in_part = json!({ "id": 7, "outcome": "installed", "problems": { "n2": "runs" } });
-        assert_eq!(until(in_part), Some(1), "some of them may have gone on");
+        let partial = json!({ "id": 7, "outcome": "installed", "problems": { "n2": "runs" } });
+        assert_eq!(until(partial), Some(1), "some nodes may still be running");
         assert_eq!(until(json!({ "id": 8, "outcome": "installed" })), Some(1), "another fault");
     }
 }

@@ -111,6 +111,15 @@ mod tests {
     }
 
     #[test]
+    fn declared_effects_match_those_assumed_for_old_histories() {
+        for spec in CATALOG {
+            assert!(!spec.effects.is_empty(), "{} declares no effects", spec.name);
+            let implied = history::Effect::implied_by(spec.name);
+            assert!(implied.is_none_or(|implied| implied == spec.effects), "{}", spec.name);
+        }
+    }
+
+    #[test]
     fn from_str_accepts_only_schedulable_faults() {
         for fault in FaultKind::all() {
             let scheduled = fault.spec().is_scheduled();

@@ -60,6 +60,13 @@ struct Open {
     fault: Box<dyn Fault>,
 }
 
+impl Open {
+    /// Returns the fields that identify this fault in its heal events.
+    fn heal_fields(&self) -> Json {
+        json!({ "of": self.text, "heals": self.kind.spec().effects })
+    }
+}
+
 /// A way to terminate several nodes at once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ending {
@@ -215,8 +222,7 @@ impl NemesisRunner {
                     continue;
                 }
             };
-            let name = open.kind.spec().heal_name;
-            self.note_outcome(name, id, &outcome, &json!({ "of": open.text }));
+            self.note_outcome(open.kind.spec().heal_name, id, &outcome, &open.heal_fields());
             let problems = outcome.problems.iter();
             report.problems.extend(problems.map(|(place, why)| format!("{place}: {why}")));
             // The lingering fault, such as a full disk, may have crashed a node again.
@@ -356,7 +362,10 @@ impl NemesisRunner {
         fault: Result<Box<dyn Fault>, String>,
     ) -> Outcome {
         let name = kind.spec().name;
-        let struck = fault.as_ref().map_or(Json::Null, |fault| fault.victims());
+        let mut struck = json!({ "effects": kind.spec().effects });
+        if let Ok(fault) = &fault {
+            merge(&mut struck, &fault.victims());
+        }
         let mut asked = json!({ "id": id, "phase": "asked" });
         merge(&mut asked, &told);
         merge(&mut asked, &struck);
@@ -387,7 +396,7 @@ impl NemesisRunner {
     async fn heal_in_part(&mut self, id: u64, later: &BTreeSet<NodeName>) -> Option<Outcome> {
         let mut open = self.open.remove(&id)?;
         let name = open.kind.spec().heal_name;
-        let mut of = json!({ "of": open.text });
+        let mut of = open.heal_fields();
         if !later.is_empty() {
             of["later"] = json!(later);
         }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use cluster::NodeName;
+use history::Effect;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
@@ -73,6 +74,8 @@ pub struct FaultSpec {
     pub heal_name: &'static str,
     /// User-facing description of the fault and its heal.
     pub sentence: &'static str,
+    /// Everything that the fault may do. Recorded in its events, where the checkers read it.
+    pub effects: &'static [Effect],
     pub needs: Needs,
     pub victims: Victims,
     pub healed_by: HealedBy,

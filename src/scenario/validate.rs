@@ -111,7 +111,8 @@ impl<'a> Known<'a> {
             }
             Action::Let(names, _) => self.there.names.extend(names.iter().cloned()),
             Action::FaultStep(step)
-                if self.is_combined && step.kind().spec().name == "replace-disk" =>
+                if self.is_combined
+                    && step.kind().spec().effects.contains(&history::Effect::DiskLoss) =>
             {
                 return Err("every broker is a controller here, and would forget its vote; `[cluster]` needs `controllers = 1`".into());
             }

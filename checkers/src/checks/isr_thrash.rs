@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use history::{History, Note};
+use history::{Effect, History, Note};
 use serde_json::Value;
 
 use super::checker::{Checker, gray_box};
@@ -45,7 +45,7 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
 
 /// Returns the number of retries of rejected requests, if `note` ends an interception.
 fn repeated(note: &Note) -> Option<u64> {
-    let ended = note.function == "let-through" && note.value["phase"] == "done";
+    let ended = note.heals_effect(Effect::InterceptedRequests) && note.value["phase"] == "done";
     ended.then(|| note.value["evidence"]["relays"]["repeated"].as_u64())?
 }
 
@@ -53,7 +53,7 @@ fn repeated(note: &Note) -> Option<u64> {
 fn refuses_for_good(note: &Note) -> bool {
     let Value::String(messages) = &note.value["messages"] else { return false };
     let refusal = messages.rsplit_once(" with ").map(|(_, refusal)| refusal);
-    note.function == "intercept"
+    note.has_effect(Effect::InterceptedRequests)
         && note.value["phase"] == "done"
         && refusal.is_some_and(|refusal| FOR_GOOD.contains(&refusal))
 }

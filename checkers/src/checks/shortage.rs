@@ -5,7 +5,7 @@ use history::{At, History, Resource, ShortageValue};
 
 use super::checker::{Checker, overall};
 use crate::class::Class;
-use crate::faults::took_room;
+use crate::faults::disk_may_be_full;
 use crate::findings::Findings;
 use crate::order::Orders;
 use crate::verdict::SHORTAGE;
@@ -27,7 +27,7 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
 
 /// Returns the shortages that no injected fault explains.
 fn host_shortages(history: &History) -> impl Iterator<Item = &At<ShortageValue>> {
-    let disk_was_filled = took_room(history);
+    let disk_was_filled = disk_may_be_full(history);
     history
         .shortages
         .iter()

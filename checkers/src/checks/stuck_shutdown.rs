@@ -3,12 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use history::{Expiry, History, Note};
+use history::{Effect, Expiry, History, Note};
 use serde_json::{Value as Json, json};
 
 use super::checker::{Checker, gray_box};
 use crate::class::Class;
-use crate::faults::is_operation;
 use crate::findings::Findings;
 use crate::order::Orders;
 use crate::verdict::Example;
@@ -80,7 +79,8 @@ pub(super) fn restart_was_disturbed(history: &History, start_ns: u64, end: u64) 
 }
 
 fn tells_of_shutdowns(note: &Note) -> bool {
-    matches!(note.function.as_str(), "restart" | "restarted") && note.value["phase"] == "done"
+    (note.has_effect(Effect::RollingRestart) || note.heals_effect(Effect::RollingRestart))
+        && note.value["phase"] == "done"
 }
 
 fn id(note: &Note) -> Option<u64> {
@@ -95,7 +95,7 @@ fn faults(history: &History) -> Vec<Lines> {
         let Some(id) = id(note) else { continue };
         let place = by_id.entry(id).or_insert_with(|| {
             let fault = Lines { id, begun: note.index, ended: None, heal_failed: false };
-            (!is_operation(&note.function)).then(|| {
+            (!note.has_effect(Effect::AdminOnly)).then(|| {
                 faults.push(fault);
                 faults.len() - 1
             })

@@ -8,6 +8,7 @@
 mod admin;
 mod commits;
 pub mod conformance;
+mod effect;
 mod error;
 mod event;
 mod expiry;
@@ -37,6 +38,7 @@ pub use admin::{
     ReassignmentValue, TOPIC, TopicValue, USER, UserValue,
 };
 pub use commits::{At, COMMIT, COMMITTED, CommitPhase, CommitValue, CommittedValue};
+pub use effect::Effect;
 pub use error::ReadError;
 pub use event::{
     Draft, Event, Function, Key, Kind, MicroOp, Pair, Process, Rebalance, RebalanceKind, Value,

@@ -8,6 +8,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use cluster::deadline::Deadline;
 use cluster::{Cluster, NodeName};
+use history::Effect;
 use rand::RngExt as _;
 use serde_json::{Value, json};
 use tokio::time::sleep;
@@ -28,6 +29,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "clock",
     heal_name: "set-right",
     sentence: "Let the node's wall clock jump, and be ahead or behind, measured before it counts (namespaces only). Healed by a jump back.",
+    effects: &[Effect::ClockSkew],
     needs: Needs::Clocks,
     victims: Victims::Target,
     healed_by: HealedBy::Nodes,

@@ -1,6 +1,7 @@
 //! Sends SIGKILL just before or after a file system call. Healed by restarting the node.
 
 use cluster::Side;
+use history::Effect;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
@@ -12,6 +13,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "crash-at",
     heal_name: "start",
     sentence: "SIGKILL the node just before or after it creates, syncs, renames, truncates or unlinks a file (namespaces only). Healed by starting it again.",
+    effects: &[Effect::Crash],
     needs: Needs::FileCalls,
     victims: Victims::Target,
     healed_by: HealedBy::Nodes,

@@ -1,6 +1,7 @@
 //! I/O errors on every access to a disk.
 
 use cluster::DiskFault;
+use history::Effect;
 
 use super::bad_disk::BadDisk;
 use crate::form::{StepForm, makes};
@@ -10,6 +11,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "disk-error",
     heal_name: "mend-disk",
     sentence: "Every access to the node's disk fails, with what was written before intact (namespaces as root only). Healed by a good disk and a start.",
+    effects: &[Effect::DiskError],
     needs: Needs::Disks,
     victims: Victims::Target,
     healed_by: HealedBy::Nodes,

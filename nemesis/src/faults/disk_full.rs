@@ -1,6 +1,7 @@
 //! A full disk.
 
 use cluster::DiskFault;
+use history::Effect;
 
 use super::bad_disk::BadDisk;
 use crate::form::{StepForm, makes};
@@ -10,6 +11,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "disk-full",
     heal_name: "free-disk",
     sentence: "Take all the room on the node's disk (namespaces as root only). Healed by making room, and starting the node if it has ended.",
+    effects: &[Effect::DiskFull],
     needs: Needs::Disks,
     victims: Victims::Target,
     healed_by: HealedBy::Nodes,

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use cluster::Cluster;
 use cluster::network::{Cut, Endpoint, Impairment, RepairedLink};
+use history::Effect;
 use rand::RngExt as _;
 use serde_json::{Value, json};
 
@@ -19,6 +20,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "impair",
     heal_name: "repair",
     sentence: "Make links bad: packets late, lost, twice, out of order or spoilt, measured before it counts (namespaces only). Healed by making them good.",
+    effects: &[Effect::DegradedNetwork],
     needs: Needs::Namespaces,
     victims: Victims::Target,
     healed_by: HealedBy::Words("repair"),

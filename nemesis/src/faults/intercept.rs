@@ -5,6 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use cluster::Cluster;
 use cluster::relay::{Message, RelayAction, Rule, Side};
+use history::Effect;
 use rand::RngExt as _;
 use serde_json::{Value, json};
 
@@ -18,6 +19,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "intercept",
     heal_name: "let-through",
     sentence: "Hold one kind of message between nodes, however late it then arrives (namespaces only). Healed by letting it through.",
+    effects: &[Effect::InterceptedRequests],
     needs: Needs::Relays,
     victims: Victims::Target,
     healed_by: HealedBy::Words("let-through"),

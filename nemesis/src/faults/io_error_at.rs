@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use cluster::FileError;
+use history::Effect;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
@@ -14,6 +15,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "io-error-at",
     heal_name: "start",
     sentence: "Let one call fail (EIO, ENOSPC) or come late with which the node creates, syncs, renames, truncates or unlinks a file (namespaces only). Healed by starting the node again, if it has ended.",
+    effects: &[Effect::DiskFull, Effect::DiskError, Effect::SlowDisk],
     needs: Needs::FileCalls,
     victims: Victims::Target,
     healed_by: HealedBy::Nodes,

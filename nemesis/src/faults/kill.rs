@@ -6,6 +6,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use cluster::deadline::hard_limit;
 use cluster::{Cluster, NodeName, Signal};
+use history::Effect;
 use serde_json::{Value, json};
 
 use super::start_again::start_again;
@@ -18,6 +19,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "kill",
     heal_name: "start",
     sentence: "SIGKILL the node's process; its disk and page cache stay. Healed by starting it again.",
+    effects: &[Effect::Crash],
     needs: Needs::Nothing,
     victims: Victims::Target,
     healed_by: HealedBy::Nodes,

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use cluster::Cluster;
 use cluster::network::{Cut, LinkReport, Plane};
+use history::Effect;
 use serde_json::{Value, json};
 
 use crate::fault::Fault;
@@ -20,6 +21,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "partition",
     heal_name: "heal",
     sentence: "Drop packets on chosen links, one way or both, established connections too. Healed by lifting the rules.",
+    effects: &[Effect::NetworkPartition],
     needs: Needs::Nothing,
     victims: Victims::Shape,
     healed_by: HealedBy::Words("reconnect"),

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use cluster::{BackendError, Cluster, NodeName, Status};
 use futures_util::future::join_all;
+use history::Effect;
 use serde_json::{Value, json};
 
 use crate::fault::Fault;
@@ -17,6 +18,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "pause",
     heal_name: "resume",
     sentence: "Freeze every process of the node; it keeps its connections and its view of the cluster. Healed by thawing it.",
+    effects: &[Effect::Pause],
     needs: Needs::Nothing,
     victims: Victims::Target,
     healed_by: HealedBy::Nodes,

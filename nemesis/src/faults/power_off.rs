@@ -6,6 +6,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use cluster::{AwaitedCalls, CallMet, CallPattern, Cluster, FileCall, NodeName, Side};
 use futures_util::future::join_all;
+use history::Effect;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
@@ -21,6 +22,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "power-off",
     heal_name: "power-on",
     sentence: "Drop what the node's disk was not told to sync, and kill it (namespaces as root only); during a sync, half of what is new in the file is left. Healed by starting it again.",
+    effects: &[Effect::Crash, Effect::UnsyncedDataLoss],
     needs: Needs::Disks,
     victims: Victims::Target,
     healed_by: HealedBy::Nodes,

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use cluster::deadline::Deadline;
 use cluster::probe::PartitionView;
 use cluster::{Cluster, NodeName, Operation};
-use history::Key;
+use history::{Effect, Key};
 use rand::RngExt as _;
 use rand::seq::{IndexedRandom as _, IteratorRandom as _};
 use rand_chacha::ChaCha8Rng;
@@ -32,6 +32,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "reassign",
     heal_name: "reassign-back",
     sentence: "Move a partition: to one replica, to the same in another order, or to a broker that had none; the first of them leads. Healed by moving it back.",
+    effects: &[Effect::Reassignment, Effect::AdminOnly],
     needs: Needs::Nothing,
     victims: Victims::Nobody,
     healed_by: HealedBy::NoStep,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use cluster::{Cluster, NodeName};
+use history::Effect;
 use serde_json::{Value, json};
 
 use super::start_again::start_again;
@@ -17,6 +18,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "replace-disk",
     heal_name: "start",
     sentence: "Kill a broker and give it an empty disk; in scenarios only, and not for controllers. Healed by starting it again.",
+    effects: &[Effect::Crash, Effect::DiskLoss],
     needs: Needs::Nothing,
     victims: Victims::Target,
     healed_by: HealedBy::Nodes,

@@ -10,6 +10,7 @@ use async_trait::async_trait;
 use cluster::deadline::Deadline;
 use cluster::probe::View;
 use cluster::{Cluster, NodeName, Signal};
+use history::Effect;
 use history::wait::Expectation;
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
@@ -30,6 +31,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "restart",
     heal_name: "restarted",
     sentence: "SIGTERM and start nodes one after the other, each once the one before is in its ISRs again. Healed by letting the node that is down come up.",
+    effects: &[Effect::RollingRestart],
     needs: Needs::Nothing,
     victims: Victims::Target,
     healed_by: HealedBy::NoStep,

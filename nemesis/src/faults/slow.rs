@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use cluster::{BackendError, Cluster, NodeName};
+use history::Effect;
 use serde_json::{Value, json};
 
 use crate::fault::Fault;
@@ -21,6 +22,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "slow",
     heal_name: "hurry",
     sentence: "Limit what leaves a node to a rate, measured before it counts (namespaces only). Healed by lifting the limit.",
+    effects: &[Effect::DegradedNetwork],
     needs: Needs::Namespaces,
     victims: Victims::Target,
     healed_by: HealedBy::Nodes,

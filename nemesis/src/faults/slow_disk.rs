@@ -1,6 +1,7 @@
 //! A slow disk.
 
 use cluster::DiskFault;
+use history::Effect;
 
 use super::bad_disk::BadDisk;
 use crate::form::{StepForm, makes};
@@ -10,6 +11,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "slow-disk",
     heal_name: "hurry-disk",
     sentence: "Every access to the node's disk takes 100 ms longer, measured before it counts (namespaces as root, with FUSE). Healed by none taking longer.",
+    effects: &[Effect::SlowDisk],
     needs: Needs::SlowDisks,
     victims: Victims::Target,
     healed_by: HealedBy::Nodes,

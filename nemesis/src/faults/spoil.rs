@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use cluster::{Cluster, Corruption, NodeName};
-use history::Key;
+use history::{Effect, Key};
 use serde_json::{Value, json};
 
 use crate::fault::Fault;
@@ -17,6 +17,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "spoil",
     heal_name: "leave",
     sentence: "Cut, flip or empty what a stopped node's disk holds of a replica; in scenarios only. Not healed.",
+    effects: &[Effect::ReplicaCorruption],
     needs: Needs::Nothing,
     victims: Victims::Target,
     healed_by: HealedBy::NoStep,

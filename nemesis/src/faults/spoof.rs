@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use cluster::{Cluster, NodeName, pretend_caught_up};
-use history::Key;
+use history::{Effect, Key};
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
@@ -26,6 +26,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "spoof",
     heal_name: "unspoof",
     sentence: "Fetch in the names of a leader's followers, so that it holds them for caught up; in scenarios only. Healed by fetching no more.",
+    effects: &[Effect::ForgedFetches],
     needs: Needs::Nothing,
     victims: Victims::Target,
     healed_by: HealedBy::NoStep,

@@ -7,6 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use cluster::deadline::Deadline;
 use cluster::{Cluster, NodeName, Signal};
+use history::Effect;
 use serde_json::{Value, json};
 
 use super::start_again::start_again;
@@ -24,6 +25,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "stop",
     heal_name: "start",
     sentence: "SIGTERM the node's process, a controlled shutdown. Healed by starting it again.",
+    effects: &[Effect::Shutdown],
     needs: Needs::Nothing,
     victims: Victims::Target,
     healed_by: HealedBy::Nodes,

@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use cluster::deadline::Deadline;
 use cluster::probe::{TopicSpec, View, cluster_view, create_topics, delete_topic};
 use cluster::{Cluster, NodeName};
-use history::Key;
+use history::{Effect, Key};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
@@ -28,6 +28,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "topics",
     heal_name: "delete-topics",
     sentence: "Make a topic beside the load. Healed by deleting it.",
+    effects: &[Effect::AdminOnly],
     needs: Needs::Nothing,
     victims: Victims::Nobody,
     healed_by: HealedBy::NoStep,

@@ -26,9 +26,9 @@ impl Player<'_> {
         let (key, operation) = match action {
             Action::Reassign(key, who) => {
                 let replicas = self.node_names.in_order(who).await?;
-                // Use the fault's event name, so checkers know that a replica may now have less
-                // data than before.
-                let moved = json!({ "key": key, "to": replicas });
+                // Checkers must know that a replica may now have less data than before.
+                let effects = [history::Effect::Reassignment, history::Effect::AdminOnly];
+                let moved = json!({ "key": key, "to": replicas, "effects": effects });
                 self.recorder.record(Draft::note(Process::Nemesis, "reassign", moved));
                 (key, Operation::Reassign(replicas))
             }
