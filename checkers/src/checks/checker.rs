@@ -1,6 +1,6 @@
 //! The `Checker` type and its constructors.
 
-use history::History;
+use history::{Capability, History};
 
 use crate::findings::Findings;
 use crate::ledger::Ledger;
@@ -25,6 +25,22 @@ pub(super) struct Checker {
     pub(super) scope: Scope,
     /// True if the checker uses observer events rather than client operations.
     pub(super) is_gray_box: bool,
+    /// A capability without which the checker is skipped.
+    pub(super) requires: Option<Capability>,
+}
+
+impl Checker {
+    /// Restricts the checker to systems that have `capability`.
+    pub(super) const fn requiring(self, capability: Capability) -> Self {
+        Self { requires: Some(capability), ..self }
+    }
+
+    /// Returns the reason why the checker does not apply to the history's system, if any.
+    pub(super) fn skip_reason(&self, history: &History) -> Option<String> {
+        let (system, required) = history.system.as_ref().zip(self.requires)?;
+        (!system.capabilities.contains(&required))
+            .then(|| format!("{} does not have the capability {required}", system.name))
+    }
 }
 
 /// Defines a checker that runs on each partition independently.
@@ -33,7 +49,7 @@ pub(super) const fn by_key(
     anomalies: &'static [&'static str],
     check: fn(&KeyOrder<'_>, &mut Findings),
 ) -> Checker {
-    Checker { name, anomalies, scope: Scope::Key(check), is_gray_box: false }
+    Checker { name, anomalies, scope: Scope::Key(check), is_gray_box: false, requires: None }
 }
 
 /// Defines a checker that runs once on the whole history.
@@ -42,7 +58,7 @@ pub(super) const fn overall(
     anomalies: &'static [&'static str],
     check: fn(&Orders<'_>, &History, &mut Findings),
 ) -> Checker {
-    Checker { name, anomalies, scope: Scope::Orders(check), is_gray_box: false }
+    Checker { name, anomalies, scope: Scope::Orders(check), is_gray_box: false, requires: None }
 }
 
 /// Defines a checker that relies on observer or nemesis events.
@@ -51,5 +67,5 @@ pub(super) const fn gray_box(
     anomalies: &'static [&'static str],
     check: fn(&Orders<'_>, &History, &mut Findings),
 ) -> Checker {
-    Checker { name, anomalies, scope: Scope::Orders(check), is_gray_box: true }
+    Checker { name, anomalies, scope: Scope::Orders(check), is_gray_box: true, requires: None }
 }

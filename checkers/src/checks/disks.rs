@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use history::{BatchMark, Fetched, History, NameId, OnDisk};
+use history::{BatchMark, Capability, Fetched, History, NameId, OnDisk};
 
 use super::checker::{Checker, gray_box};
 use super::vanished::NAME as READ_UNCOMMITTED_HW;
@@ -30,7 +30,8 @@ pub(super) const CHECKER: Checker = gray_box(
     "disks",
     &[REPLICA_DIVERGENCE, DAMAGED_BATCH, MISNUMBERED_BATCH, READ_UNCOMMITTED_HW],
     check,
-);
+)
+.requiring(Capability::KafkaDiskFormat);
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     let losses = Losses::new(history);

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::{History, NameId, Probe};
+use history::{Capability, History, NameId, Probe};
 
 use super::checker::{Checker, gray_box};
 use super::raw_fetch::HW_VIOLATION;
@@ -16,7 +16,8 @@ use crate::order::Orders;
 use crate::verdict::{Example, Validity};
 
 pub(super) const CHECKER: Checker =
-    gray_box("early-high-watermark", &[HW_VIOLATION, ISR_INVALID], check);
+    gray_box("early-high-watermark", &[HW_VIOLATION, ISR_INVALID], check)
+        .requiring(Capability::ReplicaStatusEndpoint);
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     let mut by_partition: BTreeMap<(NameId, NameId), Vec<&Probe>> = BTreeMap::new();

@@ -9,8 +9,13 @@ use crate::ledger::Ledger;
 
 pub(crate) const NAME: &str = "exposure";
 
-pub(super) const CHECKER: Checker =
-    Checker { name: NAME, anomalies: &[], scope: Scope::Ledger(check), is_gray_box: false };
+pub(super) const CHECKER: Checker = Checker {
+    name: NAME,
+    anomalies: &[],
+    scope: Scope::Ledger(check),
+    is_gray_box: false,
+    requires: None,
+};
 
 fn check(ledger: &Ledger, history: &History, findings: &mut Findings) {
     if let Some(fault) = last_fault(history)

@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use history::{History, NameId, Probe};
+use history::{Capability, History, NameId, Probe};
 
 use super::checker::{Checker, gray_box};
 use super::disks::REPLICA_DIVERGENCE;
@@ -31,7 +31,8 @@ type Span<'a> = (Held<'a>, Held<'a>);
 pub(crate) const MISSING_LEADER_EPOCH: &str = "missing-leader-epoch";
 
 pub(super) const CHECKER: Checker =
-    gray_box("epoch-vectors", &[REPLICA_DIVERGENCE, MISSING_LEADER_EPOCH], check);
+    gray_box("epoch-vectors", &[REPLICA_DIVERGENCE, MISSING_LEADER_EPOCH], check)
+        .requiring(Capability::ReplicaProbes);
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     history.probes.iter().for_each(|probe| own_epoch(history, probe, findings));

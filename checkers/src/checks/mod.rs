@@ -152,6 +152,10 @@ fn run_all(
             Scope::Orders(check) => check(orders, history, findings),
             Scope::Ledger(check) => check(&all.ledger, history, findings),
         }));
+        if let Some(reason) = checker.skip_reason(history) {
+            findings = Findings::default();
+            findings.skipped(checker.name, Class::Safety, reason);
+        }
         if exhausted {
             findings.excuse("the host ran out of resources");
         }
@@ -226,6 +230,29 @@ mod tests {
         assert_eq!(verdict.valid, Validity::Unknown);
         let reasons = &verdict.checkers["statistics"].reasons;
         assert_eq!(reasons[..], ["it crashed, which is a fault of its own: on purpose"]);
+    }
+
+    #[test]
+    fn checker_is_skipped_only_if_the_system_lacks_its_capability() {
+        let checker = checker::gray_box("disks", &[], |_, _, findings| {
+            findings.reasons.push("unreadable".to_owned());
+        })
+        .requiring(history::Capability::KafkaDiskFormat);
+        let check = |f: &str, capability: &str| {
+            let value = format!(r#"{{"name":"x","version":"1","capabilities":["{capability}"]}}"#);
+            let line = format!(
+                r#"{{"index":0,"time":0,"process":"observer","type":"info","f":"{f}","value":{value}}}"#
+            ) + "\n";
+            let history = History::read(line.as_bytes()).unwrap();
+            run_all(&[&checker], &Orders::new(&history), &history, &[])
+        };
+        let skipped = check("system", "from-a-later-release");
+        assert_eq!(skipped.valid, Validity::True);
+        assert_eq!(skipped.checks["disks"].status, crate::CheckStatus::Skipped);
+        let reason = skipped.checks["disks"].reason.as_deref();
+        assert_eq!(reason, Some("x does not have the capability kafka-disk-format"));
+        assert_eq!(check("system", "kafka-disk-format").valid, Validity::Unknown);
+        assert_eq!(check("other", "").valid, Validity::Unknown, "no system is recorded");
     }
 
     fn crashes(_: &KeyOrder<'_>, _: &mut Findings) {

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::{History, NameId, Probe, ReplicaState};
+use history::{Capability, History, NameId, Probe, ReplicaState};
 
 use super::checker::{Checker, gray_box};
 use crate::findings::Findings;
@@ -18,7 +18,8 @@ pub(crate) const ISR_INVALID: &str = "isr-invalid";
 pub(crate) const REPLICA_BOUNDS: &str = "replica-bounds";
 
 pub(super) const CHECKER: Checker =
-    gray_box("replica-state", &[HW_REGRESSION, ISR_INVALID, REPLICA_BOUNDS], check);
+    gray_box("replica-state", &[HW_REGRESSION, ISR_INVALID, REPLICA_BOUNDS], check)
+        .requiring(Capability::ReplicaProbes);
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     // Group by topic id, because epochs and offsets restart in a recreated topic.

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use history::{ExemptValue, History, NEVER, NameId, Outcome, Probe};
+use history::{Capability, ExemptValue, History, NEVER, NameId, Outcome, Probe};
 
 use super::checker::{Checker, gray_box};
 use crate::findings::Findings;
@@ -20,7 +20,8 @@ pub(crate) const ACK_UNDER_REPLICATED: &str = "ack-under-replicated";
 /// Inclusive ranges of a partition's values that were not sent with acks=all.
 type Exempt = Vec<(i64, i64)>;
 
-pub(super) const CHECKER: Checker = gray_box("under-replicated", &[ACK_UNDER_REPLICATED], check);
+pub(super) const CHECKER: Checker = gray_box("under-replicated", &[ACK_UNDER_REPLICATED], check)
+    .requiring(Capability::ReplicaProbes);
 
 fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     if history.promises.is_empty() {

@@ -1,4 +1,4 @@
-//! Generates a node's `server.properties`, which all supported systems read.
+//! Generates a node's `server.properties`, for systems that read Kafka's config format.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -21,7 +21,7 @@ const AT_MOST_BROKERS_INTERNAL: [&str; 2] =
     ["transaction.state.log.min.isr", "share.coordinator.state.topic.min.isr"];
 
 /// Merges `defaults`, the node's identity and the user's overrides, in increasing precedence.
-pub(crate) fn settings(
+pub fn settings(
     node: &NodeSpec,
     all: &[NodeSpec],
     defaults: impl Iterator<Item = (String, String)>,
@@ -84,10 +84,7 @@ fn identity(node: &NodeSpec, all: &[NodeSpec]) -> impl Iterator<Item = (&'static
 }
 
 /// Creates the node's directories and writes its `server.properties`.
-pub(crate) fn write(
-    node: &NodeSpec,
-    settings: &BTreeMap<String, String>,
-) -> Result<(), SystemError> {
+pub fn write(node: &NodeSpec, settings: &BTreeMap<String, String>) -> Result<(), SystemError> {
     for dir in [node.config_dir(), node.data_dir(), node.logs_dir(), node.dir.join("tmp")] {
         fs::create_dir_all(&dir).map_err(|reason| SystemError::Write {
             node: node.name,
@@ -103,7 +100,8 @@ pub(crate) fn write(
     })
 }
 
-pub(crate) fn config_file(node: &NodeSpec) -> PathBuf {
+/// Returns the path of the node's `server.properties`.
+pub fn config_file(node: &NodeSpec) -> PathBuf {
     node.config_dir().join("server.properties")
 }
 

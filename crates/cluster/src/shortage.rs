@@ -8,41 +8,34 @@ use std::fs::{self, File};
 use std::io::{self, BufRead as _, BufReader};
 use std::path::Path;
 
-use history::{Resource, ShortageValue};
+use history::{LogMeaning, LogPattern, Resource, ShortageValue};
 
 use crate::cluster::Cluster;
+use crate::log_patterns;
 use crate::node::NodeName;
 
-/// Messages of brokers, runtimes and libc that indicate resource exhaustion. JVM heap exhaustion is
-/// excluded because it is not a host limit.
-const SIGNS: [(&str, Resource); 9] = [
-    ("Too many open files", Resource::OpenFiles),
-    ("No space left on device", Resource::DiskSpace),
-    ("Disk quota exceeded", Resource::DiskSpace),
-    ("unable to create native thread", Resource::Threads),
-    ("OS can't spawn worker thread", Resource::Threads),
-    ("failed to spawn thread", Resource::Threads),
-    ("no threads can be started", Resource::Threads),
-    ("insufficient memory for the Java Runtime", Resource::Memory),
-    ("Cannot allocate memory", Resource::Memory),
-];
 /// Maximum length in characters of a log excerpt, which ends with the matched message.
 const SHOWN: usize = 160;
 
 /// Returns the exhausted resource that a log line reports, with an excerpt.
-fn lacked(line: &str) -> Option<(Resource, String)> {
-    SIGNS.iter().find_map(|(sign, resource)| {
-        let told = &line[..line.find(sign)? + sign.len()];
-        let cut = told.chars().count().saturating_sub(SHOWN);
-        Some((*resource, told.chars().skip(cut).collect()))
+fn match_line(line: &str, patterns: &[LogPattern]) -> Option<(Resource, String)> {
+    patterns.iter().find_map(|LogPattern { text, meaning }| {
+        let LogMeaning::Exhausted { resource } = meaning else { return None };
+        let prefix = &line[..line.find(text.as_str())? + text.len()];
+        let excess = prefix.chars().count().saturating_sub(SHOWN);
+        Some((*resource, prefix.chars().skip(excess).collect()))
     })
 }
 
 /// Scans a log for resource exhaustion. Returns the first matching excerpt for each resource.
 pub fn told_by_log(path: &Path) -> io::Result<BTreeMap<Resource, String>> {
+    scan(path, &log_patterns::all())
+}
+
+fn scan(path: &Path, patterns: &[LogPattern]) -> io::Result<BTreeMap<Resource, String>> {
     let mut told = BTreeMap::new();
     for line in BufReader::new(File::open(path)?).split(b'\n') {
-        if let Some((resource, words)) = lacked(&String::from_utf8_lossy(&line?)) {
+        if let Some((resource, words)) = match_line(&String::from_utf8_lossy(&line?), patterns) {
             told.entry(resource).or_insert(words);
         }
     }
@@ -72,12 +65,13 @@ impl Cluster {
 
     /// Returns the resource exhaustion that the nodes have encountered so far.
     pub async fn shortages(&self) -> Vec<ShortageValue> {
+        let patterns = self.system().log_patterns();
         let mut found = Vec::new();
         for node in self.nodes() {
             self.note_killed_by_others(node.name).await;
             let killed = self.killed_by_others().get(&node.name).cloned();
             // A node that was never started has no log.
-            let mut told = told_by_log(&node.stdout_log()).unwrap_or_default();
+            let mut told = scan(&node.stdout_log(), &patterns).unwrap_or_default();
             if let Some(killed) = killed {
                 told.entry(Resource::Memory).or_insert(killed);
             }

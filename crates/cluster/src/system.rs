@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use history::{Capability, LogPattern, SystemValue};
 use thiserror::Error;
 
 use crate::backend::BackendError;
+use crate::log_patterns;
 use crate::node::{Launch, NodeName, NodeSpec};
 
 /// User options for a cluster's configuration.
@@ -45,6 +47,27 @@ pub trait System: Send + Sync {
 
     /// Returns the command that runs the node.
     fn launch(&self, node: &NodeSpec, all: &[NodeSpec]) -> Launch;
+
+    /// Returns the optional interfaces and features that the system has. Checks that need any
+    /// other are skipped.
+    fn capabilities(&self) -> &[Capability] {
+        &[]
+    }
+
+    /// Returns the messages to look for in the nodes' logs. The first match in a line counts.
+    fn log_patterns(&self) -> Vec<LogPattern> {
+        log_patterns::all()
+    }
+
+    /// Describes the system for the history.
+    fn describe(&self) -> SystemValue {
+        SystemValue {
+            name: self.name().to_owned(),
+            version: self.version().to_owned(),
+            capabilities: self.capabilities().to_vec(),
+            log_patterns: self.log_patterns(),
+        }
+    }
 }
 
 /// A way to read a node's wall clock.

@@ -31,6 +31,7 @@ mod sequence;
 mod shortage;
 mod slo;
 pub mod source;
+mod system;
 pub mod wait;
 
 pub use admin::{
@@ -65,3 +66,4 @@ pub use sequence::{SEQUENCE_REFUSED, SequenceRefusedValue};
 pub use shortage::{BUSY, BusyValue, Resource, SHORTAGE, ShortageValue};
 pub use slo::{Measured, SLO, SloLimit};
 pub use source::{SOURCE, SourceValue};
+pub use system::{Capability, LogMeaning, LogPattern, SYSTEM, SystemValue};

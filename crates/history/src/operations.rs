@@ -27,6 +27,7 @@ use crate::sequence::SequenceRefusedValue;
 use crate::shortage::{BusyValue, ShortageValue};
 use crate::slo::SloLimit;
 use crate::source::Provenance;
+use crate::system::SystemValue;
 use crate::wait::{StarvedValue, WaitValue};
 
 /// The id of an operation. Ids follow completion order. Operations that never completed come last,
@@ -255,6 +256,8 @@ pub struct History {
     /// Durability configs: the initial ones, then each change, recorded before it was requested.
     /// Empty if the history does not state them.
     pub promises: Vec<At<PromiseValue>>,
+    /// The system under test. If `None`, every checker uses whatever evidence the history has.
+    pub system: Option<SystemValue>,
     /// Values that were not sent with acks=all.
     pub exempt: Vec<ExemptValue>,
     /// Node and partition names used by `probes`, `fetches`, `disks` and `stored`.

@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use history::{Capability, LogPattern};
+
 use crate::kafka::FAULT_FRIENDLY;
+use crate::log_patterns;
 use crate::node::{Launch, NodeSpec};
 use crate::server_properties::{self, config_file};
 use crate::system::{ClockSource, System, SystemError, SystemOptions};
@@ -50,6 +53,16 @@ pub struct Highwater {
 }
 
 impl Highwater {
+    /// The value of [`System::capabilities`], for planning a run before the system is installed.
+    pub const CAPABILITIES: &[Capability] = &[
+        Capability::ReplicaProbes,
+        Capability::ReplicaStatusEndpoint,
+        Capability::KafkaDiskFormat,
+        Capability::SmallSegments,
+        Capability::ImmediateRetention,
+        Capability::ShutdownWithoutController,
+    ];
+
     /// Creates the system. The cluster id is derived from `seed`.
     pub fn new(
         program: Program,
@@ -98,6 +111,14 @@ impl System for Highwater {
 
     fn write_config(&self, node: &NodeSpec, all: &[NodeSpec]) -> Result<(), SystemError> {
         server_properties::write(node, &self.settings(node, all))
+    }
+
+    fn capabilities(&self) -> &[Capability] {
+        Self::CAPABILITIES
+    }
+
+    fn log_patterns(&self) -> Vec<LogPattern> {
+        [log_patterns::rust(), log_patterns::libc()].concat()
     }
 
     fn clock(&self) -> ClockSource {

@@ -4,10 +4,13 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use history::{Capability, LogPattern};
+
 use crate::backend::BackendError;
 use crate::kafka::config::settings;
 use crate::kafka::distribution::Distribution;
 use crate::kafka::jvm::{HEAP, JVM, LOG_CONFIG, STOCK};
+use crate::log_patterns;
 use crate::node::{Launch, NodeSpec};
 use crate::server_properties::{self, config_file};
 use crate::system::{ClockSource, System, SystemError, SystemOptions};
@@ -27,6 +30,13 @@ pub struct Kafka {
 }
 
 impl Kafka {
+    /// The value of [`System::capabilities`], for planning a run before the system is installed.
+    pub const CAPABILITIES: &[Capability] = &[
+        Capability::ReplicaProbes,
+        Capability::KafkaDiskFormat,
+        Capability::ConsumerGroupProtocol,
+    ];
+
     /// Creates the system. The cluster id is derived from `seed`.
     ///
     /// # Errors
@@ -85,6 +95,14 @@ impl System for Kafka {
             path,
             reason,
         })
+    }
+
+    fn capabilities(&self) -> &[Capability] {
+        Self::CAPABILITIES
+    }
+
+    fn log_patterns(&self) -> Vec<LogPattern> {
+        [log_patterns::jvm(), log_patterns::libc()].concat()
     }
 
     fn clock(&self) -> ClockSource {

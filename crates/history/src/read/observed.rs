@@ -24,6 +24,7 @@ use crate::sequence::SEQUENCE_REFUSED;
 use crate::shortage::{BUSY, SHORTAGE};
 use crate::slo::SLO;
 use crate::source::{SOURCE, SOURCE_IDS, SOURCE_INFO, SOURCE_LINES, SourceValue};
+use crate::system::SYSTEM;
 use crate::wait::{STARVED, WAIT};
 
 /// The known observer event names. Other observer events are discarded.
@@ -52,6 +53,7 @@ pub(super) const UNDERSTOOD: &[&str] = &[
     MEMBER,
     OBSERVATION,
     SLO,
+    SYSTEM,
     SOURCE,
     SOURCE_INFO,
     SOURCE_IDS,
@@ -134,6 +136,7 @@ pub(super) fn take(
         SOURCE_INFO => history.source.info = read(value, "a description of imported files")?,
         SOURCE_IDS => history.source.ids.append(&mut read(value, "a list of record ids")?),
         SOURCE_LINES => history.source.origins.append(&mut read(value, "a list of source lines")?),
+        SYSTEM => history.system = Some(read(value, "a system and its capabilities")?),
         INTERRUPTED => history.warnings.push(interrupted(index, time_ns)),
         EXEMPT => history.exempt.push(read(value, "values that are promised less")?),
         _ => take_as_it_is(history, function, at, value)?,

@@ -1,0 +1,72 @@
+//! The `system` event, which identifies the system under test and lists its capabilities.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::shortage::Resource;
+
+/// Event name (`f`) recorded once, before the workload starts.
+pub const SYSTEM: &str = "system";
+
+/// An interface or feature that only some Kafka-compatible systems have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Capability {
+    /// Partitions have an ISR, and each replica reports its offsets and leader epochs to Fetch and
+    /// `ListOffsets` requests with the debugging replica id.
+    ReplicaProbes,
+    /// Nodes serve atomic snapshots of replica state, with the partition epoch, at `/v1/partitions`.
+    ReplicaStatusEndpoint,
+    /// Logs are stored as Kafka's partition directories, segments and checkpoint files.
+    KafkaDiskFormat,
+    /// `segment.bytes` may be less than Kafka's minimum of 1 MiB.
+    SmallSegments,
+    /// Retention applies as soon as a broker starts. Kafka waits for 30 s.
+    ImmediateRetention,
+    /// A broker completes a graceful shutdown even if no controller is available.
+    ShutdownWithoutController,
+    /// The consumer group protocol of KIP-848.
+    ConsumerGroupProtocol,
+    /// A capability recorded by a later release.
+    #[serde(other)]
+    Unknown,
+}
+
+impl fmt::Display for Capability {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
+    }
+}
+
+/// A message in a node's log that has a known meaning.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogPattern {
+    /// A substring of the log line.
+    pub text: String,
+    pub meaning: LogMeaning,
+}
+
+/// The condition that a [`LogPattern`] indicates.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", tag = "kind")]
+#[non_exhaustive]
+pub enum LogMeaning {
+    /// The host ran out of a resource.
+    Exhausted { resource: Resource },
+    /// A meaning recorded by a later release.
+    #[serde(other)]
+    Unknown,
+}
+
+/// The system under test.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SystemValue {
+    pub name: String,
+    pub version: String,
+    pub capabilities: Vec<Capability>,
+    /// The messages for which the nodes' logs are scanned.
+    #[serde(default)]
+    pub log_patterns: Vec<LogPattern>,
+}
