@@ -8,8 +8,10 @@ mod process;
 mod report;
 mod run;
 mod scenario;
+mod systems;
 
 pub use self::cli::main;
+pub use self::plan::probing::Probing;
 pub use self::plan::system::{BackendKind, SystemKind};
 pub use self::plan::{ClusterPlan, Plan};
 pub use self::process::exit::{Exit, Failure};

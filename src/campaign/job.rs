@@ -78,11 +78,8 @@ pub(crate) fn command_line(args: &[String]) -> String {
 
 /// Returns the default flags of a campaign's short runs. The low recovery limit keeps one stuck
 /// cluster from using up the budget, and frequent probes catch short-lived states.
-pub(crate) const fn run_flags(system: SystemKind) -> [(&'static str, &'static str); 3] {
-    let recovery_limit = match system {
-        SystemKind::Highwater => "10s",
-        SystemKind::Kafka => "60s",
-    };
+pub(crate) fn run_flags(system: SystemKind) -> [(&'static str, &'static str); 3] {
+    let recovery_limit = system.tuning().recovery_limit;
     [("time-limit", "15s"), ("recovery-limit", recovery_limit), ("probe-interval", "200ms")]
 }
 
@@ -93,9 +90,5 @@ pub(crate) fn cpus() -> usize {
 
 /// Returns how many concurrent runs of `system` this host sustains when it is otherwise idle.
 pub(crate) fn default_jobs(system: SystemKind) -> usize {
-    match system {
-        SystemKind::Highwater => (5 * cpus()).div_ceil(2),
-        // Each run has three to five JVMs.
-        SystemKind::Kafka => cpus().div_ceil(4),
-    }
+    (100 * cpus()).div_ceil(system.tuning().cpu_percent)
 }

@@ -1,6 +1,7 @@
 //! Command-line definitions. `plan` converts flags to a plan, and `commands` runs each command.
 
 mod allow;
+mod backend;
 mod bench;
 mod cluster;
 pub(crate) mod commands;
@@ -13,6 +14,7 @@ mod hunt;
 mod input;
 mod nightly;
 pub(crate) mod plan;
+mod probing;
 mod prove;
 mod replay;
 mod report;

@@ -8,7 +8,7 @@ use tracing_subscriber::filter::Targets;
 
 use super::allow::AllowArgs;
 use super::{Format, OutputArgs};
-use crate::plan::probing::ProbingArgs;
+use crate::cli::probing::ProbingArgs;
 use crate::plan::system::BackendKind;
 
 /// Subcommands of `scenario`.

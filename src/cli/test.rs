@@ -8,8 +8,8 @@ use clap::builder::PossibleValue;
 use tracing_subscriber::filter::Targets;
 
 use super::{OutputArgs, allow};
+use crate::cli::probing::ProbingArgs;
 use crate::plan::durations::duration;
-use crate::plan::probing::ProbingArgs;
 use crate::plan::system::BackendKind;
 
 /// Options for the system under test and its backend.

@@ -3,14 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use broker::config::settings::described;
-use broker::topic_settings::{Kind, SETTINGS, Setting, find};
-use cluster::{nearest, no_such};
+use crate::systems::{SystemKind, kafka_configs};
 
-use crate::plan::system::SystemKind;
-
-/// Validates topic configs for `system`, which is `None` if they apply to several systems. For
-/// Kafka, checks only typos and value types, and leaves the rest to the broker.
+/// Validates topic configs for `system`, which is `None` if they apply to several systems.
 ///
 /// # Errors
 /// Describes the first invalid config and what was expected.
@@ -18,11 +13,14 @@ pub(crate) fn check_topic_settings(
     system: Option<SystemKind>,
     settings: &BTreeMap<String, String>,
 ) -> Result<(), String> {
-    settings.iter().try_for_each(|(name, value)| check(system, name, value))
+    let checked = settings.iter().try_for_each(|(name, value)| match system {
+        Some(system) => system.definition().check_topic_config(name, value),
+        None => kafka_configs::check_topic_config(name, value),
+    });
+    checked.map_err(|error| error.to_string())
 }
 
-/// Detects misspelled broker config names, which Kafka would silently ignore. The in-repo broker
-/// reports unknown configs itself.
+/// Detects misspelled broker config names that `system` would silently ignore.
 ///
 /// # Errors
 /// Describes the first typo and suggests the intended name.
@@ -30,77 +28,9 @@ pub(crate) fn check_system_settings(
     system: SystemKind,
     settings: &BTreeMap<String, String>,
 ) -> Result<(), String> {
-    /// Valid Kafka configs that look like typos of each other.
-    const ALSO_KNOWN: [&str; 2] = ["log.dir", "log.dirs"];
-    if system != SystemKind::Kafka {
-        return Ok(());
-    }
-    let known: Vec<&str> = described().map(|(setting, _)| setting.name).collect();
-    let known: Vec<&str> =
-        known.into_iter().chain(SETTINGS.iter().map(|setting| setting.name)).collect();
-    for name in settings.keys().map(String::as_str) {
-        if let Some(meant) = meant(name, &known)
-            && !known.contains(&name)
-            && !ALSO_KNOWN.contains(&name)
-        {
-            return Err(format!("there is no setting `{name}`; did you mean `{meant}`?"));
-        }
-    }
-    Ok(())
-}
-
-fn check(system: Option<SystemKind>, name: &str, value: &str) -> Result<(), String> {
-    let names = || SETTINGS.iter().map(|setting| setting.name);
-    let setting = find(name);
-    if system == Some(SystemKind::Highwater) {
-        let setting = setting.ok_or_else(|| no_such("topic setting", name, names()))?;
-        return setting.check(value);
-    }
-    match setting {
-        Some(setting) if !has_the_form(setting, value) => {
-            Err(format!("{name} is `{value}`; it must be {setting}"))
-        }
-        Some(_) => Ok(()),
-        // Other Kafka versions may have configs that the rig does not know, so reject only typos.
-        None => match meant(name, &names().collect::<Vec<_>>()) {
-            Some(meant) => {
-                Err(format!("there is no topic setting `{name}`; did you mean `{meant}`?"))
-            }
-            None => Ok(()),
-        },
-    }
-}
-
-/// Returns true if `value` has the config's type. Does not check its range.
-fn has_the_form(setting: &Setting, value: &str) -> bool {
-    match setting.kind {
-        Kind::Number { .. } => value.parse::<i64>().is_ok(),
-        Kind::Share => value.parse::<f64>().is_ok(),
-        Kind::Flag => ["true", "false"].contains(&value.to_lowercase().as_str()),
-        Kind::OneOf(_) | Kind::SomeOf(_) | Kind::Only(..) => true,
-    }
-}
-
-/// Returns the known name of which `name` is a likely typo.
-fn meant<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
-    nearest(name, known).filter(|meant| is_mistyped(name, meant))
-}
-
-/// Returns true if the names differ only in case, letter order and at most one extra letter.
-fn is_mistyped(name: &str, meant: &str) -> bool {
-    let sorted = |text: &str| {
-        let mut letters: Vec<char> = text.to_lowercase().chars().collect();
-        letters.sort_unstable();
-        letters
-    };
-    let (mut long, mut short) = (sorted(name), sorted(meant));
-    if long.len() < short.len() {
-        std::mem::swap(&mut long, &mut short);
-    }
-    let lacking = long.len() - short.len();
-    let mut rest = short.iter().peekable();
-    let extra = long.iter().filter(|letter| rest.next_if_eq(letter).is_none()).count();
-    lacking <= 1 && extra == lacking && rest.peek().is_none()
+    let checked =
+        settings.keys().try_for_each(|name| system.definition().check_broker_config(name));
+    checked.map_err(|error| error.to_string())
 }
 
 #[cfg(test)]

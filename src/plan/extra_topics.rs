@@ -67,7 +67,8 @@ fn specs(system: SystemKind, replicas: u32, seed: u64) -> [TopicSpec; 4] {
         ("segment.ms", "500"),
     ];
     // Kafka rejects segments this small.
-    let small = (system == SystemKind::Highwater).then_some(("segment.bytes", "3000"));
+    let small =
+        system.supports(history::Capability::SmallSegments).then_some(("segment.bytes", "3000"));
     let topic = |name: &str, partitions, settings: &[(&str, &str)]| {
         let config = OF_ALL.into_iter().chain([("index.interval.bytes", interval)]);
         let config = config.chain(small).chain(settings.iter().copied());

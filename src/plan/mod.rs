@@ -32,6 +32,7 @@ use crate::plan::probing::Probing;
 use crate::plan::system::{BackendKind, SystemKind};
 use crate::process::exit::Failure;
 use crate::scenario::Expectation;
+use crate::systems::SystemFlag;
 
 /// The system under test, its topology and its backend.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -156,8 +157,8 @@ pub(crate) fn node_log(
     system: SystemKind,
     filter: Option<&Targets>,
 ) -> Result<Option<String>, Failure> {
-    if filter.is_some() && system != SystemKind::Highwater {
-        return Err(Failure::usage("--node-log needs --system highwater"));
+    if filter.is_some() {
+        system.check_flag(SystemFlag::NodeLog)?;
     }
     Ok(filter.map(Targets::to_string))
 }

@@ -1,7 +1,6 @@
 //! Checks host prerequisites before a run. Each error says what is missing and how to fix it.
 
 use cluster::can_have_disks;
-use cluster::kafka::can_have_clocks;
 use cluster::namespaces::sandbox;
 use nemesis::Needs;
 
@@ -19,8 +18,8 @@ pub(crate) fn namespaces() -> Result<(), Failure> {
 /// Checks that this host can provide `needs` for nodes of `system`. Assumes that the namespaces
 /// backend is available.
 pub(crate) fn fitting(needs: Needs, system: SystemKind) -> Result<(), Failure> {
+    system.definition().check_prerequisite(needs)?;
     match needs {
-        Needs::Clocks if system == SystemKind::Kafka => can_have_clocks().map_err(Failure::from),
         Needs::Nothing | Needs::Namespaces | Needs::Relays | Needs::FileCalls | Needs::Clocks => {
             Ok(())
         }
@@ -34,6 +33,6 @@ pub(crate) fn docker() -> Result<(), Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .map_err(|error| Failure::internal(format!("no runtime: {error}")))?;
+        .map_err(|error| Failure::internal(format!("cannot start the async runtime: {error}")))?;
     runtime.block_on(cluster::docker::preflight()).map(drop).map_err(Failure::from)
 }

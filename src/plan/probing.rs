@@ -1,58 +1,29 @@
-//! Replica probes: their flags, their part of the plan and their history events.
+//! Replica probes: their part of the plan and their history events.
 
 use std::time::Duration;
 
-use clap::Args;
 use cluster::NodeSpec;
 use cluster::probe::Replica;
 use history::{Draft, PROBE, ProbeValue, Process};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::plan::durations::millis_or_zero;
-use crate::process::exit::Failure;
-
-/// Replica probe options.
-#[derive(Debug, Args)]
-pub(crate) struct ProbingArgs {
-    /// Interval between replica state probes.
-    ///
-    /// The replica state checkers depend on these probes. Use 0s to disable them. Defaults to 1s,
-    /// or 500ms in scenarios.
-    #[arg(long, value_name = "TIME", value_parser = crate::plan::durations::duration, help_heading = "Run")]
-    pub(crate) probe_interval: Option<Duration>,
-    /// Maximum random variation of the probe interval.
-    ///
-    /// Keeps probes from synchronizing with broker timers.
-    #[arg(long, default_value_t = half(), value_name = "PERCENT", value_parser = clap::value_parser!(u8).range(0..=100), help_heading = "Run")]
-    pub(crate) probe_jitter: u8,
-}
-
 /// The probe timing of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Probing {
+pub struct Probing {
     /// Mean interval between probes of a node. 0 disables probing.
     #[serde(default, rename = "probe_interval_ms")]
-    pub(crate) interval_ms: u64,
+    pub interval_ms: u64,
     /// Maximum deviation from the mean interval.
-    #[serde(default = "half", rename = "probe_jitter_percent")]
-    pub(crate) jitter_percent: u8,
+    #[serde(default = "default_jitter_percent", rename = "probe_jitter_percent")]
+    pub jitter_percent: u8,
 }
 
-const fn half() -> u8 {
+pub(crate) const fn default_jitter_percent() -> u8 {
     50
 }
 
 impl Probing {
-    /// Validates the flags. `usual` is the default interval.
-    pub(crate) fn from_args(args: &ProbingArgs, usual: Duration) -> Result<Self, Failure> {
-        let interval = args.probe_interval.unwrap_or(usual);
-        Ok(Self {
-            interval_ms: millis_or_zero("--probe-interval", interval)?,
-            jitter_percent: args.probe_jitter,
-        })
-    }
-
     /// Returns a jittered interval, given a random `chance` between 0 and 1.
     pub(crate) fn next(&self, chance: f64) -> Duration {
         let jitter = f64::from(self.jitter_percent) / 100.0;

@@ -3,43 +3,16 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use clap::ValueEnum;
 use cluster::kafka::Distribution;
 use cluster::no_such;
 use serde::{Deserialize, Serialize};
 
 use crate::process::exit::Failure;
-
-/// A system under test.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum SystemKind {
-    /// The in-repo broker, which is part of this executable.
-    Highwater,
-    /// Apache Kafka.
-    Kafka,
-}
-
-impl SystemKind {
-    pub(crate) const ALL: [Self; 2] = [Self::Highwater, Self::Kafka];
-
-    /// Returns the name used on the command line and in stored runs.
-    pub(crate) const fn name(self) -> &'static str {
-        match self {
-            Self::Highwater => "highwater",
-            Self::Kafka => "kafka",
-        }
-    }
-}
-
-impl fmt::Display for SystemKind {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.pad(self.name())
-    }
-}
+use crate::systems::SystemFlag;
+pub use crate::systems::SystemKind;
 
 /// The backend that runs the nodes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum BackendKind {
     /// Processes in Linux namespaces; needs neither a daemon nor root.
@@ -65,23 +38,19 @@ pub(crate) fn parse_system(text: &str) -> Result<(SystemKind, String), Failure> 
         None => (text, None),
     };
     let Some(system) = SystemKind::ALL.into_iter().find(|system| system.name() == name) else {
-        let names = ["highwater", "kafka", "kafka:VERSION"];
-        return Err(Failure::usage(no_such("system", name, names)));
+        return Err(Failure::usage(no_such("system", name, SystemKind::ALL.map(SystemKind::name))));
     };
-    let version = match (system, version) {
-        (SystemKind::Highwater, None) => env!("CARGO_PKG_VERSION"),
-        (SystemKind::Highwater, Some(_)) => {
-            return Err(Failure::usage(format!(
-                "--system {text}: the in-repo broker is this very program and has no other version"
-            )));
-        }
-        (SystemKind::Kafka, version) => version.unwrap_or(cluster::kafka::DEFAULT_VERSION),
-    };
+    let default_version = system.definition().default_version();
+    if version.is_some() && !system.accepts(SystemFlag::Version) {
+        return Err(Failure::usage(format!(
+            "--system {text}: {system} has no other version than {default_version}; use --system {system}"
+        )));
+    }
+    let version = version.unwrap_or(default_version);
     let legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-');
     if version.is_empty() || !version.chars().all(legal) {
         return Err(Failure::usage(format!(
-            "--system {text}: `{version}` is not a version; write for example kafka:{}",
-            cluster::kafka::DEFAULT_VERSION
+            "--system {text}: `{version}` is not a version; use for example {system}:{default_version}"
         )));
     }
     Ok((system, version.to_owned()))
@@ -122,7 +91,7 @@ impl SystemChoice {
     /// A usage failure if `text` is invalid or conflicts with `--kafka-home`.
     pub(crate) fn resolve(text: &str, home: Option<KafkaHome>) -> Result<Self, Failure> {
         let (system, version) = parse_system(text)?;
-        let Some(home) = home.filter(|_| system == SystemKind::Kafka) else {
+        let Some(home) = home.filter(|_| system.accepts(SystemFlag::KafkaHome)) else {
             return Ok(Self { system, version, kafka_home: None });
         };
         let (KafkaHome::Explicit(path) | KafkaHome::Inherited(path)) = &home;
@@ -157,16 +126,15 @@ impl SystemChoice {
 
 /// Formats a `--system` value. This is the inverse of [`parse_system`].
 pub(crate) fn system_text(system: SystemKind, version: &str) -> String {
-    match system {
-        SystemKind::Highwater => system.to_string(),
-        SystemKind::Kafka => format!("{system}:{version}"),
+    if system.accepts(SystemFlag::Version) {
+        format!("{system}:{version}")
+    } else {
+        system.to_string()
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use clap::ValueEnum as _;
-
     use super::*;
 
     #[test]
@@ -174,10 +142,6 @@ mod tests {
         for system in SystemKind::ALL {
             assert_eq!(serde_json::to_string(&system).unwrap(), format!("\"{system}\""));
             assert_eq!(parse_system(system.name()).unwrap().0, system);
-        }
-        for backend in BackendKind::value_variants() {
-            assert_eq!(serde_json::to_string(backend).unwrap(), format!("\"{backend}\""));
-            assert_eq!(BackendKind::from_str(&backend.to_string(), false), Ok(*backend));
         }
     }
 }

@@ -7,9 +7,10 @@ use nemesis::{Known, Step, StepAction, Target};
 use workloads::QueuePlan;
 
 use super::config_validation::{check_system_settings, check_topic_settings};
-use super::system::{BackendKind, SystemKind};
+use super::system::BackendKind;
 use super::{ClusterPlan, Plan};
 use crate::process::exit::Failure;
+use crate::systems::SystemFlag;
 
 impl ClusterPlan {
     pub(crate) fn validate(&self) -> Result<(), Failure> {
@@ -20,8 +21,8 @@ impl ClusterPlan {
                 return Err(Failure::usage(format!("{flag} {value}: must be from {min} to {max}")));
             }
         }
-        if self.kafka_image.is_some() && self.system != SystemKind::Kafka {
-            return Err(Failure::usage("--kafka-image needs --system kafka"));
+        if self.kafka_image.is_some() {
+            self.system.check_flag(SystemFlag::KafkaImage)?;
         }
         if self.kafka_image.is_some() && self.backend != BackendKind::Docker {
             return Err(Failure::usage("--kafka-image needs --backend docker"));

@@ -1,61 +1,39 @@
 //! Starts the cluster of a plan and waits until it is ready.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use std::{fs, io};
 
-use broker::config::Config;
 use cluster::docker::{
     Docker, Engine, ImageChoice, Lifetime, Sweep, ensure_image, remove_leftovers,
 };
-use cluster::highwater::{Highwater, Program};
-use cluster::kafka::{Distribution, DistributionError, Kafka};
 use cluster::namespaces::Namespaces;
 use cluster::probe::{self, TopicSpec};
-use cluster::{Backend, BackendError, Cluster, System, SystemOptions};
-use history::Key;
+use cluster::{Backend, BackendError, Cluster, SystemOptions};
+use history::{Capability, Key};
 use nemesis::Needs;
 use tracing::info;
 
 use crate::plan::ClusterPlan;
 use crate::plan::preflight;
-use crate::plan::system::{BackendKind, SystemKind};
-use crate::process::console::print_notice;
+use crate::plan::system::BackendKind;
 use crate::process::exit::Failure;
+use crate::systems::{Installation, Setup};
 
 /// The software that a cluster runs. It must be resolved before entering the sandbox, which has no
 /// network for downloads.
 #[derive(Clone, Debug)]
 pub(crate) struct Prepared {
-    pub(crate) system: PreparedSystem,
+    pub(crate) installation: Arc<dyn Installation>,
     /// The container image, if the backend is Docker.
     pub(crate) image: Option<ImageChoice>,
-}
-
-/// The location of the system under test, as seen from the nodes.
-#[derive(Clone, Debug)]
-pub(crate) enum PreparedSystem {
-    /// A Kafka distribution and a Java runtime.
-    Kafka(Distribution),
-    /// Path of the current executable.
-    Highwater(PathBuf),
-}
-
-impl PreparedSystem {
-    pub(crate) fn version(&self) -> &str {
-        match self {
-            Self::Kafka(distribution) => &distribution.version,
-            Self::Highwater(_) => env!("CARGO_PKG_VERSION"),
-        }
-    }
 }
 
 /// Checks the host's prerequisites and downloads the system if necessary. Blocks the thread. The
 /// second call, inside the sandbox, finds everything in the cache.
 ///
 /// # Errors
-/// Fails if the Kafka version does not exist, or with a hint on what to install.
+/// Fails if the version does not exist, or with a hint on what to install.
 pub(crate) fn prepare(plan: &ClusterPlan) -> Result<Prepared, Failure> {
     let in_namespaces = plan.backend == BackendKind::Namespaces;
     if in_namespaces {
@@ -64,74 +42,21 @@ pub(crate) fn prepare(plan: &ClusterPlan) -> Result<Prepared, Failure> {
     for needs in &plan.node_needs {
         preflight::fitting(*needs, plan.system)?;
     }
-    if plan.system == SystemKind::Highwater {
-        let program = std::env::current_exe().map_err(|error| {
-            Failure::internal(format!("this program cannot find itself: {error}"))
-        })?;
-        let image = (!in_namespaces).then(|| ImageChoice::Highwater(program.clone()));
-        return Ok(Prepared { system: PreparedSystem::Highwater(program), image });
+    let installation = plan.system.definition().install(plan)?;
+    let image = installation.image().filter(|_| !in_namespaces);
+    if !in_namespaces && image.is_none() {
+        return Err(Failure::usage(format!("{} needs --backend namespaces", plan.system)));
     }
-    // Logging is not initialized outside the sandbox.
-    let is_logged = tracing::dispatcher::has_been_set();
-    let mut log = |text: &str| if is_logged { info!("{text}") } else { print_notice(text) };
-    let unavailable = |error: DistributionError| match error {
-        DistributionError::NoRelease { .. } => Failure::usage(format!("--system: {error}")),
-        _ => Failure::unavailable(error.to_string()),
-    };
-    if in_namespaces {
-        let distribution =
-            Distribution::resolve(&plan.version, plan.kafka_home.as_deref(), &mut log)
-                .map_err(unavailable)?;
-        return Ok(Prepared { system: PreparedSystem::Kafka(distribution), image: None });
-    }
-    let image = match &plan.kafka_image {
-        Some(image) => ImageChoice::Named(image.clone()),
-        None => ImageChoice::Kafka(plan.version.clone()),
-    };
-    let system = PreparedSystem::Kafka(Distribution::in_image(&plan.version));
-    Ok(Prepared { system, image: Some(image) })
+    Ok(Prepared { installation, image })
 }
 
-/// Configures the system under test. Links or copies the in-repo broker's executable into `dir`, so
-/// that restarted nodes run the same binary even after a rebuild.
-fn system_of(
-    prepared: Prepared,
-    plan: &ClusterPlan,
-    dir: &Path,
-    seed: u64,
-) -> Result<Box<dyn System>, Failure> {
-    let options = SystemOptions {
+fn system_options(plan: &ClusterPlan) -> SystemOptions {
+    SystemOptions {
         overrides: plan.system_config.clone(),
         stock_timeouts: plan.stock_timeouts,
         stock_jvm: plan.stock_jvm,
         own_clocks: plan.node_needs.contains(&Needs::Clocks),
-    };
-    Ok(match prepared.system {
-        PreparedSystem::Kafka(distribution) => Box::new(Kafka::new(distribution, options, seed)?),
-        PreparedSystem::Highwater(program) => {
-            let program = match prepared.image {
-                Some(_) => Program::InImage,
-                None => Program::OnHost(put_beside(&program, dir)?),
-            };
-            let broker = Highwater::new(program, &plan.version, options, seed);
-            Box::new(broker.logging(plan.node_log.clone()))
-        }
-    })
-}
-
-fn put_beside(program: &Path, dir: &Path) -> Result<PathBuf, Failure> {
-    let folder = dir.join("program");
-    let place = folder.join("highwater");
-    fs::create_dir_all(&folder)
-        .and_then(|()| match fs::hard_link(program, &place) {
-            // Hard links fail across file systems and for other users' files.
-            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
-                fs::copy(program, &place).map(drop)
-            }
-            _ => Ok(()),
-        })
-        .map_err(|error| Failure::unavailable(format!("{}: {error}", place.display())))?;
-    Ok(place)
+    }
 }
 
 /// Parameters of [`bring_up`].
@@ -167,14 +92,19 @@ pub(crate) async fn bring_up(
         None => Arc::new(Namespaces::new()),
         Some(choice) => Arc::new(containers(choice, dir, lifetime).await?),
     };
-    let system = system_of(prepared, plan, dir, seed)?;
+    let options = system_options(plan);
+    let system = prepared.installation.configure(Setup { plan, options, dir, seed })?;
+    let definition = plan.system.definition();
+    // The planner reads one list and the checkers the other.
+    debug_assert_eq!(system.capabilities(), definition.capabilities());
     let keys = keys_of(topics);
     let begun = Instant::now();
     let mut cluster = Cluster::create(system, backend, &plan.roles(), dir, keys.clone())
         .await
         .map_err(|error| Failure::unavailable(error.to_string()))?;
-    if plan.system == SystemKind::Highwater {
-        understood(&cluster)?;
+    for (node, config) in cluster.settings() {
+        let checked = definition.check_node_config(config);
+        checked.map_err(|error| Failure::usage(format!("{node}: {error}")))?;
     }
     let slowed = plan.node_needs.contains(&Needs::SlowDisks);
     if slowed || plan.node_needs.contains(&Needs::Disks) {
@@ -223,14 +153,6 @@ async fn containers(
     Docker::new(engine, &run_id(dir), &image.reference, lifetime)
 }
 
-/// Validates the in-repo broker's configs up front. The nodes would report the same error later.
-fn understood(cluster: &Cluster) -> Result<(), Failure> {
-    cluster.settings().into_iter().try_for_each(|(node, settings)| {
-        let read = Config::from_settings(settings).map(drop);
-        read.map_err(|error| Failure::usage(format!("{node}: {error}")))
-    })
-}
-
 async fn await_ready(
     cluster: &Cluster,
     keys: &[Key],
@@ -243,7 +165,9 @@ async fn await_ready(
     if !topics.is_empty() {
         probe::create_topics(nodes, topics, limit).await?;
         probe::await_full_isr(nodes, keys, limit).await.map_err(Failure::unavailable)?;
-        probe::await_open_replicas(nodes, keys, limit).await.map_err(Failure::unavailable)?;
+        if cluster.system().capabilities().contains(&Capability::ReplicaProbes) {
+            probe::await_open_replicas(nodes, keys, limit).await.map_err(Failure::unavailable)?;
+        }
     }
     let links = cluster.network().reset().await?;
     if let Some(broken) = links.iter().find(|link| link.holds() != Some(true)) {

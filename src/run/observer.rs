@@ -8,7 +8,7 @@ use cluster::deadline::Stopwatch;
 use cluster::probe::{ProbeError, RawConsumer, Replica, replicas, replicas_by_protocol};
 use cluster::{NodeSpec, ProcessorTime};
 use history::wait::{STARVED, StarvedValue};
-use history::{BUSY, BusyValue, Draft, FETCH, FetchValue, Key, Process, Record};
+use history::{BUSY, BusyValue, Capability, Draft, FETCH, FetchValue, Key, Process, Record};
 use rand::RngExt as _;
 use serde_json::json;
 use tokio::time::sleep;
@@ -62,25 +62,31 @@ pub(super) async fn watch_starvation(recorder: Arc<dyn Record>) {
 /// The interface used to probe a node.
 #[derive(Clone)]
 pub(super) enum Way {
-    /// The in-repo broker's status page, which has the full state of every replica.
-    Page,
-    /// The Kafka protocol, which every system supports.
+    /// The status endpoint, which has the full state of every replica.
+    StatusEndpoint,
+    /// The Kafka protocol.
     Protocol,
+    /// The system does not expose replica state. The observer only fetches as a consumer.
+    FetchOnly,
 }
 
 impl Way {
     /// Returns the most detailed interface that `system` offers.
     pub(super) fn of(system: SystemKind) -> Self {
-        match system {
-            SystemKind::Highwater => Self::Page,
-            SystemKind::Kafka => Self::Protocol,
+        if system.supports(Capability::ReplicaStatusEndpoint) {
+            Self::StatusEndpoint
+        } else if system.supports(Capability::ReplicaProbes) {
+            Self::Protocol
+        } else {
+            Self::FetchOnly
         }
     }
 
     async fn ask(&self, node: &NodeSpec, keys: &[Key]) -> Result<Vec<Replica>, ProbeError> {
         match self {
-            Self::Page => replicas(node, LIMIT).await,
+            Self::StatusEndpoint => replicas(node, LIMIT).await,
             Self::Protocol => replicas_by_protocol(node, keys, LIMIT).await,
+            Self::FetchOnly => Ok(Vec::new()),
         }
     }
 }

@@ -24,8 +24,8 @@ use cluster::{Cluster, elect_preferred_leaders, told_by_log};
 use futures_util::future::join_all;
 use history::wait::Expectation;
 use history::{
-    Draft, INTERRUPTED, ISR_CHANGE, Key, PROMISE, Process, PromiseValue, RECOVERY, RUN_CONFIG,
-    Record, Resource, SHORTAGE, SLO, ShortageValue,
+    Capability, Draft, INTERRUPTED, ISR_CHANGE, Key, PROMISE, Process, PromiseValue, RECOVERY,
+    RUN_CONFIG, Record, Resource, SHORTAGE, SLO, SYSTEM, ShortageValue,
 };
 use nemesis::{ActiveFaults, Ending, NemesisRunner};
 use serde_json::json;
@@ -43,7 +43,7 @@ use crate::plan::Plan;
 use crate::plan::extra_topics;
 use crate::plan::guarantee::promise;
 use crate::plan::run_config::run_config;
-use crate::plan::system::{BackendKind, SystemKind};
+use crate::plan::system::BackendKind;
 use crate::process::console::{Console, Watched};
 use crate::process::exit::Failure;
 use crate::process::interrupt::Interrupts;
@@ -161,6 +161,7 @@ impl Run<'_> {
             phase: watched_phase,
             limit: self.plan.scenario.is_none().then_some(time_limit),
         });
+        recorder.record(Draft::note(Process::Observer, SYSTEM, json!(cluster.system().describe())));
         let promise = promise(self.plan, &cluster);
         self.record_promises(promise.as_ref());
         let mut nemesis_runner = NemesisRunner::new(Arc::clone(&cluster), recorder, faults);
@@ -375,8 +376,8 @@ impl Run<'_> {
         let closing_limit = CLOSING_LIMIT.min(recovery_limit);
         let reads_limit = FINAL_READS_LIMIT.min(2 * recovery_limit);
         // Kafka runs its first retention check only 30 s after startup.
-        let in_repo = self.plan.cluster.system == SystemKind::Highwater;
-        let expiry_limit = in_repo.then_some(EXPIRY_LIMIT);
+        let expires = self.plan.cluster.system.supports(Capability::ImmediateRetention);
+        let expiry_limit = expires.then_some(EXPIRY_LIMIT);
         let finishing = Box::pin(clients.finish_extra(closing_limit, expiry_limit));
         let reading = ReadBack {
             clients,
@@ -392,7 +393,8 @@ impl Run<'_> {
             let recover = async || self.recover(cluster, AFTER_RESTART).await;
             // Without a controller, Kafka brokers block in controlled shutdown until they are
             // killed.
-            let ends_in_order = self.plan.cluster.system == SystemKind::Highwater;
+            let ends_in_order =
+                self.plan.cluster.system.supports(Capability::ShutdownWithoutController);
             let how = (self.plan.seed, ends_in_order);
             compare(how, clients, cluster, nemesis_runner, recover).await;
             return tokio::join!(Box::pin(clients.reread_extra(closing_limit)), reading).1;
@@ -403,6 +405,9 @@ impl Run<'_> {
     /// Stops the nodes and records what their disks hold.
     async fn read_disks(&self, cluster: &Arc<Cluster>) {
         disks::stop_all(cluster).await;
+        if !self.plan.cluster.system.supports(Capability::KafkaDiskFormat) {
+            return;
+        }
         let (cluster, recorder) = (Arc::clone(cluster), Arc::clone(&self.recorder));
         let reading = move || disks::record(cluster.nodes(), cluster.keys(), &*recorder);
         if let Err(error) = tokio::task::spawn_blocking(reading).await {

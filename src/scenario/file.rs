@@ -168,7 +168,8 @@ impl Scenario {
         let mut expects = std::iter::once(&scenario.expect)
             .chain(scenario.variant.iter().map(|variant| &variant.expect));
         if let Some(system) = expects.find_map(named) {
-            return Err(format!("`expect.{system}`: there are highwater and kafka"));
+            let names = SystemKind::ALL.map(SystemKind::name).join(" and ");
+            return Err(format!("`expect.{system}`: there are {names}"));
         }
         Ok(scenario)
     }

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use super::entry::{Entry, Why};
 use super::suite::{Cell, Kind};
 use crate::campaign::Outcome;
-use crate::plan::system::SystemKind;
 
 /// Maximum number of failed seeds that are rerun per cell.
 const FAILED_SEEDS: usize = 2;
@@ -134,11 +133,7 @@ fn expected_ms(cell: &Cell, nights: &[Vec<Entry>]) -> u64 {
     if !took.is_empty() {
         return took.iter().sum::<u64>() / took.len() as u64;
     }
-    match (cell.kind, cell.system_kind()) {
-        (Kind::Bug, _) => 60_000,
-        (_, SystemKind::Highwater) => 30_000,
-        (_, SystemKind::Kafka) => 75_000,
-    }
+    if cell.kind == Kind::Bug { 60_000 } else { cell.system_kind().tuning().typical_run_ms }
 }
 
 #[cfg(test)]

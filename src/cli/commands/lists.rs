@@ -24,10 +24,14 @@ pub(crate) fn nemeses() -> Result<Exit, Failure> {
             Needs::Nothing => Ok(()),
             needs => namespaces.clone().and(availability(preflight::fitting(needs, system))),
         };
-        if let Err(why) = can_be_had(SystemKind::Highwater) {
+        if let Err(why) = can_be_had(SystemKind::default()) {
             let _ = writeln!(text, "{:<10} NOT HERE: {why}", "");
-        } else if let Err(why) = can_be_had(SystemKind::Kafka) {
-            let _ = writeln!(text, "{:<10} NOT HERE with --system kafka: {why}", "");
+            continue;
+        }
+        for system in SystemKind::ALL {
+            if let Err(why) = can_be_had(system) {
+                let _ = writeln!(text, "{:<10} NOT HERE with --system {system}: {why}", "");
+            }
         }
     }
     let targets: Vec<String> = Target::USUAL.iter().map(ToString::to_string).collect();

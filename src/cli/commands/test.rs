@@ -5,7 +5,6 @@ use std::fs;
 use std::path::Path;
 
 use checkers::Validity;
-use cluster::kafka::java_for;
 use serde_json::Value as Json;
 use tracing::{info, warn};
 
@@ -19,7 +18,7 @@ use crate::process::interrupt::Interrupts;
 use crate::report::page::leave_page;
 use crate::report::terminal::run_report;
 use crate::run::store::{RunDir, TestFile, can_store_in};
-use crate::run::{Ended, Prepared, PreparedSystem, prepare, run_test};
+use crate::run::{Ended, Prepared, prepare, run_test};
 
 /// Builds the plan, runs the test and returns the exit code for its verdict.
 pub(crate) fn test(args: &TestArgs) -> Result<Exit, Failure> {
@@ -40,18 +39,15 @@ pub(crate) fn test(args: &TestArgs) -> Result<Exit, Failure> {
 const ALLOWED_WITH_PLAN: &[&str] = &["plan", "results", "print-plan", "format", "quiet", "verbose"];
 
 fn stored_plan(path: &Path, given: &[GivenFlag]) -> Result<Plan, Failure> {
-    if let Some(other) = given.iter().find(|flag| !ALLOWED_WITH_PLAN.contains(&flag.name.as_str())) {
-        return Err(Failure::usage(format!(
-            "--plan cannot be combined with --{}",
-            other.name
-        )));
+    if let Some(other) = given.iter().find(|flag| !ALLOWED_WITH_PLAN.contains(&flag.name.as_str()))
+    {
+        return Err(Failure::usage(format!("--plan cannot be combined with --{}", other.name)));
     }
     let wrong = |error: String| Failure::bad_data(format!("{}: {error}", path.display()));
     let text = fs::read(path).map_err(|error| wrong(error.to_string()))?;
     let mut json: Json = serde_json::from_slice(&text).map_err(|error| wrong(error.to_string()))?;
     let plan = json.get_mut("plan").map(Json::take).unwrap_or(json);
-    serde_json::from_value(plan)
-        .map_err(|error| wrong(format!("invalid plan: {error}")))
+    serde_json::from_value(plan).map_err(|error| wrong(format!("invalid plan: {error}")))
 }
 
 fn print_plan(args: &TestArgs, plan: &Plan) -> Result<Exit, Failure> {
@@ -88,7 +84,10 @@ async fn run_in(
     let ended =
         Box::pin(run_test(&plan, prepared, run_dir, &mut test, &console, interrupts)).await?;
     let Ended::Judged(verdict) = ended else {
-        warn!("no verdict; run `highwater check {}` to check the partial history", run_dir.path().display());
+        warn!(
+            "no verdict; run `highwater check {}` to check the partial history",
+            run_dir.path().display()
+        );
         return Ok(Exit::Unknown);
     };
     run_dir.write_verdict(&verdict)?;
@@ -110,16 +109,7 @@ pub(super) fn versions(prepared: &Prepared) -> BTreeMap<String, String> {
         ("highwater".to_owned(), env!("CARGO_PKG_VERSION").to_owned()),
         ("librdkafka".to_owned(), client::librdkafka_version()),
     ]);
-    let kafka = matches!(prepared.system, PreparedSystem::Kafka(_));
-    if kafka {
-        versions.insert("kafka".to_owned(), prepared.system.version().to_owned());
-    }
-    if kafka
-        && prepared.image.is_none()
-        && let Ok((path, version)) = java_for()
-    {
-        versions.insert("java".to_owned(), format!("{version} ({})", path.display()));
-    }
+    versions.extend(prepared.installation.versions());
     if let Some(image) = &prepared.image {
         versions.insert("image".to_owned(), image.reference());
     }

@@ -8,6 +8,7 @@ mod timeouts;
 
 use std::collections::BTreeSet;
 
+use history::Capability;
 use nemesis::FaultKind;
 use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
@@ -19,6 +20,7 @@ use self::timeouts::{
 use crate::plan::fault_schedule::LIMIT_FETCHES;
 use crate::plan::flag::GivenFlag;
 use crate::plan::system::SystemKind;
+use crate::systems::Tuning;
 
 /// The inputs to randomization other than the seed.
 #[derive(Clone, Debug)]
@@ -97,8 +99,8 @@ const BROKER_CONFIGS: &[Choice] = &[
     ("log.flush.offset.checkpoint.interval.ms", &["200"]),
 ];
 
-/// Broker configs for the in-repo broker only.
-const IN_REPO_BROKER_CONFIGS: &[Choice] = &[("leader.elections.per.pass", &["1"])];
+/// Broker configs for the systems that list them in [`Tuning::extension_configs`].
+const EXTENSION_CONFIGS: &[Choice] = &[("leader.elections.per.pass", &["1"])];
 /// Disables ELR in half of the in-repo broker's runs, which changes how the last ISR member is
 /// handled.
 const NO_ELR: &str = "eligible.leader.replicas.enable=false";
@@ -121,10 +123,6 @@ const LOW_LATENCY_CONFIGS: [&str; 3] = ["segment.ms", "replica.lag.time.max.ms",
 const HIGH_LATENCY_LAG: &str = "replica.lag.time.max.ms=2000";
 
 const MIN_ISR: &str = "min.insync.replicas";
-
-/// Makes the broker fsync before it acknowledges a write.
-const SYNCED: &str = "log.durability=fsync";
-const SYNCED_BY_KAFKA: &str = "log.flush.interval.messages=1";
 
 /// Additional configs for both systems, covering full indexes and time-based behavior.
 const TIMER_CONFIGS: &[(&str, Choice)] = &[
@@ -149,7 +147,8 @@ const CONSUMER_CONFIGS: &[Choice] = &[
 
 /// Generates the flags for `seed`, omitting those that `given` already sets.
 pub(crate) fn draw(seed: u64, environment: &Environment, given: &[GivenFlag]) -> Vec<GivenFlag> {
-    let mut draw = Draw { rng: stream(seed, "swarm"), drawn: Vec::new() };
+    let (system, tuning) = (environment.system, environment.system.tuning());
+    let mut draw = Draw { system, tuning, rng: stream(seed, "swarm"), drawn: Vec::new() };
     let interval = *["1500ms", "2500ms", "4s"].choose(&mut draw.rng).unwrap_or(&"3s");
     draw.flag("nemesis-interval", interval);
     let brokers = *[3, 3, 4, 5].choose(&mut draw.rng).unwrap_or(&3);
@@ -171,41 +170,41 @@ pub(crate) fn draw(seed: u64, environment: &Environment, given: &[GivenFlag]) ->
     if incidents {
         draw.incident_load();
     }
-    let own = environment.system == SystemKind::Highwater;
-    for (share, settings) in if own { SHORT_TIMEOUTS } else { SHORT_JVM_TIMEOUTS } {
+    let is_fast = tuning.tolerates_short_timeouts;
+    for (share, settings) in if is_fast { SHORT_TIMEOUTS } else { SHORT_JVM_TIMEOUTS } {
         let is_drawn = draw.rng.random_bool(*share);
         // Incidents wait until a dead broker is fenced.
         if is_drawn || (incidents && settings[0].starts_with("broker.session")) {
             draw.settings(settings);
         }
     }
-    for (flag, setting) in SHORT_SESSIONS.iter().filter(|_| own) {
+    for (flag, setting) in SHORT_SESSIONS.iter().filter(|_| is_fast) {
         draw.flag(flag, setting);
     }
     for (flag, choices, is_known) in [
         ("topic-config", TOPIC_CONFIGS, true),
-        ("topic-config", SMALL_SEGMENT_CONFIGS, own),
+        ("topic-config", SMALL_SEGMENT_CONFIGS, system.supports(Capability::SmallSegments)),
         ("system-config", BROKER_CONFIGS, true),
-        ("system-config", IN_REPO_BROKER_CONFIGS, own),
+        ("system-config", EXTENSION_CONFIGS, false),
         ("consumer-config", CONSUMER_CONFIGS, true),
     ] {
         for choice in choices {
             // Sample unsupported configs too, so that later choices do not depend on the system.
             let before = draw.drawn.len();
             draw.maybe(choice, Some(flag));
-            if !is_known {
+            if !is_known && !tuning.has_extension(choice.0) {
                 draw.drawn.truncate(before);
             }
         }
     }
-    draw.groups(seed, own);
-    draw.restart(seed, own);
+    draw.groups(seed);
+    draw.restart(seed);
     draw.election(seed);
-    draw.comparison(seed, own);
-    draw.timer_configs(seed, own);
+    draw.comparison(seed);
+    draw.timer_configs(seed);
     draw.high_latency(seed, incidents);
     let faults = draw.faults(&environment.faults, if incidents { INCIDENT_FAULTS } else { &[] });
-    draw.fsync(seed, own, incidents, &faults, given);
+    draw.fsync(seed, incidents, &faults, given);
     let mut drawn = draw.drawn;
     if drawn.iter().any(is_large) {
         // Each large record would roll a segment, which makes crash recovery slow.
@@ -221,7 +220,7 @@ pub(crate) fn draw(seed: u64, environment: &Environment, given: &[GivenFlag]) ->
 /// Returns true if the given faults, or else the generated ones, include `fault`.
 fn may_inject(fault: &str, drawn: &[String], given: &[GivenFlag]) -> bool {
     if let Some(script) = given.iter().find(|flag| flag.name == "nemesis-script") {
-        // Steps spell `fsync-off` as `fsync off`, and a script in a file may contain any fault.
+        // Steps spell `power-off` as `power off`, and a script in a file may contain any fault.
         let keyword = fault.split('-').next().unwrap_or(fault);
         return script.values.iter().any(|text| text.starts_with('@') || text.contains(keyword));
     }
@@ -254,6 +253,8 @@ fn is_given(drawn: &GivenFlag, given: &[GivenFlag]) -> bool {
 }
 
 struct Draw {
+    system: SystemKind,
+    tuning: Tuning,
     rng: Stream,
     drawn: Vec<GivenFlag>,
 }
@@ -304,12 +305,13 @@ impl Draw {
 
     /// Samples `--final-restart` and frequent metadata snapshots, to test recovery of state that
     /// exists only in a snapshot.
-    fn restart(&mut self, seed: u64, own: bool) {
+    fn restart(&mut self, seed: u64) {
         let mut rng = stream(seed, "swarm, restart");
-        if rng.random_bool(0.6) && !self.is_rejected_after_restart(own) {
+        if rng.random_bool(0.6) && !self.is_rejected_after_restart() {
             self.flag("final-restart", "true");
         }
-        if let Some(entries) = SNAPSHOTS_AFTER.choose(&mut rng).filter(|_| own)
+        if let Some(entries) = SNAPSHOTS_AFTER.choose(&mut rng)
+            && self.tuning.has_extension(entries)
             && rng.random_bool(0.7)
         {
             self.settings(&[entries]);
@@ -318,8 +320,9 @@ impl Draw {
 
     /// Returns true for Kafka with pipelined producers, which it rejects after a full restart. See
     /// `docs/findings.md`.
-    fn is_rejected_after_restart(&self, own: bool) -> bool {
-        !own && self.drawn.iter().any(|flag| flag.name == "pipelined-producers")
+    fn is_rejected_after_restart(&self) -> bool {
+        !self.tuning.resumes_pipelined_producers
+            && self.drawn.iter().any(|flag| flag.name == "pipelined-producers")
     }
 
     /// Samples `--final-election`, which checks that returning leaders have the complete log.
@@ -330,18 +333,18 @@ impl Draw {
     }
 
     /// Samples `--compare-after-restart`, which reveals state that was never persisted.
-    fn comparison(&mut self, seed: u64, own: bool) {
-        if stream(seed, "swarm, comparison").random_bool(0.5)
-            && !self.is_rejected_after_restart(own)
-        {
+    fn comparison(&mut self, seed: u64) {
+        if stream(seed, "swarm, comparison").random_bool(0.5) && !self.is_rejected_after_restart() {
             self.flag("compare-after-restart", "true");
         }
     }
 
     /// Samples more configs from separate random streams, so that existing seeds keep their other
     /// choices.
-    fn timer_configs(&mut self, seed: u64, own: bool) {
-        if own && stream(seed, "swarm, eligible leader replicas").random_bool(0.5) {
+    fn timer_configs(&mut self, seed: u64) {
+        if self.tuning.has_extension(NO_ELR)
+            && stream(seed, "swarm, eligible leader replicas").random_bool(0.5)
+        {
             self.settings(&[NO_ELR]);
         }
         let mut rng = stream(seed, "swarm, more settings");
@@ -351,7 +354,10 @@ impl Draw {
                 self.flag(flag, &format!("{name}={value}"));
             }
         }
-        if rng.random_bool(0.2) && own && !self.has_setting("segment.bytes") {
+        if rng.random_bool(0.2)
+            && self.system.supports(Capability::SmallSegments)
+            && !self.has_setting("segment.bytes")
+        {
             for setting in PREALLOCATED {
                 self.flag("topic-config", setting);
             }
@@ -360,36 +366,34 @@ impl Draw {
 
     /// Samples static membership and the group protocol. The in-repo broker does not support
     /// KIP-848.
-    fn groups(&mut self, seed: u64, own: bool) {
+    fn groups(&mut self, seed: u64) {
         let mut rng = stream(seed, "swarm, groups");
         if rng.random_bool(0.5) {
             self.flag("static-members", "false");
         }
-        if rng.random_bool(0.3) && !own {
+        if rng.random_bool(0.3) && self.system.supports(Capability::ConsumerGroupProtocol) {
             for (flag, setting) in CONSUMER_PROTOCOL_CONFIGS {
                 self.flag(flag, setting);
             }
         }
     }
 
-    /// Keeps acknowledged writes durable under `fsync-off`, which discards the page cache. Also
+    /// Keeps acknowledged writes durable under `power-off`, which discards the page cache. Also
     /// enables fsync in some other runs.
-    fn fsync(
-        &mut self,
-        seed: u64,
-        own: bool,
-        incidents: bool,
-        faults: &[String],
-        given: &[GivenFlag],
-    ) {
+    fn fsync(&mut self, seed: u64, incidents: bool, faults: &[String], given: &[GivenFlag]) {
         let samples_fsync = self.rng.random_bool(0.15);
         let may_be_lost = may_inject("power-off", faults, given);
         let moves = may_inject("reassign", faults, given);
-        if may_be_lost && own && !incidents && !moves && self.target_single_node(seed, given) {
+        if may_be_lost
+            && self.tuning.tolerates_unsynced_power_off
+            && !incidents
+            && !moves
+            && self.target_single_node(seed, given)
+        {
             return;
         }
         if may_be_lost || samples_fsync {
-            self.flag("system-config", if own { SYNCED } else { SYNCED_BY_KAFKA });
+            self.flag("system-config", self.tuning.fsync_config);
         }
     }
 
@@ -459,6 +463,9 @@ impl Draw {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const SYNCED: &str = "log.durability=fsync";
+    const SYNCED_BY_KAFKA: &str = "log.flush.interval.messages=1";
 
     fn environment() -> Environment {
         Environment {
@@ -551,7 +558,7 @@ mod tests {
                 assert!(all.contains(&format!("{name}={value}")), "{name}={value}");
             }
         }
-        for (name, _) in SMALL_SEGMENT_CONFIGS.iter().chain(IN_REPO_BROKER_CONFIGS) {
+        for (name, _) in SMALL_SEGMENT_CONFIGS.iter().chain(EXTENSION_CONFIGS) {
             assert!(!all.contains(name), "{name}");
         }
     }

@@ -1,0 +1,119 @@
+//! The traits through which the driver plans, installs and configures a system.
+
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::path::Path;
+use std::sync::Arc;
+
+use cluster::docker::{ImageChoice, ImageInfo};
+use cluster::{System, SystemOptions};
+use history::Capability;
+use nemesis::Needs;
+use tokio::runtime::Runtime;
+
+use super::kafka_configs::{self, ConfigError};
+use super::tuning::Tuning;
+use crate::plan::ClusterPlan;
+use crate::process::exit::Failure;
+
+/// A system's properties that are known before it is installed.
+pub(crate) trait Definition: Sync {
+    /// Returns the version that `--system NAME` selects.
+    fn default_version(&self) -> &'static str;
+
+    /// Returns the same list as [`System::capabilities`].
+    fn capabilities(&self) -> &'static [Capability];
+
+    /// Locates the software, and downloads it if necessary. Blocks the thread. Called again inside
+    /// the sandbox, which has no network, so downloads must be cached.
+    fn install(&self, plan: &ClusterPlan) -> Result<Arc<dyn Installation>, Failure>;
+
+    /// Returns the system-specific flags that apply.
+    fn flags(&self) -> &'static [SystemFlag] {
+        &[]
+    }
+
+    fn tuning(&self) -> Tuning {
+        Tuning::CONSERVATIVE
+    }
+
+    /// Validates a topic config override.
+    fn check_topic_config(&self, name: &str, value: &str) -> Result<(), ConfigError> {
+        kafka_configs::check_topic_config(name, value)
+    }
+
+    /// Validates the name of a broker config override.
+    fn check_broker_config(&self, _name: &str) -> Result<(), ConfigError> {
+        Ok(())
+    }
+
+    /// Validates a node's complete config before the node starts.
+    fn check_node_config(&self, _config: BTreeMap<String, String>) -> Result<(), ConfigError> {
+        Ok(())
+    }
+
+    /// Checks this system's own prerequisites for faults that require `needs`. Clock skew depends
+    /// on the system's cooperation, so it is unavailable by default.
+    fn check_prerequisite(&self, needs: Needs) -> Result<(), Failure> {
+        match needs {
+            Needs::Clocks => Err(Failure::unavailable("this system does not support clock skew")),
+            _ => Ok(()),
+        }
+    }
+
+    /// Builds the container image of `version`, from the distribution in `home` if given.
+    fn build_image(
+        &self,
+        _runtime: &Runtime,
+        _version: &str,
+        _home: Option<&Path>,
+    ) -> Result<ImageInfo, Failure> {
+        Err(Failure::usage("this system has no container image to build"))
+    }
+}
+
+/// A system's software, ready to run.
+pub(crate) trait Installation: Debug + Send + Sync {
+    /// Configures the software for one cluster.
+    fn configure(&self, setup: Setup<'_>) -> Result<Box<dyn System>, Failure>;
+
+    /// Returns the image that the Docker backend runs, if there is one.
+    fn image(&self) -> Option<ImageChoice> {
+        None
+    }
+
+    /// Returns the versions of the system and its runtime, by name, to be stored with the run.
+    fn versions(&self) -> BTreeMap<String, String> {
+        BTreeMap::new()
+    }
+}
+
+/// Parameters of [`Installation::configure`].
+pub(crate) struct Setup<'a> {
+    pub(crate) plan: &'a ClusterPlan,
+    pub(crate) options: SystemOptions,
+    /// The directory that holds the node directories.
+    pub(crate) dir: &'a Path,
+    /// Seed for the cluster ID.
+    pub(crate) seed: u64,
+}
+
+/// A command-line option that only some systems accept.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SystemFlag {
+    Version,
+    KafkaHome,
+    KafkaImage,
+    NodeLog,
+}
+
+impl SystemFlag {
+    pub(super) const fn name(self) -> &'static str {
+        match self {
+            Self::Version => "NAME:VERSION",
+            Self::KafkaHome => "--kafka-home",
+            Self::KafkaImage => "--kafka-image",
+            Self::NodeLog => "--node-log",
+        }
+    }
+}

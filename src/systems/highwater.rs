@@ -1,0 +1,131 @@
+//! The in-repo broker, which is part of this executable.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::{fs, io};
+
+use broker::config::Config;
+use broker::topic_settings::{SETTINGS, find};
+use cluster::docker::{Engine, ImageChoice, ImageInfo, build_broker_images};
+use cluster::highwater::{Highwater, Program};
+use cluster::{BackendError, System, no_such};
+use history::Capability;
+use nemesis::Needs;
+use tokio::runtime::Runtime;
+
+use super::definition::{Definition, Installation, Setup, SystemFlag};
+use super::kafka_configs::ConfigError;
+use super::tuning::Tuning;
+use crate::plan::ClusterPlan;
+use crate::plan::system::BackendKind;
+use crate::process::console::print_notice;
+use crate::process::exit::Failure;
+
+pub(super) struct InRepoBroker;
+
+impl Definition for InRepoBroker {
+    fn default_version(&self) -> &'static str {
+        env!("CARGO_PKG_VERSION")
+    }
+
+    fn capabilities(&self) -> &'static [Capability] {
+        Highwater::CAPABILITIES
+    }
+
+    fn install(&self, _plan: &ClusterPlan) -> Result<Arc<dyn Installation>, Failure> {
+        Ok(Arc::new(Executable::current()?))
+    }
+
+    fn flags(&self) -> &'static [SystemFlag] {
+        &[SystemFlag::NodeLog]
+    }
+
+    fn tuning(&self) -> Tuning {
+        Tuning {
+            recovery_limit: "10s",
+            typical_run_ms: 30_000,
+            cpu_percent: 40,
+            tolerates_short_timeouts: true,
+            resumes_pipelined_producers: true,
+            tolerates_unsynced_power_off: true,
+            fsync_config: "log.durability=fsync",
+            extension_configs: &[
+                "eligible.leader.replicas.enable",
+                "leader.elections.per.pass",
+                "metadata.log.entries.between.snapshots",
+            ],
+        }
+    }
+
+    fn check_topic_config(&self, name: &str, value: &str) -> Result<(), ConfigError> {
+        let names = SETTINGS.iter().map(|config| config.name);
+        let config = find(name).ok_or_else(|| no_such("topic config", name, names));
+        config.and_then(|config| config.check(value)).map_err(ConfigError::Rejected)
+    }
+
+    fn check_node_config(&self, config: BTreeMap<String, String>) -> Result<(), ConfigError> {
+        let parsed = Config::from_settings(config);
+        parsed.map(drop).map_err(|error| ConfigError::Rejected(error.to_string()))
+    }
+
+    /// The broker skews its own clock, so no fault needs additional software.
+    fn check_prerequisite(&self, _needs: Needs) -> Result<(), Failure> {
+        Ok(())
+    }
+
+    fn build_image(
+        &self,
+        runtime: &Runtime,
+        _version: &str,
+        _home: Option<&Path>,
+    ) -> Result<ImageInfo, Failure> {
+        let Executable(path) = Executable::current()?;
+        let engine = runtime.block_on(Engine::connect()).map_err(BackendError::from)?;
+        Ok(runtime.block_on(build_broker_images(&engine, &path, &print_notice))?)
+    }
+}
+
+#[derive(Debug)]
+struct Executable(PathBuf);
+
+impl Executable {
+    fn current() -> Result<Self, Failure> {
+        std::env::current_exe().map(Self).map_err(|error| {
+            Failure::internal(format!("cannot locate the current executable: {error}"))
+        })
+    }
+
+    /// Links or copies the executable into `dir`, so that restarted nodes run the same binary even
+    /// after a rebuild.
+    fn pin_in(&self, dir: &Path) -> Result<PathBuf, Failure> {
+        let parent = dir.join("program");
+        let path = parent.join("highwater");
+        fs::create_dir_all(&parent)
+            .and_then(|()| match fs::hard_link(&self.0, &path) {
+                // Hard links fail across file systems and for other users' files.
+                Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
+                    fs::copy(&self.0, &path).map(drop)
+                }
+                _ => Ok(()),
+            })
+            .map_err(|error| Failure::unavailable(format!("{}: {error}", path.display())))?;
+        Ok(path)
+    }
+}
+
+impl Installation for Executable {
+    fn configure(&self, setup: Setup<'_>) -> Result<Box<dyn System>, Failure> {
+        let Setup { plan, options, dir, seed } = setup;
+        let program = match plan.backend {
+            BackendKind::Docker => Program::InImage,
+            BackendKind::Namespaces => Program::OnHost(self.pin_in(dir)?),
+        };
+        let broker = Highwater::new(program, &plan.version, options, seed);
+        Ok(Box::new(broker.logging(plan.node_log.clone())))
+    }
+
+    fn image(&self) -> Option<ImageChoice> {
+        Some(ImageChoice::Highwater(self.0.clone()))
+    }
+}

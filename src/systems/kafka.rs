@@ -1,0 +1,109 @@
+//! Apache Kafka, from the Maven cache, an unpacked distribution or a container image.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+
+use cluster::docker::{Engine, ImageChoice, ImageInfo, build_images};
+use cluster::kafka::{
+    DEFAULT_VERSION, Distribution, DistributionError, Kafka, can_have_clocks, java_for,
+};
+use cluster::{BackendError, System};
+use history::Capability;
+use nemesis::Needs;
+use tokio::runtime::Runtime;
+use tracing::info;
+
+use super::definition::{Definition, Installation, Setup, SystemFlag};
+use super::kafka_configs::{self, ConfigError};
+use crate::plan::ClusterPlan;
+use crate::plan::system::BackendKind;
+use crate::process::console::print_notice;
+use crate::process::exit::Failure;
+
+pub(super) struct ApacheKafka;
+
+impl Definition for ApacheKafka {
+    fn default_version(&self) -> &'static str {
+        DEFAULT_VERSION
+    }
+
+    fn capabilities(&self) -> &'static [Capability] {
+        Kafka::CAPABILITIES
+    }
+
+    fn install(&self, plan: &ClusterPlan) -> Result<Arc<dyn Installation>, Failure> {
+        if plan.backend == BackendKind::Docker {
+            let image = match &plan.kafka_image {
+                Some(image) => ImageChoice::Named(image.clone()),
+                None => ImageChoice::Kafka(plan.version.clone()),
+            };
+            let distribution = Distribution::in_image(&plan.version);
+            return Ok(Arc::new(Installed { distribution, image: Some(image) }));
+        }
+        // Logging is not initialized outside the sandbox.
+        let is_logged = tracing::dispatcher::has_been_set();
+        let mut log = |text: &str| if is_logged { info!("{text}") } else { print_notice(text) };
+        match Distribution::resolve(&plan.version, plan.kafka_home.as_deref(), &mut log) {
+            Ok(distribution) => Ok(Arc::new(Installed { distribution, image: None })),
+            Err(error @ DistributionError::NoRelease { .. }) => {
+                Err(Failure::usage(format!("--system: {error}")))
+            }
+            Err(error) => Err(Failure::unavailable(error.to_string())),
+        }
+    }
+
+    fn flags(&self) -> &'static [SystemFlag] {
+        &[SystemFlag::Version, SystemFlag::KafkaHome, SystemFlag::KafkaImage]
+    }
+
+    fn check_broker_config(&self, name: &str) -> Result<(), ConfigError> {
+        kafka_configs::check_broker_config(name)
+    }
+
+    fn check_prerequisite(&self, needs: Needs) -> Result<(), Failure> {
+        match needs {
+            Needs::Clocks => Ok(can_have_clocks()?),
+            _ => Ok(()),
+        }
+    }
+
+    fn build_image(
+        &self,
+        runtime: &Runtime,
+        version: &str,
+        home: Option<&Path>,
+    ) -> Result<ImageInfo, Failure> {
+        let (libs, version) = Distribution::resolve_libs(version, home, &mut print_notice)
+            .map_err(|error| Failure::unavailable(error.to_string()))?;
+        let engine = runtime.block_on(Engine::connect()).map_err(BackendError::from)?;
+        Ok(runtime.block_on(build_images(&engine, &version, &libs, &print_notice))?)
+    }
+}
+
+#[derive(Debug)]
+struct Installed {
+    distribution: Distribution,
+    image: Option<ImageChoice>,
+}
+
+impl Installation for Installed {
+    fn configure(&self, setup: Setup<'_>) -> Result<Box<dyn System>, Failure> {
+        Ok(Box::new(Kafka::new(self.distribution.clone(), setup.options, setup.seed)?))
+    }
+
+    fn image(&self) -> Option<ImageChoice> {
+        self.image.clone()
+    }
+
+    fn versions(&self) -> BTreeMap<String, String> {
+        let mut versions =
+            BTreeMap::from([("kafka".to_owned(), self.distribution.version.clone())]);
+        if self.image.is_none()
+            && let Ok((path, version)) = java_for()
+        {
+            versions.insert("java".to_owned(), format!("{version} ({})", path.display()));
+        }
+        versions
+    }
+}

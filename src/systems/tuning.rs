@@ -1,0 +1,41 @@
+//! Per-system timings and limits for campaigns and randomized runs. No checker depends on them.
+
+/// The cost of running a system, and the configs that `--swarm` may choose for it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Tuning {
+    /// `--recovery-limit` of a campaign's short runs.
+    pub(crate) recovery_limit: &'static str,
+    /// Expected duration of such a run, until one has been measured.
+    pub(crate) typical_run_ms: u64,
+    /// CPU to reserve for one run, as a percentage of one core.
+    pub(crate) cpu_percent: usize,
+    /// True if nodes never pause long enough to miss a session timeout of one second.
+    pub(crate) tolerates_short_timeouts: bool,
+    /// True if pipelined producers can continue after all nodes restart at once.
+    pub(crate) resumes_pipelined_producers: bool,
+    /// True if a run may power off a single node without enabling fsync.
+    pub(crate) tolerates_unsynced_power_off: bool,
+    /// The broker config that syncs each write before it is acknowledged.
+    pub(crate) fsync_config: &'static str,
+    /// Names of the non-Kafka broker configs that may be randomized.
+    pub(crate) extension_configs: &'static [&'static str],
+}
+
+impl Tuning {
+    /// Values that suit a cluster of three to five JVMs.
+    pub(crate) const CONSERVATIVE: Self = Self {
+        recovery_limit: "60s",
+        typical_run_ms: 75_000,
+        cpu_percent: 400,
+        tolerates_short_timeouts: false,
+        resumes_pipelined_producers: false,
+        tolerates_unsynced_power_off: false,
+        fsync_config: "log.flush.interval.messages=1",
+        extension_configs: &[],
+    };
+
+    /// Returns true if `config`, given as `NAME` or `NAME=VALUE`, is one of the extension configs.
+    pub(crate) fn has_extension(&self, config: &str) -> bool {
+        self.extension_configs.contains(&config.split_once('=').map_or(config, |(name, _)| name))
+    }
+}
