@@ -1,0 +1,333 @@
+//! A connection to one broker process.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::BytesMut;
+use futures_util::future::BoxFuture;
+use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse, RequestHeader};
+use kafka_protocol::protocol::Request;
+use tokio::io::AsyncWriteExt as _;
+use tokio::time::sleep;
+
+use crate::api::{Api, Call, Exchange, Message, RawResponse};
+use crate::error::WireError;
+use crate::timeout::Timeout;
+use crate::versions::{Versions, negotiate};
+use crate::{api, frame, transport};
+
+const MAX_RESPONSE_BYTES: u32 = 64 * 1024 * 1024;
+const CLIENT_ID: &str = "highwater-probe";
+
+/// An encoded request.
+pub(crate) struct Outgoing {
+    version: i16,
+    correlation_id: i32,
+    frame: Vec<u8>,
+}
+
+/// A connection to a broker. It never reconnects, so all requests reach the same process.
+///
+/// Drop it after a connection error, a timeout or a cancelled request.
+#[derive(Debug)]
+pub struct Connection {
+    stream: transport::Stream,
+    address: Arc<str>,
+    /// Correlation ID of the last request.
+    last_request: i32,
+    /// Correlation ID of the last response.
+    last_response: i32,
+    supported: ApiVersionsResponse,
+    pub(crate) older_by: u32,
+}
+
+impl Connection {
+    /// Connects to `host:port` and fetches the broker's supported API versions.
+    pub fn open(address: &str) -> BoxFuture<'_, Result<Self, WireError>> {
+        Self::open_with_receive_buffer(address, None)
+    }
+
+    /// Like [`Self::open`]. A small buffer makes the broker send a large response in parts.
+    pub fn open_with_receive_buffer(
+        address: &str,
+        bytes: Option<u32>,
+    ) -> BoxFuture<'_, Result<Self, WireError>> {
+        Box::pin(async move {
+            let stream = transport::connect(address, bytes).await;
+            let mut connection = Self {
+                stream: stream.map_err(|error| WireError::disconnected(address, &error))?,
+                address: address.into(),
+                last_request: 0,
+                last_response: 0,
+                supported: ApiVersionsResponse::default(),
+                older_by: 0,
+            };
+            // Every broker supports version 0.
+            let request = connection.encode_in(0, &ApiVersionsRequest::default())?;
+            connection.supported = connection.round_trip(request).await?.decode()?;
+            Ok(connection)
+        })
+    }
+
+    /// Returns the broker's `host:port`.
+    pub fn address(&self) -> &str {
+        &self.address
+    }
+
+    /// Emulates an old client by using API versions `older_by` below the newest common one,
+    /// wrapping around within the common range.
+    #[must_use]
+    pub const fn in_older_versions(mut self, older_by: u32) -> Self {
+        self.older_by = older_by;
+        self
+    }
+
+    /// Sends a request in a version from `versions` that the broker supports.
+    pub fn send<'a, R: Api>(
+        &'a mut self,
+        versions: Versions,
+        request: &'a R,
+    ) -> Call<'a, R::Response> {
+        Call { exchange: self.exchange(versions, request), decode: R::decode_response }
+    }
+
+    /// Like [`Self::send`], for a request type that does not implement [`Api`]. Its codec is
+    /// compiled into the calling crate.
+    pub async fn send_generic<R: Request>(
+        &mut self,
+        versions: Versions,
+        request: &R,
+    ) -> Result<R::Response, WireError> {
+        let request = self.encode_any(&versions, request)?;
+        self.round_trip(request).await?.decode()
+    }
+
+    /// Sends all `requests` in one write. Returns the responses received within the wall-clock
+    /// `timeout`, in order, and the error that prevented the rest.
+    pub async fn pipeline<R: Api>(
+        &mut self,
+        versions: Versions,
+        requests: &[R],
+        timeout: Duration,
+    ) -> (Vec<R::Response>, Result<(), WireError>) {
+        let requests = requests.iter().map(|request| self.encode(&versions, request)).collect();
+        self.pipeline_encoded(requests, timeout, R::decode_response).await
+    }
+
+    /// Emulates a slow network by splitting the request at the byte positions `splits` and pausing
+    /// between the fragments.
+    pub async fn send_fragmented<R: Api>(
+        &mut self,
+        versions: Versions,
+        request: &R,
+        splits: &[usize],
+        pause: Duration,
+    ) -> Result<R::Response, WireError> {
+        let request = self.encode(&versions, request)?;
+        R::decode_response(self.fragmented_round_trip(request, splits, pause).await?)
+    }
+
+    /// Sends `ApiVersions` in an unknown version, like a client that is newer than the broker.
+    /// Fails unless the response is in version 0 (KIP-511).
+    pub async fn send_unknown_version(&mut self) -> Result<ApiVersionsResponse, WireError> {
+        /// The API version follows the frame length and the API key.
+        const VERSION_FIELD: Range<usize> = 6..8;
+        const FIRST_FLEXIBLE_VERSION: i16 = 3;
+        const UNKNOWN_VERSION: i16 = 99;
+        let request = ApiVersionsRequest::default()
+            .with_client_software_name(CLIENT_ID.into())
+            .with_client_software_version("1".into());
+        let mut request = self.encode_in(FIRST_FLEXIBLE_VERSION, &request)?;
+        request.frame[VERSION_FIELD].copy_from_slice(&UNKNOWN_VERSION.to_be_bytes());
+        ApiVersionsRequest::decode_response(
+            self.round_trip(Outgoing { version: 0, ..request }).await?,
+        )
+    }
+
+    pub(crate) const fn has_request_in_flight(&self) -> bool {
+        self.last_request != self.last_response
+    }
+
+    /// Returns true unless the broker has closed the connection or sent unrequested data.
+    pub(crate) fn is_healthy(&self) -> bool {
+        transport::is_quiet(&self.stream)
+    }
+
+    pub(crate) fn exchange<'a>(
+        &'a mut self,
+        versions: Versions,
+        request: &'a dyn Message,
+    ) -> Exchange<'a> {
+        Box::pin(async move {
+            let request = self.encode(&versions, request)?;
+            self.round_trip(request).await
+        })
+    }
+
+    fn version(&self, api_key: i16, versions: &Versions) -> Result<i16, WireError> {
+        negotiate(&self.address, &self.supported, api_key, versions, self.older_by)
+    }
+
+    fn encode(
+        &mut self,
+        versions: &Versions,
+        request: &dyn Message,
+    ) -> Result<Outgoing, WireError> {
+        self.encode_in(self.version(request.api_key(), versions)?, request)
+    }
+
+    fn encode_in(&mut self, version: i16, request: &dyn Message) -> Result<Outgoing, WireError> {
+        self.next_request(request.api_key(), version, &|header| request.encode_with(header))
+    }
+
+    pub(crate) fn encode_any<R: Request>(
+        &mut self,
+        versions: &Versions,
+        request: &R,
+    ) -> Result<Outgoing, WireError> {
+        self.next_request(R::KEY, self.version(R::KEY, versions)?, &|header| {
+            api::encode(request, header)
+        })
+    }
+
+    fn next_request(
+        &mut self,
+        api_key: i16,
+        version: i16,
+        encode: &dyn Fn(&RequestHeader) -> anyhow::Result<BytesMut>,
+    ) -> Result<Outgoing, WireError> {
+        self.last_request = self.last_request.wrapping_add(1);
+        let header = RequestHeader::default()
+            .with_request_api_key(api_key)
+            .with_request_api_version(version)
+            .with_correlation_id(self.last_request)
+            .with_client_id(Some(CLIENT_ID.into()));
+        let frame = encode(&header)
+            .and_then(|payload| Ok(frame::encode(&payload)?))
+            .map_err(|error| WireError::malformed(&self.address, &error))?;
+        Ok(Outgoing { version, correlation_id: self.last_request, frame })
+    }
+
+    pub(crate) fn round_trip(&mut self, request: Outgoing) -> Exchange<'_> {
+        self.fragmented_round_trip(request, &[], Duration::ZERO)
+    }
+
+    pub(crate) fn fragmented_round_trip<'a>(
+        &'a mut self,
+        request: Outgoing,
+        splits: &'a [usize],
+        pause: Duration,
+    ) -> Exchange<'a> {
+        Box::pin(async move {
+            let mut start = 0;
+            for &end in splits {
+                if (start..request.frame.len()).contains(&end) {
+                    self.write(&request.frame[start..end]).await?;
+                    start = end;
+                    sleep(pause).await;
+                }
+            }
+            self.write(&request.frame[start..]).await?;
+            self.read_response(&request).await
+        })
+    }
+
+    pub(crate) async fn pipeline_encoded<T>(
+        &mut self,
+        requests: Result<Vec<Outgoing>, WireError>,
+        timeout: Duration,
+        decode: fn(RawResponse) -> Result<T, WireError>,
+    ) -> (Vec<T>, Result<(), WireError>) {
+        let (mut responses, address) = (Vec::new(), Arc::clone(&self.address));
+        let exchange = async {
+            let requests = requests?;
+            let frames: Vec<&[u8]> = requests.iter().map(|request| &request.frame[..]).collect();
+            self.write(&frames.concat()).await?;
+            for request in &requests {
+                responses.push(decode(self.read_response(request).await?)?);
+            }
+            Ok(())
+        };
+        let result = Timeout::wall_clock(timeout).run(&address, exchange).await;
+        (responses, result)
+    }
+
+    async fn write(&mut self, bytes: &[u8]) -> Result<(), WireError> {
+        let result = self.stream.write_all(bytes).await;
+        result.map_err(|error| WireError::disconnected(&self.address, &error))
+    }
+
+    async fn read_response(&mut self, request: &Outgoing) -> Result<RawResponse, WireError> {
+        let address = Arc::clone(&self.address);
+        let payload = frame::read(&mut self.stream, MAX_RESPONSE_BYTES)
+            .await
+            .map_err(|error| WireError::disconnected(&address, &error))?
+            .ok_or_else(|| WireError::disconnected(&address, &"connection closed by the broker"))?;
+        let Some(id) = payload.first_chunk().copied().map(i32::from_be_bytes) else {
+            return Err(WireError::malformed(&address, &"response has no correlation ID"));
+        };
+        if id != request.correlation_id {
+            let reason = format!("expected correlation ID {}, got {id}", request.correlation_id);
+            return Err(WireError::malformed(&address, &reason));
+        }
+        self.last_response = id;
+        Ok(RawResponse { address, version: request.version, payload })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kafka_protocol::messages::InitProducerIdResponse;
+    use tokio::net::{TcpListener, TcpSocket};
+
+    use super::*;
+    use crate::mock::{MockBroker, Reply};
+    use crate::requests::init_producer_id;
+
+    async fn handshake_error(response: &[u8], timeout: Duration) -> WireError {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let serve = async {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            stream.write_all(response).await.unwrap();
+            // Keep the connection open, because EOF would cause a different error.
+            stream
+        };
+        let open = Timeout::wall_clock(timeout).run(&address, Connection::open(&address));
+        tokio::join!(open, serve).0.unwrap_err()
+    }
+
+    #[tokio::test]
+    async fn timeout_malformed_response_and_connection_failure_are_distinct() {
+        let silent = handshake_error(&[], Duration::from_millis(30)).await;
+        assert!(matches!(silent, WireError::Deadline { waited_ms: 30, .. }), "{silent}");
+        let huge = handshake_error(&[0xff; 4], Duration::MAX).await;
+        assert!(matches!(huge, WireError::Broken { .. }), "{huge}");
+        let other = handshake_error(&[0, 0, 0, 4, 0, 0, 0, 9], Duration::MAX).await;
+        assert!(other.to_string().contains("expected correlation ID 1, got 9"), "{other}");
+        for short in [&[0, 0, 0, 4, 0, 0, 0, 1][..], &[0, 0, 0, 1, 0]] {
+            let error = handshake_error(short, Duration::MAX).await;
+            assert!(matches!(error, WireError::Garbled { .. }), "{error}");
+        }
+        let not_listening = TcpSocket::new_v4().unwrap();
+        not_listening.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let refused = Connection::open(&not_listening.local_addr().unwrap().to_string()).await;
+        assert!(matches!(refused, Err(WireError::Broken { .. })), "{refused:?}");
+    }
+
+    #[tokio::test]
+    async fn pipeline_returns_the_responses_before_a_disconnect() {
+        let broker = MockBroker::start(|request| match request.number {
+            epoch @ (1 | 2) => request
+                .reply(&InitProducerIdResponse::default().with_producer_epoch(epoch.try_into()?)),
+            _ => Ok(Reply::Disconnect),
+        });
+        let broker = broker.await.unwrap();
+        let mut connection = Connection::open(broker.address()).await.unwrap();
+        let requests = vec![init_producer_id(); 3];
+        let (responses, result) = connection.pipeline(0..=4, &requests, Duration::MAX).await;
+        assert!(responses.iter().map(|response| response.producer_epoch).eq([1, 2]));
+        assert!(matches!(result, Err(WireError::Broken { .. })), "{result:?}");
+    }
+}

@@ -1,0 +1,40 @@
+//! A typed Kafka protocol client that exposes the responses which client libraries hide.
+//!
+//! Build a request with [`requests`], pick its [`versions`], and send it with one of:
+//!
+//! | type | sends to |
+//! |---|---|
+//! | [`Connection`] | one broker process |
+//! | [`Pool`] | an address, reusing idle connections |
+//! | [`Router`] | a partition's leader, or any broker |
+//! | [`Coordinator`] | a group's coordinator |
+//!
+//! A request that changes state is never resent after a connection error or timeout, so callers
+//! can record every indeterminate outcome.
+
+mod api;
+mod compat;
+mod compression;
+mod connection;
+mod coordinator;
+mod error;
+pub mod frame;
+pub mod mock;
+mod pool;
+pub mod records;
+pub mod requests;
+mod router;
+mod timeout;
+mod transport;
+pub mod versions;
+
+pub use api::{Api, Call, Message, RawResponse};
+pub use connection::Connection;
+pub use coordinator::Coordinator;
+pub use error::{WireError, check_code, error_name};
+pub use pool::{Lease, Pool};
+pub use router::{Router, broker_addresses};
+pub use timeout::Timeout;
+
+/// A topic name and partition index.
+pub type TopicPartition = (String, i32);
