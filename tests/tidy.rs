@@ -17,10 +17,11 @@ const EDGES: &[(&str, &[&str])] = &[
     ("import", &["history"]),
     ("workloads", &["history"]),
     ("client", &["cluster", "history", "workloads"]),
-    ("cluster", &["history"]),
+    ("cluster", &["history", "wire"]),
     ("nemesis", &["cluster", "history"]),
     ("replication", &[]),
     ("seeded-bugs", &[]),
+    ("wire", &[]),
     ("broker", &["replication"]),
     (
         "highwater",

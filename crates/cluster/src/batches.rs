@@ -7,7 +7,7 @@ pub(crate) const LENGTH_END: usize = 12;
 /// Size of the header, from the base offset through the record count.
 pub(crate) const HEADER_BYTES: usize = 61;
 /// The value of the length field in a batch without records.
-const LEAST_LENGTH: usize = HEADER_BYTES - LENGTH_END;
+const MIN_LENGTH: usize = HEADER_BYTES - LENGTH_END;
 const MAGIC: u8 = 2;
 
 /// Parses a 61-byte batch header. Returns the batch's summary and total size in bytes, or `None` if
@@ -19,7 +19,7 @@ pub(crate) fn read_header(bytes: &[u8]) -> Option<(BatchMark, usize)> {
     let first = i64::from_be_bytes(*header.first_chunk()?);
     let length = usize::try_from(number(8)?).ok()?;
     let span = number(23)?.cast_signed();
-    if length < LEAST_LENGTH || header[16] != MAGIC || first < 0 || span < 0 {
+    if length < MIN_LENGTH || header[16] != MAGIC || first < 0 || span < 0 {
         return None;
     }
     let last = first.checked_add(i64::from(span))?;
@@ -71,7 +71,7 @@ pub(crate) mod tests {
     /// Encodes a batch with `body` bytes after its header.
     pub(crate) fn batch(mark: BatchMark, body: usize) -> Vec<u8> {
         let mut bytes = vec![0; HEADER_BYTES + body];
-        let length = u32::try_from(LEAST_LENGTH + body).unwrap();
+        let length = u32::try_from(MIN_LENGTH + body).unwrap();
         bytes[..8].copy_from_slice(&mark.first.to_be_bytes());
         bytes[8..12].copy_from_slice(&length.to_be_bytes());
         bytes[12..16].copy_from_slice(&mark.epoch.to_be_bytes());
@@ -100,10 +100,10 @@ pub(crate) mod tests {
 
     #[test]
     fn invalid_header_is_rejected() {
-        for (spoilt, byte) in [(0, 0xff), (11, 3), (16, 1), (23, 0xff)] {
+        for (position, byte) in [(0, 0xff), (11, 3), (16, 1), (23, 0xff)] {
             let mut bytes = batch(mark(3, 5, 1, 77), 10);
-            bytes[spoilt] = byte;
-            assert_eq!(read_header(&bytes), None, "byte {spoilt}");
+            bytes[position] = byte;
+            assert_eq!(read_header(&bytes), None, "byte {position}");
         }
         assert_eq!(read_header(&[0; HEADER_BYTES]), None);
     }

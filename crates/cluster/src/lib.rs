@@ -9,7 +9,6 @@ mod corruption;
 pub mod deadline;
 mod disk;
 pub mod docker;
-mod error_name;
 mod file_calls;
 pub mod highwater;
 mod impostor;
@@ -48,10 +47,9 @@ pub use impostor::pretend_caught_up;
 pub use node::{Launch, NodeName, NodeSpec, Role};
 pub use not_done::NotDone;
 pub use on_disk::ReplicaLog;
-pub use operations::{
-    DELETE_RECORDS_VERSIONS, Operation, broker_setting, delete_records, elect_preferred_leaders,
-    reassignment, topic_setting,
-};
+pub use operations::{Operation, elect_preferred_leaders};
+#[doc(hidden)]
+pub use probe::compat::crate_root::*;
 pub use proc_stat::start_ticks;
 pub use processors::ProcessorTime;
 pub use shortage::told_by_log;

@@ -125,10 +125,10 @@ async fn refuses_what_cannot_be(nodes: &[NodeSpec]) {
         config: BTreeMap::new(),
     };
     let error = probe::create_topics(nodes, &[topic], PATIENCE).await.expect_err("a bad name");
-    assert!(error.to_string().contains("topic or/ders is refused"), "{error}");
+    assert!(error.to_string().contains("cannot create topic or/ders"), "{error}");
     let unknown = [Key::new("nobody-made-this", 0)];
     let error = probe::await_full_isr(nodes, &unknown, IMPATIENCE).await.expect_err("no such key");
-    assert!(error.contains("n1 does not know nobody-made-this-0"), "{error}");
+    assert!(error.contains("n1 has no metadata for nobody-made-this-0"), "{error}");
     assert!(error.contains("stdout.log"), "it shows the end of a log: {error}");
 }
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use reqwest::{Client, redirect};
 use serde::de::DeserializeOwned;
+use wire::WireError;
 
-use super::ProbeError;
 use crate::highwater::ADMIN_PORT;
 use crate::node::NodeSpec;
 
@@ -29,7 +29,7 @@ pub(crate) async fn admin_page<T: DeserializeOwned>(
     node: &NodeSpec,
     path: &str,
     timeout: Duration,
-) -> Result<T, ProbeError> {
+) -> Result<T, WireError> {
     get_json((node.address, ADMIN_PORT).into(), path, timeout).await
 }
 
@@ -37,7 +37,7 @@ async fn get_json<T: DeserializeOwned>(
     address: SocketAddr,
     path: &str,
     timeout: Duration,
-) -> Result<T, ProbeError> {
+) -> Result<T, WireError> {
     let address = address.to_string();
     let body = async {
         let response = CLIENT.as_ref()?.get(format!("http://{address}{path}")).send().await?;
@@ -45,11 +45,11 @@ async fn get_json<T: DeserializeOwned>(
     };
     match tokio::time::timeout(timeout, body).await {
         Ok(Ok(body)) => serde_json::from_slice(&body)
-            .map_err(|error| ProbeError::Garbled { address, reason: error.to_string() }),
+            .map_err(|error| WireError::Garbled { address, reason: error.to_string() }),
         Ok(Err(error)) => {
-            Err(ProbeError::Broken { address, reason: error.root_cause().to_string() })
+            Err(WireError::Broken { address, reason: error.root_cause().to_string() })
         }
-        Err(_) => Err(ProbeError::Deadline { address, waited_ms: timeout.as_millis() }),
+        Err(_) => Err(WireError::Deadline { address, waited_ms: timeout.as_millis() }),
     }
 }
 
@@ -93,10 +93,10 @@ mod tests {
     async fn error_status_and_invalid_json_are_different_errors() {
         let address = serve("503 Service Unavailable", "7").await;
         let error = get_json::<u32>(address, "/", TIMEOUT).await.unwrap_err();
-        assert!(matches!(&error, ProbeError::Broken { reason, .. } if reason.contains("503")));
+        assert!(matches!(&error, WireError::Broken { reason, .. } if reason.contains("503")));
 
         let address = serve("200 OK", "<html>").await;
         let error = get_json::<u32>(address, "/", TIMEOUT).await.unwrap_err();
-        assert!(matches!(error, ProbeError::Garbled { .. }), "{error}");
+        assert!(matches!(error, WireError::Garbled { .. }), "{error}");
     }
 }

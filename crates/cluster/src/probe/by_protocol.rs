@@ -14,110 +14,109 @@
 //! and the results belong to one epoch. They share a connection, so they reach one process.
 
 use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use history::{Key, ReplicaState};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{FetchRequest, FetchResponse};
+use wire::{Connection, Pool, WireError, requests, versions};
 
-use super::connection::{Dialogue, ProbeError, within};
-use super::fetches::{self, Asked};
+use super::client::{fetched_partitions, observer_address, request_timeout, target};
 use super::leader_epoch_caches::leader_epoch_caches;
-use super::offsets::{self, LogOffset};
-use super::partition_metadata::{self, PartitionMetadata};
+use super::offsets::LogOffset;
+use super::partition_metadata::PartitionMetadata;
 use super::replicas::Replica;
-use crate::node::{NodeName, NodeSpec, OBSERVER_PORT};
-
-/// Version 4 added the current leader epoch.
-const LIST_OFFSETS_VERSIONS: RangeInclusive<i16> = 4..=7;
+use super::{offsets, partition_metadata};
+use crate::node::{NodeName, NodeSpec};
 
 /// Returns the state of the node's replicas of these partitions. Omits replicas that are missing or
 /// have changed leader epoch.
 ///
 /// # Errors
-/// Fails on a malformed response or after `limit`.
+/// Fails on a malformed response or after `timeout`.
 pub async fn replicas_by_protocol(
     node: &NodeSpec,
     keys: &[Key],
-    limit: Duration,
-) -> Result<Vec<Replica>, ProbeError> {
-    within(node.address, OBSERVER_PORT, limit, async {
-        let mut dialogue = Dialogue::open(node.address, OBSERVER_PORT).await?;
-        let mut metadata = partition_metadata::partitions(&mut dialogue, keys).await?;
-        metadata.retain(|_, one| one.view.replicas.contains(&node.name));
-        let before = log_ends(&mut dialogue, &metadata).await?;
+    timeout: Duration,
+) -> Result<Vec<Replica>, WireError> {
+    let address = observer_address(node);
+    let exchange = async {
+        let mut connection = Pool::shared().lease(&address).await?;
+        let mut metadata = partition_metadata::partitions(&mut connection, keys).await?;
+        metadata.retain(|_, entry| entry.view.replicas.contains(&node.name));
+        let before = log_ends(&mut connection, &metadata).await?;
         if before.is_empty() {
             return Ok(Vec::new());
         }
-        let marks = dialogue.ask(fetches::VERSIONS, &fetch(&metadata, &before)).await?;
-        let marks = read_fetch(&marks);
-        let marked =
-            marks.keys().filter_map(|key| Some((key, metadata.get(key)?.view.leader_epoch)));
-        let mut caches = leader_epoch_caches(&mut dialogue, marked).await?;
-        let after = log_ends(&mut dialogue, &metadata).await?;
-        let mut replicas = put_together(node.name, &metadata, &before, &marks, &after);
+        let fetch_offsets = connection.send(versions::FETCH, &fetch(&metadata, &before)).await?;
+        let fetch_offsets = read_fetch(&fetch_offsets);
+        let epochs = fetch_offsets
+            .keys()
+            .filter_map(|key| Some((key, metadata.get(key)?.view.leader_epoch)));
+        let mut caches = leader_epoch_caches(&mut connection, epochs).await?;
+        let after = log_ends(&mut connection, &metadata).await?;
+        let mut replicas = combine(node.name, &metadata, &before, &fetch_offsets, &after);
         for replica in &mut replicas {
             replica.epochs = caches.remove(&Key::from(&*replica.key)).unwrap_or_default();
         }
         Ok(replicas)
-    })
-    .await
+    };
+    request_timeout(timeout).run(&address, exchange).await
 }
 
 /// The offsets in a Fetch response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Marks {
+struct FetchOffsets {
     high_watermark: i64,
     log_start: i64,
 }
 
 async fn log_ends(
-    dialogue: &mut Dialogue,
+    connection: &mut Connection,
     metadata: &BTreeMap<Key, PartitionMetadata>,
-) -> Result<BTreeMap<Key, i64>, ProbeError> {
+) -> Result<BTreeMap<Key, i64>, WireError> {
     if metadata.is_empty() {
         return Ok(BTreeMap::new());
     }
-    let epochs = metadata.iter().map(|(key, one)| (key, one.view.leader_epoch));
+    let epochs = metadata.iter().map(|(key, entry)| (key, entry.view.leader_epoch));
     let request = offsets::request(epochs, LogOffset::End);
-    let answer = dialogue.ask(LIST_OFFSETS_VERSIONS, &request).await?;
-    let ends = offsets::read(&answer).into_iter();
+    let response = connection.send(versions::LIST_OFFSETS, &request).await?;
+    let ends = offsets::read(&response).into_iter();
     Ok(ends.filter_map(|(key, end)| Some((key, end.ok()?))).collect())
 }
 
 /// Builds a fetch at each partition's log end offset, so that no records are returned.
 fn fetch(metadata: &BTreeMap<Key, PartitionMetadata>, ends: &BTreeMap<Key, i64>) -> FetchRequest {
-    let asked = ends.iter().filter_map(|(key, end)| {
+    let positions = ends.iter().filter_map(|(key, end)| {
         let leader_epoch = metadata.get(key)?.view.leader_epoch;
-        Some(Asked { key, leader_epoch, from: *end, last_epoch: fetches::NO_EPOCH })
+        Some(target(key, leader_epoch)?.at(*end))
     });
-    fetches::request(asked, 1, 1)
+    requests::fetch(&positions.collect::<Vec<_>>(), 1)
 }
 
-fn read_fetch(answer: &FetchResponse) -> BTreeMap<Key, Marks> {
-    fetches::by_key(answer)
+fn read_fetch(response: &FetchResponse) -> BTreeMap<Key, FetchOffsets> {
+    fetched_partitions(response)
         .filter(|(_, partition)| ResponseError::try_from_code(partition.error_code).is_none())
         .map(|(key, partition)| {
-            let marks = Marks {
+            let fetch_offsets = FetchOffsets {
                 high_watermark: partition.high_watermark,
                 log_start: partition.log_start_offset,
             };
-            (key, marks)
+            (key, fetch_offsets)
         })
         .collect()
 }
 
 /// Combines the responses. Omits replicas that failed a request or were truncated between requests.
-fn put_together(
+fn combine(
     node: NodeName,
     metadata: &BTreeMap<Key, PartitionMetadata>,
     before: &BTreeMap<Key, i64>,
-    marks: &BTreeMap<Key, Marks>,
+    fetch_offsets: &BTreeMap<Key, FetchOffsets>,
     after: &BTreeMap<Key, i64>,
 ) -> Vec<Replica> {
     let replica = |(key, PartitionMetadata { view, topic_id, elr }): (&Key, &PartitionMetadata)| {
-        let (marks, log_end) = (marks.get(key)?, *after.get(key)?);
+        let (fetch_offsets, log_end) = (fetch_offsets.get(key)?, *after.get(key)?);
         if log_end < *before.get(key)? {
             return None;
         }
@@ -132,9 +131,9 @@ fn put_together(
                 isr: view.isr.iter().map(id).collect(),
                 elr: elr.clone(),
                 min_insync_replicas: None,
-                high_watermark: marks.high_watermark,
+                high_watermark: fetch_offsets.high_watermark,
                 log_end,
-                log_start: marks.log_start,
+                log_start: fetch_offsets.log_start,
             },
             epochs: Vec::new(),
         })
@@ -145,6 +144,9 @@ fn put_together(
 #[cfg(test)]
 mod tests {
     use super::super::view::PartitionView;
+
+    use wire::requests::CONSUMER;
+
     use super::*;
 
     fn metadata(leader: u32) -> BTreeMap<Key, PartitionMetadata> {
@@ -163,19 +165,19 @@ mod tests {
         [(Key::from("t-0"), offset)].into()
     }
 
-    fn marks() -> BTreeMap<Key, Marks> {
-        [(Key::from("t-0"), Marks { high_watermark: 9, log_start: 2 })].into()
+    fn fetch_offsets() -> BTreeMap<Key, FetchOffsets> {
+        [(Key::from("t-0"), FetchOffsets { high_watermark: 9, log_start: 2 })].into()
     }
 
     #[test]
     fn replica_state_combines_metadata_and_offsets() {
-        let replicas = put_together(NodeName::new(2), &metadata(1), &at(9), &marks(), &at(11));
+        let replicas = combine(NodeName::new(2), &metadata(1), &at(9), &fetch_offsets(), &at(11));
         let [replica] = &replicas[..] else { panic!("{replicas:?}") };
         assert_eq!(replica.role, "follower");
         assert_eq!((&replica.state.isr[..], &replica.state.elr), (&[1, 2][..], &Some(vec![3])));
         let state = &replica.state;
         assert_eq!((state.leader_epoch, state.log_start, state.log_end), (7, 2, 11));
-        let led = put_together(NodeName::new(1), &metadata(1), &at(9), &marks(), &at(9));
+        let led = combine(NodeName::new(1), &metadata(1), &at(9), &fetch_offsets(), &at(9));
         assert_eq!(led[0].role, "leader");
     }
 
@@ -183,16 +185,16 @@ mod tests {
     fn truncated_or_failing_replica_is_omitted() {
         let none = BTreeMap::new();
         let me = NodeName::new(1);
-        assert_eq!(put_together(me, &metadata(1), &at(9), &marks(), &at(8)), []);
-        assert_eq!(put_together(me, &metadata(1), &at(9), &BTreeMap::new(), &at(9)), []);
-        assert_eq!(put_together(me, &metadata(1), &at(9), &marks(), &none), []);
+        assert_eq!(combine(me, &metadata(1), &at(9), &fetch_offsets(), &at(8)), []);
+        assert_eq!(combine(me, &metadata(1), &at(9), &BTreeMap::new(), &at(9)), []);
+        assert_eq!(combine(me, &metadata(1), &at(9), &fetch_offsets(), &none), []);
     }
 
     #[test]
     fn fetch_is_fenced_by_leader_epoch() {
         let request = fetch(&metadata(1), &at(9));
-        let asked = &request.topics[0].partitions[0];
-        assert_eq!((asked.current_leader_epoch, asked.fetch_offset), (7, 9));
-        assert_eq!((request.replica_id, request.max_wait_ms), (fetches::CONSUMER, 0));
+        let partition = &request.topics[0].partitions[0];
+        assert_eq!((partition.current_leader_epoch, partition.fetch_offset), (7, 9));
+        assert_eq!((request.replica_id, request.max_wait_ms), (CONSUMER, 0));
     }
 }

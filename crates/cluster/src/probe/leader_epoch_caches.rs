@@ -9,51 +9,52 @@
 //! lower bound.
 
 use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
 
 use history::Key;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::FetchResponse;
+use wire::requests::FetchPosition;
+use wire::versions::Versions;
+use wire::{Connection, WireError, requests};
 
-use super::connection::{Dialogue, ProbeError};
-use super::fetches::{self, Asked};
+use super::client::{fetched_partitions, target};
 use super::replicas::EpochStart;
 
 /// Version 12 added the last fetched epoch. Version 13 replaces topic names with ids.
-const VERSIONS: RangeInclusive<i16> = 12..=12;
+const VERSIONS: Versions = 12..=12;
 /// Maximum requests per probe, to limit the load on the node. Each covers all partitions.
-const MOST_QUESTIONS: usize = 8;
-const FAR_BEYOND: i64 = i64::MAX;
+const MAX_REQUESTS: usize = 8;
+const PAST_LOG_END: i64 = i64::MAX;
 
 /// Returns the leader epoch cache, oldest entry first, for each pair of partition and current
 /// leader epoch. For a long cache only the newest entries are returned, so the first may start
 /// after the log start offset.
 pub(super) async fn leader_epoch_caches(
-    dialogue: &mut Dialogue,
+    connection: &mut Connection,
     keys: impl IntoIterator<Item = (&Key, i32)>,
-) -> Result<BTreeMap<Key, Vec<EpochStart>>, ProbeError> {
+) -> Result<BTreeMap<Key, Vec<EpochStart>>, WireError> {
     let mut walks: BTreeMap<&Key, (i32, Walk)> =
         keys.into_iter().map(|(key, epoch)| (key, (epoch, Walk::from(epoch)))).collect();
-    for _ in 0..MOST_QUESTIONS {
-        let asked: Vec<Asked<'_>> = walks
+    for _ in 0..MAX_REQUESTS {
+        let positions: Vec<_> = walks
             .iter()
             .filter_map(|(key, (leader_epoch, walk))| {
-                let (leader_epoch, last_epoch) = (*leader_epoch, walk.next?);
-                Some(Asked { key, leader_epoch, from: FAR_BEYOND, last_epoch })
+                let target = target(key, *leader_epoch)?;
+                Some(FetchPosition { target, offset: PAST_LOG_END, last_fetched_epoch: walk.next? })
             })
             .collect();
-        if asked.is_empty() {
+        if positions.is_empty() {
             break;
         }
-        let request = fetches::request(asked, 1, 1);
-        let answer = match dialogue.ask(VERSIONS, &request).await {
-            Err(ProbeError::Unsupported { .. }) => return Ok(BTreeMap::new()),
-            answer => answer?,
+        let request = requests::fetch(&positions, 1);
+        let response = match connection.send(VERSIONS, &request).await {
+            Err(WireError::Unsupported { .. }) => return Ok(BTreeMap::new()),
+            response => response?,
         };
-        let mut answers = read(&answer);
+        let mut lookups = read(&response);
         for (key, (_, walk)) in &mut walks {
             if walk.next.is_some() {
-                walk.hear(answers.remove(*key).unwrap_or(Answer::Refused));
+                walk.advance(lookups.remove(*key).unwrap_or(EpochLookup::Failed));
             }
         }
     }
@@ -61,32 +62,32 @@ pub(super) async fn leader_epoch_caches(
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Answer {
+enum EpochLookup {
     /// The largest epoch up to the requested one, and its end offset.
-    Ends {
+    Found {
         epoch: i32,
         end: i64,
         log_start: i64,
     },
     /// The replica has no records of the requested epoch or a later one.
     TooNew,
-    Refused,
+    Failed,
 }
 
-fn read(answer: &FetchResponse) -> BTreeMap<Key, Answer> {
-    fetches::by_key(answer)
+fn read(response: &FetchResponse) -> BTreeMap<Key, EpochLookup> {
+    fetched_partitions(response)
         .map(|(key, partition)| {
             let diverging = &partition.diverging_epoch;
-            let said = match ResponseError::try_from_code(partition.error_code) {
-                None if diverging.epoch >= 0 && diverging.end_offset >= 0 => Answer::Ends {
+            let lookup = match ResponseError::try_from_code(partition.error_code) {
+                None if diverging.epoch >= 0 && diverging.end_offset >= 0 => EpochLookup::Found {
                     epoch: diverging.epoch,
                     end: diverging.end_offset,
                     log_start: partition.log_start_offset,
                 },
-                Some(ResponseError::OffsetOutOfRange) => Answer::TooNew,
-                _ => Answer::Refused,
+                Some(ResponseError::OffsetOutOfRange) => EpochLookup::TooNew,
+                _ => EpochLookup::Failed,
             };
-            (key, said)
+            (key, lookup)
         })
         .collect()
 }
@@ -107,12 +108,14 @@ impl Walk {
         Self { next: (newest >= 0).then_some(newest), oldest: None, starts: Vec::new() }
     }
 
-    fn hear(&mut self, answer: Answer) {
-        let asked = self.next.take();
-        match answer {
-            Answer::Refused => {}
-            Answer::TooNew => self.next = asked.filter(|epoch| *epoch > 0).map(|epoch| epoch - 1),
-            Answer::Ends { epoch, end, log_start } => {
+    fn advance(&mut self, response: EpochLookup) {
+        let requested = self.next.take();
+        match response {
+            EpochLookup::Failed => {}
+            EpochLookup::TooNew => {
+                self.next = requested.filter(|epoch| *epoch > 0).map(|epoch| epoch - 1)
+            }
+            EpochLookup::Found { epoch, end, log_start } => {
                 if let Some((known, known_end)) = self.oldest {
                     // Epoch 0 has no predecessor, so it starts at the log start offset. Requesting
                     // it twice gives a log start offset from after the first response, so records
@@ -143,13 +146,17 @@ mod tests {
     use super::*;
 
     /// Simulates the response of a replica whose log spans `log_start` to `log_end`.
-    fn ask(entries: &[(i32, i64)], (log_start, log_end): (i64, i64), asked: i32) -> Answer {
-        let next = entries.iter().find(|(epoch, _)| *epoch > asked);
-        let own = entries.iter().rev().find(|(epoch, _)| *epoch <= asked);
+    fn respond(
+        entries: &[(i32, i64)],
+        (log_start, log_end): (i64, i64),
+        requested: i32,
+    ) -> EpochLookup {
+        let next = entries.iter().find(|(epoch, _)| *epoch > requested);
+        let own = entries.iter().rev().find(|(epoch, _)| *epoch <= requested);
         match (own, next) {
-            (Some((epoch, _)), None) if *epoch < asked => Answer::TooNew,
-            (own, next) => Answer::Ends {
-                epoch: own.map_or(asked, |(epoch, _)| *epoch),
+            (Some((epoch, _)), None) if *epoch < requested => EpochLookup::TooNew,
+            (own, next) => EpochLookup::Found {
+                epoch: own.map_or(requested, |(epoch, _)| *epoch),
                 end: next.map_or(log_end, |(_, start)| *start),
                 log_start,
             },
@@ -158,17 +165,17 @@ mod tests {
 
     fn walked(entries: &[(i32, i64)], log: (i64, i64), newest: i32) -> (Vec<(i32, i64)>, usize) {
         let mut walk = Walk::from(newest);
-        let mut questions = 0;
-        while let Some(epoch) = walk.next.filter(|_| questions < MOST_QUESTIONS) {
-            questions += 1;
-            walk.hear(ask(entries, log, epoch));
+        let mut request_count = 0;
+        while let Some(epoch) = walk.next.filter(|_| request_count < MAX_REQUESTS) {
+            request_count += 1;
+            walk.advance(respond(entries, log, epoch));
         }
-        (walk.entries().iter().map(|one| (one.epoch, one.start)).collect(), questions)
+        (walk.entries().iter().map(|entry| (entry.epoch, entry.start)).collect(), request_count)
     }
 
     #[test]
     fn short_cache_is_read_completely() {
-        for (entries, log, newest, questions) in [
+        for (entries, log, newest, request_count) in [
             (&[(0, 0)][..], (0, 9), 0, 2),
             (&[(0, 0), (2, 5), (3, 9)], (0, 9), 3, 4),
             // The follower has no records of the newest epoch yet.
@@ -176,7 +183,7 @@ mod tests {
             // The log start offset has advanced.
             (&[(5, 50), (7, 60)], (50, 70), 7, 3),
         ] {
-            assert_eq!(walked(entries, log, newest), (entries.to_vec(), questions));
+            assert_eq!(walked(entries, log, newest), (entries.to_vec(), request_count));
         }
     }
 
@@ -184,23 +191,23 @@ mod tests {
     fn long_cache_yields_only_newest_entries() {
         let entries: Vec<(i32, i64)> =
             (0..20).map(|epoch| (epoch, i64::from(epoch) * 10)).collect();
-        let (told, questions) = walked(&entries, (0, 200), 19);
-        assert_eq!((&told[..], questions), (&entries[13..], MOST_QUESTIONS));
+        let (found, request_count) = walked(&entries, (0, 200), 19);
+        assert_eq!((&found[..], request_count), (&entries[13..], MAX_REQUESTS));
     }
 
     #[test]
     fn records_deleted_during_walk_are_not_attributed_to_an_epoch() {
         let mut walk = Walk::from(1);
-        walk.hear(Answer::Ends { epoch: 1, end: 90, log_start: 0 });
-        walk.hear(Answer::Ends { epoch: 0, end: 50, log_start: 0 });
-        walk.hear(Answer::Ends { epoch: 0, end: 70, log_start: 70 });
+        walk.advance(EpochLookup::Found { epoch: 1, end: 90, log_start: 0 });
+        walk.advance(EpochLookup::Found { epoch: 0, end: 50, log_start: 0 });
+        walk.advance(EpochLookup::Found { epoch: 0, end: 70, log_start: 70 });
         assert_eq!(walk.entries(), [EpochStart { epoch: 1, start: 50 }]);
     }
 
     #[test]
     fn error_response_ends_walk() {
         let mut walk = Walk::from(3);
-        walk.hear(Answer::Refused);
+        walk.advance(EpochLookup::Failed);
         assert_eq!((walk.next, walk.entries()), (None, vec![]));
     }
 }

@@ -2,8 +2,9 @@
 
 mod admin_page;
 mod by_protocol;
-mod connection;
-pub mod fetches;
+pub(crate) mod client;
+pub(crate) mod compat;
+mod configs;
 mod leader_epoch_caches;
 mod log_bounds;
 mod offsets;
@@ -14,13 +15,16 @@ mod raw_consumer;
 mod ready;
 mod recovery;
 mod replicas;
-mod settings;
+pub(crate) mod retries;
 mod topics;
 mod view;
 
 pub(crate) use admin_page::admin_page;
 pub use by_protocol::replicas_by_protocol;
-pub use connection::{Dialogue, ProbeError, ask};
+pub use client::send_once;
+#[doc(hidden)]
+pub use compat::*;
+pub use configs::{EffectiveConfig, effective_configs};
 pub use log_bounds::log_bounds;
 pub use offsets::{LogOffset, Offsets, offsets};
 pub use quorum::{QuorumView, quorum_view};
@@ -29,9 +33,8 @@ pub(crate) use ready::log_tail;
 pub use ready::{await_brokers, await_full_isr, await_open_replicas};
 pub use recovery::{RecoveryReport, RecoveryWait, StuckHw, await_recovery, watch_recovery};
 pub use replicas::{EpochStart, Replica, replicas};
-pub use settings::{Setting, effective_settings};
 pub use topics::{TopicSpec, create_topics, delete_topic};
 pub use view::{
-    BrokerAnswer, METADATA_VERSIONS, PartitionView, View, cluster_view, glance, metadata_request,
-    quick_view, topic_name,
+    BrokerMetadata, PartitionView, View, cluster_view, metadata_request, partition_view, quick_view,
 };
+pub use wire::WireError as ProbeError;

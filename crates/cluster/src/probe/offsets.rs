@@ -1,21 +1,20 @@
 //! Reads log end offsets and high watermarks with `ListOffsets`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::RangeInclusive;
 
 use futures_util::future::join_all;
 use history::Key;
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{BrokerId, ListOffsetsRequest, ListOffsetsResponse};
+use wire::requests::{LATEST, NO_EPOCH};
+use wire::versions::Versions;
+use wire::{WireError, requests};
 
-use super::connection::{ProbeError, ask};
-use super::fetches::ANY_EPOCH;
-use super::view::{ANSWER_DEADLINE, View, topic_name};
-use crate::node::{NodeName, NodeSpec, OBSERVER_PORT};
+use super::client::{send, target};
+use super::view::{REQUEST_TIMEOUT, View};
+use crate::node::{NodeName, NodeSpec};
 
-const VERSIONS: RangeInclusive<i16> = 1..=7;
-const LATEST: i64 = -1;
+const VERSIONS: Versions = 1..=7;
 
 /// The offset to query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,9 +52,9 @@ pub type Offsets = BTreeMap<Key, Result<i64, String>>;
 pub async fn offsets<'a>(
     node: &NodeSpec,
     keys: impl IntoIterator<Item = &'a Key>,
-    asked: LogOffset,
-) -> Result<Offsets, ProbeError> {
-    offsets_in_epochs(node, keys.into_iter().map(|key| (key, ANY_EPOCH)).collect(), asked).await
+    offset: LogOffset,
+) -> Result<Offsets, WireError> {
+    offsets_in_epochs(node, keys.into_iter().map(|key| (key, NO_EPOCH)).collect(), offset).await
 }
 
 /// Like [`offsets`], with each partition's request fenced by a leader epoch.
@@ -63,13 +62,13 @@ pub(super) async fn offsets_in_epochs(
     node: &NodeSpec,
     partitions: Vec<(&Key, i32)>,
     offset: LogOffset,
-) -> Result<Offsets, ProbeError> {
+) -> Result<Offsets, WireError> {
     let request = request(partitions, offset);
     if request.topics.is_empty() {
         return Ok(Offsets::new());
     }
-    let answer = ask(node.address, OBSERVER_PORT, VERSIONS, &request, ANSWER_DEADLINE).await?;
-    Ok(read(&answer))
+    let response = send(node, VERSIONS, &request, REQUEST_TIMEOUT).await?;
+    Ok(read(&response))
 }
 
 /// A partition's log end offset and high watermark, as reported by its leader.
@@ -83,13 +82,13 @@ pub(super) struct LeaderEnds {
 /// leader does not respond.
 pub(super) async fn leader_ends(nodes: &[NodeSpec], view: &View) -> BTreeMap<Key, LeaderEnds> {
     let mut led: BTreeMap<NodeName, BTreeSet<&Key>> = BTreeMap::new();
-    for (key, seen) in &view.keys {
-        if let Some(leader) = seen.leader {
+    for (key, partition) in &view.keys {
+        if let Some(leader) = partition.leader {
             led.entry(leader).or_default().insert(key);
         }
     }
-    let asked = nodes.iter().filter_map(|node| Some((node, led.get(&node.name)?)));
-    let answers = join_all(asked.map(|(node, keys)| async {
+    let leaders = nodes.iter().filter_map(|node| Some((node, led.get(&node.name)?)));
+    let responses = join_all(leaders.map(|(node, keys)| async {
         tokio::join!(
             offsets(node, keys.iter().copied(), LogOffset::End),
             offsets(node, keys.iter().copied(), LogOffset::HighWatermark),
@@ -97,7 +96,7 @@ pub(super) async fn leader_ends(nodes: &[NodeSpec], view: &View) -> BTreeMap<Key
     }))
     .await;
     let mut ends: BTreeMap<Key, LeaderEnds> = BTreeMap::new();
-    for (logs, watermarks) in answers {
+    for (logs, watermarks) in responses {
         for (key, offset) in logs.into_iter().flatten() {
             ends.entry(key).or_default().log_end = offset.ok();
         }
@@ -111,26 +110,14 @@ pub(super) async fn leader_ends(nodes: &[NodeSpec], view: &View) -> BTreeMap<Key
 /// Builds a `ListOffsets` request from pairs of partition and current leader epoch.
 pub(super) fn request<'a>(
     keys: impl IntoIterator<Item = (&'a Key, i32)>,
-    asked: LogOffset,
+    offset: LogOffset,
 ) -> ListOffsetsRequest {
-    let mut topics: BTreeMap<&str, Vec<ListOffsetsPartition>> = BTreeMap::new();
-    for (key, leader_epoch) in keys {
-        let Some((topic, partition)) = key.split() else { continue };
-        topics.entry(topic).or_default().push(
-            ListOffsetsPartition::default()
-                .with_partition_index(partition)
-                .with_current_leader_epoch(leader_epoch)
-                .with_timestamp(asked.timestamp()),
-        );
-    }
-    let topics = topics.into_iter().map(|(name, partitions)| {
-        ListOffsetsTopic::default().with_name(topic_name(name)).with_partitions(partitions)
-    });
-    ListOffsetsRequest::default().with_replica_id(asked.replica_id()).with_topics(topics.collect())
+    let targets: Vec<_> = keys.into_iter().filter_map(|(key, epoch)| target(key, epoch)).collect();
+    requests::list_offsets(&targets, offset.timestamp()).with_replica_id(offset.replica_id())
 }
 
-pub(super) fn read(answer: &ListOffsetsResponse) -> Offsets {
-    let topics = answer.topics.iter();
+pub(super) fn read(response: &ListOffsetsResponse) -> Offsets {
+    let topics = response.topics.iter();
     topics
         .flat_map(|topic| topic.partitions.iter().map(|partition| (&topic.name, partition)))
         .map(|(topic, partition)| {
@@ -149,19 +136,21 @@ mod tests {
         ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
     };
 
+    use wire::requests::topic_name;
+
     use super::*;
 
     #[test]
     fn request_groups_partitions_by_topic() {
         let keys = ["a-0", "b-0", "a-1", "nonsense"].map(Key::from);
-        let request = request(keys.iter().map(|key| (key, ANY_EPOCH)), LogOffset::End);
+        let request = request(keys.iter().map(|key| (key, NO_EPOCH)), LogOffset::End);
         assert_eq!(request.replica_id, BrokerId(-2));
-        let asked: Vec<_> = request
+        let topics: Vec<_> = request
             .topics
             .iter()
             .map(|topic| (topic.name.0.as_str(), topic.partitions.len()))
             .collect();
-        assert_eq!(asked, [("a", 2), ("b", 1)]);
+        assert_eq!(topics, [("a", 2), ("b", 1)]);
     }
 
     #[test]

@@ -1,22 +1,23 @@
 //! Reads the metadata quorum's leader and replication progress with `DescribeQuorum`.
 
 use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::describe_quorum_response::{
-    PartitionData as PartitionAnswer, ReplicaState,
+    PartitionData as PartitionResponse, ReplicaState,
 };
 use kafka_protocol::messages::{DescribeQuorumRequest, DescribeQuorumResponse};
 use serde::Serialize;
+use wire::requests::topic_name;
+use wire::versions::Versions;
 
-use super::connection::ask;
-use super::view::{ANSWER_DEADLINE, name_of, topic_name};
+use super::client::send_to_port;
+use super::view::{REQUEST_TIMEOUT, name_of};
 use crate::node::{CONTROLLER_PORT, NodeName, NodeSpec};
 
-const VERSIONS: RangeInclusive<i16> = 0..=2;
+const VERSIONS: Versions = 0..=2;
 const METADATA_TOPIC: &str = "__cluster_metadata";
 
 /// The metadata quorum as its leader sees it.
@@ -37,35 +38,35 @@ pub struct QuorumView {
 /// Queries all controllers concurrently and returns the view of the leader with the highest epoch.
 /// Returns `None` if no leader responds.
 pub async fn quorum_view(nodes: &[NodeSpec]) -> Option<QuorumView> {
-    quorum_within(nodes, ANSWER_DEADLINE).await
+    quorum_within(nodes, REQUEST_TIMEOUT).await
 }
 
 /// Like [`quorum_view`], with a custom timeout.
-pub(super) async fn quorum_within(nodes: &[NodeSpec], deadline: Duration) -> Option<QuorumView> {
+pub(super) async fn quorum_within(nodes: &[NodeSpec], timeout: Duration) -> Option<QuorumView> {
     let partition = PartitionData::default().with_partition_index(0);
     let topic = TopicData::default()
         .with_topic_name(topic_name(METADATA_TOPIC))
         .with_partitions(vec![partition]);
     let request = &DescribeQuorumRequest::default().with_topics(vec![topic]);
     let controllers = nodes.iter().filter(|node| node.role.is_controller());
-    let answers = join_all(
-        controllers.map(|node| ask(node.address, CONTROLLER_PORT, VERSIONS, request, deadline)),
+    let responses = join_all(
+        controllers.map(|node| send_to_port(node, CONTROLLER_PORT, VERSIONS, request, timeout)),
     )
     .await;
-    newest(answers.into_iter().flatten())
+    newest(responses.into_iter().flatten())
 }
 
-fn newest(answers: impl Iterator<Item = DescribeQuorumResponse>) -> Option<QuorumView> {
-    answers
-        .filter(|answer| answer.error_code == 0)
-        .flat_map(|answer| answer.topics)
+fn newest(responses: impl Iterator<Item = DescribeQuorumResponse>) -> Option<QuorumView> {
+    responses
+        .filter(|response| response.error_code == 0)
+        .flat_map(|response| response.topics)
         .flat_map(|topic| topic.partitions)
         .filter(|partition| partition.error_code == 0)
         .map(|partition| read(&partition))
         .max_by_key(|view| view.epoch)
 }
 
-fn read(partition: &PartitionAnswer) -> QuorumView {
+fn read(partition: &PartitionResponse) -> QuorumView {
     let ends = |replicas: &[ReplicaState]| {
         replicas
             .iter()
@@ -84,30 +85,30 @@ fn read(partition: &PartitionAnswer) -> QuorumView {
 #[cfg(test)]
 mod tests {
     use kafka_protocol::messages::BrokerId;
-    use kafka_protocol::messages::describe_quorum_response::TopicData as TopicAnswer;
+    use kafka_protocol::messages::describe_quorum_response::TopicData as TopicResponse;
 
     use super::*;
 
-    fn answer(leader: i32, epoch: i32, error_code: i16) -> DescribeQuorumResponse {
+    fn response(leader: i32, epoch: i32, error_code: i16) -> DescribeQuorumResponse {
         let voter =
             |id| ReplicaState::default().with_replica_id(BrokerId(id)).with_log_end_offset(40);
-        let partition = PartitionAnswer::default()
+        let partition = PartitionResponse::default()
             .with_error_code(error_code)
             .with_leader_id(BrokerId(leader))
             .with_leader_epoch(epoch)
             .with_high_watermark(39)
             .with_current_voters(vec![voter(1), voter(2)]);
-        let topic = TopicAnswer::default().with_partitions(vec![partition]);
+        let topic = TopicResponse::default().with_partitions(vec![partition]);
         DescribeQuorumResponse::default().with_topics(vec![topic])
     }
 
     #[test]
     fn highest_epoch_wins_and_error_responses_are_ignored() {
         let not_leader = 6;
-        let answers = [answer(1, 3, 0), answer(2, 4, 0), answer(3, 9, not_leader)];
-        let view = newest(answers.into_iter()).unwrap();
+        let responses = [response(1, 3, 0), response(2, 4, 0), response(3, 9, not_leader)];
+        let view = newest(responses.into_iter()).unwrap();
         assert_eq!((view.leader, view.epoch, view.high_watermark), (Some(NodeName::new(2)), 4, 39));
         assert_eq!(view.voters, [(NodeName::new(1), 40), (NodeName::new(2), 40)].into());
-        assert_eq!(newest([answer(3, 9, not_leader)].into_iter()), None);
+        assert_eq!(newest([response(3, 9, not_leader)].into_iter()), None);
     }
 }

@@ -16,21 +16,23 @@ use std::time::Duration;
 use history::{Edges, FetchValue, Key, SERVED};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::FetchResponse;
+use wire::requests::FetchPosition;
+use wire::{Connection, Pool, WireError, error_name, requests, versions};
 
-use super::connection::{Dialogue, ProbeError, within};
-use super::fetches::{self, Asked, by_key};
-use super::view::{METADATA_VERSIONS, metadata_request, read_metadata};
+use super::client::{fetched_partitions, observer_address, request_timeout, target};
+use super::offsets;
+use super::offsets::LogOffset;
+use super::view::{metadata_request, read_metadata};
 use crate::batches::read_batches;
-use crate::error_name::error_name;
-use crate::node::{NodeSpec, OBSERVER_PORT};
+use crate::node::NodeSpec;
 
 /// Fetch size per partition: enough to reach the high watermark while adding little load.
-const MOST_BYTES: i32 = 16 * 1024;
+const MAX_BYTES: i32 = 16 * 1024;
 /// Maximum lag in offsets. Beyond it, the consumer skips to the high watermark, which is the
 /// boundary under test.
-const MOST_BEHIND: i64 = 200;
+const MAX_LAG: i64 = 200;
 /// An offset distance by which no log can grow between two requests.
-const FAR: i64 = 1 << 40;
+const FAR_OFFSET: i64 = 1 << 40;
 const FAR_EPOCH: i32 = 1_000_000;
 
 /// A consumer that follows the high watermarks of the partitions that one node leads.
@@ -45,114 +47,156 @@ impl RawConsumer {
     /// an error, as after a change of leader or epoch.
     ///
     /// # Errors
-    /// Fails on a malformed response or after `limit`.
+    /// Fails on a malformed response or after `timeout`.
     pub async fn fetch(
         &mut self,
         node: &NodeSpec,
         keys: &[Key],
-        limit: Duration,
-    ) -> Result<Vec<FetchValue>, ProbeError> {
-        let fetched = within(node.address, OBSERVER_PORT, limit, self.exchange(node, keys)).await?;
-        for one in &fetched {
-            let next = one.batches.last().map_or(one.from, |batch| batch.last + 1);
-            let behind = one.high_watermark - next > MOST_BEHIND;
-            let next = if behind { one.high_watermark } else { next };
-            self.positions.insert(Key::from(one.key.as_str()), next.max(one.log_start));
-        }
-        Ok(fetched)
+        timeout: Duration,
+    ) -> Result<Vec<FetchValue>, WireError> {
+        let address = observer_address(node);
+        let exchange =
+            async { self.poll(&mut *Pool::shared().lease(&address).await?, node, keys).await };
+        request_timeout(timeout).run(&address, exchange).await
     }
 
-    async fn exchange(&self, node: &NodeSpec, keys: &[Key]) -> Result<Vec<FetchValue>, ProbeError> {
-        let mut dialogue = Dialogue::open(node.address, OBSERVER_PORT).await?;
-        let seen = dialogue.ask(METADATA_VERSIONS, &metadata_request(keys)).await?;
-        let views = read_metadata(&seen).keys;
-        let led = views.iter().filter(|(_, view)| view.leader == Some(node.name));
-        let mut asked: Vec<Asked<'_>> = led
-            .map(|(key, view)| Asked {
-                key,
-                leader_epoch: view.leader_epoch,
-                from: self.positions.get(key).copied().unwrap_or(0),
-                last_epoch: fetches::NO_EPOCH,
-            })
+    async fn poll(
+        &mut self,
+        connection: &mut Connection,
+        node: &NodeSpec,
+        keys: &[Key],
+    ) -> Result<Vec<FetchValue>, WireError> {
+        let metadata = connection.send(versions::METADATA, &metadata_request(keys)).await?;
+        let epochs: BTreeMap<Key, i32> = read_metadata(&metadata)
+            .keys
+            .into_iter()
+            .filter(|(_, view)| view.leader == Some(node.name))
+            .map(|(key, view)| (key, view.leader_epoch))
             .collect();
-        if asked.is_empty() {
-            return Ok(Vec::new());
+        let mut response = send_fetch(connection, &self.positions_of(&epochs), MAX_BYTES).await?;
+        if self.reset_out_of_range(connection, &response, &epochs).await? {
+            // Retention could pass the new position before the next poll.
+            response = send_fetch(connection, &self.positions_of(&epochs), MAX_BYTES).await?;
         }
-        let mut served = served(&ask(&mut dialogue, &asked, MOST_BYTES).await?, node, &asked);
-        asked.retain(|one| served.contains_key(one.key));
-        if asked.is_empty() {
-            return Ok(Vec::new());
-        }
-        // The node served this epoch, so its epoch is at least this high from now on.
-        let at = |epoch: i32, further: i64| {
-            let shifted = asked.iter().filter(move |one| one.leader_epoch + epoch >= 0);
-            shifted.map(move |one| Asked {
-                leader_epoch: one.leader_epoch + epoch,
-                from: one.from + further,
-                ..*one
-            })
-        };
-        let older: Vec<Asked<'_>> = at(-1, 0).collect();
-        let newer: Vec<Asked<'_>> = at(FAR_EPOCH, 0).collect();
-        let beyond: Vec<Asked<'_>> = at(0, FAR).collect();
-        for (edge, asked) in [(Edge::Older, older), (Edge::Newer, newer), (Edge::Beyond, beyond)] {
-            if asked.is_empty() {
-                continue;
-            }
-            for (key, data) in by_key(&ask(&mut dialogue, &asked, 1).await?) {
+        let mut positions = self.positions_of(&epochs);
+        let mut served = served(&response, node, &positions);
+        positions.retain(|key, _| served.contains_key(*key));
+        // The node served these epochs, so its epochs are at least this high from now on.
+        for invalid in
+            [InvalidFetch::StaleEpoch, InvalidFetch::FutureEpoch, InvalidFetch::PastLogEnd]
+        {
+            let response = send_fetch(connection, &invalid.positions(&positions), 1).await?;
+            for (key, data) in fetched_partitions(&response) {
                 if let Some(fetched) = served.get_mut(&key) {
-                    *edge.of(&mut fetched.edges) = Some(answer_name(data.error_code));
+                    *invalid.result_field(&mut fetched.edges) = Some(code_name(data.error_code));
                 }
             }
         }
+        for (key, fetched) in &served {
+            let next = fetched.batches.last().map_or(fetched.from, |batch| batch.last + 1);
+            let is_lagging = fetched.high_watermark - next > MAX_LAG;
+            let next = if is_lagging { fetched.high_watermark } else { next };
+            self.positions.insert(key.clone(), next.max(fetched.log_start));
+        }
         Ok(served.into_values().collect())
+    }
+
+    fn positions_of<'a>(&self, epochs: &'a BTreeMap<Key, i32>) -> Positions<'a> {
+        let positions = epochs.iter().filter_map(|(key, epoch)| {
+            let offset = self.positions.get(key).copied().unwrap_or(0);
+            Some((key, target(key, *epoch)?.at(offset)))
+        });
+        positions.collect()
+    }
+
+    /// Moves each partition that returned `OFFSET_OUT_OF_RANGE` to its high watermark. Retention,
+    /// `DeleteRecords`, truncation and topic recreation all cause that error, and the response
+    /// need not contain valid offsets. Returns true if any partition was out of range.
+    async fn reset_out_of_range(
+        &mut self,
+        connection: &mut Connection,
+        response: &FetchResponse,
+        epochs: &BTreeMap<Key, i32>,
+    ) -> Result<bool, WireError> {
+        let out_of_range: Vec<_> = fetched_partitions(response)
+            .filter(|(_, data)| data.error_code == ResponseError::OffsetOutOfRange.code())
+            .filter_map(|(key, _)| epochs.get_key_value(&key))
+            .map(|(key, epoch)| (key, *epoch))
+            .collect();
+        if out_of_range.is_empty() {
+            return Ok(false);
+        }
+        let request = offsets::request(out_of_range, LogOffset::HighWatermark);
+        let latest = offsets::read(&connection.send(versions::LIST_OFFSETS, &request).await?);
+        self.positions
+            .extend(latest.into_iter().filter_map(|(key, offset)| Some((key, offset.ok()?))));
+        Ok(true)
     }
 }
 
+type Positions<'a> = BTreeMap<&'a Key, FetchPosition<'a>>;
+
+/// A Fetch that a leader must reject.
 #[derive(Clone, Copy)]
-enum Edge {
-    Older,
-    Newer,
-    Beyond,
+enum InvalidFetch {
+    StaleEpoch,
+    FutureEpoch,
+    PastLogEnd,
 }
 
-impl Edge {
-    const fn of(self, edges: &mut Edges) -> &mut Option<String> {
+impl InvalidFetch {
+    fn positions<'a>(self, valid: &Positions<'a>) -> Positions<'a> {
+        let mut positions = valid.clone();
+        positions.retain(|_, position| {
+            match self {
+                Self::StaleEpoch => position.target.leader_epoch -= 1,
+                Self::FutureEpoch => position.target.leader_epoch += FAR_EPOCH,
+                Self::PastLogEnd => position.offset += FAR_OFFSET,
+            }
+            position.target.leader_epoch >= 0
+        });
+        positions
+    }
+
+    const fn result_field(self, edges: &mut Edges) -> &mut Option<String> {
         match self {
-            Self::Older => &mut edges.older_epoch,
-            Self::Newer => &mut edges.newer_epoch,
-            Self::Beyond => &mut edges.beyond_end,
+            Self::StaleEpoch => &mut edges.older_epoch,
+            Self::FutureEpoch => &mut edges.newer_epoch,
+            Self::PastLogEnd => &mut edges.beyond_end,
         }
     }
 }
 
-async fn ask(
-    dialogue: &mut Dialogue,
-    asked: &[Asked<'_>],
-    most_bytes: i32,
-) -> Result<FetchResponse, ProbeError> {
-    let in_all = most_bytes.saturating_mul(i32::try_from(asked.len()).unwrap_or(1));
-    dialogue
-        .ask(fetches::VERSIONS, &fetches::request(asked.iter().copied(), most_bytes, in_all))
-        .await
+async fn send_fetch(
+    connection: &mut Connection,
+    positions: &Positions<'_>,
+    partition_max_bytes: i32,
+) -> Result<FetchResponse, WireError> {
+    if positions.is_empty() {
+        return Ok(FetchResponse::default());
+    }
+    let positions: Vec<_> = positions.values().copied().collect();
+    let max_bytes = partition_max_bytes.saturating_mul(i32::try_from(positions.len()).unwrap_or(1));
+    let request = requests::fetch(&positions, partition_max_bytes).with_max_bytes(max_bytes);
+    connection.send(versions::FETCH, &request).await
 }
 
 /// Converts the partitions without an error. The caller that records them sets the request time.
 fn served(
-    answer: &FetchResponse,
+    response: &FetchResponse,
     node: &NodeSpec,
-    asked: &[Asked<'_>],
+    positions: &Positions<'_>,
 ) -> BTreeMap<Key, FetchValue> {
-    by_key(answer)
+    fetched_partitions(response)
         .filter(|(_, data)| data.error_code == 0)
         .filter_map(|(key, data)| {
-            let asked = asked.iter().find(|one| *one.key == key)?;
+            let position = positions.get(&key)?;
             let fetched = FetchValue {
                 node: node.name.to_string(),
                 key: key.to_string(),
                 asked_ns: 0,
-                leader_epoch: asked.leader_epoch,
-                from: asked.from,
+                leader_epoch: position.target.leader_epoch,
+                from: position.offset,
                 high_watermark: data.high_watermark,
                 last_stable: data.last_stable_offset,
                 log_start: data.log_start_offset,
@@ -165,7 +209,7 @@ fn served(
 }
 
 /// Returns the name of an error code, or `NONE` for success.
-fn answer_name(code: i16) -> String {
+fn code_name(code: i16) -> String {
     ResponseError::try_from_code(code).map_or_else(|| SERVED.to_owned(), error_name)
 }
 
@@ -174,25 +218,84 @@ mod tests {
     use std::path::Path;
 
     use kafka_protocol::messages::fetch_response::{FetchableTopicResponse, PartitionData};
+    use kafka_protocol::messages::list_offsets_response::{
+        ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
+    };
+    use kafka_protocol::messages::metadata_response::{
+        MetadataResponsePartition, MetadataResponseTopic,
+    };
+    use kafka_protocol::messages::{ApiKey, FetchRequest, ListOffsetsResponse, MetadataResponse};
+    use wire::mock::{MockBroker, Received, Reply};
+    use wire::requests::topic_name;
 
     use super::*;
     use crate::batches::tests::{batch, mark};
-    use crate::probe::view::topic_name;
+
+    /// Responds as n2, which leads `t-0` with offsets 50 to 60 and returns `error` for others.
+    fn respond(request: &Received, error: ResponseError) -> anyhow::Result<Reply> {
+        let name = topic_name("t");
+        match request.api {
+            ApiKey::Metadata => {
+                let partition = MetadataResponsePartition::default()
+                    .with_leader_id(2.into())
+                    .with_leader_epoch(3);
+                let topic = MetadataResponseTopic::default()
+                    .with_name(Some(name))
+                    .with_partitions(vec![partition]);
+                request.reply(&MetadataResponse::default().with_topics(vec![topic]))
+            }
+            ApiKey::ListOffsets => {
+                let partition = ListOffsetsPartitionResponse::default().with_offset(60);
+                let topic = ListOffsetsTopicResponse::default()
+                    .with_name(name)
+                    .with_partitions(vec![partition]);
+                request.reply(&ListOffsetsResponse::default().with_topics(vec![topic]))
+            }
+            _ => {
+                let data =
+                    match request.decode::<FetchRequest>()?.topics[0].partitions[0].fetch_offset {
+                        50..=60 => PartitionData::default().with_high_watermark(60),
+                        _ => PartitionData::default()
+                            .with_high_watermark(-1)
+                            .with_error_code(error.code()),
+                    };
+                let topic =
+                    FetchableTopicResponse::default().with_topic(name).with_partitions(vec![data]);
+                request.reply(&FetchResponse::default().with_responses(vec![topic]))
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn position_is_reset_only_after_offset_out_of_range() {
+        let (node, keys) = (NodeSpec::sample(2, Path::new("/n2")), [Key::from("t-0")]);
+        for (position, error, expected) in [
+            (0, ResponseError::OffsetOutOfRange, Some(60)),
+            (99, ResponseError::OffsetOutOfRange, Some(60)),
+            (55, ResponseError::OffsetOutOfRange, Some(55)),
+            (99, ResponseError::OffsetNotAvailable, None),
+        ] {
+            let broker = MockBroker::start(move |request| respond(request, error)).await.unwrap();
+            let mut connection = Connection::open(broker.address()).await.unwrap();
+            let mut consumer = RawConsumer { positions: [(keys[0].clone(), position)].into() };
+            let fetched = consumer.poll(&mut connection, &node, &keys).await.unwrap();
+            assert_eq!(fetched.first().map(|fetch| fetch.from), expected, "{position}, {error}");
+        }
+    }
 
     #[test]
     fn error_codes_map_to_kafka_names() {
-        assert_eq!(answer_name(0), "NONE");
-        assert_eq!(answer_name(1), "OFFSET_OUT_OF_RANGE");
-        assert_eq!(answer_name(74), "FENCED_LEADER_EPOCH");
-        assert_eq!(answer_name(75), "UNKNOWN_LEADER_EPOCH");
+        assert_eq!(code_name(0), "NONE");
+        assert_eq!(code_name(1), "OFFSET_OUT_OF_RANGE");
+        assert_eq!(code_name(74), "FENCED_LEADER_EPOCH");
+        assert_eq!(code_name(75), "UNKNOWN_LEADER_EPOCH");
     }
 
     #[test]
     fn batches_are_recorded_and_failed_partitions_are_omitted() {
         let node = NodeSpec::sample(2, Path::new("/n2"));
         let keys = ["t-0", "t-1"].map(Key::from);
-        let asked =
-            keys.each_ref().map(|key| Asked { key, leader_epoch: 3, from: 7, last_epoch: -1 });
+        let positions = keys.iter().map(|key| (key, target(key, 3).unwrap().at(7))).collect();
         let records = batch(mark(6, 9, 3, 5), 4);
         let data = |index, code| {
             PartitionData::default()
@@ -204,8 +307,8 @@ mod tests {
         let topic = FetchableTopicResponse::default()
             .with_topic(topic_name("t"))
             .with_partitions(vec![data(0, 0), data(1, 6)]);
-        let answer = FetchResponse::default().with_responses(vec![topic]);
-        let served = served(&answer, &node, &asked);
+        let response = FetchResponse::default().with_responses(vec![topic]);
+        let served = served(&response, &node, &positions);
         let fetched: Vec<_> = served.values().collect();
         let [fetched] = &fetched[..] else { panic!("{fetched:?}") };
         assert_eq!((fetched.node.as_str(), fetched.key.as_str()), ("n2", "t-0"));

@@ -12,12 +12,12 @@ use tokio::time::sleep;
 
 use super::offsets::{LeaderEnds, leader_ends};
 use super::progress::{Progress, lagging_log_ends};
-use super::ready::lacking;
+use super::ready::unready;
 use super::view::{View, cluster_view};
 use crate::deadline::Deadline;
 use crate::node::{NodeName, NodeSpec};
 
-const BETWEEN_LOOKS: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A high watermark that has not reached its target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -103,14 +103,14 @@ pub async fn watch_recovery(
     is_done: impl Fn(&View, &RecoveryReport) -> bool,
 ) -> RecoveryWait {
     let deadline = Deadline::after(budget);
-    let (mut goals, mut progress) = (Goals::default(), Progress::default());
+    let (mut targets, mut progress) = (HwTargets::default(), Progress::default());
     loop {
         // Read first: a sample from before the expiry does not show that the cluster was late.
         let mut expiry = deadline.expiry();
         let view = cluster_view(nodes, keys).await;
-        let mut report = judge(&view, keys);
+        let mut report = build_report(&view, keys);
         let ends = leader_ends(nodes, &view).await;
-        report.stuck_hw = goals.missed(&view, &ends, &report.silent);
+        report.stuck_hw = targets.unreached(&view, &ends, &report.silent);
         if progress.update(&view, &ends, &lagging_log_ends(nodes, &view).await) {
             deadline.progress();
             expiry = expiry.and(deadline.expiry());
@@ -125,11 +125,11 @@ pub async fn watch_recovery(
                 let state = observed.partitions.entry(key.to_string()).or_default();
                 let high_watermark = ends.get(key).and_then(|ends| ends.high_watermark);
                 state.high_watermarks.extend(state.leader.clone().zip(high_watermark));
-                state.initial_log_end = goals.0.get(key).map(|(_, log_end)| *log_end);
+                state.initial_log_end = targets.0.get(key).map(|(_, log_end)| *log_end);
             }
             return RecoveryWait { report, observed, timing };
         }
-        sleep(BETWEEN_LOOKS).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -137,55 +137,55 @@ pub async fn watch_recovery(
 /// epoch. The latest log end would move with every write, and an earlier leader's log may have been
 /// truncated.
 #[derive(Debug, Default)]
-struct Goals(BTreeMap<Key, (i32, i64)>);
+struct HwTargets(BTreeMap<Key, (i32, i64)>);
 
-impl Goals {
+impl HwTargets {
     /// Returns the partitions with a responsive leader whose high watermark is below its target.
-    fn missed(
+    fn unreached(
         &mut self,
         view: &View,
         ends: &BTreeMap<Key, LeaderEnds>,
         silent: &BTreeSet<NodeName>,
     ) -> BTreeMap<Key, StuckHw> {
-        let mut missed = BTreeMap::new();
-        for (key, seen) in &view.keys {
-            if seen.leader.is_none_or(|leader| silent.contains(&leader)) {
+        let mut unreached = BTreeMap::new();
+        for (key, partition) in &view.keys {
+            if partition.leader.is_none_or(|leader| silent.contains(&leader)) {
                 continue;
             }
             let now = ends.get(key).copied().unwrap_or_default();
-            if self.0.get(key).is_none_or(|(epoch, _)| *epoch != seen.leader_epoch) {
+            if self.0.get(key).is_none_or(|(epoch, _)| *epoch != partition.leader_epoch) {
                 self.0.remove(key);
                 if let Some(log_end) = now.log_end {
-                    self.0.insert(key.clone(), (seen.leader_epoch, log_end));
+                    self.0.insert(key.clone(), (partition.leader_epoch, log_end));
                 }
             }
-            let goal = self.0.get(key).map(|(_, log_end)| *log_end);
-            let is_reached = goal.is_some() && now.high_watermark >= goal;
+            let target_offset = self.0.get(key).map(|(_, log_end)| *log_end);
+            let is_reached = target_offset.is_some() && now.high_watermark >= target_offset;
             if !is_reached {
-                let stuck = StuckHw { high_watermark: now.high_watermark, log_end: goal };
-                missed.insert(key.clone(), stuck);
+                let stuck = StuckHw { high_watermark: now.high_watermark, log_end: target_offset };
+                unreached.insert(key.clone(), stuck);
             }
         }
-        missed
+        unreached
     }
 }
 
 /// Derives a recovery report from a view, without I/O.
-fn judge(view: &View, keys: &[Key]) -> RecoveryReport {
+fn build_report(view: &View, keys: &[Key]) -> RecoveryReport {
     let mut report = RecoveryReport::default();
-    for (name, answer) in &view.answers {
-        if answer.is_err() {
+    for (name, response) in &view.answers {
+        if response.is_err() {
             report.silent.insert(*name);
         }
     }
     for key in keys {
         match view.keys.get(key) {
-            Some(seen) if seen.leader.is_some() => {
+            Some(partition) if partition.leader.is_some() => {
                 // An unresponsive replica is reported as silent, not as stuck.
-                let out: BTreeSet<NodeName> = seen
+                let out: BTreeSet<NodeName> = partition
                     .replicas
                     .iter()
-                    .filter(|node| !seen.isr.contains(node) && !report.silent.contains(node))
+                    .filter(|node| !partition.isr.contains(node) && !report.silent.contains(node))
                     .copied()
                     .collect();
                 if !out.is_empty() {
@@ -196,7 +196,7 @@ fn judge(view: &View, keys: &[Key]) -> RecoveryReport {
         }
     }
     if report.is_recovered() {
-        report.behind.extend(lacking(view, keys));
+        report.behind.extend(unready(view, keys));
     }
     report
 }
@@ -205,14 +205,16 @@ fn judge(view: &View, keys: &[Key]) -> RecoveryReport {
 mod tests {
     use history::RecoveryValue;
 
+    use wire::WireError;
+
     use super::*;
-    use crate::probe::{BrokerAnswer, PartitionView, ProbeError};
+    use crate::probe::{BrokerMetadata, PartitionView};
 
     fn key() -> Key {
         Key::from("t-0")
     }
 
-    fn seen(leader: Option<u32>, isr: &[u32]) -> PartitionView {
+    fn partition(leader: Option<u32>, isr: &[u32]) -> PartitionView {
         PartitionView {
             leader: leader.map(NodeName::new),
             leader_epoch: 3,
@@ -222,33 +224,33 @@ mod tests {
         }
     }
 
-    fn view(seen: &PartitionView, silent: &[u32]) -> View {
-        let answer = |id: u32| {
+    fn view(partition: &PartitionView, silent: &[u32]) -> View {
+        let response = |id: u32| {
             if silent.contains(&id) {
-                return Err(ProbeError::Deadline { address: "n".into(), waited_ms: 1 });
+                return Err(WireError::Deadline { address: "n".into(), waited_ms: 1 });
             }
-            Ok(BrokerAnswer {
+            Ok(BrokerMetadata {
                 brokers: [1, 2, 3].map(NodeName::new).into(),
-                keys: [(key(), seen.clone())].into(),
+                keys: [(key(), partition.clone())].into(),
             })
         };
         View {
             controller: None,
-            keys: [(key(), seen.clone())].into(),
-            answers: (1..=3).map(|id| (NodeName::new(id), answer(id))).collect(),
+            keys: [(key(), partition.clone())].into(),
+            answers: (1..=3).map(|id| (NodeName::new(id), response(id))).collect(),
         }
     }
 
     #[test]
     fn full_isr_everywhere_is_recovered() {
-        assert!(judge(&view(&seen(Some(1), &[1, 2, 3]), &[]), &[key()]).is_recovered());
+        assert!(build_report(&view(&partition(Some(1), &[1, 2, 3]), &[]), &[key()]).is_recovered());
     }
 
     #[test]
     fn out_of_sync_replica_is_stuck_only_if_it_responds() {
-        let stuck = judge(&view(&seen(Some(1), &[1, 2]), &[]), &[key()]);
+        let stuck = build_report(&view(&partition(Some(1), &[1, 2]), &[]), &[key()]);
         assert_eq!(stuck.stuck_replica[&key()], [NodeName::new(3)].into());
-        let silent = judge(&view(&seen(Some(1), &[1, 2]), &[3]), &[key()]);
+        let silent = build_report(&view(&partition(Some(1), &[1, 2]), &[3]), &[key()]);
         assert!(silent.stuck_replica.is_empty());
         assert_eq!(silent.silent, [NodeName::new(3)].into());
         assert!(!silent.is_recovered());
@@ -287,17 +289,17 @@ mod tests {
 
     #[test]
     fn unknown_partition_also_counts_as_leaderless() {
-        let none = judge(&view(&seen(None, &[1]), &[]), &[key(), Key::from("u-0")]);
+        let none = build_report(&view(&partition(None, &[1]), &[]), &[key(), Key::from("u-0")]);
         assert_eq!(none.leaderless, [key(), Key::from("u-0")].into());
     }
 
     #[test]
     fn cluster_is_not_recovered_while_a_broker_has_stale_metadata() {
-        let mut view = view(&seen(Some(1), &[1, 2, 3]), &[]);
-        if let Some(Ok(answer)) = view.answers.get_mut(&NodeName::new(2)) {
-            answer.keys.insert(key(), seen(Some(3), &[3]));
+        let mut view = view(&partition(Some(1), &[1, 2, 3]), &[]);
+        if let Some(Ok(response)) = view.answers.get_mut(&NodeName::new(2)) {
+            response.keys.insert(key(), partition(Some(3), &[3]));
         }
-        let report = judge(&view, &[key()]);
+        let report = build_report(&view, &[key()]);
         assert!(!report.is_recovered());
     }
 
@@ -307,29 +309,29 @@ mod tests {
 
     #[test]
     fn high_watermark_must_reach_first_log_end_of_leader_epoch() {
-        let mut goals = Goals::default();
-        let mut view = view(&seen(Some(1), &[1, 2, 3]), &[]);
+        let mut targets = HwTargets::default();
+        let mut view = view(&partition(Some(1), &[1, 2, 3]), &[]);
         let none = BTreeSet::new();
-        let first = goals.missed(&view, &ends(10, Some(8)), &none);
+        let first = targets.unreached(&view, &ends(10, Some(8)), &none);
         assert_eq!(first[&key()], StuckHw { high_watermark: Some(8), log_end: Some(10) });
         // New writes do not move the target.
-        assert!(goals.missed(&view, &ends(30, Some(10)), &none).is_empty());
+        assert!(targets.unreached(&view, &ends(30, Some(10)), &none).is_empty());
         // A new leader has a shorter log and no high watermark yet.
-        if let Some(seen) = view.keys.get_mut(&key()) {
-            seen.leader_epoch += 1;
+        if let Some(partition) = view.keys.get_mut(&key()) {
+            partition.leader_epoch += 1;
         }
-        let next = goals.missed(&view, &ends(7, None), &none);
+        let next = targets.unreached(&view, &ends(7, None), &none);
         assert_eq!(next[&key()], StuckHw { high_watermark: None, log_end: Some(7) });
-        assert!(goals.missed(&view, &ends(7, Some(7)), &none).is_empty());
+        assert!(targets.unreached(&view, &ends(7, Some(7)), &none).is_empty());
     }
 
     #[test]
     fn leader_without_offsets_is_stuck_unless_unresponsive() {
-        let view = view(&seen(Some(1), &[1, 2, 3]), &[]);
+        let view = view(&partition(Some(1), &[1, 2, 3]), &[]);
         let none = BTreeMap::new();
-        let stuck = Goals::default().missed(&view, &none, &BTreeSet::new());
+        let stuck = HwTargets::default().unreached(&view, &none, &BTreeSet::new());
         assert_eq!(stuck[&key()], StuckHw { high_watermark: None, log_end: None });
         let silent = [NodeName::new(1)].into();
-        assert!(Goals::default().missed(&view, &none, &silent).is_empty());
+        assert!(HwTargets::default().unreached(&view, &none, &silent).is_empty());
     }
 }

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use history::ReplicaState;
 use serde::Deserialize;
+use wire::WireError;
 
-use super::{ProbeError, admin_page};
+use super::admin_page;
 use crate::node::NodeSpec;
 
 /// A replica's self-reported state. Other fields of the response are ignored.
@@ -39,7 +40,7 @@ struct Page {
 /// Returns all replicas of `node`, including those of internal topics.
 ///
 /// # Errors
-/// Fails on a malformed response or after `limit`.
-pub async fn replicas(node: &NodeSpec, limit: Duration) -> Result<Vec<Replica>, ProbeError> {
-    admin_page(node, "/v1/partitions", limit).await.map(|page: Page| page.partitions)
+/// Fails on a malformed response or after `timeout`.
+pub async fn replicas(node: &NodeSpec, timeout: Duration) -> Result<Vec<Replica>, WireError> {
+    admin_page(node, "/v1/partitions", timeout).await.map(|page: Page| page.partitions)
 }

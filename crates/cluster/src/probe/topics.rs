@@ -1,27 +1,23 @@
 //! Creates and deletes topics.
 
 use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use history::Key;
-use kafka_protocol::ResponseError::{self, UnknownTopicId};
-use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
-use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
+use kafka_protocol::ResponseError;
+use kafka_protocol::ResponseError::UnknownTopicId;
 use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest, MetadataResponse};
-use kafka_protocol::protocol::StrBytes;
-use tokio::time::sleep;
+use wire::requests::topic_name;
+use wire::{requests, versions};
 
-use super::connection::ask;
-use super::view::{ANSWER_DEADLINE, METADATA_VERSIONS, metadata_request, topic_name};
-use crate::deadline::Deadline;
-use crate::node::{NodeSpec, OBSERVER_PORT};
+use super::client::send;
+use super::retries::Retries;
+use super::view::REQUEST_TIMEOUT;
+use crate::node::NodeSpec;
 use crate::not_done::NotDone;
 
-const VERSIONS: RangeInclusive<i16> = 5..=7;
-const DELETE_VERSIONS: RangeInclusive<i16> = 6..=6;
-const ATTEMPT_DEADLINE: Duration = Duration::from_secs(10);
-const BETWEEN_ATTEMPTS: Duration = Duration::from_millis(200);
+/// Broker-side request timeout.
+const TIMEOUT_MS: i32 = 8_000;
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A topic to create.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,18 +33,16 @@ pub struct TopicSpec {
 /// Creates `topics`, trying each broker in turn. An existing topic counts as success.
 ///
 /// # Errors
-/// Returns a non-retriable error immediately, or the last error after `deadline`.
+/// Returns a non-retriable error immediately, or the last error after `timeout`.
 pub async fn create_topics(
     nodes: &[NodeSpec],
     topics: &[TopicSpec],
-    deadline: Duration,
+    timeout: Duration,
 ) -> Result<(), NotDone> {
-    let deadline = Deadline::after(deadline);
     let request = request(topics);
-    let brokers: Vec<&NodeSpec> = nodes.iter().filter(|node| node.role.is_broker()).collect();
-    let mut said = String::from("there is no broker");
-    for node in brokers.iter().cycle() {
-        match ask(node.address, OBSERVER_PORT, VERSIONS, &request, ATTEMPT_DEADLINE).await {
+    let mut retries = Retries::new(nodes, timeout);
+    while let Some(node) = retries.next_broker().await {
+        match send(node, versions::CREATE_TOPICS, &request, ATTEMPT_TIMEOUT).await {
             Ok(response) => {
                 let mut wait = false;
                 for topic in &response.topics {
@@ -63,11 +57,11 @@ pub async fn create_topics(
                                 || error == ResponseError::InvalidReplicationFactor =>
                         {
                             wait = true;
-                            said = format!("topic {name}: {error}: {message}");
+                            retries.last_error = format!("topic {name}: {error}: {message}");
                         }
                         Some(error) => {
-                            let told = format!("topic {name} is refused: {error}: {message}");
-                            return Err(NotDone::Refused(told));
+                            let reason = format!("cannot create topic {name}: {error}: {message}");
+                            return Err(NotDone::Refused(reason));
                         }
                     }
                 }
@@ -75,91 +69,60 @@ pub async fn create_topics(
                     return Ok(());
                 }
             }
-            Err(error) => said = error.to_string(),
+            Err(error) => retries.last_error = error.to_string(),
         }
-        if deadline.expiry().is_some() {
-            break;
-        }
-        sleep(BETWEEN_ATTEMPTS).await;
     }
-    Err(NotDone::InTime(format!(
-        "gave up after {} ms waiting for the topics to be made; last: {said}",
-        deadline.elapsed().as_millis()
-    )))
+    Err(retries.timed_out("topic creation"))
 }
 
 fn request(topics: &[TopicSpec]) -> CreateTopicsRequest {
-    let text = |text: &str| StrBytes::from_string(text.to_owned());
-    let topics = topics
-        .iter()
-        .map(|topic| {
-            let configs = topic.config.iter().map(|(key, value)| {
-                CreatableTopicConfig::default().with_name(text(key)).with_value(Some(text(value)))
-            });
-            CreatableTopic::default()
-                .with_name(topic_name(&topic.name))
-                .with_num_partitions(topic.partitions)
-                .with_replication_factor(topic.replication_factor)
-                .with_configs(configs.collect())
-        })
-        .collect();
-    CreateTopicsRequest::default().with_topics(topics).with_timeout_ms(8_000)
+    let topics = topics.iter().map(|topic| {
+        let configs: Vec<_> = topic.config.iter().collect();
+        requests::new_topic(&topic.name, topic.partitions, topic.replication_factor)
+            .with_configs(requests::topic_configs(&configs))
+    });
+    requests::create_topics(topics.collect(), TIMEOUT_MS)
 }
 
 /// Deletes a topic, trying each broker in turn. A missing topic counts as success.
 ///
 /// # Errors
-/// Returns a non-retriable error immediately, or the last error after `deadline`.
-pub async fn delete_topic(
-    nodes: &[NodeSpec],
-    name: &str,
-    deadline: Duration,
-) -> Result<(), String> {
-    let deadline = Deadline::after(deadline);
-    let look = metadata_request(&[Key::new(name, 0)]);
-    let brokers: Vec<&NodeSpec> = nodes.iter().filter(|node| node.role.is_broker()).collect();
-    let mut said = String::from("there is no broker");
-    for node in brokers.iter().cycle() {
+/// Returns a non-retriable error immediately, or the last error after `timeout`.
+pub async fn delete_topic(nodes: &[NodeSpec], name: &str, timeout: Duration) -> Result<(), String> {
+    let lookup = requests::metadata(&[name]);
+    let mut retries = Retries::new(nodes, timeout);
+    while let Some(node) = retries.next_broker().await {
         let deleted = async {
-            let (address, port) = (node.address, OBSERVER_PORT);
-            let known = ask(address, port, METADATA_VERSIONS, &look, ANSWER_DEADLINE).await?;
-            let request = deletion(&known, name);
-            ask(address, port, DELETE_VERSIONS, &request, ATTEMPT_DEADLINE).await
+            let known = send(node, versions::METADATA, &lookup, REQUEST_TIMEOUT).await?;
+            send(node, versions::DELETE_TOPICS_BY_ID, &deletion(&known, name), ATTEMPT_TIMEOUT)
+                .await
         };
         match deleted.await {
-            Ok(answer) => {
-                let codes = answer.responses.iter().map(|topic| topic.error_code);
+            Ok(response) => {
+                let codes = response.responses.iter().map(|topic| topic.error_code);
                 match codes.into_iter().find_map(ResponseError::try_from_code) {
                     None | Some(ResponseError::UnknownTopicOrPartition) => return Ok(()),
                     // UNKNOWN_TOPIC_ID means that the broker's metadata was stale. Retry to get the
                     // current id, if any.
                     Some(error) if error.is_retriable() || error == UnknownTopicId => {
-                        said = format!("{}: {error}", node.name);
+                        retries.last_error = format!("{}: {error}", node.name);
                     }
                     Some(error) => return Err(format!("{}: {error}", node.name)),
                 }
             }
-            Err(error) => said = error.to_string(),
+            Err(error) => retries.last_error = error.to_string(),
         }
-        if deadline.expiry().is_some() {
-            break;
-        }
-        sleep(BETWEEN_ATTEMPTS).await;
     }
-    let waited = deadline.elapsed().as_millis();
-    Err(format!("gave up after {waited} ms waiting for {name} to be deleted; last: {said}"))
+    Err(retries.timed_out(&format!("deletion of topic {name}")).to_string())
 }
 
 /// Builds a request that deletes the topic by id, so that a request delayed by a network partition
 /// cannot delete a recreated topic. Falls back to the name if the id is unknown.
 fn deletion(known: &MetadataResponse, name: &str) -> DeleteTopicsRequest {
     let id = known.topics.iter().map(|topic| topic.topic_id).find(|id| !id.is_nil());
-    let topic = DeleteTopicState::default();
-    let topic = match id {
-        Some(id) => topic.with_name(None).with_topic_id(id),
-        None => topic.with_name(Some(topic_name(name))),
-    };
-    DeleteTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(8_000)
+    let mut request = requests::delete_topics_by_id(&[id.unwrap_or_default()], TIMEOUT_MS);
+    request.topics[0].name = id.is_none().then(|| topic_name(name));
+    request
 }
 
 #[cfg(test)]

@@ -2,27 +2,23 @@
 //! metadata cache, so all are queried and the highest leader epoch wins.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use history::Key;
 use history::wait::{ObservedState, PartitionState};
-use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
-use kafka_protocol::messages::{BrokerId, MetadataRequest, MetadataResponse, TopicName};
-use kafka_protocol::protocol::StrBytes;
+use kafka_protocol::messages::{BrokerId, MetadataRequest, MetadataResponse};
 use serde::Serialize;
+use wire::{WireError, requests, versions};
 
-use super::connection::{ProbeError, ask};
+use super::client::send;
 use super::quorum::quorum_within;
-use crate::node::{NodeName, NodeSpec, OBSERVER_PORT};
+use crate::node::{NodeName, NodeSpec};
 
 /// Timeout after which a broker counts as unresponsive. A healthy one responds in milliseconds.
-pub(super) const ANSWER_DEADLINE: Duration = Duration::from_millis(1500);
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Shorter timeout for callers that poll frequently.
-const GLANCE_DEADLINE: Duration = Duration::from_millis(300);
-/// Version 7 added leader epochs, and version 9 is the first flexible one.
-pub const METADATA_VERSIONS: RangeInclusive<i16> = 9..=12;
+const QUICK_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// A partition's metadata as reported by one broker.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -58,7 +54,7 @@ impl PartitionView {
 
 /// One broker's Metadata response.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct BrokerAnswer {
+pub struct BrokerMetadata {
     /// The brokers that it lists as registered and alive.
     pub brokers: BTreeSet<NodeName>,
     /// The requested partitions that it knows.
@@ -73,7 +69,7 @@ pub struct View {
     /// Each partition's state from the response with the highest leader epoch.
     pub keys: BTreeMap<Key, PartitionView>,
     /// Each broker's response or error.
-    pub answers: BTreeMap<NodeName, Result<BrokerAnswer, ProbeError>>,
+    pub answers: BTreeMap<NodeName, Result<BrokerMetadata, WireError>>,
 }
 
 impl View {
@@ -99,40 +95,41 @@ impl View {
 
 /// Queries all nodes concurrently. Errors are recorded in the view.
 pub async fn cluster_view(nodes: &[NodeSpec], keys: &[Key]) -> View {
-    view_within(nodes, keys, ANSWER_DEADLINE).await
+    view_within(nodes, keys, REQUEST_TIMEOUT).await
 }
 
 /// Like [`cluster_view`] with a short timeout, for callers that can tolerate missing a leader.
 pub async fn quick_view(nodes: &[NodeSpec], keys: &[Key]) -> View {
-    view_within(nodes, keys, GLANCE_DEADLINE).await
+    view_within(nodes, keys, QUICK_TIMEOUT).await
 }
 
 /// Like [`quick_view`] without the controller query, for frequent polling.
-pub async fn glance(nodes: &[NodeSpec], keys: &[Key]) -> View {
-    ask_brokers(nodes, keys, GLANCE_DEADLINE).await
+pub async fn partition_view(nodes: &[NodeSpec], keys: &[Key]) -> View {
+    query_brokers(nodes, keys, QUICK_TIMEOUT).await
 }
 
-async fn view_within(nodes: &[NodeSpec], keys: &[Key], deadline: Duration) -> View {
-    let asked = ask_brokers(nodes, keys, deadline);
-    let (view, quorum) = tokio::join!(asked, quorum_within(nodes, deadline));
+async fn view_within(nodes: &[NodeSpec], keys: &[Key], timeout: Duration) -> View {
+    let queries = query_brokers(nodes, keys, timeout);
+    let (view, quorum) = tokio::join!(queries, quorum_within(nodes, timeout));
     View { controller: quorum.and_then(|quorum| quorum.leader), ..view }
 }
 
-async fn ask_brokers(nodes: &[NodeSpec], keys: &[Key], deadline: Duration) -> View {
+async fn query_brokers(nodes: &[NodeSpec], keys: &[Key], timeout: Duration) -> View {
     let brokers = nodes.iter().filter(|node| node.role.is_broker());
-    let asked = brokers.map(|node| async { (node.name, ask_broker(node, keys, deadline).await) });
-    let answers: BTreeMap<_, _> = join_all(asked).await.into_iter().collect();
-    View { controller: None, keys: newest(&answers), answers }
+    let queries =
+        brokers.map(|node| async { (node.name, query_broker(node, keys, timeout).await) });
+    let responses: BTreeMap<_, _> = join_all(queries).await.into_iter().collect();
+    View { controller: None, keys: newest(&responses), answers: responses }
 }
 
 /// Selects the response with the highest leader epoch for each partition.
 fn newest(
-    answers: &BTreeMap<NodeName, Result<BrokerAnswer, ProbeError>>,
+    responses: &BTreeMap<NodeName, Result<BrokerMetadata, WireError>>,
 ) -> BTreeMap<Key, PartitionView> {
     let mut newest: BTreeMap<Key, PartitionView> = BTreeMap::new();
-    for (broker, answer) in answers {
-        let Ok(answer) = answer else { continue };
-        for (key, view) in &answer.keys {
+    for (broker, response) in responses {
+        let Ok(response) = response else { continue };
+        for (key, view) in &response.keys {
             let known = newest.get(key);
             // Within a leader epoch, prefer the leader's response, since it proposes the ISR
             // changes.
@@ -147,28 +144,23 @@ fn newest(
     newest
 }
 
-async fn ask_broker(
+async fn query_broker(
     node: &NodeSpec,
     keys: &[Key],
-    deadline: Duration,
-) -> Result<BrokerAnswer, ProbeError> {
+    timeout: Duration,
+) -> Result<BrokerMetadata, WireError> {
     let request = metadata_request(keys);
-    let response = ask(node.address, OBSERVER_PORT, METADATA_VERSIONS, &request, deadline).await?;
+    let response = send(node, versions::METADATA, &request, timeout).await?;
     Ok(read_metadata(&response))
 }
 
 /// Builds a Metadata request for the topics of these partitions, with auto-creation disabled.
 pub fn metadata_request(keys: &[Key]) -> MetadataRequest {
-    let topics: BTreeSet<&str> =
-        keys.iter().filter_map(|key| key.split().map(|(topic, _)| topic)).collect();
-    let topics = topics
-        .into_iter()
-        .map(|topic| MetadataRequestTopic::default().with_name(Some(topic_name(topic))))
-        .collect();
-    MetadataRequest::default().with_topics(Some(topics)).with_allow_auto_topic_creation(false)
+    let topics: Vec<&str> = keys.iter().filter_map(|key| Some(key.split()?.0)).collect();
+    requests::metadata(&topics)
 }
 
-pub(super) fn read_metadata(response: &MetadataResponse) -> BrokerAnswer {
+pub(super) fn read_metadata(response: &MetadataResponse) -> BrokerMetadata {
     let mut keys = BTreeMap::new();
     for topic in &response.topics {
         let Some(name) = &topic.name else { continue };
@@ -181,7 +173,7 @@ pub(super) fn read_metadata(response: &MetadataResponse) -> BrokerAnswer {
         }
     }
     let brokers = response.brokers.iter().filter_map(|broker| name_of(broker.node_id)).collect();
-    BrokerAnswer { brokers, keys }
+    BrokerMetadata { brokers, keys }
 }
 
 /// Converts a broker id to a node name. Returns `None` for Kafka's "no node" id, -1.
@@ -189,41 +181,41 @@ pub(super) fn name_of(id: BrokerId) -> Option<NodeName> {
     u32::try_from(id.0).ok().filter(|id| *id > 0).map(NodeName::new)
 }
 
-pub fn topic_name(name: &str) -> TopicName {
-    TopicName(StrBytes::from_string(name.to_owned()))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn says(leader: u32, leader_epoch: i32, isr: &[u32]) -> BrokerAnswer {
+    fn metadata(leader: u32, leader_epoch: i32, isr: &[u32]) -> BrokerMetadata {
         let view = PartitionView {
             leader: Some(NodeName::new(leader)),
             leader_epoch,
             isr: isr.iter().copied().map(NodeName::new).collect(),
             ..PartitionView::default()
         };
-        BrokerAnswer { brokers: BTreeSet::new(), keys: [(Key::from("t-0"), view)].into() }
+        BrokerMetadata { brokers: BTreeSet::new(), keys: [(Key::from("t-0"), view)].into() }
     }
 
-    fn merged(answers: [Result<BrokerAnswer, ProbeError>; 3]) -> PartitionView {
-        let answers = (1..).map(NodeName::new).zip(answers).collect();
-        newest(&answers)[&Key::from("t-0")].clone()
+    fn merged(responses: [Result<BrokerMetadata, WireError>; 3]) -> PartitionView {
+        let responses = (1..).map(NodeName::new).zip(responses).collect();
+        newest(&responses)[&Key::from("t-0")].clone()
     }
 
     #[test]
     fn the_newest_leader_epoch_wins() {
-        let silent = Err(ProbeError::Deadline { address: "n3".into(), waited_ms: 1 });
-        let view = merged([Ok(says(1, 4, &[1, 2, 3])), Ok(says(2, 5, &[2, 3])), silent]);
+        let silent = Err(WireError::Deadline { address: "n3".into(), waited_ms: 1 });
+        let view = merged([Ok(metadata(1, 4, &[1, 2, 3])), Ok(metadata(2, 5, &[2, 3])), silent]);
         assert_eq!((view.leader, view.leader_epoch), (Some(NodeName::new(2)), 5));
     }
 
     #[test]
     fn leader_response_wins_within_an_epoch() {
-        let view = merged([says(2, 5, &[1, 2]), says(2, 5, &[2]), says(2, 5, &[1, 2, 3])].map(Ok));
+        let view = merged(
+            [metadata(2, 5, &[1, 2]), metadata(2, 5, &[2]), metadata(2, 5, &[1, 2, 3])].map(Ok),
+        );
         assert_eq!(view.isr, [NodeName::new(2)].into());
-        let view = merged([says(1, 5, &[1]), says(1, 5, &[1, 2]), says(1, 5, &[1, 2, 3])].map(Ok));
+        let view = merged(
+            [metadata(1, 5, &[1]), metadata(1, 5, &[1, 2]), metadata(1, 5, &[1, 2, 3])].map(Ok),
+        );
         assert_eq!(view.isr, [NodeName::new(1)].into());
     }
 

@@ -15,8 +15,8 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::{Decodable, HeaderVersion};
 use tokio::sync::mpsc::UnboundedSender;
 use tracing::debug;
+use wire::error_name;
 
-use crate::error_name::error_name;
 use crate::node::NodeName;
 
 /// An observer of broker epochs, controlled shutdowns and ISR changes.
@@ -29,39 +29,43 @@ pub(super) struct IsrChanges {
     /// re-registered.
     shutting_down: Mutex<BTreeSet<i32>>,
     /// The subscriber to ISR changes.
-    pub(super) told: OnceLock<UnboundedSender<IsrChangeValue>>,
+    pub(super) subscriber: OnceLock<UnboundedSender<IsrChangeValue>>,
 }
 
 /// An in-flight request whose response must be inspected.
 #[derive(Debug)]
-pub(super) enum Question {
+pub(super) enum TrackedRequest {
     Registration { broker: i32, version: i16 },
     Heartbeat { broker: i32, version: i16, wants_shutdown: bool },
-    Isr { version: i16, asked: Vec<IsrChangeValue> },
+    Isr { version: i16, proposals: Vec<IsrChangeValue> },
 }
 
 impl IsrChanges {
     /// Inspects a request that is being forwarded from `by` to `controller`.
-    pub(super) fn asked(
+    pub(super) fn on_request(
         &self,
         api: i16,
         frame: &Bytes,
-        (by, controller): (NodeName, NodeName),
-    ) -> Option<Question> {
+        by: NodeName,
+        controller: NodeName,
+    ) -> Option<TrackedRequest> {
         let version = frame.get(2..4).map(|mut version| version.get_i16())?;
         if api == ApiKey::BrokerRegistration as i16 {
-            return Some(Question::Registration { broker: i32::try_from(by.id()).ok()?, version });
+            return Some(TrackedRequest::Registration {
+                broker: i32::try_from(by.id()).ok()?,
+                version,
+            });
         }
         if api == ApiKey::BrokerHeartbeat as i16 {
             return read_heartbeat(frame.clone(), version);
         }
-        if api != ApiKey::AlterPartition as i16 || self.told.get().is_none() {
+        if api != ApiKey::AlterPartition as i16 || self.subscriber.get().is_none() {
             return None;
         }
-        match self.read_request(frame.clone(), version, (by, controller)) {
-            Ok(asked) => Some(Question::Isr { version, asked }),
+        match self.read_request(frame.clone(), version, by, controller) {
+            Ok(proposals) => Some(TrackedRequest::Isr { version, proposals }),
             Err(error) => {
-                debug!("a change of an ISR is not understood: {error:#}");
+                debug!("failed to decode an AlterPartition request: {error:#}");
                 None
             }
         }
@@ -69,16 +73,16 @@ impl IsrChanges {
 
     /// Reads the broker epoch from a connection's first Fetch. That suffices, because a restarted
     /// follower opens new connections.
-    pub(super) fn fetched(&self, mut frame: Bytes) {
+    pub(super) fn on_first_fetch(&self, mut frame: Bytes) {
         let Some(version) = frame.get(2..4).map(|mut version| version.get_i16()) else { return };
         let head = RequestHeader::decode(&mut frame, FetchRequest::header_version(version));
         if let Ok(request) = head.and_then(|_| FetchRequest::decode(&mut frame, version)) {
             let replica = request.replica_state;
-            self.named_itself(replica.replica_id.0, replica.replica_epoch);
+            self.record_broker_epoch(replica.replica_id.0, replica.replica_epoch);
         }
     }
 
-    fn named_itself(&self, broker: i32, epoch: i64) {
+    fn record_broker_epoch(&self, broker: i32, epoch: i64) {
         let mut registered = self.registered();
         let is_new = registered.get(&broker).is_none_or(|known| epoch > *known);
         if broker >= 0 && epoch >= 0 && is_new {
@@ -88,18 +92,20 @@ impl IsrChanges {
     }
 
     /// Inspects the response to a tracked request.
-    pub(super) fn answered(&self, question: Question, frame: &Bytes) {
-        let read = match question {
-            Question::Registration { broker, version } => {
+    pub(super) fn on_response(&self, tracked: TrackedRequest, frame: &Bytes) {
+        let read = match tracked {
+            TrackedRequest::Registration { broker, version } => {
                 self.read_registration(frame.clone(), broker, version)
             }
-            Question::Heartbeat { broker, version, wants_shutdown } => {
-                self.read_heartbeat_answer(frame.clone(), (broker, version), wants_shutdown)
+            TrackedRequest::Heartbeat { broker, version, wants_shutdown } => {
+                self.read_heartbeat_response(frame.clone(), broker, version, wants_shutdown)
             }
-            Question::Isr { version, asked } => self.read_answer(frame.clone(), version, asked),
+            TrackedRequest::Isr { version, proposals } => {
+                self.read_response(frame.clone(), version, proposals)
+            }
         };
         if let Err(error) = read {
-            debug!("what a controller answered is not understood: {error:#}");
+            debug!("failed to decode a controller response: {error:#}");
         }
     }
 
@@ -113,23 +119,24 @@ impl IsrChanges {
 
     fn read_registration(&self, mut frame: Bytes, broker: i32, version: i16) -> anyhow::Result<()> {
         ResponseHeader::decode(&mut frame, BrokerRegistrationResponse::header_version(version))?;
-        let answer = BrokerRegistrationResponse::decode(&mut frame, version)?;
-        if answer.error_code == 0 {
-            self.registered().insert(broker, answer.broker_epoch);
+        let response = BrokerRegistrationResponse::decode(&mut frame, version)?;
+        if response.error_code == 0 {
+            self.registered().insert(broker, response.broker_epoch);
             self.shutting_down().remove(&broker);
         }
         Ok(())
     }
 
-    fn read_heartbeat_answer(
+    fn read_heartbeat_response(
         &self,
         mut frame: Bytes,
-        (broker, version): (i32, i16),
+        broker: i32,
+        version: i16,
         wants_shutdown: bool,
     ) -> anyhow::Result<()> {
         ResponseHeader::decode(&mut frame, BrokerHeartbeatResponse::header_version(version))?;
-        let answer = BrokerHeartbeatResponse::decode(&mut frame, version)?;
-        match (answer.error_code, wants_shutdown && !answer.is_fenced) {
+        let response = BrokerHeartbeatResponse::decode(&mut frame, version)?;
+        match (response.error_code, wants_shutdown && !response.is_fenced) {
             (0, true) => drop(self.shutting_down().insert(broker)),
             (0, false) => drop(self.shutting_down().remove(&broker)),
             _ => {}
@@ -141,13 +148,14 @@ impl IsrChanges {
         &self,
         mut frame: Bytes,
         version: i16,
-        (by, controller): (NodeName, NodeName),
+        by: NodeName,
+        controller: NodeName,
     ) -> anyhow::Result<Vec<IsrChangeValue>> {
         RequestHeader::decode(&mut frame, AlterPartitionRequest::header_version(version))?;
         let request = AlterPartitionRequest::decode(&mut frame, version)?;
-        self.named_itself(request.broker_id.0, request.broker_epoch);
+        self.record_broker_epoch(request.broker_id.0, request.broker_epoch);
         let (registered, shutting_down) = (self.registered(), self.shutting_down());
-        let mut asked = Vec::new();
+        let mut proposals = Vec::new();
         for topic in &request.topics {
             for partition in &topic.partitions {
                 // Version 3 includes broker epochs. Earlier versions have only ids.
@@ -159,7 +167,7 @@ impl IsrChanges {
                 isr.extend(partition.new_isr.iter().map(|id| (id.0, -1)));
                 let known = isr.iter().filter_map(|(id, _)| registered.get_key_value(id));
                 let leaving = isr.iter().filter(|(id, _)| shutting_down.contains(id));
-                asked.push(IsrChangeValue {
+                proposals.push(IsrChangeValue {
                     by: by.to_string(),
                     controller: controller.to_string(),
                     topic_id: topic.topic_id.to_string(),
@@ -173,31 +181,31 @@ impl IsrChanges {
                 });
             }
         }
-        Ok(asked)
+        Ok(proposals)
     }
 
-    fn read_answer(
+    fn read_response(
         &self,
         mut frame: Bytes,
         version: i16,
-        asked: Vec<IsrChangeValue>,
+        proposals: Vec<IsrChangeValue>,
     ) -> anyhow::Result<()> {
         ResponseHeader::decode(&mut frame, AlterPartitionResponse::header_version(version))?;
-        let answer = AlterPartitionResponse::decode(&mut frame, version)?;
-        let Some(told) = self.told.get() else { return Ok(()) };
+        let response = AlterPartitionResponse::decode(&mut frame, version)?;
+        let Some(subscriber) = self.subscriber.get() else { return Ok(()) };
         let name = |code: i16| match ResponseError::try_from_code(code) {
             None => SERVED.to_owned(),
             Some(error) => error_name(error),
         };
-        for mut change in asked {
-            let mut partitions = answer
+        for mut change in proposals {
+            let mut partitions = response
                 .topics
                 .iter()
                 .filter(|topic| topic.topic_id.to_string() == change.topic_id)
                 .flat_map(|topic| &topic.partitions);
-            let partition = partitions.find(|one| one.partition_index == change.partition);
-            if answer.error_code != 0 {
-                change.answer = name(answer.error_code);
+            let partition = partitions.find(|item| item.partition_index == change.partition);
+            if response.error_code != 0 {
+                change.answer = name(response.error_code);
             } else if let Some(partition) = partition {
                 change.answer = name(partition.error_code);
                 change.partition_epoch = partition.partition_epoch;
@@ -205,17 +213,17 @@ impl IsrChanges {
                 continue;
             }
             // The receiver is dropped when the run ends.
-            let _ = told.send(change);
+            let _ = subscriber.send(change);
         }
         Ok(())
     }
 }
 
-fn read_heartbeat(mut frame: Bytes, version: i16) -> Option<Question> {
+fn read_heartbeat(mut frame: Bytes, version: i16) -> Option<TrackedRequest> {
     RequestHeader::decode(&mut frame, BrokerHeartbeatRequest::header_version(version)).ok()?;
     let beat = BrokerHeartbeatRequest::decode(&mut frame, version).ok()?;
     let (broker, wants_shutdown) = (beat.broker_id.0, beat.want_shut_down);
-    Some(Question::Heartbeat { broker, version, wants_shutdown })
+    Some(TrackedRequest::Heartbeat { broker, version, wants_shutdown })
 }
 
 #[cfg(test)]
@@ -225,13 +233,14 @@ mod tests {
         BrokerState, PartitionData, TopicData,
     };
     use kafka_protocol::messages::fetch_request::ReplicaState;
-    use kafka_protocol::messages::{BrokerId, alter_partition_response as answered};
+    use kafka_protocol::messages::{BrokerId, alter_partition_response as alter_response};
     use kafka_protocol::protocol::{Encodable, Request};
     use tokio::sync::mpsc;
 
     use super::*;
 
-    const NODES: (NodeName, NodeName) = (NodeName::new(1), NodeName::new(3));
+    const LEADER: NodeName = NodeName::new(1);
+    const CONTROLLER: NodeName = NodeName::new(3);
 
     fn frame<R: Request>(request: &R, version: i16) -> Bytes {
         let mut bytes = BytesMut::new();
@@ -256,10 +265,10 @@ mod tests {
         frame(&AlterPartitionRequest::default().with_topics(vec![topic]), 3)
     }
 
-    fn answer<A: Encodable + HeaderVersion>(answer: &A, version: i16) -> Bytes {
+    fn response<A: Encodable + HeaderVersion>(response: &A, version: i16) -> Bytes {
         let mut bytes = BytesMut::new();
         ResponseHeader::default().encode(&mut bytes, A::header_version(version)).unwrap();
-        answer.encode(&mut bytes, version).unwrap();
+        response.encode(&mut bytes, version).unwrap();
         bytes.freeze()
     }
 
@@ -274,84 +283,95 @@ mod tests {
     fn isr_change_includes_response_and_registered_broker_epochs() {
         let changes = IsrChanges::default();
         let api = ApiKey::AlterPartition as i16;
-        assert!(changes.asked(api, &request(), NODES).is_none(), "nobody listens");
-        let (told, mut heard) = mpsc::unbounded_channel();
-        changes.told.set(told).unwrap();
+        assert!(changes.on_request(api, &request(), LEADER, CONTROLLER).is_none(), "no subscriber");
+        let (subscriber, mut receiver) = mpsc::unbounded_channel();
+        changes.subscriber.set(subscriber).unwrap();
 
-        let registration = Question::Registration { broker: 2, version: 4 };
+        let registration = TrackedRequest::Registration { broker: 2, version: 4 };
         let registered = BrokerRegistrationResponse::default().with_broker_epoch(30);
-        changes.answered(registration, &answer(&registered, 4));
-        let question = changes.asked(api, &request(), NODES).unwrap();
-        let partition =
-            answered::PartitionData::default().with_partition_index(4).with_partition_epoch(8);
-        let topic = answered::TopicData::default().with_partitions(vec![partition]);
-        let taken = AlterPartitionResponse::default().with_topics(vec![topic]);
-        changes.answered(question, &answer(&taken, 3));
-        let change = heard.try_recv().unwrap();
+        changes.on_response(registration, &response(&registered, 4));
+        let tracked = changes.on_request(api, &request(), LEADER, CONTROLLER).unwrap();
+        let partition = alter_response::PartitionData::default()
+            .with_partition_index(4)
+            .with_partition_epoch(8);
+        let topic = alter_response::TopicData::default().with_partitions(vec![partition]);
+        let accepted = AlterPartitionResponse::default().with_topics(vec![topic]);
+        changes.on_response(tracked, &response(&accepted, 3));
+        let change = receiver.try_recv().unwrap();
         assert_eq!((change.by.as_str(), change.controller.as_str()), ("n1", "n3"));
         assert_eq!((change.partition, change.builds_on, change.partition_epoch), (4, 7, 8));
         assert_eq!(change.isr, [(1, 10), (2, 11)]);
         assert_eq!(change.registered, BTreeMap::from([(2, 30)]));
         assert_eq!(change.answer, SERVED);
 
-        let question = changes.asked(api, &request(), NODES).unwrap();
-        let refused = AlterPartitionResponse::default().with_error_code(77);
-        changes.answered(question, &answer(&refused, 3));
-        assert_eq!(heard.try_recv().unwrap().answer, "STALE_BROKER_EPOCH");
+        let tracked = changes.on_request(api, &request(), LEADER, CONTROLLER).unwrap();
+        let rejected = AlterPartitionResponse::default().with_error_code(77);
+        changes.on_response(tracked, &response(&rejected, 3));
+        assert_eq!(receiver.try_recv().unwrap().answer, "STALE_BROKER_EPOCH");
     }
 
     #[test]
     fn broker_epoch_is_learned_from_follower_fetch() {
         let changes = IsrChanges::default();
-        let (told, mut heard) = mpsc::unbounded_channel();
-        changes.told.set(told).unwrap();
-        changes.fetched(fetch(40));
-        changes.fetched(fetch(-1));
-        let question = changes.asked(ApiKey::AlterPartition as i16, &request(), NODES).unwrap();
-        let refused = AlterPartitionResponse::default().with_error_code(77);
-        changes.answered(question, &answer(&refused, 3));
-        assert_eq!(heard.try_recv().unwrap().registered, BTreeMap::from([(2, 40)]));
+        let (subscriber, mut receiver) = mpsc::unbounded_channel();
+        changes.subscriber.set(subscriber).unwrap();
+        changes.on_first_fetch(fetch(40));
+        changes.on_first_fetch(fetch(-1));
+        let tracked = changes
+            .on_request(ApiKey::AlterPartition as i16, &request(), LEADER, CONTROLLER)
+            .unwrap();
+        let rejected = AlterPartitionResponse::default().with_error_code(77);
+        changes.on_response(tracked, &response(&rejected, 3));
+        assert_eq!(receiver.try_recv().unwrap().registered, BTreeMap::from([(2, 40)]));
     }
 
     #[test]
     fn isr_change_lists_brokers_in_controlled_shutdown() {
         let changes = IsrChanges::default();
-        let (told, mut heard) = mpsc::unbounded_channel();
-        changes.told.set(told).unwrap();
+        let (subscriber, mut receiver) = mpsc::unbounded_channel();
+        changes.subscriber.set(subscriber).unwrap();
         let beat = |wants_shutdown| {
-            let question = Question::Heartbeat { broker: 2, version: 1, wants_shutdown };
-            changes.answered(
-                question,
-                &answer(&BrokerHeartbeatResponse::default().with_is_fenced(false), 1),
+            let tracked = TrackedRequest::Heartbeat { broker: 2, version: 1, wants_shutdown };
+            changes.on_response(
+                tracked,
+                &response(&BrokerHeartbeatResponse::default().with_is_fenced(false), 1),
             );
         };
         let mut leaving = || {
-            let question = changes.asked(ApiKey::AlterPartition as i16, &request(), NODES).unwrap();
-            let refused = AlterPartitionResponse::default().with_error_code(77);
-            changes.answered(question, &answer(&refused, 3));
-            heard.try_recv().unwrap().shutting_down
+            let tracked = changes
+                .on_request(ApiKey::AlterPartition as i16, &request(), LEADER, CONTROLLER)
+                .unwrap();
+            let rejected = AlterPartitionResponse::default().with_error_code(77);
+            changes.on_response(tracked, &response(&rejected, 3));
+            receiver.try_recv().unwrap().shutting_down
         };
         beat(false);
         assert!(leaving().is_empty());
         beat(true);
         assert_eq!(leaving(), [2]);
-        let registration = Question::Registration { broker: 2, version: 4 };
-        changes.answered(registration, &answer(&BrokerRegistrationResponse::default(), 4));
-        assert!(leaving().is_empty(), "it has started again");
+        let registration = TrackedRequest::Registration { broker: 2, version: 4 };
+        changes.on_response(registration, &response(&BrokerRegistrationResponse::default(), 4));
+        assert!(leaving().is_empty(), "the broker has re-registered");
         beat(true);
-        changes.fetched(fetch(40));
-        assert!(leaving().is_empty(), "the same, and its controller is on its own node");
+        changes.on_first_fetch(fetch(40));
+        assert!(leaving().is_empty(), "a Fetch with a new broker epoch also shows a restart");
     }
 
     #[test]
     fn malformed_messages_are_ignored() {
         let changes = IsrChanges::default();
-        let (told, mut heard) = mpsc::unbounded_channel();
-        changes.told.set(told).unwrap();
-        let cut = request().slice(..30);
-        assert!(changes.asked(ApiKey::AlterPartition as i16, &cut, NODES).is_none());
-        let question = changes.asked(ApiKey::AlterPartition as i16, &request(), NODES).unwrap();
-        changes.answered(question, &Bytes::from_static(b"\0\0"));
-        assert!(heard.try_recv().is_err());
+        let (subscriber, mut receiver) = mpsc::unbounded_channel();
+        changes.subscriber.set(subscriber).unwrap();
+        let truncated = request().slice(..30);
+        assert!(
+            changes
+                .on_request(ApiKey::AlterPartition as i16, &truncated, LEADER, CONTROLLER)
+                .is_none()
+        );
+        let tracked = changes
+            .on_request(ApiKey::AlterPartition as i16, &request(), LEADER, CONTROLLER)
+            .unwrap();
+        changes.on_response(tracked, &Bytes::from_static(b"\0\0"));
+        assert!(receiver.try_recv().is_err());
     }
 }

@@ -7,7 +7,7 @@
 //! bypass the proxy, and traffic that does not come from a node is forwarded unchanged.
 
 mod isr_changes;
-mod refuse;
+mod reject;
 mod rule;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -16,30 +16,31 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use history::IsrChangeValue;
 use kafka_protocol::messages::ApiKey;
 use serde::Serialize;
-use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
+use tokio::io::{AsyncWriteExt, BufReader, copy_bidirectional};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::mpsc::{self, UnboundedReceiver};
-use tokio::sync::watch;
+use tokio::sync::mpsc::UnboundedReceiver;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tracing::debug;
-
-pub use rule::{Message, Refusal, RelayAction, Rule, Side};
+use wire::frame;
 
 use crate::backend::{Backend, BackendError};
 use crate::node::{BROKER_PORT, CONTROLLER_PORT, NodeName, NodeSpec, RELAY_DISTANCE};
-use isr_changes::{IsrChanges, Question};
-use rule::{Crossing, fitting};
+use isr_changes::{IsrChanges, TrackedRequest};
+use rule::{Envelope, matching_rule};
 
-const MOST_BYTES: u32 = 256 * 1024 * 1024;
+pub use rule::{Message, Refusal, RelayAction, Rule, Side};
+
+const MAX_FRAME_BYTES: u32 = 256 * 1024 * 1024;
 const BACKLOG: u32 = 128;
 /// Backoff after `accept` fails, typically because too many connections are open.
-const PAUSE: Duration = Duration::from_millis(50);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
 /// The proxies of all nodes in a cluster.
 pub(crate) struct Relays {
@@ -52,13 +53,13 @@ struct Shared {
     names: BTreeMap<Ipv4Addr, NodeName>,
     rules: watch::Sender<BTreeMap<u64, Rule>>,
     /// Counters by rule id.
-    met: Mutex<BTreeMap<u64, Met>>,
+    counters: Mutex<BTreeMap<u64, RuleCounters>>,
     isr_changes: IsrChanges,
 }
 
 /// Counts of the messages that matched a rule.
 #[derive(Debug, Default)]
-struct Met {
+struct RuleCounters {
     spared: u64,
     stopped: u64,
     repeated: u64,
@@ -69,12 +70,12 @@ struct Met {
 /// A sender has one request in flight at a time, so a retry on the same connection proves that it
 /// read the rejection. A retry on another connection may be due to a lost response.
 #[derive(Debug, Default)]
-struct Refused(HashSet<(u64, Bytes)>);
+struct RejectedRequests(HashSet<(u64, Bytes)>);
 
-impl Refused {
+impl RejectedRequests {
     /// Records a rejected request. Returns true if it was rejected before.
-    fn again(&mut self, rule: u64, request: &Bytes) -> bool {
-        !self.0.insert((rule, body_of_request(request)))
+    fn record(&mut self, rule: u64, request: &Bytes) -> bool {
+        !self.0.insert((rule, without_correlation_id(request)))
     }
 }
 
@@ -88,35 +89,35 @@ pub struct Stopped {
 }
 
 impl Shared {
-    fn met(&self) -> MutexGuard<'_, BTreeMap<u64, Met>> {
-        self.met.lock().unwrap_or_else(PoisonError::into_inner)
+    fn counters(&self) -> MutexGuard<'_, BTreeMap<u64, RuleCounters>> {
+        self.counters.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Counts a newly matched message and returns the rule's action, or `None` if it is among the
     /// initial matches to skip.
-    fn meet(&self, id: u64, rule: &Rule) -> Option<RelayAction> {
-        let mut all = self.met();
-        let met = all.entry(id).or_default();
-        if met.spared < rule.spared {
-            met.spared += 1;
+    fn count_match(&self, id: u64, rule: &Rule) -> Option<RelayAction> {
+        let mut all = self.counters();
+        let counters = all.entry(id).or_default();
+        if counters.spared < rule.spared {
+            counters.spared += 1;
             return None;
         }
-        met.stopped += 1;
+        counters.stopped += 1;
         Some(rule.action)
     }
 
     /// Waits until no rule holds the message. Returns the id and action of the rule that then
     /// applies, or `None` to forward it.
-    async fn fate(&self, crossing: Crossing) -> Option<(u64, RelayAction)> {
+    async fn await_action(&self, envelope: Envelope) -> Option<(u64, RelayAction)> {
         let mut rules = self.rules.subscribe();
         let mut holder = None;
         loop {
             {
                 let rules = rules.borrow_and_update();
-                let (id, rule) = fitting(&rules, crossing)?;
+                let (id, rule) = matching_rule(&rules, envelope)?;
                 if holder.replace(id) != Some(id) {
-                    let action = self.meet(id, rule)?;
-                    debug!(?crossing, %rule, "a message is stopped");
+                    let action = self.count_match(id, rule)?;
+                    debug!(?envelope, %rule, "intercepted a message");
                     if action != RelayAction::Hold {
                         return Some((id, action));
                     }
@@ -141,7 +142,7 @@ impl Relays {
             backend: Arc::clone(backend),
             names: nodes.iter().map(|node| (node.address, node.name)).collect(),
             rules: watch::Sender::new(BTreeMap::new()),
-            met: Mutex::default(),
+            counters: Mutex::default(),
             isr_changes: IsrChanges::default(),
         });
         let mut tasks = JoinSet::new();
@@ -151,8 +152,8 @@ impl Relays {
             for port in broker.into_iter().chain(controller) {
                 let listener = listen(&**backend, node, port + RELAY_DISTANCE).await?;
                 backend.redirect(node.name, port, port + RELAY_DISTANCE).await?;
-                let behind = Behind { node: node.name, address: (node.address, port).into() };
-                tasks.spawn(stand(Arc::clone(&shared), listener, behind));
+                let upstream = Upstream { node: node.name, address: (node.address, port).into() };
+                tasks.spawn(accept_loop(Arc::clone(&shared), listener, upstream));
             }
         }
         Ok(Self { shared, _tasks: tasks })
@@ -161,9 +162,9 @@ impl Relays {
     /// Subscribes to the results of proxied `AlterPartition` requests. Only the first subscriber
     /// receives them.
     pub(crate) fn isr_changes(&self) -> UnboundedReceiver<IsrChangeValue> {
-        let (told, heard) = mpsc::unbounded_channel();
-        let _ = self.shared.isr_changes.told.set(told);
-        heard
+        let (subscriber, receiver) = mpsc::unbounded_channel();
+        let _ = self.shared.isr_changes.subscriber.set(subscriber);
+        receiver
     }
 
     /// Activates a rule.
@@ -179,15 +180,15 @@ impl Relays {
 
     /// Returns a rule's counters.
     pub(crate) fn stopped(&self, id: u64) -> Stopped {
-        let all = self.shared.met();
-        let Some(met) = all.get(&id) else { return Stopped::default() };
-        Stopped { stopped: met.stopped, repeated: met.repeated }
+        let all = self.shared.counters();
+        let Some(counters) = all.get(&id) else { return Stopped::default() };
+        Stopped { stopped: counters.stopped, repeated: counters.repeated }
     }
 }
 
 /// The upstream listener of a proxy.
 #[derive(Clone, Copy)]
-struct Behind {
+struct Upstream {
     node: NodeName,
     address: SocketAddr,
 }
@@ -203,22 +204,22 @@ async fn listen(
         .and_then(|()| socket.bind((node.address, port).into()))
         .and_then(|()| socket.listen(BACKLOG));
     bound.map_err(|error| BackendError::Failed {
-        context: format!("cannot put a relay before port {port} of {}", node.name),
+        context: format!("cannot start a proxy for port {port} of {}", node.name),
         reason: error.to_string(),
     })
 }
 
-async fn stand(shared: Arc<Shared>, listener: TcpListener, behind: Behind) {
+async fn accept_loop(shared: Arc<Shared>, listener: TcpListener, upstream: Upstream) {
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
             accepted = listener.accept() => match accepted {
                 Ok((stream, from)) => {
-                    connections.spawn(pass(Arc::clone(&shared), stream, from, behind));
+                    connections.spawn(proxy_connection(Arc::clone(&shared), stream, from, upstream));
                 }
                 Err(error) => {
-                    debug!(%error, "a relay takes no connection");
-                    sleep(PAUSE).await;
+                    debug!(%error, "proxy failed to accept a connection");
+                    sleep(ACCEPT_BACKOFF).await;
                 }
             },
             Some(_) = connections.join_next() => {}
@@ -227,139 +228,135 @@ async fn stand(shared: Arc<Shared>, listener: TcpListener, behind: Behind) {
 }
 
 /// Proxies one connection until both sides have closed it.
-async fn pass(shared: Arc<Shared>, mut near: TcpStream, from: SocketAddr, behind: Behind) {
+async fn proxy_connection(
+    shared: Arc<Shared>,
+    mut client: TcpStream,
+    from: SocketAddr,
+    upstream: Upstream,
+) {
     let SocketAddr::V4(peer) = from else { return };
     // If the node is down, connecting fails and the incoming connection is closed.
-    let Ok(socket) = shared.backend.open_tcp(behind.node).await else { return };
-    let Ok(mut far) = socket.connect(behind.address).await else { return };
-    if near.set_nodelay(true).and_then(|()| far.set_nodelay(true)).is_err() {
+    let Ok(socket) = shared.backend.open_tcp(upstream.node).await else { return };
+    let Ok(mut server) = socket.connect(upstream.address).await else { return };
+    if client.set_nodelay(true).and_then(|()| server.set_nodelay(true)).is_err() {
         return;
     }
     let Some(peer) = shared.names.get(peer.ip()).copied() else {
         // Rules apply only between nodes. Other connections, such as probes of a controller, are
         // forwarded unchanged.
-        let ended = copy_bidirectional(&mut near, &mut far).await;
-        debug!(%from, node = %behind.node, ?ended, "a connection from outside ends");
+        let result = copy_bidirectional(&mut client, &mut server).await;
+        debug!(%from, node = %upstream.node, ?result, "pass-through connection closed");
         return;
     };
-    let (near_read, near_write) = near.into_split();
-    let (far_read, far_write) = far.into_split();
-    let line = Line {
+    let (client_read, client_write) = client.into_split();
+    let (server_read, server_write) = server.into_split();
+    let connection = ProxiedConnection {
         shared,
         peer,
-        node: behind.node,
-        asked: Mutex::default(),
-        near: tokio::sync::Mutex::new(near_write),
+        node: upstream.node,
+        in_flight: Mutex::default(),
+        client: tokio::sync::Mutex::new(client_write),
     };
     // Any error, including a dropped message, closes both directions.
-    let ended = tokio::try_join!(line.requests(near_read, far_write), line.answers(far_read));
-    if let Err(error) = ended {
-        debug!(%peer, node = %behind.node, %error, "a relayed connection ends");
+    let result = tokio::try_join!(
+        connection.forward_requests(BufReader::new(client_read), server_write),
+        connection.forward_responses(BufReader::new(server_read))
+    );
+    if let Err(error) = result {
+        debug!(%peer, node = %upstream.node, %error, "proxied connection failed");
     }
 }
 
 /// A proxied connection.
-struct Line {
+struct ProxiedConnection {
     shared: Arc<Shared>,
     peer: NodeName,
     node: NodeName,
     /// In-flight requests by correlation id.
-    asked: Mutex<HashMap<i32, (i16, Option<Question>)>>,
-    near: tokio::sync::Mutex<OwnedWriteHalf>,
+    in_flight: Mutex<HashMap<i32, (i16, Option<TrackedRequest>)>>,
+    client: tokio::sync::Mutex<OwnedWriteHalf>,
 }
 
-impl Line {
-    async fn requests(&self, mut from: OwnedReadHalf, mut to: OwnedWriteHalf) -> io::Result<()> {
+impl ProxiedConnection {
+    async fn forward_requests(
+        &self,
+        mut from: BufReader<OwnedReadHalf>,
+        mut to: OwnedWriteHalf,
+    ) -> io::Result<()> {
         let mut has_fetched = false;
-        let mut refused = Refused::default();
-        while let Some(frame) = read_frame(&mut from).await? {
-            let (api, question) = head_of_request(&frame)?;
+        let mut rejected = RejectedRequests::default();
+        while let Some(frame) = frame::read(&mut from, MAX_FRAME_BYTES).await? {
+            let (api, correlation_id) = parse_request_header(&frame)?;
             if api == ApiKey::Fetch as i16 && !std::mem::replace(&mut has_fetched, true) {
-                self.shared.isr_changes.fetched(frame.clone());
+                self.shared.isr_changes.on_first_fetch(frame.clone());
             }
-            let crossing = Crossing { side: Side::Requests, api, from: self.peer, to: self.node };
-            match self.shared.fate(crossing).await {
+            let envelope = Envelope { side: Side::Requests, api, from: self.peer, to: self.node };
+            match self.shared.await_action(envelope).await {
                 None | Some((_, RelayAction::Hold)) => {
                     let isr_changes = &self.shared.isr_changes;
-                    let of_interest = isr_changes.asked(api, &frame, (self.peer, self.node));
-                    self.asked().insert(question, (api, of_interest));
+                    let tracked = isr_changes.on_request(api, &frame, self.peer, self.node);
+                    self.in_flight().insert(correlation_id, (api, tracked));
                     write_frame(&mut to, &frame).await?;
                 }
                 Some((rule, RelayAction::Refuse(refusal))) => {
-                    if refused.again(rule, &frame) {
-                        self.shared.met().entry(rule).or_default().repeated += 1;
+                    if rejected.record(rule, &frame) {
+                        self.shared.counters().entry(rule).or_default().repeated += 1;
                     }
-                    let answer = refuse::alter_partition(&frame, refusal.code())
+                    let response = reject::alter_partition(&frame, refusal.code())
                         .map_err(|error| io::Error::other(format!("{error:#}")))?;
-                    write_frame(&mut *self.near.lock().await, &answer).await?;
+                    write_frame(&mut *self.client.lock().await, &response).await?;
                 }
-                Some((_, RelayAction::Lose)) => return Err(io::Error::other("a request is lost")),
+                Some((_, RelayAction::Lose)) => {
+                    return Err(io::Error::other("request dropped by a fault"));
+                }
             }
         }
         to.shutdown().await
     }
 
-    async fn answers(&self, mut from: OwnedReadHalf) -> io::Result<()> {
-        while let Some(frame) = read_frame(&mut from).await? {
-            let question = frame.first_chunk().copied().map(i32::from_be_bytes);
-            let question =
-                question.ok_or_else(|| io::Error::other("an answer without a number"))?;
-            let (api, of_interest) = self.asked().remove(&question).unwrap_or((-1, None));
-            if let Some(question) = of_interest {
-                self.shared.isr_changes.answered(question, &frame);
+    async fn forward_responses(&self, mut from: BufReader<OwnedReadHalf>) -> io::Result<()> {
+        while let Some(frame) = frame::read(&mut from, MAX_FRAME_BYTES).await? {
+            let correlation_id = frame.first_chunk().copied().map(i32::from_be_bytes);
+            let correlation_id =
+                correlation_id.ok_or_else(|| io::Error::other("response has no correlation ID"))?;
+            let (api, tracked) = self.in_flight().remove(&correlation_id).unwrap_or((-1, None));
+            if let Some(request) = tracked {
+                self.shared.isr_changes.on_response(request, &frame);
             }
-            let crossing = Crossing { side: Side::Answers, api, from: self.node, to: self.peer };
-            match self.shared.fate(crossing).await {
+            let envelope = Envelope { side: Side::Answers, api, from: self.node, to: self.peer };
+            match self.shared.await_action(envelope).await {
                 Some((_, RelayAction::Lose | RelayAction::Refuse(_))) => {
-                    return Err(io::Error::other("an answer is lost"));
+                    return Err(io::Error::other("response dropped by a fault"));
                 }
                 None | Some((_, RelayAction::Hold)) => {
-                    write_frame(&mut *self.near.lock().await, &frame).await?;
+                    write_frame(&mut *self.client.lock().await, &frame).await?;
                 }
             }
         }
-        self.near.lock().await.shutdown().await
+        self.client.lock().await.shutdown().await
     }
 
-    fn asked(&self) -> MutexGuard<'_, HashMap<i32, (i16, Option<Question>)>> {
-        self.asked.lock().unwrap_or_else(PoisonError::into_inner)
+    fn in_flight(&self) -> MutexGuard<'_, HashMap<i32, (i16, Option<TrackedRequest>)>> {
+        self.in_flight.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// Returns a request frame without its correlation id.
-fn body_of_request(frame: &Bytes) -> Bytes {
+fn without_correlation_id(frame: &Bytes) -> Bytes {
     let (head, rest) = (frame.get(..4).unwrap_or_default(), frame.get(8..).unwrap_or_default());
     [head, rest].concat().into()
 }
 
 /// Returns a request's API key and correlation id.
-fn head_of_request(frame: &Bytes) -> io::Result<(i16, i32)> {
+fn parse_request_header(frame: &Bytes) -> io::Result<(i16, i32)> {
     match frame.first_chunk::<8>() {
         Some(&[a, b, _, _, n @ ..]) => Ok((i16::from_be_bytes([a, b]), i32::from_be_bytes(n))),
-        None => Err(io::Error::other("a request without a head")),
+        None => Err(io::Error::other("truncated request header")),
     }
-}
-
-async fn read_frame(from: &mut OwnedReadHalf) -> io::Result<Option<Bytes>> {
-    let length = match from.read_u32().await {
-        Ok(length) => length,
-        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),
-        Err(error) => return Err(error),
-    };
-    if length > MOST_BYTES {
-        return Err(io::Error::other(format!("a message of {length} bytes")));
-    }
-    let mut frame = BytesMut::zeroed(length as usize);
-    from.read_exact(&mut frame).await?;
-    Ok(Some(frame.freeze()))
 }
 
 async fn write_frame(to: &mut OwnedWriteHalf, frame: &Bytes) -> io::Result<()> {
-    let length = u32::try_from(frame.len()).map_err(io::Error::other)?;
-    let mut whole = BytesMut::with_capacity(frame.len() + 4);
-    whole.extend_from_slice(&length.to_be_bytes());
-    whole.extend_from_slice(frame);
-    to.write_all(&whole).await
+    to.write_all(&frame::encode(frame)?).await
 }
 
 #[cfg(test)]
@@ -370,10 +367,10 @@ mod tests {
     fn retry_is_detected_only_for_same_connection_and_rule() {
         // API key 56, version 3, a correlation id and a one-byte body.
         let request = |number: u8| Bytes::from(vec![0, 56, 0, 3, 0, 0, 0, number, 7]);
-        let mut connection = Refused::default();
-        assert!(!connection.again(1, &request(1)));
-        assert!(connection.again(1, &request(2)));
-        assert!(!connection.again(2, &request(3)), "another rule");
-        assert!(!Refused::default().again(1, &request(1)), "another connection");
+        let mut connection = RejectedRequests::default();
+        assert!(!connection.record(1, &request(1)));
+        assert!(connection.record(1, &request(2)));
+        assert!(!connection.record(2, &request(3)), "another rule");
+        assert!(!RejectedRequests::default().record(1, &request(1)), "another connection");
     }
 }

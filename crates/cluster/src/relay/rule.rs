@@ -7,8 +7,8 @@ use std::str::FromStr;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::ApiKey;
 use serde::{Serialize, Serializer};
+use wire::error_name;
 
-use crate::error_name::error_name;
 use crate::node::NodeName;
 
 /// The inter-node APIs that a rule can select.
@@ -31,10 +31,10 @@ const REFUSALS: [Refusal; 6] = [
 ];
 
 /// Finds the item that displays as `text`. `what` names the kind of item in the error.
-fn named<T: Copy + fmt::Display>(all: &[T], text: &str, what: &str) -> Result<T, String> {
-    all.iter().copied().find(|one| one.to_string() == text).ok_or_else(|| {
+fn parse_name<T: Copy + fmt::Display>(all: &[T], text: &str, what: &str) -> Result<T, String> {
+    all.iter().copied().find(|item| item.to_string() == text).ok_or_else(|| {
         let names: Vec<_> = all.iter().map(ToString::to_string).collect();
-        format!("`{text}` is no {what}; there are {}", names.join(", "))
+        format!("unknown {what} `{text}`; expected one of: {}", names.join(", "))
     })
 }
 
@@ -66,7 +66,7 @@ impl FromStr for Message {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        named(&MESSAGES, text, "message")
+        parse_name(&MESSAGES, text, "API")
     }
 }
 
@@ -91,7 +91,7 @@ impl FromStr for Refusal {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        named(&REFUSALS, text, "refusal")
+        parse_name(&REFUSALS, text, "error code")
     }
 }
 
@@ -144,8 +144,8 @@ impl fmt::Display for Rule {
         match self.action {
             RelayAction::Hold => write!(f, "hold {side} {message} from {from} to {to}")?,
             RelayAction::Lose => write!(f, "lose {side} {message} from {from} to {to}")?,
-            RelayAction::Refuse(why) => {
-                write!(f, "refuse {message} from {from} to {to} with {why}")?;
+            RelayAction::Refuse(error) => {
+                write!(f, "refuse {message} from {from} to {to} with {error}")?;
             }
         }
         if self.spared > 0 {
@@ -163,7 +163,7 @@ impl Serialize for Rule {
 
 /// The properties of a message that rules match on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Crossing {
+pub(super) struct Envelope {
     pub(super) side: Side,
     pub(super) api: i16,
     pub(super) from: NodeName,
@@ -171,14 +171,17 @@ pub(super) struct Crossing {
 }
 
 /// Returns the oldest active rule that matches a message.
-pub(super) fn fitting(rules: &BTreeMap<u64, Rule>, crossing: Crossing) -> Option<(u64, &Rule)> {
-    let fits = |rule: &Rule| {
-        rule.side == crossing.side
-            && rule.message.is(crossing.api)
-            && rule.from.contains(&crossing.from)
-            && rule.to.contains(&crossing.to)
+pub(super) fn matching_rule(
+    rules: &BTreeMap<u64, Rule>,
+    envelope: Envelope,
+) -> Option<(u64, &Rule)> {
+    let is_match = |rule: &Rule| {
+        rule.side == envelope.side
+            && rule.message.is(envelope.api)
+            && rule.from.contains(&envelope.from)
+            && rule.to.contains(&envelope.to)
     };
-    rules.iter().find(|(_, rule)| fits(rule)).map(|(id, rule)| (*id, rule))
+    rules.iter().find(|(_, rule)| is_match(rule)).map(|(id, rule)| (*id, rule))
 }
 
 #[cfg(test)]
@@ -201,20 +204,20 @@ mod tests {
             (3, rule(RelayAction::Hold, Side::Requests, "Fetch")),
             (5, rule(RelayAction::Lose, Side::Answers, "AlterPartition")),
         ]);
-        let crossing = |side, api: ApiKey, from| Crossing {
+        let envelope = |side, api: ApiKey, from| Envelope {
             side,
             api: api as i16,
             from: NodeName::new(from),
             to: NodeName::new(4),
         };
-        let told = |side, api, from| {
-            fitting(&rules, crossing(side, api, from)).map(|(id, rule)| (id, rule.action))
+        let matched = |side, api, from| {
+            matching_rule(&rules, envelope(side, api, from)).map(|(id, rule)| (id, rule.action))
         };
-        assert_eq!(told(Side::Requests, ApiKey::Fetch, 2), Some((3, RelayAction::Hold)));
-        assert_eq!(told(Side::Answers, ApiKey::AlterPartition, 1), Some((5, RelayAction::Lose)));
-        assert_eq!(told(Side::Answers, ApiKey::Fetch, 1), None);
-        assert_eq!(told(Side::Requests, ApiKey::Fetch, 3), None, "from another node");
-        assert_eq!(told(Side::Requests, ApiKey::Metadata, 1), None);
+        assert_eq!(matched(Side::Requests, ApiKey::Fetch, 2), Some((3, RelayAction::Hold)));
+        assert_eq!(matched(Side::Answers, ApiKey::AlterPartition, 1), Some((5, RelayAction::Lose)));
+        assert_eq!(matched(Side::Answers, ApiKey::Fetch, 1), None);
+        assert_eq!(matched(Side::Requests, ApiKey::Fetch, 3), None, "from another node");
+        assert_eq!(matched(Side::Requests, ApiKey::Metadata, 1), None);
     }
 
     #[test]
@@ -222,7 +225,7 @@ mod tests {
         for message in Message::all() {
             assert_eq!(message.to_string().parse(), Ok(message));
         }
-        assert!("fetch".parse::<Message>().unwrap_err().contains("there are any, Fetch,"));
+        assert!("fetch".parse::<Message>().unwrap_err().contains("expected one of: any, Fetch,"));
         let refusal: Refusal = "INELIGIBLE_REPLICA".parse().unwrap();
         assert_eq!((refusal.to_string().as_str(), refusal.code()), ("INELIGIBLE_REPLICA", 107));
         assert!("NONE".parse::<Refusal>().is_err());

@@ -1,26 +1,24 @@
 //! Reads a node's effective configs, including defaults, with `DescribeConfigs`.
 
 use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use kafka_protocol::messages::DescribeConfigsResponse;
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
-use kafka_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use kafka_protocol::protocol::StrBytes;
 use serde::Serialize;
+use wire::requests::resource;
+use wire::{WireError, requests, versions};
 
-use super::connection::{ProbeError, ask};
+use super::client::send_to_port;
 use crate::node::{CONTROLLER_PORT, NodeSpec, OBSERVER_PORT};
 
-const VERSIONS: RangeInclusive<i16> = 1..=4;
-const BROKER_RESOURCE: i8 = 4;
 const SOURCE_DEFAULT: i8 = 5;
 
 /// An effective config.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Setting {
+pub struct EffectiveConfig {
     /// `None` if the config is sensitive, or is unset and has no default.
     pub value: Option<String>,
     pub default: Option<String>,
@@ -30,40 +28,35 @@ pub struct Setting {
 
 /// Returns all configs of `node` by name. A dedicated controller is queried on its controller
 /// listener.
-pub async fn effective_settings(
+pub async fn effective_configs(
     node: &NodeSpec,
-    deadline: Duration,
-) -> Result<BTreeMap<String, Setting>, ProbeError> {
+    timeout: Duration,
+) -> Result<BTreeMap<String, EffectiveConfig>, WireError> {
     let port = if node.role.is_broker() { OBSERVER_PORT } else { CONTROLLER_PORT };
-    let resource = DescribeConfigsResource::default()
-        .with_resource_type(BROKER_RESOURCE)
-        .with_resource_name(StrBytes::from_string(node.name.id().to_string()))
-        .with_configuration_keys(None);
-    let request = DescribeConfigsRequest::default()
-        .with_resources(vec![resource])
-        .with_include_synonyms(true);
-    let answer = ask(node.address, port, VERSIONS, &request, deadline).await?;
-    read(&answer).map_err(|reason| ProbeError::Refused {
+    let broker = requests::config_resource(resource::BROKER, &node.name.id().to_string(), None);
+    let request = requests::describe_configs(vec![broker]).with_include_synonyms(true);
+    let response = send_to_port(node, port, versions::DESCRIBE_CONFIGS, &request, timeout).await?;
+    read(&response).map_err(|reason| WireError::Refused {
         address: format!("{}:{port}", node.address),
         reason,
     })
 }
 
-fn read(answer: &DescribeConfigsResponse) -> Result<BTreeMap<String, Setting>, String> {
-    let mut settings = BTreeMap::new();
-    for result in &answer.results {
+fn read(response: &DescribeConfigsResponse) -> Result<BTreeMap<String, EffectiveConfig>, String> {
+    let mut configs = BTreeMap::new();
+    for result in &response.results {
         if let Some(error) = ResponseError::try_from_code(result.error_code) {
-            let more = result.error_message.as_ref().map_or("", |text| text.as_str());
-            return Err(format!("it does not tell its settings: {error}: {more}"));
+            let message = result.error_message.as_ref().map_or("", |text| text.as_str());
+            return Err(format!("DescribeConfigs failed: {error}: {message}"));
         }
         for config in &result.configs {
-            settings.insert(config.name.to_string(), setting(config));
+            configs.insert(config.name.to_string(), parse_config(config));
         }
     }
-    Ok(settings)
+    Ok(configs)
 }
 
-fn setting(config: &DescribeConfigsResourceResult) -> Setting {
+fn parse_config(config: &DescribeConfigsResourceResult) -> EffectiveConfig {
     let is_default = config.config_source == SOURCE_DEFAULT;
     let text = |value: &Option<StrBytes>| value.as_ref().map(ToString::to_string);
     // Synonyms are listed in order of precedence. Take the default with the config's own name,
@@ -74,7 +67,7 @@ fn setting(config: &DescribeConfigsResourceResult) -> Setting {
         .find(|synonym| synonym.source == SOURCE_DEFAULT && synonym.name == config.name);
     let value = text(&config.value);
     let default = if is_default { value.clone() } else { own.and_then(|own| text(&own.value)) };
-    Setting { value, default, is_default }
+    EffectiveConfig { value, default, is_default }
 }
 
 #[cfg(test)]
@@ -107,16 +100,15 @@ mod tests {
             .with_value(Some(text("true")))
             .with_config_source(SOURCE_DEFAULT);
         let result = DescribeConfigsResult::default().with_configs(vec![set, unset]);
-        let settings =
-            read(&DescribeConfigsResponse::default().with_results(vec![result])).unwrap();
+        let configs = read(&DescribeConfigsResponse::default().with_results(vec![result])).unwrap();
         let some = |text: &str| Some(text.to_owned());
         assert_eq!(
-            settings["a.ms"],
-            Setting { value: some("4000"), default: some("9000"), is_default: false }
+            configs["a.ms"],
+            EffectiveConfig { value: some("4000"), default: some("9000"), is_default: false }
         );
         assert_eq!(
-            settings["b"],
-            Setting { value: some("true"), default: some("true"), is_default: true }
+            configs["b"],
+            EffectiveConfig { value: some("true"), default: some("true"), is_default: true }
         );
     }
 

@@ -15,7 +15,7 @@ pub(super) fn alter_partition(frame: &Bytes, code: i16) -> anyhow::Result<Bytes>
     let header = RequestHeader::decode(&mut rest, AlterPartitionRequest::header_version(version))?;
     anyhow::ensure!(
         header.request_api_key == AlterPartitionRequest::KEY,
-        "request {} is not one for another ISR",
+        "expected an AlterPartition request, got API key {}",
         header.request_api_key
     );
     let request = AlterPartitionRequest::decode(&mut rest, version)?;
@@ -27,18 +27,18 @@ pub(super) fn alter_partition(frame: &Bytes, code: i16) -> anyhow::Result<Bytes>
         });
         TopicData::default().with_topic_id(topic.topic_id).with_partitions(partitions.collect())
     });
-    let answer = AlterPartitionResponse::default().with_topics(topics.collect());
+    let response = AlterPartitionResponse::default().with_topics(topics.collect());
     let mut bytes = BytesMut::new();
     ResponseHeader::default()
         .with_correlation_id(header.correlation_id)
         .encode(&mut bytes, AlterPartitionResponse::header_version(version))?;
-    answer.encode(&mut bytes, version)?;
+    response.encode(&mut bytes, version)?;
     Ok(bytes.freeze())
 }
 
 #[cfg(test)]
 mod tests {
-    use kafka_protocol::messages::alter_partition_request as asked;
+    use kafka_protocol::messages::alter_partition_request as alter_request;
     use kafka_protocol::messages::{BrokerId, FetchRequest};
 
     use super::*;
@@ -57,17 +57,18 @@ mod tests {
 
     #[test]
     fn response_has_correlation_id_and_partition_error_code() {
-        let partition = asked::PartitionData::default().with_partition_index(4);
-        let topic = asked::TopicData::default().with_partitions(vec![partition]);
+        let partition = alter_request::PartitionData::default().with_partition_index(4);
+        let topic = alter_request::TopicData::default().with_partitions(vec![partition]);
         let request =
             AlterPartitionRequest::default().with_broker_id(BrokerId(1)).with_topics(vec![topic]);
-        let mut answer = alter_partition(&frame(&request, 3), 107).unwrap();
+        let mut response = alter_partition(&frame(&request, 3), 107).unwrap();
         let header =
-            ResponseHeader::decode(&mut answer, AlterPartitionResponse::header_version(3)).unwrap();
+            ResponseHeader::decode(&mut response, AlterPartitionResponse::header_version(3))
+                .unwrap();
         assert_eq!(header.correlation_id, 9);
-        let answer = AlterPartitionResponse::decode(&mut answer, 3).unwrap();
-        let told = &answer.topics[0].partitions[0];
-        assert_eq!((told.partition_index, told.error_code, answer.error_code), (4, 107, 0));
+        let response = AlterPartitionResponse::decode(&mut response, 3).unwrap();
+        let result = &response.topics[0].partitions[0];
+        assert_eq!((result.partition_index, result.error_code, response.error_code), (4, 107, 0));
     }
 
     #[test]

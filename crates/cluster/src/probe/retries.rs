@@ -1,0 +1,47 @@
+//! Retries an admin request on each broker in turn.
+
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use crate::deadline::Deadline;
+use crate::node::NodeSpec;
+use crate::not_done::NotDone;
+
+const BACKOFF: Duration = Duration::from_millis(200);
+
+pub(crate) struct Retries<'a> {
+    brokers: Vec<&'a NodeSpec>,
+    attempts: usize,
+    deadline: Deadline,
+    pub(crate) last_error: String,
+}
+
+impl<'a> Retries<'a> {
+    pub(crate) fn new(nodes: &'a [NodeSpec], timeout: Duration) -> Self {
+        Self {
+            brokers: nodes.iter().filter(|node| node.role.is_broker()).collect(),
+            attempts: 0,
+            deadline: Deadline::after(timeout),
+            last_error: "the cluster has no brokers".to_owned(),
+        }
+    }
+
+    /// Returns the broker for the next attempt, or `None` after the deadline.
+    pub(crate) async fn next_broker(&mut self) -> Option<&'a NodeSpec> {
+        let broker = self.brokers[self.attempts.checked_rem(self.brokers.len())?];
+        if self.attempts > 0 {
+            if self.deadline.expiry().is_some() {
+                return None;
+            }
+            sleep(BACKOFF).await;
+        }
+        self.attempts += 1;
+        Some(broker)
+    }
+
+    pub(crate) fn timed_out(&self, action: &str) -> NotDone {
+        let (waited_ms, error) = (self.deadline.elapsed().as_millis(), &self.last_error);
+        NotDone::InTime(format!("{action} timed out after {waited_ms} ms; last error: {error}"))
+    }
+}
