@@ -14,6 +14,7 @@ mod horizon;
 mod ledger;
 mod log_ends;
 mod losses;
+mod lost_records;
 mod min_isr;
 mod moments;
 mod order;
@@ -33,6 +34,7 @@ pub use checks::asked_in;
 pub use checks::{ANOMALIES, Violation, is_gray_box, violations};
 pub use class::Class;
 pub use ledger::Ledger;
+pub use lost_records::{LostRecord, lost_records};
 pub use moments::times_of;
 pub use stats::{
     Availability, FaultWindow, FunctionStats, KeyStats, Latency, Outcomes, RealtimeLag, Stats,

@@ -1,0 +1,43 @@
+//! Lists every lost record. A verdict has only their count and a few examples.
+
+use history::{History, NameId, OpId};
+
+use crate::order::Orders;
+use crate::survival::{Fate, Survival};
+
+/// An acknowledged record that the history proves to be missing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LostRecord {
+    /// The partition, interned in [`History::names`].
+    pub partition: NameId,
+    pub offset: Option<i64>,
+    pub value: i64,
+    /// The operation that sent the record.
+    pub send: OpId,
+    /// True if a consumer received the record, which means that it had been committed.
+    pub was_read: bool,
+}
+
+/// Returns the queue workload's records that count as `lost-write`, grouped by partition.
+pub fn lost_records(history: &History) -> Vec<LostRecord> {
+    let mut lost = Vec::new();
+    for order in &Orders::new(history).keys {
+        let survival = Survival::new(order);
+        for value in order.value_ids().filter(|value| order.is_committed(*value)) {
+            let Some(sent) = order.writer(value) else { continue };
+            let (send, was_read) = (history.op(sent.op), order.is_read(value));
+            if (send.outcome == history::Outcome::Ok || !was_read)
+                && matches!(survival.fate(value, send), Fate::Lost(_))
+            {
+                lost.push(LostRecord {
+                    partition: order.id(),
+                    offset: order.span(value).map(|(first, _)| order.offset(first)),
+                    value: order.value(value),
+                    send: sent.op,
+                    was_read,
+                });
+            }
+        }
+    }
+    lost
+}
