@@ -37,6 +37,7 @@ pub fn times_of(history: &History, indices: impl IntoIterator<Item = u64>) -> BT
     history.nemesis.iter().for_each(|note| tell(note.index, note.time_ns));
     let others = at(&history.recovery)
         .chain(at(&history.waits))
+        .chain(at(&history.broker_events))
         .chain(at(&history.closing))
         .chain(at(&history.log_bounds))
         .chain(at(&history.commits))

@@ -6,6 +6,7 @@
 #![forbid(unsafe_code)]
 
 mod admin;
+pub mod broker;
 mod commits;
 pub mod conformance;
 mod effect;

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
 
 use crate::admin::{AnswerValue, ProducerIdValue, ReassignmentValue, TopicValue, UserValue};
+use crate::broker::BrokerEvent;
 use crate::commits::{At, CommitValue, CommittedValue};
 use crate::conformance::AttemptValue;
 use crate::event::Pair;
@@ -239,6 +240,8 @@ pub struct History {
     pub deleted: BTreeSet<String>,
     /// The run's service level objectives.
     pub slos: Vec<SloLimit>,
+    /// Events imported from brokers' log files and segments.
+    pub broker_events: Vec<At<BrokerEvent>>,
     /// `probe` events: samples of replica state.
     pub probes: Vec<Probe>,
     /// `fetch` events: leaders' responses to raw Fetch requests.

@@ -14,6 +14,7 @@
 //! read implies no order. [`Imported::notes`] lists the checks that this weakens.
 #![forbid(unsafe_code)]
 
+pub mod broker;
 mod columns;
 mod edn;
 mod jepsen;

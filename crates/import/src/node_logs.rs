@@ -15,8 +15,8 @@ pub struct LogLine {
     pub text: String,
 }
 
-/// Substrings that mark a replica state change in Highwater's logs. `OF_KAFKA` lists Kafka's.
-const OF_HIGHWATER: &[&str] = &[
+/// Substrings that mark a replica state change in Highwater's logs. `KAFKA_MARKERS` lists Kafka's.
+const HIGHWATER_MARKERS: &[&str] = &[
     "became leader",
     "became follower",
     "ISR changed",
@@ -26,7 +26,7 @@ const OF_HIGHWATER: &[&str] = &[
     "elected",
     "fenced",
 ];
-const OF_KAFKA: &[&str] = &[
+const KAFKA_MARKERS: &[&str] = &[
     "starts at leader epoch",
     "Follower ",
     "ISR updated",
@@ -44,10 +44,10 @@ const OF_KAFKA: &[&str] = &[
 /// Messages caused by the rig's deliberately invalid fetches.
 const NOISE: &[&str] = &["out of range", "fetch refused"];
 /// The maximum number of characters kept of a log line.
-const MOST_CHARS: usize = 300;
+const MAX_CHARS: usize = 300;
 
-/// Returns the relevant lines about partition `key` in a node's log.
-pub fn lines_about(input: &mut dyn BufRead, key: &str) -> Vec<LogLine> {
+/// Returns the relevant lines about `partition` in a node's log.
+pub fn lines_about(input: &mut dyn BufRead, partition: &str) -> Vec<LogLine> {
     let (mut found, mut bytes) = (Vec::new(), Vec::new());
     for line in 1.. {
         bytes.clear();
@@ -56,11 +56,11 @@ pub fn lines_about(input: &mut dyn BufRead, key: &str) -> Vec<LogLine> {
             break;
         }
         let text = String::from_utf8_lossy(&bytes);
-        if !names(&text, key) || !is_told(&text) {
+        if !mentions(&text, partition) || !is_state_change(&text) {
             continue;
         }
         if let Some((time_ns, rest)) = split_time(&text) {
-            let text = rest.trim().chars().take(MOST_CHARS).collect();
+            let text = rest.trim().chars().take(MAX_CHARS).collect();
             found.push(LogLine { time_ns, line, text });
         }
     }
@@ -68,19 +68,18 @@ pub fn lines_about(input: &mut dyn BufRead, key: &str) -> Vec<LogLine> {
 }
 
 /// Returns true if `text` contains the partition name, other than as part of a longer name.
-fn names(text: &str, key: &str) -> bool {
-    text.match_indices(key).any(|(place, _)| {
-        let before = text[..place].chars().next_back();
-        let behind = text[place + key.len()..].chars().next();
-        let is_part = |one: char| one.is_alphanumeric() || "-_.".contains(one);
-        !before.is_some_and(is_part)
-            && !behind.is_some_and(|one| one.is_alphanumeric() || one == '_')
+fn mentions(text: &str, partition: &str) -> bool {
+    text.match_indices(partition).any(|(start, _)| {
+        let before = text[..start].chars().next_back();
+        let after = text[start + partition.len()..].chars().next();
+        let is_part = |c: char| c.is_alphanumeric() || "-_.".contains(c);
+        !before.is_some_and(is_part) && !after.is_some_and(|c| c.is_alphanumeric() || c == '_')
     })
 }
 
-fn is_told(text: &str) -> bool {
-    let has = |words: &[&str]| words.iter().any(|word| text.contains(word));
-    (has(OF_HIGHWATER) || has(OF_KAFKA)) && !has(NOISE)
+fn is_state_change(text: &str) -> bool {
+    let has = |markers: &[&str]| markers.iter().any(|marker| text.contains(marker));
+    (has(HIGHWATER_MARKERS) || has(KAFKA_MARKERS)) && !has(NOISE)
 }
 
 /// Splits a line into its timestamp and the remainder.
@@ -96,23 +95,23 @@ fn split_time(text: &str) -> Option<(i64, &str)> {
 mod tests {
     use super::*;
 
-    fn found(text: &str, key: &str) -> Vec<LogLine> {
-        lines_about(&mut text.as_bytes(), key)
+    fn found(text: &str, partition: &str) -> Vec<LogLine> {
+        lines_about(&mut text.as_bytes(), partition)
     }
 
     #[test]
     fn matching_lines_have_line_number_and_timestamp() {
-        let ours = "2026-12-20T15:50:29.482026Z  INFO broker::replica::partition: became leader partition=\"orders-0\" leader_epoch=4 isr=[1] log_end_offset=39\n\
+        let log = "2026-12-20T15:50:29.482026Z  INFO broker::replica::partition: became leader partition=\"orders-0\" leader_epoch=4 isr=[1] log_end_offset=39\n\
             2026-12-20T15:50:29.629070Z  INFO broker::replica::read: consumer's fetch offset is out of range partition=\"orders-0\"\n\
             2026-12-20T15:50:30.000000Z  INFO broker::replica::partition: became leader partition=\"orders-01\" leader_epoch=4\n";
-        let lines = found(ours, "orders-0");
+        let lines = found(log, "orders-0");
         assert_eq!(lines.len(), 1);
         assert_eq!((lines[0].line, lines[0].time_ns), (1, 1_797_781_829_482_026_000));
         assert!(lines[0].text.starts_with("INFO broker"), "{}", lines[0].text);
     }
 
     /// Log output of Apache Kafka 4.4.0.
-    const OF_KAFKA_4_4: &str = "\
+    const KAFKA_4_4_LOG: &str = "\
 [2026-12-20T19:54:15,049] INFO [Broker id=1] Leader orders-1 with topic id Some(mz6Dr812R4aTdR2WZgum4A) starts at leader epoch 0 from offset 0 with partition epoch 0, high watermark 0, ISR [1,2,3], adding replicas [] and removing replicas [] . Previous leader None and previous leader epoch was -1. (logger)
 [2026-12-20T19:54:25,756] INFO [Partition orders-1 broker=1] Shrinking ISR from 1,2,3 to 1,3. Leader: (highWatermark: 615, endOffset: 1055). Out of sync replicas: (brokerId: 2, endOffset: 615, lastCaughtUpTimeMs: 1797796461728). (Partition)
 [2026-12-20T19:54:25,952] INFO [Partition orders-1 broker=1] ISR updated to 3,1  and version updated to 1 (Partition)
@@ -127,7 +126,7 @@ mod tests {
     #[test]
     fn kafka_epoch_isr_recovery_and_truncation_lines_match() {
         let lines: Vec<u64> =
-            found(OF_KAFKA_4_4, "orders-1").iter().map(|line| line.line).collect();
-        assert_eq!(lines, [1, 2, 3, 4, 6, 7, 8], "all but the snapshot, and another partition");
+            found(KAFKA_4_4_LOG, "orders-1").iter().map(|line| line.line).collect();
+        assert_eq!(lines, [1, 2, 3, 4, 6, 7, 8], "lines 5 and 9 are irrelevant");
     }
 }

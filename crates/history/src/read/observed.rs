@@ -5,6 +5,7 @@ use serde_json::Value as Json;
 
 use super::line::LineError;
 use crate::admin::{ANSWER, DELETED, DeletedValue, PRODUCER_ID, REASSIGNMENT, TOPIC, USER};
+use crate::broker::BROKER_EVENT;
 use crate::commits::{At, COMMIT, COMMITTED};
 use crate::conformance::CONFORMANCE;
 use crate::extra_topics::EXTRA;
@@ -31,6 +32,7 @@ use crate::wait::{STARVED, WAIT};
 pub(super) const UNDERSTOOD: &[&str] = &[
     RECOVERY,
     PROBE,
+    BROKER_EVENT,
     FETCH,
     DISK,
     LOG,
@@ -154,6 +156,7 @@ fn take_as_it_is(
     match function {
         RECOVERY => push(&mut history.recovery, at, value, "what a healed cluster owes"),
         COMMIT => push(&mut history.commits, at, value, "a commit of a group"),
+        BROKER_EVENT => push(&mut history.broker_events, at, value, "a broker event"),
         CLOSING => push(&mut history.closing, at, value, "the outcome of the closing writes"),
         LOG_BOUNDS => push(&mut history.log_bounds, at, value, "the log bounds of a partition"),
         COMMITTED => push(&mut history.committed, at, value, "where a group would go on"),

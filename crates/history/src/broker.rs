@@ -1,0 +1,89 @@
+//! The `broker-event` observer event: facts taken from brokers' log files and log segments.
+
+use serde::{Deserialize, Serialize};
+
+use crate::fetched::BatchMark;
+
+/// Event name (`f`) of a [`BrokerEvent`].
+pub const BROKER_EVENT: &str = "broker-event";
+
+/// A state change that a node logged, or the contents of one of its log segments.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct BrokerEvent {
+    /// The reporting node: `n1` for node id 1, or a path if the id is unknown.
+    pub node: String,
+    pub file: String,
+    /// The 1-based line number. `None` for a binary file.
+    pub line: Option<u64>,
+    /// Nanoseconds since the Unix epoch. `None` for segment contents.
+    pub wall_ns: Option<i64>,
+    /// `None` if the event concerns a whole node or topic.
+    pub partition: Option<String>,
+    pub change: BrokerChange,
+}
+
+/// The content of a [`BrokerEvent`]. Optional fields are absent from some Kafka versions' messages.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum BrokerChange {
+    /// The broker process is starting.
+    Started,
+    /// The starting broker found no clean shutdown marker, so it had crashed or been killed.
+    UncleanStart,
+    /// A graceful shutdown began.
+    ShuttingDown,
+    /// The node logged its Kafka version.
+    Version { version: String },
+    /// The controller fenced `broker` because its session expired.
+    Fenced { broker: i32 },
+    /// The controller unfenced `broker`.
+    Unfenced { broker: i32 },
+    /// A config that affects replication or retention. `topic` is `None` for a broker config.
+    Config { topic: Option<String>, name: String, value: String },
+    /// The controller created the partition on these brokers.
+    Assigned { replicas: Vec<i32> },
+    /// The controller elected `leader`. `KRaft` controllers log only unclean elections by default.
+    Elected { leader: i32, epoch: i32, previous_isr: Option<Vec<i32>>, election: Election },
+    /// The node became leader. `epoch` starts at `log_end`.
+    Leader { epoch: i32, log_end: i64, high_watermark: Option<i64>, isr: Option<Vec<i32>> },
+    /// The node became leader in the `RECOVERING` state, which follows an unclean election.
+    LeaderRecovering,
+    /// The node became a follower. The offsets are those before any truncation.
+    Follower { epoch: i32, log_end: i64, high_watermark: Option<i64>, leader: Option<i32> },
+    /// The leader proposed a smaller ISR, which the controller may never have accepted.
+    IsrShrinkRequested { isr: Vec<i32>, high_watermark: Option<i64>, log_end: Option<i64> },
+    /// An ISR change was committed.
+    Isr { isr: Vec<i32> },
+    /// The node removed `offset` and all later records. `high_watermark` is set if it exceeded
+    /// `offset`, which means that committed records were removed.
+    Truncated { offset: i64, high_watermark: Option<i64> },
+    /// The node loaded the log at startup.
+    Loaded { log_end: i64 },
+    /// Log recovery discarded a segment and all later ones.
+    RecoveryTruncated,
+    /// The log start offset advanced.
+    LogStart { offset: i64, reason: String },
+    /// The node deleted its replica.
+    Deleted,
+    /// The replica fetcher marked the partition as failed.
+    FetcherFailed,
+    /// The batches of one log segment. `damaged` has the base offsets of those with a bad CRC.
+    Contents { batches: Vec<BatchMark>, damaged: Vec<i64> },
+}
+
+/// The kind of election that a controller logged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Election {
+    /// The message does not mark the election as unclean.
+    Unmarked,
+    /// The leader was an eligible leader replica (KIP-966).
+    Elr,
+    /// The ISR and ELR were empty and the last known leader was elected. Kafka logs this as unclean,
+    /// but does it even with `unclean.leader.election.enable=false`.
+    LastKnownLeader,
+    /// The leader was in neither the ISR nor the ELR.
+    Unclean,
+}

@@ -1,0 +1,36 @@
+//! Extracts values from log messages and paths.
+
+use std::str::FromStr;
+
+/// Returns the text after the first occurrence of `label`.
+pub(super) fn after<'a>(text: &'a str, label: &str) -> Option<&'a str> {
+    text.split_once(label).map(|(_, rest)| rest)
+}
+
+/// Parses the integer after `label`.
+pub(super) fn number<T: FromStr>(text: &str, label: &str) -> Option<T> {
+    after(text, label)?.split(|c: char| !c.is_ascii_digit() && c != '-').next()?.parse().ok()
+}
+
+/// Returns the topic, partition or config name after `label`.
+pub(super) fn name<'a>(text: &'a str, label: &str) -> Option<&'a str> {
+    let is_separator = |c: char| !c.is_ascii_alphanumeric() && !"-_.".contains(c);
+    after(text, label)?.split(is_separator).next().filter(|name| !name.is_empty())
+}
+
+/// Parses the broker ids after `label`, written as `1,2`, `[1, 2]` or `List(1, 2)`.
+pub(super) fn ids(text: &str, label: &str) -> Option<Vec<i32>> {
+    let rest = after(text, label)?.trim_start_matches("List(").trim_start_matches('[');
+    let list = rest.split(|c: char| !c.is_ascii_digit() && !", ".contains(c)).next()?;
+    Some(list.split(',').filter_map(|id| id.trim().parse().ok()).collect())
+}
+
+/// Returns true if `name` has the form `topic-0`.
+pub(super) fn is_partition(name: &str) -> bool {
+    name.rsplit_once('-').is_some_and(|(_, index)| index.parse::<u32>().is_ok())
+}
+
+/// Splits a Unix or Windows path into its directory and its last component.
+pub(super) fn split_path(path: &str) -> (&str, &str) {
+    path.rsplit_once(['/', '\\']).unwrap_or(("", path))
+}
