@@ -12,10 +12,11 @@ use crate::verdict::{Anomaly, Example, MAX_EXAMPLES, Validity};
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
     found: BTreeMap<(&'static str, Class), Found>,
-    /// Reasons why safety could not be established, one sentence each. For other classes use
-    /// [`Findings::unknown`].
-    pub(crate) reasons: Vec<String>,
+    /// Reasons why a class could not be decided, one sentence each.
     unknown: Vec<(Class, String)>,
+    /// The first inconclusive evaluation by check id and class. `checks` holds only the worst
+    /// status, and allowing a check's failure must not waive its missing evidence.
+    inconclusive: BTreeMap<(String, Class), String>,
     pub(crate) checks: BTreeMap<String, CheckReport>,
     pub(crate) ledger: Ledger,
 }
@@ -94,6 +95,7 @@ impl Findings {
 
     /// Records that check `id` could not be completed, which makes `class` unknown.
     pub(crate) fn inconclusive(&mut self, id: &str, class: Class, reason: String) {
+        self.inconclusive.entry((id.to_owned(), class)).or_insert_with(|| reason.clone());
         let status = CheckStatus::Inconclusive;
         self.check(id, CheckReport { status, class, reason: Some(reason) });
     }
@@ -122,10 +124,11 @@ impl Findings {
         self.limit(
             |_, class| if class == Class::Safety { Validity::False } else { Validity::Unknown },
         );
-        for check in self.checks.values_mut() {
+        for (id, check) in &mut self.checks {
             if check.class != Class::Safety && check.status == CheckStatus::Failed {
                 check.status = CheckStatus::Inconclusive;
                 check.reason = Some(problem.to_owned());
+                self.inconclusive.insert((id.clone(), check.class), problem.to_owned());
             }
         }
     }
@@ -139,6 +142,7 @@ impl Findings {
         });
         let is_waived = |class: Class| class != Class::Safety && names.contains(class.name());
         self.unknown.retain(|(class, _)| !is_waived(*class));
+        self.inconclusive.retain(|(_, class), _| !is_waived(*class));
         for check in self.checks.values_mut() {
             if is_waived(check.class) && check.status == CheckStatus::Inconclusive {
                 check.status = CheckStatus::Skipped;
@@ -169,7 +173,9 @@ impl Findings {
                 }
             }
         }
-        self.reasons.extend(other.reasons);
+        for (check, reason) in other.inconclusive {
+            self.inconclusive.entry(check).or_insert(reason);
+        }
         self.unknown.extend(other.unknown);
         self.ledger.append(other.ledger);
         for (id, report) in other.checks {
@@ -179,13 +185,11 @@ impl Findings {
 
     /// Returns every reason for an unknown result, with the class that it affects.
     pub(crate) fn undecided(&self) -> impl Iterator<Item = (Class, String)> {
-        let safety = self.reasons.iter().map(|reason| (Class::Safety, reason.clone()));
-        let checks = self.checks.iter().filter_map(|(id, check)| {
-            let reason =
-                check.reason.as_ref().filter(|_| check.status == CheckStatus::Inconclusive)?;
-            Some((check.class, format!("check {id} is inconclusive: {reason}")))
-        });
-        safety.chain(self.unknown.iter().cloned()).chain(checks)
+        let checks = self
+            .inconclusive
+            .iter()
+            .map(|((id, class), reason)| (*class, format!("check {id} is inconclusive: {reason}")));
+        self.unknown.iter().cloned().chain(checks)
     }
 
     /// Returns the result for each class.
@@ -293,11 +297,42 @@ mod tests {
     }
 
     #[test]
+    fn allowed_failure_does_not_hide_inconclusive_evaluation() {
+        let fail: fn(&mut Findings) = |to| to.failed("c", Class::Liveness, "a", Example::default);
+        let time_out: fn(&mut Findings) = |to| to.inconclusive("c", Class::Liveness, "t".into());
+        for (evaluations, allowed, expected) in [
+            ([fail, time_out], "a", Unknown),
+            ([time_out, fail], "a", Unknown),
+            ([fail, fail], "a", True),
+            ([fail, time_out], "liveness", True),
+            ([fail, time_out], "b", False),
+        ] {
+            let (mut findings, mut merged) = (Findings::default(), Findings::default());
+            for evaluate in evaluations {
+                evaluate(&mut findings);
+            }
+            merged.append(findings);
+            merged.allow(&[allowed.to_owned()].into());
+            assert_eq!(merged.valid(), expected, "--allow {allowed}");
+        }
+    }
+
+    #[test]
+    fn allowed_class_does_not_hide_inconclusive_evaluation_of_another_class() {
+        let mut findings = Findings::default();
+        findings.inconclusive("c", Class::Liveness, "timeout".to_owned());
+        findings.inconclusive("c", Class::Conformance, "no response".to_owned());
+        findings.allow(&["liveness".to_owned()].into());
+        assert_eq!(findings.classes()[&Class::Conformance], Unknown);
+    }
+
+    #[test]
     fn reason_makes_result_unknown_unless_invalid() {
         let mut findings = found(&[(True, 1)]);
         assert_eq!(findings.valid(), True);
-        let reasons = vec!["nobody looked".to_owned()];
-        findings.append(Findings { reasons, ..Findings::default() });
+        let mut other = Findings::default();
+        other.unknown(Class::Safety, "no final read".to_owned());
+        findings.append(other);
         assert_eq!(findings.valid(), Unknown);
         findings.append(found(&[(False, 1)]));
         assert_eq!(findings.valid(), False);

@@ -4,6 +4,7 @@ use history::{History, Outcome};
 use serde_json::Value as Json;
 
 use super::checker::{Checker, overall};
+use crate::class::Class;
 use crate::faults::faults;
 use crate::findings::Findings;
 use crate::order::{KeyOrder, Orders};
@@ -14,11 +15,16 @@ const SHOWN: usize = 8;
 pub(super) const CHECKER: Checker = overall("coverage", &[], check);
 
 fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
-    let reasons = &mut findings.reasons;
-    if history.events == 0 {
-        reasons.push("the history is empty".to_owned());
-        return;
+    for reason in missing_evidence(orders, history) {
+        findings.unknown(Class::Safety, reason);
     }
+}
+
+fn missing_evidence(orders: &Orders<'_>, history: &History) -> Vec<String> {
+    if history.events == 0 {
+        return vec!["the history is empty".to_owned()];
+    }
+    let mut reasons = Vec::new();
     if !orders.keys.iter().any(is_acknowledged) {
         reasons.push("no send was ok".to_owned());
     }
@@ -48,6 +54,7 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
             resent.join(", ")
         ));
     }
+    reasons
 }
 
 /// Reports scenario steps whose condition was never met, which leaves the scenario untested.

@@ -3,6 +3,7 @@
 use history::History;
 
 use super::checker::{Checker, Scope};
+use crate::class::Class;
 use crate::findings::Findings;
 use crate::horizon::last_fault;
 use crate::ledger::Ledger;
@@ -22,10 +23,13 @@ fn check(ledger: &Ledger, history: &History, findings: &mut Findings) {
         && ledger.acknowledged > 0
         && ledger.exposed_to_faults + ledger.exposed_unacknowledged == 0
     {
-        findings.reasons.push(format!(
-            "every acknowledged write was sent after the last fault (index {}); write records \
+        findings.unknown(
+            Class::Safety,
+            format!(
+                "every acknowledged write was sent after the last fault (index {}); write records \
              before or during the faults",
-            fault.index
-        ));
+                fault.index
+            ),
+        );
     }
 }

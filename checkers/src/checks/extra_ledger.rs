@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use history::{At, ExtraRecord, ExtraValue, History, ReadFrom};
 
+use crate::class::Class;
 use crate::findings::Findings;
 use crate::horizon::last_fault;
 use crate::ledger::{RecordState, counted};
@@ -75,12 +76,15 @@ impl<'a> ExtraLedger<'a> {
             }
         }
         if let Some(first) = unverified.first() {
-            findings.reasons.push(format!(
-                "{partition}: no final read returned {}, starting at offset {} (index {})",
-                counted(unverified.len() as u64, "acknowledged record"),
-                first.record.offset,
-                first.index
-            ));
+            findings.unknown(
+                Class::Safety,
+                format!(
+                    "{partition}: no final read returned {}, starting at offset {} (index {})",
+                    counted(unverified.len() as u64, "acknowledged record"),
+                    first.record.offset,
+                    first.index
+                ),
+            );
         }
     }
 

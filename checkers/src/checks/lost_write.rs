@@ -3,6 +3,7 @@
 use history::{At, LogBoundsValue, Operation, Outcome};
 
 use super::checker::{Checker, by_key};
+use crate::class::Class;
 use crate::findings::Findings;
 use crate::ledger::{RecordState, counted};
 use crate::order::{KeyOrder, ValueId};
@@ -56,12 +57,15 @@ fn check(order: &KeyOrder<'_>, findings: &mut Findings) {
         }
     }
     if let Some((first, index)) = unverified.first() {
-        findings.reasons.push(format!(
-            "{}: no final read returned {}, starting with {} (index {index})",
-            order.name(),
-            counted(unverified.len() as u64, "acknowledged record"),
-            place(order, *first),
-        ));
+        findings.unknown(
+            Class::Safety,
+            format!(
+                "{}: no final read returned {}, starting with {} (index {index})",
+                order.name(),
+                counted(unverified.len() as u64, "acknowledged record"),
+                place(order, *first),
+            ),
+        );
     }
 }
 

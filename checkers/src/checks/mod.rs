@@ -182,7 +182,7 @@ fn guarded(check: impl FnOnce(&mut Findings)) -> Findings {
     let mut findings = Findings::default();
     let outcome = catch_unwind(AssertUnwindSafe(|| check(&mut findings)));
     if let Err(panic) = outcome {
-        findings.reasons.push(crash_reason(&*panic));
+        findings.unknown(Class::Safety, crash_reason(&*panic));
     }
     findings
 }

@@ -75,16 +75,15 @@ fn check_summaries(history: &History, findings: &mut Findings) {
         Some(_) => {}
     }
     let RecoveryValue { silent, behind, ended, .. } = &look.value;
-    let alive = silent.iter().filter(|node| !ended.contains_key(*node));
-    findings.reasons.extend(alive.map(|node| {
-        format!("{node} did not answer when the cluster should have recovered (index {index})")
-    }));
+    for node in silent.iter().filter(|node| !ended.contains_key(*node)) {
+        let reason = format!("{node} did not respond by the recovery deadline (index {index})");
+        findings.unknown(Class::Safety, reason);
+    }
     // A broker with stale metadata has not recovered either, but there is no anomaly for that.
-    findings.reasons.extend(behind.iter().map(|node| {
-        format!(
-            "{node} still had old metadata when the cluster should have recovered (index {index})"
-        )
-    }));
+    for node in behind {
+        let reason = format!("{node} had stale metadata at the recovery deadline (index {index})");
+        findings.unknown(Class::Safety, reason);
+    }
 }
 
 /// Returns the reason why the cluster was not yet required to have recovered, if any.
@@ -107,9 +106,12 @@ pub(super) fn owed(
     findings: &mut Findings,
 ) {
     if let Some(excuse) = why_not_owed(history, index) {
-        findings.reasons.push(format!(
-            "{key}: {what} (index {index}); that proves nothing against the cluster: {excuse}"
-        ));
+        findings.unknown(
+            Class::Safety,
+            format!(
+                "{key}: {what} (index {index}); that proves nothing against the cluster: {excuse}"
+            ),
+        );
         return;
     }
     // These findings depend on a timeout, so none is a safety finding.

@@ -19,6 +19,7 @@ use std::collections::BTreeMap;
 use history::{NEVER, Outcome, RecordId};
 
 use super::checker::{Checker, by_key};
+use crate::class::Class;
 use crate::findings::Findings;
 use crate::order::{KeyOrder, Record, ValueId};
 use crate::passes::{Pass, Start};
@@ -88,7 +89,7 @@ fn check(order: &KeyOrder<'_>, findings: &mut Findings) {
         if delivered.before[begin] < limit
             && head.any(|(id, line)| *line < limit && must_remain(*id))
         {
-            findings.reasons.push(format!(
+            findings.unknown(Class::Safety, format!(
                 "{}: a read from the beginning (index {}) began at offset {}, behind records that \
                  had been read before: retention took them, or the head of the log is lost",
                 order.name(),
