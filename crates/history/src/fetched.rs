@@ -75,11 +75,11 @@ pub struct FetchValue {
 }
 
 impl FetchValue {
-    /// Returns true if a batch starts at or above the response's high watermark, or the last stable
+    /// Returns true if a batch ends at or above the response's high watermark, or the last stable
     /// offset exceeds it. A second request must confirm this, because the high watermark may have
     /// advanced while the response was being built.
     pub fn is_suspicious(&self) -> bool {
-        let above = |batch: &BatchMark| batch.first >= self.high_watermark;
+        let above = |batch: &BatchMark| batch.last >= self.high_watermark;
         self.last_stable > self.high_watermark || self.batches.iter().any(above)
     }
 }
@@ -96,4 +96,20 @@ pub struct Fetched {
     /// The partition name, interned in [`crate::History::probed`].
     pub key: NameId,
     pub value: FetchValue,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn batch_that_straddles_high_watermark_is_suspicious() {
+        for (last, expected) in [(4, false), (5, true)] {
+            let fetch = serde_json::json!({
+                "node": "n1", "key": "t-0", "asked_ns": 0, "leader_epoch": 0, "from": 3,
+                "high_watermark": 5, "last_stable": 5, "log_start": 0, "batches": [[3, last, 0, 0]],
+            });
+            assert_eq!(FetchValue::deserialize(fetch).unwrap().is_suspicious(), expected);
+        }
+    }
 }
