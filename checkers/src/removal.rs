@@ -1,4 +1,4 @@
-//! Records that a broker may remove on purpose, through `DeleteRecords` or retention.
+//! Records and committed offsets that a broker may remove through `DeleteRecords` or retention.
 
 use std::collections::BTreeMap;
 
@@ -72,16 +72,37 @@ impl<'a> Removals<'a> {
         let changes = self.history.retention.iter().filter(|change| change.topic == topic);
         let retention =
             changes.map(|change| change.retention).fold(config.retention, Retention::shortest);
-        let max_age_ns = retention.ms.map(|ms| {
-            // A broker whose clock jumped ahead expires records early.
-            let ms = if self.clocks_jumped && ms < Retention::DEFAULT_MS { 0 } else { ms };
-            ms.saturating_sub(TIMESTAMP_TOLERANCE_MS).saturating_mul(1_000_000)
-        });
+        let max_age_ns = retention.ms.map(|ms| max_age_ns(ms, self.clocks_jumped));
         let oversize_before = retention.bytes.map_or(0, |bytes| {
             let min_records = bytes / config.max_record_bytes.max(1);
             max_log_end(log).saturating_sub_unsigned(min_records)
         });
         Removal { deletions, max_age_ns, oversize_before }
+    }
+}
+
+/// Returns the age from which a broker may expire data under a retention of `ms`.
+const fn max_age_ns(ms: u64, clocks_jumped: bool) -> u64 {
+    // A broker whose clock jumped ahead expires data early.
+    let ms = if clocks_jumped && ms < Retention::DEFAULT_MS { 0 } else { ms };
+    ms.saturating_sub(TIMESTAMP_TOLERANCE_MS).saturating_mul(1_000_000)
+}
+
+/// The age from which `offsets.retention.minutes` permits deleting a committed offset. The history
+/// does not show when a group became empty, so the age counts from the commit.
+#[derive(Clone, Copy)]
+pub(crate) struct OffsetRetention {
+    max_age_ns: u64,
+}
+
+impl OffsetRetention {
+    pub(crate) fn new(history: &History) -> Self {
+        let ms = history.run_config.as_ref().and_then(|config| config.offsets_retention_ms);
+        Self { max_age_ns: ms.map_or(u64::MAX, |ms| max_age_ns(ms, clocks_jumped(history))) }
+    }
+
+    pub(crate) const fn may_have_expired(self, commit_sent_ns: u64, fetched_ns: u64) -> bool {
+        fetched_ns.saturating_sub(commit_sent_ns) >= self.max_age_ns
     }
 }
 

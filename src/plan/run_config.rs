@@ -32,6 +32,9 @@ pub(crate) fn run_config(plan: &Plan) -> RunConfigValue {
         allow: plan.allow.clone(),
         retention: retention(config, Some(Retention::DEFAULT_MS)),
         max_record_bytes: u64::from(producer.value_bytes) + MAX_RECORD_OVERHEAD_BYTES,
+        offsets_retention_ms: config("offsets.retention.minutes")
+            .and_then(|minutes| minutes.trim().parse::<u64>().ok())
+            .map(|minutes| minutes.saturating_mul(60_000)),
     }
 }
 

@@ -14,6 +14,7 @@ use super::offset_commit::LOST as OFFSET_LOST;
 use crate::class::Class;
 use crate::findings::Findings;
 use crate::order::Orders;
+use crate::removal::OffsetRetention;
 use crate::verdict::{Example, Validity};
 
 pub(crate) const FENCED_COMMIT: &str = "fenced-commit";
@@ -91,6 +92,7 @@ impl<'a> Group<'a> {
 }
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
+    let retention = OffsetRetention::new(history);
     let mut groups: BTreeMap<&str, Group<'_>> = BTreeMap::new();
     for At { index, time_ns, value } in &history.members {
         let group = groups.entry(value.group()).or_default();
@@ -131,6 +133,14 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
             }
             MemberValue::Read { key, offset, settled, .. } => {
                 let id = Check::GroupOffsets.id();
+                if *offset < 0
+                    && let Some(last) = group.lost(key, *offset)
+                    && retention.may_have_expired(last.asked_ns, *time_ns)
+                {
+                    let reason = format!("{key}: the committed offset may have expired");
+                    findings.skipped(id, Class::Safety, reason);
+                    continue;
+                }
                 for (anomaly, ops, text) in wrong_read(group, key, (*index, *offset), *settled) {
                     findings.failed(id, Class::Safety, anomaly, || example(key, ops, text));
                 }

@@ -13,6 +13,7 @@ use history::{At, CommitPhase, CommitValue, CommittedValue, History};
 use super::checker::{Checker, overall};
 use crate::findings::Findings;
 use crate::order::Orders;
+use crate::removal::OffsetRetention;
 use crate::verdict::{Example, Validity};
 
 pub(crate) const LOST: &str = "offset-commit-lost";
@@ -25,6 +26,7 @@ type Place<'a> = ((&'a str, &'a str), usize);
 struct Commit {
     offset: i64,
     asked: u64,
+    sent_ns: u64,
     /// The time and event index of the acknowledgement.
     acknowledged: Option<(u64, u64)>,
 }
@@ -36,13 +38,14 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
         return;
     }
     let commits = commits(history);
+    let retention = OffsetRetention::new(history);
     for answer in &history.committed {
         for (key, found) in &answer.value.offsets {
             let at = (answer.value.group.as_str(), key.as_str());
             let known = commits.get(&at).map_or(&[][..], Vec::as_slice);
             // Ignore commits sent after the response.
             let known = &known[..known.partition_point(|commit| commit.asked < answer.index)];
-            judge(answer, key, *found, known, findings);
+            judge(answer, key, *found, known, retention, findings);
         }
     }
 }
@@ -59,7 +62,12 @@ fn commits(history: &History) -> BTreeMap<(&str, &str), Vec<Commit>> {
                     let at = (group.as_str(), key.as_str());
                     let of_key = by_key.entry(at).or_default();
                     asked.entry(*id).or_default().push((at, of_key.len()));
-                    of_key.push(Commit { offset: *offset, asked: *index, acknowledged: None });
+                    of_key.push(Commit {
+                        offset: *offset,
+                        asked: *index,
+                        sent_ns: *time_ns,
+                        acknowledged: None,
+                    });
                 }
             }
             CommitPhase::Acknowledged => {
@@ -82,6 +90,7 @@ fn judge(
     key: &str,
     found: Option<i64>,
     known: &[Commit],
+    retention: OffsetRetention,
     findings: &mut Findings,
 ) {
     // Of the commits acknowledged before the offset fetch, find the one sent last.
@@ -100,7 +109,10 @@ fn judge(
     let may_hold =
         |commit: &&Commit| commit.acknowledged.is_none_or(|(_, index)| index >= last.asked);
     let Some(found) = found else {
-        return lost(answer, key, None, (last, last_index), findings);
+        if !retention.may_have_expired(last.sent_ns, answer.time_ns) {
+            lost(answer, key, None, (last, last_index), findings);
+        }
+        return;
     };
     // Search backwards, because the latest commit almost always matches.
     if known.iter().rev().filter(may_hold).any(|commit| commit.offset == found) {

@@ -19,6 +19,9 @@ pub struct RunConfigValue {
     pub retention: Retention,
     /// Upper bound for the bytes that one workload record occupies in a log.
     pub max_record_bytes: u64,
+    /// `offsets.retention.minutes` in milliseconds, if the run sets it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub offsets_retention_ms: Option<u64>,
 }
 
 /// Retention limits of a topic. `None` means unlimited.
