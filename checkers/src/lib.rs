@@ -6,6 +6,7 @@ mod checks;
 mod citations;
 mod class;
 mod cursor;
+mod custom;
 mod faults;
 mod findings;
 mod graph;
@@ -33,6 +34,7 @@ pub use check_report::{CheckReport, CheckStatus};
 pub use checks::asked_in;
 pub use checks::{ANOMALIES, Violation, is_gray_box, violations};
 pub use class::Class;
+pub use custom::{CustomChecker, CustomFindings};
 pub use ledger::Ledger;
 pub use lost_records::{LostRecord, lost_records};
 pub use moments::times_of;
@@ -65,11 +67,25 @@ pub fn judge(history: &History) -> Verdict {
 /// Like [`judge`], but the anomalies and classes named in `allow` do not affect the result, in
 /// addition to those that the history itself allows.
 pub fn judge_allowing(history: &History, allow: &[String]) -> Verdict {
+    check_with_allowing(history, &[], allow)
+}
+
+/// Checks a parsed history with the built-in checkers and with `custom`.
+pub fn check_with(history: &History, custom: &[&dyn CustomChecker]) -> Verdict {
+    check_with_allowing(history, custom, &[])
+}
+
+/// Like [`check_with`], with `allow` as in [`judge_allowing`].
+pub fn check_with_allowing(
+    history: &History,
+    custom: &[&dyn CustomChecker],
+    allow: &[String],
+) -> Verdict {
     let orders = match catch_unwind(AssertUnwindSafe(|| Orders::new(history))) {
         Ok(orders) => orders,
         Err(panic) => return checks::crashed(Verdict::default(), "version-order", &*panic),
     };
-    let mut verdict = checks::run(&orders, history, allow);
+    let mut verdict = checks::run(custom, &orders, history, allow);
     moments::date(&mut verdict, history);
     match catch_unwind(AssertUnwindSafe(|| stats::measure(&orders, history))) {
         Ok(stats) => {

@@ -34,7 +34,7 @@ pub fn times_of(history: &History, indices: impl IntoIterator<Item = u64>) -> BT
     }
     history.probes.iter().for_each(|probe| tell(probe.index, probe.answered_ns));
     history.fetches.iter().for_each(|fetched| tell(fetched.index, fetched.answered_ns));
-    history.nemesis.iter().for_each(|note| tell(note.index, note.time_ns));
+    history.nemesis.iter().chain(&history.custom).for_each(|note| tell(note.index, note.time_ns));
     let others = at(&history.recovery)
         .chain(at(&history.waits))
         .chain(at(&history.broker_events))

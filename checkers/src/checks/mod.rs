@@ -58,6 +58,7 @@ pub(crate) use exposure::NAME as EXPOSURE;
 use history::History;
 
 use crate::class::Class;
+use crate::custom::{self, CustomChecker};
 use crate::findings::Findings;
 use crate::order::Orders;
 use crate::parallel::map_parallel;
@@ -118,12 +119,18 @@ pub fn is_gray_box(anomaly: &str) -> bool {
 }
 
 /// Runs every checker; statistics are left empty.
-pub(crate) fn run(orders: &Orders<'_>, history: &History, allow: &[String]) -> Verdict {
-    run_all(CHECKERS, orders, history, allow)
+pub(crate) fn run(
+    custom: &[&dyn CustomChecker],
+    orders: &Orders<'_>,
+    history: &History,
+    allow: &[String],
+) -> Verdict {
+    run_all(CHECKERS, custom, orders, history, allow)
 }
 
 fn run_all(
     checkers: &[&Checker],
+    custom: &[&dyn CustomChecker],
     orders: &Orders<'_>,
     history: &History,
     allow: &[String],
@@ -145,6 +152,17 @@ fn run_all(
         }
     }
     let exhausted = shortage::host_was_exhausted(history);
+    let mut report = |name: &str, mut findings: Findings| {
+        if exhausted {
+            findings.excuse("the host ran out of resources");
+        }
+        findings.allow(&verdict.allowed);
+        let report = verdict.checkers.entry(name.to_owned()).or_default();
+        report.valid = report.valid.merge(findings.valid());
+        report.anomalies.extend(findings.names());
+        report.reasons.extend(findings.undecided().map(|(_, reason)| reason));
+        findings
+    };
     let mut all = Findings::default();
     for (checker, mut findings) in checkers.iter().zip(sums) {
         findings.append(guarded(|findings| match checker.scope {
@@ -156,17 +174,11 @@ fn run_all(
             findings = Findings::default();
             findings.skipped(checker.name, Class::Safety, reason);
         }
-        if exhausted {
-            findings.excuse("the host ran out of resources");
-        }
-        findings.allow(&verdict.allowed);
-        let report = CheckerReport {
-            valid: findings.valid(),
-            anomalies: findings.names(),
-            reasons: findings.undecided().map(|(_, reason)| reason).collect(),
-        };
-        verdict.checkers.insert(checker.name.to_owned(), report);
-        all.append(findings);
+        all.append(report(checker.name, findings));
+    }
+    for checker in custom {
+        let id = format!("custom.{}", checker.name());
+        all.append(report(&id, guarded(|findings| custom::run(*checker, &id, history, findings))));
     }
     verdict.valid = all.valid();
     verdict.classes = all.classes();
@@ -235,7 +247,7 @@ mod tests {
     #[test]
     fn checker_is_skipped_only_if_the_system_lacks_its_capability() {
         let checker = checker::gray_box("disks", &[], |_, _, findings| {
-            findings.reasons.push("unreadable".to_owned());
+            findings.unknown(Class::Safety, "unreadable".to_owned());
         })
         .requiring(history::Capability::KafkaDiskFormat);
         let check = |f: &str, capability: &str| {
@@ -244,7 +256,7 @@ mod tests {
                 r#"{{"index":0,"time":0,"process":"observer","type":"info","f":"{f}","value":{value}}}"#
             ) + "\n";
             let history = History::read(line.as_bytes()).unwrap();
-            run_all(&[&checker], &Orders::new(&history), &history, &[])
+            run_all(&[&checker], &[], &Orders::new(&history), &history, &[])
         };
         let skipped = check("system", "from-a-later-release");
         assert_eq!(skipped.valid, Validity::True);
@@ -275,13 +287,13 @@ mod tests {
         let orders = Orders::new(&history);
         let crashing = by_key("crashing", &[], crashes);
         let checkers = [&crashing, &aborted_read::CHECKER];
-        let alone = run_all(&checkers[..1], &orders, &history, &[]);
+        let alone = run_all(&checkers[..1], &[], &orders, &history, &[]);
         assert_eq!(alone.valid, Validity::Unknown);
         assert_eq!(
             alone.checkers["crashing"].reasons,
             ["it crashed, which is a fault of its own: on purpose"]
         );
-        let both = run_all(&checkers, &orders, &history, &[]);
+        let both = run_all(&checkers, &[], &orders, &history, &[]);
         assert_eq!(both.valid, Validity::False);
         assert_eq!(both.anomalies["G1a"].count, 1);
         assert_eq!(both.checkers["crashing"].valid, Validity::Unknown);

@@ -206,6 +206,8 @@ pub struct History {
     pub nemesis: Vec<Note>,
     /// `recovery` events: the cluster's state after healing.
     pub recovery: Vec<At<RecoveryValue>>,
+    /// Observer events whose `f` starts with `custom.`, for user-defined checkers.
+    pub custom: Vec<Note>,
     /// `shortage` events: resource exhaustion on the host.
     pub shortages: Vec<At<ShortageValue>>,
     /// `busy` events: CPU contention from other programs on the host.

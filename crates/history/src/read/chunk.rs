@@ -4,7 +4,7 @@ use memchr::memchr;
 
 use super::fast;
 use super::line::LineError;
-use super::observed::UNDERSTOOD;
+use super::observed;
 use crate::event::{Event, Function, Kind, MicroOp, Pair, Process, Value};
 use crate::names::{NameId, Names};
 use crate::operations::Sent;
@@ -227,7 +227,7 @@ impl Chunk {
         let kept = match process {
             Process::Client(_) => false,
             Process::Nemesis => true,
-            Process::Observer => UNDERSTOOD.contains(&function.as_str()),
+            Process::Observer => observed::is_stored(function.as_str()),
         };
         if !kept {
             return RawValue::Nothing;

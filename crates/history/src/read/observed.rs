@@ -15,7 +15,7 @@ use crate::isr_change::ISR_CHANGE;
 use crate::names::Names;
 use crate::observation::OBSERVATION;
 use crate::on_disk::{DISK, DiskValue, LOG, LogValue, OnDisk, Stored, UNREAD, Unread};
-use crate::operations::History;
+use crate::operations::{History, Note};
 use crate::probe::{PROBE, Probe, ProbeValue};
 use crate::promise::{EXEMPT, PROMISE};
 use crate::read_back::{CLOSING, LOG_BOUNDS};
@@ -29,7 +29,7 @@ use crate::system::SYSTEM;
 use crate::wait::{STARVED, WAIT};
 
 /// The known observer event names. Other observer events are discarded.
-pub(super) const UNDERSTOOD: &[&str] = &[
+const UNDERSTOOD: &[&str] = &[
     RECOVERY,
     PROBE,
     BROKER_EVENT,
@@ -69,6 +69,13 @@ pub(super) const UNDERSTOOD: &[&str] = &[
     DELETED,
     ISR_CHANGE,
 ];
+
+const CUSTOM_PREFIX: &str = "custom.";
+
+/// Returns true if [`History`] keeps the observer events named `function`.
+pub(super) fn is_stored(function: &str) -> bool {
+    UNDERSTOOD.contains(&function) || function.starts_with(CUSTOM_PREFIX)
+}
 
 /// Deserializes an event and appends it to `column`.
 fn push<T: DeserializeOwned>(
@@ -141,6 +148,10 @@ pub(super) fn take(
         SYSTEM => history.system = Some(read(value, "a system and its capabilities")?),
         INTERRUPTED => history.warnings.push(interrupted(index, time_ns)),
         EXEMPT => history.exempt.push(read(value, "values that are promised less")?),
+        _ if function.starts_with(CUSTOM_PREFIX) => {
+            let (function, value) = (function.to_owned(), value.clone());
+            history.custom.push(Note { index, time_ns, function, value });
+        }
         _ => take_as_it_is(history, function, at, value)?,
     }
     Ok(())
