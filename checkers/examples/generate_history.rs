@@ -3,7 +3,7 @@
 //! Run `cargo run --release -p highwater-checkers --example generate_history` with the arguments
 //! `OPERATIONS SEED FILE [KEYS]`. `KEYS` sets the number of both partitions and consumers. Each
 //! consumer then reads two partitions.
-#![allow(clippy::print_stderr, reason = "a program for a person")]
+#![allow(clippy::print_stderr, reason = "command-line program")]
 
 #[path = "../tests/simulation/mod.rs"]
 mod simulation;

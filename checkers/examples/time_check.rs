@@ -1,7 +1,7 @@
 //! Checks a history and prints the elapsed time and peak memory use:
 //! `cargo run --release -p highwater-checkers --example time_check -- FILE`.
-#![allow(clippy::print_stdout, reason = "a program for a person")]
-#![allow(clippy::disallowed_methods, reason = "it measures time")]
+#![allow(clippy::print_stdout, reason = "command-line program")]
+#![allow(clippy::disallowed_methods, reason = "measures elapsed time")]
 
 use std::error::Error;
 use std::fs::{self, File};
@@ -18,7 +18,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let all = read + judging;
     let stats = &verdict.stats;
     println!("{bytes} bytes, {} lines, {} operations", stats.events, stats.operations);
-    println!("read in {read:.2?}, judged in {judging:.2?}, together {all:.2?}");
+    println!("read in {read:.2?}, checked in {judging:.2?}, total {all:.2?}");
     println!("verdict: {}", verdict.valid);
     for (name, anomaly) in &verdict.anomalies {
         println!("{name}: {} ({})", anomaly.count, anomaly.valid);

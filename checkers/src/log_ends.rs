@@ -91,11 +91,11 @@ mod tests {
         let shown = |offset, from_ns| {
             log.lacking(offset, from_ns).map(|(node, end)| (node, end.index)).next()
         };
-        assert_eq!(shown(5, 0), Some((7, 2)), "it ended at 5 later, and so lacked it before");
+        assert_eq!(shown(5, 0), Some((7, 2)), "a later probe has log end offset 5");
         assert_eq!(shown(4, 0), None);
-        assert_eq!(shown(5, 20), Some((7, 2)), "the look began then");
+        assert_eq!(shown(5, 20), Some((7, 2)), "the start time is inclusive");
         assert_eq!(shown(5, 21), None);
         assert_eq!(shown(8, 21), Some((7, 0)));
-        assert_eq!(shown(99, 41), None, "nobody looked after that");
+        assert_eq!(shown(99, 41), None, "there is no later probe");
     }
 }

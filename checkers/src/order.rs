@@ -554,7 +554,7 @@ mod tests {
         assert_eq!((order.value(0), order.value(1)), (70, 80));
         assert_eq!((order.offset(0), order.offset(1)), (5, 9));
         assert_eq!((order.sighting(0, 0), order.sighting(1, 1)), (Some(7), Some(3)));
-        assert_eq!(order.sighting(0, 1), None, "it never stood there");
+        assert_eq!(order.sighting(0, 1), None, "the value was never at that offset");
     }
 
     #[test]

@@ -34,11 +34,11 @@ struct Expected {
 fn main() -> Result<ExitCode, Box<dyn Error>> {
     let arguments = Arguments::from_args();
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/cases");
-    let mut trials = vec![Trial::test("every anomaly has its cases", {
+    let mut trials = vec![Trial::test("every_anomaly_has_a_case_and_a_near_miss", {
         let root = root.clone();
         move || all_there(&root).map_err(Failed::from)
     })];
-    trials.push(Trial::test("every verdict says what it said", {
+    trials.push(Trial::test("messages_match_snapshot", {
         let root = root.clone();
         move || same_sentences(&root).map_err(Failed::from)
     }));
@@ -100,8 +100,8 @@ fn same_sentences(root: &Path) -> Result<(), String> {
     let known = fs::read_to_string(&file).map_err(|error| error.to_string())?;
     let different = known.lines().zip(all.lines()).find(|(known, now)| known != now);
     match different {
-        Some((known, now)) => Err(format!("verdicts.txt has\n{known}\nand now it is\n{now}")),
-        None if known.len() != all.len() => Err("verdicts.txt has fewer or more lines".to_owned()),
+        Some((known, now)) => Err(format!("verdicts.txt expects\n{known}\nbut got\n{now}")),
+        None if known.len() != all.len() => Err("verdicts.txt has a different length".to_owned()),
         None => Ok(()),
     }
 }
@@ -175,13 +175,13 @@ fn consistent(path: &Path, verdict: &Verdict) -> Result<(), String> {
     let json = serde_json::to_string(&verdict).map_err(|error| error.to_string())?;
     let again: Verdict = serde_json::from_str(&json).map_err(|error| error.to_string())?;
     if &again != verdict {
-        return Err(format!("the verdict does not survive being written and read: {json}"));
+        return Err(format!("the verdict does not round-trip through JSON: {json}"));
     }
     for anomaly in verdict.anomalies.values() {
         for example in &anomaly.examples {
             let shown = example.ops.iter().all(|op| *op < verdict.stats.events);
             if example.text.is_empty() || !example.text.ends_with('.') || !shown {
-                return Err(format!("{example:?} cannot be followed"));
+                return Err(format!("{example:?} lacks a sentence or cites a missing event"));
             }
         }
     }

@@ -1,5 +1,5 @@
 //! The ledger, the results per class, `--allow` and the headline, on minimal histories.
-#![allow(clippy::unwrap_used, reason = "a test may fail loudly")]
+#![allow(clippy::unwrap_used, reason = "tests may panic")]
 
 use checkers::Validity::{False, True, Unknown};
 use checkers::{Class, Validity, Verdict};

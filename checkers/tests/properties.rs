@@ -143,7 +143,7 @@ proptest! {
     #[test]
     fn truncated_correct_history_is_never_invalid(shape in shapes(), cut in any::<Index>()) {
         let text = jsonl(&events(&shape));
-        let verdict = checkers::check(&text[..cut.index(text.len())]).expect("a cut history");
+        let verdict = checkers::check(&text[..cut.index(text.len())]).expect("a truncated history must parse");
         prop_assert_ne!(verdict.valid, Validity::False, "{:#?}", verdict);
     }
 
@@ -188,7 +188,7 @@ proptest! {
         let mut events = events(&shape);
         let known = acknowledged(&events);
         let (place, batch) = pick(&batches(&events, 3), which)?;
-        let (key, pairs) = polled_mut(&mut events[place]).nth(batch).expect("it is there");
+        let (key, pairs) = polled_mut(&mut events[place]).nth(batch).expect("the batch exists");
         let gone = pairs.remove(1 + record.index(pairs.len() - 2));
         // This poll may be the only evidence of an unacknowledged record.
         prop_assume!(known.iter().any(|(_, at, offset, value)| {
@@ -203,7 +203,7 @@ proptest! {
     ) {
         let mut events = events(&shape);
         let (place, batch) = pick(&batches(&events, 2), which)?;
-        let (_, pairs) = polled_mut(&mut events[place]).nth(batch).expect("it is there");
+        let (_, pairs) = polled_mut(&mut events[place]).nth(batch).expect("the batch exists");
         let first = record.index(pairs.len() - 1);
         pairs.swap(first, first + 1);
         found(&judge(&events)?, "int-nonmonotonic-poll")?;
@@ -213,7 +213,7 @@ proptest! {
     fn value_at_two_offsets_is_duplicate(shape in shapes(), which in any::<Index>()) {
         let mut events = events(&shape);
         let (place, batch) = pick(&batches(&events, 1), which)?;
-        let (_, pairs) = polled_mut(&mut events[place]).nth(batch).expect("it is there");
+        let (_, pairs) = polled_mut(&mut events[place]).nth(batch).expect("the batch exists");
         let (_, value) = pairs[0];
         pairs.push((i64::MAX - 1, value));
         found(&judge(&events)?, "duplicate")?;
@@ -226,7 +226,7 @@ proptest! {
         let read = events.iter_mut().rev().flat_map(polled_mut).find_map(|(at, pairs)| {
             pairs.iter_mut().find(|pair| at == key && **pair == (offset, value))
         });
-        read.expect("the last reads return all").1 = value + 1_000_000;
+        read.expect("the final read returns every record").1 = value + 1_000_000;
         found(&judge(&events)?, "inconsistent-offsets")?;
     }
 
@@ -237,7 +237,7 @@ proptest! {
         let (place, key, offset, _) = pick(&acknowledged, which)?;
         let same = acknowledged.iter().find(|(_, other, at, _)| *other == key && *at != offset);
         let Some((_, _, elsewhere, _)) = same else {
-            return Err(TestCaseError::reject("nothing to confuse it with"));
+            return Err(TestCaseError::reject("the partition has no other acknowledged offset"));
         };
         if let Value::Ops(ops) = &mut events[place].body.value
             && let [MicroOp::Sent { offset, .. }] = ops.as_mut_slice()

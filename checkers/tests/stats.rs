@@ -49,7 +49,7 @@ fn late_sends_produce_warning() {
     lines.send(1_000, 3_500_001_000, 3_500_002_000, 1, 1);
     let warnings = lines.judge().stats.warnings;
     assert!(
-        warnings[0].starts_with("1 sends began more than a second late, the latest by 3.5 s"),
+        warnings[0].starts_with("1 sends started over 1 s late (at most 3.5 s)"),
         "{warnings:?}"
     );
 }
@@ -63,12 +63,12 @@ fn send_timeouts_produce_warning_only_without_faults() {
     let timed_out = json!({"value": [["send", "k-0", 1]], "error": "message-timed-out"});
     lines.add(4_000, 101, "info", "send", &timed_out);
     let warnings = lines.judge().stats.warnings;
-    assert!(warnings[0].starts_with("1 of 2 sends were not answered in time"), "{warnings:?}");
+    assert!(warnings[0].starts_with("1 of 2 sends timed out"), "{warnings:?}");
     let done =
         json!({"value": {"phase": "done", "id": 1, "nodes": ["n1"], "outcome": "installed"}});
     lines.add(5_000, "nemesis", "info", "kill", &done);
     let warnings = lines.judge().stats.warnings;
-    assert!(!warnings.iter().any(|warning| warning.contains("in time")), "{warnings:?}");
+    assert!(!warnings.iter().any(|warning| warning.contains("timed out")), "{warnings:?}");
 }
 
 #[test]
@@ -252,8 +252,8 @@ fn unhealed_fault_produces_warning() {
     }
     let warnings = lines.judge().stats.warnings;
     let told = [
-        "fault 2, cut, installed at index 2, could not be healed (index 3)",
-        "fault 3, pause, installed at index 4, was never healed",
+        "fault 2 (cut), injected at index 2, could not be healed (index 3)",
+        "fault 3 (pause), injected at index 4, was never healed",
     ];
     assert_eq!(warnings, told);
 }

@@ -36,10 +36,10 @@ fn example(order: &KeyOrder<'_>, value: ValueId) -> Example {
     let writer = order.writer_op(value);
     let whence = match writer {
         Some(op) => format!("its send failed (index {})", op.completed),
-        None => "nothing in this history sent it".to_owned(),
+        None => "no operation in this history sent it".to_owned(),
     };
     let text = format!(
-        "{}: {number} was read at offset {} (index {}), although {whence}.",
+        "{}: value {number} was consumed at offset {} (index {}), although {whence}.",
         order.name(),
         offset.unwrap_or_default(),
         line.unwrap_or_default(),

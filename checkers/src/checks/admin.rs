@@ -43,7 +43,8 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
         let Some(first) = given.insert((value.id, value.epoch), seen.index) else { continue };
         findings.add(PRODUCER_ID_TWICE, Validity::False, || Example {
             text: format!(
-                "Producer id {} with epoch {} was given away twice: at index {first}, and by {} at index {}.",
+                "Producer id {} with epoch {} was allocated twice: at index {first}, and by {} at \
+                 index {}.",
                 value.id, value.epoch, value.by, seen.index
             ),
             ops: vec![first, seen.index],
@@ -64,7 +65,7 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     });
     for (anomaly, index, [whose, wanted, by, told]) in topics.chain(users) {
         findings.add(anomaly, Validity::False, || Example {
-            text: format!("{whose}: asked for was {wanted}, and {by} says {told} (index {index})."),
+            text: format!("{whose}: expected {wanted}, but {by} returned {told} (index {index})."),
             ops: vec![index],
             ..Example::default()
         });
@@ -82,8 +83,8 @@ fn stuck_reassignment(index: u64, value: &ReassignmentValue, findings: &mut Find
     let anomaly = reassignment_anomaly(adding, removing);
     findings.add(anomaly, Validity::False, || Example {
         text: format!(
-            "{topic}-{partition}: {waited_ms} ms after all had recovered the controller was still adding replicas on {adding:?} and removing \
-             those on {removing:?} (index {index})."
+            "{topic}-{partition}: {waited_ms} ms after recovery, the reassignment was still \
+             adding replicas {adding:?} and removing {removing:?} (index {index})."
         ),
         key: Some(format!("{topic}-{partition}")),
         ops: vec![index],

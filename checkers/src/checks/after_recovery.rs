@@ -34,35 +34,31 @@ fn wrong(value: &ExtraValue) -> Option<(&'static str, String)> {
         ExtraValue::Overdue { log_start, before, waited_ms, .. } => (
             WRONG_DELETION,
             format!(
-                "{waited_ms} ms after all had recovered, the log still began at {log_start}, though by its age everything before {before} should \
-                 have been deleted"
+                "{waited_ms} ms after recovery, the log start offset was {log_start}, although \
+                 all records before {before} had expired"
             ),
         ),
         ExtraValue::Stuck { reads, why, waited_ms, deadline_ms, .. }
             if waited_ms >= deadline_ms =>
         {
-            let done = if *reads { "read to its end" } else { "written" };
-            (
-                UNAVAILABLE,
-                format!("all had recovered, and for {waited_ms} ms it could not be {done}: {why}"),
-            )
+            let done = if *reads { "Fetch" } else { "Produce" };
+            (UNAVAILABLE, format!("{done} kept failing for {waited_ms} ms after recovery: {why}"))
         }
         ExtraValue::Undeleted { why, waited_ms, .. } => (
             UNAVAILABLE,
-            format!(
-                "all had recovered, and for {waited_ms} ms its records could not be deleted: {why}"
-            ),
+            format!("DeleteRecords kept failing for {waited_ms} ms after recovery: {why}"),
         ),
         ExtraValue::Late { late_ms, .. } => (
             LATE_FETCH,
             format!(
-                "a fetch that waited for the next record was answered {late_ms} ms after that was acknowledged, several times in a row"
+                "a waiting Fetch repeatedly returned {late_ms} ms after the next record was \
+                 acknowledged"
             ),
         ),
         ExtraValue::Unheard { by, .. } => (
             SILENT_FAILURE,
             format!(
-                "a write with acks=0 to {by}, which does not lead it, left the connection open"
+                "{by} is not the leader, but kept the connection open after a Produce with acks=0"
             ),
         ),
         _ => return None,

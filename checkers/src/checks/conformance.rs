@@ -42,7 +42,7 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     note_intermittent_mismatches(history, findings);
     // Older histories hold only the mismatches that the client had confirmed.
     for At { index, value: AnswerValue { asked, wanted, told, by }, .. } in &history.answers {
-        let what = format!("asked to {asked}: the right answer is {wanted}, and it was {told}");
+        let what = format!("asked to {asked}: expected {wanted}, got {told}");
         owed(history, *index, (WRONG_ANSWER, by, &what), findings);
     }
 }
@@ -188,7 +188,7 @@ mod tests {
     #[allow(deprecated, reason = "kept for compatibility")]
     fn examples_without_check_id_are_grouped_by_request() {
         let asked = |text: &str| asked_in(&Example::new("n1", text.to_owned()));
-        let one = "n1: asked to list group g-12 with its offsets: the right answer is 1, and it was 2 (index 9).";
+        let one = "n1: asked to list group g-12 with its offsets: expected 1, got 2 (index 9).";
         assert_eq!(asked(one).as_deref(), Some("list group g-* with its offsets"));
         let session = "n1: asked to answer question 6 of recorded session 120, {\"move\":1}: the right answer is 1, and it was 2 (index 9).";
         assert_eq!(

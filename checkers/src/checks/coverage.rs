@@ -26,14 +26,15 @@ fn missing_evidence(orders: &Orders<'_>, history: &History) -> Vec<String> {
     }
     let mut reasons = Vec::new();
     if !orders.keys.iter().any(is_acknowledged) {
-        reasons.push("no send was ok".to_owned());
+        reasons.push("no send was acknowledged".to_owned());
     }
     // A failed heal is only a warning in the statistics. It affects the verdict if it prevents
     // reads.
     let faults = faults(history);
     for fault in faults.iter().filter(|fault| fault.ended.is_none()) {
         let (index, _) = fault.installed;
-        reasons.push(format!("the {} installed at index {index} was still in force", fault.name));
+        reasons
+            .push(format!("the {} fault injected at index {index} was never healed", fault.name));
     }
     reasons.extend(unmet_steps(history));
     // Reads must continue after the last nemesis event, even one in another tool's format.
@@ -74,7 +75,8 @@ fn unread_disks(history: &History) -> Option<String> {
     let disk =
         value.node.as_ref().map_or("any disk".to_owned(), |node| format!("the disk of {node}"));
     let more = history.unread.len() - 1;
-    let more = if more > 0 { format!("; nor could {more} more replicas") } else { String::new() };
+    let more =
+        if more > 0 { format!("; {more} more replicas were unreadable") } else { String::new() };
     Some(format!(
         "{} could not be read from {disk} (index {}): {}{more}",
         value.key, first.index, value.reason
@@ -91,8 +93,8 @@ fn no_poll(history: &History, last_fault: Option<u64>) -> Option<String> {
     });
     match last_fault {
         _ if polled => None,
-        Some(index) => Some(format!("no poll was ok after the last fault (index {index})")),
-        None => Some("no poll was ok".to_owned()),
+        Some(index) => Some(format!("no poll succeeded after the last fault (index {index})")),
+        None => Some("no poll succeeded".to_owned()),
     }
 }
 
@@ -122,8 +124,8 @@ fn not_read_since(order: &KeyOrder<'_>, last_fault: Option<u64>) -> Option<Strin
     }
     Some(match last_fault {
         Some(index) => {
-            format!("nothing was read of {} after the last fault (index {index})", order.name())
+            format!("no record of {} was read after the last fault (index {index})", order.name())
         }
-        None => format!("nothing was read of {}", order.name()),
+        None => format!("no record of {} was read", order.name()),
     })
 }

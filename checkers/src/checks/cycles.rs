@@ -305,7 +305,7 @@ impl<'a, 'h> Dependencies<'a, 'h> {
             }
             let names = if with_reads { G1C } else { G0 };
             findings.add(names[time as usize], Validity::True, || {
-                let why = "Kafka does not isolate writes from each other";
+                let why = "Kafka does not isolate concurrent writes";
                 self.example(nodes, &self.cycle(&graph, nodes, &component, &closing), Some(why))
             });
         }
@@ -360,10 +360,9 @@ impl<'a, 'h> Dependencies<'a, 'h> {
             }
             example = example.lines([op.invoked, op.completed]);
         }
-        let allowed = allowed.map(|why| format!("; allowed, as {why}")).unwrap_or_default();
+        let allowed = allowed.map(|why| format!("; allowed because {why}")).unwrap_or_default();
         example.text = format!(
-            "Operations, named by their completion, each of which came before the next, and the last before the first: \
-             {}{allowed}.",
+            "Dependency cycle between operations, each identified by its completion: {}{allowed}.",
             told.join("; ")
         );
         example
@@ -382,8 +381,8 @@ impl<'a, 'h> Dependencies<'a, 'h> {
             let [(value, offset), (next_value, next_offset)] =
                 [first, second].map(|rank| (order.value(order.at(rank)), order.offset(rank)));
             let text = format!(
-                "{line} sent {value} to {} at offset {offset}, before {next_value} of {next_line} at offset \
-                 {next_offset}",
+                "{line} wrote value {value} to {} at offset {offset}, before {next_line} wrote \
+                 value {next_value} at offset {next_offset}",
                 order.name()
             );
             (text, vec![(order, first), (order, second)])
@@ -392,7 +391,7 @@ impl<'a, 'h> Dependencies<'a, 'h> {
             (Some(Why::Read(key, value)), _) => {
                 let order = &self.orders.keys[*key as usize];
                 let text = format!(
-                    "{line} sent {} to {}, which {next_line} polled",
+                    "{line} wrote value {} to {}, which {next_line} consumed",
                     order.value(*value),
                     order.name()
                 );
@@ -403,7 +402,7 @@ impl<'a, 'h> Dependencies<'a, 'h> {
                 wrote(*key, *first, *second)
             }
             (Some(Why::SameProcess), _) => {
-                (format!("one process did {line} and then {next_line}"), Vec::new())
+                (format!("one process ran {line} before {next_line}"), Vec::new())
             }
             _ => {
                 let text = format!(

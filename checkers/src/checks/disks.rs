@@ -41,11 +41,11 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
         replicas.extend((!is_left_behind(history, replica, &losses)).then_some(replica));
         let OnDisk { value, .. } = replica;
         for told in [
-            (DAMAGED_BATCH, &value.damaged[..], "does not fit its checksum"),
+            (DAMAGED_BATCH, &value.damaged[..], "has a CRC mismatch"),
             (
                 MISNUMBERED_BATCH,
                 &value.misnumbered[..],
-                "does not follow the one that its producer sent before it",
+                "has an out-of-order producer sequence number",
             ),
         ] {
             batches(history, replica, told, findings);
@@ -108,14 +108,14 @@ fn divergence(history: &History, replicas: &[&OnDisk], starts: &Starts, findings
         findings.add(REPLICA_DIVERGENCE, Validity::False, || {
             let key = history.probed.get(lacking.key);
             let text = format!(
-                "{key}: both {} and {} had committed {}; {} holds {}, {} {}.",
+                "{key}: {} and {} both committed offsets {}, but {} has {} and {} has {}.",
                 holder.value.node,
                 lacking.value.node,
                 range(&held.mark),
                 holder.value.node,
                 told(&held.mark),
                 lacking.value.node,
-                instead.map_or("nothing there".to_owned(), |other| told(&other.mark)),
+                instead.map_or("no batch at that offset".to_owned(), |other| told(&other.mark)),
             );
             let mut example = Example::new(key, text);
             example.ops.extend([held.index, holder.index, lacking.index]);
@@ -148,8 +148,8 @@ fn taken_back(
         findings.add(READ_UNCOMMITTED_HW, Validity::False, || {
             let key = history.probed.get(fetched.key);
             let text = format!(
-                "{key}: {} served {}, {}, with the high watermark {}; on the disk of {}, whose own high \
-                 watermark is above that, it is not, or another one is.",
+                "{key}: {} served offsets {} as {} below high watermark {}, but the committed log \
+                 on the disk of {} does not contain that batch.",
                 value.node,
                 range(mark),
                 told(mark),
@@ -174,7 +174,7 @@ fn batches(
         findings.add(anomaly, Validity::False, || {
             let key = history.probed.get(replica.key);
             let node = &replica.value.node;
-            let text = format!("{key}: on the disk of {node}, the batch at {first} {what}.");
+            let text = format!("{key}: the batch at offset {first} on the disk of {node} {what}.");
             let mut example = Example::new(key, text);
             example.ops.push(replica.index);
             example
@@ -187,5 +187,8 @@ fn range(mark: &BatchMark) -> String {
 }
 
 fn told(mark: &BatchMark) -> String {
-    format!("a batch to {} of epoch {} with checksum {:08x}", mark.last, mark.epoch, mark.crc)
+    format!(
+        "a batch (last offset {}, leader epoch {}, CRC {:08x})",
+        mark.last, mark.epoch, mark.crc
+    )
 }

@@ -58,13 +58,10 @@ fn example(order: &KeyOrder<'_>, value: ValueId, is_anew: bool) -> Example {
     let listed: Vec<String> =
         places.iter().map(|(offset, line)| format!("{offset} (index {line})")).collect();
     let number = order.value(value);
-    let allowed = if is_anew {
-        "; allowed, as a producer had begun a new producer epoch in between"
-    } else {
-        ""
-    };
+    let allowed =
+        if is_anew { "; allowed because a producer epoch bump separates the copies" } else { "" };
     let text = format!(
-        "{}: {number} was sent once and is at several offsets: {}{allowed}.",
+        "{}: value {number} was sent once but appears at offsets {}{allowed}.",
         order.name(),
         listed.join(", ")
     );

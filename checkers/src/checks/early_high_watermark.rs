@@ -76,7 +76,8 @@ fn below_min_isr(
             continue;
         }
         let text = format!(
-            "the high watermark of {} rose from {low} to {high} while the ISR was {:?}, and min.insync.replicas {}",
+            "the high watermark of {} advanced from {low} to {high} with ISR {:?} and \
+             min.insync.replicas={}",
             history.probed.get(probe.node),
             probe.state.isr,
             min_isr(probe)
@@ -105,8 +106,8 @@ fn on_too_few(
         }
         let nodes: Vec<&str> = lacking.iter().map(|(node, _)| history.probed.get(*node)).collect();
         let text = format!(
-            "{}, which leads, had the high watermark {high_watermark}; after that, the logs of {} ended before it, and {min_isr} of \
-             {replicas} replicas must have what is committed",
+            "leader {} had high watermark {high_watermark}, but {} later reported a lower log end \
+             offset; committed records must be on {min_isr} of {replicas} replicas",
             history.probed.get(probe.node),
             nodes.join(" and ")
         );
@@ -146,8 +147,8 @@ fn past_new_members(
                 }
                 let member = history.probed.get(node);
                 let text = format!(
-                    "{member} was in the ISR since partition epoch {}, and {}, which leads, had the high watermark {high_watermark}; but \
-                     the log of {member} ended at {}",
+                    "{member} was in the ISR from partition epoch {} and leader {} had high \
+                     watermark {high_watermark}, but the log end offset of {member} was {}",
                     told.state.partition_epoch,
                     history.probed.get(probe.node),
                     end.offset

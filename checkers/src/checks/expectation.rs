@@ -137,7 +137,12 @@ impl Comparison {
             }
             PartitionCondition::Rejected => {
                 if *observed.response.as_ref()? == Response::Accepted {
-                    self.add(WRONGLY_ACCEPTED, key, "it was accepted".to_owned(), Json::Null);
+                    self.add(
+                        WRONGLY_ACCEPTED,
+                        key,
+                        "the request was accepted".to_owned(),
+                        Json::Null,
+                    );
                 }
             }
         }

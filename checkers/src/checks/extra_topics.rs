@@ -187,7 +187,7 @@ fn given_again(partition: &str, known: &Known, findings: &mut Findings) {
         if let Some(before) = before {
             findings.add(INCONSISTENT, Validity::False, || {
                 let text = format!(
-                    "{partition}: {} was acknowledged after {}: the offsets were given again (index {}).",
+                    "{partition}: offsets were reused: {} was acknowledged after {} (index {}).",
                     told(&one.record),
                     told(&before.record),
                     one.index
@@ -219,7 +219,7 @@ fn misplaced(homes: &BTreeMap<i64, Home<'_>>, seen: &At<ExtraValue>) -> Option<F
     let (record, home) = elsewhere.next()?;
     Some(Found {
         anomaly: MISPLACED,
-        what: format!("{} was written to {}", told(record), home.partition),
+        what: format!("Fetch returned {}, which was produced to {}", told(record), home.partition),
         because: Some(home.index),
         lost: None,
     })
@@ -257,7 +257,7 @@ fn wrong(known: &Known, seen: &At<ExtraValue>) -> Vec<Found> {
         found.extend(other.map(|one| Found {
             anomaly: WRONG_LOOKUP,
             what: format!(
-                "offset {} held {}, where {} was written",
+                "a Fetch of offset {} returned {}, but {} was acknowledged",
                 record.offset,
                 told(record),
                 told(&one.record)
@@ -280,7 +280,10 @@ fn wrong(known: &Known, seen: &At<ExtraValue>) -> Vec<Found> {
             if first.time_ms < *time_ms {
                 return Some(Found {
                     anomaly: WRONG_LOOKUP,
-                    what: format!("a lookup of {time_ms} ms found {}, which is older", told(first)),
+                    what: format!(
+                        "ListOffsets for timestamp {time_ms} found the older {}",
+                        told(first)
+                    ),
                     because: None,
                     lost: None,
                 });
@@ -290,7 +293,7 @@ fn wrong(known: &Known, seen: &At<ExtraValue>) -> Vec<Found> {
             before.last().filter(|last| last.newest_ms >= *time_ms)?;
             let passed =
                 before.iter().filter(must_be_found).find(|one| one.record.time_ms >= *time_ms)?;
-            Some(passed_over(&format!("{time_ms} ms"), first, passed))
+            Some(passed_over(&format!("timestamp {time_ms}"), first, passed))
         })),
         ReadFrom::Beginning => {
             let owed = known.between(cut, *high_watermark).iter().filter(was_there);
@@ -305,13 +308,17 @@ fn wrong(known: &Known, seen: &At<ExtraValue>) -> Vec<Found> {
 fn early_end(known: &Known, seen: &At<ExtraValue>) -> Option<Found> {
     let (asked_ns, end, said) = match &seen.value {
         ExtraValue::End { asked_ns, end, .. } => {
-            (*asked_ns, *end, format!("the log was said to end at {end}"))
+            (*asked_ns, *end, format!("ListOffsets returned latest offset {end}"))
         }
         // Fetching at the log end offset is valid.
         ExtraValue::OutOfRange { asked_ns, offset, .. }
             if known.may_lack_before(seen.time_ns) <= *offset =>
         {
-            (*asked_ns, offset - 1, format!("offset {offset} was said to be out of range"))
+            (
+                *asked_ns,
+                offset - 1,
+                format!("a Fetch of offset {offset} returned OFFSET_OUT_OF_RANGE"),
+            )
         }
         _ => return None,
     };
@@ -325,16 +332,15 @@ fn early_end(known: &Known, seen: &At<ExtraValue>) -> Option<Found> {
 fn deleted_early(known: &Known, cut: i64, (log_start, time_ns): (i64, u64)) -> Option<Found> {
     let first = known.written.first().filter(|_| log_start > cut)?;
     if first.expires_ns == u64::MAX {
-        let what = format!(
-            "the log begins at {log_start}, but nobody asked to delete more than what is before {cut}"
-        );
+        let what =
+            format!("the log start offset is {log_start}, but DeleteRecords permits at most {cut}");
         return Some(Found { anomaly: WRONG_DELETION, what, because: None, lost: None });
     }
     let mut gone = known.between(cut, log_start).iter();
     let too_young = gone.find(|one| !one.is_expired(time_ns))?;
     let early_ms = (too_young.expires_ns - time_ns).div_ceil(1_000_000);
     let what = format!(
-        "the log begins at {log_start}, but {} was too young by {early_ms} ms to be deleted",
+        "the log start offset is {log_start}, so {} was deleted {early_ms} ms before it expired",
         told(&too_young.record)
     );
     Some(Found { anomaly: WRONG_DELETION, what, because: Some(too_young.index), lost: None })
@@ -344,7 +350,7 @@ fn passed_over(asked: &str, first: &ExtraRecord, passed: &Written) -> Found {
     Found {
         anomaly: WRONG_LOOKUP,
         what: format!(
-            "a read from {asked} began with {}, behind {}",
+            "a read from {asked} started with {} and skipped {}",
             told(first),
             told(&passed.record)
         ),
@@ -369,7 +375,7 @@ fn missing<'a>(
         {
             found.push(Found {
                 anomaly: LOST,
-                what: format!("{} was acknowledged, and is not there", told(&one.record)),
+                what: format!("{} was acknowledged but is missing", told(&one.record)),
                 because: Some(one.index),
                 lost: Some(one.id()),
             });
@@ -384,11 +390,11 @@ fn missing<'a>(
         let may_be_gone = one.record.value.is_none() && !keeps_deletions;
         let is_kept = may_be_gone || there.is_some_and(|record| record.offset >= one.record.offset);
         if !is_kept {
-            let instead = there.map_or_else(|| "nothing".to_owned(), |record| told(record));
+            let instead = there.map_or_else(|| "no record".to_owned(), |record| told(record));
             found.push(Found {
                 anomaly: WRONG_COMPACTION,
                 what: format!(
-                    "the last of key {key} is {}, but {instead} is there",
+                    "the latest write of key {key} is {}, but the log has {instead}",
                     told(&one.record)
                 ),
                 because: Some(one.index),
@@ -401,6 +407,6 @@ fn missing<'a>(
 
 pub(super) fn told(record: &ExtraRecord) -> String {
     let value =
-        record.value.map_or_else(|| "a deletion".to_owned(), |value| format!("value {value}"));
+        record.value.map_or_else(|| "a tombstone".to_owned(), |value| format!("value {value}"));
     format!("{value} at offset {}", record.offset)
 }

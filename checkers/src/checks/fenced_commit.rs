@@ -103,8 +103,9 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
                 match (successor, *error == Some(0)) {
                     (Some(joined), true) => {
                         let text = format!(
-                            "{key}: member {member} committed offset {offset}, and that was taken, though another one had joined in its place \
-                             (index {index})."
+                            "{key}: the coordinator accepted a commit of offset {offset} from \
+                             member {member} after another member had replaced it (index \
+                             {index})."
                         );
                         let ops = vec![joined, *index];
                         findings.add(FENCED_COMMIT, Validity::False, || example(key, ops, text));
@@ -155,7 +156,8 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
         for one in &group.unheard {
             let Some([before, after]) = group.holder(one) else { continue };
             let text = format!(
-                "{name}: member {} was replaced by its instance id, and its heartbeat was answered UNKNOWN_MEMBER_ID, not FENCED_INSTANCE_ID (index {}).",
+                "{name}: static member {} was replaced, but its Heartbeat returned \
+                 UNKNOWN_MEMBER_ID instead of FENCED_INSTANCE_ID (index {}).",
                 one.member, one.index
             );
             let ops = vec![before, one.index, after];
@@ -179,18 +181,19 @@ fn wrong_read(
     let mut wrong = Vec::new();
     if let Some([joined, commit]) = group.fenced.get(&(key, offset)) {
         let text = format!(
-            "{key}: the group goes on at offset {offset} (index {index}), which a fenced member wanted to commit (index {commit})."
+            "{key}: OffsetFetch returned offset {offset} (index {index}), which only a fenced \
+             member tried to commit (index {commit})."
         );
         wrong.push((FENCED_COMMIT, vec![*joined, *commit, index], text));
     }
     if let Some(last) = group.lost(key, offset).filter(|_| settled) {
-        let goes_on = if offset < 0 { "at no offset".to_owned() } else { format!("at {offset}") };
+        let goes_on = if offset < 0 { "no offset".to_owned() } else { format!("offset {offset}") };
         let done = match last.offset {
-            ..0 => "its offset was deleted".to_owned(),
+            ..0 => "the committed offset was deleted".to_owned(),
             committed => format!("offset {committed} was committed"),
         };
         let text = format!(
-            "{key}: {done} (index {}), and the group goes on {goes_on} (index {index}).",
+            "{key}: {done} (index {}), but OffsetFetch returned {goes_on} (index {index}).",
             last.index
         );
         wrong.push((OFFSET_LOST, vec![last.index, index], text));

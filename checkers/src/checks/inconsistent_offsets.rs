@@ -23,7 +23,7 @@ fn check(order: &KeyOrder<'_>, findings: &mut Findings) {
             let listed: Vec<String> =
                 seen.iter().map(|(value, line)| format!("{value} (index {line})")).collect();
             let text = format!(
-                "{}: offset {offset} held different values: {}.",
+                "{}: different values were observed at offset {offset}: {}.",
                 order.name(),
                 listed.join(", ")
             );

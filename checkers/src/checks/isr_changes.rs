@@ -32,18 +32,19 @@ fn wrong(change: &IsrChangeValue) -> Option<String> {
     // An accepted change increments the partition epoch by one. A no-op leaves it unchanged.
     if *partition_epoch > builds_on + 1 {
         return Some(format!(
-            "it builds on partition epoch {builds_on}, and the partition was at {} by then",
+            "the request had partition epoch {builds_on} and the current one was {}",
             partition_epoch - 1
         ));
     }
     if let Some(broker) = change.shutting_down.first() {
-        return Some(format!("broker {broker} in it was shutting down by then"));
+        return Some(format!("broker {broker} was in controlled shutdown"));
     }
     change.isr.iter().find_map(|(broker, epoch)| {
         let registered = change.registered.get(broker).filter(|known| *known > epoch)?;
         (*epoch >= 0).then(|| {
             format!(
-                "it names broker {broker} with broker epoch {epoch}, which had registered again with {registered}"
+                "the request had broker epoch {epoch} for broker {broker}, which had \
+                 re-registered with epoch {registered}"
             )
         })
     })
@@ -55,7 +56,8 @@ fn example(change: &At<IsrChangeValue>, names: &BTreeMap<(&str, i32), &str>, why
     let key = names.get(&(topic_id.as_str(), *partition));
     let key = key.map_or_else(|| format!("{topic_id}-{partition}"), |key| (*key).to_owned());
     let text = format!(
-        "{key}: {controller} made the ISR [{}] as {by} had asked (index {}), but {why}.",
+        "{key}: {controller} accepted AlterPartition with ISR [{}] from {by} (index {}), although \
+         {why}.",
         isr.join(", "),
         change.index
     );

@@ -33,8 +33,8 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
             let mut example = Example::new(
                 "",
                 format!(
-                    "While the nemesis did `{messages}`, AlterPartition requests that had been refused for good were \
-                     sent again unchanged, {repeated} times."
+                    "During `{messages}`, AlterPartition was resent unchanged {repeated} times \
+                     after a non-retriable error."
                 ),
             );
             example.ops = vec![asked.index, done.index];

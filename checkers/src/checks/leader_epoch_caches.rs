@@ -61,7 +61,8 @@ fn own_epoch(history: &History, probe: &Probe, findings: &mut Findings) {
     findings.add(MISSING_LEADER_EPOCH, Validity::False, || {
         let (key, node) = (history.probed.get(probe.key), history.probed.get(probe.node));
         let text = format!(
-            "{key}: {node} led in leader epoch {leads_in}, and the newest in its leader epoch cache was {newest} (index {}).",
+            "{key}: {node} was the leader in epoch {leads_in}, but its leader epoch cache ended \
+             at epoch {newest} (index {}).",
             probe.index
         );
         Example { ops: vec![probe.index], ..Example::new(key, text) }
@@ -105,7 +106,8 @@ fn disagreement(
         {
             findings.add(REPLICA_DIVERGENCE, Validity::False, || {
                 let text = format!(
-                    "{key}: {} had committed offset {} in epoch {older}, and {} offset {} in epoch {epoch}.",
+                    "{key}: the leader epoch caches conflict: {} has committed offset {} in epoch \
+                     {older}, but {} has offset {} in epoch {epoch}.",
                     history.probed.get(held.probe.node),
                     held.offset,
                     history.probed.get(least.probe.node),

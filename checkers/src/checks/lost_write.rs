@@ -109,8 +109,8 @@ fn out_of_bounds(
 fn place(order: &KeyOrder<'_>, value: ValueId) -> String {
     let number = order.value(value);
     match order.span(value) {
-        Some((first, _)) => format!("{number} at offset {}", order.offset(first)),
-        None => number.to_string(),
+        Some((first, _)) => format!("value {number} at offset {}", order.offset(first)),
+        None => format!("value {number}"),
     }
 }
 
@@ -131,14 +131,14 @@ fn skipped(
         "is at a later offset".to_owned()
     } else {
         let index = later.unwrap_or_default();
-        format!("was sent after that (invoked at index {index})")
+        format!("was sent later (invoked at index {index})")
     };
     let acknowledged = match writer {
         Some(op) if op.outcome == Outcome::Ok => {
             format!("was acknowledged (index {})", op.completed)
         }
         Some(op) => format!(
-            "was committed, as another value of its transaction was read (invoked at index {})",
+            "belongs to a transaction that was partly consumed (invoked at index {})",
             op.invoked
         ),
         None => "was written".to_owned(),
@@ -146,7 +146,7 @@ fn skipped(
     let since =
         last_read.map(|read| format!(" after index {}", read.completed)).unwrap_or_default();
     let text = format!(
-        "{}: {} {acknowledged} and no ok poll returned it{since}, but {}, which {why}, was read \
+        "{}: {} {acknowledged} but never consumed{since}, although {}, which {why}, was consumed \
          (index {}).",
         order.name(),
         place(order, value),
@@ -166,8 +166,8 @@ fn skipped(
 fn unseen(order: &KeyOrder<'_>, value: ValueId) -> Example {
     let writer = order.writer_op(value);
     let text = format!(
-        "{}: {} was acknowledged (index {}) and no ok poll returned it; but no read that began \
-         at or before its offset got past it.",
+        "{}: {} was acknowledged (index {}) but never consumed. No read covered its offset, so it \
+         may still be in the log.",
         order.name(),
         place(order, value),
         writer.map_or(0, |op| op.completed),

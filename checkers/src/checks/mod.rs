@@ -219,7 +219,7 @@ fn crash_reason(panic: &(dyn Any + Send)) -> String {
         .map(String::as_str)
         .or_else(|| panic.downcast_ref::<&str>().copied())
         .unwrap_or("no message");
-    format!("it crashed, which is a fault of its own: {text}")
+    format!("internal error: the checker panicked: {text}")
 }
 
 #[cfg(test)]
@@ -241,7 +241,7 @@ mod tests {
         let verdict = crashed(Verdict::default(), "statistics", &"on purpose");
         assert_eq!(verdict.valid, Validity::Unknown);
         let reasons = &verdict.checkers["statistics"].reasons;
-        assert_eq!(reasons[..], ["it crashed, which is a fault of its own: on purpose"]);
+        assert_eq!(reasons[..], ["internal error: the checker panicked: on purpose"]);
     }
 
     #[test]
@@ -291,7 +291,7 @@ mod tests {
         assert_eq!(alone.valid, Validity::Unknown);
         assert_eq!(
             alone.checkers["crashing"].reasons,
-            ["it crashed, which is a fault of its own: on purpose"]
+            ["internal error: the checker panicked: on purpose"]
         );
         let both = run_all(&checkers, &[], &orders, &history, &[]);
         assert_eq!(both.valid, Validity::False);

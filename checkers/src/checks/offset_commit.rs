@@ -133,10 +133,10 @@ fn lost(
     findings: &mut Findings,
 ) {
     findings.add(LOST, Validity::False, || {
-        let found = found.map_or("has committed nothing".to_owned(), |at| format!("is at {at}"));
+        let found = found.map_or("no offset".to_owned(), |at| format!("offset {at}"));
         let text = format!(
-            "{key}: the commit of {} for group {} was acknowledged, and nothing that was sent later explains \
-             why the group {found}.",
+            "{key}: the commit of offset {} for group {} was acknowledged, but a later \
+             OffsetFetch returned {found}.",
             last.offset, answer.value.group
         );
         let mut example = Example::new(key, text).offsets([last.offset]);
@@ -148,7 +148,7 @@ fn lost(
 fn ahead(answer: &At<CommittedValue>, key: &str, found: i64, findings: &mut Findings) {
     findings.add(AHEAD, Validity::False, || {
         let text = format!(
-            "{key}: the committed offset of group {} is {found}, which nobody ever committed.",
+            "{key}: OffsetFetch for group {} returned offset {found}, which was never committed.",
             answer.value.group
         );
         let mut example = Example::new(key, text).offsets([found]);

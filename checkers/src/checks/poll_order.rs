@@ -116,9 +116,9 @@ fn rebalanced_in(order: &KeyOrder<'_>, batch: &Batch) -> bool {
 
 fn allowed(since: &Since, logged: bool) -> Option<&'static str> {
     if since.rebalanced {
-        Some("across a rebalance")
+        Some("the group rebalanced")
     } else if since.mode == Mode::Subscribed && !logged {
-        Some("in a group whose rebalances the history does not tell")
+        Some("the history does not record the group's rebalances")
     } else {
         None
     }
@@ -144,18 +144,18 @@ fn judge(
 fn next_to(order: &KeyOrder<'_>, step: &Step<'_>) -> String {
     let [from, to] = [step.from, step.to].map(|record| {
         let (offset, value) = (order.offset(record.rank), order.value(record.value));
-        format!("{value} at offset {offset}")
+        format!("value {value} at offset {offset}")
     });
     let [first, second] = step.lines;
     if first == second {
-        format!("{from} and next {to} (both index {second})")
+        format!("{from} and then {to} (both at index {second})")
     } else {
-        format!("{from} (index {first}) and next {to} (index {second})")
+        format!("{from} (index {first}) and then {to} (index {second})")
     }
 }
 
 fn whether_allowed(step: &Step<'_>) -> String {
-    let allowed = step.allowed.map(|why| format!("; allowed, as it was {why}"));
+    let allowed = step.allowed.map(|why| format!("; allowed because {why}"));
     allowed.unwrap_or_default()
 }
 
@@ -169,7 +169,7 @@ fn of_step(order: &KeyOrder<'_>, step: &Step<'_>, text: String) -> Example {
 
 fn went_back(order: &KeyOrder<'_>, step: &Step<'_>) -> Example {
     let text = format!(
-        "{}: one process read {}, which is no higher offset{}.",
+        "{}: a consumer read {}, so its offset did not increase{}.",
         order.name(),
         next_to(order, step),
         whether_allowed(step)
@@ -188,13 +188,13 @@ fn skipped(order: &KeyOrder<'_>, step: &Step<'_>) -> Example {
         .zip(&lines)
         .map(|(rank, line)| {
             let (offset, value) = (order.offset(*rank), order.value(order.at(*rank)));
-            format!("{value} at offset {offset} (index {line})")
+            format!("value {value} at offset {offset} (index {line})")
         })
         .collect();
     let more = count - shown.len();
     let more = if more > 0 { format!(" and {more} more") } else { String::new() };
     let text = format!(
-        "{}: one process read {}, and skipped {}{more}{}.",
+        "{}: a consumer read {}, skipping {}{more}{}.",
         order.name(),
         next_to(order, step),
         listed.join(", "),

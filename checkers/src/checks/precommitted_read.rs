@@ -23,8 +23,8 @@ fn check(order: &KeyOrder<'_>, findings: &mut Findings) {
             findings.add(NAME, Validity::False, || {
                 let (offset, value) = (order.offset(record.rank), order.value(record.value));
                 let text = format!(
-                    "{}: the operation that completed at index {} polled {value} at offset \
-                     {offset}, which it sent itself.",
+                    "{}: a transaction (index {}) consumed its own uncommitted value {value} at \
+                     offset {offset}.",
                     order.name(),
                     op.completed
                 );

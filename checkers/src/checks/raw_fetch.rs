@@ -51,13 +51,12 @@ fn above(history: &History, fetched: &Fetched, later: &Fetched, findings: &mut F
     let node = &value.node;
     let text = if let Some(batch) = value.batches.iter().find(|one| one.last >= high_watermark) {
         format!(
-            "{node} served the records {} to {} with the high watermark {}, which was {} after that",
+            "{node} served offsets {} to {} with high watermark {} ({} in the next Fetch)",
             batch.first, batch.last, value.high_watermark, later.value.high_watermark
         )
     } else if value.last_stable > high_watermark {
         format!(
-            "{node} reported the last stable offset {} and the high watermark {}, which was {} \
-             after that",
+            "{node} reported last stable offset {} above high watermark {} ({} in the next Fetch)",
             value.last_stable, value.high_watermark, later.value.high_watermark
         )
     } else {
@@ -71,14 +70,14 @@ fn above(history: &History, fetched: &Fetched, later: &Fetched, findings: &mut F
 fn edges(history: &History, fetched: &Fetched, findings: &mut Findings) {
     let value = &fetched.value;
     let asked = [
-        (&value.edges.older_epoch, "an older leader epoch than its own"),
-        (&value.edges.newer_epoch, "a newer leader epoch than its own"),
-        (&value.edges.beyond_end, "an offset far beyond its log's end"),
+        (&value.edges.older_epoch, "a stale leader epoch"),
+        (&value.edges.newer_epoch, "a future leader epoch"),
+        (&value.edges.beyond_end, "an offset far beyond the log end offset"),
     ];
     for (answer, what) in asked {
         if answer.as_deref() == Some(SERVED) {
             let text = format!(
-                "{}, in leader epoch {}, served a fetch that named {what}",
+                "{}, leader in epoch {}, returned no error for a Fetch with {what}",
                 value.node, value.leader_epoch
             );
             found(history, UNCHECKED_FETCH, &[fetched], &text, findings);

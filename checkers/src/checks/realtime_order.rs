@@ -57,8 +57,8 @@ fn check(order: &KeyOrder<'_>, findings: &mut Findings) {
 fn example(order: &KeyOrder<'_>, before: Placed, after: Placed) -> Example {
     let value = |placed: Placed| order.log.sends[placed.send].value;
     let text = format!(
-        "{}: {} was acknowledged at offset {} (index {}) before {} was sent (index {}), which \
-         stands before it, at offset {}.",
+        "{}: value {} was acknowledged at offset {} (index {}) before value {} was sent (index \
+         {}), but the latter has the lower offset {}.",
         order.name(),
         value(before),
         order.offset(before.rank),

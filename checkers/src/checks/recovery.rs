@@ -50,11 +50,14 @@ fn check_summaries(history: &History, findings: &mut Findings) {
         // A single condition may be required during a fault, but full recovery may not.
         let fault = not_healed_by(history, look.index).filter(|_| look.value.step.is_none());
         match fault.filter(|_| missing(look).next().is_some()) {
-            None => accuse(look, "where the scenario expects otherwise", findings),
-            Some(fault) => findings.unknown(Class::Liveness, format!(
-                "what had not recovered (index {}) proves nothing against the cluster: the {} was not healed",
-                look.index, fault.name
-            )),
+            None => accuse(look, "in a scenario step", findings),
+            Some(fault) => findings.unknown(
+                Class::Liveness,
+                format!(
+                    "the recovery check (index {}) is inconclusive: the {} fault was not healed",
+                    look.index, fault.name
+                ),
+            ),
         }
     }
     // A later recovery does not undo a missed deadline.
@@ -69,9 +72,10 @@ fn check_summaries(history: &History, findings: &mut Findings) {
     let index = look.index;
     match excuse(history, look) {
         None => accuse(look, "without any fault", findings),
-        Some(excuse) if missing(look).next().is_some() => findings.unknown(Class::Liveness, format!(
-            "what had not recovered (index {index}) proves nothing against the cluster: {excuse}"
-        )),
+        Some(excuse) if missing(look).next().is_some() => findings.unknown(
+            Class::Liveness,
+            format!("the recovery check (index {index}) is inconclusive: {excuse}"),
+        ),
         Some(_) => {}
     }
     let RecoveryValue { silent, behind, ended, .. } = &look.value;
@@ -90,11 +94,14 @@ fn check_summaries(history: &History, findings: &mut Findings) {
 fn excuse(history: &History, look: &Look) -> Option<String> {
     if let Some(fault) = not_healed_by(history, look.index) {
         let (installed, _) = fault.installed;
-        return Some(format!("the {} installed at index {installed} was not healed", fault.name));
+        return Some(format!(
+            "the {} fault injected at index {installed} was not healed",
+            fault.name
+        ));
     }
     let (waited_ms, deadline_ms) = (look.value.waited_ms?, look.value.deadline_ms?);
     (waited_ms < deadline_ms)
-        .then(|| format!("it was given {waited_ms} ms of the {deadline_ms} ms that it may take"))
+        .then(|| format!("the wait ended after {waited_ms} of {deadline_ms} ms"))
 }
 
 /// Reports that event `index` violates a guarantee of a recovered cluster. If the cluster had not
@@ -108,9 +115,7 @@ pub(super) fn owed(
     if let Some(excuse) = why_not_owed(history, index) {
         findings.unknown(
             Class::Safety,
-            format!(
-                "{key}: {what} (index {index}); that proves nothing against the cluster: {excuse}"
-            ),
+            format!("{key}: {what} (index {index}); inconclusive because {excuse}"),
         );
         return;
     }
@@ -125,7 +130,7 @@ pub(super) fn owed(
 /// Returns the reason why the cluster cannot be assumed healthy at event `index`, if any.
 pub(super) fn why_not_owed(history: &History, index: u64) -> Option<String> {
     if let Some(fault) = not_healed_by(history, index) {
-        return Some(format!("the {} was not healed", fault.name));
+        return Some(format!("the {} fault was not healed", fault.name));
     }
     let look = history.recovery.iter().rfind(|look| look.index < index && !look.value.expected)?;
     (!has_recovered(look)).then(|| "the cluster had not recovered".to_owned())
@@ -142,20 +147,19 @@ fn missing(look: &Look) -> impl Iterator<Item = (&'static str, &str, String)> {
         &look.value;
     let accepted = look.value.wrongly_accepted.iter();
     let accepted =
-        accepted.map(|key| (WRONGLY_ACCEPTED, key, "accepted what must be refused".to_owned()));
+        accepted.map(|key| (WRONGLY_ACCEPTED, key, "accepted an invalid request".to_owned()));
     let wrong_lookup = look.value.wrong_lookup.iter();
     let wrong_lookup = wrong_lookup
-        .map(|key| (WRONG_LOOKUP, key, "told another offset for a time than it must".to_owned()));
+        .map(|key| (WRONG_LOOKUP, key, "returned the wrong offset for a timestamp".to_owned()));
     let without = leaderless.iter().map(|key| (LEADERLESS, key, "had no leader".to_owned()));
     let wrong = wrong_leader.iter();
-    let wrong =
-        wrong.map(|key| (WRONG_LEADER, key, "had another leader than it must have".to_owned()));
+    let wrong = wrong.map(|key| (WRONG_LEADER, key, "had an unexpected leader".to_owned()));
     let unanswered = stuck_hw
         .iter()
         .map(|key| (STUCK_HW, key, "did not acknowledge a write with acks=all".to_owned()));
     let members = [
-        (STUCK_REPLICA, stuck_replica, "lacked live replicas in its ISR"),
-        (ISR_INVALID, isr_invalid, "had replicas in its ISR that must not be there"),
+        (STUCK_REPLICA, stuck_replica, "had live replicas outside its ISR"),
+        (ISR_INVALID, isr_invalid, "had unexpected replicas in its ISR"),
     ];
     let members = members.into_iter().flat_map(|(anomaly, keys, what)| {
         let named = keys.iter().filter(|(_, nodes)| !nodes.is_empty());
@@ -176,7 +180,7 @@ fn accuse(look: &Look, when: &str, findings: &mut Findings) {
     let RecoveryValue { waited_ms, step, found, .. } = &look.value;
     let waited = waited_ms.map_or_else(String::new, |ms| format!(" after {ms} ms"));
     let failed_step = step.as_ref().map(|step| {
-        let found = found.as_deref().unwrap_or("it was not so");
+        let found = found.as_deref().unwrap_or("the condition was false");
         format!("`{step}` did not hold{waited}: {found}")
     });
     for (anomaly, key, what) in missing(look) {

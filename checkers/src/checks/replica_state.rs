@@ -49,7 +49,10 @@ fn bounds(history: &History, probe: &Probe, findings: &mut Findings) {
         return;
     }
     found(history, REPLICA_BOUNDS, &[probe], findings, |node| {
-        format!("{node} has the high watermark {high_watermark}, and a log from {start} to {end}")
+        format!(
+            "{node} has high watermark {high_watermark} outside its log (start offset {start}, \
+             end offset {end})"
+        )
     });
 }
 
@@ -60,7 +63,7 @@ fn waiting_members(history: &History, probe: &Probe, findings: &mut Findings) {
         return;
     }
     found(history, ISR_INVALID, &[probe], findings, |node| {
-        format!("for {node} the ISR is {isr:?} and the ELR {elr:?}, and no replica may be in both")
+        format!("{node} reports ISR {isr:?} and ELR {elr:?}, which must be disjoint")
     });
 }
 
@@ -75,7 +78,8 @@ fn regressions(history: &History, probes: &[&Probe], findings: &mut Findings) {
             let (before, after) = (known.state.high_watermark, probe.state.high_watermark);
             found(history, HW_REGRESSION, &[known, probe], findings, |node| {
                 format!(
-                    "the high watermark of {node}, leader in epoch {}, went down from {before} to {after}",
+                    "the high watermark of {node}, leader in epoch {}, decreased from {before} to \
+                     {after}",
                     probe.state.leader_epoch
                 )
             });
@@ -120,8 +124,8 @@ fn lagging_members(history: &History, probes: &[&Probe], findings: &mut Findings
         let (high_watermark, end) = (before.state.high_watermark, member.state.log_end);
         found(history, ISR_INVALID, &[before, member, after], findings, |leader| {
             format!(
-                "{leader} had {} in its ISR from {:.1} s to {:.1} s, and the high watermark {high_watermark}, \
-                 but that replica's log ended at {end} in between",
+                "leader {leader} had {} in its ISR from {:.1} s to {:.1} s with high watermark \
+                 {high_watermark}, but that replica's log end offset was {end}",
                 history.probed.get(member.node),
                 seconds(before.answered_ns),
                 seconds(after.asked_ns)
@@ -157,8 +161,9 @@ fn returned_members(
             }
             found(history, ISR_INVALID, &[before, after, member], findings, |leader| {
                 format!(
-                    "{leader} had {} in its ISR from {:.1} s to {:.1} s, and the high watermark {high_watermark}, \
-                     but when that replica was seen again at {:.1} s, its log ended at {}: what is committed must stay",
+                    "leader {leader} had {} in its ISR from {:.1} s to {:.1} s with high \
+                     watermark {high_watermark}, but at {:.1} s that replica's log end offset was \
+                     {}",
                     history.probed.get(member.node),
                     seconds(before.answered_ns),
                     seconds(after.asked_ns),
@@ -182,7 +187,7 @@ fn disagreements(history: &History, probes: &[&Probe], findings: &mut Findings) 
         }
         found(history, ISR_INVALID, &[known, probe], findings, |node| {
             format!(
-                "in partition epoch {epoch} the ISR is {:?} for {node} and {:?} for {}",
+                "in partition epoch {epoch}, the ISR is {:?} on {node} but {:?} on {}",
                 known.state.isr,
                 probe.state.isr,
                 history.probed.get(probe.node)

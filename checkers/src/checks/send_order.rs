@@ -47,15 +47,18 @@ fn example(order: &KeyOrder<'_>, step: [(&Sent, u32); 2]) -> Example {
     let [first, second] = step.map(|(sent, rank)| {
         let op = order.history.op(sent.op);
         let offset = order.offset(rank);
-        format!("{} to offset {offset} (invoked at index {})", sent.value, op.invoked)
+        format!("value {} at offset {offset} (invoked at index {})", sent.value, op.invoked)
     });
     let [(_, from), (_, to)] = step;
     let verdict = if to <= from {
-        "which is no higher offset".to_owned()
+        "so the offset did not increase".to_owned()
     } else {
-        format!("over {} records of others; allowed, as transactions interleave", to - from - 1)
+        format!(
+            "with {} other records in between; allowed because transactions interleave",
+            to - from - 1
+        )
     };
-    let text = format!("{}: one process sent {first} and next {second}, {verdict}.", order.name());
+    let text = format!("{}: a producer wrote {first} and then {second}, {verdict}.", order.name());
     let lines = step.iter().flat_map(|(sent, rank)| {
         let op = order.history.op(sent.op);
         let value = order.value_id(sent.value);

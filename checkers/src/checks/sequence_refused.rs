@@ -25,9 +25,14 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
         let refused = &seen.value;
         findings.add(SEQUENCE_REFUSED, Validity::False, || {
             let text = format!(
-                "{}: the batch of producer {} that begins at sequence number {} was refused {} times in a row ({}), though all before \
-                 it were acknowledged (index {}).",
-                refused.key, refused.producer_id, refused.sequence, refused.tries, refused.error, seen.index
+                "{}: the batch of producer {} with base sequence {} was rejected {} times in a \
+                 row ({}), although all earlier batches were acknowledged (index {}).",
+                refused.key,
+                refused.producer_id,
+                refused.sequence,
+                refused.tries,
+                refused.error,
+                seen.index
             );
             let mut example = Example::new(&refused.key, text);
             example.ops.push(seen.index);

@@ -78,14 +78,15 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
                     _ => WRONG_LOOKUP,
                 };
                 findings.failed(Check::Lookup.id(), Class::Conformance, anomaly, || {
-                    let found = records.first().map_or_else(|| "nothing".to_owned(), told);
+                    let found = records.first().map_or_else(|| "no record".to_owned(), told);
                     let from = match from {
-                        ReadFrom::Time(time_ms) => format!("{time_ms} ms"),
+                        ReadFrom::Time(time_ms) => format!("timestamp {time_ms}"),
                         ReadFrom::Offset(offset) => format!("offset {offset}"),
                         ReadFrom::Beginning => "the beginning".to_owned(),
                     };
                     let text = format!(
-                        "{partition}: a read from {from} found {found} (index {index}), and not {}, which was there (index {}).",
+                        "{partition}: a read from {from} returned {found} (index {index}) instead \
+                         of {}, which a full read had returned (index {}).",
                         told(passed),
                         whole.index
                     );

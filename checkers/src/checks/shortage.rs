@@ -15,7 +15,7 @@ pub(super) const CHECKER: Checker = overall(SHORTAGE, &[], check);
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     for At { index, value, .. } in host_shortages(history) {
         let reason = format!(
-            "{} ran out of {}, which no fault took from it; {} (index {index}): {}",
+            "{} ran out of {} without an injected fault; {} (index {index}): {}",
             value.node,
             value.of,
             remedy(value.of),
@@ -41,9 +41,9 @@ pub(super) fn host_was_exhausted(history: &History) -> bool {
 
 const fn remedy(lacked: Resource) -> &'static str {
     match lacked {
-        Resource::OpenFiles => "raise the hard limit (ulimit -Hn), or have fewer partitions",
-        Resource::Memory => "have fewer nodes or runs side by side",
-        Resource::DiskSpace => "free some space",
-        Resource::Threads => "raise the limit of processes (ulimit -u, or pids.max of the cgroup)",
+        Resource::OpenFiles => "raise the hard limit (ulimit -Hn) or use fewer partitions",
+        Resource::Memory => "use fewer nodes or concurrent runs",
+        Resource::DiskSpace => "free disk space",
+        Resource::Threads => "raise the process limit (ulimit -u or the cgroup's pids.max)",
     }
 }

@@ -170,7 +170,7 @@ fn at(samples: &[Sample], quantile: f64) -> Option<&Sample> {
     #[allow(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
-        reason = "at most as many as there are samples"
+        reason = "the rank is at most the sample count"
     )]
     let rank = (quantile * samples.len() as f64).ceil() as usize;
     samples.get(rank.clamp(1, samples.len().max(1)) - 1)
@@ -186,11 +186,14 @@ fn hold(slo: &SloLimit, history: &History, calm: &[(u64, u64)], findings: &mut F
         Measured::Recovery => (recoveries(history), 1),
     };
     if samples.len() < least {
-        findings.unknown(Class::Performance, format!(
-            "`{}` was not judged: of what it measures there was too little ({}) where no fault held",
-            slo.text,
-            samples.len()
-        ));
+        findings.unknown(
+            Class::Performance,
+            format!(
+                "SLO `{}` was not checked: too few samples ({}) in fault-free intervals",
+                slo.text,
+                samples.len()
+            ),
+        );
         return;
     }
     let Some(found) = at(&samples, slo.quantile) else { return };
@@ -205,7 +208,7 @@ fn hold(slo: &SloLimit, history: &History, calm: &[(u64, u64)], findings: &mut F
     }
     findings.add(SLUGGISH, Validity::False, || {
         let text = format!(
-            "`{}` did not hold: it was {} ms, as at {:.1} s (index {}).",
+            "SLO `{}` was violated: measured {} ms, for example at {:.1} s (index {}).",
             slo.text,
             found.took_ns / 1_000_000,
             found.begun_ns as f64 / 1e9,
@@ -253,8 +256,8 @@ fn against_the_beginning(history: &History, calm: &[(u64, u64)], findings: &mut 
         }
         findings.add(SLUGGISH, Validity::False, || {
             let text = format!(
-                "From {:.1} s to {:.1} s no fault held, and half of all sends took {} ms or more (as index {}); before the first fault it \
-                 was {} ms (index {}).",
+                "Median send latency in the fault-free interval from {:.1} s to {:.1} s was {} ms \
+                 (index {}), compared with {} ms before the first fault (index {}).",
                 window.0 as f64 / 1e9,
                 window.1 as f64 / 1e9,
                 found.took_ns / 1_000_000,

@@ -24,7 +24,7 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
             continue;
         }
         let what = format!(
-            "{waited_ms} ms after a new member had joined the group alone, it had not been given {}",
+            "{waited_ms} ms after joining, the group's only member was not assigned {}",
             lacks.join(", ")
         );
         owed(history, *index, (STUCK_GROUP, group, &what), findings);

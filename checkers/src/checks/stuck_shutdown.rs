@@ -56,8 +56,8 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
             }
             findings.failed(CHECK, Class::Liveness, STUCK_SHUTDOWN, || {
                 let text = format!(
-                    "{node} was asked to stop (SIGTERM) and still ran {hung_ms} ms later, without \
-                     any other fault; it had to be killed."
+                    "{node} was still running {hung_ms} ms after SIGTERM and had to be killed, \
+                     although no other fault was active."
                 );
                 let mut example = Example::new("", text);
                 example.ops = vec![begun, done.index];

@@ -76,9 +76,9 @@ fn example(
     let (visible, missing) = (seen.value(there), order.value(value));
     let newest = order.value(pass.newest_value);
     let text = format!(
-        "{}: of one transaction (index {}), {visible} to {} was read (index {sighted}), but \
-         {missing} to {} never, although that key was read from its beginning up to {newest} \
-         (index {last}).",
+        "{}: partial transaction (index {}): value {visible} on partition {} was consumed (index \
+         {sighted}), but value {missing} on partition {} never was, although that partition was \
+         read from the beginning up to value {newest} (index {last}).",
         order.name(),
         op.completed,
         seen.name(),

@@ -91,8 +91,8 @@ fn judge(
             let nodes: Vec<&str> =
                 lacking.iter().map(|(node, _)| history.probed.get(*node)).collect();
             let text = format!(
-                "{}: {} at offset {offset} was acknowledged; after that, the logs of {} ended before it, and \
-                 {min_isr} of {replicas} replicas must have it.",
+                "{}: value {} at offset {offset} was acknowledged but later missing from {}; \
+                 acks=all requires {min_isr} of {replicas} replicas.",
                 order.name(),
                 sent.value,
                 nodes.join(" and "),

@@ -90,8 +90,8 @@ fn check(order: &KeyOrder<'_>, findings: &mut Findings) {
             && head.any(|(id, line)| *line < limit && must_remain(*id))
         {
             findings.unknown(Class::Safety, format!(
-                "{}: a read from the beginning (index {}) began at offset {}, behind records that \
-                 had been read before: retention took them, or the head of the log is lost",
+                "{}: a read from the beginning (index {}) started at offset {}, after previously \
+                 consumed records; they were either deleted by retention or lost",
                 order.name(),
                 order.history.op(assign).invoked,
                 order.offset(pass.first)
@@ -136,9 +136,9 @@ fn example(order: &KeyOrder<'_>, record: Record, line: u32, pass: &Pass) -> Exam
     let poll = pass.batch_of(order, pass.newest_value);
     let poll = poll.map_or(0, |batch| order.batch_op(batch).completed);
     let text = format!(
-        "{}: {value} at offset {offset} was delivered (index {line}) and later gone: a read from \
-         the beginning (index {assign}) did not return it, but did return {newest} (index \
-         {poll}), which was sent after the delivery (index {sent}).",
+        "{}: value {value} at offset {offset} was consumed (index {line}) and then disappeared: a \
+         read from the beginning (index {assign}) skipped it but returned value {newest} (index \
+         {poll}), which was sent later (index {sent}).",
         order.name()
     );
     Example::new(order.name(), text)

@@ -22,7 +22,8 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
         };
         findings.add(WRONG_ASSIGNMENT, Validity::False, || {
             let text = format!(
-                "{group}: in generation {generation} {wanted:?} was sent of member {member}, and {told:?} received (index {index})."
+                "{group}: in generation {generation}, the coordinator forwarded {told:?} instead \
+                 of {wanted:?} for member {member} (index {index})."
             );
             let mut example = Example::new(group, text);
             example.ops.push(*index);

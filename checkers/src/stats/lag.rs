@@ -249,8 +249,8 @@ fn tell(order: &KeyOrder<'_>, lag_ns: u64, reach: Reach, poll: OpId) -> Realtime
         time_ns: op.invoked_ns,
         ops: vec![reach.line.into(), op.invoked.into(), op.completed.into()],
         text: format!(
-            "{}: the poll at index {} was at least {milliseconds:.1} ms stale: that the key reached \
-             to offset {} had been known since index {}.",
+            "{}: the poll at index {} lagged by at least {milliseconds:.1} ms: offset {} was \
+             known to exist from index {}.",
             order.name(),
             op.invoked,
             reach.offset,

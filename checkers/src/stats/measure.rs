@@ -68,7 +68,7 @@ fn busy(history: &History) -> Option<String> {
     let (busy_ns, all_ns) = (lengths.sum::<u64>() as f64, history.duration_ns as f64);
     (busy_ns > all_ns * MOST).then(|| {
         format!(
-            "other programs took much of the processors in {:.0} s of {:.0} s: latencies say less of the cluster",
+            "host CPU was contended for {:.0} of {:.0} s; latencies are unreliable",
             busy_ns / 1e9,
             all_ns / 1e9
         )
@@ -84,8 +84,8 @@ fn late_sends(history: &History) -> Option<String> {
         late.fold((0_u64, 0), |(count, most_ns), op| (count + 1, most_ns.max(lateness(op))));
     (count > 0).then(|| {
         format!(
-            "{count} sends began more than a second late, the latest by {:.1} s: too many before them were unanswered, \
-             or the machine was too busy; the cluster got less than --rate says",
+            "{count} sends started over 1 s late (at most {:.1} s) because of the in-flight limit \
+             or a busy host; the load was below --rate",
             most_ns as f64 / 1e9
         )
     })
@@ -99,8 +99,8 @@ fn unanswered_sends(sends: &FunctionStats) -> Option<String> {
     let (unanswered, all) = (codes.map(|(_, count)| count).sum::<u64>(), sends.invoked);
     (unanswered as f64 > all as f64 * MOST).then(|| {
         format!(
-            "{unanswered} of {all} sends were not answered in time though no fault held: the cluster, its machine or so few \
-             producers cannot do what --rate asks for"
+            "{unanswered} of {all} sends timed out without any fault: the cluster, host or \
+             producers cannot sustain --rate"
         )
     })
 }
@@ -111,7 +111,7 @@ fn unhealed(fault: &Fault) -> String {
         Some((index, _)) => format!("could not be healed (index {index})"),
         None => "was never healed".to_owned(),
     };
-    format!("fault {}, {}, installed at index {index}, {how}", fault.id, fault.name)
+    format!("fault {} ({}), injected at index {index}, {how}", fault.id, fault.name)
 }
 
 impl Outcomes {

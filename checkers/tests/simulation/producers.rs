@@ -96,7 +96,7 @@ impl World<'_> {
         let (kind, error) = match send.fate {
             Fate::Acknowledged { .. } => (Kind::Ok, None),
             Fate::LandsUnheard | Fate::LandsLate | Fate::Lost => {
-                (Kind::Info, Some("timed-out: no answer"))
+                (Kind::Info, Some("timed-out: no response"))
             }
             Fate::Refused => (Kind::Fail, Some("refused")),
         };

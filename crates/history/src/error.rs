@@ -8,7 +8,7 @@ use thiserror::Error;
 #[derive(Debug, Error)]
 pub enum ReadError {
     /// Reading or decompression failed.
-    #[error("it cannot be read: {0}")]
+    #[error("failed to read the history: {0}")]
     Io(#[from] io::Error),
     /// A line is malformed.
     #[error("line {line}: expected {expected}, found {found}")]

@@ -57,7 +57,7 @@ pub struct RecoveryValue {
 /// Deserializes names from an array or from the keys of an object.
 fn names<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<String>, D::Error> {
     #[derive(Deserialize)]
-    #[serde(untagged, expecting = "names in a list, or an object with a name for each")]
+    #[serde(untagged, expecting = "an array of names or an object keyed by name")]
     enum Names {
         Listed(Vec<String>),
         Explained(Map<String, Json>),

@@ -79,7 +79,7 @@ impl Assembly {
             let number = self.lines + u64::from(*line) + 1;
             self.history
                 .warnings
-                .push(format!("line {number}, the last, is cut: the history was read up to there"));
+                .push(format!("the last line ({number}) is truncated and was ignored"));
         }
         self.lines += u64::from(chunk.lines);
         Ok(())
@@ -128,7 +128,7 @@ impl Assembly {
         } else if !self.time_went_back {
             self.time_went_back = true;
             self.history.warnings.push(format!(
-                "time goes back from {last} to {} at index {}: times are not to be trusted",
+                "time decreases from {last} to {} ns at index {}; timings are unreliable",
                 event.time_ns, event.index
             ));
         }
@@ -170,11 +170,11 @@ impl Assembly {
         if state.asked.function != function {
             return Err(LineError::new(
                 format!(
-                    "the completion of `{}`, which process {number} began at index {}",
+                    "the completion of `{}`, which process {number} invoked at index {}",
                     self.history.functions.get(state.asked.function),
                     state.asked.index
                 ),
-                format!("that of `{}`", self.history.functions.get(function)),
+                format!("a completion of `{}`", self.history.functions.get(function)),
             ));
         }
         state.phase = if event.kind == Kind::Info { Phase::Over } else { Phase::Idle };
@@ -274,7 +274,7 @@ impl Assembly {
         }
         match asks.next() {
             None => Ok(()),
-            missing => Err(self.other_than_asked(missing, "nothing more".to_owned())),
+            missing => Err(self.other_than_asked(missing, "no further send or poll".to_owned())),
         }
     }
 
@@ -297,13 +297,13 @@ impl Assembly {
 
     fn other_than_asked(&self, ask: Option<Ask>, found: String) -> LineError {
         let expected = match ask {
-            None => "nothing more".to_owned(),
+            None => "no further send or poll".to_owned(),
             Some(Ask::Poll) => "a poll".to_owned(),
             Some(Ask::Send { key, value }) => {
                 format!("a send of {value} to {}", self.history.names.get(key))
             }
         };
-        LineError::new(format!("{expected}, as it was invoked"), found)
+        LineError::new(format!("{expected}, as in the invocation"), found)
     }
 
     fn push_setup(&mut self, event: &RawEvent, process: u32, op: OpId, part: &Part<'_>) {
@@ -333,15 +333,18 @@ fn may_begin(state: &State, number: u64) -> Checked {
     match state.phase {
         Phase::Idle => Ok(()),
         Phase::Open => Err(LineError::new(
-            format!("the completion of what process {number} began at index {}", state.asked.index),
-            "another invocation of it",
+            format!(
+                "the completion of the operation that process {number} invoked at index {}",
+                state.asked.index
+            ),
+            "another invocation",
         )),
         Phase::Over => Err(LineError::new(
             format!(
-                "no more of process {number}, whose operation ended info at index {}",
+                "no reuse of process {number} after its info completion at index {}",
                 state.ended
             ),
-            "an invocation of it",
+            "an invocation",
         )),
     }
 }
@@ -349,8 +352,8 @@ fn may_begin(state: &State, number: u64) -> Checked {
 fn may_complete(state: &State, number: u64) -> Checked {
     let found = match state.phase {
         Phase::Open => return Ok(()),
-        Phase::Idle => "none that is open".to_owned(),
-        Phase::Over => format!("that its last ended info at index {}", state.ended),
+        Phase::Idle => "no pending invocation".to_owned(),
+        Phase::Over => format!("an info completion at index {}", state.ended),
     };
     Err(LineError::new(format!("an invocation by process {number} before this completion"), found))
 }

@@ -88,7 +88,7 @@ fn field<'a>(fields: &'a Map<String, Json>, name: &str) -> Parsed<&'a Json> {
 fn natural(fields: &Map<String, Json>, name: &str) -> Parsed<u64> {
     let json = field(fields, name)?;
     json.as_u64()
-        .ok_or_else(|| LineError::shape(&format!("an integer from 0 up as \"{name}\""), json))
+        .ok_or_else(|| LineError::shape(&format!("a non-negative integer as \"{name}\""), json))
 }
 
 fn flag(fields: &Map<String, Json>, name: &str) -> Parsed<bool> {
@@ -117,7 +117,7 @@ fn process(json: &Json) -> Parsed<Process> {
         Json::String(name) if name == "nemesis" => Ok(Process::Nemesis),
         Json::String(name) if name == "observer" => Ok(Process::Observer),
         _ => json.as_u64().map(Process::Client).ok_or_else(|| {
-            let expected = "an integer from 0 up, \"nemesis\" or \"observer\" as \"process\"";
+            let expected = "a non-negative integer, \"nemesis\" or \"observer\" as \"process\"";
             LineError::shape(expected, json)
         }),
     }
@@ -146,7 +146,7 @@ fn value(json: Json, process: Process, kind: Kind, function: &Function) -> Parse
             ops(&json, kind, function).map(Value::Ops)
         }
         (Process::Client(_), Function::Assign | Function::Subscribe) => {
-            names(&json, "a list of keys or topics as \"value\"").map(Value::Names)
+            names(&json, "a list of partitions or topics as \"value\"").map(Value::Names)
         }
         _ if json.is_null() => Ok(Value::Null),
         _ => Ok(Value::Json(json)),
@@ -167,8 +167,12 @@ fn ops(json: &Json, kind: Kind, function: &Function) -> Parsed<Vec<MicroOp>> {
             let op = micro_op(item, kind)?;
             let sends = matches!(op, MicroOp::Send { .. } | MicroOp::Sent { .. });
             match function {
-                Function::Send if !sends => Err(LineError::shape("a send in a send", item)),
-                Function::Poll if sends => Err(LineError::shape("a poll in a poll", item)),
+                Function::Send if !sends => {
+                    Err(LineError::shape("only sends in a send operation", item))
+                }
+                Function::Poll if sends => {
+                    Err(LineError::shape("only polls in a poll operation", item))
+                }
                 _ => Ok(op),
             }
         })
@@ -235,7 +239,7 @@ fn polled(records: &Map<String, Json>) -> Parsed<BTreeMap<Key, Vec<Pair>>> {
     records
         .iter()
         .map(|(key, json)| {
-            let expected = "a list of [OFFSET,VALUE] pairs of integers for each key";
+            let expected = "a list of [OFFSET,VALUE] integer pairs for each partition";
             let pairs = json
                 .as_array()
                 .and_then(|list| list.iter().map(pair).collect::<Option<Vec<Pair>>>())

@@ -49,7 +49,7 @@ impl History {
         let (text, cut) = decoded(input)?;
         let mut history = read_lines(text)?;
         if cut.load(Ordering::Relaxed) {
-            let warning = "the compressed file was cut: what follows is not there to be judged";
+            let warning = "the compressed file is truncated; only its readable part was checked";
             history.warnings.push(warning.to_owned());
         }
         Ok(history)
@@ -110,7 +110,7 @@ fn read_lines(input: impl Read) -> Result<History, ReadError> {
 }
 
 fn panicked() -> io::Error {
-    io::Error::other("a thread that parsed a part of it panicked")
+    io::Error::other("a parser thread panicked")
 }
 
 /// Splits its input into chunks of complete lines. Only the last chunk may lack a final newline.

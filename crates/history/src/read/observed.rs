@@ -98,12 +98,12 @@ pub(super) fn take(
     let names = &mut history.probed;
     match function {
         PROBE => {
-            let seen: ProbeValue = read(value, "what a probe saw of a replica")?;
+            let seen: ProbeValue = read(value, "a replica state sample")?;
             in_time(seen.asked_ns, time_ns)?;
             history.probes.push(probe(names, (index, time_ns), seen));
         }
         FETCH => {
-            let value: FetchValue = read(value, "what a raw consumer got")?;
+            let value: FetchValue = read(value, "a Fetch response")?;
             in_time(value.asked_ns, time_ns)?;
             history.fetches.push(Fetched {
                 index,
@@ -114,16 +114,16 @@ pub(super) fn take(
             });
         }
         DISK => {
-            let value: DiskValue = read(value, "a replica on a disk")?;
+            let value: DiskValue = read(value, "a replica's on-disk state")?;
             let (node, key) = (names.intern(&value.node), names.intern(&value.key));
             history.disks.push(OnDisk { index, node, key, value });
         }
         UNREAD => {
-            let value = read(value, "a replica that was not read from its disk")?;
+            let value = read(value, "a disk read error")?;
             history.unread.push(Unread { index, value });
         }
         LOG => {
-            let value: LogValue = read(value, "batches on disks")?;
+            let value: LogValue = read(value, "a list of on-disk batches")?;
             history.stored.push(Stored {
                 index,
                 key: names.intern(&value.key),
@@ -133,13 +133,13 @@ pub(super) fn take(
         }
         RUN_CONFIG => history.run_config = Some(read(value, "a run configuration")?),
         RETENTION => history.retention.push(read(value, "a retention change")?),
-        SLO => history.slos.push(read(value, "how fast a cluster must be")?),
+        SLO => history.slos.push(read(value, "an SLO")?),
         DELETED => {
-            let value: DeletedValue = read(value, "a topic that was deleted")?;
+            let value: DeletedValue = read(value, "a topic deletion")?;
             history.deleted.extend(value.keys);
         }
         SOURCE => {
-            let value: SourceValue = read(value, "what an imported history cannot say")?;
+            let value: SourceValue = read(value, "import notes")?;
             history.warnings.extend(value.notes);
         }
         SOURCE_INFO => history.source.info = read(value, "a description of imported files")?,
@@ -147,7 +147,7 @@ pub(super) fn take(
         SOURCE_LINES => history.source.origins.append(&mut read(value, "a list of source lines")?),
         SYSTEM => history.system = Some(read(value, "a system and its capabilities")?),
         INTERRUPTED => history.warnings.push(interrupted(index, time_ns)),
-        EXEMPT => history.exempt.push(read(value, "values that are promised less")?),
+        EXEMPT => history.exempt.push(read(value, "a range of values without acks=all")?),
         _ if function.starts_with(CUSTOM_PREFIX) => {
             let (function, value) = (function.to_owned(), value.clone());
             history.custom.push(Note { index, time_ns, function, value });
@@ -165,34 +165,30 @@ fn take_as_it_is(
     value: &Json,
 ) -> Result<(), LineError> {
     match function {
-        RECOVERY => push(&mut history.recovery, at, value, "what a healed cluster owes"),
-        COMMIT => push(&mut history.commits, at, value, "a commit of a group"),
         BROKER_EVENT => push(&mut history.broker_events, at, value, "a broker event"),
+        RECOVERY => push(&mut history.recovery, at, value, "a recovery result"),
+        COMMIT => push(&mut history.commits, at, value, "an offset commit"),
         CLOSING => push(&mut history.closing, at, value, "the outcome of the closing writes"),
         LOG_BOUNDS => push(&mut history.log_bounds, at, value, "the log bounds of a partition"),
-        COMMITTED => push(&mut history.committed, at, value, "where a group would go on"),
-        SHORTAGE => push(&mut history.shortages, at, value, "what the machine did not give"),
+        COMMITTED => push(&mut history.committed, at, value, "a group's committed offsets"),
+        SHORTAGE => push(&mut history.shortages, at, value, "a resource exhaustion report"),
         STARVED => push(&mut history.starved, at, value, "an interval of CPU starvation"),
         WAIT => push(&mut history.waits, at, value, "the result of a wait"),
-        BUSY => push(&mut history.busy, at, value, "when other programs took the processors"),
+        BUSY => push(&mut history.busy, at, value, "an interval of CPU contention"),
         SEQUENCE_REFUSED => {
-            push(&mut history.refused_sequences, at, value, "a batch that could not be written")
+            push(&mut history.refused_sequences, at, value, "a rejected producer sequence")
         }
-        EXTRA => push(&mut history.extra, at, value, "what was done with an extra topic"),
+        EXTRA => push(&mut history.extra, at, value, "a log workload operation"),
         OBSERVATION => push(&mut history.observations, at, value, "an observation for a check"),
-        MEMBER => push(&mut history.members, at, value, "what a member of a group did"),
-        ISR_CHANGE => push(&mut history.isr_changes, at, value, "an answered change of an ISR"),
-        PRODUCER_ID => {
-            push(&mut history.producer_ids, at, value, "a producer id that was given away")
-        }
-        TOPIC => push(&mut history.topics, at, value, "a topic that is not as it was asked for"),
-        REASSIGNMENT => {
-            push(&mut history.reassignments, at, value, "a reassignment that does not end")
-        }
-        USER => push(&mut history.users, at, value, "a user with other credentials than were set"),
-        ANSWER => push(&mut history.answers, at, value, "a request that was answered wrongly"),
+        MEMBER => push(&mut history.members, at, value, "a group workload operation"),
+        ISR_CHANGE => push(&mut history.isr_changes, at, value, "an AlterPartition result"),
+        PRODUCER_ID => push(&mut history.producer_ids, at, value, "an allocated producer id"),
+        TOPIC => push(&mut history.topics, at, value, "a topic state mismatch"),
+        REASSIGNMENT => push(&mut history.reassignments, at, value, "a stuck reassignment"),
+        USER => push(&mut history.users, at, value, "a SCRAM credential mismatch"),
+        ANSWER => push(&mut history.answers, at, value, "a response mismatch"),
         CONFORMANCE => push(&mut history.conformance, at, value, "a conformance attempt"),
-        PROMISE => push(&mut history.promises, at, value, "what acknowledgements promise"),
+        PROMISE => push(&mut history.promises, at, value, "durability configs"),
         _ => Ok(()),
     }
 }
@@ -200,7 +196,8 @@ fn take_as_it_is(
 fn interrupted(index: u64, time_ns: u64) -> String {
     let seconds = time_ns as f64 / 1e9;
     format!(
-        "the run was interrupted after {seconds:.1} s (index {index}): it is judged by what happened until then"
+        "the run was interrupted after {seconds:.1} s (index {index}); the verdict covers only \
+         that time"
     )
 }
 
@@ -211,9 +208,9 @@ fn in_time(asked_ns: u64, time_ns: u64) -> Result<(), LineError> {
         return Ok(());
     }
     Err(LineError::new(
-        "an \"asked_ns\" up to the event's own \"time\"",
+        "an \"asked_ns\" no later than the event's \"time\"",
         format!(
-            "{asked_ns} at {time_ns}; both are nanoseconds since the run began, and one of them was changed"
+            "{asked_ns} at time {time_ns}; both must be nanoseconds since the start of the run"
         ),
     ))
 }

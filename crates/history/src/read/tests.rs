@@ -171,7 +171,7 @@ proptest! {
         event in event(), turn in 0..12_usize, space in any::<bool>(), stranger in any::<bool>(),
     ) {
         let line = disguised(&event, turn, space, stranger);
-        let careful = careful(line.as_bytes()).expect("it is well formed");
+        let careful = careful(line.as_bytes()).expect("the line is valid");
         if let Some(quick) = quick(line.as_bytes()) {
             prop_assert_eq!(told(&quick), told(&careful));
         }
@@ -210,7 +210,7 @@ fn common_client_events_take_fast_path() {
         r#"{"index":0,"time":1,"process":3,"type":"invoke","f":"send","value":[["send","orders-0",17]],"scheduled":5}"#,
         r#"{"index":0,"time":1,"process":3,"type":"ok","f":"send","value":[["send","orders-0",[42,17]]]}"#,
         r#"{"index":0,"time":1,"process":3,"type":"ok","f":"send","value":[["send","orders-0",[null,17]]]}"#,
-        r#"{"index":0,"time":1,"process":3,"type":"info","f":"send","value":[["send","orders-0",17]],"error":"timed-out: no answer"}"#,
+        r#"{"index":0,"time":1,"process":3,"type":"info","f":"send","value":[["send","orders-0",17]],"error":"timed-out: no response"}"#,
         r#"{"index":0,"time":1,"process":3,"type":"ok","f":"poll","value":[["poll",{"a-0":[[1,2]],"b-0":[]}]],"rebalance-log":[{"event":"assign","keys":["a-0"]}]}"#,
         r#"{"index":0,"time":1,"process":3,"type":"ok","f":"assign","value":["a-0"],"seek-to-beginning":true}"#,
         r#"{"index":0,"time":1,"process":3,"type":"info","f":"crash","value":null}"#,
@@ -237,10 +237,10 @@ fn malformed_line_error_has_line_number_and_cause() {
         ("{\"index\":1,", "a JSON object", "`{\"index\":1,` (EOF"),
         ("[1]", "a JSON object", "`[1]`"),
         (r#"{"index":1}"#, "a field \"time\"", "none"),
-        (r#"{"index":1.5,"time":1}"#, "an integer from 0 up as \"index\"", "`1.5`"),
+        (r#"{"index":1.5,"time":1}"#, "a non-negative integer as \"index\"", "`1.5`"),
         (
             r#"{"index":1,"time":1,"process":"n1","type":"ok","f":"send"}"#,
-            "an integer from 0 up, \"nemesis\" or \"observer\" as \"process\"",
+            "a non-negative integer, \"nemesis\" or \"observer\" as \"process\"",
             "`\"n1\"`",
         ),
         (
@@ -260,7 +260,7 @@ fn malformed_line_error_has_line_number_and_cause() {
         ),
         (
             r#"{"index":1,"time":1,"process":3,"type":"ok","f":"send","value":[["send","k-0",[0,2]]]}"#,
-            "a send of 1 to k-0, as it was invoked",
+            "a send of 1 to k-0, as in the invocation",
             "a send of 2 to k-0",
         ),
         (
@@ -271,26 +271,26 @@ fn malformed_line_error_has_line_number_and_cause() {
         (
             r#"{"index":1,"time":1,"process":4,"type":"ok","f":"poll","value":[["poll",{}]]}"#,
             "an invocation by process 4 before this completion",
-            "none that is open",
+            "no pending invocation",
         ),
         (
             r#"{"index":1,"time":1,"process":3,"type":"ok","f":"poll","value":[["poll",{}]]}"#,
-            "the completion of `send`, which process 3 began at index 0",
-            "that of `poll`",
+            "the completion of `send`, which process 3 invoked at index 0",
+            "a completion of `poll`",
         ),
         (
             r#"{"index":1,"time":1,"process":3,"type":"invoke","f":"poll","value":[["poll"]]}"#,
-            "the completion of what process 3 began at index 0",
-            "another invocation of it",
+            "the completion of the operation that process 3 invoked at index 0",
+            "another invocation",
         ),
         (
             r#"{"index":1,"time":1,"process":4,"type":"invoke","f":"poll","value":[["send","k-0",1]]}"#,
-            "a poll in a poll",
+            "only polls in a poll operation",
             "`[\"send\",\"k-0\",1]`",
         ),
         (
             r#"{"index":1,"time":1,"process":4,"type":"invoke","f":"assign","value":"k-0"}"#,
-            "a list of keys or topics as \"value\"",
+            "a list of partitions or topics as \"value\"",
             "`\"k-0\"`",
         ),
     ] {
@@ -305,13 +305,13 @@ fn malformed_observer_value_is_rejected() {
     for (value, found) in [
         ("null", "null"),
         ("\"all is well\"", "all is well"),
-        (r#"{"stuck-hw":"k-0"}"#, "names in a list, or an object"),
+        (r#"{"stuck-hw":"k-0"}"#, "an array of names or an object"),
     ] {
         let line = format!(
             r#"{{"index":1,"time":1,"process":"observer","type":"info","f":"recovery","value":{value}}}"#
         );
         let (at, wanted, seen) = refused(&[INVOKE, &line]);
-        assert_eq!((at, wanted.as_str()), (2, "what a healed cluster owes"));
+        assert_eq!((at, wanted.as_str()), (2, "a recovery result"));
         assert!(seen.contains(found), "{seen}");
     }
 }
@@ -324,7 +324,7 @@ fn process_reuse_after_info_is_rejected() {
         r#"{"index":2,"time":3,"process":3,"type":"invoke","f":"send","value":[["send","k-0",2]]}"#;
     let (line, expected, _) = refused(&[INVOKE, info, again]);
     assert_eq!(line, 3);
-    assert_eq!(expected, "no more of process 3, whose operation ended info at index 1");
+    assert_eq!(expected, "no reuse of process 3 after its info completion at index 1");
 }
 
 #[test]
@@ -337,13 +337,10 @@ fn unterminated_last_line_warns_only_if_truncated() {
         let text = format!("{INVOKE}\n{}", &ok[..cut]);
         let history = History::read(text.as_bytes()).unwrap();
         assert_eq!(history.events, 1);
-        assert_eq!(
-            history.warnings,
-            ["line 2, the last, is cut: the history was read up to there"]
-        );
+        assert_eq!(history.warnings, ["the last line (2) is truncated and was ignored"]);
         assert_eq!(history.operations[0].outcome, Outcome::Open);
     }
-    // With a line end it is not cut, but broken.
+    // A partial line that ends with a newline is malformed, not truncated.
     let (line, ..) = refused(&[INVOKE, &ok[..20]]);
     assert_eq!(line, 2);
 }
@@ -385,6 +382,6 @@ fn compressed_history_is_read_and_warns_if_truncated() {
     assert_eq!(History::read(packed.as_slice()).unwrap().events, 1);
     let cut = &packed[..packed.len() - 3];
     let cut = History::read(cut).unwrap();
-    assert!(cut.warnings.iter().any(|warning| warning.contains("was cut")), "{cut:?}");
+    assert!(cut.warnings.iter().any(|warning| warning.contains("is truncated")), "{cut:?}");
     assert_eq!(History::read(&b""[..]).unwrap().events, 0);
 }
