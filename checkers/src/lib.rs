@@ -17,7 +17,7 @@ mod log_ends;
 mod losses;
 mod lost_records;
 mod min_isr;
-mod moments;
+mod event_times;
 mod order;
 mod parallel;
 mod passes;
@@ -37,7 +37,7 @@ pub use class::Class;
 pub use custom::{CustomChecker, CustomFindings};
 pub use ledger::Ledger;
 pub use lost_records::{LostRecord, lost_records};
-pub use moments::times_of;
+pub use event_times::times_of;
 pub use stats::{
     Availability, FaultWindow, FunctionStats, KeyStats, Latency, Outcomes, RealtimeLag, Stats,
 };
@@ -86,7 +86,7 @@ pub fn check_with_allowing(
         Err(panic) => return checks::crashed(Verdict::default(), "version-order", &*panic),
     };
     let mut verdict = checks::run(custom, &orders, history, allow);
-    moments::date(&mut verdict, history);
+    event_times::date(&mut verdict, history);
     match catch_unwind(AssertUnwindSafe(|| stats::measure(&orders, history))) {
         Ok(stats) => {
             verdict.stats = stats;
