@@ -119,7 +119,7 @@ pub(crate) fn verdict_report(verdict: &Verdict, shown: Shown) -> String {
         let _ = write!(text, "\n{rest}");
     }
     for warning in &verdict.stats.warnings {
-        let _ = writeln!(text, "{}", wrapped(&format!("warning: {warning}"), 2));
+        let _ = writeln!(text, "{}", wrapped(&format!("warning: {}", by_line(warning)), 2));
     }
     text.push_str(&stats_report(&verdict.stats));
     text

@@ -73,7 +73,7 @@ struct Data<'a> {
     /// Duration and start of the longest gap between acknowledged sends, in seconds.
     gap: Option<(f64, f64)>,
     reasons: Vec<String>,
-    warnings: &'a [String],
+    warnings: Vec<String>,
     anomalies: Vec<Found<'a>>,
     faults: Vec<Fault<'a>>,
     errors: Vec<(String, u64)>,
@@ -147,7 +147,7 @@ fn page(
         events: history.events,
         gap: stats.availability.map(|gap| (seconds(gap.longest_gap_ns), seconds(gap.start_ns))),
         reasons: verdict.reasons().iter().map(|reason| by_line(reason)).collect(),
-        warnings: &stats.warnings,
+        warnings: stats.warnings.iter().map(|warning| by_line(warning)).collect(),
         anomalies: anomalies(verdict, stories, &times),
         faults: stats
             .fault_windows
