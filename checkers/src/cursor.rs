@@ -9,7 +9,7 @@ use rustc_hash::FxHashMap;
 pub(crate) enum Mode {
     /// No assign or subscribe was recorded, as in histories with only sends and polls. The process
     /// is assumed to read from the beginning.
-    Unsaid,
+    Unspecified,
     /// Manual assignment.
     Assigned,
     /// Assignment by a consumer group.
@@ -18,9 +18,9 @@ pub(crate) enum Mode {
 
 /// Changes to a process's position in a partition since its previous poll of that partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Since {
+pub(crate) struct PositionChange {
     /// True if no assign, subscribe or crash reset the position.
-    pub(crate) goes_on: bool,
+    pub(crate) continues: bool,
     /// The operation that sought to the beginning, if any.
     pub(crate) sought: Option<OpId>,
     /// True if the group assigned or revoked the partition before or during this poll.
@@ -32,14 +32,14 @@ pub(crate) struct Since {
 }
 
 #[derive(Debug)]
-struct Place<'a> {
+struct Position<'a> {
     /// Assignment changes not yet applied.
     ahead: &'a [Setup],
     mode: Mode,
     /// The previous poll, if its records may precede or follow a rebalance within it.
-    unsure: Option<OpId>,
+    ambiguous_poll: Option<OpId>,
     /// True if the process may have owned the partition before.
-    had: bool,
+    was_owner: bool,
 }
 
 /// The position state of every process that polls one partition.
@@ -47,46 +47,46 @@ struct Place<'a> {
 pub(crate) struct Cursors<'a> {
     history: &'a History,
     key: NameId,
-    places: FxHashMap<u32, Place<'a>>,
+    positions: FxHashMap<u32, Position<'a>>,
 }
 
 impl<'a> Cursors<'a> {
     pub(crate) fn new(history: &'a History, key: NameId) -> Self {
-        Self { history, key, places: FxHashMap::default() }
+        Self { history, key, positions: FxHashMap::default() }
     }
 
     /// Advances to `batch`, which must come from a successful poll. Call in completion order.
-    pub(crate) fn advance(&mut self, batch: &Batch) -> Since {
+    pub(crate) fn advance(&mut self, batch: &Batch) -> PositionChange {
         let process = self.history.op(batch.op).process;
-        let place = self.places.entry(process).or_insert_with(|| Place {
+        let position = self.positions.entry(process).or_insert_with(|| Position {
             ahead: self.history.setups.get(&process).map_or(&[], Vec::as_slice),
-            mode: Mode::Unsaid,
-            unsure: None,
-            had: false,
+            mode: Mode::Unspecified,
+            ambiguous_poll: None,
+            was_owner: false,
         });
-        let mut since = Since {
-            goes_on: true,
+        let mut since = PositionChange {
+            continues: true,
             sought: None,
-            rebalanced: place.unsure.is_some(),
-            rebalanced_now: place.unsure == Some(batch.op),
-            mode: place.mode,
+            rebalanced: position.ambiguous_poll.is_some(),
+            rebalanced_now: position.ambiguous_poll == Some(batch.op),
+            mode: position.mode,
         };
-        while let Some((setup, ahead)) = place.ahead.split_first()
+        while let Some((setup, ahead)) = position.ahead.split_first()
             && setup.op <= batch.op
         {
-            place.ahead = ahead;
-            apply(setup, self.key, batch.op, &mut place.had, &mut since);
+            position.ahead = ahead;
+            apply(setup, self.key, batch.op, &mut position.was_owner, &mut since);
         }
-        place.mode = since.mode;
-        place.unsure = since.rebalanced_now.then_some(batch.op);
-        place.had = true;
+        position.mode = since.mode;
+        position.ambiguous_poll = since.rebalanced_now.then_some(batch.op);
+        position.was_owner = true;
         since
     }
 }
 
-fn apply(setup: &Setup, key: NameId, poll: OpId, had: &mut bool, since: &mut Since) {
-    let elsewhere = |since: &mut Since, sought: bool| {
-        since.goes_on = false;
+fn apply(setup: &Setup, key: NameId, poll: OpId, was_owner: &mut bool, since: &mut PositionChange) {
+    let elsewhere = |since: &mut PositionChange, sought: bool| {
+        since.continues = false;
         since.rebalanced = false;
         since.sought = sought.then_some(setup.op);
     };
@@ -108,8 +108,8 @@ fn apply(setup: &Setup, key: NameId, poll: OpId, had: &mut bool, since: &mut Sin
             // The partition is listed once per assignment or revocation.
             let times = keys[first..].iter().take_while(|other| **other == key).count();
             if times > 0 {
-                let is_first = !*had && times == 1 && since.mode == Mode::Subscribed;
-                *had = true;
+                let is_first = !*was_owner && times == 1 && since.mode == Mode::Subscribed;
+                *was_owner = true;
                 since.rebalanced = true;
                 since.rebalanced_now |= setup.op == poll && !is_first;
             }
@@ -123,16 +123,16 @@ mod tests {
 
     use super::*;
 
-    /// Returns the [`Since`] of each poll, given one process's operations as `f` and extra fields.
-    fn followed(operations: &[(&str, Json)]) -> Vec<Since> {
+    /// Returns the [`PositionChange`] of each poll, given one process's operations as `f` and extra fields.
+    fn followed(operations: &[(&str, Json)]) -> Vec<PositionChange> {
         let mut text = String::new();
         for (number, (f, more)) in operations.iter().enumerate() {
-            let (asked, done) = match *f {
+            let (invoked, done) = match *f {
                 "poll" => (json!([["poll"]]), json!([["poll", {"k-0": [[0, 0]]}]])),
                 _ => (json!(["k-0"]), json!(["k-0"])),
             };
             for (index, kind, value) in
-                [(2 * number, "invoke", asked), (2 * number + 1, "ok", done)]
+                [(2 * number, "invoke", invoked), (2 * number + 1, "ok", done)]
             {
                 let mut line = json!({
                     "index": index, "time": index, "process": 1, "type": kind, "f": f, "value": value,
@@ -156,7 +156,7 @@ mod tests {
         let rebalanced: Vec<_> =
             since.iter().map(|since| (since.rebalanced, since.rebalanced_now)).collect();
         assert_eq!(rebalanced, [(false, false), (true, true), (true, false), (false, false)]);
-        assert!(since.iter().all(|since| since.goes_on && since.mode == Mode::Unsaid));
+        assert!(since.iter().all(|since| since.continues && since.mode == Mode::Unspecified));
     }
 
     #[test]
@@ -171,13 +171,13 @@ mod tests {
         let poll = || ("poll", json!({}));
         let seek = ("assign", json!({"seek-to-beginning": true}));
         let since = followed(&[poll(), seek, poll(), ("assign", json!({})), poll()]);
-        let told: Vec<_> =
-            since.iter().map(|since| (since.mode, since.goes_on, since.sought)).collect();
+        let actual: Vec<_> =
+            since.iter().map(|since| (since.mode, since.continues, since.sought)).collect();
         let expected = [
-            (Mode::Unsaid, true, None),
+            (Mode::Unspecified, true, None),
             (Mode::Assigned, false, Some(1)),
             (Mode::Assigned, true, None),
         ];
-        assert_eq!(told, expected);
+        assert_eq!(actual, expected);
     }
 }

@@ -7,7 +7,7 @@ use history::{At, History, NEVER};
 use crate::verdict::Verdict;
 
 /// Sets each example's time to that of its first event with a known timestamp.
-pub(crate) fn date(verdict: &mut Verdict, history: &History) {
+pub(crate) fn set_example_times(verdict: &mut Verdict, history: &History) {
     let examples = verdict.anomalies.values().flat_map(|anomaly| &anomaly.examples);
     let times = times_of(history, examples.flat_map(|example| example.ops.iter().copied()));
     for example in verdict.anomalies.values_mut().flat_map(|anomaly| &mut anomaly.examples) {
@@ -18,23 +18,23 @@ pub(crate) fn date(verdict: &mut Verdict, history: &History) {
 /// Maps event indices to nanoseconds since the start of the run. Omits events whose timestamp
 /// [`History`] does not keep.
 pub fn times_of(history: &History, indices: impl IntoIterator<Item = u64>) -> BTreeMap<u64, u64> {
-    let wanted: BTreeSet<u64> = indices.into_iter().collect();
+    let requested: BTreeSet<u64> = indices.into_iter().collect();
     let mut times = BTreeMap::new();
-    let Some(last) = wanted.last().copied() else { return times };
-    let mut tell = |index: u64, time_ns: u64| {
-        if index <= last && wanted.contains(&index) {
+    let Some(last) = requested.last().copied() else { return times };
+    let mut visit = |index: u64, time_ns: u64| {
+        if index <= last && requested.contains(&index) {
             times.insert(index, time_ns);
         }
     };
     for op in &history.operations {
-        tell(op.invoked.into(), op.invoked_ns);
+        visit(op.invoked.into(), op.invoked_ns);
         if op.completed != NEVER {
-            tell(op.completed.into(), op.completed_ns);
+            visit(op.completed.into(), op.completed_ns);
         }
     }
-    history.probes.iter().for_each(|probe| tell(probe.index, probe.answered_ns));
-    history.fetches.iter().for_each(|fetched| tell(fetched.index, fetched.answered_ns));
-    history.nemesis.iter().chain(&history.custom).for_each(|note| tell(note.index, note.time_ns));
+    history.probes.iter().for_each(|probe| visit(probe.index, probe.answered_ns));
+    history.fetches.iter().for_each(|fetched| visit(fetched.index, fetched.answered_ns));
+    history.nemesis.iter().chain(&history.custom).for_each(|note| visit(note.index, note.time_ns));
     let others = at(&history.recovery)
         .chain(at(&history.waits))
         .chain(at(&history.broker_events))
@@ -53,7 +53,7 @@ pub fn times_of(history: &History, indices: impl IntoIterator<Item = u64>) -> BT
         .chain(at(&history.reassignments))
         .chain(at(&history.users))
         .chain(at(&history.answers));
-    others.for_each(|(index, time_ns)| tell(index, time_ns));
+    others.for_each(|(index, time_ns)| visit(index, time_ns));
     times
 }
 

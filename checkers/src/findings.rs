@@ -32,7 +32,7 @@ struct Found {
 impl Found {
     /// Evicts a surplus example of another partition if `example` is the first for its own, so that
     /// reports show as many affected partitions as possible. Returns true if one was evicted.
-    fn make_room(&mut self, valid: Validity, example: &Example) -> bool {
+    fn evict_for(&mut self, valid: Validity, example: &Example) -> bool {
         let same = || self.examples.iter().filter(|(of, _)| *of == valid);
         if same().any(|(_, known)| known.key == example.key) {
             return false;
@@ -40,7 +40,7 @@ impl Found {
         let of_key = |key: &Option<String>| same().filter(|(_, known)| known.key == *key).count();
         let spare =
             self.examples.iter().rposition(|(of, known)| *of == valid && of_key(&known.key) > 1);
-        spare.map(|place| self.examples.remove(place)).is_some()
+        spare.map(|position| self.examples.remove(position)).is_some()
     }
 
     fn has_room(&self, valid: Validity) -> bool {
@@ -168,7 +168,7 @@ impl Findings {
             found.count += more.count;
             found.valid = found.valid.merge(more.valid);
             for (valid, example) in more.examples {
-                if found.has_room(valid) || found.make_room(valid, &example) {
+                if found.has_room(valid) || found.evict_for(valid, &example) {
                     found.examples.push((valid, example));
                 }
             }

@@ -29,13 +29,13 @@ impl<E: Copy> Graph<E> {
         let mut order: Vec<u32> = vec![0; list.len()];
         let mut next = starts.clone();
         for (number, (from, ..)) in (0..).zip(list) {
-            let place = &mut next[*from as usize];
-            order[*place as usize] = number;
-            *place += 1;
+            let position = &mut next[*from as usize];
+            order[*position as usize] = number;
+            *position += 1;
         }
         let edge = |number: &u32| {
-            let (_, to, why) = list[*number as usize];
-            (to, why)
+            let (_, to, label) = list[*number as usize];
+            (to, label)
         };
         Self { starts, edges: order.iter().map(edge).collect() }
     }
@@ -58,7 +58,7 @@ impl<E: Copy> Graph<E> {
         let mut low = vec![NEW; nodes];
         let mut open: Vec<NodeId> = Vec::new();
         // The DFS stack: node, preorder number and next edge.
-        let mut way: Vec<(NodeId, u32, usize)> = Vec::new();
+        let mut path: Vec<(NodeId, u32, usize)> = Vec::new();
         let mut components = Vec::new();
         let mut count = 0;
         for root in 0..DONE.min(u32::try_from(nodes).unwrap_or(DONE)) {
@@ -69,11 +69,11 @@ impl<E: Copy> Graph<E> {
             loop {
                 if let Some(node) = enter.take() {
                     low[node as usize] = count;
-                    way.push((node, count, self.range(node).start));
+                    path.push((node, count, self.range(node).start));
                     open.push(node);
                     count += 1;
                 }
-                let Some((node, number, edge)) = way.last_mut() else { break };
+                let Some((node, number, edge)) = path.last_mut() else { break };
                 let (node, number) = (*node, *number);
                 if *edge < self.range(node).end {
                     let (to, _) = self.edges[*edge];
@@ -85,9 +85,9 @@ impl<E: Copy> Graph<E> {
                     }
                     continue;
                 }
-                way.pop();
+                path.pop();
                 let reached = low[node as usize];
-                if let Some((before, ..)) = way.last() {
+                if let Some((before, ..)) = path.last() {
                     low[*before as usize] = low[*before as usize].min(reached);
                 }
                 if reached == number {
@@ -108,15 +108,15 @@ impl<E: Copy> Graph<E> {
 
     /// Returns the shortest path within `component` as (node, outgoing edge label) pairs, excluding
     /// `to`. Only nodes selected by `counts` add to the length.
-    pub(crate) fn way(
+    pub(crate) fn shortest_path(
         &self,
         component: &Component,
         from: NodeId,
         to: NodeId,
         counts: impl Fn(NodeId) -> bool,
     ) -> Vec<(NodeId, E)> {
-        let place = |node: NodeId| component.binary_search(&node).ok();
-        let mut came: Vec<Option<(NodeId, E)>> = vec![None; component.len()];
+        let position = |node: NodeId| component.binary_search(&node).ok();
+        let mut predecessor: Vec<Option<(NodeId, E)>> = vec![None; component.len()];
         // 0-1 BFS. All edges into a node cost the same, so the first path found to it is the
         // shortest.
         let mut next = VecDeque::from([from]);
@@ -124,10 +124,10 @@ impl<E: Copy> Graph<E> {
             if node == to {
                 break;
             }
-            for (there, why) in self.from(node) {
-                let is_new = |at: &usize| *there != from && came[*at].is_none();
-                let Some(at) = place(*there).filter(is_new) else { continue };
-                came[at] = Some((node, *why));
+            for (there, label) in self.from(node) {
+                let is_new = |at: &usize| *there != from && predecessor[*at].is_none();
+                let Some(at) = position(*there).filter(is_new) else { continue };
+                predecessor[at] = Some((node, *label));
                 if counts(*there) {
                     next.push_back(*there);
                 } else {
@@ -135,16 +135,16 @@ impl<E: Copy> Graph<E> {
                 }
             }
         }
-        let mut way = Vec::new();
+        let mut path = Vec::new();
         let mut node = to;
         while node != from
-            && let Some((before, why)) = place(node).and_then(|at| came[at])
+            && let Some((before, label)) = position(node).and_then(|at| predecessor[at])
         {
-            way.push((before, why));
+            path.push((before, label));
             node = before;
         }
-        way.reverse();
-        way
+        path.reverse();
+        path
     }
 }
 
@@ -172,7 +172,7 @@ mod tests {
     }
 
     /// Returns the minimum number of odd nodes entered on any path from `from` to `to`.
-    fn fewest(nodes: u32, list: &[(u32, u32, ())], from: u32, to: u32) -> usize {
+    fn min_odd_nodes(nodes: u32, list: &[(u32, u32, ())], from: u32, to: u32) -> usize {
         let mut least = vec![usize::MAX; nodes as usize];
         least[from as usize] = 0;
         for _ in 0..nodes {
@@ -206,17 +206,17 @@ mod tests {
             prop_assert_eq!(&components, &expected);
             for component in &components {
                 let (first, last) = (component[0], component[component.len() - 1]);
-                let way = graph.way(component, first, last, |_| true);
-                prop_assert_eq!(way.first().map(|(node, ())| *node), Some(first));
-                let stops: Vec<u32> = way.iter().map(|(node, ())| *node).chain([last]).collect();
+                let path = graph.shortest_path(component, first, last, |_| true);
+                prop_assert_eq!(path.first().map(|(node, ())| *node), Some(first));
+                let stops: Vec<u32> = path.iter().map(|(node, ())| *node).chain([last]).collect();
                 for pair in stops.windows(2) {
                     prop_assert!(list.contains(&(pair[0], pair[1], ())), "{:?}", pair);
                 }
                 // If only odd nodes count, the path must have the fewest of them.
                 let odd = |node: &u32| node % 2 == 1;
-                let way = graph.way(component, first, last, |node| odd(&node));
-                let length = way.iter().skip(1).filter(|(node, ())| odd(node)).count();
-                prop_assert_eq!(length + usize::from(odd(&last)), fewest(nodes, &list, first, last));
+                let path = graph.shortest_path(component, first, last, |node| odd(&node));
+                let length = path.iter().skip(1).filter(|(node, ())| odd(node)).count();
+                prop_assert_eq!(length + usize::from(odd(&last)), min_odd_nodes(nodes, &list, first, last));
             }
         }
     }

@@ -5,8 +5,10 @@ mod check_report;
 mod checks;
 mod citations;
 mod class;
+mod compat;
 mod cursor;
 mod custom;
+mod event_times;
 mod faults;
 mod findings;
 mod graph;
@@ -17,7 +19,6 @@ mod log_ends;
 mod losses;
 mod lost_records;
 mod min_isr;
-mod event_times;
 mod order;
 mod parallel;
 mod passes;
@@ -86,7 +87,7 @@ pub fn check_with_allowing(
         Err(panic) => return checks::crashed(Verdict::default(), "version-order", &*panic),
     };
     let mut verdict = checks::run(custom, &orders, history, allow);
-    event_times::date(&mut verdict, history);
+    event_times::set_example_times(&mut verdict, history);
     match catch_unwind(AssertUnwindSafe(|| stats::measure(&orders, history))) {
         Ok(stats) => {
             verdict.stats = stats;

@@ -35,7 +35,10 @@ impl LogEnds {
             let (offset, index) = (probe.state.log_end, probe.index);
             ends.push(LogEnd { asked_ns: probe.asked_ns, offset, index });
         }
-        by_key.values_mut().flat_map(|ends| ends.0.values_mut()).for_each(|ends| settle(ends));
+        by_key
+            .values_mut()
+            .flat_map(|ends| ends.0.values_mut())
+            .for_each(|ends| apply_suffix_minimum(ends));
         by_key
     }
 
@@ -54,7 +57,7 @@ impl LogEnds {
 }
 
 /// Sorts by request time and replaces each offset with the minimum from that time onward.
-fn settle(ends: &mut [LogEnd]) {
+fn apply_suffix_minimum(ends: &mut [LogEnd]) {
     ends.sort_by_key(|end| end.asked_ns);
     let mut least: Option<LogEnd> = None;
     for end in ends.iter_mut().rev() {
@@ -72,22 +75,22 @@ mod tests {
     use super::*;
 
     /// Builds one replica's log ends from (request time, offset) pairs, with event indices from 0.
-    fn looks(looks: &[(u64, i64)]) -> LogEnds {
+    fn probes(probes: &[(u64, i64)]) -> LogEnds {
         let mut ends: Vec<LogEnd> = (0..)
-            .zip(looks)
+            .zip(probes)
             .map(|(index, (asked_ns, offset))| LogEnd {
                 asked_ns: *asked_ns,
                 offset: *offset,
                 index,
             })
             .collect();
-        settle(&mut ends);
+        apply_suffix_minimum(&mut ends);
         LogEnds(BTreeMap::from([(7, ends)]))
     }
 
     #[test]
     fn lacking_uses_lowest_later_log_end() {
-        let log = looks(&[(30, 8), (10, 9), (20, 5), (40, 12)]);
+        let log = probes(&[(30, 8), (10, 9), (20, 5), (40, 12)]);
         let shown = |offset, from_ns| {
             log.lacking(offset, from_ns).map(|(node, end)| (node, end.index)).next()
         };

@@ -63,14 +63,14 @@ pub(crate) type ValueId = u32;
 
 /// The writers and readers of a partition's values, regardless of offsets.
 #[derive(Debug)]
-struct KeyValues {
+struct PartitionValues {
     values: Ranks,
     facts: Vec<ValueFacts>,
     resent: Vec<ValueId>,
     first_read: Vec<u32>,
 }
 
-impl KeyValues {
+impl PartitionValues {
     fn new(history: &History, log: &KeyLog) -> Self {
         let sent = log.sends.iter().map(|sent| sent.value);
         let values = Ranks::new(sent.chain(log.records.iter().map(|(_, value)| *value)));
@@ -81,26 +81,26 @@ impl KeyValues {
             resent: Vec::new(),
             first_read: Vec::new(),
         };
-        known.note_writers(history, log);
-        known.note_readers(history, log);
+        known.index_writers(history, log);
+        known.index_readers(history, log);
         known
     }
 
-    fn note_writers(&mut self, history: &History, log: &KeyLog) {
+    fn index_writers(&mut self, history: &History, log: &KeyLog) {
         // If a value was sent several times, prefer the send most likely to have succeeded.
-        let doubt = |sent: &Sent| match history.op(sent.op).outcome {
+        let uncertainty = |sent: &Sent| match history.op(sent.op).outcome {
             Outcome::Ok => 0,
             Outcome::Info | Outcome::Open => 1,
             Outcome::Fail => 2,
         };
-        for (place, sent) in (0..).zip(&log.sends) {
+        for (position, sent) in (0..).zip(&log.sends) {
             let Some(value) = self.values.rank(sent.value) else {
                 continue;
             };
             let facts = &mut self.facts[value as usize];
             let other = log.sends.get(facts.writer as usize);
-            if other.is_none_or(|other| doubt(sent) < doubt(other)) {
-                facts.writer = place;
+            if other.is_none_or(|other| uncertainty(sent) < uncertainty(other)) {
+                facts.writer = position;
             }
             if other.is_some() {
                 self.resent.push(value);
@@ -108,15 +108,15 @@ impl KeyValues {
         }
     }
 
-    fn note_readers(&mut self, history: &History, log: &KeyLog) {
+    fn index_readers(&mut self, history: &History, log: &KeyLog) {
         self.first_read = vec![NONE; log.records.len()];
-        for (place, batch) in (0..).zip(&log.batches) {
+        for (position, batch) in (0..).zip(&log.batches) {
             if history.op(batch.op).outcome != Outcome::Ok {
                 continue;
             }
             for id in log.ids(batch) {
                 let first = &mut self.first_read[id as usize];
-                *first = (*first).min(place);
+                *first = (*first).min(position);
             }
         }
         for ((_, value), first) in log.records.iter().zip(&self.first_read) {
@@ -145,7 +145,7 @@ impl KeyValues {
 #[derive(Debug)]
 pub(crate) struct Orders<'a> {
     /// The partitions that have sends or polls, sorted by name.
-    pub(crate) keys: Vec<KeyOrder<'a>>,
+    pub(crate) partitions: Vec<PartitionOrder<'a>>,
     /// Multi-send operations known to have committed, because one of their values was successfully
     /// polled.
     pub(crate) seen_txns: FxHashSet<OpId>,
@@ -161,7 +161,7 @@ impl<'a> Orders<'a> {
             .collect();
         names.sort_by_key(|key| history.key(*key));
         let log = |key: NameId| &history.logs[key as usize];
-        let values = map_parallel(names.clone(), |key| KeyValues::new(history, log(key)));
+        let values = map_parallel(names.clone(), |key| PartitionValues::new(history, log(key)));
         let mut seen_txns = FxHashSet::default();
         for (key, values) in names.iter().zip(&values) {
             seen_txns.extend(values.seen_txns(history, log(*key)));
@@ -175,20 +175,20 @@ impl<'a> Orders<'a> {
             bounds.entry(&event.value.partition).or_default().push(event);
         }
         let parts = names.into_iter().zip(values).collect();
-        let keys = map_parallel(parts, |(key, values)| {
+        let partitions = map_parallel(parts, |(key, values)| {
             let kept_from = kept.get(history.key(key)).copied();
-            let order = KeyOrder::new(history, key, values, &seen_txns);
+            let order = PartitionOrder::new(history, key, values, &seen_txns);
             let removal = removals.of(order.name(), order.log);
             let bounds = bounds.get(order.name()).cloned().unwrap_or_default();
-            KeyOrder { logs_rebalances, kept_from, removal, bounds, horizon, ..order }
+            PartitionOrder { logs_rebalances, kept_from, removal, bounds, horizon, ..order }
         });
-        Self { keys, seen_txns }
+        Self { partitions, seen_txns }
     }
 }
 
 /// The version order of one partition.
 #[derive(Debug)]
-pub(crate) struct KeyOrder<'a> {
+pub(crate) struct PartitionOrder<'a> {
     pub(crate) history: &'a History,
     key: NameId,
     pub(crate) log: &'a KeyLog,
@@ -216,15 +216,15 @@ pub(crate) struct KeyOrder<'a> {
     pub(crate) horizon: Horizon,
 }
 
-impl<'a> KeyOrder<'a> {
+impl<'a> PartitionOrder<'a> {
     fn new(
         history: &'a History,
         key: NameId,
-        known: KeyValues,
+        known: PartitionValues,
         seen_txns: &FxHashSet<OpId>,
     ) -> Self {
         let log = &history.logs[key as usize];
-        let KeyValues { values, facts, resent, first_read } = known;
+        let PartitionValues { values, facts, resent, first_read } = known;
         let committed: Vec<bool> = log
             .sends
             .iter()
@@ -277,9 +277,9 @@ impl<'a> KeyOrder<'a> {
     }
 
     fn place_sends(&mut self) {
-        for place in 0..self.log.sends.len() {
-            let sent = &self.log.sends[place];
-            if self.committed[place]
+        for position in 0..self.log.sends.len() {
+            let sent = &self.log.sends[position];
+            if self.committed[position]
                 && let Some(offset) = sent.offset()
                 && let (Some(rank), Some(value)) =
                     (self.offsets.rank(offset), self.values.rank(sent.value))
@@ -427,7 +427,7 @@ impl<'a> KeyOrder<'a> {
     }
 
     /// Returns true if the records of `run` have consecutive ranks.
-    pub(crate) fn is_straight(&self, run: Run) -> bool {
+    pub(crate) fn is_consecutive(&self, run: Run) -> bool {
         let jumps = |id: RecordId| self.records[id as usize].jumps;
         jumps(run.start) == jumps(run.end - 1)
     }
@@ -445,7 +445,7 @@ impl<'a> KeyOrder<'a> {
     /// Returns the highest rank in `batch`.
     pub(crate) fn highest(&self, batch: &Batch) -> Option<u32> {
         let highest = |run: &Run| {
-            if self.is_straight(*run) {
+            if self.is_consecutive(*run) {
                 Some(self.record(run.end - 1).rank)
             } else {
                 run.ids().map(|id| self.record(id).rank).max()
@@ -458,12 +458,12 @@ impl<'a> KeyOrder<'a> {
         self.history.op(batch.op)
     }
 
-    /// Returns the rank written by the send at index `place`, from its own offset or else from
+    /// Returns the rank written by the send at index `position`, from its own offset or else from
     /// polls. Returns `None` if the send may not have been written, or its offset is unknown or
     /// ambiguous.
-    pub(crate) fn landed(&self, place: usize) -> Option<u32> {
-        let sent = &self.log.sends[place];
-        if !self.committed[place] {
+    pub(crate) fn written_rank(&self, position: usize) -> Option<u32> {
+        let sent = &self.log.sends[position];
+        if !self.committed[position] {
             return None;
         }
         if let Some(offset) = sent.offset() {
@@ -479,7 +479,7 @@ impl<'a> KeyOrder<'a> {
     }
 
     /// Returns the index of the first send or poll completion that shows `value` at `rank`.
-    pub(crate) fn sighting(&self, rank: u32, value: ValueId) -> Option<u32> {
+    pub(crate) fn first_observation(&self, rank: u32, value: ValueId) -> Option<u32> {
         let record = Record { rank, value };
         let sent = self
             .writer(value)
@@ -508,13 +508,13 @@ mod tests {
     fn history(operations: &[(&str, &str, Json)]) -> History {
         let mut text = String::new();
         for (number, (f, end, value)) in operations.iter().enumerate() {
-            let asked = match (*f, value[0][2].as_array()) {
+            let invoked = match (*f, value[0][2].as_array()) {
                 ("poll", _) => json!([["poll"]]),
                 (_, Some(placed)) => json!([["send", "k-0", placed[1]]]),
                 _ => value.clone(),
             };
             for (index, kind, value) in
-                [(2 * number, "invoke", &asked), (2 * number + 1, end, value)]
+                [(2 * number, "invoke", &invoked), (2 * number + 1, end, value)]
             {
                 let line = json!({
                     "index": index, "time": index, "process": number, "type": kind, "f": f, "value": value,
@@ -531,13 +531,13 @@ mod tests {
         let ok = || ("send", "ok", json!([["send", "k-0", [3, 70]]]));
         let fail = || ("send", "fail", json!([["send", "k-0", 70]]));
         let info = || ("send", "info", json!([["send", "k-0", 70]]));
-        for (sends, surest) in
+        for (sends, expected) in
             [([ok(), fail()], 0), ([fail(), ok()], 1), ([info(), ok()], 1), ([fail(), info()], 1)]
         {
             let history = history(&sends);
             let orders = Orders::new(&history);
-            let invoked = orders.keys[0].writer_op(0).map(|op| op.invoked);
-            assert_eq!(invoked, Some(2 * surest), "{sends:?}");
+            let invoked = orders.partitions[0].writer_op(0).map(|op| op.invoked);
+            assert_eq!(invoked, Some(2 * expected), "{sends:?}");
         }
     }
 
@@ -550,11 +550,14 @@ mod tests {
             ("poll", "ok", json!([["poll", {"k-0": [[5, 70], [9, 80]]}]])),
         ]);
         let orders = Orders::new(&history);
-        let order = &orders.keys[0];
+        let order = &orders.partitions[0];
         assert_eq!((order.value(0), order.value(1)), (70, 80));
         assert_eq!((order.offset(0), order.offset(1)), (5, 9));
-        assert_eq!((order.sighting(0, 0), order.sighting(1, 1)), (Some(7), Some(3)));
-        assert_eq!(order.sighting(0, 1), None, "the value was never at that offset");
+        assert_eq!(
+            (order.first_observation(0, 0), order.first_observation(1, 1)),
+            (Some(7), Some(3))
+        );
+        assert_eq!(order.first_observation(0, 1), None, "the value was never at that offset");
     }
 
     #[test]
@@ -563,7 +566,10 @@ mod tests {
             ("poll", "info", json!([["poll", {"k-0": [[5, 70]]}]])),
             ("poll", "info", json!([["poll", {"k-0": [[9, 80]]}]])),
         ]);
-        let order = &Orders::new(&history).keys[0];
-        assert_eq!((order.sighting(0, 0), order.sighting(1, 1)), (Some(1), Some(3)));
+        let order = &Orders::new(&history).partitions[0];
+        assert_eq!(
+            (order.first_observation(0, 0), order.first_observation(1, 1)),
+            (Some(1), Some(3))
+        );
     }
 }

@@ -4,8 +4,8 @@
 use history::{Batch, OpId, Outcome, RecordId};
 use rustc_hash::FxHashMap;
 
-use crate::cursor::{Cursors, Mode, Since};
-use crate::order::{KeyOrder, ValueId};
+use crate::cursor::{Cursors, Mode, PositionChange};
+use crate::order::{PartitionOrder, ValueId};
 
 /// The start position of a pass.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -13,9 +13,9 @@ pub(crate) enum Start {
     /// The beginning of the log, as requested by this operation.
     Beginning(OpId),
     /// Assumed to be the beginning, because the process has no recorded assign or subscribe.
-    Unsaid,
+    Unspecified,
     /// Unknown: the previous position, the group's committed offset, or the log end.
-    Somewhere,
+    Unknown,
 }
 
 /// Consecutive successful polls of one partition by one process, with no position reset.
@@ -39,11 +39,11 @@ pub(crate) struct Pass {
 }
 
 /// Returns the passes over a partition, in start order.
-pub(crate) fn passes(order: &KeyOrder<'_>) -> Vec<Pass> {
+pub(crate) fn passes(order: &PartitionOrder<'_>) -> Vec<Pass> {
     let mut passes: Vec<Pass> = Vec::new();
     let mut current: FxHashMap<u32, usize> = FxHashMap::default();
     let mut cursors = Cursors::new(order.history, order.id());
-    for (place, batch) in (0..).zip(&order.log.batches) {
+    for (position, batch) in (0..).zip(&order.log.batches) {
         let op = order.batch_op(batch);
         let Some(first) = order.first(batch) else {
             continue;
@@ -53,22 +53,22 @@ pub(crate) fn passes(order: &KeyOrder<'_>) -> Vec<Pass> {
         }
         let since = cursors.advance(batch);
         let known = current.get(&op.process).copied();
-        let pass = known.filter(|_| since.goes_on && !since.rebalanced).unwrap_or_else(|| {
+        let pass = known.filter(|_| since.continues && !since.rebalanced).unwrap_or_else(|| {
             passes.push(Pass::new(start(&since), first.rank));
             passes.len() - 1
         });
         current.insert(op.process, pass);
-        passes[pass].add(order, place, batch);
+        passes[pass].add(order, position, batch);
     }
     passes
 }
 
-fn start(since: &Since) -> Start {
+fn start(since: &PositionChange) -> Start {
     match (since.sought, since.mode) {
-        _ if since.rebalanced => Start::Somewhere,
+        _ if since.rebalanced => Start::Unknown,
         (Some(op), _) => Start::Beginning(op),
-        (None, Mode::Unsaid) => Start::Unsaid,
-        (None, Mode::Assigned | Mode::Subscribed) => Start::Somewhere,
+        (None, Mode::Unspecified) => Start::Unspecified,
+        (None, Mode::Assigned | Mode::Subscribed) => Start::Unknown,
     }
 }
 
@@ -86,8 +86,8 @@ impl Pass {
         }
     }
 
-    fn add(&mut self, order: &KeyOrder<'_>, place: u32, batch: &Batch) {
-        self.batches.push(place);
+    fn add(&mut self, order: &PartitionOrder<'_>, position: u32, batch: &Batch) {
+        self.batches.push(position);
         self.completed_ns = order.batch_op(batch).completed_ns;
         for id in order.log.ids(batch) {
             let (earliest, sent) = (order.earliest(id), order.sent(id));
@@ -105,19 +105,19 @@ impl Pass {
     /// Iterates over the record ids in the order in which they were read.
     pub(crate) fn ids<'a>(
         &'a self,
-        order: &'a KeyOrder<'_>,
+        order: &'a PartitionOrder<'_>,
     ) -> impl Iterator<Item = RecordId> + 'a {
-        let batches = self.batches.iter().map(|place| &order.log.batches[*place as usize]);
+        let batches = self.batches.iter().map(|position| &order.log.batches[*position as usize]);
         batches.flat_map(|batch| order.log.ids(batch))
     }
 
     /// Returns the first batch of the pass that contains `value`.
     pub(crate) fn batch_of<'a>(
         &self,
-        order: &'a KeyOrder<'_>,
+        order: &'a PartitionOrder<'_>,
         value: ValueId,
     ) -> Option<&'a Batch> {
-        let batches = self.batches.iter().map(|place| &order.log.batches[*place as usize]);
+        let batches = self.batches.iter().map(|position| &order.log.batches[*position as usize]);
         let mut holding =
             batches.filter(|batch| order.log.ids(batch).any(|id| order.record(id).value == value));
         holding.next()
@@ -142,26 +142,29 @@ mod tests {
 {"index":5,"time":5,"process":1,"type":"ok","f":"poll","rebalance-log":[{"event":"assign","keys":["k-0"]}],"value":[["poll",{"k-0":[[0,1]]}]]}
 "#;
         let history = History::read(text.trim_start().as_bytes()).unwrap();
-        let batches: Vec<usize> =
-            Orders::new(&history).keys[0].passes().iter().map(|pass| pass.batches.len()).collect();
+        let batches: Vec<usize> = Orders::new(&history).partitions[0]
+            .passes()
+            .iter()
+            .map(|pass| pass.batches.len())
+            .collect();
         assert_eq!(batches, [2, 1]);
     }
 
     #[test]
     fn pass_start_depends_on_seek_mode_and_rebalance() {
-        let since = |sought, mode, rebalanced| Since {
-            goes_on: false,
+        let since = |sought, mode, rebalanced| PositionChange {
+            continues: false,
             sought,
             rebalanced,
             rebalanced_now: false,
             mode,
         };
         assert_eq!(start(&since(Some(3), Mode::Assigned, false)), Start::Beginning(3));
-        assert_eq!(start(&since(None, Mode::Unsaid, false)), Start::Unsaid);
-        assert_eq!(start(&since(None, Mode::Assigned, false)), Start::Somewhere);
-        assert_eq!(start(&since(None, Mode::Subscribed, false)), Start::Somewhere);
+        assert_eq!(start(&since(None, Mode::Unspecified, false)), Start::Unspecified);
+        assert_eq!(start(&since(None, Mode::Assigned, false)), Start::Unknown);
+        assert_eq!(start(&since(None, Mode::Subscribed, false)), Start::Unknown);
         // A rebalance may have moved the position.
-        assert_eq!(start(&since(Some(3), Mode::Subscribed, true)), Start::Somewhere);
-        assert_eq!(start(&since(None, Mode::Unsaid, true)), Start::Somewhere);
+        assert_eq!(start(&since(Some(3), Mode::Subscribed, true)), Start::Unknown);
+        assert_eq!(start(&since(None, Mode::Unspecified, true)), Start::Unknown);
     }
 }

@@ -1,7 +1,7 @@
 //! Maps a set of integers to dense ranks and back.
 
 /// The bitmap size per element, in bits, above which a sorted list is smaller.
-const BITS_EACH: u64 = 64;
+const MAX_BITS_PER_ELEMENT: u64 = 64;
 const WORD: usize = u64::BITS as usize;
 
 /// A set of integers with rank and select queries.
@@ -17,17 +17,17 @@ impl Ranks {
     /// Builds the set from `numbers`, which may contain duplicates.
     pub(crate) fn new(numbers: impl Iterator<Item = i64> + Clone) -> Self {
         let mut count = 0_u64;
-        let (mut least, mut most) = (i64::MAX, i64::MIN);
+        let (mut min, mut max) = (i64::MAX, i64::MIN);
         for number in numbers.clone() {
             count += 1;
-            least = least.min(number);
-            most = most.max(number);
+            min = min.min(number);
+            max = max.max(number);
         }
         if count == 0 {
             return Self::Sparse(Vec::new());
         }
-        let span = most.abs_diff(least);
-        if span / BITS_EACH > count {
+        let span = max.abs_diff(min);
+        if span / MAX_BITS_PER_ELEMENT > count {
             let mut list: Vec<i64> = numbers.collect();
             list.sort_unstable();
             list.dedup();
@@ -36,7 +36,7 @@ impl Ranks {
         let length = usize::try_from(span).unwrap_or(usize::MAX) / WORD + 1;
         let mut words = vec![0_u64; length];
         for number in numbers {
-            let (word, bit) = place(least, number);
+            let (word, bit) = position(min, number);
             words[word] |= 1 << bit;
         }
         let mut total = 0;
@@ -48,7 +48,7 @@ impl Ranks {
                 here
             })
             .collect();
-        Self::Dense { base: least, words, before }
+        Self::Dense { base: min, words, before }
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -68,14 +68,14 @@ impl Ranks {
                 if number < *base {
                     return None;
                 }
-                let (place, bit) = place(*base, number);
-                let word = *words.get(place)?;
+                let (position, bit) = position(*base, number);
+                let word = *words.get(position)?;
                 let below = (word & ((1 << bit) - 1)).count_ones();
-                (word >> bit & 1 == 1).then(|| before[place] + below)
+                (word >> bit & 1 == 1).then(|| before[position] + below)
             }
             Self::Sparse(list) => {
-                let place = list.binary_search(&number).ok()?;
-                u32::try_from(place).ok()
+                let position = list.binary_search(&number).ok()?;
+                u32::try_from(position).ok()
             }
         }
     }
@@ -84,13 +84,13 @@ impl Ranks {
     pub(crate) fn number(&self, rank: u32) -> Option<i64> {
         match self {
             Self::Dense { base, words, before } => {
-                let place = before.partition_point(|before| *before <= rank).checked_sub(1)?;
-                let mut word = words[place];
-                for _ in before[place]..rank {
+                let position = before.partition_point(|before| *before <= rank).checked_sub(1)?;
+                let mut word = words[position];
+                for _ in before[position]..rank {
                     word &= word.wrapping_sub(1);
                 }
                 let bit = i64::from((word != 0).then(|| word.trailing_zeros())?);
-                base.checked_add(i64::try_from(place * WORD).ok()? + bit)
+                base.checked_add(i64::try_from(position * WORD).ok()? + bit)
             }
             Self::Sparse(list) => list.get(rank as usize).copied(),
         }
@@ -98,7 +98,7 @@ impl Ranks {
 }
 
 /// Returns the word and bit index of `number`, which must be at least `base`.
-fn place(base: i64, number: i64) -> (usize, u32) {
+fn position(base: i64, number: i64) -> (usize, u32) {
     let distance = number.abs_diff(base);
     let word = usize::try_from(distance / WORD as u64).unwrap_or(usize::MAX);
     let bit = u32::try_from(distance % WORD as u64).unwrap_or(0);

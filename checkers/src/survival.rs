@@ -12,7 +12,7 @@ use std::cell::OnceCell;
 
 use history::{At, LogBoundsValue, NEVER, OpId, Operation, Outcome};
 
-use crate::order::{KeyOrder, ValueId};
+use crate::order::{PartitionOrder, ValueId};
 use crate::passes::{Pass, Start};
 
 /// The fate of a committed record.
@@ -61,10 +61,10 @@ impl<'a> Furthest<'a> {
 struct Passes<'a>(Vec<(u32, Furthest<'a>)>);
 
 impl<'a> Passes<'a> {
-    fn new(order: &'a KeyOrder<'_>) -> Self {
+    fn new(order: &'a PartitionOrder<'_>) -> Self {
         let begin = |pass: &Pass| match pass.start {
-            Start::Beginning(_) | Start::Unsaid => 0,
-            Start::Somewhere => pass.first.saturating_add(1),
+            Start::Beginning(_) | Start::Unspecified => 0,
+            Start::Unknown => pass.first.saturating_add(1),
         };
         let mut sorted: Vec<&Pass> = order.passes().iter().collect();
         sorted.sort_by_key(|pass| begin(pass));
@@ -89,7 +89,7 @@ impl<'a> Passes<'a> {
 /// The reads of one value.
 #[derive(Clone, Copy, Default)]
 struct Reads {
-    /// The last successful poll that returned it, if [`KeyOrder::is_read`].
+    /// The last successful poll that returned it, if [`PartitionOrder::is_read`].
     last: OpId,
     /// True if the value was fetched from a broker after the horizon.
     is_final: bool,
@@ -97,7 +97,7 @@ struct Reads {
 
 /// The evidence about the records of one partition.
 pub(crate) struct Survival<'a> {
-    order: &'a KeyOrder<'a>,
+    order: &'a PartitionOrder<'a>,
     passes: Passes<'a>,
     /// Passes from the log start with the index at which their seek was invoked, ascending.
     rereads: Vec<(u32, &'a Pass)>,
@@ -108,14 +108,14 @@ pub(crate) struct Survival<'a> {
 }
 
 impl<'a> Survival<'a> {
-    pub(crate) fn new(order: &'a KeyOrder<'a>) -> Self {
+    pub(crate) fn new(order: &'a PartitionOrder<'a>) -> Self {
         let horizon = &order.horizon;
         let mut reads = vec![Reads::default(); order.value_ids().len()];
         let mut rereads = Vec::new();
         for pass in order.passes() {
             let seek = match pass.start {
                 Start::Beginning(seek) => Some(order.history.op(seek)),
-                Start::Unsaid | Start::Somewhere => None,
+                Start::Unspecified | Start::Unknown => None,
             };
             rereads.extend(seek.map(|seek| (seek.invoked, pass)));
             for batch in pass.batches.iter().map(|index| &order.log.batches[*index as usize]) {
@@ -160,7 +160,8 @@ impl<'a> Survival<'a> {
             let furthest = self.passes.from(first)?;
             // After a truncation, a running consumer is already past the offsets that are reused.
             let may_be_ahead = |pass: &Pass| {
-                pass.start != Start::Unsaid && first.is_some_and(|rank| self.is_reused(rank, send))
+                pass.start != Start::Unspecified
+                    && first.is_some_and(|rank| self.is_reused(rank, send))
             };
             let passes =
                 [furthest.rank, furthest.time].into_iter().filter(|pass| !may_be_ahead(pass));

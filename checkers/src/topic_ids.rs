@@ -39,7 +39,7 @@ impl<'a> TopicIds<'a> {
     }
 
     /// Returns true if there is no evidence that the partition's topic was deleted or recreated.
-    pub(crate) fn is_one(&self, key: NameId) -> bool {
+    pub(crate) fn has_single_id(&self, key: NameId) -> bool {
         !self.several.contains_key(&key)
     }
 
@@ -56,9 +56,9 @@ impl<'a> TopicIds<'a> {
             return Some(self.newest(key).unwrap_or_default());
         };
         let probes = nodes.get(&node)?;
-        let place = probes.partition_point(|probe| probe.answered_ns <= from_ns);
-        let before = probes.get(place.checked_sub(1)?)?;
-        let after = probes[place..].iter().find(|probe| probe.asked_ns >= to_ns)?;
+        let position = probes.partition_point(|probe| probe.answered_ns <= from_ns);
+        let before = probes.get(position.checked_sub(1)?)?;
+        let after = probes[position..].iter().find(|probe| probe.asked_ns >= to_ns)?;
         (before.topic_id == after.topic_id).then_some(before.topic_id)
     }
 

@@ -57,8 +57,8 @@ impl Serialize for Validity {
 
 impl<'de> Deserialize<'de> for Validity {
     fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
-        struct Words;
-        impl Visitor<'_> for Words {
+        struct ValidityVisitor;
+        impl Visitor<'_> for ValidityVisitor {
             type Value = Validity;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -76,7 +76,7 @@ impl<'de> Deserialize<'de> for Validity {
                 }
             }
         }
-        input.deserialize_any(Words)
+        input.deserialize_any(ValidityVisitor)
     }
 }
 

@@ -36,23 +36,23 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/cases");
     let mut trials = vec![Trial::test("every_anomaly_has_a_case_and_a_near_miss", {
         let root = root.clone();
-        move || all_there(&root).map_err(Failed::from)
+        move || check_completeness(&root).map_err(Failed::from)
     })];
     trials.push(Trial::test("messages_match_snapshot", {
         let root = root.clone();
-        move || same_sentences(&root).map_err(Failed::from)
+        move || compare_snapshot(&root).map_err(Failed::from)
     }));
     for path in histories(&root)? {
         let name = path.strip_prefix(&root)?.with_extension("").display().to_string();
-        trials.push(Trial::test(name, move || judge(&path).map_err(Failed::from)));
+        trials.push(Trial::test(name, move || check_case(&path).map_err(Failed::from)));
     }
     Ok(libtest_mimic::run(&arguments, trials).exit_code())
 }
 
 fn histories(root: &Path) -> Result<Vec<PathBuf>, Box<dyn Error>> {
     let mut found = Vec::new();
-    for folder in fs::read_dir(root)? {
-        for file in fs::read_dir(folder?.path())? {
+    for directory in fs::read_dir(root)? {
+        for file in fs::read_dir(directory?.path())? {
             let path = file?.path();
             if path.extension().is_some_and(|end| end == "jsonl") {
                 found.push(path);
@@ -63,7 +63,7 @@ fn histories(root: &Path) -> Result<Vec<PathBuf>, Box<dyn Error>> {
     Ok(found)
 }
 
-fn all_there(root: &Path) -> Result<(), String> {
+fn check_completeness(root: &Path) -> Result<(), String> {
     let mut lacking = BTreeSet::new();
     for anomaly in ANOMALIES.iter() {
         let files = fs::read_dir(root.join(anomaly)).into_iter().flatten();
@@ -84,7 +84,7 @@ fn all_there(root: &Path) -> Result<(), String> {
 }
 
 /// Compares all messages with `verdicts.txt`, or regenerates it if [`WRITE`] is set.
-fn same_sentences(root: &Path) -> Result<(), String> {
+fn compare_snapshot(root: &Path) -> Result<(), String> {
     let mut all = Vec::new();
     for path in histories(root).map_err(|error| error.to_string())? {
         let verdict = verdict_of(&path)?;
@@ -107,20 +107,20 @@ fn same_sentences(root: &Path) -> Result<(), String> {
 }
 
 fn sentences(verdict: &Verdict) -> Vec<String> {
-    let mut said = Vec::new();
+    let mut lines = Vec::new();
     for (name, anomaly) in &verdict.anomalies {
-        said.push(format!("  {name}: {}, {} times", anomaly.valid, anomaly.count));
+        lines.push(format!("  {name}: {}, {} times", anomaly.valid, anomaly.count));
         for Example { key, offsets, values, time_ns, text, .. } in &anomaly.examples {
             let key = key.as_deref().unwrap_or("-");
             let time = time_ns.map_or_else(|| "-".to_owned(), |time| time.to_string());
-            said.push(format!("    {text}\n      {key} {offsets:?} {values:?} {time}"));
+            lines.push(format!("    {text}\n      {key} {offsets:?} {values:?} {time}"));
         }
     }
     let lag = verdict.stats.realtime_lag.iter().map(|lag| &lag.text);
     for reason in verdict.reasons().iter().chain(&verdict.stats.warnings).chain(lag) {
-        said.push(format!("  {reason}"));
+        lines.push(format!("  {reason}"));
     }
-    said
+    lines
 }
 
 fn verdict_of(path: &Path) -> Result<Verdict, String> {
@@ -129,7 +129,7 @@ fn verdict_of(path: &Path) -> Result<Verdict, String> {
     checkers::check(file).map_err(|error| text(&error))
 }
 
-fn judge(path: &Path) -> Result<(), String> {
+fn check_case(path: &Path) -> Result<(), String> {
     let text = |path: &Path, error: &dyn Error| format!("{}: {error}", path.display());
     let verdict = verdict_of(path)?;
     let expected = path.with_extension("json");
@@ -156,17 +156,17 @@ fn judge(path: &Path) -> Result<(), String> {
 
 /// Checks the invariants of every verdict, and that the result matches the file's name prefix.
 fn consistent(path: &Path, verdict: &Verdict) -> Result<(), String> {
-    let folder = path.parent().and_then(Path::file_name).unwrap_or_default().to_string_lossy();
+    let directory = path.parent().and_then(Path::file_name).unwrap_or_default().to_string_lossy();
     let file = path.file_name().unwrap_or_default().to_string_lossy();
-    let expected_here = verdict.anomalies.get(&*folder);
+    let expected_here = verdict.anomalies.get(&*directory);
     if file.starts_with("caught") && expected_here.is_none_or(|a| a.valid == Validity::True) {
-        return Err(format!("{file} does not show {folder}"));
+        return Err(format!("{file} does not show {directory}"));
     }
     if file.starts_with("allowed") && expected_here.is_none_or(|a| a.valid != Validity::True) {
-        return Err(format!("{file} does not show {folder} as allowed"));
+        return Err(format!("{file} does not show {directory} as allowed"));
     }
     if file.starts_with("near-miss") && expected_here.is_some() {
-        return Err(format!("{file} shows {folder}"));
+        return Err(format!("{file} shows {directory}"));
     }
     let unknown = verdict.checkers.values().any(|report| !report.reasons.is_empty());
     if verdict.valid == Validity::Unknown && !unknown && verdict.anomalies.is_empty() {

@@ -20,16 +20,16 @@ impl Lines {
         self.1 += 1;
     }
 
-    fn send(&mut self, asked: u64, begun: u64, done: u64, value: i64, offset: i64) {
+    fn send(&mut self, scheduled: u64, invoked: u64, done: u64, value: i64, offset: i64) {
         let process = u64::try_from(value).unwrap_or(0) + 100;
-        let invoke = json!({"value": [["send", "k-0", value]], "scheduled": asked});
-        self.add(begun, process, "invoke", "send", &invoke);
+        let invoke = json!({"value": [["send", "k-0", value]], "scheduled": scheduled});
+        self.add(invoked, process, "invoke", "send", &invoke);
         let ok = json!({"value": [["send", "k-0", [offset, value]]]});
         self.add(done, process, "ok", "send", &ok);
     }
 
-    fn poll(&mut self, begun: u64, done: u64, process: u64, records: &Json) {
-        self.add(begun, process, "invoke", "poll", &json!({"value": [["poll"]]}));
+    fn poll(&mut self, invoked: u64, done: u64, process: u64, records: &Json) {
+        self.add(invoked, process, "invoke", "poll", &json!({"value": [["poll"]]}));
         self.add(done, process, "ok", "poll", &json!({"value": [["poll", records]]}));
     }
 
@@ -78,9 +78,9 @@ fn latency_counts_from_the_scheduled_time() {
     lines.poll(20_000, 23_000, 1, &json!({"k-0": [[0, 0]]}));
     let stats = lines.judge().stats;
     let latency = |f: &str| stats.by_f[f].latency.map(|latency| latency.max_ns);
-    let near = |found: Option<u64>, wanted: u64| {
+    let near = |found: Option<u64>, expected: u64| {
         let found = found.unwrap_or_default();
-        assert!(found.abs_diff(wanted) <= wanted / 500, "{found} instead of {wanted}");
+        assert!(found.abs_diff(expected) <= expected / 500, "{found} instead of {expected}");
     };
     near(latency("send"), 10_000);
     near(latency("poll"), 3_000);
@@ -117,12 +117,13 @@ fn fault_window_counts_operations_completed_within_it() {
     assert_eq!(window.target.as_deref(), Some("n1, n2"));
     assert_eq!((window.start_ns, window.end_ns, window.healed), (3_000, 8_000, true));
     assert_eq!(window.outcomes, Outcomes { ok: 1, fail: 0, info: 1 });
-    assert!(window.bit());
+    assert!(window.affected_clients());
     assert_eq!(window.latency["send"].count, 1);
     assert_eq!(window.ops, [5, 13]);
     assert_eq!(stats.by_f.keys().collect::<Vec<_>>(), ["poll", "send"]);
     assert!(
-        !FaultWindow { outcomes: Outcomes { ok: 1, fail: 0, info: 0 }, ..window.clone() }.bit()
+        !FaultWindow { outcomes: Outcomes { ok: 1, fail: 0, info: 0 }, ..window.clone() }
+            .affected_clients()
     );
     assert_eq!(stats.by_f["send"].errors["timed-out"], 1);
 }
@@ -172,10 +173,10 @@ fn lag_excludes_time_before_seek_to_beginning() {
 }
 
 /// Adds a send that completes with the given (time, type, error), or never if `done` is `None`.
-fn ends(lines: &mut Lines, begun: u64, done: Option<(u64, &str, &str)>, value: i64) {
+fn ends(lines: &mut Lines, invoked: u64, done: Option<(u64, &str, &str)>, value: i64) {
     let process = u64::try_from(value).unwrap_or(0) + 100;
     let sent = json!([["send", "k-0", value]]);
-    lines.add(begun, process, "invoke", "send", &json!({ "value": sent }));
+    lines.add(invoked, process, "invoke", "send", &json!({ "value": sent }));
     if let Some((done, kind, error)) = done {
         lines.add(done, process, kind, "send", &json!({ "value": sent, "error": error }));
     }
@@ -251,11 +252,11 @@ fn unhealed_fault_produces_warning() {
         lines.add(1_000, "nemesis", "info", f, &done);
     }
     let warnings = lines.judge().stats.warnings;
-    let told = [
+    let expected = [
         "fault 2 (cut), injected at index 2, could not be healed (index 3)",
         "fault 3 (pause), injected at index 4, was never healed",
     ];
-    assert_eq!(warnings, told);
+    assert_eq!(warnings, expected);
 }
 
 #[test]

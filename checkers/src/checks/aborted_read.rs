@@ -6,17 +6,17 @@
 
 use history::Outcome;
 
-use super::checker::{Checker, by_key};
+use super::checker::{Checker, per_partition};
 use crate::findings::Findings;
-use crate::order::{KeyOrder, ValueId};
+use crate::order::{PartitionOrder, ValueId};
 use crate::verdict::{Example, Validity};
 
 pub(crate) const G1A: &str = "G1a";
 pub(crate) const NO_WRITER: &str = "no-writer";
 
-pub(super) const CHECKER: Checker = by_key("aborted-read", &[G1A, NO_WRITER], check);
+pub(super) const CHECKER: Checker = per_partition("aborted-read", &[G1A, NO_WRITER], check);
 
-fn check(order: &KeyOrder<'_>, findings: &mut Findings) {
+fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
     for value in order.value_ids().filter(|value| order.is_read(*value)) {
         match order.writer_op(value) {
             Some(op) if op.outcome == Outcome::Fail => {
@@ -28,18 +28,18 @@ fn check(order: &KeyOrder<'_>, findings: &mut Findings) {
     }
 }
 
-fn example(order: &KeyOrder<'_>, value: ValueId) -> Example {
+fn example(order: &PartitionOrder<'_>, value: ValueId) -> Example {
     let number = order.value(value);
     let reader = order.reader(value).map(|batch| order.batch_op(batch));
     let line = reader.map(|op| op.completed);
     let offset = order.span(value).map(|(first, _)| order.offset(first));
     let writer = order.writer_op(value);
-    let whence = match writer {
+    let cause = match writer {
         Some(op) => format!("its send failed (index {})", op.completed),
         None => "no operation in this history sent it".to_owned(),
     };
     let text = format!(
-        "{}: value {number} was consumed at offset {} (index {}), although {whence}.",
+        "{}: value {number} was consumed at offset {} (index {}), although {cause}.",
         order.name(),
         offset.unwrap_or_default(),
         line.unwrap_or_default(),

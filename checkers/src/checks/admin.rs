@@ -37,10 +37,10 @@ pub(super) const CHECKER: Checker = overall(
 );
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
-    let mut given: BTreeMap<(i64, i16), u64> = BTreeMap::new();
+    let mut allocated: BTreeMap<(i64, i16), u64> = BTreeMap::new();
     for seen in &history.producer_ids {
         let value = &seen.value;
-        let Some(first) = given.insert((value.id, value.epoch), seen.index) else { continue };
+        let Some(first) = allocated.insert((value.id, value.epoch), seen.index) else { continue };
         findings.add(PRODUCER_ID_TWICE, Validity::False, || Example {
             text: format!(
                 "Producer id {} with epoch {} was allocated twice: at index {first}, and by {} at \
@@ -55,17 +55,19 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
         stuck_reassignment(seen.index, &seen.value, findings);
     }
     let topics = history.topics.iter().map(|seen| {
-        let TopicValue { topic, wanted, told, by, leftover } = &seen.value;
+        let TopicValue { topic, wanted: expected, told: actual, by, leftover } = &seen.value;
         let anomaly = if *leftover { LEFTOVER_SETTINGS } else { WRONG_TOPIC };
-        (anomaly, seen.index, [topic, wanted, by, told])
+        (anomaly, seen.index, [topic, expected, by, actual])
     });
     let users = history.users.iter().map(|seen| {
-        let UserValue { user, wanted, told, by } = &seen.value;
-        (WRONG_USER, seen.index, [user, wanted, by, told])
+        let UserValue { user, wanted: expected, told: actual, by } = &seen.value;
+        (WRONG_USER, seen.index, [user, expected, by, actual])
     });
-    for (anomaly, index, [whose, wanted, by, told]) in topics.chain(users) {
+    for (anomaly, index, [subject, expected, by, actual]) in topics.chain(users) {
         findings.add(anomaly, Validity::False, || Example {
-            text: format!("{whose}: expected {wanted}, but {by} returned {told} (index {index})."),
+            text: format!(
+                "{subject}: expected {expected}, but {by} returned {actual} (index {index})."
+            ),
             ops: vec![index],
             ..Example::default()
         });

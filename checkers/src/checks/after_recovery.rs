@@ -1,11 +1,11 @@
 //! Checks the log workload after recovery: `unavailable`, `late-fetch`, `silent-failure`, and
-//! `wrong-deletion` for expired records that were not deleted.
+//! `violation-deletion` for expired records that were not deleted.
 
 use history::{At, ExtraValue, History};
 
 use super::checker::{Checker, overall};
 use super::extra_topics::WRONG_DELETION;
-use super::recovery::owed;
+use super::recovery::fail_if_recovered;
 use crate::faults::clocks_jumped;
 use crate::findings::Findings;
 use crate::order::Orders;
@@ -20,16 +20,16 @@ pub(super) const CHECKER: Checker =
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     let clocks_jumped = clocks_jumped(history);
     for At { index, value, .. } in &history.extra {
-        let Some((anomaly, what)) = wrong(value) else { continue };
+        let Some((anomaly, what)) = violation(value) else { continue };
         if clocks_jumped && anomaly == WRONG_DELETION {
             continue;
         }
-        owed(history, *index, (anomaly, value.partition(), &what), findings);
+        fail_if_recovered(history, *index, (anomaly, value.partition(), &what), findings);
     }
 }
 
 /// Returns the anomaly and its description, if the event reports a failure.
-fn wrong(value: &ExtraValue) -> Option<(&'static str, String)> {
+fn violation(value: &ExtraValue) -> Option<(&'static str, String)> {
     Some(match value {
         ExtraValue::Overdue { log_start, before, waited_ms, .. } => (
             WRONG_DELETION,
@@ -41,8 +41,8 @@ fn wrong(value: &ExtraValue) -> Option<(&'static str, String)> {
         ExtraValue::Stuck { reads, why, waited_ms, deadline_ms, .. }
             if waited_ms >= deadline_ms =>
         {
-            let done = if *reads { "Fetch" } else { "Produce" };
-            (UNAVAILABLE, format!("{done} kept failing for {waited_ms} ms after recovery: {why}"))
+            let api = if *reads { "Fetch" } else { "Produce" };
+            (UNAVAILABLE, format!("{api} kept failing for {waited_ms} ms after recovery: {why}"))
         }
         ExtraValue::Undeleted { why, waited_ms, .. } => (
             UNAVAILABLE,

@@ -4,12 +4,12 @@ use history::{Capability, History};
 
 use crate::findings::Findings;
 use crate::ledger::Ledger;
-use crate::order::{KeyOrder, Orders};
+use crate::order::{Orders, PartitionOrder};
 
 /// A checker's entry point, by the input that it needs.
 pub(super) enum Scope {
     /// One partition. Partitions are checked in parallel.
-    Key(fn(&KeyOrder<'_>, &mut Findings)),
+    Partition(fn(&PartitionOrder<'_>, &mut Findings)),
     /// All partitions.
     Orders(fn(&Orders<'_>, &History, &mut Findings)),
     /// The ledger, as filled in by the checkers listed before this one.
@@ -44,12 +44,12 @@ impl Checker {
 }
 
 /// Defines a checker that runs on each partition independently.
-pub(super) const fn by_key(
+pub(super) const fn per_partition(
     name: &'static str,
     anomalies: &'static [&'static str],
-    check: fn(&KeyOrder<'_>, &mut Findings),
+    check: fn(&PartitionOrder<'_>, &mut Findings),
 ) -> Checker {
-    Checker { name, anomalies, scope: Scope::Key(check), is_gray_box: false, requires: None }
+    Checker { name, anomalies, scope: Scope::Partition(check), is_gray_box: false, requires: None }
 }
 
 /// Defines a checker that runs once on the whole history.

@@ -11,7 +11,7 @@ use history::{AnswerValue, At, Expiry, History};
 
 use super::after_recovery::UNAVAILABLE;
 use super::checker::{Checker, overall};
-use super::recovery::{owed, why_not_owed};
+use super::recovery::{fail_if_recovered, unhealthy_reason};
 use crate::check_report::CheckStatus;
 use crate::class::Class;
 use crate::findings::Findings;
@@ -41,16 +41,18 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     }
     note_intermittent_mismatches(history, findings);
     // Older histories hold only the mismatches that the client had confirmed.
-    for At { index, value: AnswerValue { asked, wanted, told, by }, .. } in &history.answers {
-        let what = format!("asked to {asked}: expected {wanted}, got {told}");
-        owed(history, *index, (WRONG_ANSWER, by, &what), findings);
+    for At { index, value: AnswerValue { asked, wanted: expected, told: actual, by }, .. } in
+        &history.answers
+    {
+        let what = format!("asked to {asked}: expected {expected}, got {actual}");
+        fail_if_recovered(history, *index, (WRONG_ANSWER, by, &what), findings);
     }
 }
 
 /// Reports each check of the last attempt. Earlier attempts serve as confirmation.
 fn check_suite(history: &History, attempts: &[&Attempt], findings: &mut Findings) {
     let Some(last) = attempts.last() else { return };
-    let excuse = why_not_owed(history, last.index);
+    let excuse = unhealthy_reason(history, last.index);
     for observation in &last.value.observations {
         let id = check_id(last, observation);
         if let Outcome::Skipped(reason) = &observation.actual {

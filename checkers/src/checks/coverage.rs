@@ -7,10 +7,10 @@ use super::checker::{Checker, overall};
 use crate::class::Class;
 use crate::faults::faults;
 use crate::findings::Findings;
-use crate::order::{KeyOrder, Orders};
+use crate::order::{Orders, PartitionOrder};
 
 /// The maximum number of partitions named in one message.
-const SHOWN: usize = 8;
+const MAX_PARTITIONS_SHOWN: usize = 8;
 
 pub(super) const CHECKER: Checker = overall("coverage", &[], check);
 
@@ -25,7 +25,7 @@ fn missing_evidence(orders: &Orders<'_>, history: &History) -> Vec<String> {
         return vec!["the history is empty".to_owned()];
     }
     let mut reasons = Vec::new();
-    if !orders.keys.iter().any(is_acknowledged) {
+    if !orders.partitions.iter().any(is_acknowledged) {
         reasons.push("no send was acknowledged".to_owned());
     }
     // A failed heal is only a warning in the statistics. It affects the verdict if it prevents
@@ -40,14 +40,14 @@ fn missing_evidence(orders: &Orders<'_>, history: &History) -> Vec<String> {
     // Reads must continue after the last nemesis event, even one in another tool's format.
     let last_fault = history.nemesis.last().map(|note| note.index);
     reasons.extend(no_poll(history, last_fault));
-    reasons.extend(orders.keys.iter().filter_map(|order| not_read_since(order, last_fault)));
+    reasons.extend(orders.partitions.iter().filter_map(|order| not_read_since(order, last_fault)));
     reasons.extend(unread_disks(history));
     let resent: Vec<&str> = orders
-        .keys
+        .partitions
         .iter()
         .filter(|order| !order.resent.is_empty())
-        .map(KeyOrder::name)
-        .take(SHOWN)
+        .map(PartitionOrder::name)
+        .take(MAX_PARTITIONS_SHOWN)
         .collect();
     if !resent.is_empty() {
         reasons.push(format!(
@@ -98,14 +98,14 @@ fn no_poll(history: &History, last_fault: Option<u64>) -> Option<String> {
     }
 }
 
-fn is_acknowledged(order: &KeyOrder<'_>) -> bool {
+fn is_acknowledged(order: &PartitionOrder<'_>) -> bool {
     let mut sends = order.log.sends.iter();
     sends.any(|sent| order.history.op(sent.op).outcome == Outcome::Ok)
 }
 
 /// Returns true if there is nothing to read back, because every send definitely failed or the topic
 /// was deleted intentionally.
-fn has_nothing(order: &KeyOrder<'_>) -> bool {
+fn has_no_records(order: &PartitionOrder<'_>) -> bool {
     let mut sends = order.log.sends.iter();
     order.history.deleted.contains(order.name())
         || sends.all(|sent| order.history.op(sent.op).outcome == Outcome::Fail)
@@ -113,13 +113,13 @@ fn has_nothing(order: &KeyOrder<'_>) -> bool {
 
 /// Reports a partition that has only indeterminate sends and was not read after the last fault.
 /// The ledger covers partitions with acknowledged sends.
-fn not_read_since(order: &KeyOrder<'_>, last_fault: Option<u64>) -> Option<String> {
+fn not_read_since(order: &PartitionOrder<'_>, last_fault: Option<u64>) -> Option<String> {
     let after = last_fault.unwrap_or(0);
     let read = order.log.batches.iter().any(|batch| {
         let op = order.batch_op(batch);
         op.outcome == Outcome::Ok && u64::from(op.invoked) >= after
     });
-    if read || is_acknowledged(order) || has_nothing(order) {
+    if read || is_acknowledged(order) || has_no_records(order) {
         return None;
     }
     Some(match last_fault {

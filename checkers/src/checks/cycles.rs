@@ -18,7 +18,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::checker::{Checker, overall};
 use crate::findings::Findings;
 use crate::graph::{Component, Graph, NodeId};
-use crate::order::{KeyOrder, Orders, ValueId};
+use crate::order::{Orders, PartitionOrder, ValueId};
 use crate::verdict::{Example, Validity};
 
 /// Anomaly names, indexed by [`Time`].
@@ -27,7 +27,7 @@ pub(crate) const G0: [&str; 3] = ["G0", "G0-process", "G0-realtime"];
 pub(crate) const G1C: [&str; 3] = ["G1c", "G1c-process", "G1c-realtime"];
 
 /// The maximum number of candidate cycles per component from which the shortest is chosen.
-const TRIED: usize = 16;
+const MAX_CANDIDATES: usize = 16;
 
 pub(super) const CHECKER: Checker =
     overall("cycles", &[G0[0], G0[1], G0[2], G1C[0], G1C[1], G1C[2]], check);
@@ -46,12 +46,12 @@ enum Nodes {
     /// One node per operation.
     Operations,
     /// Separate nodes for an operation's start, each of its appends, and its commit.
-    Moments,
+    Instants,
 }
 
-/// The label of a dependency edge. Partitions are indices into [`Orders::keys`].
+/// The label of a dependency edge. Partitions are indices into [`Orders::partitions`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Why {
+enum Edge {
     /// A wr dependency: the partition and the value read.
     Read(u32, ValueId),
     /// A ww dependency: the partition and the ranks of two consecutive known writes.
@@ -69,7 +69,7 @@ enum Why {
 
 /// Flags, by node id, for the operations already reported in a `G0` (`writes`) or `G1c` (`reads`)
 /// cycle.
-struct Told {
+struct Reported {
     writes: Vec<bool>,
     reads: Vec<bool>,
 }
@@ -82,7 +82,7 @@ struct Dependencies<'a, 'h> {
     /// For each partition, the rank and writer of each record.
     writes: Vec<Vec<(u32, NodeId)>>,
     /// The wr edges: writer, reader and label.
-    reads: Vec<(NodeId, NodeId, Why)>,
+    reads: Vec<(NodeId, NodeId, Edge)>,
 }
 
 fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
@@ -115,14 +115,14 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
         return;
     }
     let none = vec![false; in_cycles.ops.len()];
-    let mut told = Told { writes: none.clone(), reads: none };
+    let mut reported = Reported { writes: none.clone(), reads: none };
     let times = [Time::Ignored, Time::Process, Time::Realtime];
     for time in times {
-        in_cycles.impossible(time, &mut told, findings);
+        in_cycles.report_violations(time, &mut reported, findings);
     }
     for time in times {
-        in_cycles.allowed(time, false, &mut told.writes, findings);
-        in_cycles.allowed(time, true, &mut told.reads, findings);
+        in_cycles.allowed(time, false, &mut reported.writes, findings);
+        in_cycles.allowed(time, true, &mut reported.reads, findings);
     }
 }
 
@@ -135,10 +135,10 @@ impl<'a, 'h> Dependencies<'a, 'h> {
         counts: impl Fn(OpId) -> bool,
         matters: impl Fn(OpId, OpId) -> bool,
     ) -> Self {
-        let mut writes: Vec<Vec<(u32, OpId)>> = Vec::with_capacity(orders.keys.len());
-        let mut reads: Vec<(OpId, OpId, Why)> = Vec::new();
+        let mut writes: Vec<Vec<(u32, OpId)>> = Vec::with_capacity(orders.partitions.len());
+        let mut reads: Vec<(OpId, OpId, Edge)> = Vec::new();
         let mut takes_part = vec![false; history.operations.len()];
-        for (key, order) in (0..).zip(&orders.keys) {
+        for (key, order) in (0..).zip(&orders.partitions) {
             // The writer of a value that was sent twice is ambiguous.
             let resent: FxHashSet<ValueId> = order.resent.iter().copied().collect();
             let sender = |value: ValueId| {
@@ -166,7 +166,7 @@ impl<'a, 'h> Dependencies<'a, 'h> {
                     // Skip repeated edges from the same writer.
                     if op != batch.op && last != Some(op) && matters(op, batch.op) {
                         takes_part[op as usize] = true;
-                        reads.push((op, batch.op, Why::Read(key, value)));
+                        reads.push((op, batch.op, Edge::Read(key, value)));
                         last = Some(op);
                     }
                 }
@@ -194,44 +194,44 @@ impl<'a, 'h> Dependencies<'a, 'h> {
 
     /// Returns a node's operation, or `None` for append and timeline nodes.
     fn op_of(&self, nodes: Nodes, node: NodeId) -> Option<NodeId> {
-        let count = short(self.ops.len());
+        let count = node_id(self.ops.len());
         match nodes {
-            Nodes::Moments if (count..2 * count).contains(&node) => Some(node - count),
+            Nodes::Instants if (count..2 * count).contains(&node) => Some(node - count),
             _ => (node < count).then_some(node),
         }
     }
 
     /// Builds the dependency graph. The first nodes are the starts of operations, followed by their
-    /// commits for [`Nodes::Moments`].
-    fn graph(&self, nodes: Nodes, time: Time, with_reads: bool) -> Graph<Why> {
-        let ops = short(self.ops.len());
-        let commit = if nodes == Nodes::Moments { ops } else { 0 };
+    /// commits for [`Nodes::Instants`].
+    fn graph(&self, nodes: Nodes, time: Time, with_reads: bool) -> Graph<Edge> {
+        let ops = node_id(self.ops.len());
+        let commit = if nodes == Nodes::Instants { ops } else { 0 };
         let mut count = ops + commit;
-        let mut edges: Vec<(NodeId, NodeId, Why)> = Vec::new();
-        if nodes == Nodes::Moments {
-            edges.extend((0..ops).map(|op| (op, op + commit, Why::Follows)));
+        let mut edges: Vec<(NodeId, NodeId, Edge)> = Vec::new();
+        if nodes == Nodes::Instants {
+            edges.extend((0..ops).map(|op| (op, op + commit, Edge::Follows)));
         }
         for (key, writes) in (0..).zip(&self.writes) {
             if nodes == Nodes::Operations {
                 let steps = writes.windows(2).filter(|step| step[0].1 != step[1].1);
                 edges.extend(steps.map(|step| {
                     let [(rank, op), (next_rank, next)] = [step[0], step[1]];
-                    (op, next, Why::Wrote(key, rank, next_rank))
+                    (op, next, Edge::Wrote(key, rank, next_rank))
                 }));
                 continue;
             }
-            for (place, (rank, op)) in writes.iter().enumerate() {
-                if place > 0 {
-                    edges.push((count - 1, count, Why::Follows));
+            for (position, (rank, op)) in writes.iter().enumerate() {
+                if position > 0 {
+                    edges.push((count - 1, count, Edge::Follows));
                 }
-                edges.push((*op, count, Why::Appended(key, *rank)));
-                edges.push((count, op + commit, Why::Appended(key, *rank)));
+                edges.push((*op, count, Edge::Appended(key, *rank)));
+                edges.push((count, op + commit, Edge::Appended(key, *rank)));
                 count += 1;
             }
         }
         if with_reads {
             let reads = self.reads.iter();
-            edges.extend(reads.map(|(from, to, why)| (from + commit, to + commit, *why)));
+            edges.extend(reads.map(|(from, to, label)| (from + commit, to + commit, *label)));
         }
         match time {
             Time::Ignored => {}
@@ -239,7 +239,7 @@ impl<'a, 'h> Dependencies<'a, 'h> {
                 let mut last: FxHashMap<u32, NodeId> = FxHashMap::default();
                 for op in 0..ops {
                     if let Some(before) = last.insert(self.op(op).process, op) {
-                        edges.push((before + commit, op, Why::SameProcess));
+                        edges.push((before + commit, op, Edge::SameProcess));
                     }
                 }
             }
@@ -247,11 +247,11 @@ impl<'a, 'h> Dependencies<'a, 'h> {
                 let acknowledged = (0..ops).filter(|op| self.op(*op).outcome == Outcome::Ok);
                 let acknowledged: Vec<NodeId> = acknowledged.collect();
                 // Add a timeline node after each completion.
-                let after = |place: usize| count + short(place);
-                for (place, op) in acknowledged.iter().enumerate() {
-                    edges.push((op + commit, after(place), Why::Completed));
-                    if place > 0 {
-                        edges.push((after(place - 1), after(place), Why::Follows));
+                let after = |position: usize| count + node_id(position);
+                for (position, op) in acknowledged.iter().enumerate() {
+                    edges.push((op + commit, after(position), Edge::Completed));
+                    if position > 0 {
+                        edges.push((after(position - 1), after(position), Edge::Follows));
                     }
                 }
                 for op in 0..ops {
@@ -259,54 +259,60 @@ impl<'a, 'h> Dependencies<'a, 'h> {
                     let earlier =
                         acknowledged.partition_point(|other| self.op(*other).completed < invoked);
                     if let Some(last) = earlier.checked_sub(1) {
-                        edges.push((after(last), op, Why::Completed));
+                        edges.push((after(last), op, Edge::Completed));
                     }
                 }
-                count += short(acknowledged.len());
+                count += node_id(acknowledged.len());
             }
         }
         Graph::new(count as usize, &edges)
     }
 
     /// Reports cycles in the graph of instants, which violate Kafka's guarantees.
-    fn impossible(&self, time: Time, told: &mut Told, findings: &mut Findings) {
-        let nodes = Nodes::Moments;
+    fn report_violations(&self, time: Time, reported: &mut Reported, findings: &mut Findings) {
+        let nodes = Nodes::Instants;
         let graph = self.graph(nodes, time, true);
         for component in graph.components() {
             let ops: Vec<NodeId> =
                 component.iter().filter_map(|node| self.op_of(nodes, *node)).collect();
-            let is_told = ops.iter().any(|op| told.reads[*op as usize]);
+            let is_reported = ops.iter().any(|op| reported.reads[*op as usize]);
             let closing = closing(&graph, &component, true);
-            if !is_told && !closing.is_empty() {
+            if !is_reported && !closing.is_empty() {
                 findings.add(G1C[time as usize], Validity::False, || {
                     self.example(nodes, &self.cycle(&graph, nodes, &component, &closing), None)
                 });
             }
             for op in ops {
-                told.writes[op as usize] = true;
-                told.reads[op as usize] = true;
+                reported.writes[op as usize] = true;
+                reported.reads[op as usize] = true;
             }
         }
     }
 
     /// Reports the remaining cycles between whole operations, which Kafka allows.
-    fn allowed(&self, time: Time, with_reads: bool, told: &mut [bool], findings: &mut Findings) {
+    fn allowed(
+        &self,
+        time: Time,
+        with_reads: bool,
+        reported: &mut [bool],
+        findings: &mut Findings,
+    ) {
         let nodes = Nodes::Operations;
         let graph = self.graph(nodes, time, with_reads);
         for component in graph.components() {
             let ops: Vec<NodeId> =
                 component.iter().filter_map(|node| self.op_of(nodes, *node)).collect();
             let closing = closing(&graph, &component, with_reads);
-            if closing.is_empty() || ops.iter().any(|op| told[*op as usize]) {
+            if closing.is_empty() || ops.iter().any(|op| reported[*op as usize]) {
                 continue;
             }
             for op in &ops {
-                told[*op as usize] = true;
+                reported[*op as usize] = true;
             }
             let names = if with_reads { G1C } else { G0 };
             findings.add(names[time as usize], Validity::True, || {
-                let why = "Kafka does not isolate concurrent writes";
-                self.example(nodes, &self.cycle(&graph, nodes, &component, &closing), Some(why))
+                let label = "Kafka does not isolate concurrent writes";
+                self.example(nodes, &self.cycle(&graph, nodes, &component, &closing), Some(label))
             });
         }
     }
@@ -314,29 +320,30 @@ impl<'a, 'h> Dependencies<'a, 'h> {
     /// Returns the shortest cycle through any of the `closing` edges.
     fn cycle(
         &self,
-        graph: &Graph<Why>,
+        graph: &Graph<Edge>,
         nodes: Nodes,
         component: &Component,
-        closing: &[(NodeId, NodeId, Why)],
-    ) -> Vec<(NodeId, Why)> {
-        let cycles = closing.iter().map(|(from, to, why)| {
-            let back = graph.way(component, *to, *from, |node| self.op_of(nodes, node).is_some());
-            std::iter::once((*from, *why)).chain(back).collect::<Vec<_>>()
+        closing: &[(NodeId, NodeId, Edge)],
+    ) -> Vec<(NodeId, Edge)> {
+        let cycles = closing.iter().map(|(from, to, label)| {
+            let back = graph
+                .shortest_path(component, *to, *from, |node| self.op_of(nodes, node).is_some());
+            std::iter::once((*from, *label)).chain(back).collect::<Vec<_>>()
         });
-        let length = |cycle: &Vec<(NodeId, Why)>| {
+        let length = |cycle: &Vec<(NodeId, Edge)>| {
             cycle.iter().filter(|(node, _)| self.op_of(nodes, *node).is_some()).count()
         };
         cycles.min_by_key(length).unwrap_or_default()
     }
 
-    fn example(&self, nodes: Nodes, cycle: &[(NodeId, Why)], allowed: Option<&str>) -> Example {
+    fn example(&self, nodes: Nodes, cycle: &[(NodeId, Edge)], allowed: Option<&str>) -> Example {
         // Collapse the cycle into steps from one operation to the next.
-        let mut steps: Vec<(NodeId, Vec<Why>)> = Vec::new();
-        for (node, why) in cycle {
+        let mut steps: Vec<(NodeId, Vec<Edge>)> = Vec::new();
+        for (node, label) in cycle {
             match (self.op_of(nodes, *node), steps.last_mut()) {
-                (Some(op), Some((last, whys))) if *last == op => *whys = vec![*why],
-                (Some(op), _) => steps.push((op, vec![*why])),
-                (None, Some((_, whys))) => whys.push(*why),
+                (Some(op), Some((last, labels))) if *last == op => *labels = vec![*label],
+                (Some(op), _) => steps.push((op, vec![*label])),
+                (None, Some((_, labels))) => labels.push(*label),
                 (None, None) => {}
             }
         }
@@ -345,25 +352,25 @@ impl<'a, 'h> Dependencies<'a, 'h> {
             steps.pop();
         }
         let mut example = Example::default();
-        let mut told = Vec::new();
-        for (place, (op, whys)) in steps.iter().enumerate() {
-            let (next, _) = steps[(place + 1) % steps.len()];
+        let mut reported = Vec::new();
+        for (position, (op, labels)) in steps.iter().enumerate() {
+            let (next, _) = steps[(position + 1) % steps.len()];
             let (op, next) = (self.op(*op), self.op(next));
-            let (text, records) = self.step(op, next, whys);
-            told.push(text);
+            let (text, records) = self.step(op, next, labels);
+            reported.push(text);
             for (order, rank) in records {
                 let value = order.at(rank);
                 let silent = order.writer(value).is_none_or(|sent| sent.offset().is_none());
-                let seen = order.sighting(rank, value).filter(|_| silent);
+                let seen = order.first_observation(rank, value).filter(|_| silent);
                 example =
                     example.offsets([order.offset(rank)]).values([order.value(value)]).lines(seen);
             }
             example = example.lines([op.invoked, op.completed]);
         }
-        let allowed = allowed.map(|why| format!("; allowed because {why}")).unwrap_or_default();
+        let allowed = allowed.map(|label| format!("; allowed because {label}")).unwrap_or_default();
         example.text = format!(
             "Dependency cycle between operations, each identified by its completion: {}{allowed}.",
-            told.join("; ")
+            reported.join("; ")
         );
         example
     }
@@ -373,11 +380,11 @@ impl<'a, 'h> Dependencies<'a, 'h> {
         &self,
         op: &Operation,
         next: &Operation,
-        whys: &[Why],
-    ) -> (String, Vec<(&'a KeyOrder<'h>, u32)>) {
-        let [line, next_line] = [op, next].map(named);
+        labels: &[Edge],
+    ) -> (String, Vec<(&'a PartitionOrder<'h>, u32)>) {
+        let [line, next_line] = [op, next].map(label_of);
         let wrote = |key: u32, first: u32, second: u32| {
-            let order = &self.orders.keys[key as usize];
+            let order = &self.orders.partitions[key as usize];
             let [(value, offset), (next_value, next_offset)] =
                 [first, second].map(|rank| (order.value(order.at(rank)), order.offset(rank)));
             let text = format!(
@@ -387,9 +394,9 @@ impl<'a, 'h> Dependencies<'a, 'h> {
             );
             (text, vec![(order, first), (order, second)])
         };
-        match (whys.first(), whys.last()) {
-            (Some(Why::Read(key, value)), _) => {
-                let order = &self.orders.keys[*key as usize];
+        match (labels.first(), labels.last()) {
+            (Some(Edge::Read(key, value)), _) => {
+                let order = &self.orders.partitions[*key as usize];
                 let text = format!(
                     "{line} wrote value {} to {}, which {next_line} consumed",
                     order.value(*value),
@@ -397,11 +404,11 @@ impl<'a, 'h> Dependencies<'a, 'h> {
                 );
                 (text, order.span(*value).map(|(rank, _)| (order, rank)).into_iter().collect())
             }
-            (Some(Why::Wrote(key, first, second)), _) => wrote(*key, *first, *second),
-            (Some(Why::Appended(key, first)), Some(Why::Appended(_, second))) => {
+            (Some(Edge::Wrote(key, first, second)), _) => wrote(*key, *first, *second),
+            (Some(Edge::Appended(key, first)), Some(Edge::Appended(_, second))) => {
                 wrote(*key, *first, *second)
             }
-            (Some(Why::SameProcess), _) => {
+            (Some(Edge::SameProcess), _) => {
                 (format!("one process ran {line} before {next_line}"), Vec::new())
             }
             _ => {
@@ -415,27 +422,31 @@ impl<'a, 'h> Dependencies<'a, 'h> {
     }
 }
 
-/// Returns up to [`TRIED`] edges inside `component`: wr edges if `by_read`, otherwise ww edges.
-fn closing(graph: &Graph<Why>, component: &Component, by_read: bool) -> Vec<(NodeId, NodeId, Why)> {
-    let closes = |why: &Why| match why {
-        Why::Read(..) => by_read,
-        Why::Wrote(..) => !by_read,
+/// Returns up to [`MAX_CANDIDATES`] edges inside `component`: wr edges if `by_read`, otherwise ww edges.
+fn closing(
+    graph: &Graph<Edge>,
+    component: &Component,
+    by_read: bool,
+) -> Vec<(NodeId, NodeId, Edge)> {
+    let closes = |label: &Edge| match label {
+        Edge::Read(..) => by_read,
+        Edge::Wrote(..) => !by_read,
         _ => false,
     };
     let edges =
         component.iter().flat_map(|from| graph.from(*from).iter().map(|edge| (*from, *edge)));
     edges
-        .filter(|(_, (to, why))| closes(why) && component.binary_search(to).is_ok())
-        .map(|(from, (to, why))| (from, to, why))
-        .take(TRIED)
+        .filter(|(_, (to, label))| closes(label) && component.binary_search(to).is_ok())
+        .map(|(from, (to, label))| (from, to, label))
+        .take(MAX_CANDIDATES)
         .collect()
 }
 
 /// Names an operation by its completion index, or its invocation index if it never completed.
-fn named(op: &Operation) -> String {
+fn label_of(op: &Operation) -> String {
     format!("index {}", if op.completed == NEVER { op.invoked } else { op.completed })
 }
 
-fn short(count: usize) -> NodeId {
+fn node_id(count: usize) -> NodeId {
     NodeId::try_from(count).unwrap_or(NodeId::MAX)
 }

@@ -18,9 +18,9 @@ pub(crate) const DAMAGED_BATCH: &str = "damaged-batch";
 pub(crate) const MISNUMBERED_BATCH: &str = "misnumbered-batch";
 
 /// The on-disk batches of a partition, by base offset.
-type Starts = BTreeMap<i64, Vec<Held>>;
+type BatchesByOffset = BTreeMap<i64, Vec<StoredBatch>>;
 
-struct Held {
+struct StoredBatch {
     mark: BatchMark,
     nodes: Vec<NameId>,
     index: u64,
@@ -35,12 +35,12 @@ pub(super) const CHECKER: Checker = gray_box(
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     let losses = Losses::new(history);
-    let mut keys: BTreeMap<NameId, (Vec<&OnDisk>, Starts)> = BTreeMap::new();
+    let mut keys: BTreeMap<NameId, (Vec<&OnDisk>, BatchesByOffset)> = BTreeMap::new();
     for replica in &history.disks {
         let (replicas, _) = keys.entry(replica.key).or_default();
         replicas.extend((!is_left_behind(history, replica, &losses)).then_some(replica));
         let OnDisk { value, .. } = replica;
-        for told in [
+        for defect in [
             (DAMAGED_BATCH, &value.damaged[..], "has a CRC mismatch"),
             (
                 MISNUMBERED_BATCH,
@@ -48,13 +48,13 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
                 "has an out-of-order producer sequence number",
             ),
         ] {
-            batches(history, replica, told, findings);
+            batches(history, replica, defect, findings);
         }
     }
     for stored in &history.stored {
         let Some((_, starts)) = keys.get_mut(&stored.key) else { continue };
         for mark in &stored.batches {
-            starts.entry(mark.first).or_default().push(Held {
+            starts.entry(mark.first).or_default().push(StoredBatch {
                 mark: *mark,
                 nodes: stored.nodes.clone(),
                 index: stored.index,
@@ -74,7 +74,7 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     };
     for fetched in history.fetches.iter().filter(is_there) {
         if let Some((replicas, starts)) = keys.get(&fetched.key) {
-            taken_back(history, fetched, replicas, starts, findings);
+            check_served_batches(history, fetched, replicas, starts, findings);
         }
     }
 }
@@ -89,18 +89,23 @@ fn is_left_behind(history: &History, replica: &OnDisk, losses: &Losses) -> bool 
 
 /// Returns true if the replica must hold the batch, because the batch lies between its log start
 /// offset and its checkpointed high watermark.
-fn owes(replica: &OnDisk, mark: &BatchMark) -> bool {
+fn must_contain(replica: &OnDisk, mark: &BatchMark) -> bool {
     let value = &replica.value;
     value.log_start <= mark.first
         && value.high_watermark.is_some_and(|high_watermark| mark.last < high_watermark)
 }
 
 /// Checks that any two replicas agree on batch offsets, epochs and CRCs below both high watermarks.
-fn divergence(history: &History, replicas: &[&OnDisk], starts: &Starts, findings: &mut Findings) {
+fn divergence(
+    history: &History,
+    replicas: &[&OnDisk],
+    starts: &BatchesByOffset,
+    findings: &mut Findings,
+) {
     for held in starts.values().flatten() {
         let find = |holds: bool| {
             let mut these = replicas.iter().filter(|one| held.nodes.contains(&one.node) == holds);
-            these.find(|one| owes(one, &held.mark))
+            these.find(|one| must_contain(one, &held.mark))
         };
         let (Some(holder), Some(lacking)) = (find(true), find(false)) else { continue };
         let instead = starts.get(&held.mark.first).into_iter().flatten();
@@ -113,9 +118,9 @@ fn divergence(history: &History, replicas: &[&OnDisk], starts: &Starts, findings
                 lacking.value.node,
                 range(&held.mark),
                 holder.value.node,
-                told(&held.mark),
+                describe(&held.mark),
                 lacking.value.node,
-                instead.map_or("no batch at that offset".to_owned(), |other| told(&other.mark)),
+                instead.map_or("no batch at that offset".to_owned(), |other| describe(&other.mark)),
             );
             let mut example = Example::new(key, text);
             example.ops.extend([held.index, holder.index, lacking.index]);
@@ -129,11 +134,11 @@ fn divergence(history: &History, replicas: &[&OnDisk], starts: &Starts, findings
 
 /// Checks that each batch served below the high watermark is on every replica that has committed
 /// its offsets.
-fn taken_back(
+fn check_served_batches(
     history: &History,
     fetched: &Fetched,
     replicas: &[&OnDisk],
-    starts: &Starts,
+    starts: &BatchesByOffset,
     findings: &mut Findings,
 ) {
     let value = &fetched.value;
@@ -143,7 +148,8 @@ fn taken_back(
             .filter(|held| held.mark == *mark)
             .flat_map(|held| held.nodes.iter().copied())
             .collect();
-        let lacking = replicas.iter().find(|one| !holders.contains(&one.node) && owes(one, mark));
+        let lacking =
+            replicas.iter().find(|one| !holders.contains(&one.node) && must_contain(one, mark));
         let Some(lacking) = lacking else { continue };
         findings.add(READ_UNCOMMITTED_HW, Validity::False, || {
             let key = history.probed.get(fetched.key);
@@ -152,7 +158,7 @@ fn taken_back(
                  on the disk of {} does not contain that batch.",
                 value.node,
                 range(mark),
-                told(mark),
+                describe(mark),
                 value.high_watermark,
                 lacking.value.node
             );
@@ -186,7 +192,7 @@ fn range(mark: &BatchMark) -> String {
     format!("{} to {}", mark.first, mark.last)
 }
 
-fn told(mark: &BatchMark) -> String {
+fn describe(mark: &BatchMark) -> String {
     format!(
         "a batch (last offset {}, leader epoch {}, CRC {:08x})",
         mark.last, mark.epoch, mark.crc

@@ -5,30 +5,30 @@
 //! for all partitions when one has a sequence gap. Duplicates across an epoch bump are therefore
 //! allowed.
 
-use super::checker::{Checker, by_key};
+use super::checker::{Checker, per_partition};
 use crate::findings::Findings;
-use crate::order::{KeyOrder, ValueId};
+use crate::order::{PartitionOrder, ValueId};
 use crate::verdict::{Example, Validity};
 
 pub(crate) const NAME: &str = "duplicate";
 
-pub(super) const CHECKER: Checker = by_key("duplicate", &[NAME], check);
+pub(super) const CHECKER: Checker = per_partition("duplicate", &[NAME], check);
 
-fn check(order: &KeyOrder<'_>, findings: &mut Findings) {
+fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
     let mut renumbered: Option<Vec<i64>> = None;
     for value in order.value_ids() {
         if order.span(value).is_none_or(|(first, last)| first == last) {
             continue;
         }
-        let renumbered = renumbered.get_or_insert_with(|| renumbered_at(order));
-        let is_anew = !renumbered.is_empty() && is_sent_anew(order, value, renumbered);
-        let validity = if is_anew { Validity::True } else { Validity::False };
-        findings.add(NAME, validity, || example(order, value, is_anew));
+        let renumbered = renumbered.get_or_insert_with(|| epoch_bump_offsets(order));
+        let is_allowed = !renumbered.is_empty() && spans_epoch_bumps(order, value, renumbered);
+        let validity = if is_allowed { Validity::True } else { Validity::False };
+        findings.add(NAME, validity, || example(order, value, is_allowed));
     }
 }
 
 /// Returns the ranks at which `value` occurs.
-fn ranks(order: &KeyOrder<'_>, value: ValueId) -> impl Iterator<Item = u32> {
+fn ranks(order: &PartitionOrder<'_>, value: ValueId) -> impl Iterator<Item = u32> {
     let (first, last) = order.span(value).unwrap_or_default();
     (first..=last).filter(move |rank| {
         let others = order.conflicts.get(rank);
@@ -37,7 +37,7 @@ fn ranks(order: &KeyOrder<'_>, value: ValueId) -> impl Iterator<Item = u32> {
 }
 
 /// Returns true if a producer epoch bump separates every two consecutive copies of `value`.
-fn is_sent_anew(order: &KeyOrder<'_>, value: ValueId, renumbered: &[i64]) -> bool {
+fn spans_epoch_bumps(order: &PartitionOrder<'_>, value: ValueId, renumbered: &[i64]) -> bool {
     let offsets: Vec<i64> = ranks(order, value).map(|rank| order.offset(rank)).collect();
     offsets.windows(2).all(|pair| {
         let between = pair[0] + 1..=pair[1];
@@ -46,27 +46,30 @@ fn is_sent_anew(order: &KeyOrder<'_>, value: ValueId, renumbered: &[i64]) -> boo
 }
 
 /// Returns the offsets of the producer epoch bumps found on disk.
-fn renumbered_at(order: &KeyOrder<'_>) -> Vec<i64> {
+fn epoch_bump_offsets(order: &PartitionOrder<'_>) -> Vec<i64> {
     let disks = order.history.disks.iter().filter(|disk| disk.value.key == order.name());
     disks.flat_map(|disk| disk.value.renumbered.iter().copied()).collect()
 }
 
-fn example(order: &KeyOrder<'_>, value: ValueId, is_anew: bool) -> Example {
-    let places: Vec<(i64, u32)> = ranks(order, value)
-        .filter_map(|rank| Some((order.offset(rank), order.sighting(rank, value)?)))
+fn example(order: &PartitionOrder<'_>, value: ValueId, is_allowed: bool) -> Example {
+    let copies: Vec<(i64, u32)> = ranks(order, value)
+        .filter_map(|rank| Some((order.offset(rank), order.first_observation(rank, value)?)))
         .collect();
     let listed: Vec<String> =
-        places.iter().map(|(offset, line)| format!("{offset} (index {line})")).collect();
+        copies.iter().map(|(offset, line)| format!("{offset} (index {line})")).collect();
     let number = order.value(value);
-    let allowed =
-        if is_anew { "; allowed because a producer epoch bump separates the copies" } else { "" };
+    let allowed = if is_allowed {
+        "; allowed because a producer epoch bump separates the copies"
+    } else {
+        ""
+    };
     let text = format!(
         "{}: value {number} was sent once but appears at offsets {}{allowed}.",
         order.name(),
         listed.join(", ")
     );
     Example::new(order.name(), text)
-        .offsets(places.iter().map(|(offset, _)| *offset))
+        .offsets(copies.iter().map(|(offset, _)| *offset))
         .values([number])
-        .lines(places.iter().map(|(_, line)| *line))
+        .lines(copies.iter().map(|(_, line)| *line))
 }

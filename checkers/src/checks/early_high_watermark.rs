@@ -28,9 +28,9 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     let (log_ends, losses) = (LogEnds::by_topic(history), Losses::new(history));
     for (partition, probes) in &by_partition {
         let min_isr = MinIsr::new(history, history.probed.get(partition.0), probes);
-        let promised = history.promises.iter();
-        let promised = promised.filter_map(|said| said.value.of(history.probed.get(partition.0)));
-        if let Some(replicas) = promised.map(|promise| promise.replicas).min() {
+        let configs = history.promises.iter();
+        let configs = configs.filter_map(|event| event.value.of(history.probed.get(partition.0)));
+        if let Some(replicas) = configs.map(|promise| promise.replicas).min() {
             // The replica count is known only until a reassignment, which may lower the effective
             // minimum ISR.
             let until_ns = losses.begin_ns(partition.0);
@@ -39,7 +39,7 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
         }
         if let Some(log_ends) = log_ends.get(partition) {
             if let Some(min_isr) = min_isr {
-                on_too_few(history, probes, &min_isr, log_ends, findings);
+                under_replicated(history, probes, &min_isr, log_ends, findings);
             }
             past_new_members(history, probes, log_ends, findings);
         }
@@ -82,24 +82,24 @@ fn below_min_isr(
             probe.state.isr,
             min_isr(probe)
         );
-        found(history, HW_VIOLATION, &text, (probe, vec![before.index, probe.index]), findings);
+        report(history, HW_VIOLATION, &text, (probe, vec![before.index, probe.index]), findings);
     }
 }
 
 /// Checks that offsets below the high watermark are on at least `min.insync.replicas` replicas,
 /// using the lowest value configured so far (R19). This needs no client operations.
-fn on_too_few(
+fn under_replicated(
     history: &History,
     probes: &[&Probe],
-    promised: &MinIsr,
+    configs: &MinIsr,
     log_ends: &LogEnds,
     findings: &mut Findings,
 ) {
-    let replicas = promised.replicas();
+    let replicas = configs.replicas();
     let mut reported = BTreeSet::new();
     for probe in probes.iter().filter(|probe| probe.leads) {
         let (high_watermark, min_isr) =
-            (probe.state.high_watermark, promised.least_before(probe.index));
+            (probe.state.high_watermark, configs.min_before(probe.index));
         let lacking: Vec<_> = log_ends.lacking(high_watermark - 1, probe.answered_ns).collect();
         if lacking.len() + min_isr <= replicas || !reported.insert(probe.state.leader_epoch) {
             continue;
@@ -113,7 +113,7 @@ fn on_too_few(
         );
         let mut lines = vec![probe.index];
         lines.extend(lacking.iter().map(|(_, end)| end.index));
-        found(history, HW_VIOLATION, &text, (probe, lines), findings);
+        report(history, HW_VIOLATION, &text, (probe, lines), findings);
     }
 }
 
@@ -131,30 +131,30 @@ fn past_new_members(
     let mut reported = BTreeSet::new();
     for probe in probes {
         let epoch = probe.state.leader_epoch;
-        if let Some(told) = newest.get(&epoch).filter(|told| {
+        if let Some(newer) = newest.get(&epoch).filter(|newer| {
             probe.leads
-                && told.answered_ns <= probe.asked_ns
-                && told.state.partition_epoch > probe.state.partition_epoch
+                && newer.answered_ns <= probe.asked_ns
+                && newer.state.partition_epoch > probe.state.partition_epoch
         }) {
             let high_watermark = probe.state.high_watermark;
             for (node, end) in log_ends.lacking(high_watermark - 1, probe.answered_ns) {
                 let Some(id) = probes.iter().find(|one| one.node == node).map(|one| one.id) else {
                     continue;
                 };
-                let is_new = told.state.isr.contains(&id) && !probe.state.isr.contains(&id);
-                if !is_new || !reported.insert((told.state.partition_epoch, id)) {
+                let is_new = newer.state.isr.contains(&id) && !probe.state.isr.contains(&id);
+                if !is_new || !reported.insert((newer.state.partition_epoch, id)) {
                     continue;
                 }
                 let member = history.probed.get(node);
                 let text = format!(
                     "{member} was in the ISR from partition epoch {} and leader {} had high \
                      watermark {high_watermark}, but the log end offset of {member} was {}",
-                    told.state.partition_epoch,
+                    newer.state.partition_epoch,
                     history.probed.get(probe.node),
                     end.offset
                 );
-                let lines = vec![told.index, probe.index, end.index];
-                found(history, ISR_INVALID, &text, (probe, lines), findings);
+                let lines = vec![newer.index, probe.index, end.index];
+                report(history, ISR_INVALID, &text, (probe, lines), findings);
             }
         }
         let known = newest.entry(epoch).or_insert(probe);
@@ -165,7 +165,7 @@ fn past_new_members(
 }
 
 /// Adds a finding about the probe's partition.
-fn found(
+fn report(
     history: &History,
     anomaly: &'static str,
     text: &str,

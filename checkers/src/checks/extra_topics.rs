@@ -1,4 +1,4 @@
-//! Checks the reads of the log workload: `wrong-lookup`, `wrong-compaction`, `wrong-deletion`,
+//! Checks the reads of the log workload: `violations-lookup`, `violations-compaction`, `violations-deletion`,
 //! `misplaced-record`, `lost-write` and `inconsistent-offsets`.
 //!
 //! Each partition has a single writer, so every acknowledged record has exactly one offset. A new
@@ -58,24 +58,24 @@ impl Written {
 
 /// The acknowledged writes and requested deletions of a partition.
 #[derive(Default)]
-struct Known {
+struct PartitionWrites {
     /// Sorted by offset.
     written: Vec<Written>,
     /// The time and offset of each `DeleteRecords` request.
     deleted: Vec<(u64, i64)>,
 }
 
-impl Known {
+impl PartitionWrites {
     /// Returns the offset below which `DeleteRecords` may have removed records by `time_ns`.
     fn may_lack_before(&self, time_ns: u64) -> i64 {
-        let asked = self.deleted.iter().take_while(|(asked_ns, _)| *asked_ns < time_ns);
-        asked.map(|(_, before)| *before).max().unwrap_or(0)
+        let requested = self.deleted.iter().take_while(|(asked_ns, _)| *asked_ns < time_ns);
+        requested.map(|(_, before)| *before).max().unwrap_or(0)
     }
 
     /// Returns the acknowledged records with offsets in `from..to`.
     fn between(&self, from: i64, to: i64) -> &[Written] {
-        let place = |offset| self.written.partition_point(|one| one.record.offset < offset);
-        let (from, to) = (place(from), place(to));
+        let position = |offset| self.written.partition_point(|one| one.record.offset < offset);
+        let (from, to) = (position(from), position(to));
         self.written.get(from..to).unwrap_or_default()
     }
 
@@ -85,8 +85,8 @@ impl Known {
 }
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
-    let mut partitions: BTreeMap<&str, Known> = BTreeMap::new();
-    let mut homes: BTreeMap<i64, Home<'_>> = BTreeMap::new();
+    let mut partitions: BTreeMap<&str, PartitionWrites> = BTreeMap::new();
+    let mut origins: BTreeMap<i64, Origin<'_>> = BTreeMap::new();
     // After a clock jump, a broker may expire records early.
     let clocks_jumped = clocks_jumped(history);
     for At { index, time_ns, value } in &history.extra {
@@ -95,11 +95,9 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
             ExtraValue::Wrote { partition, records, resent, expires_ns } => {
                 // A delayed copy of a retried batch may reach a recreated topic with the same name.
                 let sent_once = records.iter().filter(|_| !resent);
-                homes.extend(
-                    sent_once.filter_map(|record| {
-                        Some((record.value?, Home { partition, index: *index }))
-                    }),
-                );
+                origins.extend(sent_once.filter_map(|record| {
+                    Some((record.value?, Origin { partition, index: *index }))
+                }));
                 known.written.extend(records.iter().map(|record| Written {
                     record: *record,
                     index: *index,
@@ -120,7 +118,7 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
         }
     }
     for (partition, known) in &partitions {
-        given_again(partition, known, findings);
+        check_offset_reuse(partition, known, findings);
     }
     for known in partitions.values_mut() {
         known.written.sort_by_key(|one| one.record.offset);
@@ -130,7 +128,7 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
             one.newest_ms = newest_ms;
         }
     }
-    let lost = check_reads(history, &partitions, &homes, findings);
+    let lost = check_reads(history, &partitions, &origins, findings);
     let ledger = ExtraLedger::new(history);
     for (partition, known) in &partitions {
         let deleted_before = known.may_lack_before(u64::MAX);
@@ -148,18 +146,18 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
 /// Checks every read against the acknowledged records, and returns those that are lost.
 fn check_reads(
     history: &History,
-    partitions: &BTreeMap<&str, Known>,
-    homes: &BTreeMap<i64, Home<'_>>,
+    partitions: &BTreeMap<&str, PartitionWrites>,
+    origins: &BTreeMap<i64, Origin<'_>>,
     findings: &mut Findings,
 ) -> BTreeSet<WrittenId> {
     let mut all_lost = BTreeSet::new();
     for seen in &history.extra {
         let partition = seen.value.partition();
-        let nothing = Known::default();
+        let nothing = PartitionWrites::default();
         let known = partitions.get(partition).unwrap_or(&nothing);
-        let found = wrong(known, seen).into_iter();
-        for Found { anomaly, what, because, lost } in
-            found.chain(misplaced(homes, seen)).chain(early_end(known, seen))
+        let found = violations(known, seen).into_iter();
+        for Violation { anomaly, what, because, lost } in
+            found.chain(misplaced(origins, seen)).chain(early_end(known, seen))
         {
             // Every later read lacks a lost record too.
             if lost.is_some_and(|id| !all_lost.insert(id)) {
@@ -180,7 +178,7 @@ fn check_reads(
 
 /// Detects reused offsets. The writer is sequential, so acknowledged offsets must increase, even
 /// after all earlier records were deleted.
-fn given_again(partition: &str, known: &Known, findings: &mut Findings) {
+fn check_offset_reuse(partition: &str, known: &PartitionWrites, findings: &mut Findings) {
     let mut highest: Option<&Written> = None;
     for one in &known.written {
         let before = highest.filter(|before| one.record.offset <= before.record.offset);
@@ -188,8 +186,8 @@ fn given_again(partition: &str, known: &Known, findings: &mut Findings) {
             findings.add(INCONSISTENT, Validity::False, || {
                 let text = format!(
                     "{partition}: offsets were reused: {} was acknowledged after {} (index {}).",
-                    told(&one.record),
-                    told(&before.record),
+                    describe(&one.record),
+                    describe(&before.record),
                     one.index
                 );
                 let mut example = Example::new(partition, text);
@@ -203,30 +201,34 @@ fn given_again(partition: &str, known: &Known, findings: &mut Findings) {
 }
 
 /// The partition that a value was written to, and the index of the acknowledgement.
-struct Home<'a> {
+struct Origin<'a> {
     partition: &'a str,
     index: u64,
 }
 
 /// Finds a fetched record that was written to another partition or to an earlier incarnation of the
 /// topic.
-fn misplaced(homes: &BTreeMap<i64, Home<'_>>, seen: &At<ExtraValue>) -> Option<Found> {
+fn misplaced(origins: &BTreeMap<i64, Origin<'_>>, seen: &At<ExtraValue>) -> Option<Violation> {
     let ExtraValue::Read { partition, records, .. } = &seen.value else { return None };
     let mut elsewhere = records.iter().filter_map(|record| {
-        let home = homes.get(&record.value?)?;
-        (home.partition != partition).then_some((record, home))
+        let origin = origins.get(&record.value?)?;
+        (origin.partition != partition).then_some((record, origin))
     });
-    let (record, home) = elsewhere.next()?;
-    Some(Found {
+    let (record, origin) = elsewhere.next()?;
+    Some(Violation {
         anomaly: MISPLACED,
-        what: format!("Fetch returned {}, which was produced to {}", told(record), home.partition),
-        because: Some(home.index),
+        what: format!(
+            "Fetch returned {}, which was produced to {}",
+            describe(record),
+            origin.partition
+        ),
+        because: Some(origin.index),
         lost: None,
     })
 }
 
 /// A violation found in a read.
-struct Found {
+struct Violation {
     anomaly: &'static str,
     /// Description for the report.
     what: String,
@@ -236,7 +238,7 @@ struct Found {
     lost: Option<WrittenId>,
 }
 
-fn wrong(known: &Known, seen: &At<ExtraValue>) -> Vec<Found> {
+fn violations(known: &PartitionWrites, seen: &At<ExtraValue>) -> Vec<Violation> {
     let ExtraValue::Read {
         asked_ns,
         from,
@@ -249,40 +251,42 @@ fn wrong(known: &Known, seen: &At<ExtraValue>) -> Vec<Found> {
     else {
         return Vec::new();
     };
-    let cut = known.may_lack_before(seen.time_ns);
+    let deleted_below = known.may_lack_before(seen.time_ns);
     let mut found = Vec::new();
-    found.extend(deleted_early(known, cut, (*log_start, seen.time_ns)));
+    found.extend(deleted_early(known, deleted_below, (*log_start, seen.time_ns)));
     for record in records {
         let other = known.at(record.offset).filter(|one| one.record != *record);
-        found.extend(other.map(|one| Found {
+        found.extend(other.map(|one| Violation {
             anomaly: WRONG_LOOKUP,
             what: format!(
                 "a Fetch of offset {} returned {}, but {} was acknowledged",
                 record.offset,
-                told(record),
-                told(&one.record)
+                describe(record),
+                describe(&one.record)
             ),
             because: Some(one.index),
             lost: Some(one.id()),
         }));
     }
     let was_there = |one: &&Written| {
-        one.time_ns < *asked_ns && one.record.offset >= cut && !one.is_expired(seen.time_ns)
+        one.time_ns < *asked_ns
+            && one.record.offset >= deleted_below
+            && !one.is_expired(seen.time_ns)
     };
     // Keyed records may have been compacted. `settled_lookups` checks those.
     let must_be_found = |one: &&Written| was_there(one) && one.record.key.is_none();
     match from {
         ReadFrom::Offset(offset) => found.extend(records.first().and_then(|first| {
             let passed = known.between(*offset, first.offset).iter().find(must_be_found)?;
-            Some(passed_over(&format!("offset {offset}"), first, passed))
+            Some(skipped_record(&format!("offset {offset}"), first, passed))
         })),
         ReadFrom::Time(time_ms) => found.extend(records.first().and_then(|first| {
             if first.time_ms < *time_ms {
-                return Some(Found {
+                return Some(Violation {
                     anomaly: WRONG_LOOKUP,
                     what: format!(
                         "ListOffsets for timestamp {time_ms} found the older {}",
-                        told(first)
+                        describe(first)
                     ),
                     because: None,
                     lost: None,
@@ -293,11 +297,11 @@ fn wrong(known: &Known, seen: &At<ExtraValue>) -> Vec<Found> {
             before.last().filter(|last| last.newest_ms >= *time_ms)?;
             let passed =
                 before.iter().filter(must_be_found).find(|one| one.record.time_ms >= *time_ms)?;
-            Some(passed_over(&format!("timestamp {time_ms}"), first, passed))
+            Some(skipped_record(&format!("timestamp {time_ms}"), first, passed))
         })),
         ReadFrom::Beginning => {
-            let owed = known.between(cut, *high_watermark).iter().filter(was_there);
-            found.extend(missing(owed, records, *keeps_deletions));
+            let required = known.between(deleted_below, *high_watermark).iter().filter(was_there);
+            found.extend(missing(required, records, *keeps_deletions));
         }
     }
     found
@@ -305,8 +309,8 @@ fn wrong(known: &Known, seen: &At<ExtraValue>) -> Vec<Found> {
 
 /// Detects a latest offset or an `OFFSET_OUT_OF_RANGE` error that excludes an already acknowledged
 /// record (KIP-207).
-fn early_end(known: &Known, seen: &At<ExtraValue>) -> Option<Found> {
-    let (asked_ns, end, said) = match &seen.value {
+fn early_end(known: &PartitionWrites, seen: &At<ExtraValue>) -> Option<Violation> {
+    let (asked_ns, end, response) = match &seen.value {
         ExtraValue::End { asked_ns, end, .. } => {
             (*asked_ns, *end, format!("ListOffsets returned latest offset {end}"))
         }
@@ -322,37 +326,42 @@ fn early_end(known: &Known, seen: &At<ExtraValue>) -> Option<Found> {
         }
         _ => return None,
     };
-    let mut behind = known.between(end, i64::MAX).iter();
-    let passed = behind.find(|one| one.time_ns < asked_ns)?;
-    let what = format!("{said}, but {} had been acknowledged", told(&passed.record));
-    Some(Found { anomaly: WRONG_LOOKUP, what, because: Some(passed.index), lost: None })
+    let mut later = known.between(end, i64::MAX).iter();
+    let passed = later.find(|one| one.time_ns < asked_ns)?;
+    let what = format!("{response}, but {} had been acknowledged", describe(&passed.record));
+    Some(Violation { anomaly: WRONG_LOOKUP, what, because: Some(passed.index), lost: None })
 }
 
 /// Detects a log start offset that is higher than `DeleteRecords` and retention allow.
-fn deleted_early(known: &Known, cut: i64, (log_start, time_ns): (i64, u64)) -> Option<Found> {
-    let first = known.written.first().filter(|_| log_start > cut)?;
+fn deleted_early(
+    known: &PartitionWrites,
+    deleted_below: i64,
+    (log_start, time_ns): (i64, u64),
+) -> Option<Violation> {
+    let first = known.written.first().filter(|_| log_start > deleted_below)?;
     if first.expires_ns == u64::MAX {
-        let what =
-            format!("the log start offset is {log_start}, but DeleteRecords permits at most {cut}");
-        return Some(Found { anomaly: WRONG_DELETION, what, because: None, lost: None });
+        let what = format!(
+            "the log start offset is {log_start}, but DeleteRecords permits at most {deleted_below}"
+        );
+        return Some(Violation { anomaly: WRONG_DELETION, what, because: None, lost: None });
     }
-    let mut gone = known.between(cut, log_start).iter();
+    let mut gone = known.between(deleted_below, log_start).iter();
     let too_young = gone.find(|one| !one.is_expired(time_ns))?;
     let early_ms = (too_young.expires_ns - time_ns).div_ceil(1_000_000);
     let what = format!(
         "the log start offset is {log_start}, so {} was deleted {early_ms} ms before it expired",
-        told(&too_young.record)
+        describe(&too_young.record)
     );
-    Some(Found { anomaly: WRONG_DELETION, what, because: Some(too_young.index), lost: None })
+    Some(Violation { anomaly: WRONG_DELETION, what, because: Some(too_young.index), lost: None })
 }
 
-fn passed_over(asked: &str, first: &ExtraRecord, passed: &Written) -> Found {
-    Found {
+fn skipped_record(requested: &str, first: &ExtraRecord, passed: &Written) -> Violation {
+    Violation {
         anomaly: WRONG_LOOKUP,
         what: format!(
-            "a read from {asked} started with {} and skipped {}",
-            told(first),
-            told(&passed.record)
+            "a read from {requested} started with {} and skipped {}",
+            describe(first),
+            describe(&passed.record)
         ),
         because: Some(passed.index),
         lost: None,
@@ -362,20 +371,20 @@ fn passed_over(asked: &str, first: &ExtraRecord, passed: &Written) -> Found {
 /// Finds the records missing from a full read. In a compacted topic, only the latest record of each
 /// key is required.
 fn missing<'a>(
-    owed: impl Iterator<Item = &'a Written>,
+    required: impl Iterator<Item = &'a Written>,
     records: &[ExtraRecord],
     keeps_deletions: bool,
-) -> Vec<Found> {
-    let mut last_owed: BTreeMap<i64, &Written> = BTreeMap::new();
+) -> Vec<Violation> {
+    let mut last_required: BTreeMap<i64, &Written> = BTreeMap::new();
     let mut found = Vec::new();
-    for one in owed {
+    for one in required {
         if let Some(key) = one.record.key {
-            last_owed.insert(key, one);
+            last_required.insert(key, one);
         } else if records.binary_search_by_key(&one.record.offset, |record| record.offset).is_err()
         {
-            found.push(Found {
+            found.push(Violation {
                 anomaly: LOST,
-                what: format!("{} was acknowledged but is missing", told(&one.record)),
+                what: format!("{} was acknowledged but is missing", describe(&one.record)),
                 because: Some(one.index),
                 lost: Some(one.id()),
             });
@@ -383,19 +392,19 @@ fn missing<'a>(
     }
     let last_there: BTreeMap<i64, &ExtraRecord> =
         records.iter().filter_map(|record| Some((record.key?, record))).collect();
-    for (key, one) in last_owed {
+    for (key, one) in last_required {
         let there = last_there.get(&key);
         // A tombstone may be removed after `delete.retention.ms`. A replica that was offline for
         // longer never receives it, and keeps the key's old value.
         let may_be_gone = one.record.value.is_none() && !keeps_deletions;
         let is_kept = may_be_gone || there.is_some_and(|record| record.offset >= one.record.offset);
         if !is_kept {
-            let instead = there.map_or_else(|| "no record".to_owned(), |record| told(record));
-            found.push(Found {
+            let instead = there.map_or_else(|| "no record".to_owned(), |record| describe(record));
+            found.push(Violation {
                 anomaly: WRONG_COMPACTION,
                 what: format!(
                     "the latest write of key {key} is {}, but the log has {instead}",
-                    told(&one.record)
+                    describe(&one.record)
                 ),
                 because: Some(one.index),
                 lost: Some(one.id()),
@@ -405,7 +414,7 @@ fn missing<'a>(
     found
 }
 
-pub(super) fn told(record: &ExtraRecord) -> String {
+pub(super) fn describe(record: &ExtraRecord) -> String {
     let value =
         record.value.map_or_else(|| "a tombstone".to_owned(), |value| format!("value {value}"));
     format!("{value} at offset {}", record.offset)

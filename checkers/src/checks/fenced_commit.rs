@@ -27,18 +27,18 @@ pub(super) const CHECKER: Checker =
 const UNKNOWN_MEMBER: i16 = 25;
 
 /// An acknowledged offset commit.
-struct Taken<'a> {
+struct AckedCommit<'a> {
     asked_ns: u64,
-    answered_ns: u64,
+    response_ns: u64,
     index: u64,
     member: &'a str,
     offset: i64,
 }
 
 /// A fenced static member's heartbeat that failed with `UNKNOWN_MEMBER_ID`.
-struct Unheard<'a> {
+struct RejectedHeartbeat<'a> {
     asked_ns: u64,
-    answered_ns: u64,
+    response_ns: u64,
     index: u64,
     member: &'a str,
 }
@@ -51,10 +51,10 @@ struct Group<'a> {
     /// Unacknowledged commits of fenced members, by partition and offset. Each entry has the event
     /// indices of the successor's join and of the commit.
     fenced: BTreeMap<(&'a str, i64), [u64; 2]>,
-    taken: BTreeMap<&'a str, Vec<Taken<'a>>>,
+    acked: BTreeMap<&'a str, Vec<AckedCommit<'a>>>,
     /// Partitions with an unacknowledged offset deletion, which may take effect at any time.
     may_be_deleted: BTreeSet<&'a str>,
-    unheard: Vec<Unheard<'a>>,
+    rejected: Vec<RejectedHeartbeat<'a>>,
 }
 
 impl<'a> Group<'a> {
@@ -68,25 +68,25 @@ impl<'a> Group<'a> {
     /// Returns the last acknowledged commit if the fetched `offset` proves that it was lost. This
     /// is the case if the group has no offset, or if the commit of `offset` completed before
     /// another acknowledged commit began. Unacknowledged commits may take effect at any time.
-    fn lost(&self, key: &str, offset: i64) -> Option<&Taken<'a>> {
-        let taken = self.taken.get(key)?;
-        let last = taken.last()?;
+    fn lost(&self, key: &str, offset: i64) -> Option<&AckedCommit<'a>> {
+        let acked = self.acked.get(key)?;
+        let last = acked.last()?;
         let is_lost = if offset < 0 {
             last.offset >= 0 && !self.may_be_deleted.contains(key)
         } else {
-            let read = taken.iter().find(|taken| taken.offset == offset)?;
-            taken.iter().any(|later| later.asked_ns > read.answered_ns)
+            let read = acked.iter().find(|acked| acked.offset == offset)?;
+            acked.iter().any(|later| later.asked_ns > read.response_ns)
         };
         is_lost.then_some(last)
     }
 
     /// Finds successful commits by one other member before and after the heartbeat. They prove that
     /// the coordinator knew the owner of the instance id throughout.
-    fn holder(&self, one: &Unheard<'a>) -> Option<[u64; 2]> {
-        let mut taken = self.taken.values().flatten().filter(|taken| taken.member != one.member);
-        let before = taken.clone().rfind(|taken| taken.answered_ns < one.asked_ns)?;
-        let after = taken
-            .find(|taken| taken.asked_ns > one.answered_ns && taken.member == before.member)?;
+    fn holder(&self, one: &RejectedHeartbeat<'a>) -> Option<[u64; 2]> {
+        let mut acked = self.acked.values().flatten().filter(|acked| acked.member != one.member);
+        let before = acked.clone().rfind(|acked| acked.response_ns < one.asked_ns)?;
+        let after = acked
+            .find(|acked| acked.asked_ns > one.response_ns && acked.member == before.member)?;
         Some([before.index, after.index])
     }
 }
@@ -113,9 +113,9 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
                     (Some(joined), false) => {
                         group.fenced.insert((key, *offset), [joined, *index]);
                     }
-                    (None, true) => group.taken.entry(key).or_default().push(Taken {
+                    (None, true) => group.acked.entry(key).or_default().push(AckedCommit {
                         asked_ns: *asked_ns,
-                        answered_ns: *time_ns,
+                        response_ns: *time_ns,
                         index: *index,
                         member,
                         offset: *offset,
@@ -128,8 +128,8 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
             }
             MemberValue::Heartbeat { member, asked_ns, error, .. } => {
                 if *error == UNKNOWN_MEMBER && group.successor(member, *asked_ns).is_some() {
-                    let (asked_ns, answered_ns, index) = (*asked_ns, *time_ns, *index);
-                    group.unheard.push(Unheard { asked_ns, answered_ns, index, member });
+                    let (asked_ns, response_ns, index) = (*asked_ns, *time_ns, *index);
+                    group.rejected.push(RejectedHeartbeat { asked_ns, response_ns, index, member });
                 }
             }
             MemberValue::Read { key, offset, settled, .. } => {
@@ -142,7 +142,8 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
                     findings.skipped(id, Class::Safety, reason);
                     continue;
                 }
-                for (anomaly, ops, text) in wrong_read(group, key, (*index, *offset), *settled) {
+                for (anomaly, ops, text) in read_violations(group, key, (*index, *offset), *settled)
+                {
                     findings.failed(id, Class::Safety, anomaly, || example(key, ops, text));
                 }
                 if *settled {
@@ -153,7 +154,7 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
         }
     }
     for (name, group) in &groups {
-        for one in &group.unheard {
+        for one in &group.rejected {
             let Some([before, after]) = group.holder(one) else { continue };
             let text = format!(
                 "{name}: static member {} was replaced, but its Heartbeat returned \
@@ -172,31 +173,31 @@ fn example(key: &str, mut ops: Vec<u64>, text: String) -> Example {
 }
 
 /// Returns the violations shown by the committed `offset` fetched in event `index`.
-fn wrong_read(
+fn read_violations(
     group: &Group<'_>,
     key: &str,
     (index, offset): (u64, i64),
     settled: bool,
 ) -> Vec<(&'static str, Vec<u64>, String)> {
-    let mut wrong = Vec::new();
+    let mut violations = Vec::new();
     if let Some([joined, commit]) = group.fenced.get(&(key, offset)) {
         let text = format!(
             "{key}: OffsetFetch returned offset {offset} (index {index}), which only a fenced \
              member tried to commit (index {commit})."
         );
-        wrong.push((FENCED_COMMIT, vec![*joined, *commit, index], text));
+        violations.push((FENCED_COMMIT, vec![*joined, *commit, index], text));
     }
     if let Some(last) = group.lost(key, offset).filter(|_| settled) {
-        let goes_on = if offset < 0 { "no offset".to_owned() } else { format!("offset {offset}") };
+        let returned = if offset < 0 { "no offset".to_owned() } else { format!("offset {offset}") };
         let done = match last.offset {
             ..0 => "the committed offset was deleted".to_owned(),
             committed => format!("offset {committed} was committed"),
         };
         let text = format!(
-            "{key}: {done} (index {}), but OffsetFetch returned {goes_on} (index {index}).",
+            "{key}: {done} (index {}), but OffsetFetch returned {returned} (index {index}).",
             last.index
         );
-        wrong.push((OFFSET_LOST, vec![last.index, index], text));
+        violations.push((OFFSET_LOST, vec![last.index, index], text));
     }
-    wrong
+    violations
 }

@@ -1,22 +1,22 @@
 //! `inconsistent-offsets`: two or more distinct values at one offset of a partition.
 
-use super::checker::{Checker, by_key};
+use super::checker::{Checker, per_partition};
 use crate::findings::Findings;
-use crate::order::KeyOrder;
+use crate::order::PartitionOrder;
 use crate::verdict::{Example, Validity};
 
 pub(crate) const NAME: &str = "inconsistent-offsets";
 
-pub(super) const CHECKER: Checker = by_key("inconsistent-offsets", &[NAME], check);
+pub(super) const CHECKER: Checker = per_partition("inconsistent-offsets", &[NAME], check);
 
-fn check(order: &KeyOrder<'_>, findings: &mut Findings) {
+fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
     for (rank, values) in &order.conflicts {
         findings.add(NAME, Validity::False, || {
             let offset = order.offset(*rank);
             let seen: Vec<(i64, u32)> = values
                 .iter()
                 .filter_map(|value| {
-                    let line = order.sighting(*rank, *value)?;
+                    let line = order.first_observation(*rank, *value)?;
                     Some((order.value(*value), line))
                 })
                 .collect();

@@ -20,14 +20,14 @@ pub(super) const CHECKER: Checker = gray_box("isr-changes", &[UNCHECKED_ISR_CHAN
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     let mut names: Option<BTreeMap<(&str, i32), &str>> = None;
     for change in history.isr_changes.iter().filter(|change| change.value.answer == SERVED) {
-        let Some(why) = wrong(&change.value) else { continue };
+        let Some(why) = rejection_reason(&change.value) else { continue };
         let names = names.get_or_insert_with(|| names_of_partitions(history));
         findings.add(UNCHECKED_ISR_CHANGE, Validity::False, || example(change, names, &why));
     }
 }
 
 /// Returns the reason why the request should have been rejected, if any.
-fn wrong(change: &IsrChangeValue) -> Option<String> {
+fn rejection_reason(change: &IsrChangeValue) -> Option<String> {
     let IsrChangeValue { builds_on, partition_epoch, .. } = change;
     // An accepted change increments the partition epoch by one. A no-op leaves it unchanged.
     if *partition_epoch > builds_on + 1 {

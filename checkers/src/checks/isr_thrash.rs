@@ -15,19 +15,20 @@ use crate::verdict::{Example, Validity};
 pub(crate) const ISR_THRASH: &str = "isr-thrash";
 
 /// `AlterPartition` errors that a leader must not retry (R14).
-const FOR_GOOD: [&str; 3] = ["INVALID_UPDATE_VERSION", "FENCED_LEADER_EPOCH", "INVALID_REQUEST"];
+const NON_RETRIABLE: [&str; 3] =
+    ["INVALID_UPDATE_VERSION", "FENCED_LEADER_EPOCH", "INVALID_REQUEST"];
 
 pub(super) const CHECKER: Checker = gray_box("isr-thrash", &[ISR_THRASH], check);
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
-    let mut refusals: BTreeMap<u64, &Note> = BTreeMap::new();
+    let mut injections: BTreeMap<u64, &Note> = BTreeMap::new();
     for done in &history.nemesis {
         let Some(id) = done.value["id"].as_u64() else { continue };
-        if refuses_for_good(done) {
-            refusals.entry(id).or_insert(done);
+        if injects_non_retriable_error(done) {
+            injections.entry(id).or_insert(done);
         }
         let Some(repeated) = repeated(done).filter(|repeated| *repeated > 0) else { continue };
-        let Some(asked) = refusals.get(&id) else { continue };
+        let Some(asked) = injections.get(&id) else { continue };
         findings.add(ISR_THRASH, Validity::False, || {
             let messages = asked.value["messages"].as_str().unwrap_or_default();
             let mut example = Example::new(
@@ -50,12 +51,12 @@ fn repeated(note: &Note) -> Option<u64> {
 }
 
 /// Returns true if `note` starts injecting a non-retriable error.
-fn refuses_for_good(note: &Note) -> bool {
+fn injects_non_retriable_error(note: &Note) -> bool {
     let Value::String(messages) = &note.value["messages"] else { return false };
     let refusal = messages.rsplit_once(" with ").map(|(_, refusal)| refusal);
     note.has_effect(Effect::InterceptedRequests)
         && note.value["phase"] == "done"
-        && refusal.is_some_and(|refusal| FOR_GOOD.contains(&refusal))
+        && refusal.is_some_and(|refusal| NON_RETRIABLE.contains(&refusal))
 }
 
 #[cfg(test)]

@@ -19,14 +19,14 @@ use crate::verdict::{Example, Validity};
 
 /// A committed offset and the probe that reported it.
 #[derive(Clone, Copy)]
-struct Held<'a> {
+struct CommittedOffset<'a> {
     offset: i64,
     probe: &'a Probe,
 }
 
 /// The lowest and highest committed offsets of a leader epoch. Epochs never decrease along a log,
 /// so all offsets in between belong to the same epoch.
-type Span<'a> = (Held<'a>, Held<'a>);
+type Span<'a> = (CommittedOffset<'a>, CommittedOffset<'a>);
 
 pub(crate) const MISSING_LEADER_EPOCH: &str = "missing-leader-epoch";
 
@@ -79,7 +79,8 @@ fn spans<'a>(probes: &[&'a Probe]) -> BTreeMap<i32, Span<'a>> {
             if first > last {
                 continue;
             }
-            let (first, last) = (Held { offset: first, probe }, Held { offset: last, probe });
+            let (first, last) =
+                (CommittedOffset { offset: first, probe }, CommittedOffset { offset: last, probe });
             let (low, high) = spans.entry(*epoch).or_insert((first, last));
             if first.offset < low.offset {
                 *low = first;
@@ -99,7 +100,7 @@ fn disagreement(
     spans: &BTreeMap<i32, Span<'_>>,
     findings: &mut Findings,
 ) {
-    let mut furthest: Option<(i32, Held<'_>)> = None;
+    let mut furthest: Option<(i32, CommittedOffset<'_>)> = None;
     for (epoch, (least, greatest)) in spans {
         if let Some((older, held)) = furthest
             && held.offset >= least.offset

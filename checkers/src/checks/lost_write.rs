@@ -2,20 +2,20 @@
 
 use history::{At, LogBoundsValue, Operation, Outcome};
 
-use super::checker::{Checker, by_key};
+use super::checker::{Checker, per_partition};
 use crate::class::Class;
 use crate::findings::Findings;
 use crate::ledger::{RecordState, counted};
-use crate::order::{KeyOrder, ValueId};
+use crate::order::{PartitionOrder, ValueId};
 use crate::survival::{Fate, Proof, Skipped, Survival};
 use crate::verdict::{Example, Validity};
 
 pub(crate) const LOST: &str = "lost-write";
 pub(crate) const UNSEEN: &str = "unseen";
 
-pub(super) const CHECKER: Checker = by_key("lost-write", &[LOST, UNSEEN], check);
+pub(super) const CHECKER: Checker = per_partition("lost-write", &[LOST, UNSEEN], check);
 
-fn check(order: &KeyOrder<'_>, findings: &mut Findings) {
+fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
     let survival = Survival::new(order);
     let before_fault = |op: &Operation| Some(u64::from(op.invoked)) < order.horizon.last_fault;
     let mut unverified = Vec::new();
@@ -63,14 +63,14 @@ fn check(order: &KeyOrder<'_>, findings: &mut Findings) {
                 "{}: no final read returned {}, starting with {} (index {index})",
                 order.name(),
                 counted(unverified.len() as u64, "acknowledged record"),
-                place(order, *first),
+                describe(order, *first),
             ),
         );
     }
 }
 
 /// Returns the config under which Kafka does not guarantee that `value` survives a failover.
-fn config_permitting_loss(order: &KeyOrder<'_>, value: ValueId) -> Option<&'static str> {
+fn config_permitting_loss(order: &PartitionOrder<'_>, value: ValueId) -> Option<&'static str> {
     let history = order.history;
     let is_acks_1 = history.run_config.as_ref().is_some_and(|config| config.acks == "1")
         || history.exempt.iter().any(|range| {
@@ -85,7 +85,7 @@ fn config_permitting_loss(order: &KeyOrder<'_>, value: ValueId) -> Option<&'stat
 }
 
 fn out_of_bounds(
-    order: &KeyOrder<'_>,
+    order: &PartitionOrder<'_>,
     value: ValueId,
     send: &Operation,
     bounds: &At<LogBoundsValue>,
@@ -95,7 +95,7 @@ fn out_of_bounds(
         "{}: {} was acknowledged (index {}), but leader {leader} later reported log start offset \
          {log_start} and log end offset {log_end} in epoch {leader_epoch} (index {}).",
         order.name(),
-        place(order, value),
+        describe(order, value),
         send.completed,
         bounds.index,
     );
@@ -106,7 +106,7 @@ fn out_of_bounds(
         .lines(u32::try_from(bounds.index))
 }
 
-fn place(order: &KeyOrder<'_>, value: ValueId) -> String {
+fn describe(order: &PartitionOrder<'_>, value: ValueId) -> String {
     let number = order.value(value);
     match order.span(value) {
         Some((first, _)) => format!("value {number} at offset {}", order.offset(first)),
@@ -115,7 +115,7 @@ fn place(order: &KeyOrder<'_>, value: ValueId) -> String {
 }
 
 fn skipped(
-    order: &KeyOrder<'_>,
+    order: &PartitionOrder<'_>,
     value: ValueId,
     last_read: Option<&Operation>,
     beyond: &Skipped<'_>,
@@ -124,8 +124,8 @@ fn skipped(
     let poll = beyond.pass.batch_of(order, beyond.value);
     let poll_line = poll.map(|batch| order.batch_op(batch).completed);
     let later = order.writer_op(beyond.value).map(|op| op.invoked);
-    let same_place = order.span(value) == order.span(beyond.value);
-    let why = if beyond.by_offset && same_place {
+    let same_offset = order.span(value) == order.span(beyond.value);
+    let why = if beyond.by_offset && same_offset {
         "is at the same offset".to_owned()
     } else if beyond.by_offset {
         "is at a later offset".to_owned()
@@ -149,8 +149,8 @@ fn skipped(
         "{}: {} {acknowledged} but never consumed{since}, although {}, which {why}, was consumed \
          (index {}).",
         order.name(),
-        place(order, value),
-        place(order, beyond.value),
+        describe(order, value),
+        describe(order, beyond.value),
         poll_line.unwrap_or_default(),
     );
     let both = [value, beyond.value];
@@ -163,13 +163,13 @@ fn skipped(
         .lines(poll_line.into_iter().chain(later).chain(last_read.map(|read| read.completed)))
 }
 
-fn unseen(order: &KeyOrder<'_>, value: ValueId) -> Example {
+fn unseen(order: &PartitionOrder<'_>, value: ValueId) -> Example {
     let writer = order.writer_op(value);
     let text = format!(
         "{}: {} was acknowledged (index {}) but never consumed. No read covered its offset, so it \
          may still be in the log.",
         order.name(),
-        place(order, value),
+        describe(order, value),
         writer.map_or(0, |op| op.completed),
     );
     let offset = order.span(value).map(|(first, _)| order.offset(first));

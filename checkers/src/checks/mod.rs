@@ -138,15 +138,15 @@ fn run_all(
     let recorded = history.run_config.iter().flat_map(|config| &config.allow);
     let mut verdict =
         Verdict { allowed: recorded.chain(allow).cloned().collect(), ..Verdict::default() };
-    let by_key = map_parallel(orders.keys.iter().collect(), |order| {
+    let per_partition = map_parallel(orders.partitions.iter().collect(), |order| {
         let scoped = checkers.iter().map(|checker| match checker.scope {
-            Scope::Key(check) => guarded(|findings| check(order, findings)),
+            Scope::Partition(check) => guarded(|findings| check(order, findings)),
             Scope::Orders(_) | Scope::Ledger(_) => Findings::default(),
         });
         scoped.collect::<Vec<Findings>>()
     });
     let mut sums: Vec<Findings> = checkers.iter().map(|_| Findings::default()).collect();
-    for found in by_key {
+    for found in per_partition {
         for (sum, more) in sums.iter_mut().zip(found) {
             sum.append(more);
         }
@@ -166,7 +166,7 @@ fn run_all(
     let mut all = Findings::default();
     for (checker, mut findings) in checkers.iter().zip(sums) {
         findings.append(guarded(|findings| match checker.scope {
-            Scope::Key(_) => {}
+            Scope::Partition(_) => {}
             Scope::Orders(check) => check(orders, history, findings),
             Scope::Ledger(check) => check(&all.ledger, history, findings),
         }));
@@ -224,9 +224,9 @@ fn crash_reason(panic: &(dyn Any + Send)) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::checker::by_key;
+    use super::checker::per_partition;
     use super::*;
-    use crate::order::KeyOrder;
+    use crate::order::PartitionOrder;
 
     #[test]
     fn anomaly_visible_to_clients_is_not_gray_box() {
@@ -267,7 +267,7 @@ mod tests {
         assert_eq!(check("other", "").valid, Validity::Unknown, "no system is recorded");
     }
 
-    fn crashes(_: &KeyOrder<'_>, _: &mut Findings) {
+    fn crashes(_: &PartitionOrder<'_>, _: &mut Findings) {
         panic!("on purpose");
     }
 
@@ -285,7 +285,7 @@ mod tests {
         );
         let history = History::read(lines.as_bytes()).unwrap();
         let orders = Orders::new(&history);
-        let crashing = by_key("crashing", &[], crashes);
+        let crashing = per_partition("crashing", &[], crashes);
         let checkers = [&crashing, &aborted_read::CHECKER];
         let alone = run_all(&checkers[..1], &[], &orders, &history, &[]);
         assert_eq!(alone.valid, Validity::Unknown);

@@ -20,12 +20,12 @@ pub(crate) const LOST: &str = "offset-commit-lost";
 pub(crate) const AHEAD: &str = "offset-commit-ahead";
 
 /// A (group, partition) pair and an index into its commits.
-type Place<'a> = ((&'a str, &'a str), usize);
+type CommitRef<'a> = ((&'a str, &'a str), usize);
 
 /// An offset commit for one partition.
 struct Commit {
     offset: i64,
-    asked: u64,
+    sent: u64,
     sent_ns: u64,
     /// The time and event index of the acknowledgement.
     acknowledged: Option<(u64, u64)>,
@@ -39,41 +39,42 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     }
     let commits = commits(history);
     let retention = OffsetRetention::new(history);
-    for answer in &history.committed {
-        for (key, found) in &answer.value.offsets {
-            let at = (answer.value.group.as_str(), key.as_str());
+    for fetch in &history.committed {
+        for (key, found) in &fetch.value.offsets {
+            let at = (fetch.value.group.as_str(), key.as_str());
             let known = commits.get(&at).map_or(&[][..], Vec::as_slice);
             // Ignore commits sent after the response.
-            let known = &known[..known.partition_point(|commit| commit.asked < answer.index)];
-            judge(answer, key, *found, known, retention, findings);
+            let known = &known[..known.partition_point(|commit| commit.sent < fetch.index)];
+            check_fetch(fetch, key, *found, known, retention, findings);
         }
     }
 }
 
 /// Returns the commits for each group and partition, in send order.
 fn commits(history: &History) -> BTreeMap<(&str, &str), Vec<Commit>> {
-    let mut by_key: BTreeMap<(&str, &str), Vec<Commit>> = BTreeMap::new();
-    let mut asked: BTreeMap<u64, Vec<Place<'_>>> = BTreeMap::new();
+    let mut per_partition: BTreeMap<(&str, &str), Vec<Commit>> = BTreeMap::new();
+    let mut sent: BTreeMap<u64, Vec<CommitRef<'_>>> = BTreeMap::new();
     for At { index, time_ns, value: CommitValue { id, group, phase, offsets } } in &history.commits
     {
         match phase {
             CommitPhase::Asked => {
                 for (key, offset) in offsets {
                     let at = (group.as_str(), key.as_str());
-                    let of_key = by_key.entry(at).or_default();
-                    asked.entry(*id).or_default().push((at, of_key.len()));
+                    let of_key = per_partition.entry(at).or_default();
+                    sent.entry(*id).or_default().push((at, of_key.len()));
                     of_key.push(Commit {
                         offset: *offset,
-                        asked: *index,
+                        sent: *index,
                         sent_ns: *time_ns,
                         acknowledged: None,
                     });
                 }
             }
             CommitPhase::Acknowledged => {
-                for (at, place) in asked.get(id).into_iter().flatten() {
+                for (at, position) in sent.get(id).into_iter().flatten() {
                     if offsets.contains_key(at.1)
-                        && let Some(commit) = by_key.get_mut(at).and_then(|all| all.get_mut(*place))
+                        && let Some(commit) =
+                            per_partition.get_mut(at).and_then(|all| all.get_mut(*position))
                     {
                         commit.acknowledged = Some((*time_ns, *index));
                     }
@@ -82,11 +83,11 @@ fn commits(history: &History) -> BTreeMap<(&str, &str), Vec<Commit>> {
             CommitPhase::Unknown => {}
         }
     }
-    by_key
+    per_partition
 }
 
-fn judge(
-    answer: &At<CommittedValue>,
+fn check_fetch(
+    fetch: &At<CommittedValue>,
     key: &str,
     found: Option<i64>,
     known: &[Commit],
@@ -97,20 +98,20 @@ fn judge(
     let mut latest_first = known.iter().rev();
     let settled = latest_first.find_map(|commit| {
         let (time_ns, index) = commit.acknowledged?;
-        (time_ns <= answer.value.asked_ns).then_some((commit, index))
+        (time_ns <= fetch.value.asked_ns).then_some((commit, index))
     });
     let Some((last, last_index)) = settled else {
         if let Some(found) = found.filter(|found| known.iter().all(|one| one.offset != *found)) {
-            ahead(answer, key, found, findings);
+            ahead(fetch, key, found, findings);
         }
         return;
     };
     // `last` supersedes every commit that was acknowledged before `last` was sent.
     let may_hold =
-        |commit: &&Commit| commit.acknowledged.is_none_or(|(_, index)| index >= last.asked);
+        |commit: &&Commit| commit.acknowledged.is_none_or(|(_, index)| index >= last.sent);
     let Some(found) = found else {
-        if !retention.may_have_expired(last.sent_ns, answer.time_ns) {
-            lost(answer, key, None, (last, last_index), findings);
+        if !retention.may_have_expired(last.sent_ns, fetch.time_ns) {
+            lost(fetch, key, None, (last, last_index), findings);
         }
         return;
     };
@@ -119,14 +120,14 @@ fn judge(
         return;
     }
     if known.iter().all(|commit| commit.offset < found) {
-        ahead(answer, key, found, findings);
+        ahead(fetch, key, found, findings);
     } else {
-        lost(answer, key, Some(found), (last, last_index), findings);
+        lost(fetch, key, Some(found), (last, last_index), findings);
     }
 }
 
 fn lost(
-    answer: &At<CommittedValue>,
+    fetch: &At<CommittedValue>,
     key: &str,
     found: Option<i64>,
     (last, acknowledged): (&Commit, u64),
@@ -137,22 +138,22 @@ fn lost(
         let text = format!(
             "{key}: the commit of offset {} for group {} was acknowledged, but a later \
              OffsetFetch returned {found}.",
-            last.offset, answer.value.group
+            last.offset, fetch.value.group
         );
         let mut example = Example::new(key, text).offsets([last.offset]);
-        example.ops.extend([last.asked, acknowledged, answer.index]);
+        example.ops.extend([last.sent, acknowledged, fetch.index]);
         example
     });
 }
 
-fn ahead(answer: &At<CommittedValue>, key: &str, found: i64, findings: &mut Findings) {
+fn ahead(fetch: &At<CommittedValue>, key: &str, found: i64, findings: &mut Findings) {
     findings.add(AHEAD, Validity::False, || {
         let text = format!(
             "{key}: OffsetFetch for group {} returned offset {found}, which was never committed.",
-            answer.value.group
+            fetch.value.group
         );
         let mut example = Example::new(key, text).offsets([found]);
-        example.ops.push(answer.index);
+        example.ops.push(fetch.index);
         example
     });
 }

@@ -13,10 +13,10 @@
 use history::{Batch, Change, Outcome};
 use rustc_hash::FxHashMap;
 
-use super::checker::{Checker, by_key};
-use crate::cursor::{Cursors, Mode, Since};
+use super::checker::{Checker, per_partition};
+use crate::cursor::{Cursors, Mode, PositionChange};
 use crate::findings::Findings;
-use crate::order::{KeyOrder, Record};
+use crate::order::{PartitionOrder, Record};
 use crate::verdict::{Example, Validity};
 
 pub(crate) const SKIP: &str = "poll-skip";
@@ -25,7 +25,7 @@ pub(crate) const INT_SKIP: &str = "int-poll-skip";
 pub(crate) const INT_BACK: &str = "int-nonmonotonic-poll";
 
 /// The maximum number of skipped records listed in an example.
-const SKIPPED_SHOWN: u32 = 4;
+const MAX_SKIPPED_SHOWN: u32 = 4;
 
 /// Two records of a partition that one process read consecutively.
 struct Step<'a> {
@@ -39,9 +39,10 @@ struct Step<'a> {
     allowed: Option<&'a str>,
 }
 
-pub(super) const CHECKER: Checker = by_key("poll-order", &[SKIP, BACK, INT_SKIP, INT_BACK], check);
+pub(super) const CHECKER: Checker =
+    per_partition("poll-order", &[SKIP, BACK, INT_SKIP, INT_BACK], check);
 
-fn check(order: &KeyOrder<'_>, findings: &mut Findings) {
+fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
     let mut cursors = Cursors::new(order.history, order.id());
     let mut last: FxHashMap<u32, (Record, u32)> = FxHashMap::default();
     let mut before: Option<&Batch> = None;
@@ -63,7 +64,7 @@ fn check(order: &KeyOrder<'_>, findings: &mut Findings) {
         let known = last.insert(op.process, (end, op.completed));
         if let Some((from, line)) = known
             && same_op.is_none()
-            && since.goes_on
+            && since.continues
         {
             let step = Step {
                 from,
@@ -72,17 +73,22 @@ fn check(order: &KeyOrder<'_>, findings: &mut Findings) {
                 time_ns: op.completed_ns,
                 allowed: allowed(&since, order.logs_rebalances),
             };
-            judge(order, &step, SKIP, BACK, findings);
+            check_step(order, &step, SKIP, BACK, findings);
         }
     }
 }
 
 /// Checks the steps within `batch`, starting from `before`, the operation's previous record.
-fn within(order: &KeyOrder<'_>, batch: &Batch, before: Option<Record>, findings: &mut Findings) {
+fn within(
+    order: &PartitionOrder<'_>,
+    batch: &Batch,
+    before: Option<Record>,
+    findings: &mut Findings,
+) {
     let mut before = before;
     for run in order.log.runs(batch) {
         // Most runs have consecutive ranks, so only the step into the run needs checking.
-        let ids = if order.is_straight(*run) { run.start..run.start + 1 } else { run.ids() };
+        let ids = if order.is_consecutive(*run) { run.start..run.start + 1 } else { run.ids() };
         for to in ids.map(|id| order.record(id)) {
             if let Some(from) = before {
                 let op = order.batch_op(batch);
@@ -93,7 +99,7 @@ fn within(order: &KeyOrder<'_>, batch: &Batch, before: Option<Record>, findings:
                     time_ns: op.completed_ns,
                     allowed: None,
                 };
-                judge(order, &step, INT_SKIP, INT_BACK, findings);
+                check_step(order, &step, INT_SKIP, INT_BACK, findings);
             }
             before = Some(to);
         }
@@ -101,12 +107,12 @@ fn within(order: &KeyOrder<'_>, batch: &Batch, before: Option<Record>, findings:
     }
 }
 
-fn rebalanced_in(order: &KeyOrder<'_>, batch: &Batch) -> bool {
+fn rebalanced_in(order: &PartitionOrder<'_>, batch: &Batch) -> bool {
     let Some(setups) = order.history.setups.get(&order.batch_op(batch).process) else {
         return false;
     };
-    let place = setups.partition_point(|setup| setup.op < batch.op);
-    setups[place..].iter().take_while(|setup| setup.op == batch.op).any(|setup| {
+    let position = setups.partition_point(|setup| setup.op < batch.op);
+    setups[position..].iter().take_while(|setup| setup.op == batch.op).any(|setup| {
         match &setup.change {
             Change::Rebalance { keys } => keys.binary_search(&order.id()).is_ok(),
             _ => false,
@@ -114,7 +120,7 @@ fn rebalanced_in(order: &KeyOrder<'_>, batch: &Batch) -> bool {
     })
 }
 
-fn allowed(since: &Since, logged: bool) -> Option<&'static str> {
+fn allowed(since: &PositionChange, logged: bool) -> Option<&'static str> {
     if since.rebalanced {
         Some("the group rebalanced")
     } else if since.mode == Mode::Subscribed && !logged {
@@ -124,8 +130,8 @@ fn allowed(since: &Since, logged: bool) -> Option<&'static str> {
     }
 }
 
-fn judge(
-    order: &KeyOrder<'_>,
+fn check_step(
+    order: &PartitionOrder<'_>,
     step: &Step<'_>,
     skip: &'static str,
     back: &'static str,
@@ -135,13 +141,13 @@ fn judge(
     let must_remain =
         |rank| !order.may_be_removed(Record { rank, value: order.at(rank) }, step.time_ns);
     if step.to.rank <= step.from.rank {
-        findings.add(back, valid, || went_back(order, step));
+        findings.add(back, valid, || nonmonotonic(order, step));
     } else if (step.from.rank + 1..step.to.rank).any(must_remain) {
         findings.add(skip, valid, || skipped(order, step));
     }
 }
 
-fn next_to(order: &KeyOrder<'_>, step: &Step<'_>) -> String {
+fn describe_step(order: &PartitionOrder<'_>, step: &Step<'_>) -> String {
     let [from, to] = [step.from, step.to].map(|record| {
         let (offset, value) = (order.offset(record.rank), order.value(record.value));
         format!("value {value} at offset {offset}")
@@ -159,7 +165,7 @@ fn whether_allowed(step: &Step<'_>) -> String {
     allowed.unwrap_or_default()
 }
 
-fn of_step(order: &KeyOrder<'_>, step: &Step<'_>, text: String) -> Example {
+fn of_step(order: &PartitionOrder<'_>, step: &Step<'_>, text: String) -> Example {
     let both = [step.from, step.to];
     Example::new(order.name(), text)
         .offsets(both.map(|record| order.offset(record.rank)))
@@ -167,22 +173,22 @@ fn of_step(order: &KeyOrder<'_>, step: &Step<'_>, text: String) -> Example {
         .lines(step.lines)
 }
 
-fn went_back(order: &KeyOrder<'_>, step: &Step<'_>) -> Example {
+fn nonmonotonic(order: &PartitionOrder<'_>, step: &Step<'_>) -> Example {
     let text = format!(
         "{}: a consumer read {}, so its offset did not increase{}.",
         order.name(),
-        next_to(order, step),
+        describe_step(order, step),
         whether_allowed(step)
     );
     of_step(order, step, text)
 }
 
-fn skipped(order: &KeyOrder<'_>, step: &Step<'_>) -> Example {
+fn skipped(order: &PartitionOrder<'_>, step: &Step<'_>) -> Example {
     let between = step.from.rank + 1..step.to.rank;
     let count = between.len();
-    let shown: Vec<u32> = between.take(SKIPPED_SHOWN as usize).collect();
+    let shown: Vec<u32> = between.take(MAX_SKIPPED_SHOWN as usize).collect();
     let lines: Vec<u32> =
-        shown.iter().filter_map(|rank| order.sighting(*rank, order.at(*rank))).collect();
+        shown.iter().filter_map(|rank| order.first_observation(*rank, order.at(*rank))).collect();
     let listed: Vec<String> = shown
         .iter()
         .zip(&lines)
@@ -196,7 +202,7 @@ fn skipped(order: &KeyOrder<'_>, step: &Step<'_>) -> Example {
     let text = format!(
         "{}: a consumer read {}, skipping {}{more}{}.",
         order.name(),
-        next_to(order, step),
+        describe_step(order, step),
         listed.join(", "),
         whether_allowed(step)
     );

@@ -1,15 +1,15 @@
 //! `precommitted-read`: a transaction polled one of its own writes before it committed.
 
-use super::checker::{Checker, by_key};
+use super::checker::{Checker, per_partition};
 use crate::findings::Findings;
-use crate::order::KeyOrder;
+use crate::order::PartitionOrder;
 use crate::verdict::{Example, Validity};
 
 pub(crate) const NAME: &str = "precommitted-read";
 
-pub(super) const CHECKER: Checker = by_key("precommitted-read", &[NAME], check);
+pub(super) const CHECKER: Checker = per_partition("precommitted-read", &[NAME], check);
 
-fn check(order: &KeyOrder<'_>, findings: &mut Findings) {
+fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
     for batch in &order.log.batches {
         let op = order.batch_op(batch);
         if op.sends == 0 {

@@ -62,30 +62,30 @@ fn above(history: &History, fetched: &Fetched, later: &Fetched, findings: &mut F
     } else {
         return;
     };
-    found(history, HW_VIOLATION, &[fetched, later], &text, findings);
+    report(history, HW_VIOLATION, &[fetched, later], &text, findings);
 }
 
 /// Checks that the leader rejected fetches with a wrong leader epoch (R31) or an offset far beyond
 /// its log end. Any error is accepted, because the broker may have lost leadership.
 fn edges(history: &History, fetched: &Fetched, findings: &mut Findings) {
     let value = &fetched.value;
-    let asked = [
+    let requests = [
         (&value.edges.older_epoch, "a stale leader epoch"),
         (&value.edges.newer_epoch, "a future leader epoch"),
         (&value.edges.beyond_end, "an offset far beyond the log end offset"),
     ];
-    for (answer, what) in asked {
-        if answer.as_deref() == Some(SERVED) {
+    for (response, what) in requests {
+        if response.as_deref() == Some(SERVED) {
             let text = format!(
                 "{}, leader in epoch {}, returned no error for a Fetch with {what}",
                 value.node, value.leader_epoch
             );
-            found(history, UNCHECKED_FETCH, &[fetched], &text, findings);
+            report(history, UNCHECKED_FETCH, &[fetched], &text, findings);
         }
     }
 }
 
-fn found(
+fn report(
     history: &History,
     anomaly: &'static str,
     fetches: &[&Fetched],

@@ -3,9 +3,9 @@
 
 use history::Outcome;
 
-use super::checker::{Checker, by_key};
+use super::checker::{Checker, per_partition};
 use crate::findings::Findings;
-use crate::order::KeyOrder;
+use crate::order::PartitionOrder;
 use crate::verdict::{Example, Validity};
 
 pub(crate) const NAME: &str = "realtime-order";
@@ -20,13 +20,13 @@ struct Placed {
     completed: u32,
 }
 
-pub(super) const CHECKER: Checker = by_key("realtime-order", &[NAME], check);
+pub(super) const CHECKER: Checker = per_partition("realtime-order", &[NAME], check);
 
-fn check(order: &KeyOrder<'_>, findings: &mut Findings) {
+fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
     let mut acknowledged: Vec<Placed> = Vec::new();
     let mut all: Vec<Placed> = Vec::new();
     for (send, sent) in order.log.sends.iter().enumerate() {
-        let Some(rank) = order.landed(send) else {
+        let Some(rank) = order.written_rank(send) else {
             continue;
         };
         let op = order.history.op(sent.op);
@@ -54,7 +54,7 @@ fn check(order: &KeyOrder<'_>, findings: &mut Findings) {
     }
 }
 
-fn example(order: &KeyOrder<'_>, before: Placed, after: Placed) -> Example {
+fn example(order: &PartitionOrder<'_>, before: Placed, after: Placed) -> Example {
     let value = |placed: Placed| order.log.sends[placed.send].value;
     let text = format!(
         "{}: value {} was acknowledged at offset {} (index {}) before value {} was sent (index \
@@ -72,7 +72,7 @@ fn example(order: &KeyOrder<'_>, before: Placed, after: Placed) -> Example {
         let sent = &order.log.sends[placed.send];
         let hidden = sent.offset().is_none();
         let value = order.value_id(sent.value).filter(|_| hidden)?;
-        order.sighting(placed.rank, value)
+        order.first_observation(placed.rank, value)
     });
     Example::new(order.name(), text)
         .offsets(both.map(|placed| order.offset(placed.rank)))

@@ -18,7 +18,7 @@ use crate::findings::Findings;
 use crate::order::Orders;
 use crate::verdict::{Example, Validity};
 
-type Look = At<RecoveryValue>;
+type Summary = At<RecoveryValue>;
 
 pub(super) const CHECKER: Checker = gray_box(
     "recovery",
@@ -46,39 +46,39 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
 
 fn check_summaries(history: &History, findings: &mut Findings) {
     // A scenario's expectation must hold at the time of its step.
-    for look in history.recovery.iter().filter(|look| look.value.expected) {
+    for summary in history.recovery.iter().filter(|summary| summary.value.expected) {
         // A single condition may be required during a fault, but full recovery may not.
-        let fault = not_healed_by(history, look.index).filter(|_| look.value.step.is_none());
-        match fault.filter(|_| missing(look).next().is_some()) {
-            None => accuse(look, "in a scenario step", findings),
+        let fault = not_healed_by(history, summary.index).filter(|_| summary.value.step.is_none());
+        match fault.filter(|_| problems(summary).next().is_some()) {
+            None => report(summary, "in a scenario step", findings),
             Some(fault) => findings.unknown(
                 Class::Liveness,
                 format!(
                     "the recovery check (index {}) is inconclusive: the {} fault was not healed",
-                    look.index, fault.name
+                    summary.index, fault.name
                 ),
             ),
         }
     }
     // A later recovery does not undo a missed deadline.
-    for look in history.recovery.iter().rev().skip(1).rev() {
-        if !look.value.expected && excuse(history, look).is_none() {
-            accuse(look, "without any fault", findings);
+    for summary in history.recovery.iter().rev().skip(1).rev() {
+        if !summary.value.expected && exemption(history, summary).is_none() {
+            report(summary, "without any fault", findings);
         }
     }
-    let Some(look) = history.recovery.last().filter(|look| !look.value.expected) else {
+    let Some(summary) = history.recovery.last().filter(|summary| !summary.value.expected) else {
         return;
     };
-    let index = look.index;
-    match excuse(history, look) {
-        None => accuse(look, "without any fault", findings),
-        Some(excuse) if missing(look).next().is_some() => findings.unknown(
+    let index = summary.index;
+    match exemption(history, summary) {
+        None => report(summary, "without any fault", findings),
+        Some(exemption) if problems(summary).next().is_some() => findings.unknown(
             Class::Liveness,
-            format!("the recovery check (index {index}) is inconclusive: {excuse}"),
+            format!("the recovery check (index {index}) is inconclusive: {exemption}"),
         ),
         Some(_) => {}
     }
-    let RecoveryValue { silent, behind, ended, .. } = &look.value;
+    let RecoveryValue { silent, behind, ended, .. } = &summary.value;
     for node in silent.iter().filter(|node| !ended.contains_key(*node)) {
         let reason = format!("{node} did not respond by the recovery deadline (index {index})");
         findings.unknown(Class::Safety, reason);
@@ -91,31 +91,31 @@ fn check_summaries(history: &History, findings: &mut Findings) {
 }
 
 /// Returns the reason why the cluster was not yet required to have recovered, if any.
-fn excuse(history: &History, look: &Look) -> Option<String> {
-    if let Some(fault) = not_healed_by(history, look.index) {
+fn exemption(history: &History, summary: &Summary) -> Option<String> {
+    if let Some(fault) = not_healed_by(history, summary.index) {
         let (installed, _) = fault.installed;
         return Some(format!(
             "the {} fault injected at index {installed} was not healed",
             fault.name
         ));
     }
-    let (waited_ms, deadline_ms) = (look.value.waited_ms?, look.value.deadline_ms?);
+    let (waited_ms, deadline_ms) = (summary.value.waited_ms?, summary.value.deadline_ms?);
     (waited_ms < deadline_ms)
         .then(|| format!("the wait ended after {waited_ms} of {deadline_ms} ms"))
 }
 
 /// Reports that event `index` violates a guarantee of a recovered cluster. If the cluster had not
 /// recovered by then, the result is unknown instead.
-pub(super) fn owed(
+pub(super) fn fail_if_recovered(
     history: &History,
     index: u64,
     (anomaly, key, what): (&'static str, &str, &str),
     findings: &mut Findings,
 ) {
-    if let Some(excuse) = why_not_owed(history, index) {
+    if let Some(exemption) = unhealthy_reason(history, index) {
         findings.unknown(
             Class::Safety,
-            format!("{key}: {what} (index {index}); inconclusive because {excuse}"),
+            format!("{key}: {what} (index {index}); inconclusive because {exemption}"),
         );
         return;
     }
@@ -128,33 +128,38 @@ pub(super) fn owed(
 }
 
 /// Returns the reason why the cluster cannot be assumed healthy at event `index`, if any.
-pub(super) fn why_not_owed(history: &History, index: u64) -> Option<String> {
+pub(super) fn unhealthy_reason(history: &History, index: u64) -> Option<String> {
     if let Some(fault) = not_healed_by(history, index) {
         return Some(format!("the {} fault was not healed", fault.name));
     }
-    let look = history.recovery.iter().rfind(|look| look.index < index && !look.value.expected)?;
-    (!has_recovered(look)).then(|| "the cluster had not recovered".to_owned())
+    let summary = history
+        .recovery
+        .iter()
+        .rfind(|summary| summary.index < index && !summary.value.expected)?;
+    (!has_recovered(summary)).then(|| "the cluster had not recovered".to_owned())
 }
 
 /// Returns true if the event lists no problems and every broker responded with current metadata.
-fn has_recovered(look: &Look) -> bool {
-    missing(look).next().is_none() && look.value.silent.is_empty() && look.value.behind.is_empty()
+fn has_recovered(summary: &Summary) -> bool {
+    problems(summary).next().is_none()
+        && summary.value.silent.is_empty()
+        && summary.value.behind.is_empty()
 }
 
 /// Returns the event's problems as (anomaly, partition or node, description).
-fn missing(look: &Look) -> impl Iterator<Item = (&'static str, &str, String)> {
+fn problems(summary: &Summary) -> impl Iterator<Item = (&'static str, &str, String)> {
     let RecoveryValue { leaderless, wrong_leader, stuck_hw, stuck_replica, isr_invalid, .. } =
-        &look.value;
-    let accepted = look.value.wrongly_accepted.iter();
+        &summary.value;
+    let accepted = summary.value.wrongly_accepted.iter();
     let accepted =
         accepted.map(|key| (WRONGLY_ACCEPTED, key, "accepted an invalid request".to_owned()));
-    let wrong_lookup = look.value.wrong_lookup.iter();
+    let wrong_lookup = summary.value.wrong_lookup.iter();
     let wrong_lookup = wrong_lookup
         .map(|key| (WRONG_LOOKUP, key, "returned the wrong offset for a timestamp".to_owned()));
     let without = leaderless.iter().map(|key| (LEADERLESS, key, "had no leader".to_owned()));
     let wrong = wrong_leader.iter();
     let wrong = wrong.map(|key| (WRONG_LEADER, key, "had an unexpected leader".to_owned()));
-    let unanswered = stuck_hw
+    let stuck = stuck_hw
         .iter()
         .map(|key| (STUCK_HW, key, "did not acknowledge a write with acks=all".to_owned()));
     let members = [
@@ -165,32 +170,32 @@ fn missing(look: &Look) -> impl Iterator<Item = (&'static str, &str, String)> {
         let named = keys.iter().filter(|(_, nodes)| !nodes.is_empty());
         named.map(move |(key, nodes)| (anomaly, key, format!("{what}: {}", nodes.join(", "))))
     });
-    let ended = look.value.ended.iter().map(|(node, how)| (NODE_CRASH, node, how.clone()));
+    let ended = summary.value.ended.iter().map(|(node, how)| (NODE_CRASH, node, how.clone()));
     without
         .chain(ended)
         .chain(wrong)
         .chain(accepted)
         .chain(wrong_lookup)
-        .chain(unanswered)
+        .chain(stuck)
         .chain(members)
         .map(|(anomaly, key, text)| (anomaly, &**key, text))
 }
 
-fn accuse(look: &Look, when: &str, findings: &mut Findings) {
-    let RecoveryValue { waited_ms, step, found, .. } = &look.value;
+fn report(summary: &Summary, when: &str, findings: &mut Findings) {
+    let RecoveryValue { waited_ms, step, found, .. } = &summary.value;
     let waited = waited_ms.map_or_else(String::new, |ms| format!(" after {ms} ms"));
     let failed_step = step.as_ref().map(|step| {
         let found = found.as_deref().unwrap_or("the condition was false");
         format!("`{step}` did not hold{waited}: {found}")
     });
-    for (anomaly, key, what) in missing(look) {
+    for (anomaly, key, what) in problems(summary) {
         let class = waits::class_of_timeout(anomaly, Class::Liveness);
         findings.add_as(class, anomaly, Validity::False, || {
             let otherwise = || format!("{what}{waited} {when}");
             let what = failed_step.clone().unwrap_or_else(otherwise);
-            let text = format!("{key}: {what} (index {}).", look.index);
+            let text = format!("{key}: {what} (index {}).", summary.index);
             let mut example = Example::new(key, text);
-            example.ops.push(look.index);
+            example.ops.push(summary.index);
             example
         });
     }

@@ -26,7 +26,7 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     let mut by_partition: BTreeMap<(NameId, NameId), Vec<&Probe>> = BTreeMap::new();
     for probe in &history.probes {
         bounds(history, probe, findings);
-        waiting_members(history, probe, findings);
+        elr_overlap(history, probe, findings);
         by_partition.entry((probe.key, probe.topic_id)).or_default().push(probe);
     }
     let log_ends = LogEnds::by_topic(history);
@@ -48,7 +48,7 @@ fn bounds(history: &History, probe: &Probe, findings: &mut Findings) {
     if start <= high_watermark && high_watermark <= end {
         return;
     }
-    found(history, REPLICA_BOUNDS, &[probe], findings, |node| {
+    report(history, REPLICA_BOUNDS, &[probe], findings, |node| {
         format!(
             "{node} has high watermark {high_watermark} outside its log (start offset {start}, \
              end offset {end})"
@@ -57,12 +57,12 @@ fn bounds(history: &History, probe: &Probe, findings: &mut Findings) {
 }
 
 /// Checks that the ISR and the ELR of one probe are disjoint (R30).
-fn waiting_members(history: &History, probe: &Probe, findings: &mut Findings) {
+fn elr_overlap(history: &History, probe: &Probe, findings: &mut Findings) {
     let ReplicaState { isr, elr: Some(elr), .. } = &probe.state else { return };
     if !elr.iter().any(|id| isr.contains(id)) {
         return;
     }
-    found(history, ISR_INVALID, &[probe], findings, |node| {
+    report(history, ISR_INVALID, &[probe], findings, |node| {
         format!("{node} reports ISR {isr:?} and ELR {elr:?}, which must be disjoint")
     });
 }
@@ -76,7 +76,7 @@ fn regressions(history: &History, probes: &[&Probe], findings: &mut Findings) {
             && probe.state.high_watermark < known.state.high_watermark
         {
             let (before, after) = (known.state.high_watermark, probe.state.high_watermark);
-            found(history, HW_REGRESSION, &[known, probe], findings, |node| {
+            report(history, HW_REGRESSION, &[known, probe], findings, |node| {
                 format!(
                     "the high watermark of {node}, leader in epoch {}, decreased from {before} to \
                      {after}",
@@ -122,7 +122,7 @@ fn lagging_members(history: &History, probes: &[&Probe], findings: &mut Findings
             continue;
         }
         let (high_watermark, end) = (before.state.high_watermark, member.state.log_end);
-        found(history, ISR_INVALID, &[before, member, after], findings, |leader| {
+        report(history, ISR_INVALID, &[before, member, after], findings, |leader| {
             format!(
                 "leader {leader} had {} in its ISR from {:.1} s to {:.1} s with high watermark \
                  {high_watermark}, but that replica's log end offset was {end}",
@@ -159,7 +159,7 @@ fn returned_members(
             {
                 continue;
             }
-            found(history, ISR_INVALID, &[before, after, member], findings, |leader| {
+            report(history, ISR_INVALID, &[before, after, member], findings, |leader| {
                 format!(
                     "leader {leader} had {} in its ISR from {:.1} s to {:.1} s with high \
                      watermark {high_watermark}, but at {:.1} s that replica's log end offset was \
@@ -185,7 +185,7 @@ fn disagreements(history: &History, probes: &[&Probe], findings: &mut Findings) 
         if sorted(&known.state.isr) == sorted(&probe.state.isr) || !reported.insert(epoch) {
             continue;
         }
-        found(history, ISR_INVALID, &[known, probe], findings, |node| {
+        report(history, ISR_INVALID, &[known, probe], findings, |node| {
             format!(
                 "in partition epoch {epoch}, the ISR is {:?} on {node} but {:?} on {}",
                 known.state.isr,
@@ -205,7 +205,7 @@ fn sorted(isr: &[i32]) -> BTreeSet<i32> {
 }
 
 /// Adds a finding. `text` receives the node name of the first probe.
-fn found(
+fn report(
     history: &History,
     anomaly: &'static str,
     probes: &[&Probe],

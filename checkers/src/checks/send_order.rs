@@ -6,26 +6,26 @@
 use history::Sent;
 use rustc_hash::FxHashMap;
 
-use super::checker::{Checker, by_key};
+use super::checker::{Checker, per_partition};
 use crate::findings::Findings;
-use crate::order::KeyOrder;
+use crate::order::PartitionOrder;
 use crate::verdict::{Example, Validity};
 
 pub(crate) const INT_SKIP: &str = "int-send-skip";
 pub(crate) const INT_BACK: &str = "int-nonmonotonic-send";
 pub(crate) const BACK: &str = "nonmonotonic-send";
 
-pub(super) const CHECKER: Checker = by_key("send-order", &[INT_SKIP, INT_BACK, BACK], check);
+pub(super) const CHECKER: Checker = per_partition("send-order", &[INT_SKIP, INT_BACK, BACK], check);
 
-fn check(order: &KeyOrder<'_>, findings: &mut Findings) {
+fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
     let sends = &order.log.sends;
     let mut last: FxHashMap<u32, (usize, u32)> = FxHashMap::default();
-    for (place, sent) in sends.iter().enumerate() {
-        let Some(rank) = order.landed(place) else {
+    for (position, sent) in sends.iter().enumerate() {
+        let Some(rank) = order.written_rank(position) else {
             continue;
         };
         let process = order.history.op(sent.op).process;
-        let Some((before, from)) = last.insert(process, (place, rank)) else {
+        let Some((before, from)) = last.insert(process, (position, rank)) else {
             continue;
         };
         let before = &sends[before];
@@ -43,7 +43,7 @@ fn check(order: &KeyOrder<'_>, findings: &mut Findings) {
     }
 }
 
-fn example(order: &KeyOrder<'_>, step: [(&Sent, u32); 2]) -> Example {
+fn example(order: &PartitionOrder<'_>, step: [(&Sent, u32); 2]) -> Example {
     let [first, second] = step.map(|(sent, rank)| {
         let op = order.history.op(sent.op);
         let offset = order.offset(rank);
@@ -63,7 +63,7 @@ fn example(order: &KeyOrder<'_>, step: [(&Sent, u32); 2]) -> Example {
         let op = order.history.op(sent.op);
         let value = order.value_id(sent.value);
         // If the send has no offset, cite the poll that revealed it.
-        let seen = value.and_then(|value| order.sighting(*rank, value));
+        let seen = value.and_then(|value| order.first_observation(*rank, value));
         [Some(op.invoked), Some(op.completed), seen.filter(|_| sent.offset().is_none())]
     });
     Example::new(order.name(), text)

@@ -1,7 +1,7 @@
 //! Checks lookups on idle partitions of the log workload. After a full read, a lookup by offset or
 //! timestamp must return the first matching record of that read.
 //!
-//! A mismatch is `wrong-lookup`, or `lookup-at-deleted` if a deleted record explains it.
+//! A mismatch is `violations-lookup`, or `lookup-at-deleted` if a deleted record explains it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use history::observation::Check;
 use history::{At, ExtraRecord, ExtraValue, History, ReadFrom};
 
 use super::checker::{Checker, overall};
-use super::extra_topics::{WRONG_LOOKUP, told};
+use super::extra_topics::{WRONG_LOOKUP, describe};
 use crate::class::Class;
 use crate::findings::Findings;
 use crate::order::Orders;
@@ -22,41 +22,44 @@ pub(super) const CHECKER: Checker =
     overall("settled-lookups", &[WRONG_LOOKUP, LOOKUP_AT_DELETED], check);
 
 /// The result of a full read of a partition.
-struct Whole<'a> {
+struct FullRead<'a> {
     index: u64,
     /// The records that neither compaction nor `DeleteRecords` may remove, in offset order.
     kept: Vec<&'a ExtraRecord>,
 }
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
-    let mut wholes: BTreeMap<&str, Whole<'_>> = BTreeMap::new();
+    let mut full_reads: BTreeMap<&str, FullRead<'_>> = BTreeMap::new();
     // The highest DeleteRecords offset of each partition. The deletion may be applied late.
-    let mut cuts: BTreeMap<&str, i64> = BTreeMap::new();
+    let mut deletions: BTreeMap<&str, i64> = BTreeMap::new();
     let mut expiring: BTreeSet<&str> = BTreeSet::new();
     let mut written: BTreeMap<&str, Vec<&ExtraRecord>> = BTreeMap::new();
     for At { index, value, .. } in &history.extra {
         let partition = value.partition();
         match value {
             ExtraValue::Wrote { records, expires_ns, .. } => {
-                wholes.remove(partition);
+                full_reads.remove(partition);
                 written.entry(partition).or_default().extend(records);
                 if expires_ns.is_some() {
                     expiring.insert(partition);
                 }
             }
             ExtraValue::Deleted { before, .. } => {
-                wholes.remove(partition);
-                let cut = cuts.entry(partition).or_default();
-                *cut = (*cut).max(*before);
+                full_reads.remove(partition);
+                let deleted_below = deletions.entry(partition).or_default();
+                *deleted_below = (*deleted_below).max(*before);
             }
             ExtraValue::Read { .. } if expiring.contains(partition) => {}
             ExtraValue::Read { from: ReadFrom::Beginning, records, .. } => {
-                let cut = cuts.get(partition).copied().unwrap_or(0);
-                wholes.insert(partition, Whole { index: *index, kept: kept(records, cut) });
+                let deleted_below = deletions.get(partition).copied().unwrap_or(0);
+                full_reads.insert(
+                    partition,
+                    FullRead { index: *index, kept: kept(records, deleted_below) },
+                );
             }
             ExtraValue::Read { from, records, high_watermark, .. } => {
-                let Some(whole) = wholes.get(partition) else { continue };
-                let Some(passed) = passed_over(whole, *from, records.first()) else {
+                let Some(full_read) = full_reads.get(partition) else { continue };
+                let Some(passed) = skipped_record(full_read, *from, records.first()) else {
                     findings.passed(Check::Lookup.id(), Class::Conformance);
                     continue;
                 };
@@ -64,10 +67,10 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
                 if records.is_empty() && *high_watermark <= passed.offset {
                     continue;
                 }
-                let cut = cuts.get(partition).copied().unwrap_or(0);
+                let deleted_below = deletions.get(partition).copied().unwrap_or(0);
                 let is_deleted_as_late = |time_ms: i64| {
                     let mut written = written.get(partition).into_iter().flatten();
-                    written.any(|record| record.offset < cut && record.time_ms >= time_ms)
+                    written.any(|record| record.offset < deleted_below && record.time_ms >= time_ms)
                 };
                 let anomaly = match from {
                     ReadFrom::Time(time_ms)
@@ -78,7 +81,7 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
                     _ => WRONG_LOOKUP,
                 };
                 findings.failed(Check::Lookup.id(), Class::Conformance, anomaly, || {
-                    let found = records.first().map_or_else(|| "no record".to_owned(), told);
+                    let found = records.first().map_or_else(|| "no record".to_owned(), describe);
                     let from = match from {
                         ReadFrom::Time(time_ms) => format!("timestamp {time_ms}"),
                         ReadFrom::Offset(offset) => format!("offset {offset}"),
@@ -87,11 +90,11 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
                     let text = format!(
                         "{partition}: a read from {from} returned {found} (index {index}) instead \
                          of {}, which a full read had returned (index {}).",
-                        told(passed),
-                        whole.index
+                        describe(passed),
+                        full_read.index
                     );
                     let mut example = Example::new(partition, text);
-                    example.ops = vec![whole.index, *index];
+                    example.ops = vec![full_read.index, *index];
                     example
                 });
             }
@@ -101,21 +104,23 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     }
 }
 
-/// Returns the records at or after `cut` that survive compaction: unkeyed records, and the latest
+/// Returns the records at or after `deleted_below` that survive compaction: unkeyed records, and the latest
 /// record of each key unless it is a tombstone.
-fn kept(records: &[ExtraRecord], cut: i64) -> Vec<&ExtraRecord> {
+fn kept(records: &[ExtraRecord], deleted_below: i64) -> Vec<&ExtraRecord> {
     let last: BTreeMap<i64, i64> =
         records.iter().filter_map(|record| Some((record.key?, record.offset))).collect();
     let is_kept = |record: &&ExtraRecord| {
         let is_last = record.key.is_none_or(|key| last.get(&key) == Some(&record.offset));
-        record.offset >= cut && is_last && (record.key.is_none() || record.value.is_some())
+        record.offset >= deleted_below
+            && is_last
+            && (record.key.is_none() || record.value.is_some())
     };
     records.iter().filter(is_kept).collect()
 }
 
 /// Returns the record that the lookup should have found, if it returned a later record or none.
-fn passed_over<'a>(
-    whole: &Whole<'a>,
+fn skipped_record<'a>(
+    full_read: &FullRead<'a>,
     from: ReadFrom,
     found: Option<&ExtraRecord>,
 ) -> Option<&'a ExtraRecord> {
@@ -124,6 +129,6 @@ fn passed_over<'a>(
         ReadFrom::Time(time_ms) => record.time_ms >= time_ms,
         ReadFrom::Beginning => true,
     };
-    let owed = *whole.kept.iter().find(fits)?;
-    found.is_none_or(|found| found.offset > owed.offset).then_some(owed)
+    let required = *full_read.kept.iter().find(fits)?;
+    found.is_none_or(|found| found.offset > required.offset).then_some(required)
 }

@@ -22,42 +22,42 @@ const SETTLE_NS: u64 = 3_000_000_000;
 /// Time excluded at the start, while clients connect and fetch metadata.
 const WARM_UP_NS: u64 = 1_000_000_000;
 /// The minimum number of samples for a quantile.
-const LEAST: usize = 50;
+const MIN_SAMPLES: usize = 50;
 /// The slowdown factor, relative to the median before the first fault, that is reported even
 /// without an SLO.
-const TIMES: u64 = 10;
+const SLOWDOWN_FACTOR: u64 = 10;
 /// Medians below this are never reported as a slowdown, because a busy host can cause them.
-const LEAST_MEDIAN_NS: u64 = 500_000_000;
+const MIN_MEDIAN_NS: u64 = 500_000_000;
 
 /// One measured duration.
 #[derive(Clone, Copy)]
 struct Sample {
-    took_ns: u64,
-    begun_ns: u64,
+    duration_ns: u64,
+    start_ns: u64,
     /// Index of the event that ended it.
     index: u64,
 }
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
-    let calm = without_busy(calm(history), history);
+    let fault_free = without_busy(fault_free(history), history);
     for slo in &history.slos {
-        hold(slo, history, &calm, findings);
+        check_slo(slo, history, &fault_free, findings);
     }
-    against_the_beginning(history, &calm, findings);
+    compare_with_baseline(history, &fault_free, findings);
 }
 
 /// Returns the fault-free intervals as (start, end), excluding warm-up and settling time.
-fn calm(history: &History) -> Vec<(u64, u64)> {
+fn fault_free(history: &History) -> Vec<(u64, u64)> {
     let sends = operations(history, "send");
     let Some(first_ns) = sends.clone().map(|op| op.completed_ns).min() else { return Vec::new() };
     let last_ns = sends.map(|op| op.completed_ns).max().unwrap_or(0);
-    let mut calm = Vec::new();
+    let mut fault_free = Vec::new();
     let mut since_ns = first_ns + WARM_UP_NS;
     let mut open = BTreeSet::new();
     for note in history.nemesis.iter().filter(|note| note.function != "step") {
         let id = note.value["id"].as_u64();
         if open.is_empty() && since_ns < note.time_ns {
-            calm.push((since_ns, note.time_ns));
+            fault_free.push((since_ns, note.time_ns));
         }
         // Treat an event without a fault id as an instantaneous fault.
         let ends = matches!(note.value["outcome"].as_str(), Some("healed" | "skipped"));
@@ -71,13 +71,13 @@ fn calm(history: &History) -> Vec<(u64, u64)> {
         since_ns = note.time_ns + SETTLE_NS;
     }
     if open.is_empty() && since_ns < last_ns {
-        calm.push((since_ns, last_ns));
+        fault_free.push((since_ns, last_ns));
     }
-    calm
+    fault_free
 }
 
 /// Removes the intervals of CPU contention or starvation, and the time to drain their backlog.
-fn without_busy(calm: Vec<(u64, u64)>, history: &History) -> Vec<(u64, u64)> {
+fn without_busy(fault_free: Vec<(u64, u64)>, history: &History) -> Vec<(u64, u64)> {
     let contended = history.busy.iter().map(|one| (one.value.since_ns, one.time_ns + WARM_UP_NS));
     let starved = history.starved.iter().map(|one| {
         let drain_ns = if starvation::is_stall(one) { SETTLE_NS } else { WARM_UP_NS };
@@ -87,7 +87,7 @@ fn without_busy(calm: Vec<(u64, u64)>, history: &History) -> Vec<(u64, u64)> {
     busy.sort_unstable();
     let mut busy = busy.into_iter().peekable();
     let mut left = Vec::new();
-    for (mut from, to) in calm {
+    for (mut from, to) in fault_free {
         while busy.next_if(|(_, until)| *until <= from).is_some() {}
         while let Some((since, until)) = busy.peek().copied().filter(|(since, _)| *since < to) {
             if from < since {
@@ -118,15 +118,15 @@ fn operations<'a>(
 
 fn latencies(history: &History, function: &str) -> Vec<Sample> {
     let taken = operations(history, function).map(|op| Sample {
-        took_ns: op.completed_ns.saturating_sub(op.wanted_ns),
-        begun_ns: op.wanted_ns,
+        duration_ns: op.completed_ns.saturating_sub(op.wanted_ns),
+        start_ns: op.wanted_ns,
         index: op.completed.into(),
     });
     taken.collect()
 }
 
 fn commits(history: &History) -> Vec<Sample> {
-    let asked: BTreeMap<u64, u64> = history
+    let sent: BTreeMap<u64, u64> = history
         .commits
         .iter()
         .filter(|commit| commit.value.phase == CommitPhase::Asked)
@@ -134,8 +134,8 @@ fn commits(history: &History) -> Vec<Sample> {
         .collect();
     let ended = history.commits.iter().filter(|one| one.value.phase == CommitPhase::Acknowledged);
     let taken = ended.filter_map(|end| {
-        let begun_ns = *asked.get(&end.value.id)?;
-        Some(Sample { took_ns: end.time_ns - begun_ns, begun_ns, index: end.index })
+        let start_ns = *sent.get(&end.value.id)?;
+        Some(Sample { duration_ns: end.time_ns - start_ns, start_ns, index: end.index })
     });
     taken.collect()
 }
@@ -147,22 +147,22 @@ fn gaps(history: &History) -> Vec<Sample> {
     sends.sort_by_key(|op| op.completed_ns);
     let mut last_ns = 0;
     let gaps = sends.into_iter().map(|op| {
-        let begun_ns = last_ns.max(op.wanted_ns);
+        let start_ns = last_ns.max(op.wanted_ns);
         last_ns = op.completed_ns;
-        Sample { took_ns: op.completed_ns - begun_ns, begun_ns, index: op.completed.into() }
+        Sample { duration_ns: op.completed_ns - start_ns, start_ns, index: op.completed.into() }
     });
     gaps.collect()
 }
 
-/// Returns the samples that lie entirely within a `calm` interval, sorted by duration.
-fn within(samples: Vec<Sample>, calm: &[(u64, u64)]) -> Vec<Sample> {
-    let is_calm = |sample: &Sample| {
-        let place = calm.partition_point(|(from, _)| *from <= sample.begun_ns);
-        let window = place.checked_sub(1).and_then(|place| calm.get(place));
-        window.is_some_and(|(_, to)| sample.begun_ns + sample.took_ns <= *to)
+/// Returns the samples that lie entirely within a `fault_free` interval, sorted by duration.
+fn within(samples: Vec<Sample>, fault_free: &[(u64, u64)]) -> Vec<Sample> {
+    let is_fault_free = |sample: &Sample| {
+        let position = fault_free.partition_point(|(from, _)| *from <= sample.start_ns);
+        let window = position.checked_sub(1).and_then(|position| fault_free.get(position));
+        window.is_some_and(|(_, to)| sample.start_ns + sample.duration_ns <= *to)
     };
-    let mut samples: Vec<Sample> = samples.into_iter().filter(is_calm).collect();
-    samples.sort_by_key(|sample| sample.took_ns);
+    let mut samples: Vec<Sample> = samples.into_iter().filter(is_fault_free).collect();
+    samples.sort_by_key(|sample| sample.duration_ns);
     samples
 }
 
@@ -177,15 +177,20 @@ fn at(samples: &[Sample], quantile: f64) -> Option<&Sample> {
 }
 
 /// Checks one SLO.
-fn hold(slo: &SloLimit, history: &History, calm: &[(u64, u64)], findings: &mut Findings) {
-    let (samples, least) = match slo.of {
-        Measured::Send => (within(latencies(history, "send"), calm), LEAST),
-        Measured::Poll => (within(latencies(history, "poll"), calm), LEAST),
-        Measured::Commit => (within(commits(history), calm), 1),
-        Measured::Gap => (within(gaps(history), calm), LEAST),
+fn check_slo(
+    slo: &SloLimit,
+    history: &History,
+    fault_free: &[(u64, u64)],
+    findings: &mut Findings,
+) {
+    let (samples, min_samples) = match slo.of {
+        Measured::Send => (within(latencies(history, "send"), fault_free), MIN_SAMPLES),
+        Measured::Poll => (within(latencies(history, "poll"), fault_free), MIN_SAMPLES),
+        Measured::Commit => (within(commits(history), fault_free), 1),
+        Measured::Gap => (within(gaps(history), fault_free), MIN_SAMPLES),
         Measured::Recovery => (recoveries(history), 1),
     };
-    if samples.len() < least {
+    if samples.len() < min_samples {
         findings.unknown(
             Class::Performance,
             format!(
@@ -198,11 +203,11 @@ fn hold(slo: &SloLimit, history: &History, calm: &[(u64, u64)], findings: &mut F
     }
     let Some(found) = at(&samples, slo.quantile) else { return };
     let limit_ns = slo.limit_ms.saturating_mul(1_000_000);
-    if found.took_ns < limit_ns {
+    if found.duration_ns < limit_ns {
         return;
     }
-    let window = found.begun_ns..found.begun_ns.saturating_add(found.took_ns);
-    if found.took_ns.saturating_sub(starvation::lost_ns(history, &window)) < limit_ns {
+    let window = found.start_ns..found.start_ns.saturating_add(found.duration_ns);
+    if found.duration_ns.saturating_sub(starvation::lost_ns(history, &window)) < limit_ns {
         let reason = format!("`{}` was exceeded while the run was starved of CPU", slo.text);
         return findings.unknown(Class::Performance, reason);
     }
@@ -210,8 +215,8 @@ fn hold(slo: &SloLimit, history: &History, calm: &[(u64, u64)], findings: &mut F
         let text = format!(
             "SLO `{}` was violated: measured {} ms, for example at {:.1} s (index {}).",
             slo.text,
-            found.took_ns / 1_000_000,
-            found.begun_ns as f64 / 1e9,
+            found.duration_ns / 1_000_000,
+            found.start_ns as f64 / 1e9,
             found.index
         );
         let mut example = Example::new("", text);
@@ -225,33 +230,36 @@ fn recoveries(history: &History) -> Vec<Sample> {
     let looks = history.recovery.iter().filter(|look| look.value.step.is_none());
     let mut samples: Vec<Sample> = looks
         .filter_map(|look| {
-            let took_ns = look.value.waited_ms?.saturating_mul(1_000_000);
-            let begun_ns = look.time_ns.saturating_sub(took_ns);
-            Some(Sample { took_ns, begun_ns, index: look.index })
+            let duration_ns = look.value.waited_ms?.saturating_mul(1_000_000);
+            let start_ns = look.time_ns.saturating_sub(duration_ns);
+            Some(Sample { duration_ns, start_ns, index: look.index })
         })
         .collect();
-    samples.sort_by_key(|sample| sample.took_ns);
+    samples.sort_by_key(|sample| sample.duration_ns);
     samples
 }
 
 /// Compares the median send latency of each later fault-free interval with the baseline before the
 /// first fault.
-fn against_the_beginning(history: &History, calm: &[(u64, u64)], findings: &mut Findings) {
+fn compare_with_baseline(history: &History, fault_free: &[(u64, u64)], findings: &mut Findings) {
     let first_fault_ns = history.nemesis.iter().find(|note| note.function != "step");
     let Some(first_fault_ns) = first_fault_ns.map(|note| note.time_ns) else { return };
     // Sort by start time, so that binary search finds each window's samples.
     let mut sends = latencies(history, "send");
-    sends.sort_by_key(|sample| sample.begun_ns);
+    sends.sort_by_key(|sample| sample.start_ns);
     let median = |window: &(u64, u64)| {
-        let place = |time_ns| sends.partition_point(|sample| sample.begun_ns < time_ns);
-        let begun = sends.get(place(window.0)..place(window.1)).unwrap_or_default();
+        let position = |time_ns| sends.partition_point(|sample| sample.start_ns < time_ns);
+        let begun = sends.get(position(window.0)..position(window.1)).unwrap_or_default();
         let samples = within(begun.to_vec(), slice::from_ref(window));
-        (samples.len() >= LEAST).then(|| at(&samples, 0.5).copied()).flatten()
+        (samples.len() >= MIN_SAMPLES).then(|| at(&samples, 0.5).copied()).flatten()
     };
-    let (before, after): (Vec<_>, Vec<_>) = calm.iter().partition(|(_, to)| *to <= first_fault_ns);
-    let Some(usual) = before.first().copied().and_then(median) else { return };
+    let (before, after): (Vec<_>, Vec<_>) =
+        fault_free.iter().partition(|(_, to)| *to <= first_fault_ns);
+    let Some(baseline) = before.first().copied().and_then(median) else { return };
     for (window, found) in after.iter().filter_map(|window| Some((window, median(window)?))) {
-        if found.took_ns < LEAST_MEDIAN_NS || found.took_ns < TIMES * usual.took_ns {
+        if found.duration_ns < MIN_MEDIAN_NS
+            || found.duration_ns < SLOWDOWN_FACTOR * baseline.duration_ns
+        {
             continue;
         }
         findings.add(SLUGGISH, Validity::False, || {
@@ -260,13 +268,13 @@ fn against_the_beginning(history: &History, calm: &[(u64, u64)], findings: &mut 
                  (index {}), compared with {} ms before the first fault (index {}).",
                 window.0 as f64 / 1e9,
                 window.1 as f64 / 1e9,
-                found.took_ns / 1_000_000,
+                found.duration_ns / 1_000_000,
                 found.index,
-                usual.took_ns / 1_000_000,
-                usual.index
+                baseline.duration_ns / 1_000_000,
+                baseline.index
             );
             let mut example = Example::new("", text);
-            example.ops = vec![usual.index, found.index];
+            example.ops = vec![baseline.index, found.index];
             example
         });
     }
@@ -321,13 +329,13 @@ mod tests {
         lines.push(fault(43 * S, 3, "installed"));
         lines.push(fault(50 * S, 3, "healed"));
         send(&mut lines, 60 * S, 61 * S);
-        assert_eq!(calm(&history(&lines)), [(S, 10 * S), (53 * S, 61 * S)]);
+        assert_eq!(fault_free(&history(&lines)), [(S, 10 * S), (53 * S, 61 * S)]);
         lines.push(fault(70 * S, 4, "installed"));
         send(&mut lines, 80 * S, 81 * S);
-        assert_eq!(calm(&history(&lines)), [(S, 10 * S), (53 * S, 70 * S)]);
+        assert_eq!(fault_free(&history(&lines)), [(S, 10 * S), (53 * S, 70 * S)]);
         let mut lines = vec![fault(10 * S, 1, "installed"), fault(20 * S, 1, "healed")];
         send(&mut lines, 23 * S, 23 * S);
-        assert_eq!(calm(&history(&lines)), []);
+        assert_eq!(fault_free(&history(&lines)), []);
     }
 
     #[test]
@@ -377,18 +385,18 @@ mod tests {
         send(&mut lines, 100, 130);
         send(&mut lines, 200, 260);
         let history = history(&lines);
-        let told = |samples: Vec<Sample>| -> Vec<(u64, u64, u64)> {
-            samples.iter().map(|one| (one.begun_ns, one.took_ns, one.index)).collect()
+        let fields = |samples: Vec<Sample>| -> Vec<(u64, u64, u64)> {
+            samples.iter().map(|one| (one.start_ns, one.duration_ns, one.index)).collect()
         };
-        assert_eq!(told(commits(&history)), [(10, 30, 2)]);
-        assert_eq!(told(gaps(&history)), [(100, 30, 5), (200, 60, 7)]);
+        assert_eq!(fields(commits(&history)), [(10, 30, 2)]);
+        assert_eq!(fields(gaps(&history)), [(100, 30, 5), (200, 60, 7)]);
         // A sample that ends after the interval is excluded.
-        assert_eq!(told(within(gaps(&history), &[(90, 230)])), [(100, 30, 5)]);
+        assert_eq!(fields(within(gaps(&history), &[(90, 230)])), [(100, 30, 5)]);
     }
 
     #[test]
     fn slowdown_needs_tenfold_median_of_at_least_500_ms() {
-        let judged = |usual_ms: u64, later_ms: u64| {
+        let validity = |usual_ms: u64, later_ms: u64| {
             let mut lines = Vec::new();
             for number in 0..60 {
                 let begun = number * S / 5;
@@ -402,13 +410,13 @@ mod tests {
             }
             let history = history(&lines);
             let mut findings = Findings::default();
-            against_the_beginning(&history, &calm(&history), &mut findings);
+            compare_with_baseline(&history, &fault_free(&history), &mut findings);
             findings.valid()
         };
-        assert_eq!(judged(100, 900), Validity::True);
-        assert_eq!(judged(100, 1_000), Validity::False);
+        assert_eq!(validity(100, 900), Validity::True);
+        assert_eq!(validity(100, 1_000), Validity::False);
         // The median must also reach 500 ms.
-        assert_eq!(judged(10, 499), Validity::True);
-        assert_eq!(judged(10, 500), Validity::False);
+        assert_eq!(validity(10, 499), Validity::True);
+        assert_eq!(validity(10, 500), Validity::False);
     }
 }

@@ -7,7 +7,7 @@
 use history::{At, History, MemberValue};
 
 use super::checker::{Checker, overall};
-use super::recovery::owed;
+use super::recovery::fail_if_recovered;
 use crate::findings::Findings;
 use crate::order::Orders;
 
@@ -27,6 +27,6 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
             "{waited_ms} ms after joining, the group's only member was not assigned {}",
             lacks.join(", ")
         );
-        owed(history, *index, (STUCK_GROUP, group, &what), findings);
+        fail_if_recovered(history, *index, (STUCK_GROUP, group, &what), findings);
     }
 }

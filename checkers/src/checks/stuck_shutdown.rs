@@ -34,7 +34,7 @@ impl Lines {
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     let faults = faults(history);
-    for done in history.nemesis.iter().filter(|note| tells_of_shutdowns(note)) {
+    for done in history.nemesis.iter().filter(|note| reports_shutdowns(note)) {
         let Some(id) = id(done) else { continue };
         let hung = done.value["evidence"].as_object().into_iter().flatten();
         for (node, evidence) in hung {
@@ -44,7 +44,7 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
             let Some(hung_ms) = evidence["hung_ms"].as_u64() else { continue };
             let begun =
                 faults.iter().find(|fault| fault.id == id).map_or(done.index, |fault| fault.begun);
-            if others_held(&faults, id, begun, done.index) {
+            if other_fault_overlaps(&faults, id, begun, done.index) {
                 findings.skipped(CHECK, Class::Liveness, "another fault was active".to_owned());
                 continue;
             }
@@ -78,7 +78,7 @@ pub(super) fn restart_was_disturbed(history: &History, start_ns: u64, end: u64) 
     active.count() > 1
 }
 
-fn tells_of_shutdowns(note: &Note) -> bool {
+fn reports_shutdowns(note: &Note) -> bool {
     (note.has_effect(Effect::RollingRestart) || note.heals_effect(Effect::RollingRestart))
         && note.value["phase"] == "done"
 }
@@ -112,7 +112,7 @@ fn faults(history: &History) -> Vec<Lines> {
 
 /// Returns true if a fault other than `restart` overlaps the events from `begun` to `end`. A fault
 /// counts from its request, even if its injection was never confirmed.
-fn others_held(faults: &[Lines], restart: u64, begun: u64, end: u64) -> bool {
+fn other_fault_overlaps(faults: &[Lines], restart: u64, begun: u64, end: u64) -> bool {
     let others = faults.iter().filter(|fault| fault.id != restart);
     let mut earlier = others.take_while(|fault| fault.begun < end);
     earlier.any(|fault| fault.may_hold_after(begun))

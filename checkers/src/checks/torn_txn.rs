@@ -10,19 +10,19 @@ use history::{History, NEVER, OpId, Outcome};
 
 use super::checker::{Checker, overall};
 use crate::findings::Findings;
-use crate::order::{KeyOrder, Orders, ValueId};
+use crate::order::{Orders, PartitionOrder, ValueId};
 use crate::passes::{Pass, Start};
 use crate::verdict::{Example, Validity};
 
 pub(crate) const NAME: &str = "torn-txn";
 
-type Write<'a, 'h> = (&'a KeyOrder<'h>, ValueId);
+type Write<'a, 'h> = (&'a PartitionOrder<'h>, ValueId);
 
 pub(super) const CHECKER: Checker = overall("torn-txn", &[NAME], check);
 
 fn check(orders: &Orders<'_>, _: &History, findings: &mut Findings) {
     let mut writes: BTreeMap<OpId, Vec<Write<'_, '_>>> = BTreeMap::new();
-    for order in &orders.keys {
+    for order in &orders.partitions {
         // No full read covers the transactions that ended after this index.
         let last = order.passes().iter().filter_map(|pass| read_whole(order, pass)).max();
         for sent in &order.log.sends {
@@ -47,7 +47,7 @@ fn check(orders: &Orders<'_>, _: &History, findings: &mut Findings) {
 }
 
 /// Returns a pass from the beginning that started after `op` completed and reached a later send.
-fn complete_pass<'a>(order: &'a KeyOrder<'_>, op: OpId) -> Option<&'a Pass> {
+fn complete_pass<'a>(order: &'a PartitionOrder<'_>, op: OpId) -> Option<&'a Pass> {
     let op = order.history.op(op);
     if op.completed == NEVER || op.outcome == Outcome::Fail {
         return None;
@@ -57,17 +57,17 @@ fn complete_pass<'a>(order: &'a KeyOrder<'_>, op: OpId) -> Option<&'a Pass> {
 
 /// For a pass from the beginning, returns an event index such that the pass must contain every
 /// write completed before it.
-fn read_whole(order: &KeyOrder<'_>, pass: &Pass) -> Option<u32> {
+fn read_whole(order: &PartitionOrder<'_>, pass: &Pass) -> Option<u32> {
     match pass.start {
         Start::Beginning(assign) => Some(order.history.op(assign).invoked.min(pass.newest)),
-        Start::Unsaid | Start::Somewhere => None,
+        Start::Unspecified | Start::Unknown => None,
     }
 }
 
 fn example(
     op: OpId,
     (seen, there): Write<'_, '_>,
-    (order, value, pass): (&KeyOrder<'_>, ValueId, &Pass),
+    (order, value, pass): (&PartitionOrder<'_>, ValueId, &Pass),
 ) -> Example {
     let op = order.history.op(op);
     let sighted = seen.reader(there).map_or(0, |batch| seen.batch_op(batch).completed);

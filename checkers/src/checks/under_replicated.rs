@@ -11,7 +11,7 @@ use super::checker::{Checker, gray_box};
 use crate::findings::Findings;
 use crate::log_ends::{LogEnd, LogEnds};
 use crate::min_isr::MinIsr;
-use crate::order::{KeyOrder, Orders};
+use crate::order::{Orders, PartitionOrder};
 use crate::topic_ids::TopicIds;
 use crate::verdict::{Example, Validity};
 
@@ -38,24 +38,24 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
         exempt.entry(key).or_default().push((*first, *last));
     }
     for of_key in exempt.values_mut() {
-        settle(of_key);
+        prepare_ranges(of_key);
     }
-    for order in &orders.keys {
+    for order in &orders.partitions {
         let Some(key) = history.probed.find(order.name()) else { continue };
         // Skip recreated topics, because a send does not record the topic id.
-        let topic = topic_ids.newest(key).filter(|_| topic_ids.is_one(key));
+        let topic = topic_ids.newest(key).filter(|_| topic_ids.has_single_id(key));
         let log_ends = topic.and_then(|topic| log_ends.get(&(key, topic)));
         let min_isr =
             MinIsr::new(history, order.name(), probes.get(&key).map_or(&[], Vec::as_slice));
         if let (Some(min_isr), Some(log_ends)) = (min_isr, log_ends) {
             let exempt = exempt.get(order.name()).map_or(&[][..], Vec::as_slice);
-            judge(order, exempt, &min_isr, log_ends, findings);
+            check_partition(order, exempt, &min_isr, log_ends, findings);
         }
     }
 }
 
 /// Sorts the ranges and replaces each end with the running maximum, to allow binary search.
-fn settle(exempt: &mut Exempt) {
+fn prepare_ranges(exempt: &mut Exempt) {
     exempt.sort_unstable();
     let mut greatest = i64::MIN;
     for (_, last) in exempt {
@@ -64,17 +64,17 @@ fn settle(exempt: &mut Exempt) {
     }
 }
 
-fn judge(
-    order: &KeyOrder<'_>,
+fn check_partition(
+    order: &PartitionOrder<'_>,
     exempt: &[(i64, i64)],
-    promised: &MinIsr,
+    configs: &MinIsr,
     log_ends: &LogEnds,
     findings: &mut Findings,
 ) {
-    let (history, replicas) = (order.history, promised.replicas());
+    let (history, replicas) = (order.history, configs.replicas());
     let exempt = |value: i64| {
         let begun = exempt.partition_point(|(first, _)| *first <= value);
-        begun.checked_sub(1).is_some_and(|place| value <= exempt[place].1)
+        begun.checked_sub(1).is_some_and(|position| value <= exempt[position].1)
     };
     for sent in &order.log.sends {
         let op = history.op(sent.op);
@@ -83,7 +83,7 @@ fn judge(
             continue;
         }
         let lacking: Vec<(NameId, LogEnd)> = log_ends.lacking(offset, op.completed_ns).collect();
-        let min_isr = promised.least(op);
+        let min_isr = configs.min_during(op);
         if lacking.len() + min_isr <= replicas {
             continue;
         }
@@ -110,12 +110,12 @@ fn judge(
 
 #[cfg(test)]
 mod tests {
-    use super::settle;
+    use super::prepare_ranges;
 
     #[test]
     fn nested_exempt_range_inherits_end_of_enclosing_range() {
         let mut exempt = vec![(5, 6), (0, 10), (20, 21)];
-        settle(&mut exempt);
+        prepare_ranges(&mut exempt);
         assert_eq!(exempt, [(0, 10), (5, 10), (20, 21)]);
     }
 }

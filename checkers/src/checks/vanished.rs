@@ -18,10 +18,10 @@ use std::collections::BTreeMap;
 
 use history::{NEVER, Outcome, RecordId};
 
-use super::checker::{Checker, by_key};
+use super::checker::{Checker, per_partition};
 use crate::class::Class;
 use crate::findings::Findings;
-use crate::order::{KeyOrder, Record, ValueId};
+use crate::order::{PartitionOrder, Record, ValueId};
 use crate::passes::{Pass, Start};
 use crate::verdict::{Example, Validity};
 
@@ -40,7 +40,7 @@ struct Delivered {
 }
 
 impl Delivered {
-    fn new(order: &KeyOrder<'_>) -> Self {
+    fn new(order: &PartitionOrder<'_>) -> Self {
         let mut ids: Vec<RecordId> = order.record_ids().collect();
         // The ids are usually sorted already, which makes the stable sort linear.
         ids.sort_by_key(|id| order.record(*id));
@@ -50,8 +50,8 @@ impl Delivered {
         };
         let first: Vec<u32> = ids.iter().map(line).collect();
         let mut from = first.clone();
-        for place in (1..from.len()).rev() {
-            from[place - 1] = from[place - 1].min(from[place]);
+        for position in (1..from.len()).rev() {
+            from[position - 1] = from[position - 1].min(from[position]);
         }
         let earliest = first.iter().scan(NEVER, |earliest, line| {
             *earliest = (*earliest).min(*line);
@@ -62,9 +62,9 @@ impl Delivered {
     }
 }
 
-pub(super) const CHECKER: Checker = by_key("vanished", &[NAME], check);
+pub(super) const CHECKER: Checker = per_partition("vanished", &[NAME], check);
 
-fn check(order: &KeyOrder<'_>, findings: &mut Findings) {
+fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
     let delivered = Delivered::new(order);
     // A record that several passes miss is one finding.
     let mut gone: BTreeMap<Record, (u32, &Pass)> = BTreeMap::new();
@@ -97,14 +97,14 @@ fn check(order: &KeyOrder<'_>, findings: &mut Findings) {
                 order.offset(pass.first)
             ));
         }
-        for place in begin..delivered.ids.len() {
-            let id = delivered.ids[place];
+        for position in begin..delivered.ids.len() {
+            let id = delivered.ids[position];
             let record = order.record(id);
             // Past the end of the pass, stop once no remaining record was delivered before `limit`.
-            if record.rank > end && delivered.from[place] >= limit {
+            if record.rank > end && delivered.from[position] >= limit {
                 break;
             }
-            let line = delivered.first[place];
+            let line = delivered.first[position];
             if line < limit
                 && returned[id as usize] != number
                 && must_remain(id)
@@ -119,19 +119,19 @@ fn check(order: &KeyOrder<'_>, findings: &mut Findings) {
     }
 }
 
-fn is_uncommitted(order: &KeyOrder<'_>, value: ValueId) -> bool {
+fn is_uncommitted(order: &PartitionOrder<'_>, value: ValueId) -> bool {
     order.writer_op(value).is_some_and(|op| {
         op.outcome != Outcome::Ok && order.history.functions.get(op.function) == "txn"
     })
 }
 
-fn example(order: &KeyOrder<'_>, record: Record, line: u32, pass: &Pass) -> Example {
+fn example(order: &PartitionOrder<'_>, record: Record, line: u32, pass: &Pass) -> Example {
     let (offset, value) = (order.offset(record.rank), order.value(record.value));
     let newest = order.value(pass.newest_value);
     let sent = order.writer_op(pass.newest_value).map_or(0, |op| op.invoked);
     let assign = match pass.start {
         Start::Beginning(assign) => order.history.op(assign).invoked,
-        Start::Unsaid | Start::Somewhere => NEVER,
+        Start::Unspecified | Start::Unknown => NEVER,
     };
     let poll = pass.batch_of(order, pass.newest_value);
     let poll = poll.map_or(0, |batch| order.batch_op(batch).completed);

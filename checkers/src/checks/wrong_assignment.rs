@@ -17,13 +17,15 @@ pub(super) const CHECKER: Checker = overall("wrong-assignment", &[WRONG_ASSIGNME
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     for At { index, value, .. } in &history.members {
-        let MemberValue::Mistold { group, generation, member, wanted, told } = value else {
+        let MemberValue::Mistold { group, generation, member, wanted: expected, told: actual } =
+            value
+        else {
             continue;
         };
         findings.add(WRONG_ASSIGNMENT, Validity::False, || {
             let text = format!(
-                "{group}: in generation {generation}, the coordinator forwarded {told:?} instead \
-                 of {wanted:?} for member {member} (index {index})."
+                "{group}: in generation {generation}, the coordinator forwarded {actual:?} instead \
+                 of {expected:?} for member {member} (index {index})."
             );
             let mut example = Example::new(group, text);
             example.ops.push(*index);

@@ -9,7 +9,7 @@ use history::{Change, History, NameId, OpId, Outcome, Setup};
 use rustc_hash::FxHashMap;
 
 use super::RealtimeLag;
-use crate::order::KeyOrder;
+use crate::order::PartitionOrder;
 
 /// The first evidence that a partition's log extends to `offset`.
 #[derive(Clone, Copy)]
@@ -21,10 +21,10 @@ struct Reach {
 }
 
 /// Each increase of a partition's highest known offset, in order.
-struct Known(Vec<Reach>);
+struct KnownOffsets(Vec<Reach>);
 
-impl Known {
-    fn new(order: &KeyOrder<'_>) -> Self {
+impl KnownOffsets {
+    fn new(order: &PartitionOrder<'_>) -> Self {
         let history = order.history;
         let sends = order.log.sends.iter();
         let sent = sends.filter(|sent| history.op(sent.op).outcome == Outcome::Ok);
@@ -56,16 +56,17 @@ impl Known {
 
     /// Returns the index of the first entry above `offset`, using `near` as a search hint.
     fn beyond(&self, offset: i64, near: usize) -> usize {
-        let passed = |place: usize| self.0.get(place).is_some_and(|reach| reach.offset <= offset);
+        let passed =
+            |position: usize| self.0.get(position).is_some_and(|reach| reach.offset <= offset);
         if near > 0 && !passed(near - 1) {
             return self.0.partition_point(|reach| reach.offset <= offset);
         }
         // Consumers advance in small steps, so scan linearly.
-        let mut place = near;
-        while passed(place) {
-            place += 1;
+        let mut position = near;
+        while passed(position) {
+            position += 1;
         }
-        place
+        position
     }
 }
 
@@ -118,21 +119,21 @@ type Lag = (u64, Reach, OpId);
 
 /// Returns the greater lag, or the earlier poll's on a tie.
 fn worse(one: Option<Lag>, other: Option<Lag>) -> Option<Lag> {
-    let greatness = |(lag, _, poll): &Lag| (*lag, std::cmp::Reverse(*poll));
-    if other.as_ref().map(greatness) > one.as_ref().map(greatness) { other } else { one }
+    let severity = |(lag, _, poll): &Lag| (*lag, std::cmp::Reverse(*poll));
+    if other.as_ref().map(severity) > one.as_ref().map(severity) { other } else { one }
 }
 
 /// Returns the maximum lag on one partition.
-pub(super) fn lag(order: &KeyOrder<'_>, readers: &Readers) -> Option<RealtimeLag> {
-    let known = Known::new(order);
+pub(super) fn lag(order: &PartitionOrder<'_>, readers: &Readers) -> Option<RealtimeLag> {
+    let known = KnownOffsets::new(order);
     let mut batches: FxHashMap<u32, Vec<u32>> = FxHashMap::default();
     for process in readers.sought.get(&order.id()).into_iter().flatten() {
         batches.entry(*process).or_default();
     }
-    for (place, batch) in (0..).zip(&order.log.batches) {
+    for (position, batch) in (0..).zip(&order.log.batches) {
         let op = order.batch_op(batch);
         if op.outcome == Outcome::Ok {
-            batches.entry(op.process).or_default().push(place);
+            batches.entry(op.process).or_default().push(position);
         }
     }
     let mut worst: Option<Lag> = None;
@@ -140,7 +141,7 @@ pub(super) fn lag(order: &KeyOrder<'_>, readers: &Readers) -> Option<RealtimeLag
         let reader = Reader {
             order,
             known: &known,
-            place: None,
+            position: None,
             next: 0,
             setups: order.history.setups.get(process).map_or(&[], Vec::as_slice),
             batches,
@@ -148,16 +149,16 @@ pub(super) fn lag(order: &KeyOrder<'_>, readers: &Readers) -> Option<RealtimeLag
         };
         worst = worse(worst, reader.worst());
     }
-    worst.map(|(lag_ns, reach, poll)| tell(order, lag_ns, reach, poll))
+    worst.map(|(lag_ns, reach, poll)| describe(order, lag_ns, reach, poll))
 }
 
 /// Tracks one process's position in a partition.
 struct Reader<'a, 'h> {
-    order: &'a KeyOrder<'h>,
-    known: &'a Known,
+    order: &'a PartitionOrder<'h>,
+    known: &'a KnownOffsets,
     /// The highest offset read, and the time from which lag is counted.
-    place: Option<(i64, u64)>,
-    /// The last result of [`Known::beyond`], used as the next search hint.
+    position: Option<(i64, u64)>,
+    /// The last result of [`KnownOffsets::beyond`], used as the next search hint.
     next: usize,
     setups: &'a [Setup],
     batches: &'a [u32],
@@ -176,7 +177,7 @@ impl Reader<'_, '_> {
                 self.polls.split_at(self.polls.partition_point(|poll| poll.op < until));
             self.polls = ahead;
             if let Some(poll) = before.last().filter(|poll| poll.op >= op) {
-                worst = worse(worst, self.behind(*poll));
+                worst = worse(worst, self.lag_at(*poll));
             }
         }
         worst
@@ -185,7 +186,8 @@ impl Reader<'_, '_> {
     /// Returns the next operation that may change the position.
     fn next_change(&self) -> Option<OpId> {
         let setup = self.setups.first().map(|setup| setup.op);
-        let batch = self.batches.first().map(|place| self.order.log.batches[*place as usize].op);
+        let batch =
+            self.batches.first().map(|position| self.order.log.batches[*position as usize].op);
         setup.into_iter().chain(batch).min()
     }
 
@@ -196,23 +198,23 @@ impl Reader<'_, '_> {
             self.setups = ahead;
             self.set_up(setup);
         }
-        while let Some((place, ahead)) = self.batches.split_first()
-            && let batch = &self.order.log.batches[*place as usize]
+        while let Some((position, ahead)) = self.batches.split_first()
+            && let batch = &self.order.log.batches[*position as usize]
             && batch.op == op
         {
             self.batches = ahead;
             if let Some(highest) = self.order.highest(batch) {
                 let last = self.order.offset(highest);
                 let invoked_ns = self.order.batch_op(batch).invoked_ns;
-                let (offset, since) = self.place.unwrap_or((last, invoked_ns));
-                self.place = Some((offset.max(last), since));
+                let (offset, since) = self.position.unwrap_or((last, invoked_ns));
+                self.position = Some((offset.max(last), since));
             }
         }
     }
 
     /// Returns the lag at `poll`, if any.
-    fn behind(&mut self, poll: Poll) -> Option<Lag> {
-        let (offset, since_ns) = self.place?;
+    fn lag_at(&mut self, poll: Poll) -> Option<Lag> {
+        let (offset, since_ns) = self.position?;
         self.next = self.known.beyond(offset, self.next);
         let reach = *self.known.0.get(self.next)?;
         let behind_since = reach.time_ns.max(since_ns);
@@ -227,20 +229,20 @@ impl Reader<'_, '_> {
             Change::Assign { keys, seek_to_beginning } => {
                 let assigned = keys.binary_search(&key).is_ok();
                 if !assigned {
-                    self.place = None;
+                    self.position = None;
                 } else if *seek_to_beginning {
-                    self.place = Some((-1, done_ns));
+                    self.position = Some((-1, done_ns));
                 }
             }
             Change::Rebalance { keys } if keys.binary_search(&key).is_err() => {}
             Change::Subscribe { .. } | Change::Crash | Change::Rebalance { .. } => {
-                self.place = None;
+                self.position = None;
             }
         }
     }
 }
 
-fn tell(order: &KeyOrder<'_>, lag_ns: u64, reach: Reach, poll: OpId) -> RealtimeLag {
+fn describe(order: &PartitionOrder<'_>, lag_ns: u64, reach: Reach, poll: OpId) -> RealtimeLag {
     let op = order.history.op(poll);
     let milliseconds = lag_ns as f64 / 1e6;
     RealtimeLag {

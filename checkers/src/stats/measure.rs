@@ -8,13 +8,13 @@ use history::{History, NameId, Operation, Outcome};
 
 use super::{Availability, FaultWindow, FunctionStats, KeyStats, Latency, Outcomes, Stats, lag};
 use crate::faults::{Fault, faults};
-use crate::order::{KeyOrder, Orders};
+use crate::order::{Orders, PartitionOrder};
 use crate::parallel::map_parallel;
 
 /// Significant digits of the latency histograms, which support at most five.
 const DIGITS: u8 = 3;
 /// The maximum number of error codes reported per operation type.
-const CODES_SHOWN: usize = 32;
+const MAX_ERROR_CODES: usize = 32;
 /// The delay after its scheduled time beyond which a send counts as late.
 const LATE_NS: u64 = 1_000_000_000;
 /// A longer pause with no send in flight counts as idle time rather than unavailability.
@@ -23,12 +23,12 @@ const IDLE_NS: u64 = 1_000_000_000;
 /// Computes the statistics of a history.
 pub(crate) fn measure(orders: &Orders<'_>, history: &History) -> Stats {
     let readers = lag::Readers::new(history);
-    let keys = map_parallel(orders.keys.iter().collect(), |order| {
+    let keys = map_parallel(orders.partitions.iter().collect(), |order| {
         (key_stats(order), lag::lag(order, &readers))
     });
     let mut by_key = BTreeMap::new();
     let mut worst = None;
-    for (order, (stats, lag)) in orders.keys.iter().zip(keys) {
+    for (order, (stats, lag)) in orders.partitions.iter().zip(keys) {
         by_key.insert(order.name().to_owned(), stats);
         if lag.as_ref().map(|lag| lag.max_ns)
             > worst.as_ref().map(|lag: &super::RealtimeLag| lag.max_ns)
@@ -38,7 +38,7 @@ pub(crate) fn measure(orders: &Orders<'_>, history: &History) -> Stats {
     }
     let windows = faults(history);
     let by_f = by_function(history);
-    let unanswered = by_f.get("send").filter(|_| windows.is_empty()).and_then(unanswered_sends);
+    let timed_out = by_f.get("send").filter(|_| windows.is_empty()).and_then(timed_out_sends);
     Stats {
         events: history.events,
         operations: history.operations.len() as u64,
@@ -54,7 +54,7 @@ pub(crate) fn measure(orders: &Orders<'_>, history: &History) -> Stats {
             .cloned()
             .chain(windows.iter().filter(|fault| !fault.healed).map(unhealed))
             .chain(late_sends(history))
-            .chain(unanswered)
+            .chain(timed_out)
             .chain(busy(history))
             .collect(),
     }
@@ -63,10 +63,10 @@ pub(crate) fn measure(orders: &Orders<'_>, history: &History) -> Stats {
 /// Returns a warning if CPU contention on the host makes the latencies unreliable.
 fn busy(history: &History) -> Option<String> {
     /// The tolerated fraction of the run's duration.
-    const MOST: f64 = 0.05;
+    const MAX_FRACTION: f64 = 0.05;
     let lengths = history.busy.iter().map(|one| one.time_ns.saturating_sub(one.value.since_ns));
     let (busy_ns, all_ns) = (lengths.sum::<u64>() as f64, history.duration_ns as f64);
-    (busy_ns > all_ns * MOST).then(|| {
+    (busy_ns > all_ns * MAX_FRACTION).then(|| {
         format!(
             "host CPU was contended for {:.0} of {:.0} s; latencies are unreliable",
             busy_ns / 1e9,
@@ -80,26 +80,26 @@ fn late_sends(history: &History) -> Option<String> {
     let send = history.functions.find("send")?;
     let lateness = |op: &Operation| op.invoked_ns.saturating_sub(op.wanted_ns);
     let late = history.operations.iter().filter(|op| op.function == send && lateness(op) > LATE_NS);
-    let (count, most_ns) =
-        late.fold((0_u64, 0), |(count, most_ns), op| (count + 1, most_ns.max(lateness(op))));
+    let (count, max_ns) =
+        late.fold((0_u64, 0), |(count, max_ns), op| (count + 1, max_ns.max(lateness(op))));
     (count > 0).then(|| {
         format!(
             "{count} sends started over 1 s late (at most {:.1} s) because of the in-flight limit \
              or a busy host; the load was below --rate",
-            most_ns as f64 / 1e9
+            max_ns as f64 / 1e9
         )
     })
 }
 
 /// Returns an overload warning if too many sends timed out. Used only for runs without faults.
-fn unanswered_sends(sends: &FunctionStats) -> Option<String> {
+fn timed_out_sends(sends: &FunctionStats) -> Option<String> {
     /// The tolerated fraction of all sends.
-    const MOST: f64 = 0.01;
+    const MAX_FRACTION: f64 = 0.01;
     let codes = sends.errors.iter().filter(|(code, _)| code.starts_with("message-timed-out"));
-    let (unanswered, all) = (codes.map(|(_, count)| count).sum::<u64>(), sends.invoked);
-    (unanswered as f64 > all as f64 * MOST).then(|| {
+    let (timed_out, all) = (codes.map(|(_, count)| count).sum::<u64>(), sends.invoked);
+    (timed_out as f64 > all as f64 * MAX_FRACTION).then(|| {
         format!(
-            "{unanswered} of {all} sends timed out without any fault: the cluster, host or \
+            "{timed_out} of {all} sends timed out without any fault: the cluster, host or \
              producers cannot sustain --rate"
         )
     })
@@ -187,15 +187,15 @@ fn by_function(history: &History) -> BTreeMap<String, FunctionStats> {
 }
 
 fn keep_most_frequent(errors: &mut BTreeMap<String, u64>) {
-    if errors.len() > CODES_SHOWN {
+    if errors.len() > MAX_ERROR_CODES {
         let mut all: Vec<(String, u64)> = std::mem::take(errors).into_iter().collect();
         all.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
-        all.truncate(CODES_SHOWN);
+        all.truncate(MAX_ERROR_CODES);
         errors.extend(all);
     }
 }
 
-fn key_stats(order: &KeyOrder<'_>) -> KeyStats {
+fn key_stats(order: &PartitionOrder<'_>) -> KeyStats {
     let mut stats = KeyStats {
         last_offset: order.ranks().checked_sub(1).map(|rank| order.offset(rank)),
         ..KeyStats::default()

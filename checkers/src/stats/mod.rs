@@ -142,7 +142,7 @@ pub struct FaultWindow {
 
 impl FaultWindow {
     /// Returns true if the fault affected clients: an operation failed or was indeterminate.
-    pub const fn bit(&self) -> bool {
+    pub const fn affected_clients(&self) -> bool {
         self.outcomes.fail + self.outcomes.info > 0
     }
 }

@@ -34,7 +34,7 @@ pub(super) struct Consumer {
 #[derive(Debug)]
 struct Open {
     function: Function,
-    asked: Vec<MicroOp>,
+    invoked: Vec<MicroOp>,
 }
 
 impl Consumer {
@@ -170,14 +170,14 @@ impl World<'_> {
     fn begin_read(&mut self, reader: usize) {
         let consumer = &self.consumers[reader];
         let (process, role) = (consumer.process, consumer.role);
-        let (function, asked) = if role == Role::Transactor {
+        let (function, invoked) = if role == Role::Transactor {
             (Function::Txn, self.transaction())
         } else {
             (Function::Poll, vec![MicroOp::Poll])
         };
-        let value = Value::Ops(asked.clone());
+        let value = Value::Ops(invoked.clone());
         self.client(process, Kind::Invoke, function.clone(), value);
-        self.consumers[reader].open = Some(Open { function, asked });
+        self.consumers[reader].open = Some(Open { function, invoked });
     }
 
     fn transaction(&mut self) -> Vec<MicroOp> {
@@ -197,22 +197,22 @@ impl World<'_> {
     }
 
     fn complete(&mut self, reader: usize) {
-        let Some(Open { function, asked }) = self.consumers[reader].open.take() else {
+        let Some(Open { function, invoked }) = self.consumers[reader].open.take() else {
             return;
         };
         let trouble = self.trouble().then(|| self.below(3));
         let process = self.consumers[reader].process;
         let value = match trouble {
             // Rejected or aborted: positions are unchanged.
-            Some(0) => Value::Ops(asked),
+            Some(0) => Value::Ops(invoked),
             // Indeterminate: the operation may have taken effect.
             Some(landed) => {
                 if landed == 1 {
-                    self.perform(reader, &asked);
+                    self.perform(reader, &invoked);
                 }
-                Value::Ops(asked)
+                Value::Ops(invoked)
             }
-            None => Value::Ops(self.perform(reader, &asked)),
+            None => Value::Ops(self.perform(reader, &invoked)),
         };
         let kind = match trouble {
             None => Kind::Ok,
@@ -229,9 +229,9 @@ impl World<'_> {
     }
 
     /// Atomically applies the reads and then the writes.
-    fn perform(&mut self, reader: usize, asked: &[MicroOp]) -> Vec<MicroOp> {
+    fn perform(&mut self, reader: usize, invoked: &[MicroOp]) -> Vec<MicroOp> {
         let mut done: Vec<MicroOp> = Vec::new();
-        for op in asked {
+        for op in invoked {
             done.push(match op {
                 MicroOp::Poll => MicroOp::Polled(self.read(reader)),
                 other => other.clone(),
@@ -239,9 +239,9 @@ impl World<'_> {
         }
         for op in &mut done {
             if let MicroOp::Send { key, value } = op
-                && let Some(place) = self.keys.iter().position(|known| known == key)
+                && let Some(index) = self.keys.iter().position(|known| known == key)
             {
-                let offset = Some(self.append(place, *value));
+                let offset = Some(self.append(index, *value));
                 *op = MicroOp::Sent { key: key.clone(), offset, value: *value };
             }
         }
@@ -284,13 +284,13 @@ impl World<'_> {
         self.record(event);
         self.consumers[reader].positions = keys.into_iter().map(|key| (key, 0)).collect();
         loop {
-            let asked = Value::Ops(vec![MicroOp::Poll]);
-            self.client(process, Kind::Invoke, Function::Poll, asked);
+            let invoked = Value::Ops(vec![MicroOp::Poll]);
+            self.client(process, Kind::Invoke, Function::Poll, invoked);
             let records = self.read(reader);
             let read = Value::Ops(vec![MicroOp::Polled(records)]);
             self.client(process, Kind::Ok, Function::Poll, read);
             let positions = &self.consumers[reader].positions;
-            let at_end = |(key, place): (&usize, &usize)| self.logs[*key].records.len() == *place;
+            let at_end = |(key, index): (&usize, &usize)| self.logs[*key].records.len() == *index;
             if positions.iter().all(at_end) {
                 return;
             }

@@ -250,7 +250,7 @@ impl<'a> World<'a> {
         let mut begun = 0;
         while begun < self.shape.operations {
             if self.shape.faults > 0 && begun % fault_every.max(1) == fault_every / 2 {
-                self.disturb();
+                self.toggle_fault();
             }
             let reads = !self.consumers.is_empty();
             if reads && self.once_in(self.shape.read_every) {
@@ -270,15 +270,15 @@ impl<'a> World<'a> {
         self.record(Draft::new(Process::Nemesis, Kind::Info, function, Value::Json(value)));
     }
 
-    fn disturb(&mut self) {
+    fn toggle_fault(&mut self) {
         if let Some(id) = self.active.pop() {
             self.note("heal", json!({"id": id, "phase": "asked"}));
             self.note("heal", json!({"id": id, "phase": "done", "outcome": "healed"}));
         } else {
             let id = self.faults;
             self.faults += 1;
-            let asked = json!({"id": id, "phase": "asked", "target": "one", "nodes": ["n1"]});
-            self.note("partition", asked);
+            let invoked = json!({"id": id, "phase": "asked", "target": "one", "nodes": ["n1"]});
+            self.note("partition", invoked);
             let done = json!({"id": id, "phase": "done", "outcome": "installed"});
             self.note("partition", done);
             self.active.push(id);
@@ -288,7 +288,7 @@ impl<'a> World<'a> {
     /// Heals all faults, writes a closing record to each partition and reads everything back.
     fn close(&mut self) {
         while !self.active.is_empty() {
-            self.disturb();
+            self.toggle_fault();
         }
         for reader in 0..self.consumers.len() {
             self.end_consumer(reader);

@@ -11,13 +11,13 @@ enum Fate {
     /// Appended and acknowledged, with or without its offset.
     Acknowledged { offset: bool },
     /// Appended, but the acknowledgement is lost.
-    LandsUnheard,
+    AckLost,
     /// Times out and is appended afterwards.
-    LandsLate,
+    AppendedLate,
     /// Times out and is never appended.
     Lost,
     /// Rejected by the broker.
-    Refused,
+    Rejected,
 }
 
 /// An in-flight send.
@@ -28,7 +28,7 @@ pub(super) struct OpenSend {
     value: i64,
     fate: Fate,
     landed: Option<i64>,
-    answered: bool,
+    completed: bool,
 }
 
 impl World<'_> {
@@ -49,8 +49,9 @@ impl World<'_> {
             Some(process) => process,
             None => self.fresh_process(),
         };
-        let asked = self.send_value(key, value);
-        let mut invoke = Draft::new(Process::Client(process), Kind::Invoke, Function::Send, asked);
+        let invoked = self.send_value(key, value);
+        let mut invoke =
+            Draft::new(Process::Client(process), Kind::Invoke, Function::Send, invoked);
         if self.rng.random_bool(0.9) {
             invoke.scheduled_ns = Some(self.time_ns);
         }
@@ -58,15 +59,15 @@ impl World<'_> {
         let fate = if self.trouble() {
             match self.below(5) {
                 0 => Fate::Acknowledged { offset: false },
-                1 => Fate::LandsUnheard,
-                2 => Fate::LandsLate,
+                1 => Fate::AckLost,
+                2 => Fate::AppendedLate,
                 3 => Fate::Lost,
-                _ => Fate::Refused,
+                _ => Fate::Rejected,
             }
         } else {
             Fate::Acknowledged { offset: true }
         };
-        self.open.push(OpenSend { process, key, value, fate, landed: None, answered: false });
+        self.open.push(OpenSend { process, key, value, fate, landed: None, completed: false });
     }
 
     /// Advances a random in-flight send by one step.
@@ -74,31 +75,31 @@ impl World<'_> {
         if self.open.is_empty() {
             return;
         }
-        let place = self.below(self.open.len());
-        let mut send = self.open[place];
+        let index = self.below(self.open.len());
+        let mut send = self.open[index];
         let lands =
-            matches!(send.fate, Fate::Acknowledged { .. } | Fate::LandsUnheard | Fate::LandsLate);
-        let answer_first = send.fate == Fate::LandsLate;
-        if lands && send.landed.is_none() && (send.answered || !answer_first) {
+            matches!(send.fate, Fate::Acknowledged { .. } | Fate::AckLost | Fate::AppendedLate);
+        let completes_first = send.fate == Fate::AppendedLate;
+        if lands && send.landed.is_none() && (send.completed || !completes_first) {
             send.landed = Some(self.append(send.key, send.value));
         } else {
-            self.answer(&send);
-            send.answered = true;
+            self.complete_send(&send);
+            send.completed = true;
         }
-        if send.answered && (send.landed.is_some() || !lands) {
-            self.open.swap_remove(place);
+        if send.completed && (send.landed.is_some() || !lands) {
+            self.open.swap_remove(index);
         } else {
-            self.open[place] = send;
+            self.open[index] = send;
         }
     }
 
-    fn answer(&mut self, send: &OpenSend) {
+    fn complete_send(&mut self, send: &OpenSend) {
         let (kind, error) = match send.fate {
             Fate::Acknowledged { .. } => (Kind::Ok, None),
-            Fate::LandsUnheard | Fate::LandsLate | Fate::Lost => {
+            Fate::AckLost | Fate::AppendedLate | Fate::Lost => {
                 (Kind::Info, Some("timed-out: no response"))
             }
-            Fate::Refused => (Kind::Fail, Some("refused")),
+            Fate::Rejected => (Kind::Fail, Some("refused")),
         };
         let value = match send.fate {
             Fate::Acknowledged { offset } => {
@@ -119,8 +120,8 @@ impl World<'_> {
     pub(super) fn closing_write(&mut self, key: usize) {
         let value = self.fresh_value(key);
         let process = self.fresh_process();
-        let asked = self.send_value(key, value);
-        self.client(process, Kind::Invoke, Function::Send, asked);
+        let invoked = self.send_value(key, value);
+        self.client(process, Kind::Invoke, Function::Send, invoked);
         let offset = self.append(key, value);
         let done = self.sent_value(key, Some(offset), value);
         self.client(process, Kind::Ok, Function::Send, done);

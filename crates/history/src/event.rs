@@ -274,8 +274,8 @@ impl Draft {
     }
 
     /// Creates an `info` event of the nemesis or the observer.
-    pub fn note(process: Process, function: &str, told: serde_json::Value) -> Self {
-        Self::new(process, Kind::Info, Function::from(function), Value::Json(told))
+    pub fn note(process: Process, function: &str, value: serde_json::Value) -> Self {
+        Self::new(process, Kind::Info, Function::from(function), Value::Json(value))
     }
 
     /// Sets the error of a failed or indeterminate operation.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use history::observation::{Check, Observed};
 use history::{At, History};
 
-use crate::checks::recovery::why_not_owed;
+use crate::checks::recovery::unhealthy_reason;
 use crate::class::Class;
 use crate::findings::Findings;
 use crate::verdict::Example;
@@ -75,7 +75,7 @@ impl Series<'_> {
         history: &History,
         findings: &mut Findings,
     ) {
-        match why_not_owed(history, violation.index) {
+        match unhealthy_reason(history, violation.index) {
             Some(reason) => {
                 self.inconclusive(&format!("{}, but {reason}", violation.text), findings);
             }

@@ -3,7 +3,7 @@
 use super::chunk::{Chunk, RawEvent, RawOp, RawValue};
 use super::line::LineError;
 use super::observed;
-use super::processes::{Ask, Asked, Phase, Processes, State};
+use super::processes::{Invocation, InvokedOp, Phase, Processes, State};
 use super::records::Records;
 use crate::error::ReadError;
 use crate::event::{Kind, Process};
@@ -51,7 +51,7 @@ impl Part<'_> {
 fn json<'a>(event: &RawEvent, part: &Part<'a>) -> &'a serde_json::Value {
     static NULL: serde_json::Value = serde_json::Value::Null;
     match event.value {
-        RawValue::Json(place) => &part.chunk.jsons[place as usize],
+        RawValue::Json(position) => &part.chunk.jsons[position as usize],
         _ => &NULL,
     }
 }
@@ -87,10 +87,11 @@ impl Assembly {
 
     /// Returns the history. Invocations without a completion become [`Outcome::Open`].
     pub(super) fn finish(mut self) -> History {
-        for (process, asked) in self.processes.take_open() {
-            let op = self.push_operation(process, &asked, Outcome::Open, NEVER, asked.time_ns);
-            for ask in &asked.ops {
-                self.push_asked(op, *ask);
+        for (process, invocation) in self.processes.take_open() {
+            let op =
+                self.push_operation(process, &invocation, Outcome::Open, NEVER, invocation.time_ns);
+            for invoked in &invocation.ops {
+                self.push_invoked(op, *invoked);
             }
         }
         self.history.processes = self.processes.into_numbers();
@@ -163,26 +164,26 @@ impl Assembly {
         if event.kind == Kind::Invoke {
             may_begin(state, number)?;
             state.phase = Phase::Open;
-            begin(&mut state.asked, event, function, index, part);
+            begin(&mut state.invocation, event, function, index, part);
             return Ok(());
         }
         may_complete(state, number)?;
-        if state.asked.function != function {
+        if state.invocation.function != function {
             return Err(LineError::new(
                 format!(
                     "the completion of `{}`, which process {number} invoked at index {}",
-                    self.history.functions.get(state.asked.function),
-                    state.asked.index
+                    self.history.functions.get(state.invocation.function),
+                    state.invocation.index
                 ),
                 format!("a completion of `{}`", self.history.functions.get(function)),
             ));
         }
-        state.phase = if event.kind == Kind::Info { Phase::Over } else { Phase::Idle };
+        state.phase = if event.kind == Kind::Info { Phase::Retired } else { Phase::Idle };
         state.ended = index;
         // Take the invocation and put it back, so that each process reuses one allocation.
-        let asked = std::mem::take(&mut state.asked);
-        let result = self.complete(event, process, &asked, index, part);
-        self.processes.state(process).asked = asked;
+        let invocation = std::mem::take(&mut state.invocation);
+        let result = self.complete(event, process, &invocation, index, part);
+        self.processes.state(process).invocation = invocation;
         result
     }
 
@@ -190,7 +191,7 @@ impl Assembly {
         &mut self,
         event: &RawEvent,
         process: u32,
-        asked: &Asked,
+        invocation: &Invocation,
         index: u32,
         part: &Part<'_>,
     ) -> Checked {
@@ -199,18 +200,18 @@ impl Assembly {
             Kind::Fail => Outcome::Fail,
             Kind::Info | Kind::Invoke => Outcome::Info,
         };
-        let op = self.push_operation(process, asked, outcome, index, event.time_ns);
+        let op = self.push_operation(process, invocation, outcome, index, event.time_ns);
         if let RawValue::Ops(span) = event.value {
-            self.push_ops(op, asked, &part.chunk.ops[span.range()], part)?;
+            self.push_ops(op, invocation, &part.chunk.ops[span.range()], part)?;
         } else {
-            for ask in &asked.ops {
-                self.push_asked(op, *ask);
+            for invoked in &invocation.ops {
+                self.push_invoked(op, *invoked);
             }
         }
         self.push_setup(event, process, op, part);
         if let Some(code) = event.error {
             let code = part.chunk.error_table.get(code).to_owned();
-            *self.history.errors.entry((asked.function, code)).or_default() += 1;
+            *self.history.errors.entry((invocation.function, code)).or_default() += 1;
         }
         Ok(())
     }
@@ -218,7 +219,7 @@ impl Assembly {
     fn push_operation(
         &mut self,
         process: u32,
-        asked: &Asked,
+        invocation: &Invocation,
         outcome: Outcome,
         completed: u32,
         completed_ns: u64,
@@ -226,42 +227,48 @@ impl Assembly {
         let operations = &mut self.history.operations;
         // There are fewer operations than lines.
         let op = OpId::try_from(operations.len()).unwrap_or(NEVER);
-        let sends = asked.ops.iter().filter(|ask| **ask != Ask::Poll).count();
+        let sends = invocation.ops.iter().filter(|invoked| **invoked != InvokedOp::Poll).count();
         operations.push(Operation {
             process,
-            function: asked.function,
+            function: invocation.function,
             outcome,
             sends: u32::try_from(sends).unwrap_or(u32::MAX),
-            invoked: asked.index,
+            invoked: invocation.index,
             completed,
-            wanted_ns: asked.wanted_ns,
-            invoked_ns: asked.time_ns,
+            wanted_ns: invocation.wanted_ns,
+            invoked_ns: invocation.time_ns,
             completed_ns,
         });
         op
     }
 
-    fn push_asked(&mut self, op: OpId, ask: Ask) {
-        if let Ask::Send { key, value } = ask {
+    fn push_invoked(&mut self, op: OpId, invoked: InvokedOp) {
+        if let InvokedOp::Send { key, value } = invoked {
             self.history.logs[key as usize].sends.push(Sent { op, offset: Sent::NOWHERE, value });
         }
     }
 
     /// Adds a completion's sends and polls, and checks that they match the invocation.
-    fn push_ops(&mut self, op: OpId, asked: &Asked, ops: &[RawOp], part: &Part<'_>) -> Checked {
-        let mut asks = asked.ops.iter().copied();
+    fn push_ops(
+        &mut self,
+        op: OpId,
+        invocation: &Invocation,
+        ops: &[RawOp],
+        part: &Part<'_>,
+    ) -> Checked {
+        let mut invoked_ops = invocation.ops.iter().copied();
         for raw in ops {
             match *raw {
                 RawOp::Send { key, value } => {
-                    self.push_sent(op, asks.next(), part.name(key), Sent::NOWHERE, value)?;
+                    self.push_sent(op, invoked_ops.next(), part.name(key), Sent::NOWHERE, value)?;
                 }
                 RawOp::Sent { key, offset, value } => {
-                    self.push_sent(op, asks.next(), part.name(key), offset, value)?;
+                    self.push_sent(op, invoked_ops.next(), part.name(key), offset, value)?;
                 }
                 RawOp::Poll => {
-                    let ask = asks.next();
-                    if ask != Some(Ask::Poll) {
-                        return Err(self.other_than_asked(ask, "a poll".to_owned()));
+                    let invoked = invoked_ops.next();
+                    if invoked != Some(InvokedOp::Poll) {
+                        return Err(self.mismatch(invoked, "a poll".to_owned()));
                     }
                 }
                 RawOp::Batch { key, pairs } if !pairs.is_empty() => {
@@ -272,34 +279,34 @@ impl Assembly {
                 RawOp::Batch { .. } => {}
             }
         }
-        match asks.next() {
+        match invoked_ops.next() {
             None => Ok(()),
-            missing => Err(self.other_than_asked(missing, "no further send or poll".to_owned())),
+            missing => Err(self.mismatch(missing, "no further send or poll".to_owned())),
         }
     }
 
     fn push_sent(
         &mut self,
         op: OpId,
-        ask: Option<Ask>,
+        invoked: Option<InvokedOp>,
         key: NameId,
         offset: i64,
         value: i64,
     ) -> Checked {
-        if ask != Some(Ask::Send { key, value }) {
+        if invoked != Some(InvokedOp::Send { key, value }) {
             let found = format!("a send of {value} to {}", self.history.names.get(key));
-            return Err(self.other_than_asked(ask, found));
+            return Err(self.mismatch(invoked, found));
         }
         let sent = Sent { op, offset, value };
         self.history.logs[key as usize].sends.push(sent);
         Ok(())
     }
 
-    fn other_than_asked(&self, ask: Option<Ask>, found: String) -> LineError {
-        let expected = match ask {
+    fn mismatch(&self, invoked: Option<InvokedOp>, found: String) -> LineError {
+        let expected = match invoked {
             None => "no further send or poll".to_owned(),
-            Some(Ask::Poll) => "a poll".to_owned(),
-            Some(Ask::Send { key, value }) => {
+            Some(InvokedOp::Poll) => "a poll".to_owned(),
+            Some(InvokedOp::Send { key, value }) => {
                 format!("a send of {value} to {}", self.history.names.get(key))
             }
         };
@@ -335,11 +342,11 @@ fn may_begin(state: &State, number: u64) -> Checked {
         Phase::Open => Err(LineError::new(
             format!(
                 "the completion of the operation that process {number} invoked at index {}",
-                state.asked.index
+                state.invocation.index
             ),
             "another invocation",
         )),
-        Phase::Over => Err(LineError::new(
+        Phase::Retired => Err(LineError::new(
             format!(
                 "no reuse of process {number} after its info completion at index {}",
                 state.ended
@@ -353,25 +360,31 @@ fn may_complete(state: &State, number: u64) -> Checked {
     let found = match state.phase {
         Phase::Open => return Ok(()),
         Phase::Idle => "no pending invocation".to_owned(),
-        Phase::Over => format!("an info completion at index {}", state.ended),
+        Phase::Retired => format!("an info completion at index {}", state.ended),
     };
     Err(LineError::new(format!("an invocation by process {number} before this completion"), found))
 }
 
-fn begin(asked: &mut Asked, event: &RawEvent, function: NameId, index: u32, part: &Part<'_>) {
-    asked.index = index;
-    asked.function = function;
-    asked.time_ns = event.time_ns;
-    asked.wanted_ns = event.scheduled_ns.unwrap_or(event.time_ns);
-    asked.ops.clear();
+fn begin(
+    invocation: &mut Invocation,
+    event: &RawEvent,
+    function: NameId,
+    index: u32,
+    part: &Part<'_>,
+) {
+    invocation.index = index;
+    invocation.function = function;
+    invocation.time_ns = event.time_ns;
+    invocation.wanted_ns = event.scheduled_ns.unwrap_or(event.time_ns);
+    invocation.ops.clear();
     if let RawValue::Ops(span) = event.value {
         let ops = part.chunk.ops[span.range()].iter();
-        asked.ops.extend(ops.filter_map(|op| match *op {
+        invocation.ops.extend(ops.filter_map(|op| match *op {
             RawOp::Send { key, value } | RawOp::Sent { key, value, .. } => {
                 let key = part.name(key);
-                Some(Ask::Send { key, value })
+                Some(InvokedOp::Send { key, value })
             }
-            RawOp::Poll => Some(Ask::Poll),
+            RawOp::Poll => Some(InvokedOp::Poll),
             RawOp::Batch { .. } => None,
         }));
     }

@@ -13,7 +13,7 @@ use crate::event::{
 };
 
 /// The maximum number of input characters quoted in an error message.
-const SHOWN: usize = 60;
+const MAX_QUOTED_CHARS: usize = 60;
 
 /// A parse error in one line.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,8 +51,8 @@ impl Event {
         let Json::Object(mut fields) = json else {
             return Err(LineError::shape("a JSON object", &json));
         };
-        let index = natural(&fields, "index")?;
-        let time_ns = natural(&fields, "time")?;
+        let index = unsigned(&fields, "index")?;
+        let time_ns = unsigned(&fields, "time")?;
         let process = process(field(&fields, "process")?)?;
         let kind = kind(field(&fields, "type")?)?;
         let function = match field(&fields, "f")? {
@@ -74,7 +74,7 @@ impl Event {
                 rebalance_log: rebalance_log(&fields)?,
                 scheduled_ns: match fields.get("scheduled") {
                     None | Some(Json::Null) => None,
-                    Some(_) => Some(natural(&fields, "scheduled")?),
+                    Some(_) => Some(unsigned(&fields, "scheduled")?),
                 },
             },
         })
@@ -85,7 +85,7 @@ fn field<'a>(fields: &'a Map<String, Json>, name: &str) -> Parsed<&'a Json> {
     fields.get(name).ok_or_else(|| LineError::new(format!("a field \"{name}\""), "none"))
 }
 
-fn natural(fields: &Map<String, Json>, name: &str) -> Parsed<u64> {
+fn unsigned(fields: &Map<String, Json>, name: &str) -> Parsed<u64> {
     let json = field(fields, name)?;
     json.as_u64()
         .ok_or_else(|| LineError::shape(&format!("a non-negative integer as \"{name}\""), json))
@@ -272,8 +272,8 @@ fn rebalance_log(fields: &Map<String, Json>) -> Parsed<Vec<Rebalance>> {
 /// Truncates `text` and replaces control characters, which a terminal would interpret.
 fn shortened(text: &str) -> String {
     let shown = |letter: char| if letter.is_control() { '\u{fffd}' } else { letter };
-    let head: String = text.chars().take(SHOWN).map(shown).collect();
-    if text.chars().nth(SHOWN).is_some() { format!("{head}…") } else { head }
+    let head: String = text.chars().take(MAX_QUOTED_CHARS).map(shown).collect();
+    if text.chars().nth(MAX_QUOTED_CHARS).is_some() { format!("{head}…") } else { head }
 }
 
 fn quoted(json: &Json) -> String {

@@ -29,7 +29,7 @@ use crate::system::SYSTEM;
 use crate::wait::{STARVED, WAIT};
 
 /// The known observer event names. Other observer events are discarded.
-const UNDERSTOOD: &[&str] = &[
+const KNOWN_EVENTS: &[&str] = &[
     RECOVERY,
     PROBE,
     BROKER_EVENT,
@@ -74,7 +74,7 @@ const CUSTOM_PREFIX: &str = "custom.";
 
 /// Returns true if [`History`] keeps the observer events named `function`.
 pub(super) fn is_stored(function: &str) -> bool {
-    UNDERSTOOD.contains(&function) || function.starts_with(CUSTOM_PREFIX)
+    KNOWN_EVENTS.contains(&function) || function.starts_with(CUSTOM_PREFIX)
 }
 
 /// Deserializes an event and appends it to `column`.
@@ -99,12 +99,12 @@ pub(super) fn take(
     match function {
         PROBE => {
             let seen: ProbeValue = read(value, "a replica state sample")?;
-            in_time(seen.asked_ns, time_ns)?;
+            check_request_time(seen.asked_ns, time_ns)?;
             history.probes.push(probe(names, (index, time_ns), seen));
         }
         FETCH => {
             let value: FetchValue = read(value, "a Fetch response")?;
-            in_time(value.asked_ns, time_ns)?;
+            check_request_time(value.asked_ns, time_ns)?;
             history.fetches.push(Fetched {
                 index,
                 answered_ns: time_ns,
@@ -152,13 +152,13 @@ pub(super) fn take(
             let (function, value) = (function.to_owned(), value.clone());
             history.custom.push(Note { index, time_ns, function, value });
         }
-        _ => take_as_it_is(history, function, at, value)?,
+        _ => push_unchanged(history, function, at, value)?,
     }
     Ok(())
 }
 
 /// Adds an event that needs no processing beyond deserialization.
-fn take_as_it_is(
+fn push_unchanged(
     history: &mut History,
     function: &str,
     at: (u64, u64),
@@ -203,7 +203,7 @@ fn interrupted(index: u64, time_ns: u64) -> String {
 
 /// Rejects a request time later than the response time. Such a history has inconsistent timestamps,
 /// which would invalidate every timing-based check.
-fn in_time(asked_ns: u64, time_ns: u64) -> Result<(), LineError> {
+fn check_request_time(asked_ns: u64, time_ns: u64) -> Result<(), LineError> {
     if asked_ns <= time_ns {
         return Ok(());
     }

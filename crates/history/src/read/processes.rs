@@ -9,20 +9,20 @@ const SMALL: u64 = 1 << 20;
 
 /// One read or write as it was invoked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Ask {
+pub(super) enum InvokedOp {
     Send { key: NameId, value: i64 },
     Poll,
 }
 
 /// An invocation.
 #[derive(Debug, Default)]
-pub(super) struct Asked {
+pub(super) struct Invocation {
     pub(super) index: u32,
     pub(super) function: NameId,
     pub(super) time_ns: u64,
     /// Scheduled start time, or the invocation time if unscheduled.
     pub(super) wanted_ns: u64,
-    pub(super) ops: Vec<Ask>,
+    pub(super) ops: Vec<InvokedOp>,
 }
 
 /// The lifecycle state of a process.
@@ -31,10 +31,10 @@ pub(super) enum Phase {
     /// The process may invoke an operation.
     #[default]
     Idle,
-    /// The operation in `State::asked` is in flight.
+    /// The operation in `State::invocation` is in flight.
     Open,
     /// The last operation completed as `info`, so the process must not be reused.
-    Over,
+    Retired,
 }
 
 /// The state of one process.
@@ -42,7 +42,7 @@ pub(super) enum Phase {
 pub(super) struct State {
     pub(super) phase: Phase,
     /// The last invocation.
-    pub(super) asked: Asked,
+    pub(super) invocation: Invocation,
     /// Index of the last completion.
     pub(super) ended: u32,
 }
@@ -62,11 +62,11 @@ impl Processes {
     /// Returns the dense id for a process number, assigning one if necessary.
     pub(super) fn number(&mut self, number: u64) -> u32 {
         let known = if number < SMALL {
-            let place = usize::try_from(number).unwrap_or(usize::MAX);
-            if place >= self.small.len() {
-                self.small.resize(place + 1, 0);
+            let position = usize::try_from(number).unwrap_or(usize::MAX);
+            if position >= self.small.len() {
+                self.small.resize(position + 1, 0);
             }
-            self.small[place].checked_sub(1)
+            self.small[position].checked_sub(1)
         } else {
             self.large.get(&number).copied()
         };
@@ -75,16 +75,16 @@ impl Processes {
 
     fn add(&mut self, number: u64) -> u32 {
         // There are fewer processes than lines.
-        let place = u32::try_from(self.states.len()).unwrap_or(u32::MAX);
+        let position = u32::try_from(self.states.len()).unwrap_or(u32::MAX);
         self.states.push(State::default());
         self.numbers.push(number);
         if number < SMALL {
             let slot = usize::try_from(number).unwrap_or(usize::MAX);
-            self.small[slot] = place + 1;
+            self.small[slot] = position + 1;
         } else {
-            self.large.insert(number, place);
+            self.large.insert(number, position);
         }
-        place
+        position
     }
 
     pub(super) fn state(&mut self, process: u32) -> &mut State {
@@ -92,13 +92,13 @@ impl Processes {
     }
 
     /// Takes the invocations that never completed, in invocation order.
-    pub(super) fn take_open(&mut self) -> Vec<(u32, Asked)> {
-        let mut open: Vec<(u32, Asked)> = (0..)
+    pub(super) fn take_open(&mut self) -> Vec<(u32, Invocation)> {
+        let mut open: Vec<(u32, Invocation)> = (0..)
             .zip(&mut self.states)
             .filter(|(_, state)| state.phase == Phase::Open)
-            .map(|(process, state)| (process, std::mem::take(&mut state.asked)))
+            .map(|(process, state)| (process, std::mem::take(&mut state.invocation)))
             .collect();
-        open.sort_by_key(|(_, asked)| asked.index);
+        open.sort_by_key(|(_, invocation)| invocation.index);
         open
     }
 

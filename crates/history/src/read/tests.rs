@@ -90,7 +90,7 @@ fn event() -> impl Strategy<Value = Event> {
 }
 
 /// Serializes an event with its fields rotated, optionally adding whitespace and an unknown field.
-fn disguised(event: &Event, turn: usize, space: bool, stranger: bool) -> String {
+fn reformatted(event: &Event, rotation: usize, space: bool, unknown_field: bool) -> String {
     let text = serde_json::to_string(event).unwrap();
     let json: serde_json::Map<String, serde_json::Value> = serde_json::from_str(&text).unwrap();
     let mut fields: Vec<String> = json
@@ -100,16 +100,16 @@ fn disguised(event: &Event, turn: usize, space: bool, stranger: bool) -> String 
             if space { format!(" \"{name}\" :\t{value} ") } else { format!("\"{name}\":{value}") }
         })
         .collect();
-    let turn = turn % fields.len();
-    fields.rotate_left(turn);
-    if stranger {
+    let rotation = rotation % fields.len();
+    fields.rotate_left(rotation);
+    if unknown_field {
         fields.push("\"stranger\":[1,{\"a\":null}]".to_owned());
     }
     format!("{{{}}}", fields.join(","))
 }
 
 /// Formats the events of a chunk with their name ids resolved.
-fn told(chunk: &Chunk) -> Vec<String> {
+fn describe(chunk: &Chunk) -> Vec<String> {
     let name = |id: &u32| chunk.name_table.get(*id).to_owned();
     let op = |op: &RawOp| match op {
         RawOp::Send { key, value } => format!("send {} {value}", name(key)),
@@ -144,13 +144,13 @@ fn told(chunk: &Chunk) -> Vec<String> {
     events.collect()
 }
 
-fn careful(line: &[u8]) -> Option<Chunk> {
+fn reference(line: &[u8]) -> Option<Chunk> {
     let mut chunk = Chunk::default();
     chunk.push_event(&Event::from_line(line).ok()?);
     Some(chunk)
 }
 
-fn quick(line: &[u8]) -> Option<Chunk> {
+fn fast_path(line: &[u8]) -> Option<Chunk> {
     let mut chunk = Chunk::default();
     let event = fast::parse(line, &mut chunk)?;
     chunk.events.push(event);
@@ -168,14 +168,14 @@ proptest! {
 
     #[test]
     fn fast_and_reference_parsers_agree(
-        event in event(), turn in 0..12_usize, space in any::<bool>(), stranger in any::<bool>(),
+        event in event(), rotation in 0..12_usize, space in any::<bool>(), unknown_field in any::<bool>(),
     ) {
-        let line = disguised(&event, turn, space, stranger);
-        let careful = careful(line.as_bytes()).expect("the line is valid");
-        if let Some(quick) = quick(line.as_bytes()) {
-            prop_assert_eq!(told(&quick), told(&careful));
+        let line = reformatted(&event, rotation, space, unknown_field);
+        let reference = reference(line.as_bytes()).expect("the line is valid");
+        if let Some(fast_path) = fast_path(line.as_bytes()) {
+            prop_assert_eq!(describe(&fast_path), describe(&reference));
         }
-        prop_assert_eq!(told(&Chunk::parse(line.as_bytes())), told(&careful));
+        prop_assert_eq!(describe(&Chunk::parse(line.as_bytes())), describe(&reference));
     }
 
     #[test]
@@ -191,8 +191,8 @@ proptest! {
                 line[place] = byte % 128;
             }
         }
-        match (quick(&line), careful(&line)) {
-            (Some(quick), Some(careful)) => prop_assert_eq!(told(&quick), told(&careful)),
+        match (fast_path(&line), reference(&line)) {
+            (Some(fast_path), Some(reference)) => prop_assert_eq!(describe(&fast_path), describe(&reference)),
             (Some(_), None) => prop_assert!(false, "{}", String::from_utf8_lossy(&line)),
             (None, _) => {}
         }
@@ -215,14 +215,14 @@ fn common_client_events_take_fast_path() {
         r#"{"index":0,"time":1,"process":3,"type":"ok","f":"assign","value":["a-0"],"seek-to-beginning":true}"#,
         r#"{"index":0,"time":1,"process":3,"type":"info","f":"crash","value":null}"#,
     ] {
-        assert!(quick(line.as_bytes()).is_some(), "{line}");
+        assert!(fast_path(line.as_bytes()).is_some(), "{line}");
     }
 }
 
 const INVOKE: &str =
     r#"{"index":0,"time":1,"process":3,"type":"invoke","f":"send","value":[["send","k-0",1]]}"#;
 
-fn refused(lines: &[&str]) -> (u64, String, String) {
+fn parse_error(lines: &[&str]) -> (u64, String, String) {
     let text = lines.join("\n") + "\n";
     match History::read(text.as_bytes()) {
         Err(ReadError::Line { line, expected, found }) => (line, expected, found),
@@ -232,7 +232,7 @@ fn refused(lines: &[&str]) -> (u64, String, String) {
 
 #[test]
 fn malformed_line_error_has_line_number_and_cause() {
-    let second = |line: &str| refused(&[INVOKE, line]);
+    let second = |line: &str| parse_error(&[INVOKE, line]);
     for (line, expected, found) in [
         ("{\"index\":1,", "a JSON object", "`{\"index\":1,` (EOF"),
         ("[1]", "a JSON object", "`[1]`"),
@@ -310,7 +310,7 @@ fn malformed_observer_value_is_rejected() {
         let line = format!(
             r#"{{"index":1,"time":1,"process":"observer","type":"info","f":"recovery","value":{value}}}"#
         );
-        let (at, wanted, seen) = refused(&[INVOKE, &line]);
+        let (at, wanted, seen) = parse_error(&[INVOKE, &line]);
         assert_eq!((at, wanted.as_str()), (2, "a recovery result"));
         assert!(seen.contains(found), "{seen}");
     }
@@ -322,7 +322,7 @@ fn process_reuse_after_info_is_rejected() {
         r#"{"index":1,"time":2,"process":3,"type":"info","f":"send","value":[["send","k-0",1]]}"#;
     let again =
         r#"{"index":2,"time":3,"process":3,"type":"invoke","f":"send","value":[["send","k-0",2]]}"#;
-    let (line, expected, _) = refused(&[INVOKE, info, again]);
+    let (line, expected, _) = parse_error(&[INVOKE, info, again]);
     assert_eq!(line, 3);
     assert_eq!(expected, "no reuse of process 3 after its info completion at index 1");
 }
@@ -341,7 +341,7 @@ fn unterminated_last_line_warns_only_if_truncated() {
         assert_eq!(history.operations[0].outcome, Outcome::Open);
     }
     // A partial line that ends with a newline is malformed, not truncated.
-    let (line, ..) = refused(&[INVOKE, &ok[..20]]);
+    let (line, ..) = parse_error(&[INVOKE, &ok[..20]]);
     assert_eq!(line, 2);
 }
 
