@@ -36,9 +36,9 @@ pub use checks::asked_in;
 pub use checks::{ANOMALIES, Violation, is_gray_box, violations};
 pub use class::Class;
 pub use custom::{CustomChecker, CustomFindings};
+pub use event_times::times_of;
 pub use ledger::Ledger;
 pub use lost_records::{LostRecord, lost_records};
-pub use event_times::times_of;
 pub use stats::{
     Availability, FaultWindow, FunctionStats, KeyStats, Latency, Outcomes, RealtimeLag, Stats,
 };

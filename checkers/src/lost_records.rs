@@ -21,7 +21,7 @@ pub struct LostRecord {
 /// Returns the queue workload's records that count as `lost-write`, grouped by partition.
 pub fn lost_records(history: &History) -> Vec<LostRecord> {
     let mut lost = Vec::new();
-    for order in &Orders::new(history).keys {
+    for order in &Orders::new(history).partitions {
         let survival = Survival::new(order);
         for value in order.value_ids().filter(|value| order.is_committed(*value)) {
             let Some(sent) = order.writer(value) else { continue };
