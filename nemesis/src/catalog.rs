@@ -71,7 +71,7 @@ impl FromStr for FaultKind {
         Self::scheduled().find(|fault| fault.spec().name == text).ok_or_else(|| {
             if let Some(fault) = Self::all().find(|fault| fault.spec().name == text) {
                 let step = fault.spec().steps.first().map_or("", |form| form.pattern);
-                return format!("`{text}` is a fault of scenarios alone: `{step}`");
+                return format!("`{text}` cannot be scheduled randomly; use the step `{step}`");
             }
             let names = Self::scheduled().map(|fault| fault.spec().name);
             no_such("fault", text, names.chain(["all", "none"]))
@@ -91,7 +91,7 @@ impl TryFrom<String> for FaultKind {
 
     fn try_from(text: String) -> Result<Self, String> {
         let found = Self::all().find(|fault| fault.spec().name == text);
-        found.ok_or_else(|| format!("there is no fault `{text}`"))
+        found.ok_or_else(|| format!("unknown fault `{text}`"))
     }
 }
 
@@ -129,7 +129,7 @@ mod tests {
         let near = "kil".parse::<FaultKind>().unwrap_err();
         assert!(near.contains("did you mean `kill`?"), "{near}");
         let refusal = "explode".parse::<FaultKind>().unwrap_err();
-        assert!(refusal.contains("there are kill, stop, pause, "), "{refusal}");
+        assert!(refusal.contains("expected one of kill, stop, pause, "), "{refusal}");
         assert!(!refusal.contains("spoil"), "{refusal}");
     }
 }

@@ -17,7 +17,7 @@ pub fn spaced(text: &str) -> String {
     text.replace(',', " , ").replace('=', " = ")
 }
 
-/// Tokenizes `text` and parses it with `read`. `does` is the verb used in the error message.
+/// Tokenizes `text` and parses it with `read`. `does` names the kind of step in the error message.
 fn parse<T>(
     text: &str,
     read: fn(&[&str]) -> Option<Result<T, String>>,
@@ -25,7 +25,7 @@ fn parse<T>(
 ) -> Result<T, String> {
     let words = spaced(text);
     let words: Vec<&str> = words.split_whitespace().collect();
-    read(&words).unwrap_or_else(|| Err(format!("`{text}` {does} nothing")))
+    read(&words).unwrap_or_else(|| Err(format!("`{text}` is not a {does} step")))
 }
 
 /// A step that injects a fault, such as `slow L to 30kbit`.
@@ -128,7 +128,7 @@ impl TryFrom<String> for FaultStep {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
-        parse(&text, Self::read, "breaks")
+        parse(&text, Self::read, "fault")
     }
 }
 
@@ -204,7 +204,7 @@ impl TryFrom<String> for HealStep {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
-        parse(&text, Self::read, "undoes")
+        parse(&text, Self::read, "heal")
     }
 }
 
@@ -230,16 +230,16 @@ mod tests {
     #[test]
     fn invalid_fault_step_reports_reason() {
         for (text, error) in [
-            ("jump n1", "breaks nothing"),
+            ("jump n1", "not a fault step"),
             ("slow n1", "expected `slow NODES to RATE`"),
-            ("slow n1 to 0kbit", "no rate such as 30kbit"),
-            ("fill-disk n1 but much", "no size such as 64KiB"),
-            ("set-clock n1 by 20s", "no offset of a clock"),
-            ("cut n1 from clients on brokers", "clients talk to neither"),
+            ("slow n1 to 0kbit", "a rate such as 30kbit"),
+            ("fill-disk n1 but much", "a size such as 64KiB"),
+            ("set-clock n1 by 20s", "expected a clock offset"),
+            ("cut n1 from clients on brokers", "does not apply to clients"),
             ("cut n1 from n2 on clients", "`on brokers` or `on controllers`"),
             ("refuse Fetch from n1 to n2 with FENCED_LEADER_EPOCH", "only AlterPartition"),
-            ("spoil t-0 on n1 by fire", "there are flip-bit"),
-            ("spoil t-0 on n1 by cut-tail", "no number that `cut-tail` could take"),
+            ("spoil t-0 on n1 by fire", "expected flip-bit"),
+            ("spoil t-0 on n1 by cut-tail", "`cut-tail` takes a number"),
             ("impair n1 from n2 by magic=1", "magic"),
         ] {
             let told = step(text).unwrap_err();
@@ -254,6 +254,6 @@ mod tests {
         assert_eq!(healed("resume n2, n3"), Ok(HealTarget::Nodes(vec![node(2), node(3)])));
         assert_eq!(healed("reconnect"), Ok(HealTarget::All("partition".parse().unwrap())));
         assert_eq!(healed("repair n1 from n2"), Ok(HealTarget::Label("n1 from n2".to_owned())));
-        assert!(healed("kill n1").unwrap_err().contains("undoes nothing"));
+        assert!(healed("kill n1").unwrap_err().contains("not a heal step"));
     }
 }

@@ -27,7 +27,7 @@ pub struct StepForm {
 pub(crate) type Maker = Box<dyn FnOnce(&StepContext<'_>) -> Result<Box<dyn Fault>, String> + Send>;
 
 /// Wraps an infallible constructor in a [`Maker`].
-#[expect(clippy::unnecessary_wraps, reason = "forms return it as it is")]
+#[expect(clippy::unnecessary_wraps, reason = "matches the return type of `StepForm::read`")]
 pub(crate) fn makes<F: Fault + 'static>(
     new: impl FnOnce(&StepContext<'_>) -> F + Send + 'static,
 ) -> Result<Maker, String> {
@@ -93,12 +93,12 @@ impl StepContext<'_> {
                 }
             }
         }
-        if links.is_empty() { Err("no link is left to cut".to_owned()) } else { Ok(links) }
+        if links.is_empty() { Err("the step selects no links".to_owned()) } else { Ok(links) }
     }
 
     /// Returns the partition that the step names.
     pub(crate) fn key(&self) -> Result<&Key, String> {
-        self.key.as_ref().ok_or_else(|| "no partition is named".to_owned())
+        self.key.as_ref().ok_or_else(|| "the step names no partition".to_owned())
     }
 }
 

@@ -198,11 +198,9 @@ impl FromStr for PartitionKind {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        KINDS
-            .iter()
-            .find(|(_, name)| *name == text)
-            .map(|(kind, _)| *kind)
-            .ok_or_else(|| no_such("partition", text, KINDS.iter().map(|(_, name)| *name)))
+        KINDS.iter().find(|(_, name)| *name == text).map(|(kind, _)| *kind).ok_or_else(|| {
+            no_such("network partition shape", text, KINDS.iter().map(|(_, name)| *name))
+        })
     }
 }
 

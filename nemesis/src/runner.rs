@@ -207,7 +207,7 @@ impl NemesisRunner {
                 links
                     .iter()
                     .filter(|link| link.holds() == Some(false))
-                    .map(|link| format!("{}: packets do not arrive after the heal", link.link)),
+                    .map(|link| format!("{}: the link is still blocked after the heal", link.link)),
             ),
             Err(error) => report.problems.push(error.to_string()),
         }
@@ -218,7 +218,7 @@ impl NemesisRunner {
                 LastResort::HealAgain => open.fault.heal(&self.cluster).await,
                 LastResort::WholeCluster if is_whole => Outcome::of_whole_cluster(),
                 LastResort::WholeCluster | LastResort::Nothing => {
-                    report.problems.push(format!("{} could not be undone", open.text));
+                    report.problems.push(format!("{} could not be healed", open.text));
                     continue;
                 }
             };
@@ -284,7 +284,10 @@ impl NemesisRunner {
     /// # Errors
     /// Fails if the label is unknown or a heal step has already used it.
     pub fn by_label(&self, words: &str) -> Result<u64, String> {
-        self.by_label.get(words).copied().ok_or_else(|| format!("no step above says {words}"))
+        self.by_label
+            .get(words)
+            .copied()
+            .ok_or_else(|| format!("no active fault step has the arguments `{words}`"))
     }
 
     /// Executes a script's fault step. Records it as skipped if its targets cannot be resolved.
@@ -343,7 +346,7 @@ impl NemesisRunner {
         let mut draw = Draw { id, target, shape, situation: &situation, rng: &mut rng };
         let drawn = match inject.fault.spec().by_schedule {
             Some(draws) => draws(&mut draw).map_err(|error| error.to_string()),
-            None => Err("no schedule does that".to_owned()),
+            None => Err("this fault cannot be scheduled".to_owned()),
         };
         let mut told = json!({});
         add(&mut told, "target", inject.target.as_ref().map(ToString::to_string));

@@ -49,7 +49,7 @@ pub fn parse_script(text: &str) -> Result<Vec<Step>, ScriptError> {
         let fail = |reason| ScriptError { step: index + 1, text: line.to_owned(), reason };
         let step = parse_step(line, index as u64 + 1, &mut labels).map_err(fail)?;
         if steps.last().is_some_and(|last| last.at_ms > step.at_ms) {
-            return Err(fail("it lies before the step above it; steps go in order of time".into()));
+            return Err(fail("its time is earlier than that of the previous step".into()));
         }
         steps.push(step);
     }
@@ -64,11 +64,11 @@ fn parse_step(line: &str, number: u64, labels: &mut BTreeMap<String, u64>) -> Re
     let rest: Vec<&str> = words.collect();
     if verb == "heal" {
         let [label] = rest[..] else {
-            return Err("`heal` takes the one name of a fault".into());
+            return Err("`heal` takes exactly one label".into());
         };
-        let id = labels.remove(label).ok_or_else(|| {
-            format!("no fault above is named `{label}` (or it is healed already)")
-        })?;
+        let id = labels
+            .remove(label)
+            .ok_or_else(|| format!("no active fault has the label `{label}`"))?;
         return Ok(Step { at_ms, id, action: StepAction::Heal });
     }
     let (what, label) = match rest[..] {
@@ -82,7 +82,7 @@ fn parse_step(line: &str, number: u64, labels: &mut BTreeMap<String, u64>) -> Re
     if let Some(label) = label
         && labels.insert(label.to_owned(), number).is_some()
     {
-        return Err(format!("`{label}` names a fault above that is not healed yet"));
+        return Err(format!("the label `{label}` belongs to a fault that is not healed yet"));
     }
     Ok(Step { at_ms, id: number, action })
 }
@@ -99,11 +99,11 @@ fn fault(verb: &str, what: &[&str], number: u64) -> Result<Inject, String> {
     let target = match what {
         [] if partition.is_some() || !is_struck => None,
         [target, ..] if !is_struck => {
-            return Err(format!("`{fault}` takes no target, `{target}` was given"));
+            return Err(format!("`{fault}` takes no target, got `{target}`"));
         }
         [] => return Err(format!("`{fault}` must be followed by a target")),
         [target] => Some(target.parse::<Target>()?),
-        [_, extra, ..] => return Err(format!("`{extra}` was not expected here")),
+        [_, extra, ..] => return Err(format!("unexpected argument `{extra}`")),
     };
     Ok(Inject { fault, target, partition, choice: number })
 }
@@ -128,13 +128,13 @@ fn parse_duration_ms(text: &str) -> Result<u64, String> {
         "s" => 1_000,
         "m" => 60_000,
         "h" => 3_600_000,
-        _ => return Err(format!("`{text}` is not a time; write 500ms, 5s, 2m or 1h")),
+        _ => return Err(format!("`{text}` is not a time; use for example 500ms, 5s, 2m or 1h")),
     };
     number
         .parse::<u64>()
         .ok()
         .and_then(|number| number.checked_mul(factor))
-        .ok_or_else(|| format!("`{text}` is not a time; write 500ms, 5s, 2m or 1h"))
+        .ok_or_else(|| format!("`{text}` is not a time; use for example 500ms, 5s, 2m or 1h"))
 }
 
 #[cfg(test)]
@@ -166,18 +166,18 @@ mod tests {
              4s slow n1 to 30kbit; 5s hurry n1; 6s heal k",
         );
         let told = steps.unwrap().into_iter().map(|step| match step.action {
-            StepAction::FaultStep(fault_step) => format!("break: {fault_step}"),
-            StepAction::HealStep(heal_step) => format!("undo: {heal_step}"),
+            StepAction::FaultStep(fault_step) => format!("inject: {fault_step}"),
+            StepAction::HealStep(heal_step) => format!("heal: {heal_step}"),
             other => format!("{other:?}"),
         });
         assert_eq!(
             told.collect::<Vec<_>>(),
             [
-                "break: kill leader of t-0 , n2",
-                "break: cut n1 from clients",
-                "undo: reconnect n1 from clients",
-                "break: slow n1 to 30kbit",
-                "undo: hurry n1",
+                "inject: kill leader of t-0 , n2",
+                "inject: cut n1 from clients",
+                "heal: reconnect n1 from clients",
+                "inject: slow n1 to 30kbit",
+                "heal: hurry n1",
                 "Heal",
             ]
         );
@@ -189,13 +189,13 @@ mod tests {
     fn invalid_script_reports_step_and_reason() {
         let reason = |text: &str| parse_script(text).unwrap_err().to_string();
         assert!(reason("5 kill one").contains("is not a time"));
-        assert!(reason("5s explode one").contains("there is no fault `explode`"));
+        assert!(reason("5s explode one").contains("unknown fault `explode`"));
         assert!(reason("5s kill").contains("must be followed by a target"));
-        assert!(reason("5s kill nobody").contains("there is no target"));
+        assert!(reason("5s kill everything").contains("unknown target"));
         assert!(reason("5s kill one; 4s kill one").contains("step 2"));
-        assert!(reason("5s heal x").contains("no fault above is named `x`"));
+        assert!(reason("5s heal x").contains("no active fault has the label `x`"));
         assert!(reason("5s kill one as a; 6s kill one as a").contains("not healed yet"));
         assert!(reason("5s partition").contains("followed by a shape"));
-        assert!(reason("5s kill one two").contains("`two` was not expected"));
+        assert!(reason("5s kill one two").contains("unexpected argument `two`"));
     }
 }

@@ -50,14 +50,14 @@ impl Selector {
         let led = |key: &Key| {
             let leadership = situation.keys.get(key);
             let leader = leadership.and_then(|known| Some((known, known.leader?)));
-            leader.ok_or_else(|| format!("nobody leads {key}"))
+            leader.ok_or_else(|| format!("{key} has no leader"))
         };
         Ok(match self {
             Self::Node(node) if situation.nodes.contains_key(node) => [*node].into(),
-            Self::Node(node) => return Err(format!("there is no node {node}")),
+            Self::Node(node) => return Err(format!("unknown node {node}")),
             Self::Named(name) => {
                 let nodes = names.get(name).cloned();
-                nodes.ok_or_else(|| format!("no step above says who {name} is"))?
+                nodes.ok_or_else(|| format!("{name} is not defined"))?
             }
             Self::Leader(key) => [led(key)?.1].into(),
             Self::Followers(key) => {
@@ -100,7 +100,7 @@ impl Known {
             return Ok(());
         }
         let all: Vec<&str> = self.keys.iter().map(Key::as_str).collect();
-        Err(format!("there is no partition {key}; there are {}", all.join(", ")))
+        Err(format!("unknown partition {key}; expected one of {}", all.join(", ")))
     }
 
     /// Checks that the node, partition or name in a selector exists.
@@ -110,10 +110,10 @@ impl Known {
                 self.key(key)
             }
             Selector::Node(node) if !(1..=self.nodes).contains(&node.id()) => {
-                Err(format!("there is no node {node}; there are n1 to n{}", self.nodes))
+                Err(format!("unknown node {node}; the cluster has n1 to n{}", self.nodes))
             }
             Selector::Named(name) if !self.names.contains(name) => {
-                Err(format!("no step above says who {name} is; `let {name} = …` would"))
+                Err(format!("{name} is not defined; add `let {name} = …` before this step"))
             }
             _ => Ok(()),
         }
@@ -141,7 +141,7 @@ pub(crate) fn endpoints(
 pub fn nodes(words: &[&str]) -> Result<Vec<Selector>, String> {
     let ends = ends(words)?;
     if ends.contains(&Selector::Clients) {
-        return Err("clients can only be cut off".into());
+        return Err("`clients` is valid only in steps that block or impair links".into());
     }
     Ok(ends)
 }
@@ -163,11 +163,11 @@ fn who(words: &[&str]) -> Result<Selector, String> {
         [name] if is_name(name) => Selector::Named((*name).to_owned()),
         [node] => NodeName::try_from((*node).to_owned()).map(Selector::Node).map_err(|_| {
             format!(
-                "`{node}` is no node such as n1, and no name, which begins with a capital letter"
+                "expected a node such as n1 or a name that starts with a capital letter, got `{node}`"
             )
         })?,
-        [] => return Err("nodes are missing".into()),
-        other => return Err(format!("`{}` names no nodes", other.join(" "))),
+        [] => return Err("expected one or more nodes".into()),
+        other => return Err(format!("`{}` is not a node selector", other.join(" "))),
     })
 }
 
@@ -180,9 +180,10 @@ pub fn names(words: &[&str]) -> Result<Vec<String>, String> {
         .split(|word| *word == ",")
         .map(|words| match words {
             [name] if is_name(name) => Ok((*name).to_owned()),
-            other => {
-                Err(format!("`{}` is no name; it begins with a capital letter", other.join(" ")))
-            }
+            other => Err(format!(
+                "invalid name `{}`: use letters and digits, starting with a capital letter",
+                other.join(" ")
+            )),
         })
         .collect()
 }

@@ -18,11 +18,13 @@ pub(crate) fn sentence(name: &str, value: &Json) -> Option<String> {
     };
     match (word("phase")?, word("outcome")) {
         ("done", Some("installed")) => Some(format!("{name} {}", struck(value))),
-        ("done", Some("healed")) => Some(format!("over: {}", over(word("of").unwrap_or(name)))),
+        ("done", Some("healed")) => Some(format!("healed: {}", over(word("of").unwrap_or(name)))),
         ("done", Some("failed")) => {
-            Some(format!("not undone: {}: {}", word("of").unwrap_or(name), problems()))
+            Some(format!("heal failed: {}: {}", word("of").unwrap_or(name), problems()))
         }
-        ("done", Some(_)) => Some(format!("{name} {} did not hold: {}", struck(value), problems())),
+        ("done", Some(_)) => {
+            Some(format!("{name} {} was not confirmed: {}", struck(value), problems()))
+        }
         _ => None,
     }
 }
@@ -95,8 +97,8 @@ mod tests {
             "partition n1->n2, n2->n1, n2->n3, n3->n2 and 1 more (halves)"
         );
         let healed = json!({ "of": "kill random: n1 n3", "phase": "done", "outcome": "healed" });
-        assert_eq!(told("start", healed).unwrap(), "over: kill n1, n3");
+        assert_eq!(told("start", healed).unwrap(), "healed: kill n1, n3");
         let skipped = json!({ "nodes": [], "phase": "done", "outcome": "skipped", "problems": { "n1": "it is down" } });
-        assert_eq!(told("pause", skipped).unwrap(), "pause  did not hold: n1: it is down");
+        assert_eq!(told("pause", skipped).unwrap(), "pause  was not confirmed: n1: it is down");
     }
 }

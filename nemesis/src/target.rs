@@ -41,26 +41,26 @@ pub enum Target {
 #[derive(Debug, Error, PartialEq, Eq)]
 pub enum TargetError {
     /// The partition is not part of the run.
-    #[error("there is no key `{0}` in this run")]
+    #[error("this run has no partition `{0}`")]
     NoSuchKey(Key),
     /// The partition has no leader.
-    #[error("`{0}` has no leader now")]
+    #[error("`{0}` has no leader")]
     Leaderless(Key),
-    #[error("no broker knows an active controller now")]
+    #[error("no broker reports an active controller")]
     NoController,
     /// Every broker is already down or paused.
-    #[error("no broker runs now that could be struck")]
+    #[error("every broker is already down or paused")]
     NobodyLeft,
     /// No partitions are known.
-    #[error("no key is known now")]
+    #[error("no partition metadata is available")]
     NoKeys,
     /// The partition cannot be reassigned because its only replica is on the only broker.
-    #[error("`{0}` can be moved nowhere")]
+    #[error("`{0}` has no other possible replica assignment")]
     NothingToMove(Key),
     /// The selected links carry no traffic for this listener.
-    #[error("between the chosen nodes and the others nothing passes for {0}")]
+    #[error("the selected links carry no traffic for the {0} listener")]
     NothingPasses(Plane),
-    #[error("there is no node {0} in this cluster")]
+    #[error("this cluster has no node {0}")]
     NoSuchNode(NodeName),
 }
 
@@ -189,7 +189,7 @@ impl FromStr for Target {
         };
         let plain = |target| match &key {
             None => Ok(target),
-            Some(key) => Err(format!("target `{name}` takes no key, `:{key}` was given")),
+            Some(key) => Err(format!("target `{name}` takes no partition, got `:{key}`")),
         };
         match name {
             "one" => plain(Self::One),
@@ -205,12 +205,12 @@ impl FromStr for Target {
                     nodes.split('+').map(|node| NodeName::try_from(node.to_owned())).collect();
                 named.map(Self::Nodes).map_err(|_| {
                     if let Some(near) = nearest(text, &NAMES) {
-                        return format!("there is no target `{text}`; did you mean `{near}`?");
+                        return format!("unknown target `{text}`; did you mean `{near}`?");
                     }
                     format!(
-                        "there is no target `{text}`; there are one, minority, majority, all, \
-                         random, leader[:KEY], followers[:KEY], controller, and node names \
-                         joined by +, such as n1+n3"
+                        "unknown target `{text}`; expected one, minority, majority, all, \
+                         random, leader[:PARTITION], followers[:PARTITION], controller, or node \
+                         names joined by +, such as n1+n3"
                     )
                 })
             }
@@ -320,7 +320,7 @@ mod tests {
         for text in ["one", "leader", "leader:orders-0", "followers:a-b-1", "n1+n2", "controller"] {
             assert_eq!(text.parse::<Target>().unwrap().to_string(), text);
         }
-        assert!("one:t-0".parse::<Target>().unwrap_err().contains("takes no key"));
-        assert!("everyone".parse::<Target>().unwrap_err().contains("followers[:KEY]"));
+        assert!("one:t-0".parse::<Target>().unwrap_err().contains("takes no partition"));
+        assert!("everyone".parse::<Target>().unwrap_err().contains("followers[:PARTITION]"));
     }
 }

@@ -267,7 +267,7 @@ pub(super) mod tests {
     #[test]
     fn invalid_flags_are_rejected_with_usage_error() {
         for (flags, said) in [
-            ("--systems rabbit", "there is no system `rabbit`"),
+            ("--systems rabbit", "unknown system `rabbit`"),
             ("--systems kafka,kafka", "--systems: kafka is given twice"),
             ("--systems kafka --sizes 1KiB,1024B", "--sizes: 1KiB is given twice"),
             ("--systems kafka --rounds 0", "--rounds 0: from 1"),

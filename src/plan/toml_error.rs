@@ -38,7 +38,7 @@ mod tests {
         let told = |text: &str| super::told(text, &toml::from_str::<Shape>(text).unwrap_err());
         assert_eq!(
             told("titel = 'x'\nabout = 'y'"),
-            (Some(1), "there is no key `titel`; did you mean `title`?".to_owned())
+            (Some(1), "unknown key `titel`; did you mean `title`?".to_owned())
         );
         assert_eq!(told("title = 'x'\nabuot = 'y'").0, Some(2));
         assert_eq!(told("title = 'x'\nabout = ").0, Some(2));

@@ -147,7 +147,7 @@ async fn containers(
     let removed = remove_leftovers(&engine, Sweep::OwnerGone).await?;
     if !removed.is_empty() {
         let names = [removed.containers, removed.networks].concat();
-        info!("removed what a killed run left behind: {}", names.join(", "));
+        info!("removed orphaned containers and networks: {}", names.join(", "));
     }
     let image = ensure_image(&engine, choice, &|text: &str| info!("{text}")).await?;
     Docker::new(engine, &run_id(dir), &image.reference, lifetime)
@@ -172,7 +172,7 @@ async fn await_ready(
     let links = cluster.network().reset().await?;
     if let Some(broken) = links.iter().find(|link| link.holds() != Some(true)) {
         return Err(Failure::unavailable(format!(
-            "packets do not pass on the link {} of a cluster without faults",
+            "the link {} drops packets although no fault is active",
             broken.link
         )));
     }

@@ -30,14 +30,14 @@ pub(super) async fn stop_all(cluster: &Cluster) {
 async fn stop(cluster: &Cluster, node: &NodeSpec) {
     let deadline = Deadline::for_attempt(STOP_LIMIT);
     if let Err(error) = cluster.backend().signal(node.name, Signal::Term).await {
-        return warn!("{}: not stopped before its disk is read: {error}", node.name);
+        return warn!("{}: failed to stop the node before reading its disk: {error}", node.name);
     }
     match cluster.await_shutdown(node.name, &deadline).await {
         Ok(_) => info!("{} stopped after {:.1} s", node.name, deadline.elapsed().as_secs_f64()),
         Err(error) => {
-            warn!("{}: {error}; it is killed", node.name);
+            warn!("{}: {error}; sending SIGKILL", node.name);
             if let Err(error) = cluster.kill(node.name).await {
-                warn!("{}: not killed: {error}", node.name);
+                warn!("{}: failed to kill the node: {error}", node.name);
             }
         }
     }
@@ -75,7 +75,10 @@ impl Reading {
 
 fn record_key(nodes: &[NodeSpec], key: &Key, recorder: &dyn Record) {
     let unread = |node: Option<String>, reason: String| {
-        warn!("{key}: not read from {}: {reason}", node.as_deref().unwrap_or("any disk"));
+        warn!(
+            "{key}: cannot read the replica from {}: {reason}",
+            node.as_deref().unwrap_or("any disk")
+        );
         let value = UnreadValue { node, key: key.to_string(), reason };
         recorder.record(Draft::note(Process::Observer, UNREAD, json!(value)));
     };

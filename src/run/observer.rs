@@ -121,7 +121,7 @@ impl Observer {
         let fetched = match self.consumer.fetch(&self.node, &self.keys, LIMIT).await {
             Ok(fetched) => fetched,
             Err(error) => {
-                debug!("nothing was fetched of {}: {error}", self.node.name);
+                debug!("Fetch probe of {} failed: {error}", self.node.name);
                 return false;
             }
         };
@@ -144,7 +144,7 @@ impl Observer {
                         recorder.record(seen(&self.node, asked_ns, replica));
                     }
                 }
-                Err(error) => debug!("{} was not observed: {error}", self.node.name),
+                Err(error) => debug!("replica probe of {} failed: {error}", self.node.name),
             }
             // Repeat a suspicious fetch immediately, so that a second response can confirm it.
             if self.fetch(&*recorder).await {

@@ -320,7 +320,7 @@ mod tests {
     #[test]
     fn invalid_scenario_is_rejected_with_reason() {
         let told = |text: &str| Scenario::parse("s", text).unwrap_err();
-        assert!(told("title='x'\nabout='y'\nsteps='fly'").contains("no step `fly`"));
+        assert!(told("title='x'\nabout='y'\nsteps='fly'").contains("unknown step `fly`"));
         assert!(told("title='x'\nabout='y'\nsteps='read t-0'\nstep='1'").contains("step"));
         let system = "title='x'\nabout='y'\nsteps='read t-0'\nexpect.redpanda='valid'";
         assert!(told(system).contains("there are highwater and kafka"));

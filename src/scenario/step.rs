@@ -358,11 +358,11 @@ mod tests {
     #[test]
     fn invalid_step_reports_line_and_reason() {
         for (text, said) in [
-            ("jump n1", "no step `jump`"),
-            ("kill x9", "`x9` is no node"),
-            ("kill clients", "clients can only be cut off"),
-            ("kill n1,", "nodes are missing"),
-            ("cut n1 from clients on brokers", "clients talk to neither"),
+            ("jump n1", "unknown step `jump`"),
+            ("kill x9", "got `x9`"),
+            ("kill clients", "`clients` is valid only"),
+            ("kill n1,", "expected one or more nodes"),
+            ("cut n1 from clients on brokers", "does not apply to clients"),
             ("cut n1 from n2 on clients", "`on brokers` or `on controllers`"),
             ("read t", "not a partition"),
             ("send ten to t-0", "not a number of sends"),

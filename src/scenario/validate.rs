@@ -241,14 +241,14 @@ mod tests {
     #[test]
     fn unknown_references_and_invalid_step_order_are_rejected() {
         for (steps, rest, said) in [
-            ("read zz-0", "", "`read zz-0`: there is no partition zz-0; there are t-0"),
+            ("read zz-0", "", "`read zz-0`: unknown partition zz-0; expected one of t-0"),
             ("expect leader of t-1 is n1", "", "no partition t-1"),
             ("kill leader of u-0", "", "no partition u-0"),
-            ("kill n5", "", "no node n5; there are n1 to n4"),
-            ("kill L", "", "no step above says who L is"),
-            ("kill L\nlet L = n1", "", "no step above says who L is"),
+            ("kill n5", "", "unknown node n5; the cluster has n1 to n4"),
+            ("kill L", "", "L is not defined"),
+            ("kill L\nlet L = n1", "", "L is not defined"),
             ("cut n1 from n2\nreconnect n1 from n3", "", "no step above says `n1 from n3`"),
-            ("delete u", "", "there is no topic `u`; there is t"),
+            ("delete u", "", "unknown topic `u`; expected t"),
             ("delete t\nread t-0\ncreate t", "", "no partition t-0"),
             ("delete t", "", "must say `create t`"),
             ("create t", "", "that a step above deleted"),
@@ -259,7 +259,7 @@ mod tests {
             ("replace-disk n1", "[cluster]\ncontrollers=0", "needs `controllers = 1`"),
             ("read t-0", "[topic]\nreplication-factor=9", "from 1 to 3 are possible"),
             ("read t-0", "[cluster]\nbrokers=0", "at least one broker"),
-            ("read t-0", "[expect]\nkafka.anomalies=['lost-writes']", "no anomaly `lost-writes`"),
+            ("read t-0", "[expect]\nkafka.anomalies=['lost-writes']", "unknown anomaly `lost-writes`"),
         ] {
             let error = told(steps, rest).unwrap_err();
             assert!(error.contains(said), "{steps}: {error}");

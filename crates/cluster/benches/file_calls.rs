@@ -4,7 +4,7 @@
 //! Run `cargo bench -p highwater-cluster` and compare `plain` with `watched`. The node only writes
 //! checkpoints, which is the worst case: each one makes three intercepted calls (create, sync and
 //! rename).
-#![allow(clippy::expect_used, reason = "a bench may fail loudly")]
+#![allow(clippy::expect_used, reason = "a benchmark may panic")]
 
 use std::fs::{self, File};
 use std::io::Write as _;
@@ -22,18 +22,18 @@ const PATIENCE: Duration = Duration::from_secs(300);
 
 fn main() {
     if let Ok(count) = std::env::var(CHECKPOINTS) {
-        keep_checkpoints(count.parse().expect("a number"));
+        keep_checkpoints(count.parse().expect("parse the number"));
         return;
     }
     if !sandbox::is_inside() {
-        let status = sandbox::run_inside().expect("namespaces can be made");
+        let status = sandbox::run_inside().expect("create the sandbox");
         std::process::exit(status.code().unwrap_or(101));
     }
-    sandbox::settle_inside().expect("the sandbox can be settled in");
+    sandbox::settle_inside().expect("initialize the sandbox");
     // In the sandbox, criterion cannot query cargo for the target directory. Derive it from this
     // executable, which is in `release/deps`.
-    let program = std::env::current_exe().expect("this program has a path");
-    let target = program.ancestors().nth(3).expect("it lies in the target folder");
+    let program = std::env::current_exe().expect("locate the current executable");
+    let target = program.ancestors().nth(3).expect("locate the target directory");
     let results = target.join("criterion");
     let mut criterion = Criterion::default().output_directory(&results).configure_from_args();
     let mut group = criterion.benchmark_group("checkpoint");
@@ -53,12 +53,12 @@ fn keep_checkpoints(count: u64) {
     let [new, kept] = ["checkpoint.tmp", "checkpoint"];
     let begun = Instant::now();
     for offset in 0..count {
-        let mut file = File::create(new).expect("it can be made");
-        writeln!(file, "{offset}").expect("it can be written");
-        file.sync_all().expect("it can be synced");
-        fs::rename(new, kept).expect("it can be renamed");
+        let mut file = File::create(new).expect("create the file");
+        writeln!(file, "{offset}").expect("write the file");
+        file.sync_all().expect("sync the file");
+        fs::rename(new, kept).expect("rename the file");
     }
-    fs::write("taken", begun.elapsed().as_nanos().to_string()).expect("it can be written");
+    fs::write("taken", begun.elapsed().as_nanos().to_string()).expect("write the file");
 }
 
 /// A node that writes checkpoints on demand.
@@ -71,17 +71,18 @@ struct Bench {
 
 impl Bench {
     fn new(backend: Arc<dyn Backend>) -> Self {
-        let runtime = tokio::runtime::Runtime::new().expect("a runtime");
-        let dir = tempfile::tempdir().expect("a temporary folder");
+        let runtime = tokio::runtime::Runtime::new().expect("create the runtime");
+        let dir = tempfile::tempdir().expect("create a temporary directory");
         let name = NodeName::new(1);
-        let (addresses, _) = runtime.block_on(backend.create_network(&[name])).expect("a network");
+        let (addresses, _) =
+            runtime.block_on(backend.create_network(&[name])).expect("create the network");
         let node =
             NodeSpec { name, role: Role::Combined, address: addresses[0], dir: dir.path().into() };
         Self { runtime, backend, node, _dir: dir }
     }
 
     fn time(&self, checkpoints: u64) -> Duration {
-        let program = std::env::current_exe().expect("this program has a path");
+        let program = std::env::current_exe().expect("locate the current executable");
         let script =
             format!("cd '{}' && exec '{}'", self.node.data_dir().display(), program.display());
         let mut launch = Launch::new(["sh", "-c", &script]).reading(&program);
@@ -90,13 +91,13 @@ impl Bench {
             self.backend.start(&self.node, &launch, &Dropped::default()).await?;
             self.backend.wait_exit(self.node.name, PATIENCE).await
         });
-        assert_eq!(code.expect("it starts and ends"), 0);
-        let taken = fs::read_to_string(self.node.data_dir().join("taken"))
-            .expect("the node has written how long it took");
-        Duration::from_nanos(taken.parse().expect("a number"))
+        assert_eq!(code.expect("run the node"), 0);
+        let taken =
+            fs::read_to_string(self.node.data_dir().join("taken")).expect("read the elapsed time");
+        Duration::from_nanos(taken.parse().expect("parse the number"))
     }
 
     fn end(self) {
-        self.runtime.block_on(self.backend.destroy()).expect("it can be removed");
+        self.runtime.block_on(self.backend.destroy()).expect("destroy the backend");
     }
 }

@@ -73,7 +73,7 @@ pub enum BackendError {
         remedy: String,
     },
     /// The host lacks a feature that only some runs need.
-    #[error("{what} cannot be had here: {reason}. {remedy}")]
+    #[error("cannot set up {what}: {reason}. {remedy}")]
     Missing {
         /// The unavailable feature.
         what: &'static str,
@@ -82,7 +82,7 @@ pub enum BackendError {
         remedy: String,
     },
     /// A wait timed out.
-    #[error("{node}: gave up after {waited_ms} ms waiting for {awaited}")]
+    #[error("{node}: timed out after {waited_ms} ms waiting for {awaited}")]
     Deadline { node: NodeName, awaited: String, waited_ms: u128 },
     /// The node's state does not allow the action.
     #[error("{node}: cannot {action}: {reason}")]
@@ -97,10 +97,10 @@ pub enum BackendError {
 }
 
 /// Error reason for a backend that cannot proxy traffic between nodes.
-const NO_RELAYS: &str = "it does not lead what nodes send each other through the driver";
+const NO_RELAYS: &str = "it does not support proxies between nodes";
 
 /// Error reason for a backend that cannot intercept file system calls.
-const NO_FILE_CALLS: &str = "it does not see what nodes ask of their files";
+const NO_FILE_CALLS: &str = "it does not support intercepting file system calls";
 
 impl BackendError {
     /// Creates the error for a feature that only the namespaces backend supports.
@@ -108,7 +108,7 @@ impl BackendError {
         Self::Unsupported {
             backend,
             reason: reason.to_owned(),
-            remedy: "Use the namespaces backend for that.".to_owned(),
+            remedy: "Use --backend namespaces.".to_owned(),
         }
     }
 }
@@ -191,7 +191,7 @@ pub trait Backend: Send + Sync {
     /// limit lasts as long as the node's network namespace.
     async fn shape(&self, node: NodeName, kbit_per_s: Option<u32>) -> Result<(), BackendError> {
         let _ = (node, kbit_per_s);
-        Err(BackendError::only_namespaces(self.name(), "it does not limit what nodes send"))
+        Err(BackendError::only_namespaces(self.name(), "it does not support bandwidth limits"))
     }
 
     /// Applies `impairment` to the matching `packets` sent by `from`, using netfilter queue
@@ -206,7 +206,7 @@ pub trait Backend: Send + Sync {
         seed: u64,
     ) -> Result<Impairer, BackendError> {
         let _ = (from, number, packets, impairment, seed);
-        Err(BackendError::only_namespaces(self.name(), "it does not impair links"))
+        Err(BackendError::only_namespaces(self.name(), "it does not support link impairments"))
     }
 
     /// Redirects incoming traffic for `port` to port `to`, for the lifetime of the node's network

@@ -43,7 +43,7 @@ impl Cluster {
     /// # Errors
     /// Fails if the backend does not support clock skew or a file cannot be written.
     pub fn give_clocks(&self) -> Result<(), BackendError> {
-        self.only_in_namespaces("its nodes have no clocks of their own")?;
+        self.only_in_namespaces("it does not support clock skew")?;
         self.nodes().iter().try_for_each(|node| set(node, 0))
     }
 
@@ -54,7 +54,7 @@ impl Cluster {
     pub fn set_clock(&self, node: NodeName, offset_ms: i64) -> Result<(), BackendError> {
         let spec = self.spec(node)?;
         if !spec.clock_file().exists() {
-            let reason = "it has no clock of its own".to_owned();
+            let reason = "the cluster was created without per-node clocks".to_owned();
             return Err(BackendError::State { node, action: "set its clock", reason });
         }
         set(spec, offset_ms)
@@ -78,7 +78,7 @@ impl Cluster {
             }
         };
         let told_ms = told_ms.map_err(|reason| BackendError::Failed {
-            context: format!("{node} does not tell its time"),
+            context: format!("cannot read the clock of {node}"),
             reason,
         })?;
         let here = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -142,7 +142,7 @@ mod tests {
     fn thread_dump_timestamp_is_parsed() {
         let log = "INFO x\n2026-12-04 22:00:01\nFull thread dump OpenJDK 64-Bit Server VM\n";
         assert_eq!(time_of_dump(log), Some(1_796_421_601_000));
-        assert_eq!(time_of_dump("2026-12-04 22:00:01\n"), None, "not all of it is there");
+        assert_eq!(time_of_dump("2026-12-04 22:00:01\n"), None, "the dump is incomplete");
     }
 
     #[test]

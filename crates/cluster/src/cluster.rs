@@ -83,7 +83,7 @@ impl Cluster {
     /// # Errors
     /// Fails if the backend or the host does not support dedicated disks.
     pub fn give_disks(&mut self, dir: &Path, slowed: bool) -> Result<(), BackendError> {
-        self.only_in_namespaces("its nodes have no disks of their own that could lose power")?;
+        self.only_in_namespaces("it does not support per-node disks")?;
         self.disks = Some(Arc::new(Disks::create(dir, &self.nodes, slowed)?));
         Ok(())
     }
@@ -128,8 +128,8 @@ impl Cluster {
 
     fn relays(&self) -> Result<&Relays, BackendError> {
         self.relays.as_ref().ok_or_else(|| BackendError::Failed {
-            context: "no message can be stopped".to_owned(),
-            reason: "the cluster was made without relays between its nodes".to_owned(),
+            context: "cannot intercept messages".to_owned(),
+            reason: "the cluster was created without proxies between its nodes".to_owned(),
         })
     }
 
@@ -141,7 +141,7 @@ impl Cluster {
     ) -> BTreeMap<NodeName, Result<i32, BackendError>> {
         let Some(disks) = &self.disks else {
             let none = |node: &NodeName| {
-                let reason = "it has no disk of its own that could lose power".to_owned();
+                let reason = "the cluster was created without per-node disks".to_owned();
                 (*node, Err(BackendError::State { node: *node, action: "power off", reason }))
             };
             return nodes.iter().map(none).collect();
@@ -181,7 +181,7 @@ impl Cluster {
         deadline: Duration,
     ) -> Result<CallMet, BackendError> {
         let disks = self.disks.clone().ok_or_else(|| {
-            let reason = "it has no disk of its own that could lose power".to_owned();
+            let reason = "the cluster was created without per-node disks".to_owned();
             BackendError::State { node, action: "power off", reason }
         })?;
         let mounted = Arc::clone(&disks);
@@ -205,9 +205,9 @@ impl Cluster {
         node: NodeName,
         fault: DiskFault,
     ) -> Result<String, BackendError> {
-        let refused = |reason| BackendError::State { node, action: "break its disk", reason };
+        let refused = |reason| BackendError::State { node, action: "inject a disk fault", reason };
         let Some(disks) = &self.disks else {
-            return Err(refused("it has no disk of its own".to_owned()));
+            return Err(refused("the cluster was created without per-node disks".to_owned()));
         };
         let disks = Arc::clone(disks);
         // The test write may block on a faulty disk.
@@ -260,7 +260,7 @@ impl Cluster {
         let refused =
             |reason: String| BackendError::State { node, action: "corrupt a replica", reason };
         if self.backend.status(node).await?.is_alive() {
-            return Err(refused("it runs".to_owned()));
+            return Err(refused("the node is running".to_owned()));
         }
         corruption.apply(self.spec(node)?, key).map_err(|error| refused(error.to_string()))
     }
@@ -365,7 +365,7 @@ impl Cluster {
             Status::Running { .. } => Ok(None),
             Status::Paused { .. } => {
                 self.backend.resume(node).await?;
-                Ok(Some("it was frozen".into()))
+                Ok(Some("it was paused".into()))
             }
             Status::NotStarted => {
                 self.start(node).await?;
@@ -373,7 +373,7 @@ impl Cluster {
             }
             Status::Exited { code } => {
                 self.start(node).await?;
-                Ok(Some(format!("its process had ended with code {code}")))
+                Ok(Some(format!("its process had exited with code {code}")))
             }
         }
     }
@@ -394,7 +394,7 @@ impl Cluster {
         for node in &self.nodes {
             if let Ok(Status::Exited { code }) = self.backend.status(node.name).await {
                 let tail = probe::log_tail(&self.nodes, node.name);
-                ended.insert(node.name, format!("its process ended with code {code}{tail}"));
+                ended.insert(node.name, format!("its process exited with code {code}{tail}"));
             }
         }
         ended
@@ -432,10 +432,10 @@ impl Cluster {
     pub async fn destroy(&self) -> Result<(), BackendError> {
         for node in &self.nodes {
             if let Err(error) = self.backend.collect(node).await {
-                debug!("{}: its logs cannot be collected: {error}", node.name);
+                debug!("{}: failed to collect logs: {error}", node.name);
             }
         }
-        info!("taking the cluster down");
+        info!("shutting down the cluster");
         let destroyed = self.backend.destroy().await;
         let unmounted = self.disks.as_ref().map_or(Ok(()), |disks| disks.unmount_all());
         destroyed.and(unmounted)
@@ -454,7 +454,7 @@ impl Cluster {
         self.nodes.iter().find(|spec| spec.name == node).ok_or_else(|| BackendError::State {
             node,
             action: "use",
-            reason: "there is no such node in this cluster".into(),
+            reason: "no such node in this cluster".into(),
         })
     }
 }

@@ -38,14 +38,15 @@ impl Corruption {
             Self::CutTail(bytes) => {
                 let (path, length) = tail(&dir)?;
                 let left = length.checked_sub(bytes).ok_or_else(|| {
-                    io::Error::other(format!("{} has {length} bytes", path.display()))
+                    io::Error::other(format!("{} has only {length} bytes", path.display()))
                 })?;
                 OpenOptions::new().write(true).open(&path)?.set_len(left)?;
                 Ok(json!({ "bytes_before": length, "bytes": left }))
             }
             Self::FlipBit => {
                 let (path, length) = tail(&dir)?;
-                let at = length.checked_sub(1).ok_or_else(|| io::Error::other("an empty log"))?;
+                let at =
+                    length.checked_sub(1).ok_or_else(|| io::Error::other("the log is empty"))?;
                 let file = OpenOptions::new().read(true).write(true).open(&path)?;
                 let mut byte = [0];
                 file.read_exact_at(&mut byte, at)?;
@@ -62,7 +63,7 @@ impl Corruption {
                 let path = dir.join(EPOCHS);
                 let before = fs::read_to_string(&path)?;
                 let now = without_newest(&before, dropped).ok_or_else(|| {
-                    io::Error::other(format!("{} has no {dropped} epochs", path.display()))
+                    io::Error::other(format!("{} has fewer than {dropped} epochs", path.display()))
                 })?;
                 fs::write(&path, &now)?;
                 Ok(json!({ "before": before, "now": now }))
@@ -80,7 +81,7 @@ fn tail(dir: &Path) -> io::Result<(PathBuf, u64)> {
             return Ok((path, length));
         }
     }
-    Err(io::Error::other(format!("{} holds no records", dir.display())))
+    Err(io::Error::other(format!("{} contains no records", dir.display())))
 }
 
 /// Removes the last `dropped` entries from a checkpoint (version, entry count, one entry per line).
@@ -100,7 +101,8 @@ fn without_newest(text: &str, dropped: usize) -> Option<String> {
 fn set_high_watermark(node: &NodeSpec, key: &Key, offset: i64) -> io::Result<Value> {
     let path = node.data_dir().join(HIGH_WATERMARKS);
     let text = fs::read_to_string(&path)?;
-    let (topic, partition) = key.split().ok_or_else(|| io::Error::other("no partition"))?;
+    let (topic, partition) =
+        key.split().ok_or_else(|| io::Error::other("invalid partition name"))?;
     let of_key = format!("{topic} {partition} ");
     let mut before = None;
     let lines = text.lines().map(|line| match line.strip_prefix(&of_key) {
@@ -111,8 +113,8 @@ fn set_high_watermark(node: &NodeSpec, key: &Key, offset: i64) -> io::Result<Val
         None => format!("{line}\n"),
     });
     let new: String = lines.collect();
-    let before =
-        before.ok_or_else(|| io::Error::other(format!("{} lacks {key}", path.display())))?;
+    let before = before
+        .ok_or_else(|| io::Error::other(format!("{} has no entry for {key}", path.display())))?;
     fs::write(&path, new)?;
     Ok(json!({ "before": before, "now": offset }))
 }
@@ -136,14 +138,14 @@ mod tests {
         Corruption::CutTail(3).apply(&node, &key).unwrap();
         assert_eq!(fs::read(&log).unwrap(), b"a");
         assert!(Corruption::CutTail(3).apply(&node, &key).is_err());
-        assert!(Corruption::EmptyEpochs.apply(&node, &key).is_err(), "there are none");
+        assert!(Corruption::EmptyEpochs.apply(&node, &key).is_err(), "the checkpoint is missing");
         fs::write(log_dir.join(EPOCHS), "0\n1\n0 0\n").unwrap();
         Corruption::EmptyEpochs.apply(&node, &key).unwrap();
         assert_eq!(fs::read_to_string(log_dir.join(EPOCHS)).unwrap(), "0\n0\n");
         fs::write(log_dir.join(EPOCHS), "0\n2\n0 0\n3 7\n").unwrap();
         Corruption::StaleEpochs(1).apply(&node, &key).unwrap();
         assert_eq!(fs::read_to_string(log_dir.join(EPOCHS)).unwrap(), "0\n1\n0 0\n");
-        assert!(Corruption::StaleEpochs(2).apply(&node, &key).is_err(), "there is one");
+        assert!(Corruption::StaleEpochs(2).apply(&node, &key).is_err(), "only one epoch is left");
         let marks = node.data_dir().join(HIGH_WATERMARKS);
         fs::write(&marks, "0\n2\nt 0 7\nt 1 8\n").unwrap();
         Corruption::SetHighWatermark(3).apply(&node, &key).unwrap();

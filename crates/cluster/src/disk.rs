@@ -37,7 +37,7 @@ const REST_BYTES: usize = 4096;
 /// Size of a test write, in bytes.
 const A_LITTLE: u64 = 2 * REST_BYTES as u64;
 /// Name of this feature in error messages.
-const DISKS: &str = "disks of the nodes' own";
+const DISKS: &str = "per-node disks";
 const MAKE_FILE_SYSTEM: &str = "mkfs.ext4";
 const MOUNT: &str = "mount";
 const FUSE: &str = "/dev/fuse";
@@ -71,7 +71,7 @@ pub fn can_have_disks(slowed: bool) -> Result<(), BackendError> {
     if !geteuid().is_root() || !is_real_root() {
         return Err(BackendError::Missing {
             what: DISKS,
-            reason: "each is a file system, and only root may mount one".to_owned(),
+            reason: "mounting a file system for each node needs root".to_owned(),
             remedy: "Run as root.".to_owned(),
         });
     }
@@ -79,7 +79,7 @@ pub fn can_have_disks(slowed: bool) -> Result<(), BackendError> {
         program_of(program, package)?;
     }
     if slowed && !Path::new(FUSE).exists() {
-        return Err(no_slow_disk(&format!("there is no {FUSE}")));
+        return Err(no_slow_disk(&format!("{FUSE} does not exist")));
     }
     Ok(())
 }
@@ -95,9 +95,9 @@ fn program_of(name: &str, package: &str) -> Result<PathBuf, BackendError> {
 
 fn no_slow_disk(why: &impl std::fmt::Display) -> BackendError {
     BackendError::Missing {
-        what: "disks that can be slow",
-        reason: format!("they take a file system in user space: {why}"),
-        remedy: format!("Load the kernel's fuse module, so that there is {FUSE}."),
+        what: "disk latency injection",
+        reason: format!("FUSE is unavailable: {why}"),
+        remedy: format!("Load the fuse kernel module, which provides {FUSE}."),
     }
 }
 
@@ -116,13 +116,13 @@ impl Disks {
     ) -> Result<Self, BackendError> {
         can_have_disks(slowed)?;
         share_mounts(dir).map_err(|error| {
-            unprepared(&format!("the mounts below {} cannot be shared: {error}", dir.display()))
+            unprepared(&format!("cannot make {} a shared mount: {error}", dir.display()))
         })?;
         let disks = Self { by_node: Mutex::default() };
         for node in nodes {
             let image = image(&node.data_dir());
             make_image(&image, &node.data_dir()).map_err(|error| BackendError::Failed {
-                context: format!("{}: cannot make {}", node.name, image.display()),
+                context: format!("{}: cannot create {}", node.name, image.display()),
                 reason: error.to_string(),
             })?;
             run(&[MAKE_FILE_SYSTEM, "-q", "-F", "-m", "0", &image.display().to_string()])?;
@@ -132,7 +132,7 @@ impl Disks {
             disks.mount(node.name)?;
             // Kafka treats every subdirectory of its log directory as a partition.
             fs::remove_dir(node.data_dir().join("lost+found"))
-                .map_err(|error| failed(node.name, "clear its new disk", &error))?;
+                .map_err(|error| failed(node.name, "remove lost+found", &error))?;
             disks.sync(node.name)?;
         }
         Ok(disks)
@@ -169,7 +169,7 @@ impl Disks {
                 // The filler may still exist if the fault was healed while the disk was unmounted,
                 // or if a power loss undid its deletion.
                 remove_filler(&disk.data)
-                    .map_err(|error| failed(node, "make room on its disk", &error))?;
+                    .map_err(|error| failed(node, "free disk space", &error))?;
             }
         }
         Ok(())
@@ -193,11 +193,11 @@ impl Disks {
             let Some(Disk { data, mounted: true, .. }) = disks.get(node) else {
                 return Err(failed(
                     *node,
-                    "cut its power",
-                    &io::Error::other("it has no disk now"),
+                    "power off",
+                    &io::Error::other("its disk is not mounted"),
                 ));
             };
-            shut_down(data, NO_LOG_FLUSH).map_err(|error| failed(*node, "cut its power", &error))
+            shut_down(data, NO_LOG_FLUSH).map_err(|error| failed(*node, "power off", &error))
         };
         nodes.iter().map(|node| (*node, cut(node))).collect()
     }
@@ -205,7 +205,11 @@ impl Disks {
     /// Injects a disk fault while the node keeps running. Returns the result of a test write.
     pub(crate) fn inject(&self, node: NodeName, fault: DiskFault) -> Result<String, BackendError> {
         let Some(data) = self.mounted(node) else {
-            return Err(failed(node, "break its disk", &io::Error::other("it has no disk now")));
+            return Err(failed(
+                node,
+                "inject a disk fault",
+                &io::Error::other("its disk is not mounted"),
+            ));
         };
         let seen = match fault {
             DiskFault::Full(spare_kib) => {
@@ -225,7 +229,7 @@ impl Disks {
                 DiskFault::Failing => Ok(()),
             };
             let also = undone.err().map_or_else(String::new, |error| format!("; {error}"));
-            failed(node, "break its disk", &io::Error::other(format!("{error}{also}")))
+            failed(node, "inject a disk fault", &io::Error::other(format!("{error}{also}")))
         })
     }
 
@@ -238,9 +242,10 @@ impl Disks {
         let before = timed()?;
         self.set_delay(node, SLOW_BY)?;
         let after = timed()?;
-        let evidence = format!("{} ms, {} ms before", after.as_millis(), before.as_millis());
+        let evidence =
+            format!("a write takes {} ms, previously {} ms", after.as_millis(), before.as_millis());
         if after < SLOW_BY {
-            return Err(io::Error::other(format!("it is as fast as before: {evidence}")));
+            return Err(io::Error::other(format!("the latency did not increase: {evidence}")));
         }
         Ok(evidence)
     }
@@ -248,20 +253,23 @@ impl Disks {
     fn set_delay(&self, node: NodeName, delay: Duration) -> io::Result<()> {
         let disks = self.lock();
         let slow = disks.get(&node).and_then(|disk| disk.slow.as_ref());
-        slow.ok_or_else(|| io::Error::other("the cluster was made with disks that cannot be slow"))?
-            .set_delay(delay)
+        slow.ok_or_else(|| {
+            io::Error::other("the cluster was created without disk latency injection")
+        })?
+        .set_delay(delay)
     }
 
     /// Removes the injected latency.
     pub(crate) fn hurry(&self, node: NodeName) -> Result<(), BackendError> {
-        self.set_delay(node, Duration::ZERO).map_err(|error| failed(node, "hurry its disk", &error))
+        self.set_delay(node, Duration::ZERO)
+            .map_err(|error| failed(node, "remove the disk latency", &error))
     }
 
     /// Heals a disk-full fault. If the disk is not mounted, the space is freed at the next mount.
     pub(crate) fn free(&self, node: NodeName) -> Result<(), BackendError> {
         self.set_full(node, false);
         let Some(data) = self.mounted(node) else { return Ok(()) };
-        remove_filler(&data).map_err(|error| failed(node, "make room on its disk", &error))
+        remove_filler(&data).map_err(|error| failed(node, "free disk space", &error))
     }
 
     fn set_full(&self, node: NodeName, full: bool) {
@@ -318,14 +326,14 @@ fn shut_down(data: &Path, mut flags: u32) -> io::Result<()> {
     let dir = File::open(data)?;
     // SAFETY: the file is open for as long as the call lasts, and the kernel reads one `u32` from
     // the address, which is valid for it.
-    #[expect(unsafe_code, reason = "only an ioctl shuts a file system down")]
+    #[expect(unsafe_code, reason = "EXT4_IOC_SHUTDOWN has no safe wrapper")]
     unsafe { shutdown::file_system(dir.as_raw_fd(), &raw mut flags) }?;
     Ok(())
 }
 
 /// Fills a disk until only `spare_bytes` are free. Returns the error message of a test write.
 fn fill_up(data: &Path, spare_bytes: u64) -> io::Result<String> {
-    let mut refused = Err(io::Error::other("nobody tried"));
+    let mut refused = Err(io::Error::other("no test write was attempted"));
     for _ in 0..FILLINGS {
         fill(data, spare_bytes)?;
         refused = refusal(data, spare_bytes + A_LITTLE);
@@ -349,7 +357,7 @@ fn remove_filler(data: &Path) -> io::Result<()> {
 /// Makes a write that is expected to fail and returns its error.
 fn refusal(data: &Path, bytes: u64) -> io::Result<io::Error> {
     match write(data, bytes) {
-        Ok(()) => Err(io::Error::other("it still takes what is written")),
+        Ok(()) => Err(io::Error::other("a test write still succeeds")),
         Err(error) => Ok(error),
     }
 }

@@ -22,7 +22,7 @@ impl Cluster {
         let spec = self.spec(node)?;
         let refused = |reason| BackendError::State { node, action: "replace its disk", reason };
         if spec.role.is_controller() {
-            let why = "it is a controller, whose vote would be forgotten; only brokers behind controllers of their own can lose all";
+            let why = "it is a controller and would forget its vote; use dedicated controllers";
             return Err(refused(why.to_owned()).into());
         }
         if self.backend().status(node).await?.is_alive() {

@@ -44,7 +44,7 @@ impl TryFrom<String> for NodeName {
             .and_then(|digits| digits.parse().ok())
             .filter(|id| *id > 0)
             .map(Self)
-            .ok_or_else(|| format!("`{text}` is not a node name; they are n1, n2, …"))
+            .ok_or_else(|| format!("`{text}` is not a node name; expected n1, n2, …"))
     }
 }
 

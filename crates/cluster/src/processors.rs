@@ -77,7 +77,11 @@ mod tests {
         let before = at(1_000, 5_000, 300);
         assert_eq!(at(1_200, 5_000, 350).taken_by_others(&before), Some(0.75));
         assert_eq!(at(1_200, 5_000, 500).taken_by_others(&before), Some(0.0));
-        assert_eq!(at(1_200, 5_100, 350).taken_by_others(&before), None, "a third was idle");
+        assert_eq!(
+            at(1_200, 5_100, 350).taken_by_others(&before),
+            None,
+            "the CPUs were one third idle"
+        );
         assert_eq!(before.taken_by_others(&before), None);
         assert!(ProcessorTime::now().is_some());
     }

@@ -54,12 +54,9 @@ impl Cluster {
     pub(crate) async fn note_killed_by_others(&self, node: NodeName) {
         if let Ok(true) = self.backend().was_killed_by_others(node).await {
             let victims = killed_for_memory().map_or(String::new(), |killed| {
-                format!(
-                    "; the kernel has killed {killed} processes for want of memory since it began"
-                )
+                format!("; the OOM killer has killed {killed} processes since boot")
             });
-            self.killed_by_others()
-                .insert(node, format!("SIGKILL that this run did not send{victims}"));
+            self.killed_by_others().insert(node, format!("killed by an external SIGKILL{victims}"));
         }
     }
 

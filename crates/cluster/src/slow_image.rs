@@ -87,11 +87,13 @@ impl SlowImage {
     fn tell_delay(&self, delay: Duration) -> io::Result<()> {
         let mut server = self.server.lock().unwrap_or_else(PoisonError::into_inner);
         let input =
-            server.stdin.as_mut().ok_or_else(|| io::Error::other("it is served no more"))?;
+            server.stdin.as_mut().ok_or_else(|| io::Error::other("the FUSE server has exited"))?;
         writeln!(input, "{}", delay.as_millis())?;
         let mut answer = [0];
         let output = server.stdout.as_mut();
-        output.ok_or_else(|| io::Error::other("it is served no more"))?.read_exact(&mut answer)
+        output
+            .ok_or_else(|| io::Error::other("the FUSE server has exited"))?
+            .read_exact(&mut answer)
     }
 }
 

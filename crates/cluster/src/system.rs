@@ -87,7 +87,7 @@ pub enum SystemError {
     #[error("{node}: cannot write {}: {reason}", path.display())]
     Write { node: NodeName, path: PathBuf, reason: std::io::Error },
     /// A node's storage could not be formatted.
-    #[error("{node}: preparing its disk failed with code {code}; it said:\n{said}")]
+    #[error("{node}: formatting its storage failed with code {code}; output:\n{said}")]
     Prepare {
         node: NodeName,
         /// Exit code.

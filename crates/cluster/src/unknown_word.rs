@@ -8,11 +8,11 @@ const NEAR: f64 = 0.8;
 pub fn no_such<'a>(what: &str, text: &str, names: impl IntoIterator<Item = &'a str>) -> String {
     let names: Vec<&str> = names.into_iter().collect();
     match nearest(text, &names) {
-        Some(name) => format!("there is no {what} `{text}`; did you mean `{name}`?"),
+        Some(name) => format!("unknown {what} `{text}`; did you mean `{name}`?"),
         None if names.len() == 1 => {
-            format!("there is no {what} `{text}`; there is {}", names.concat())
+            format!("unknown {what} `{text}`; expected {}", names.concat())
         }
-        None => format!("there is no {what} `{text}`; there are {}", names.join(", ")),
+        None => format!("unknown {what} `{text}`; expected one of {}", names.join(", ")),
     }
 }
 
@@ -41,10 +41,10 @@ mod tests {
         ] {
             assert_eq!(nearest(text, &names), meant, "{text}");
         }
-        assert_eq!(no_such("fault", "kll", names), "there is no fault `kll`; did you mean `kill`?");
+        assert_eq!(no_such("fault", "kll", names), "unknown fault `kll`; did you mean `kill`?");
         assert!(
             no_such("fault", "earthquake", names)
-                .ends_with("there are kill, pause, partition, power-off")
+                .ends_with("expected one of kill, pause, partition, power-off")
         );
     }
 }

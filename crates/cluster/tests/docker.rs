@@ -4,7 +4,7 @@
     clippy::expect_used,
     clippy::print_stdout,
     clippy::unwrap_used,
-    reason = "a test may fail loudly and plays nodes that talk"
+    reason = "tests may panic, and test nodes print to stdout"
 )]
 
 #[path = "needs/engine.rs"]
@@ -48,11 +48,11 @@ fn main() {
     let trials = trials();
     if needs::any_runs(&arguments, &trials, &NEEDS) {
         runtime().block_on(async {
-            let engine = Engine::connect().await.expect("an engine");
+            let engine = Engine::connect().await.expect("connect to Docker");
             let base = ensure_base(&engine, &BaseSource::from_environment(), &|_| {}).await;
-            base.expect("the base image is there or can be made");
+            base.expect("build the base image");
             // Clean up after earlier runs.
-            remove_leftovers(&engine, Sweep::OwnerGone).await.expect("a sweep");
+            remove_leftovers(&engine, Sweep::OwnerGone).await.expect("remove orphaned resources");
         });
     }
     needs::run(&arguments, trials);
@@ -91,7 +91,7 @@ fn trials() -> Vec<Trial> {
 }
 
 fn runtime() -> Runtime {
-    tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("a runtime")
+    tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("create the runtime")
 }
 
 fn fresh_run() -> String {
@@ -115,13 +115,13 @@ fn run(case: Case) -> Result<(), Failed> {
     }
     destroyed.map_err(|error| error.to_string())?;
     let left = labelled(&format!("highwater.run={run}"));
-    if left.is_empty() { Ok(()) } else { Err(format!("left behind: {left:?}").into()) }
+    if left.is_empty() { Ok(()) } else { Err(format!("leaked resources: {left:?}").into()) }
 }
 
 async fn start(lan: &Lan, script: &str) {
     let dropped = lan.network.dropped(lan.nodes[0].name).await;
     let launch = Launch::new(["sh", "-c", script]);
-    lan.backend.start(&lan.nodes[0], &launch, &dropped).await.expect("it starts");
+    lan.backend.start(&lan.nodes[0], &launch, &dropped).await.expect("start the node");
 }
 
 async fn writable_layer(lan: &Lan) {
@@ -131,17 +131,17 @@ async fn writable_layer(lan: &Lan) {
     for round in 0..3 {
         start(lan, script).await;
         let written = Launch::new(["sh", "-c", "exit 0"]);
-        lan.backend.exec(node, &written, PATIENCE).await.expect("a command beside the node");
+        lan.backend.exec(node, &written, PATIENCE).await.expect("run a command on the node");
         let begun = std::time::Instant::now();
         while log().matches("kept\n").count() < round * (round + 1) / 2 {
             assert!(begun.elapsed() < PATIENCE, "round {round}: {}", log());
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
-        lan.backend.signal(node.name, Signal::Kill).await.expect("a signal");
-        lan.backend.wait_exit(node.name, PATIENCE).await.expect("it ends");
+        lan.backend.signal(node.name, Signal::Kill).await.expect("signal the node");
+        lan.backend.wait_exit(node.name, PATIENCE).await.expect("wait for the node to exit");
     }
     start(lan, "cat /tmp/kept || echo a new container").await;
-    lan.backend.wait_exit(node.name, PATIENCE).await.expect("it ends");
+    lan.backend.wait_exit(node.name, PATIENCE).await.expect("wait for the node to exit");
     assert!(log().ends_with("a new container\n"), "{}", log());
 }
 
@@ -152,29 +152,36 @@ async fn bad_mount(lan: &Lan) {
         lan.backend.start(&lan.nodes[0], &launch, &dropped).await.expect_err("no such path");
     assert!(error.to_string().contains("/no/such/path"), "{error}");
     start(lan, "exit 5").await;
-    assert_eq!(lan.backend.wait_exit(lan.nodes[0].name, PATIENCE).await.expect("it ends"), 5);
+    assert_eq!(
+        lan.backend
+            .wait_exit(lan.nodes[0].name, PATIENCE)
+            .await
+            .expect("wait for the node to exit"),
+        5
+    );
 }
 
 async fn collect(lan: &Lan) {
     let node = &lan.nodes[0];
-    assert!(lan.backend.collect(node).await.expect("nothing yet").is_empty());
+    assert!(lan.backend.collect(node).await.expect("collect diagnostics").is_empty());
     start(lan, "exit 9").await;
-    lan.backend.wait_exit(node.name, PATIENCE).await.expect("it ends");
+    lan.backend.wait_exit(node.name, PATIENCE).await.expect("wait for the node to exit");
     let files = lan.backend.collect(node).await.expect("files");
-    let told = std::fs::read_to_string(&files[0]).expect("a file");
+    let told = std::fs::read_to_string(&files[0]).expect("access the file");
     let told: serde_json::Value = serde_json::from_str(&told).expect("JSON");
     assert_eq!(told["State"]["ExitCode"], 9);
     assert_eq!(told["HostConfig"]["RestartPolicy"]["Name"], "no");
 }
 
 async fn doomed_driver() {
-    let engine = Engine::connect().await.expect("an engine");
-    let run = std::env::var(DOOMED).expect("a run");
-    let backend: Arc<dyn Backend> =
-        Arc::new(Docker::new(engine, &run, BASE_TAG, Lifetime::Driver).expect("a backend"));
+    let engine = Engine::connect().await.expect("connect to Docker");
+    let run = std::env::var(DOOMED).expect("read the run ID");
+    let backend: Arc<dyn Backend> = Arc::new(
+        Docker::new(engine, &run, BASE_TAG, Lifetime::Driver).expect("create the backend"),
+    );
     let lan = Lan::create(backend).await;
     start(&lan, "exec sleep 600").await;
-    lan.backend.pause(lan.nodes[0].name).await.expect("a pause");
+    lan.backend.pause(lan.nodes[0].name).await.expect("pause the node");
     println!("ready");
     std::future::pending::<()>().await;
 }
@@ -189,36 +196,43 @@ impl Drop for KilledOnDrop {
 }
 
 async fn leftovers() {
-    let engine = Engine::connect().await.expect("an engine");
+    let engine = Engine::connect().await.expect("connect to Docker");
     let (run, mine) = (fresh_run(), fresh_run());
-    let mut command = Command::new(std::env::current_exe().expect("a path"));
+    let mut command = Command::new(std::env::current_exe().expect("locate the current executable"));
     command.env(DOOMED, &run).stdout(Stdio::piped());
-    let mut driver = KilledOnDrop(command.spawn().expect("a driver"));
-    let mut lines = BufReader::new(driver.0.stdout.take().expect("its output")).lines();
-    assert_eq!(lines.next().expect("a line").expect("text"), "ready");
-    let kept = Docker::new(engine.clone(), &mine, BASE_TAG, Lifetime::Driver).expect("a backend");
-    kept.create_network(&[]).await.expect("a network");
+    let mut driver = KilledOnDrop(command.spawn().expect("spawn the driver"));
+    let mut lines = BufReader::new(driver.0.stdout.take().expect("capture stdout")).lines();
+    assert_eq!(lines.next().expect("read a line").expect("text"), "ready");
+    let kept =
+        Docker::new(engine.clone(), &mine, BASE_TAG, Lifetime::Driver).expect("create the backend");
+    kept.create_network(&[]).await.expect("create the network");
 
     let its = format!("highwater.run={run}");
-    remove_leftovers(&engine, Sweep::OwnerGone).await.expect("a sweep");
-    assert_eq!(labelled(&its).len(), 2, "a driver that lives keeps what it has");
+    remove_leftovers(&engine, Sweep::OwnerGone).await.expect("remove orphaned resources");
+    assert_eq!(labelled(&its).len(), 2, "a live driver keeps its resources");
     drop(driver);
-    let removed = remove_leftovers(&engine, Sweep::OwnerGone).await.expect("a sweep");
+    let removed =
+        remove_leftovers(&engine, Sweep::OwnerGone).await.expect("remove orphaned resources");
     assert!(removed.containers.contains(&format!("highwater-{run}-n1")), "{removed:?}");
     assert!(removed.networks.contains(&format!("highwater-{run}")), "{removed:?}");
     assert_eq!(labelled(&its), Vec::<String>::new());
-    assert_eq!(labelled(&format!("highwater.run={mine}")).len(), 1, "mine is still there");
-    kept.destroy().await.expect("it is removed");
+    assert_eq!(
+        labelled(&format!("highwater.run={mine}")).len(),
+        1,
+        "this process's network must remain"
+    );
+    kept.destroy().await.expect("destroy the backend");
 }
 
 async fn missing_images() {
-    let engine = Engine::connect().await.expect("an engine");
+    let engine = Engine::connect().await.expect("connect to Docker");
     let ours = ImageChoice::Kafka("0.0.1".into());
     let error = ensure_image(&engine, &ours, &|_| {}).await.expect_err("never built");
     assert!(error.to_string().contains("highwater image build --system kafka:0.0.1"), "{error}");
     // A registry address on a closed local port.
     let theirs = ImageChoice::Named("127.0.0.1:1/no/such:image".into());
-    let error = ensure_image(&engine, &theirs, &|_| {}).await.expect_err("nobody listens");
+    let error =
+        ensure_image(&engine, &theirs, &|_| {}).await.expect_err("the registry port is closed");
     assert!(error.to_string().contains("127.0.0.1:1/no/such:image"), "{error}");
     assert!(error.to_string().contains("docker load"), "{error}");
 }

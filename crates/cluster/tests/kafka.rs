@@ -5,7 +5,7 @@
     clippy::expect_used,
     clippy::unwrap_used,
     clippy::print_stderr,
-    reason = "a test may fail loudly"
+    reason = "tests may panic"
 )]
 
 mod needs;
@@ -87,7 +87,7 @@ async fn make_topic(cluster: &Cluster, replication_factor: i16) {
     // Create it twice to check that an existing topic counts as success.
     for _ in 0..2 {
         let made = probe::create_topics(nodes, std::slice::from_ref(&topic), PATIENCE).await;
-        made.expect("the topic can be made");
+        made.expect("create the topic");
     }
     probe::await_full_isr(nodes, &keys(), PATIENCE).await.expect("full ISR");
 }
@@ -124,12 +124,16 @@ async fn refuses_what_cannot_be(nodes: &[NodeSpec]) {
         replication_factor: 1,
         config: BTreeMap::new(),
     };
-    let error = probe::create_topics(nodes, &[topic], PATIENCE).await.expect_err("a bad name");
+    let error = probe::create_topics(nodes, &[topic], PATIENCE)
+        .await
+        .expect_err("the topic name is invalid");
     assert!(error.to_string().contains("cannot create topic or/ders"), "{error}");
-    let unknown = [Key::new("nobody-made-this", 0)];
-    let error = probe::await_full_isr(nodes, &unknown, IMPATIENCE).await.expect_err("no such key");
-    assert!(error.contains("n1 has no metadata for nobody-made-this-0"), "{error}");
-    assert!(error.contains("stdout.log"), "it shows the end of a log: {error}");
+    let unknown = [Key::new("missing-topic", 0)];
+    let error = probe::await_full_isr(nodes, &unknown, IMPATIENCE)
+        .await
+        .expect_err("the partition does not exist");
+    assert!(error.contains("n1 has no metadata for missing-topic-0"), "{error}");
+    assert!(error.contains("stdout.log"), "the error includes the log tail: {error}");
 }
 
 async fn every_replica_tells_its_log_end(cluster: &Cluster) {
@@ -138,13 +142,13 @@ async fn every_replica_tells_its_log_end(cluster: &Cluster) {
         // A partition appears in metadata shortly before the broker creates its replica.
         let begun = Instant::now();
         let ends = loop {
-            let ends = probe::offsets(node, &keys(), LogOffset::End).await.expect("an answer");
+            let ends = probe::offsets(node, &keys(), LogOffset::End).await.expect("get a response");
             if ends.values().all(|end| *end == Ok(0)) || begun.elapsed() > PATIENCE {
                 break ends;
             }
         };
         let marks =
-            probe::offsets(node, &keys(), LogOffset::HighWatermark).await.expect("an answer");
+            probe::offsets(node, &keys(), LogOffset::HighWatermark).await.expect("get a response");
         for key in &keys() {
             assert_eq!(ends[key], Ok(0), "{} of {}", key, node.name);
             let is_leader = view.keys[key].leader == Some(node.name);
@@ -159,9 +163,10 @@ async fn settings_are_in_force(cluster: &Cluster) {
     let told = cluster.settings();
     for node in cluster.nodes() {
         let in_force = probe::effective_settings(node, PATIENCE).await.expect("settings");
-        assert!(in_force.len() > 200, "only {} settings", in_force.len());
+        assert!(in_force.len() > 200, "only {} configs", in_force.len());
         for (key, value) in &told[&node.name] {
-            let setting = in_force.get(key).unwrap_or_else(|| panic!("Kafka knows no {key}"));
+            let setting =
+                in_force.get(key).unwrap_or_else(|| panic!("Kafka does not report {key}"));
             assert_eq!(setting.value.as_ref(), Some(value), "{key}");
         }
         let ours = FAULT_FRIENDLY.iter().filter(|_| kafka_version() == DEFAULT_VERSION);
@@ -176,17 +181,17 @@ async fn a_node_that_dies_is_seen_and_comes_back(cluster: &Cluster) {
     let nodes = cluster.nodes();
     let view = cluster.view().await;
     let active = view.controller.expect("an active controller");
-    cluster.kill(active).await.expect("it can be killed");
+    cluster.kill(active).await.expect("kill the node");
     let begun = Instant::now();
     let view = cluster.view().await;
-    assert!(begun.elapsed() < Duration::from_secs(4), "who is dead must not hold us up");
+    assert!(begun.elapsed() < Duration::from_secs(4), "a dead node must not delay the view");
     assert!(view.answers[&active].is_err() && view.controller != Some(active), "{view:?}");
 
     let report = probe::await_recovery(nodes, &keys(), IMPATIENCE).await;
     assert!(!report.is_recovered() && report.silent.contains(&active), "{report:?}");
     assert!(report.waited_ms >= report.deadline_ms, "{report:?}");
 
-    cluster.start(active).await.expect("it starts again");
+    cluster.start(active).await.expect("restart the node");
     let report = probe::await_recovery(nodes, &keys(), PATIENCE).await;
     assert!(report.is_recovered(), "{report:?}");
     probe::await_full_isr(nodes, &keys(), PATIENCE).await.expect("full ISR");
@@ -196,7 +201,7 @@ async fn a_broker_and_a_controller(cluster: Cluster) -> Cluster {
     make_topic(&cluster, 1).await;
     let view = cluster.view().await;
     assert_eq!(view.controller, Some(NodeName::new(2)));
-    assert_eq!(view.answers.len(), 1, "only the broker is asked for partitions");
+    assert_eq!(view.answers.len(), 1, "only brokers receive Metadata requests");
     let quorum = probe::quorum_view(cluster.nodes()).await.expect("an active controller");
     assert!(quorum.observers.contains_key(&NodeName::new(1)), "{quorum:?}");
     let told = cluster.settings();

@@ -6,7 +6,7 @@
     clippy::unwrap_used,
     clippy::print_stderr,
     clippy::print_stdout,
-    reason = "a test may fail loudly and plays nodes that talk"
+    reason = "tests may panic, and test nodes print to stdout"
 )]
 
 #[path = "contract/bad_links.rs"]
@@ -93,16 +93,16 @@ async fn a_kill_by_others_is_told_from_our_own(lan: &Lan) {
         lan.backend
             .start(node, &Launch::new(["sleep", "1000"]), &dropped)
             .await
-            .expect("it starts");
-        match lan.backend.status(node.name).await.expect("a status") {
+            .expect("start the node");
+        match lan.backend.status(node.name).await.expect("get the node's status") {
             Status::Running { pid } if by_others => {
-                kill(Pid::from_raw(pid), signal::Signal::SIGKILL).expect("it is there");
+                kill(Pid::from_raw(pid), signal::Signal::SIGKILL).expect("the target should exist");
             }
-            _ => lan.backend.signal(node.name, Signal::Kill).await.expect("a signal"),
+            _ => lan.backend.signal(node.name, Signal::Kill).await.expect("signal the node"),
         }
         let code = lan.backend.wait_exit(node.name, cluster::KILL_DEADLINE).await;
-        assert_eq!(code.expect("it ends"), 137);
+        assert_eq!(code.expect("wait for the node to exit"), 137);
         let told = lan.backend.was_killed_by_others(node.name).await;
-        assert_eq!(told.expect("it is known"), by_others);
+        assert_eq!(told.expect("get the node's status"), by_others);
     }
 }

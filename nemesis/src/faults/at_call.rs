@@ -255,8 +255,8 @@ pub(super) fn choose(
     if seen.is_empty() {
         return Err(BackendError::State {
             node,
-            action: "choose a call of",
-            reason: "it has not come to any yet".to_owned(),
+            action: "choose a file system call",
+            reason: "the node has not made any yet".to_owned(),
         });
     }
     let all = cluster.nodes().iter().flat_map(|other| backend.file_calls_seen(other.name));

@@ -28,7 +28,8 @@ const TOLERANCE_MS: i64 = 1_500;
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "clock",
     heal_name: "set-right",
-    sentence: "Let the node's wall clock jump, and be ahead or behind, measured before it counts (namespaces only). Healed by a jump back.",
+    sentence: "Shift the node's wall clock forward or backward (namespaces only). Healed by \
+        resetting the clock.",
     effects: &[Effect::ClockSkew],
     needs: Needs::Clocks,
     victims: Victims::Target,
@@ -58,7 +59,7 @@ fn drawn(draw: &mut Draw<'_>) -> Result<Box<dyn Fault>, TargetError> {
 
 /// Parses a signed offset such as `+20s` or `-1m`.
 fn offset_ms(text: &str) -> Result<i64, String> {
-    let wrong = || format!("`{text}` is no offset of a clock such as +20s or -1m");
+    let wrong = || format!("expected a clock offset such as +20s or -1m, got `{text}`");
     let (sign, length) = match text.split_at_checked(1) {
         Some(("+", length)) => (1, length),
         Some(("-", length)) => (-1, length),
@@ -143,7 +144,9 @@ async fn jumped(
             return Ok(json!({ "asked_ms": offset_ms, "measured_ms": measured_ms }));
         }
         if deadline.expiry().is_some() {
-            return Err(format!("its clock is off by {measured_ms} ms, not by {offset_ms} ms"));
+            return Err(format!(
+                "measured a clock offset of {measured_ms} ms, expected {offset_ms} ms"
+            ));
         }
         sleep(BETWEEN_LOOKS).await;
     }

@@ -12,7 +12,8 @@ use crate::spec::{FaultSpec, HealedBy, LastResort, Needs, Victims};
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "crash-at",
     heal_name: "start",
-    sentence: "SIGKILL the node just before or after it creates, syncs, renames, truncates or unlinks a file (namespaces only). Healed by starting it again.",
+    sentence: "SIGKILL the node just before or after it creates, syncs, renames, truncates or \
+        unlinks a file (namespaces only). Healed by restarting it.",
     effects: &[Effect::Crash],
     needs: Needs::FileCalls,
     victims: Victims::Target,
@@ -23,8 +24,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
             let (side, call) = named_side(places)?;
             if side == Side::During {
                 return Err(
-                    "only the power goes during a call: `power-off NODES during sync of FILE`"
-                        .to_owned(),
+                    "`during` is valid only in `power-off NODES during sync of FILE`".to_owned()
                 );
             }
             let named = (call, Strike::Kill(side));

@@ -10,7 +10,8 @@ use crate::spec::{FaultSpec, HealedBy, LastResort, Needs, Victims};
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "disk-error",
     heal_name: "mend-disk",
-    sentence: "Every access to the node's disk fails, with what was written before intact (namespaces as root only). Healed by a good disk and a start.",
+    sentence: "Fail all I/O on the node's disk, preserving existing data (namespaces as root \
+        only). Healed by remounting the disk and restarting the node.",
     effects: &[Effect::DiskError],
     needs: Needs::Disks,
     victims: Victims::Target,

@@ -10,7 +10,8 @@ use crate::spec::{FaultSpec, HealedBy, LastResort, Needs, Victims};
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "disk-full",
     heal_name: "free-disk",
-    sentence: "Take all the room on the node's disk (namespaces as root only). Healed by making room, and starting the node if it has ended.",
+    sentence: "Fill the node's disk (namespaces as root only). Healed by freeing the space and \
+        restarting the node if it exited.",
     effects: &[Effect::DiskFull],
     needs: Needs::Disks,
     victims: Victims::Target,
@@ -28,5 +29,5 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
 
 fn kib(size: &str) -> Result<u32, String> {
     let kib = size.strip_suffix("KiB").and_then(|digits| digits.parse().ok());
-    kib.ok_or_else(|| format!("`{size}` is no size such as 64KiB"))
+    kib.ok_or_else(|| format!("expected a size such as 64KiB, got `{size}`"))
 }

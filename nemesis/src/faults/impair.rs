@@ -19,7 +19,8 @@ use crate::target::TargetError;
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "impair",
     heal_name: "repair",
-    sentence: "Make links bad: packets late, lost, twice, out of order or spoilt, measured before it counts (namespaces only). Healed by making them good.",
+    sentence: "Delay, drop, duplicate, reorder or corrupt packets (namespaces only). Healed by \
+        removing the impairment.",
     effects: &[Effect::DegradedNetwork],
     needs: Needs::Namespaces,
     victims: Victims::Target,
@@ -122,7 +123,7 @@ impl Fault for Impair {
             Status::Indeterminate
         };
         for link in blind {
-            let evidence = json!("an end has no network now");
+            let evidence = json!("not measured: an endpoint is down");
             parts.evidence.insert(link, evidence);
         }
         Outcome { status, evidence: parts.evidence, problems: parts.problems }
@@ -136,7 +137,9 @@ impl Fault for Impair {
                     parts.add(&from, Ok::<_, String>(json!(done)));
                 }
                 for RepairedLink { link, measured, problem } in repaired.links {
-                    let unseen = json!("another fault cuts it now, or an end has no network");
+                    let unseen = json!(
+                        "not measured: another fault blocks the link, or an endpoint is down"
+                    );
                     let evidence = measured.map_or(unseen, |measured| json!(measured));
                     let evidence = match problem {
                         None => Ok(evidence),

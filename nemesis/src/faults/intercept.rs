@@ -18,7 +18,8 @@ use crate::target::TargetError;
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "intercept",
     heal_name: "let-through",
-    sentence: "Hold one kind of message between nodes, however late it then arrives (namespaces only). Healed by letting it through.",
+    sentence: "Hold the requests or responses of one API between nodes (namespaces only). Healed \
+        by releasing them.",
     effects: &[Effect::InterceptedRequests],
     needs: Needs::Relays,
     victims: Victims::Target,
@@ -60,7 +61,7 @@ fn intercepts(action: RelayAction, places: &Places) -> Result<Maker, String> {
     let side = match places.word(0) {
         "requests" => Side::Requests,
         "answers" => Side::Answers,
-        other => return Err(format!("`{other}`: there are requests and answers")),
+        other => return Err(format!("expected `requests` or `responses`, got `{other}`")),
     };
     rule(action, side, places.word(1), places.words.get(2))
 }
@@ -71,10 +72,10 @@ fn refuses(places: &Places) -> Result<Maker, String> {
     let (message, spared, error) = match places.words.as_slice() {
         [message, spared, error] => (message, Some(spared), error),
         [message, error] => (message, None, error),
-        _ => return Err("expected a message and an error".into()),
+        _ => return Err("expected an API name and an error code".into()),
     };
     if message != "AlterPartition" {
-        return Err("only AlterPartition can be refused".into());
+        return Err("only AlterPartition requests can be rejected".into());
     }
     rule(RelayAction::Refuse(error.parse()?), Side::Requests, message, spared)
 }

@@ -14,7 +14,8 @@ use crate::spec::{FaultSpec, HealedBy, LastResort, Needs, Victims};
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "io-error-at",
     heal_name: "start",
-    sentence: "Let one call fail (EIO, ENOSPC) or come late with which the node creates, syncs, renames, truncates or unlinks a file (namespaces only). Healed by starting the node again, if it has ended.",
+    sentence: "Fail (EIO, ENOSPC) or delay one call that creates, syncs, renames, truncates or \
+        unlinks a file (namespaces only). Healed by restarting the node if it exited.",
     effects: &[Effect::DiskFull, Effect::DiskError, Effect::SlowDisk],
     needs: Needs::FileCalls,
     victims: Victims::Target,
@@ -59,7 +60,7 @@ fn delays(places: &Places, strike: fn(Duration) -> Strike) -> Result<Maker, Stri
 fn delay(text: &str) -> Result<Duration, String> {
     let delay = humantime::parse_duration(text).ok();
     let fitting = delay.filter(|delay| !delay.is_zero() && *delay <= LONGEST_DELAY);
-    fitting.ok_or_else(|| format!("`{text}` is no time up to 60s such as 200ms"))
+    fitting.ok_or_else(|| format!("expected a duration of up to 60s such as 200ms, got `{text}`"))
 }
 
 fn draw(rng: &mut ChaCha8Rng) -> Strike {

@@ -18,7 +18,7 @@ use crate::spec::{FaultSpec, HealedBy, LastResort, Needs, Victims};
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "kill",
     heal_name: "start",
-    sentence: "SIGKILL the node's process; its disk and page cache stay. Healed by starting it again.",
+    sentence: "SIGKILL the node; its disk and page cache are preserved. Healed by restarting it.",
     effects: &[Effect::Crash],
     needs: Needs::Nothing,
     victims: Victims::Target,

@@ -20,7 +20,8 @@ use crate::target::TargetError;
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "partition",
     heal_name: "heal",
-    sentence: "Drop packets on chosen links, one way or both, established connections too. Healed by lifting the rules.",
+    sentence: "Drop all packets on selected links in one or both directions, including those of \
+        established connections. Healed by removing the filters.",
     effects: &[Effect::NetworkPartition],
     needs: Needs::Nothing,
     victims: Victims::Shape,
@@ -51,7 +52,7 @@ fn cuts(both: bool, places: &Places) -> Result<Maker, String> {
         if let Some(plane) = plane {
             cuts = plane.among(&cuts, &step.situation.nodes);
             if cuts.is_empty() {
-                return Err(format!("nothing passes for {plane} on these links"));
+                return Err(format!("these links carry no traffic for the {plane} listener"));
             }
         }
         Ok(Box::new(Partition::new(step.id, cuts)))
@@ -60,10 +61,10 @@ fn cuts(both: bool, places: &Places) -> Result<Maker, String> {
 
 fn plane(listener: &str, places: &Places) -> Result<Plane, String> {
     if places.who.iter().flatten().any(|who| *who == Selector::Clients) {
-        return Err("clients talk to neither of these listeners".into());
+        return Err("`on LISTENER` does not apply to clients".into());
     }
     let plane = Plane::ALL.into_iter().find(|plane| plane.to_string() == listener);
-    plane.ok_or_else(|| format!("`on {listener}`: there are `on brokers` or `on controllers`"))
+    plane.ok_or_else(|| format!("expected `on brokers` or `on controllers`, got `on {listener}`"))
 }
 
 /// Blocks the links in `cuts`, using rules tagged with the fault's ID.
@@ -119,9 +120,9 @@ fn parts_of(reports: &[LinkReport]) -> Parts {
         let evidence = match report.holds() {
             Some(true) if report.shall_pass => Ok(json!("packets arrive")),
             Some(true) => Ok(json!("no packet arrives")),
-            Some(false) if report.shall_pass => Err("packets do not arrive, though they should"),
-            Some(false) => Err("packets still arrive, though they should not"),
-            None => Ok(json!("an end does not run now; the rules are set before it starts")),
+            Some(false) if report.shall_pass => Err("the link should be open, but drops packets"),
+            Some(false) => Err("the link should be blocked, but delivers packets"),
+            None => Ok(json!("not probed: an endpoint is down; the filters apply when it starts")),
         };
         parts.add(&report.link, evidence);
     }

@@ -17,7 +17,7 @@ use crate::spec::{FaultSpec, HealedBy, LastResort, Needs, Victims};
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "pause",
     heal_name: "resume",
-    sentence: "Freeze every process of the node; it keeps its connections and its view of the cluster. Healed by thawing it.",
+    sentence: "SIGSTOP every process of the node; its connections stay open. Healed by SIGCONT.",
     effects: &[Effect::Pause],
     needs: Needs::Nothing,
     victims: Victims::Target,
@@ -89,7 +89,7 @@ async fn pause(cluster: &Cluster, node: NodeName) -> Result<(), BackendError> {
         return Err(BackendError::State {
             node,
             action: "pause",
-            reason: "another fault holds it frozen".into(),
+            reason: "another fault has already paused it".into(),
         });
     }
     cluster.backend().pause(node).await

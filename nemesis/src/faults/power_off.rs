@@ -21,7 +21,8 @@ use crate::spec::{FaultSpec, HealedBy, LastResort, Needs, Victims};
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "power-off",
     heal_name: "power-on",
-    sentence: "Drop what the node's disk was not told to sync, and kill it (namespaces as root only); during a sync, half of what is new in the file is left. Healed by starting it again.",
+    sentence: "Kill the node and discard its unsynced data (namespaces as root only); during an \
+        fsync, half of the file's new data survives. Healed by restarting it.",
     effects: &[Effect::Crash, Effect::UnsyncedDataLoss],
     needs: Needs::Disks,
     victims: Victims::Target,
@@ -34,7 +35,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
             if let Moment::At((Side::During, call)) = &moment
                 && call.call != FileCall::Sync
             {
-                return Err(format!("`during {}`: only a sync can be half done", call.call));
+                return Err(format!("`during {}`: only a sync can be interrupted", call.call));
             }
             makes(|step| PowerOff::new(step.nodes(), moment))
         },

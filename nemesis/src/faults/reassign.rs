@@ -31,7 +31,8 @@ const BETWEEN_LOOKS: Duration = Duration::from_millis(200);
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "reassign",
     heal_name: "reassign-back",
-    sentence: "Move a partition: to one replica, to the same in another order, or to a broker that had none; the first of them leads. Healed by moving it back.",
+    sentence: "Reassign a partition (shrink to one replica, reorder, or replace a replica) and \
+        elect its preferred leader. Healed by restoring the assignment.",
     effects: &[Effect::Reassignment, Effect::AdminOnly],
     needs: Needs::Nothing,
     victims: Victims::Nobody,
@@ -134,7 +135,9 @@ async fn moved(
         }
         if deadline.expiry().is_some() {
             let (limit, now) = (MOVED_WITHIN.as_millis(), json!(seen));
-            return Err(format!("not moved within {limit} ms: it is {now}"));
+            return Err(format!(
+                "the reassignment did not complete within {limit} ms; current state: {now}"
+            ));
         }
         sleep(BETWEEN_LOOKS).await;
     }

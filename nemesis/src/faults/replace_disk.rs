@@ -17,7 +17,8 @@ use crate::spec::{FaultSpec, HealedBy, LastResort, Needs, Victims};
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "replace-disk",
     heal_name: "start",
-    sentence: "Kill a broker and give it an empty disk; in scenarios only, and not for controllers. Healed by starting it again.",
+    sentence: "Kill a broker that is not a controller and erase its disk (scenarios only). \
+        Healed by restarting it.",
     effects: &[Effect::Crash, Effect::DiskLoss],
     needs: Needs::Nothing,
     victims: Victims::Target,

@@ -30,7 +30,8 @@ const FIRST_WAIT: Duration = Duration::from_secs(5);
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "restart",
     heal_name: "restarted",
-    sentence: "SIGTERM and start nodes one after the other, each once the one before is in its ISRs again. Healed by letting the node that is down come up.",
+    sentence: "Perform a rolling restart with SIGTERM, waiting for each node to rejoin its ISRs. \
+        Healed by finishing the current node's restart.",
     effects: &[Effect::RollingRestart],
     needs: Needs::Nothing,
     victims: Victims::Target,

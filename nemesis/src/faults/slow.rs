@@ -21,7 +21,7 @@ const FREE_KBIT: f64 = 20_000.0;
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "slow",
     heal_name: "hurry",
-    sentence: "Limit what leaves a node to a rate, measured before it counts (namespaces only). Healed by lifting the limit.",
+    sentence: "Limit the node's outbound bandwidth (namespaces only). Healed by removing the limit.",
     effects: &[Effect::DegradedNetwork],
     needs: Needs::Namespaces,
     victims: Victims::Target,
@@ -42,7 +42,8 @@ const SLOW_KBIT: u32 = 50;
 
 fn kbit_per_s(rate: &str) -> Result<u32, String> {
     let kbit = rate.strip_suffix("kbit").and_then(|digits| digits.parse().ok());
-    kbit.filter(|kbit| *kbit > 0).ok_or_else(|| format!("`{rate}` is no rate such as 30kbit"))
+    kbit.filter(|kbit| *kbit > 0)
+        .ok_or_else(|| format!("expected a rate such as 30kbit, got `{rate}`"))
 }
 
 pub(crate) struct Slow {
@@ -80,8 +81,10 @@ impl Fault for Slow {
                         Some(kbit) if kbit <= f64::from(self.kbit_per_s) * TOLERANCE => Ok(
                             json!({ "asked_kbit_per_s": self.kbit_per_s, "measured_kbit_per_s": kbit.round() }),
                         ),
-                        Some(kbit) => Err(format!("{kbit:.0} kbit/s leave it still")),
-                        None => Err("it has no network now".to_owned()),
+                        Some(kbit) => {
+                            Err(format!("the measured rate of {kbit:.0} kbit/s exceeds the limit"))
+                        }
+                        None => Err("the node has no network namespace".to_owned()),
                     };
                     parts.add(node, evidence);
                 }
@@ -100,7 +103,7 @@ impl Fault for Slow {
                 Ok(Some(kbit))
                     if kbit < FREE_KBIT && kbit < 2.0 * TOLERANCE * f64::from(self.kbit_per_s) =>
                 {
-                    Err(format!("only {kbit:.0} kbit/s leave it"))
+                    Err(format!("the measured rate is still only {kbit:.0} kbit/s"))
                 }
                 Ok(kbit) => Ok(json!({ "measured_kbit_per_s": kbit.map(f64::round) })),
             };

@@ -10,7 +10,8 @@ use crate::spec::{FaultSpec, HealedBy, LastResort, Needs, Victims};
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "slow-disk",
     heal_name: "hurry-disk",
-    sentence: "Every access to the node's disk takes 100 ms longer, measured before it counts (namespaces as root, with FUSE). Healed by none taking longer.",
+    sentence: "Add 100 ms of latency to all I/O on the node's disk (namespaces as root, with \
+        FUSE). Healed by removing the latency.",
     effects: &[Effect::SlowDisk],
     needs: Needs::SlowDisks,
     victims: Victims::Target,

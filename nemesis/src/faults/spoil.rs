@@ -16,7 +16,8 @@ use crate::spec::{FaultSpec, HealedBy, LastResort, Needs, Victims};
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "spoil",
     heal_name: "leave",
-    sentence: "Cut, flip or empty what a stopped node's disk holds of a replica; in scenarios only. Not healed.",
+    sentence: "Corrupt a replica's log or checkpoints on a stopped node (scenarios only, with \
+        the step `corrupt`). Not healed.",
     effects: &[Effect::ReplicaCorruption],
     needs: Needs::Nothing,
     victims: Victims::Target,
@@ -36,14 +37,14 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
 
 fn corruption(how: &str) -> Result<Corruption, String> {
     let (how, number) = how.split_once(' ').unwrap_or((how, ""));
-    let wrong = || format!("`{number}` is no number that `{how}` could take");
+    let wrong = || format!("`{how}` takes a number, got `{number}`");
     match (how, number) {
         ("flip-bit", "") => Ok(Corruption::FlipBit),
         ("empty-epochs", "") => Ok(Corruption::EmptyEpochs),
         ("cut-tail", _) => number.parse().map(Corruption::CutTail).map_err(|_| wrong()),
         ("stale-epochs", _) => number.parse().map(Corruption::StaleEpochs).map_err(|_| wrong()),
         ("set-hw", _) => number.parse().map(Corruption::SetHighWatermark).map_err(|_| wrong()),
-        _ => Err("there are flip-bit, empty-epochs, `stale-epochs N`, `cut-tail BYTES` and `set-hw OFFSET`".into()),
+        _ => Err("expected flip-bit, empty-epochs, `stale-epochs N`, `truncate BYTES` or `set-hw OFFSET`".into()),
     }
 }
 

@@ -25,7 +25,8 @@ const LIMIT: Duration = Duration::from_secs(3);
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "spoof",
     heal_name: "unspoof",
-    sentence: "Fetch in the names of a leader's followers, so that it holds them for caught up; in scenarios only. Healed by fetching no more.",
+    sentence: "Impersonate followers in Fetch requests, so that the leader considers them caught \
+        up (scenarios only). Healed by stopping the requests.",
     effects: &[Effect::ForgedFetches],
     needs: Needs::Nothing,
     victims: Victims::Target,
@@ -40,7 +41,7 @@ fn at_leader(step: &StepContext<'_>) -> Result<Box<dyn Fault>, String> {
     let key = step.key()?;
     let leadership = step.situation.keys.get(key);
     let leader = leadership.and_then(|known| known.leader);
-    let leader = leader.ok_or_else(|| format!("nobody leads {key}"))?;
+    let leader = leader.ok_or_else(|| format!("{key} has no leader"))?;
     Ok(Box::new(Spoof::new(leader, step.nodes(), key.clone())))
 }
 

@@ -24,7 +24,7 @@ const LAST_WAIT: Duration = Duration::from_secs(20);
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "stop",
     heal_name: "start",
-    sentence: "SIGTERM the node's process, a controlled shutdown. Healed by starting it again.",
+    sentence: "SIGTERM the node for a controlled shutdown. Healed by restarting it.",
     effects: &[Effect::Shutdown],
     needs: Needs::Nothing,
     victims: Victims::Target,
@@ -100,7 +100,7 @@ impl Fault for Stop {
             }
             let killed = cluster.kill(*node).await;
             let evidence = killed.map(|_| {
-                json!({ "killed": format!("it had not stopped {} s after the heal began", deadline.elapsed().as_secs()) })
+                json!({ "killed": format!("still running {} s after the heal started", deadline.elapsed().as_secs()) })
             });
             forced.add(&format!("{node} shutdown"), evidence);
         }

@@ -27,7 +27,7 @@ const BETWEEN_LOOKS: Duration = Duration::from_millis(200);
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "topics",
     heal_name: "delete-topics",
-    sentence: "Make a topic beside the load. Healed by deleting it.",
+    sentence: "Create an unrelated topic during the workload. Healed by deleting it.",
     effects: &[Effect::AdminOnly],
     needs: Needs::Nothing,
     victims: Victims::Nobody,
@@ -66,7 +66,11 @@ impl Topics {
             let leaders: Vec<NodeName> =
                 view.keys.values().filter_map(|seen| seen.leader).collect();
             let all = self.keys().len() == leaders.len();
-            if all { Ok(json!({ "led_by": leaders })) } else { Err("no leaders".to_owned()) }
+            if all {
+                Ok(json!({ "led_by": leaders }))
+            } else {
+                Err("not all partitions have a leader".to_owned())
+            }
         };
         self.seen(cluster, MADE_WITHIN, led).await
     }
@@ -86,10 +90,10 @@ impl Topics {
                 answers.map(|(node, _)| *node).collect(),
             );
             if all.is_empty() {
-                return Err("no broker answers".to_owned());
+                return Err("no broker responds".to_owned());
             }
             if !knowing.is_empty() {
-                return Err(format!("still known: {}", json!(knowing)));
+                return Err(format!("the topic is still listed by {}", json!(knowing)));
             }
             Ok(json!({ "unknown_to": all }))
         };
@@ -111,7 +115,7 @@ impl Topics {
                     return Ok(evidence);
                 }
                 Err(lacking) if deadline.expiry().is_some() => {
-                    return Err(format!("not within {} ms: {lacking}", limit.as_millis()));
+                    return Err(format!("timed out after {} ms: {lacking}", limit.as_millis()));
                 }
                 Err(_) => sleep(BETWEEN_LOOKS).await,
             }

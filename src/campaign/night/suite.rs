@@ -295,7 +295,7 @@ mod tests {
     fn invalid_suite_is_rejected_before_any_run() {
         for (text, told) in [
             ("systems = []", "nothing to run"),
-            ("systems = [\"redpanda\"]", "there is no system `redpanda`"),
+            ("systems = [\"redpanda\"]", "unknown system `redpanda`"),
             ("systems = [\"highwater\"]\n[faults]\nx = \"--nemesis jump\"", "highwater x:"),
             ("systems = [\"highwater\"]\n[fault]\nx = \"\"", "fault"),
             ("systems = [\"highwater\"]\nscenarios = [\"nope\"]", "nope"),

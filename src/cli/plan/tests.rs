@@ -58,15 +58,15 @@ fn nemesis_all_selects_available_faults_and_records_the_rest() {
 
 #[test]
 fn invalid_flags_are_rejected_with_a_hint() {
-    assert!(rejection("--nemesis explode").contains("there are kill, stop, pause, "));
+    assert!(rejection("--nemesis explode").contains("expected one of kill, stop, pause, "));
     assert!(rejection("--rate 0").contains("above 0"));
     assert!(rejection("--replication-factor 4").contains("from 1 to 3, the number of brokers"));
     assert!(rejection("--brokers 0").contains("from 1 to 60"));
-    assert!(rejection("--system rabbit").contains("there are highwater, kafka"));
+    assert!(rejection("--system rabbit").contains("expected one of highwater, kafka"));
     assert!(rejection("--system kafka:").contains("is not a version"));
     assert!(rejection("--system highwater:1").contains("no other version"));
     assert!(rejection("--kafka-image a/b:1").contains("needs --system kafka"));
-    assert!(rejection("--workload bank").contains("there is queue"));
+    assert!(rejection("--workload bank").contains("expected queue"));
     assert!(rejection("--system-config acks").contains("write KEY=VALUE"));
     assert!(rejection("--system-config a=1 --system-config a=2").contains("given twice"));
     assert!(rejection("--target leader:nope-0").contains("its first is `orders-0`"));

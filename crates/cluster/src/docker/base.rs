@@ -95,7 +95,7 @@ pub async fn ensure_base(
                     build(engine, BASE_TAG, context, &arguments, &recipe, progress).await?;
                 }
                 Err(reason) if matches!(source, BaseSource::Preferred(_)) => {
-                    progress(&format!("{reason}; making one out of Debian's packages"));
+                    progress(&format!("{reason}; falling back to debootstrap"));
                     bootstrap(engine, &from_packages, Some(&reason), progress).await?;
                 }
                 Err(reason) => {
@@ -103,8 +103,7 @@ pub async fn ensure_base(
                         backend: "docker",
                         reason,
                         remedy: format!(
-                            "{BASE_IMAGE_VARIABLE} names it: load it with `docker load`, or unset \
-                             the variable."
+                            "Load the image with `docker load`, or unset {BASE_IMAGE_VARIABLE}."
                         ),
                     });
                 }
@@ -119,7 +118,7 @@ async fn obtain(engine: &Engine, name: &str, progress: Progress<'_>) -> Result<(
     if inspect_image(engine, name).await.is_ok_and(|found| found.is_some()) {
         return Ok(());
     }
-    pull(engine, name, progress).await.map_err(|error| format!("{name} cannot be had ({error})"))
+    pull(engine, name, progress).await.map_err(|error| format!("cannot pull {name} ({error})"))
 }
 
 /// Builds the base image with debootstrap.
@@ -130,11 +129,12 @@ async fn bootstrap(
     progress: Progress<'_>,
 ) -> Result<(), BackendError> {
     check_bootstrap(why)?;
-    let work = work_folder().map_err(|error| failed("make a work folder", &error.to_string()))?;
+    let work =
+        work_folder().map_err(|error| failed("create a working directory", &error.to_string()))?;
     let tar = work.path().join("rootfs.tar");
     make_root_file_system(work.path(), &tar, progress).await?;
-    let file =
-        File::open(&tar).map_err(|error| failed("read what was made", &error.to_string()))?;
+    let file = File::open(&tar)
+        .map_err(|error| failed("read the root file system archive", &error.to_string()))?;
     let (name, tag) = BASE_TAG.split_once(':').unwrap_or((BASE_TAG, "latest"));
     let label = format!("LABEL {RECIPE}={recipe}");
     let query = [
@@ -160,11 +160,11 @@ fn check_bootstrap(why: Option<&str>) -> Result<(), BackendError> {
     let reason = why.map_or_else(|| missing.to_owned(), |why| format!("{why}, and {missing}"));
     Err(BackendError::Unsupported {
         backend: "docker",
-        reason: format!("the base image cannot be made: {reason}"),
+        reason: format!("cannot build the base image: {reason}"),
         remedy: format!(
             "Install debootstrap (Debian: apt-get install debootstrap) and run `highwater image \
-             build` once as root; or load {DEFAULT_IMAGE} into the engine with `docker load`; or \
-             name an image that it has with {BASE_IMAGE_VARIABLE}."
+             build` once as root, load {DEFAULT_IMAGE} with `docker load`, or set \
+             {BASE_IMAGE_VARIABLE} to a local image."
         ),
     })
 }
@@ -183,7 +183,7 @@ async fn make_root_file_system(
 ) -> Result<(), BackendError> {
     for (name, text) in [("bootstrap.sh", BOOTSTRAP), ("packages", PACKAGES)] {
         fs::write(work.join(name), text)
-            .map_err(|error| failed("write the recipe", &error.to_string()))?;
+            .map_err(|error| failed("write the bootstrap script", &error.to_string()))?;
     }
     let mut command = Command::new("unshare");
     // When `unshare` exits, its descendants are killed and their mounts are removed.
@@ -196,13 +196,13 @@ async fn make_root_file_system(
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .kill_on_drop(true);
-    progress("making a root file system with debootstrap, once; this takes a minute or so");
+    progress("creating a root file system with debootstrap (first use only, about a minute)");
     match timeout(BOOTSTRAP_DEADLINE, run(command, progress)).await {
         Ok(Ok(())) => Ok(()),
-        Ok(Err(reason)) => Err(failed("make a root file system with debootstrap", &reason)),
+        Ok(Err(reason)) => Err(failed("create a root file system with debootstrap", &reason)),
         Err(_) => Err(failed(
-            "make a root file system with debootstrap",
-            &format!("it was not done within {} s", BOOTSTRAP_DEADLINE.as_secs()),
+            "create a root file system with debootstrap",
+            &format!("timed out after {} s", BOOTSTRAP_DEADLINE.as_secs()),
         )),
     }
 }
@@ -226,7 +226,7 @@ async fn run(mut command: Command, progress: Progress<'_>) -> Result<(), String>
     if status.success() {
         return Ok(());
     }
-    Err(format!("{status}; it said:\n{}", Vec::from(last).join("\n")))
+    Err(format!("{status}; output:\n{}", Vec::from(last).join("\n")))
 }
 
 /// Hashes all build inputs of the base image.
@@ -241,7 +241,7 @@ fn recipe(source: &str) -> String {
 
 fn failed(action: &str, reason: &str) -> BackendError {
     BackendError::Failed {
-        context: format!("the base image: cannot {action}"),
+        context: format!("base image: cannot {action}"),
         reason: reason.to_owned(),
     }
 }

@@ -225,7 +225,7 @@ mod tests {
         let at = Attachment::Container("abc".into());
         let body = surroundings().one_off(&node(), &Launch::new(["ls"]), &at);
         assert_eq!(body["HostConfig"]["NetworkMode"], "container:abc");
-        assert!(body.get("Hostname").is_none(), "refused by the engine with a shared network");
+        assert!(body.get("Hostname").is_none(), "Docker rejects a hostname on a shared network");
     }
 
     #[test]

@@ -110,6 +110,6 @@ mod tests {
 
     #[test]
     fn missing_directory_is_an_error() {
-        assert!(write(&[Entry::Folder("libs", Path::new("/no/such/folder"))]).is_err());
+        assert!(write(&[Entry::Folder("libs", Path::new("/no/such/dir"))]).is_err());
     }
 }

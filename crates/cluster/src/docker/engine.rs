@@ -108,7 +108,7 @@ impl Engine {
         let options = security.security_options.unwrap_or_default();
         if options.iter().any(|option| option.starts_with("name=rootless")) {
             return Err(EngineError::Unsuitable {
-                reason: format!("the engine at {} is a rootless one", socket.display()),
+                reason: format!("the Docker engine at {} is rootless", socket.display()),
                 remedy: "The host cannot reach its containers by address: use an engine that \
                          runs as root (DOCKER_HOST=unix:///var/run/docker.sock), or the \
                          namespaces backend."
@@ -126,8 +126,10 @@ impl Engine {
         match self.ask(Method::GET, "/version", &[], Content::Nothing, FIRST_ANSWER).await {
             Err(EngineError::Deadline { waited_ms, .. }) => Err(EngineError::Unreachable {
                 socket: self.info.socket.display().to_string(),
-                reason: format!("it accepts connections, but was silent for {waited_ms} ms"),
-                remedy: "Look at the engine's log and restart it.".into(),
+                reason: format!(
+                    "it accepted the connection but did not respond within {waited_ms} ms"
+                ),
+                remedy: "Check the Docker engine's log and restart it.".into(),
             }),
             answer => answer,
         }
@@ -188,7 +190,7 @@ impl Engine {
         let response = self.send(method, path, query, content, deadline).await?;
         let bytes = within(deadline, &request, response.bytes()).await?;
         serde_json::from_slice(&bytes).map_err(|error| EngineError::Broken {
-            reason: format!("the answer was not understood: {error}"),
+            reason: format!("malformed response: {error}"),
             request,
         })
     }
@@ -295,8 +297,7 @@ fn socket_path(docker_host: Option<String>) -> Result<PathBuf, EngineError> {
             Some(path) if path.starts_with('/') => Ok(path.into()),
             _ => Err(EngineError::Unsuitable {
                 reason: format!("DOCKER_HOST is `{host}`"),
-                remedy: "Only an engine on this machine can be used: set \
-                         DOCKER_HOST=unix:///path, or unset it."
+                remedy: "Only a local Docker engine is supported: set DOCKER_HOST=unix:///path, or unset it."
                     .into(),
             }),
         },
@@ -442,7 +443,7 @@ mod tests {
         let error = BackendError::from(Engine::connect_to(&socket).await.unwrap_err());
         let text = error.to_string();
         assert!(matches!(error, BackendError::Unsupported { backend: "docker", .. }));
-        assert!(text.contains("no engine answers at") && text.contains("no.sock"), "{text}");
+        assert!(text.contains("cannot connect to Docker at") && text.contains("no.sock"), "{text}");
         assert!(text.contains("No such file"), "{text}");
         assert!(text.contains("apt-get install docker.io"), "{text}");
     }

@@ -8,7 +8,7 @@ use crate::backend::BackendError;
 #[derive(Debug, Error)]
 pub enum EngineError {
     /// The engine is not listening, or access to its socket is denied.
-    #[error("no engine answers at {socket}: {reason}. {remedy}")]
+    #[error("cannot connect to Docker at {socket}: {reason}. {remedy}")]
     Unreachable {
         socket: String,
         /// The operating system's error message.
@@ -24,7 +24,7 @@ pub enum EngineError {
         remedy: String,
     },
     /// The engine returned an error.
-    #[error("{request}: the engine says ({status}): {message}")]
+    #[error("{request}: Docker returned status {status}: {message}")]
     Refused {
         /// Method and path.
         request: String,
@@ -33,7 +33,7 @@ pub enum EngineError {
         message: String,
     },
     /// The request timed out.
-    #[error("{request}: no answer from the engine within {waited_ms} ms")]
+    #[error("{request}: no response from Docker within {waited_ms} ms")]
     Deadline {
         /// Method and path.
         request: String,
@@ -63,20 +63,19 @@ impl From<EngineError> for BackendError {
         match error {
             EngineError::Unreachable { socket, reason, remedy } => Self::Unsupported {
                 backend: "docker",
-                reason: format!("no engine answers at {socket}: {reason}"),
+                reason: format!("cannot connect to Docker at {socket}: {reason}"),
                 remedy,
             },
             EngineError::Unsuitable { reason, remedy } => {
                 Self::Unsupported { backend: "docker", reason, remedy }
             }
             EngineError::Refused { request, status, message } => Self::Failed {
-                context: format!("the engine refused {request}"),
+                context: format!("Docker rejected {request}"),
                 reason: format!("{message} (status {status})"),
             },
-            other => Self::Failed {
-                context: "cannot talk to the Docker engine".into(),
-                reason: other.to_string(),
-            },
+            other => {
+                Self::Failed { context: "Docker request failed".into(), reason: other.to_string() }
+            }
         }
     }
 }

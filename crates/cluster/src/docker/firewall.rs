@@ -21,9 +21,9 @@ pub(super) fn check_rights() -> Result<(), BackendError> {
     }
     Err(BackendError::Unsupported {
         backend: "docker",
-        reason: "this user is not root; packets are dropped, and proven to pass, from inside a \
-                 container's network only, and entering it needs root"
-            .into(),
+        reason:
+            "entering a container's network namespace, to block and probe its links, needs root"
+                .into(),
         remedy: "Run as root, or use the namespaces backend, which needs no root.".into(),
     })
 }
@@ -40,7 +40,7 @@ impl Site<'_> {
     /// Replaces the rig's drop rules. Returns false if the namespace does not exist.
     pub(super) async fn drop_packets(&self, dropped: &Dropped) -> Result<bool, BackendError> {
         let dropped = dropped.clone();
-        self.inside("set what it drops", move |namespace| {
+        self.inside("install packet filters", move |namespace| {
             namespace.inside(|| netlink::drop_packets(&dropped))
         })
         .await
@@ -83,8 +83,8 @@ impl Site<'_> {
             return Ok(None);
         }
         opened.map(Some).map_err(|error| {
-            let reason = format!("process {pid} of the engine is not within reach: {error}");
-            failed(self.node, "enter its network", &reason)
+            let reason = format!("cannot open the namespace of container process {pid}: {error}");
+            failed(self.node, "enter its network namespace", &reason)
         })
     }
 

@@ -100,7 +100,7 @@ mod tests {
         assert!(!node.stdout_log().exists());
         let begun = Instant::now();
         while !try_open(&path(&node)).unwrap() {
-            assert!(begun.elapsed() < Duration::from_secs(10), "nobody comes to the gate");
+            assert!(begun.elapsed() < Duration::from_secs(10), "the script never opened the FIFO");
             std::thread::sleep(Duration::from_millis(2));
         }
         assert_eq!(child.wait().unwrap().code(), Some(7));

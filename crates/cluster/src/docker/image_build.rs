@@ -96,7 +96,7 @@ pub(super) async fn build(
 pub(super) async fn built(engine: &Engine, reference: &str) -> Result<ImageInfo, BackendError> {
     inspect_image(engine, reference).await?.ok_or_else(|| BackendError::Failed {
         context: format!("cannot use the image {reference}"),
-        reason: "it was built, but the engine does not have it".into(),
+        reason: "it is missing after a successful build".into(),
     })
 }
 

@@ -60,7 +60,7 @@ pub async fn ensure_image(
         let Some(base) = inspect_image(engine, BASE_TAG).await? else {
             return Err(BackendError::Unsupported {
                 backend: "docker",
-                reason: format!("the engine has no image {BASE_TAG}, on which {reference} stands"),
+                reason: format!("Docker has no image {BASE_TAG}, the base of {reference}"),
                 remedy: "Build both once with `highwater image build --system highwater`.".into(),
             });
         };
@@ -72,20 +72,20 @@ pub async fn ensure_image(
     let (reason, remedy) = match choice {
         ImageChoice::Highwater(_) => (String::new(), String::new()),
         ImageChoice::Kafka(version) => (
-            format!("the engine has no image {reference}"),
+            format!("Docker has no image {reference}"),
             format!(
-                "Build it once with `highwater image build --system kafka:{version}`, or name an \
-                 image that has Kafka with --kafka-image."
+                "Build it with `highwater image build --system kafka:{version}`, or pass a \
+                 Kafka image with --kafka-image."
             ),
         ),
         ImageChoice::Named(_) => match pull(engine, &reference, progress).await {
             Ok(()) => match inspect_image(engine, &reference).await? {
                 Some(info) => return Ok(info),
-                None => (format!("the engine has no image {reference}"), String::new()),
+                None => (format!("Docker has no image {reference}"), String::new()),
             },
             Err(error) => (
-                format!("the engine has no image {reference}, and it cannot be pulled: {error}"),
-                "Check the name, load it with `docker load`, or leave --kafka-image away and build \
+                format!("Docker has no image {reference} and cannot pull it: {error}"),
+                "Check the name, load it with `docker load`, or omit --kafka-image and build \
                  one with `highwater image build`."
                     .into(),
             ),
@@ -140,7 +140,7 @@ async fn broker_image(
     progress: Progress<'_>,
 ) -> Result<ImageInfo, BackendError> {
     let (owned, base_id) = (program.to_owned(), base.id.clone());
-    let recipe = blocking("cannot read the program", move || {
+    let recipe = blocking("cannot read the executable", move || {
         recipe_of(BROKER_DOCKERFILE, &[owned], &base_id)
     })
     .await?;
@@ -179,7 +179,7 @@ async fn kafka_context(libs: &Path, base_id: &str) -> Result<(String, File), Bac
     blocking(&context, move || {
         let jars = context::files_of(&libs)?;
         if !jars.iter().any(|path| path.extension().is_some_and(|it| it == "jar")) {
-            return Err(io::Error::other("there are none"));
+            return Err(io::Error::other("the checkpoint is missing"));
         }
         let recipe = recipe_of(KAFKA_DOCKERFILE, &jars, &base_id)?;
         let entries = [Entry::Text("Dockerfile", KAFKA_DOCKERFILE), Entry::Folder("libs", &libs)];

@@ -154,11 +154,11 @@ mod tests {
     fn owner_with_different_start_time_or_boot_id_has_exited() {
         let here = ProcessId::current();
         let later = ProcessId { start_ticks: here.start_ticks + 1, ..here.clone() };
-        assert!(Owner::Process(later.clone()).is_gone(), "the pid was used again");
+        assert!(Owner::Process(later.clone()).is_gone(), "the pid was reused");
         let earlier_boot = ProcessId { boot: "other".into(), ..here.clone() };
         assert!(Owner::Process(earlier_boot).is_gone());
         let elsewhere = ProcessId { pid_namespace: "1".into(), ..later };
-        assert!(!Owner::Process(elsewhere).is_gone(), "it cannot be seen from here");
+        assert!(!Owner::Process(elsewhere).is_gone(), "another pid namespace is not visible");
     }
 
     #[test]

@@ -75,11 +75,8 @@ pub async fn remove_leftovers(engine: &Engine, sweep: Sweep) -> Result<Removed, 
         removed.add(found);
         if begun.elapsed() > SWEEP_DEADLINE {
             return Err(BackendError::Failed {
-                context: "cannot remove what killed runs left behind".into(),
-                reason: format!(
-                    "the engine still has some of it after {} s",
-                    begun.elapsed().as_secs()
-                ),
+                context: "cannot remove orphaned containers and networks".into(),
+                reason: format!("some remain after {} s", begun.elapsed().as_secs()),
             });
         }
         sleep(LATE_REQUEST).await;

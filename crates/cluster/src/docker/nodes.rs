@@ -69,8 +69,8 @@ impl Docker {
         let fits = |c: char| c.is_ascii_alphanumeric() || "_.-".contains(c);
         if run.is_empty() || run.len() > 100 || !run.chars().all(fits) {
             return Err(BackendError::Failed {
-                context: format!("`{run}` cannot name the containers of a run"),
-                reason: "1 to 100 letters, digits, `_`, `.` and `-` can".into(),
+                context: format!("run ID `{run}` is not valid in a container name"),
+                reason: "expected 1 to 100 letters, digits, `_`, `.` or `-`".into(),
             });
         }
         firewall::check_rights()?;
@@ -110,7 +110,7 @@ impl Docker {
         };
         match container::inspect(&self.engine, &container.id).await? {
             Some(inspection) => Ok(inspection.state.status()),
-            None => Err(state(node, "look at", "its container was removed by someone else")),
+            None => Err(state(node, "get its status", "its container was removed externally")),
         }
     }
 
@@ -124,7 +124,7 @@ impl Docker {
         let status = self.status_of(node, &place).await?;
         match (place.container(), status) {
             (Some(container), status) if status.is_alive() => Ok((container.id, status)),
-            (Some(_), Status::Exited { .. }) => Err(state(node, action, "its process is gone")),
+            (Some(_), Status::Exited { .. }) => Err(state(node, action, "its process has exited")),
             _ => Err(state(node, action, "it was never started")),
         }
     }
@@ -172,7 +172,9 @@ impl Docker {
             match gate::try_open(&gate) {
                 Ok(true) => break,
                 Ok(false) => {}
-                Err(error) => return Err(failed(node.name, "open its gate", &error.to_string())),
+                Err(error) => {
+                    return Err(failed(node.name, "open its startup FIFO", &error.to_string()));
+                }
             }
             let inspection = container::inspect(&self.engine, id).await?;
             if !inspection.is_some_and(|inspection| inspection.state.status().is_alive()) {
@@ -181,7 +183,7 @@ impl Docker {
             if begun.elapsed() > GATE_DEADLINE {
                 return Err(BackendError::Deadline {
                     node: node.name,
-                    awaited: "its container's shell to come to the gate".into(),
+                    awaited: "its container's entrypoint to open the startup FIFO".into(),
                     waited_ms: begun.elapsed().as_millis(),
                 });
             }
@@ -200,7 +202,7 @@ impl Docker {
             Ok(None) => "it was removed".into(),
             Err(error) => error.to_string(),
         };
-        state(node, "start", &format!("its container ended before its program began: {said}"))
+        state(node, "start", &format!("its container exited before running the node: {said}"))
     }
 }
 
@@ -222,8 +224,8 @@ impl Backend for Docker {
     ) -> Result<(Vec<Ipv4Addr>, Ipv4Addr), BackendError> {
         if !lock(&self.places).is_empty() {
             return Err(BackendError::Failed {
-                context: "cannot make the network".into(),
-                reason: "this run has one already".into(),
+                context: "cannot create the network".into(),
+                reason: "it already exists".into(),
             });
         }
         let name = self.network();
@@ -232,7 +234,7 @@ impl Backend for Docker {
         let mut places = BTreeMap::new();
         for node in nodes {
             let address = block.node(*node).ok_or_else(|| {
-                failed(*node, "get an address", "the network has room for 244 nodes")
+                failed(*node, "allocate an address", "the subnet is limited to 244 nodes")
             })?;
             addresses.push(address);
             let place = Place {
@@ -255,11 +257,11 @@ impl Backend for Docker {
         let place = self.place(node.name, "start")?;
         let _address = place.address_in_use.lock().await;
         if self.status_of(node.name, &place).await?.is_alive() {
-            return Err(state(node.name, "start", "it runs already"));
+            return Err(state(node.name, "start", "it is already running"));
         }
         prepare_folder(node)
             .and_then(|()| gate::close(&gate::path(node)))
-            .map_err(|error| failed(node.name, "prepare its folder", &error.to_string()))?;
+            .map_err(|error| failed(node.name, "create its directories", &error.to_string()))?;
         let body = self.surroundings.node(node, launch, &self.network());
         let id = self.container_for(node.name, &place, &body).await?;
         let started = match self.engine.act(&format!("/containers/{id}/start"), &[]).await {
@@ -282,9 +284,9 @@ impl Backend for Docker {
         launch: &Launch,
         deadline: Duration,
     ) -> Result<Output, BackendError> {
-        let place = self.place(node.name, "run a command on")?;
+        let place = self.place(node.name, "run a command")?;
         prepare_folder(node)
-            .map_err(|error| failed(node.name, "prepare its folder", &error.to_string()))?;
+            .map_err(|error| failed(node.name, "create its directories", &error.to_string()))?;
         let address = place.address_in_use.lock().await;
         let alive = self.status_of(node.name, &place).await?.is_alive();
         let (attachment, address) = match place.container() {
@@ -300,16 +302,16 @@ impl Backend for Docker {
         drop(address);
         output.ok_or_else(|| BackendError::Deadline {
             node: node.name,
-            awaited: format!("`{}` to end", launch.argv.first().map_or("", String::as_str)),
+            awaited: format!("`{}` to exit", launch.argv.first().map_or("", String::as_str)),
             waited_ms: deadline.as_millis(),
         })
     }
 
     async fn signal(&self, node: NodeName, signal: Signal) -> Result<(), BackendError> {
         let (name, action) = match signal {
-            Signal::Term => ("SIGTERM", "send SIGTERM to"),
-            Signal::Kill => ("SIGKILL", "send SIGKILL to"),
-            Signal::Quit => ("SIGQUIT", "send SIGQUIT to"),
+            Signal::Term => ("SIGTERM", "send SIGTERM"),
+            Signal::Kill => ("SIGKILL", "send SIGKILL"),
+            Signal::Quit => ("SIGQUIT", "send SIGQUIT"),
         };
         let (id, status) = self.alive(node, action).await?;
         if let (Status::Paused { pid }, Signal::Term) = (status, signal) {
@@ -321,7 +323,7 @@ impl Backend for Docker {
         let path = format!("/containers/{id}/kill");
         match self.engine.act(&path, &[("signal", name)]).await {
             Err(EngineError::Refused { status: 404 | 409, .. }) => {
-                Err(state(node, action, "its process is gone"))
+                Err(state(node, action, "its process has exited"))
             }
             other => other.map_err(Into::into),
         }
@@ -346,25 +348,27 @@ impl Backend for Docker {
     }
 
     async fn status(&self, node: NodeName) -> Result<Status, BackendError> {
-        self.status_of(node, &*self.place(node, "look at")?).await
+        self.status_of(node, &*self.place(node, "get its status")?).await
     }
 
     async fn wait_exit(&self, node: NodeName, deadline: Duration) -> Result<i32, BackendError> {
-        let action = "await the end of";
+        let action = "wait for its exit";
         let place = self.place(node, action)?;
         let container =
             place.container().ok_or_else(|| state(node, action, "it was never started"))?;
         one_off::wait(&self.engine, &container.id, deadline).await?.ok_or_else(|| {
             BackendError::Deadline {
                 node,
-                awaited: "its process to end".into(),
+                awaited: "its process to exit".into(),
                 waited_ms: deadline.as_millis(),
             }
         })
     }
 
     async fn was_killed_by_others(&self, node: NodeName) -> Result<bool, BackendError> {
-        let Some(container) = self.place(node, "look at")?.container() else { return Ok(false) };
+        let Some(container) = self.place(node, "get its status")?.container() else {
+            return Ok(false);
+        };
         let inspection = container::inspect(&self.engine, &container.id).await?;
         Ok(inspection.is_some_and(|inspection| inspection.state.oom_killed))
     }
@@ -389,7 +393,7 @@ impl Backend for Docker {
     }
 
     async fn collect(&self, node: &NodeSpec) -> Result<Vec<PathBuf>, BackendError> {
-        let Some(container) = self.place(node.name, "collect from")?.container() else {
+        let Some(container) = self.place(node.name, "collect diagnostics")?.container() else {
             return Ok(Vec::new());
         };
         let path = format!("/containers/{}/json", container.id);
@@ -398,7 +402,7 @@ impl Backend for Docker {
         };
         let file = node.logs_dir().join("container.json");
         fs::write(&file, format!("{told:#}\n"))
-            .map_err(|error| failed(node.name, "keep what the engine tells", &error.to_string()))?;
+            .map_err(|error| failed(node.name, "write container.json", &error.to_string()))?;
         Ok(vec![file])
     }
 

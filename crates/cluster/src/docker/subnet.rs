@@ -88,10 +88,10 @@ pub(super) async fn create(
         }
     }
     Err(BackendError::Failed {
-        context: "cannot make a network for the containers".into(),
+        context: "cannot create the container network".into(),
         reason: last_refusal.unwrap_or_else(|| {
-            "every private subnet that may be used is taken by a route or another network; \
-             remove networks that are not needed (docker network prune)"
+            "every candidate subnet overlaps a route or another network; remove unused networks \
+             with `docker network prune`"
                 .into()
         }),
     })

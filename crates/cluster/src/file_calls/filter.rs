@@ -73,7 +73,7 @@ const NUMBER: u32 = 0;
 const ARGUMENTS: u32 = 16;
 
 /// Builds a BPF instruction. All opcodes fit in a `u16`.
-#[expect(clippy::cast_possible_truncation, reason = "the highest is 0xff")]
+#[expect(clippy::cast_possible_truncation, reason = "opcodes are at most 0xff")]
 const fn instruction(code: u32, jf: u8, k: u32) -> sock_filter {
     sock_filter { code: code as u16, jt: 0, jf, k }
 }
@@ -127,10 +127,7 @@ pub(crate) fn stop_this_thread_at_file_calls() -> io::Result<OwnedFd> {
         filter: program.as_mut_ptr(),
     };
     nix::sys::prctl::set_no_new_privs()?;
-    #[expect(
-        unsafe_code,
-        reason = "only this call installs a filter, and no library wraps it with a listener"
-    )]
+    #[expect(unsafe_code, reason = "seccomp(2) with a listener has no safe wrapper")]
     // SAFETY: `filter` and what it points to live until the call returns, which copies both.
     let listener = unsafe {
         libc::syscall(
@@ -144,7 +141,7 @@ pub(crate) fn stop_this_thread_at_file_calls() -> io::Result<OwnedFd> {
         return Err(io::Error::last_os_error());
     }
     let listener = i32::try_from(listener).map_err(io::Error::other)?;
-    #[expect(unsafe_code, reason = "the call returns a bare number")]
+    #[expect(unsafe_code, reason = "seccomp(2) returns a raw file descriptor")]
     // SAFETY: the kernel has just returned this descriptor, so it is open and has no other owner.
     Ok(unsafe { OwnedFd::from_raw_fd(listener) })
 }

@@ -71,7 +71,7 @@ impl FromStr for FileCall {
     fn from_str(text: &str) -> Result<Self, String> {
         Self::ALL.into_iter().find(|call| call.to_string() == text).ok_or_else(|| {
             let all = Self::ALL.map(|call| call.to_string()).join(", ");
-            format!("`{text}` is no call that can be waited for; there are {all}")
+            format!("unknown file system call `{text}`; expected one of {all}")
         })
     }
 }
@@ -106,9 +106,7 @@ impl FromStr for Side {
             "before" => Ok(Self::Before),
             "during" => Ok(Self::During),
             "after" => Ok(Self::After),
-            _ => Err(format!(
-                "`{text}`: a node dies before or after a call, and loses its power during one, too"
-            )),
+            _ => Err(format!("expected `before`, `during` or `after`, got `{text}`")),
         }
     }
 }
@@ -179,7 +177,9 @@ impl fmt::Display for AwaitedCalls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let kinds = match self {
             Self::Like(call) => return write!(f, "a {call}"),
-            Self::After(others) => return write!(f, "a call about a file after {others} others"),
+            Self::After(others) => {
+                return write!(f, "any file system call after the next {others}");
+            }
             Self::OfKinds(kinds) => kinds,
         };
         for (place, (call, file)) in kinds.iter().enumerate() {
@@ -228,7 +228,7 @@ impl FromStr for FileError {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let known = Self::ALL.into_iter().find(|error| error.to_string() == text);
-        known.ok_or_else(|| format!("`{text}`: a call fails with EIO or ENOSPC"))
+        known.ok_or_else(|| format!("expected EIO or ENOSPC, got `{text}`"))
     }
 }
 

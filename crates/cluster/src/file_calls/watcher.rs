@@ -106,7 +106,7 @@ impl FileCallWatcher {
         let watcher = self.clone();
         let run = move || {
             if let Err(error) = watcher.run(&Arc::new(listener), &process) {
-                debug!(pid = process.pid, %error, "its file calls are watched no more");
+                debug!(pid = process.pid, %error, "stopped intercepting file system calls");
             }
         };
         thread::Builder::new().name("file-calls".to_owned()).spawn(run).map(drop)
@@ -213,14 +213,17 @@ impl FileCallWatcher {
         report: impl FnOnce(Result<(), String>) + Send + 'static,
     ) -> io::Result<()> {
         let (watcher, listener, process) = (self.clone(), Arc::clone(listener), process.clone());
-        let later = move || {
-            thread::sleep(delay);
-            let done = match stopped.renamed() {
-                Some(renamed) => watcher.decide(&listener, &process, (renamed, None)),
-                None => stopped.go_on(&listener),
+        let later =
+            move || {
+                thread::sleep(delay);
+                let done = match stopped.renamed() {
+                    Some(renamed) => watcher.decide(&listener, &process, (renamed, None)),
+                    None => stopped.go_on(&listener),
+                };
+                report(done.map_err(|error| {
+                    format!("the calling thread exited during the delay: {error}")
+                }));
             };
-            report(done.map_err(|error| format!("its thread was not there any more: {error}")));
-        };
         thread::Builder::new().name("late-call".to_owned()).spawn(later).map(drop)
     }
 
@@ -325,7 +328,7 @@ mod tests {
         let older = arm(&watcher);
         let newer = arm(&watcher);
         drop(older);
-        assert!(watcher.state().armed.is_some(), "the newer one counts");
+        assert!(watcher.state().armed.is_some(), "the newer fault stays armed");
         drop(newer);
         assert!(watcher.state().armed.is_none());
     }

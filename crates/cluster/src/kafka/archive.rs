@@ -100,15 +100,17 @@ impl Recipe<'_> {
     /// on `dir` and be inside the sandbox, where the broker can have its own network namespace and
     /// dies with the driver.
     pub(super) fn make(&self, dir: &Path, progress: &mut dyn FnMut(&str)) -> Option<PathBuf> {
-        progress("making an archive of Kafka's classes, once, so that brokers start faster");
+        progress(
+            "building a class data sharing archive to speed up Kafka's startup (first use only)",
+        );
         let archive = self.archive(dir);
         match self.train(dir, &archive) {
             Ok(()) => Some(archive),
             Err(reason) => {
                 let note = self.note(dir);
                 progress(&format!(
-                    "brokers will start more slowly, as no archive of their classes could be made: \
-                     {reason}. To have it tried again, remove {}",
+                    "cannot build a class data sharing archive, so brokers will start more \
+                     slowly: {reason}. To retry, remove {}",
                     note.display()
                 ));
                 // If the marker cannot be written, the next run retries the build.
@@ -124,7 +126,7 @@ impl Recipe<'_> {
         let scratch = tempfile::Builder::new()
             .prefix("training-")
             .tempdir_in(dir)
-            .map_err(|error| format!("cannot make a folder in {}: {error}", dir.display()))?;
+            .map_err(|error| format!("cannot create a directory in {}: {error}", dir.display()))?;
         let at = scratch.path();
         let write = |name: &str, text: &str| {
             fs::write(at.join(name), text).map_err(|error| format!("cannot write {name}: {error}"))
@@ -141,12 +143,13 @@ impl Recipe<'_> {
         let mut broker = self.broker(at, &fresh)?;
         let outcome = until_started(&mut broker, &at.join("broker.log")).and_then(|()| {
             kill(Pid::from_raw(broker.id().cast_signed()), Signal::SIGTERM)
-                .map_err(|error| format!("the broker cannot be ended: {error}"))?;
+                .map_err(|error| format!("cannot stop the broker: {error}"))?;
             bounded::wait(&mut broker, DUMP_DEADLINE)
         });
         bounded::end(&mut broker);
         outcome?;
-        fs::rename(&fresh, archive).map_err(|error| format!("Java left no archive: {error}"))
+        fs::rename(&fresh, archive)
+            .map_err(|error| format!("the JVM did not write the archive: {error}"))
     }
 
     /// Spawns a broker in a new network namespace, which isolates it and avoids port conflicts.
@@ -162,7 +165,7 @@ impl Recipe<'_> {
                 java.spawn()
             })
         });
-        started.map_err(|error| format!("a broker cannot be started: {error}"))
+        started.map_err(|error| format!("cannot start the broker: {error}"))
     }
 
     fn java(&self, at: &Path, flags: &[String]) -> Command {
@@ -199,13 +202,13 @@ fn until_started(broker: &mut Child, log: &Path) -> Result<(), String> {
         match broker.try_wait() {
             Ok(None) => {}
             Ok(Some(status)) => {
-                return Err(format!("a broker ended with {status}: {}", last_line(&said)));
+                return Err(format!("the broker exited with {status}: {}", last_line(&said)));
             }
-            Err(error) => return Err(format!("a broker cannot be watched: {error}")),
+            Err(error) => return Err(format!("cannot get the broker's status: {error}")),
         }
         if begun.elapsed() > START_DEADLINE {
             return Err(format!(
-                "a broker was not up within {} s: {}",
+                "the broker did not start within {} s: {}",
                 START_DEADLINE.as_secs(),
                 last_line(&said)
             ));
@@ -216,7 +219,7 @@ fn until_started(broker: &mut Child, log: &Path) -> Result<(), String> {
 
 fn last_line(said: &[u8]) -> String {
     let text = String::from_utf8_lossy(said);
-    text.lines().rfind(|line| !line.trim().is_empty()).unwrap_or("it said nothing").to_owned()
+    text.lines().rfind(|line| !line.trim().is_empty()).unwrap_or("no output").to_owned()
 }
 
 #[cfg(test)]
@@ -253,6 +256,6 @@ mod tests {
         assert!(told[1].contains("/no/such/java") && told[1].contains(".failed"), "{told:?}");
         assert_eq!(recipe.known(dir.path()), Known::CannotBeMade);
         let left: Vec<_> = fs::read_dir(dir.path()).unwrap().collect();
-        assert_eq!(left.len(), 1, "only the note stays: {left:?}");
+        assert_eq!(left.len(), 1, "only the failure marker remains: {left:?}");
     }
 }

@@ -17,7 +17,7 @@ const BETWEEN_LOOKS: Duration = Duration::from_millis(20);
 /// Fails if the command cannot be run, or is killed for exceeding `deadline`.
 pub(super) fn output(command: &mut Command, deadline: Duration) -> Result<Output, String> {
     let name = command.get_program().to_string_lossy().into_owned();
-    let run_error = |error: io::Error| format!("`{name}` cannot be run: {error}");
+    let run_error = |error: io::Error| format!("cannot run `{name}`: {error}");
     let (mut stdout, mut stderr) =
         (tempfile::tempfile().map_err(run_error)?, tempfile::tempfile().map_err(run_error)?);
     let mut child = command
@@ -48,12 +48,9 @@ pub(super) fn wait(child: &mut Child, deadline: Duration) -> Result<ExitStatus, 
             Ok(None) if begun.elapsed() < deadline => thread::sleep(BETWEEN_LOOKS),
             Ok(None) => {
                 end(child);
-                return Err(format!(
-                    "it did not end within {} s, and was killed",
-                    deadline.as_secs()
-                ));
+                return Err(format!("killed after a timeout of {} s", deadline.as_secs()));
             }
-            Err(error) => return Err(format!("it cannot be waited for: {error}")),
+            Err(error) => return Err(format!("cannot wait for the process: {error}")),
         }
     }
 }
@@ -91,6 +88,6 @@ mod tests {
     #[test]
     fn error_names_missing_program() {
         let error = output(&mut Command::new("no-such-program"), Duration::from_secs(1));
-        assert!(error.unwrap_err().contains("`no-such-program` cannot be run"));
+        assert!(error.unwrap_err().contains("cannot run `no-such-program`"));
     }
 }

@@ -28,9 +28,9 @@ pub(super) fn dir() -> Result<PathBuf, String> {
     let dir = absolute("XDG_CACHE_HOME")
         .or_else(|| absolute("HOME").map(|home| home.join(".cache")))
         .map(|cache| cache.join("highwater"))
-        .ok_or("neither XDG_CACHE_HOME nor HOME names a place for the cache")?;
+        .ok_or("no cache directory: set XDG_CACHE_HOME or HOME to an absolute path")?;
     fs::create_dir_all(&dir)
-        .map_err(|error| format!("the cache {} cannot be made: {error}", dir.display()))?;
+        .map_err(|error| format!("cannot create the cache directory {}: {error}", dir.display()))?;
     Ok(dir)
 }
 
@@ -59,7 +59,7 @@ pub(super) fn lock(cache: &Path, progress: &mut dyn FnMut(&str)) -> Result<Flock
             return Err(lock_error(&format!("another run has held it for more than {waited} s")));
         }
         if !is_told {
-            progress("waiting for another run that fills the cache");
+            progress("waiting for another run to release the cache lock");
             is_told = true;
         }
         thread::sleep(BETWEEN_LOOKS);
@@ -108,7 +108,7 @@ pub(super) fn jars(
     }
     if !is_release(version) {
         return Err(Missing::Release(format!(
-            "releases have three numbers, such as {DEFAULT_VERSION}"
+            "expected MAJOR.MINOR.PATCH, such as {DEFAULT_VERSION}"
         )));
     }
     // Concurrent runs download only once.
@@ -116,16 +116,16 @@ pub(super) fn jars(
     if libs.is_dir() {
         return Ok(libs);
     }
-    progress(&format!("fetching Kafka {version} with Maven, once, into {}", home.display()));
+    progress(&format!("downloading Kafka {version} with Maven to {}", home.display()));
     let fresh = tempfile::Builder::new()
         .prefix(SCRATCH[0])
         .tempdir_in(cache)
-        .map_err(|error| format!("cannot make a folder in {}: {error}", cache.display()))?;
+        .map_err(|error| format!("cannot create a directory in {}: {error}", cache.display()))?;
     fetch(version, fresh.path())?;
     // Rename atomically, so that an interrupted download is never used.
     fs::create_dir_all(&home)
         .and_then(|()| fs::rename(fresh.path().join("libs"), &libs))
-        .map_err(|error| format!("cannot move what was fetched into the cache: {error}"))?;
+        .map_err(|error| format!("cannot move the download into the cache: {error}"))?;
     Ok(libs)
 }
 
@@ -149,20 +149,20 @@ fn fetch(version: &str, dir: &Path) -> Result<(), Missing> {
         .arg(format!("-DoutputDirectory={}", dir.join("libs").display()))
         .arg(format!("-Dkafka.version={version}"));
     let output = bounded::output(&mut maven, FETCH_DEADLINE)
-        .map_err(|error| format!("Maven did not fetch it: {error}"))?;
+        .map_err(|error| format!("the Maven download failed: {error}"))?;
     if output.status.success() {
         return Ok(());
     }
     let said = String::from_utf8_lossy(&output.stdout);
     if said.contains("Could not find artifact") {
-        return Err(Missing::Release("Maven's repository has none".to_owned()));
+        return Err(Missing::Release("not found in the Maven repository".to_owned()));
     }
-    Err(Missing::Way(format!("Maven did not fetch it ({})", why(&said))))
+    Err(Missing::Way(format!("the Maven download failed ({})", why(&said))))
 }
 
 /// Extracts Maven's first error message, without the trailing help text.
 fn why(said: &str) -> String {
-    let line = said.lines().find(|line| line.contains("[ERROR]")).unwrap_or("it said nothing");
+    let line = said.lines().find(|line| line.contains("[ERROR]")).unwrap_or("no output");
     // Each escape character is followed by a colour code such as `[0m`.
     let plain =
         |part: &str| part.split_once('m').map_or(String::new(), |(_, rest)| rest.to_owned());
@@ -229,8 +229,8 @@ mod tests {
     fn maven_output_is_reduced_to_first_error() {
         let said = "\n[ERROR] Failed to execute goal on project x: no such version -> [Help 1]\n[ERROR] \n[ERROR] To see the full stack trace";
         assert_eq!(why(said), "Failed to execute goal on project x: no such version");
-        assert_eq!(why("[\u{1b}[1;31mERROR\u{1b}[m] \u{1b}[0mNo plugin"), "it said nothing");
+        assert_eq!(why("[\u{1b}[1;31mERROR\u{1b}[m] \u{1b}[0mNo plugin"), "no output");
         assert_eq!(why("[ERROR] \u{1b}[0mNo \u{1b}[1mplugin\u{1b}[m found"), "No plugin found");
-        assert_eq!(why(""), "it said nothing");
+        assert_eq!(why(""), "no output");
     }
 }

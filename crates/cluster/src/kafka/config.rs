@@ -95,7 +95,7 @@ mod tests {
             std::fs::write(&path, &text).unwrap();
         }
         let golden = std::fs::read_to_string(&path).unwrap_or_default();
-        assert_eq!(text, golden, "{name} differs; run with UPDATE_GOLDEN=1, and look at the diff");
+        assert_eq!(text, golden, "{name} differs; run with UPDATE_GOLDEN=1 and review the diff");
     }
 
     #[test]

@@ -87,9 +87,8 @@ impl Distribution {
         };
         let libs =
             libs.canonicalize().map_err(|error| missing(format!("{}: {error}", libs.display())))?;
-        let found = version_in(&libs).ok_or_else(|| {
-            missing(format!("there is no {JAR_PREFIX}*.jar in {}", libs.display()))
-        })?;
+        let found = version_in(&libs)
+            .ok_or_else(|| missing(format!("no {JAR_PREFIX}*.jar found in {}", libs.display())))?;
         Ok((libs, found))
     }
 

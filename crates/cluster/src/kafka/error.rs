@@ -11,14 +11,14 @@ pub enum DistributionError {
     )]
     Java(String),
     /// The requested version does not exist.
-    #[error("there is no Kafka {version}: {reason}")]
+    #[error("unknown Kafka version {version}: {reason}")]
     NoRelease { version: String, reason: String },
     /// Kafka's jars could not be found or downloaded.
     #[error(
-        "Kafka {version} cannot be had: {reason}. Three ways lead to it: \
-             (1) install Maven (Debian: apt-get install maven), which fetches it once; \
-             (2) unpack a Kafka distribution and name it with --kafka-home or KAFKA_HOME; \
-             (3) use an image that has it: --backend docker --kafka-image apache/kafka:{version}"
+        "Kafka {version} is unavailable: {reason}. Either (1) install Maven (Debian: apt-get \
+         install maven) to download it; (2) point --kafka-home or KAFKA_HOME at an unpacked \
+         distribution; or (3) use an image: --backend docker --kafka-image \
+         apache/kafka:{version}"
     )]
     Kafka { version: String, reason: String },
 }

@@ -26,10 +26,13 @@ fn find(folders: impl Iterator<Item = PathBuf>) -> Result<(PathBuf, String), Dis
     let java = folders
         .map(|dir| dir.join("java"))
         .find(|java| java.is_file())
-        .ok_or_else(|| DistributionError::Java("no `java` is on the PATH".into()))?;
+        .ok_or_else(|| DistributionError::Java("`java` was not found on the PATH".into()))?;
     let version = version_of(&java)?;
     let major = major_of(&version).ok_or_else(|| {
-        DistributionError::Java(format!("{} tells no version: {version}", java.display()))
+        DistributionError::Java(format!(
+            "cannot parse the version of {}: {version}",
+            java.display()
+        ))
     })?;
     if major < LEAST_JAVA {
         return Err(DistributionError::Java(format!("{} is Java {major}", java.display())));
@@ -100,9 +103,9 @@ mod tests {
     #[test]
     fn missing_java_and_unparsable_version_are_reported() {
         let none = find(std::iter::empty()).unwrap_err().to_string();
-        assert!(none.contains("no `java` is on the PATH. Install Java 17"), "{none}");
+        assert!(none.contains("`java` was not found on the PATH. Install Java 17"), "{none}");
         let odd = java_that_says("hello");
         let error = find(std::iter::once(odd.path().to_owned())).unwrap_err().to_string();
-        assert!(error.contains("tells no version"), "{error}");
+        assert!(error.contains("cannot parse the version"), "{error}");
     }
 }

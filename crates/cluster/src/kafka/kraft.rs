@@ -143,8 +143,8 @@ fn find_faketime() -> Result<PathBuf, BackendError> {
     let folders = [of_machine.as_str(), "/usr/lib64/faketime", "/usr/lib/faketime"];
     let places = folders.iter().map(|folder| Path::new(folder).join("libfaketimeMT.so.1"));
     places.into_iter().find(|path| path.is_file()).ok_or_else(|| BackendError::Missing {
-        what: "clocks of Kafka's nodes' own",
-        reason: "they take libfaketimeMT.so.1, which is not installed".to_owned(),
+        what: "clock skew for Kafka",
+        reason: "libfaketimeMT.so.1 is not installed".to_owned(),
         remedy: "Install it (Debian: apt-get install faketime).".to_owned(),
     })
 }
@@ -196,7 +196,7 @@ mod tests {
             let id = cluster_id(seed);
             assert_eq!(id.len(), 22);
             assert!(!id.starts_with('-'), "{id}");
-            assert!("AQgw".contains(id.chars().last().unwrap()), "{id} has no clean padding");
+            assert!("AQgw".contains(id.chars().last().unwrap()), "{id} has nonzero padding bits");
             assert_eq!(id, cluster_id(seed));
         }
         assert_ne!(cluster_id(1), cluster_id(2));

@@ -72,9 +72,9 @@ impl Namespaces {
 
     /// Returns the node's file system call supervisor.
     fn file_calls(&self, node: NodeName) -> Result<FileCallWatcher, BackendError> {
-        let action = "watch the file calls of";
+        let action = "intercept file system calls";
         if !self.watches_file_calls {
-            return Err(state(node, action, "the cluster was not made for it"));
+            return Err(state(node, action, "the cluster was created without interception"));
         }
         let places = self.places();
         let place = places.get(&node).ok_or_else(|| state(node, action, "no such node"))?;
@@ -106,9 +106,9 @@ impl Namespaces {
             .and_then(|place| place.process.as_ref())
             .ok_or_else(|| state(node, action, "it was never started"))?;
         if process.exit.borrow().is_some() {
-            return Err(state(node, action, "its process is gone"));
+            return Err(state(node, action, "its process has exited"));
         }
-        look(process).map_err(|error| failed(&format!("{action} {node}"), &error))
+        look(process).map_err(|error| failed(&format!("{action} ({node})"), &error))
     }
 
     async fn await_stopped(&self, node: NodeName, stopped: bool) -> Result<(), BackendError> {
@@ -130,7 +130,7 @@ impl Namespaces {
                 })?;
             }
             if begun.elapsed() > crate::deadline::hard_limit(PAUSE_DEADLINE) {
-                let what = if stopped { "to stop" } else { "to go on" };
+                let what = if stopped { "to pause" } else { "to resume" };
                 return Err(BackendError::Deadline {
                     node,
                     awaited: format!("every process of the node {what}"),
@@ -152,7 +152,7 @@ impl Backend for Namespaces {
         &self,
         nodes: &[NodeName],
     ) -> Result<(Vec<Ipv4Addr>, Ipv4Addr), BackendError> {
-        let made = blocking("make the network", {
+        let made = blocking("create the network", {
             let nodes = nodes.to_vec();
             move || make_network(&nodes)
         })
@@ -169,7 +169,7 @@ impl Backend for Namespaces {
         dropped: &Dropped,
     ) -> Result<(), BackendError> {
         if self.status(node.name).await?.is_alive() {
-            return Err(state(node.name, "start", "it runs already"));
+            return Err(state(node.name, "start", "it is already running"));
         }
         self.drop_packets(node.name, dropped).await?;
         let namespace = self.namespace(node.name)?;
@@ -200,16 +200,16 @@ impl Backend for Namespaces {
         .await?;
         output.ok_or_else(|| BackendError::Deadline {
             node: node.name,
-            awaited: format!("`{program}` to end"),
+            awaited: format!("`{program}` to exit"),
             waited_ms: deadline.as_millis(),
         })
     }
 
     async fn signal(&self, node: NodeName, signal: Signal) -> Result<(), BackendError> {
         let (signal, action) = match signal {
-            Signal::Term => (signal::Signal::SIGTERM, "send SIGTERM to"),
-            Signal::Kill => (signal::Signal::SIGKILL, "send SIGKILL to"),
-            Signal::Quit => (signal::Signal::SIGQUIT, "send SIGQUIT to"),
+            Signal::Term => (signal::Signal::SIGTERM, "send SIGTERM"),
+            Signal::Kill => (signal::Signal::SIGKILL, "send SIGKILL"),
+            Signal::Quit => (signal::Signal::SIGQUIT, "send SIGQUIT"),
         };
         self.with_process(node, action, |process| process.signal(signal))
     }
@@ -226,7 +226,8 @@ impl Backend for Namespaces {
 
     async fn status(&self, node: NodeName) -> Result<Status, BackendError> {
         let places = self.places();
-        let place = places.get(&node).ok_or_else(|| state(node, "look at", "no such node"))?;
+        let place =
+            places.get(&node).ok_or_else(|| state(node, "get its status", "no such node"))?;
         let Some(process) = &place.process else {
             return Ok(Status::NotStarted);
         };
@@ -246,13 +247,15 @@ impl Backend for Namespaces {
             .get(&node)
             .and_then(|place| place.process.as_ref())
             .map(|process| process.exit.clone())
-            .ok_or_else(|| state(node, "await the end of", "it was never started"))?;
+            .ok_or_else(|| state(node, "wait for its exit", "it was never started"))?;
         match timeout(deadline, exit.wait_for(Option::is_some)).await {
             Ok(Ok(code)) => Ok(code.unwrap_or(-1)),
-            Ok(Err(_)) => Err(state(node, "await the end of", "its watcher is gone")),
+            Ok(Err(_)) => {
+                Err(state(node, "wait for its exit", "the thread that waits for it has exited"))
+            }
             Err(_) => Err(BackendError::Deadline {
                 node,
-                awaited: "its process to end".into(),
+                awaited: "its process to exit".into(),
                 waited_ms: deadline.as_millis(),
             }),
         }
@@ -267,7 +270,7 @@ impl Backend for Namespaces {
     async fn drop_packets(&self, node: NodeName, dropped: &Dropped) -> Result<(), BackendError> {
         let namespace = self.namespace(node)?;
         let dropped = dropped.clone();
-        blocking(&format!("set what {node} drops"), move || {
+        blocking(&format!("install packet filters on {node}"), move || {
             namespace.inside(|| netlink::drop_packets(&dropped))
         })
         .await
@@ -275,7 +278,7 @@ impl Backend for Namespaces {
 
     async fn shape(&self, node: NodeName, kbit_per_s: Option<u32>) -> Result<(), BackendError> {
         let namespace = self.namespace(node)?;
-        blocking(&format!("limit what {node} sends"), move || {
+        blocking(&format!("limit the bandwidth of {node}"), move || {
             namespace.inside(|| match kbit_per_s {
                 Some(rate) => netlink::limit_rate(NODE_LINK, rate),
                 None => netlink::lift_limit(NODE_LINK),
@@ -296,7 +299,7 @@ impl Backend for Namespaces {
             Endpoint::Node(node) => Some(self.namespace(node)?),
             Endpoint::Clients => None,
         };
-        blocking(&format!("impair what {from} send"), move || {
+        blocking(&format!("impair packets from {from}"), move || {
             // Clients run in the driver's network namespace.
             let here = || NetworkNamespace::of_process(nix::unistd::getpid().as_raw());
             let namespace = match namespace {
@@ -311,7 +314,7 @@ impl Backend for Namespaces {
 
     async fn redirect(&self, node: NodeName, port: u16, to: u16) -> Result<(), BackendError> {
         let namespace = self.namespace(node)?;
-        blocking(&format!("lead connections to {node} elsewhere"), move || {
+        blocking(&format!("redirect connections to {node}"), move || {
             namespace.inside(|| netlink::redirect(port, to))
         })
         .await
@@ -351,7 +354,7 @@ impl Backend for Namespaces {
         let mut strike = watcher.arm(calls.clone(), then);
         match crate::deadline::Deadline::for_attempt(deadline).run(strike.met()).await {
             Ok(Some(Ok(met))) => Ok(met),
-            Ok(Some(Err(why))) => Err(state(node, "strike it at a call", &why)),
+            Ok(Some(Err(why))) => Err(state(node, "inject a fault at a file system call", &why)),
             _ => Err(BackendError::Deadline {
                 node,
                 awaited: calls.to_string(),
@@ -404,7 +407,7 @@ fn make_network(nodes: &[NodeName]) -> io::Result<Vec<(NodeName, Place)>> {
     let mut made = Vec::new();
     for node in nodes {
         let last = u8::try_from(FIRST_NODE + node.id()).map_err(|_| {
-            io::Error::other(format!("{node} does not fit into the network of 244 nodes"))
+            io::Error::other(format!("{node} exceeds the subnet's limit of 244 nodes"))
         })?;
         made.push((
             *node,

@@ -70,12 +70,13 @@ pub fn search_path() -> OsString {
 pub fn run_inside() -> Result<ExitStatus, BackendError> {
     let is_root = geteuid().is_root();
     unshare_all().map_err(|reason| unsupported(reason, &remedy(is_root)))?;
-    let program = env::current_exe().map_err(|error| failed("find this program", &error))?;
+    let program =
+        env::current_exe().map_err(|error| failed("locate the current executable", &error))?;
     let signals = forwarded_signals();
     signals.thread_block().map_err(|error| failed("block signals", &error))?;
     // This process keeps the write end open, so EOF on stdin tells the inner process that the outer
     // one has exited.
-    let (lifeline, held) = io::pipe().map_err(|error| failed("make a pipe", &error))?;
+    let (lifeline, held) = io::pipe().map_err(|error| failed("create a pipe", &error))?;
     let child = Command::new(program)
         .args(env::args_os().skip(1))
         .env(MARK, std::process::id().to_string())
@@ -99,7 +100,8 @@ pub fn run_inside() -> Result<ExitStatus, BackendError> {
 pub fn settle_inside() -> Result<(), BackendError> {
     // Clear the signal mask inherited from the outer process.
     SigSet::all().thread_unblock().map_err(|error| failed("unblock signals", &error))?;
-    prctl::set_pdeathsig(Signal::SIGKILL).map_err(|error| failed("tie the processes", &error))?;
+    prctl::set_pdeathsig(Signal::SIGKILL)
+        .map_err(|error| failed("set the parent-death signal", &error))?;
     thread::Builder::new()
         .name("lifeline".into())
         .spawn(|| {
@@ -114,7 +116,7 @@ pub fn settle_inside() -> Result<(), BackendError> {
             "Inside a container, run it with unmasked /proc (docker run --security-opt systempaths=unconfined), or use --backend docker",
         ),
     )?;
-    netlink::raise("lo").map_err(|error| failed("raise the loopback interface", &error))
+    netlink::raise("lo").map_err(|error| failed("bring up the loopback interface", &error))
 }
 
 /// Checks that this host supports namespaces, link configuration and packet filters. The check runs
@@ -123,10 +125,11 @@ pub fn settle_inside() -> Result<(), BackendError> {
 /// # Errors
 /// [`BackendError::Unsupported`] with the reason and the remedy.
 pub fn probe() -> Result<(), BackendError> {
-    let program = env::current_exe().map_err(|error| failed("find this program", &error))?;
+    let program =
+        env::current_exe().map_err(|error| failed("locate the current executable", &error))?;
     let mut trial = Command::new(program);
     let output = trial.env(TRIAL, "1").stdin(Stdio::null()).output();
-    let output = output.map_err(|error| failed("try whether namespaces can be made", &error))?;
+    let output = output.map_err(|error| failed("test for namespace support", &error))?;
     if output.status.success() {
         return Ok(());
     }
@@ -140,7 +143,7 @@ pub fn trial() -> Option<Result<(), String>> {
     env::var_os(TRIAL)?;
     Some(unshare_all().and_then(|()| {
         let tried = netlink::raise("lo").and_then(|()| netlink::drop_packets(&Dropped::default()));
-        tried.map_err(|error| format!("packets cannot be dropped: {error}"))
+        tried.map_err(|error| format!("cannot install packet filters: {error}"))
     }))
 }
 
@@ -149,7 +152,7 @@ pub fn trial() -> Option<Result<(), String>> {
 fn unshare_all() -> Result<(), String> {
     let (uid, gid) = (geteuid(), getegid());
     let wanted = CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWPID;
-    let refused = |error: Errno| format!("the kernel refuses new namespaces ({error})");
+    let refused = |error: Errno| format!("cannot create namespaces ({error})");
     let done = if uid.is_root() { unshare(wanted) } else { Err(Errno::EPERM) };
     if done == Err(Errno::EPERM) {
         unshare(wanted | CloneFlags::CLONE_NEWUSER).map_err(refused)?;
@@ -219,8 +222,8 @@ fn remedy(is_root: bool) -> String {
         _ => "Allow user namespaces for this user, or run this as root".to_owned(),
     };
     format!(
-        "{allow}. Without namespaces, --backend docker runs clusters where root has a Docker engine, and check, runs \
-         and show read stored runs"
+        "{allow}. Alternatively, use --backend docker as root. The commands `check`, `runs` and \
+         `show` need no backend"
     )
 }
 

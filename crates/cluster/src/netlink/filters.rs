@@ -155,7 +155,10 @@ fn batch(mut changes: Vec<Message>) -> io::Result<()> {
     ask(SockProtocol::NetlinkNetFilter, &changes).map_err(|error| {
         let missing = [nix::Error::EPROTONOSUPPORT, nix::Error::EOPNOTSUPP];
         if missing.iter().any(|code| error.raw_os_error() == Some(*code as i32)) {
-            return io::Error::new(io::ErrorKind::Unsupported, "the kernel has no nf_tables");
+            return io::Error::new(
+                io::ErrorKind::Unsupported,
+                "the kernel does not support nf_tables",
+            );
         }
         error
     })

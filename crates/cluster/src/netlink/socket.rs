@@ -45,7 +45,9 @@ fn read_answers(socket: &OwnedFd) -> io::Result<()> {
         let length = match recv(socket.as_raw_fd(), &mut buffer, MsgFlags::MSG_DONTWAIT) {
             Ok(length) => length,
             Err(nix::Error::EAGAIN) if answered => return Ok(()),
-            Err(nix::Error::EAGAIN) => return Err(io::Error::other("the kernel gave no answer")),
+            Err(nix::Error::EAGAIN) => {
+                return Err(io::Error::other("no netlink response from the kernel"));
+            }
             Err(nix::Error::EINTR) => continue,
             Err(error) => return Err(error.into()),
         };
@@ -83,7 +85,7 @@ mod tests {
             [header, code.to_ne_bytes().to_vec()].concat()
         };
         assert_eq!(codes(&[answer(0), answer(-1)].concat()), [0, -1]);
-        assert!(codes(&answer(-1)[..18]).is_empty(), "a cut answer says nothing");
+        assert!(codes(&answer(-1)[..18]).is_empty(), "a truncated response is ignored");
     }
 
     #[test]

@@ -230,7 +230,7 @@ impl Network {
         });
         let ended = ending.await.map_err(std::io::Error::other).and_then(|ended| ended);
         let done = ended.map_err(|error| BackendError::Failed {
-            context: "cannot make links good again".into(),
+            context: "cannot remove the link impairment".into(),
             reason: error.to_string(),
         })?;
         // Measure the two directions between clients and a node separately, because both bind the

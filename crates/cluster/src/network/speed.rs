@@ -26,7 +26,7 @@ pub(super) async fn measure(
     expected: Option<u32>,
 ) -> Result<Option<f64>, BackendError> {
     let failed = |error: io::Error| BackendError::Failed {
-        context: format!("cannot measure how fast {node} sends"),
+        context: format!("cannot measure the bandwidth of {node}"),
         reason: error.to_string(),
     };
     let Some(from) = backend.open_udp(node, 0).await? else { return Ok(None) };
@@ -44,7 +44,7 @@ pub(super) async fn measure(
     for _ in 0..DATAGRAMS {
         let heard = timeout(each * 4 + PATIENCE, to.recv(&mut buffer)).await;
         if !matches!(heard, Ok(Ok(_))) {
-            return Err(failed(io::Error::other("a datagram did not arrive")));
+            return Err(failed(io::Error::other("a probe packet was lost")));
         }
         first.get_or_insert_with(Instant::now);
     }

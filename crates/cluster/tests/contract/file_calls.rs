@@ -12,16 +12,16 @@ pub(crate) async fn who_dies_after_a_call_has_done_it(lan: &Lan) {
     let node = &lan.nodes[0];
     let [here, there] = ["here", "there"].map(|name| node.data_dir().join(name));
     for number in 0..50 {
-        std::fs::write(&here, "").expect("it can be written");
+        std::fs::write(&here, "").expect("write the file");
         let _ = std::fs::remove_file(&there);
         lan.start(0, &format!("move {}", node.data_dir().display())).await;
         let call = CallPattern { call: FileCall::Rename, file: "there".to_owned() };
         let call = AwaitedCalls::Like(call);
         let then = AtCall::Kill(Side::After);
         let met = lan.backend.at_file_call(node.name, &call, then, PATIENCE).await;
-        met.expect("it comes to the call");
+        met.expect("intercept the call");
         let ended = lan.backend.wait_exit(node.name, Duration::from_secs(5)).await;
-        assert_eq!(ended.expect("it ends"), 137);
+        assert_eq!(ended.expect("wait for the node to exit"), 137);
         assert!(there.exists() && !here.exists(), "crash {number}");
     }
 }
@@ -31,18 +31,18 @@ pub(crate) async fn who_dies_after_a_call_has_done_it(lan: &Lan) {
 pub(crate) async fn a_late_call_is_about_the_file_as_it_is_called_by_then(lan: &Lan) {
     let node = &lan.nodes[0];
     let [old, new] = ["old", "new"].map(|name| node.data_dir().join(name));
-    std::fs::write(&old, "").expect("it can be written");
+    std::fs::write(&old, "").expect("write the file");
     lan.start(0, &format!("sync {}", old.display())).await;
     let sync_of = |file: &str| {
         AwaitedCalls::Like(CallPattern { call: FileCall::Sync, file: file.to_owned() })
     };
     let late = AtCall::BeginDelay(Duration::from_secs(1));
     let met = lan.backend.at_file_call(node.name, &sync_of("old"), late, PATIENCE).await;
-    assert!(met.expect("it comes to the call").path.ends_with("/old"));
-    std::fs::rename(&old, &new).expect("nobody else moves it");
+    assert!(met.expect("intercept the call").path.ends_with("/old"));
+    std::fs::rename(&old, &new).expect("rename the file");
     let then = AtCall::Kill(Side::Before);
     let met = lan.backend.at_file_call(node.name, &sync_of("new"), then, PATIENCE).await;
-    assert!(met.expect("the same call comes again").path.ends_with("/new"));
+    assert!(met.expect("intercept the call").path.ends_with("/new"));
     let ended = lan.backend.wait_exit(node.name, Duration::from_secs(5)).await;
-    assert_eq!(ended.expect("it ends"), 137);
+    assert_eq!(ended.expect("wait for the node to exit"), 137);
 }

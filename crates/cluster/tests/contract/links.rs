@@ -28,7 +28,7 @@ pub(crate) fn play_role() {
         (Some("echo"), None) => {
             let threads = [CLIENT_PORT, BROKER_PORT].map(|port| thread::spawn(move || echo(port)));
             for thread in threads {
-                thread.join().expect("an echo thread lives");
+                thread.join().expect("join the echo thread");
             }
         }
         (Some("dial"), Some(address)) => dial(address),
@@ -40,10 +40,10 @@ pub(crate) fn play_role() {
 }
 
 fn echo(port: u16) {
-    let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).expect("the port is free");
+    let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).expect("bind the port");
     for stream in listener.incoming().flatten() {
         thread::spawn(move || {
-            let mut writer = stream.try_clone().expect("a socket can be cloned");
+            let mut writer = stream.try_clone().expect("clone the socket");
             for line in BufReader::new(stream).lines().map_while(Result::ok) {
                 if writeln!(writer, "{line}").is_err() {
                     return;
@@ -57,16 +57,16 @@ fn echo(port: u16) {
 fn move_to_and_fro(folder: &Path) {
     let [here, there] = ["here", "there"].map(|name| folder.join(name));
     loop {
-        fs::rename(&here, &there).expect("it is there");
-        fs::rename(&there, &here).expect("it is there");
+        fs::rename(&here, &there).expect("the target should exist");
+        fs::rename(&there, &here).expect("the target should exist");
     }
 }
 
 /// Syncs an open file forever, even if it is renamed.
 fn sync(file: &Path) {
-    let file = fs::File::open(file).expect("it is there");
+    let file = fs::File::open(file).expect("the target should exist");
     loop {
-        file.sync_all().expect("it can be synced");
+        file.sync_all().expect("sync the file");
     }
 }
 
@@ -80,12 +80,13 @@ fn dial(address: &str) {
         }
         thread::sleep(Duration::from_millis(10));
     };
-    let mut writer = stream.try_clone().expect("a socket can be cloned");
+    let mut writer = stream.try_clone().expect("clone the socket");
     let mut answers = BufReader::new(stream).lines();
     for number in 0.. {
-        writeln!(writer, "{number}").expect("the connection stands");
-        let answer = answers.next().expect("it is not closed").expect("it is not reset");
-        println!("answered {answer}");
+        writeln!(writer, "{number}").expect("write to the connection");
+        let answer =
+            answers.next().expect("the connection should stay open").expect("get a response");
+        println!("echoed {answer}");
         thread::sleep(Duration::from_millis(10));
     }
 }
@@ -100,9 +101,9 @@ pub(crate) struct Lan {
 
 impl Lan {
     pub(crate) async fn create(backend: Arc<dyn Backend>) -> Self {
-        let dir = tempfile::tempdir().expect("a temporary folder");
+        let dir = tempfile::tempdir().expect("create a temporary directory");
         let names: Vec<NodeName> = (1..=3).map(NodeName::new).collect();
-        let (addresses, driver) = backend.create_network(&names).await.expect("a network");
+        let (addresses, driver) = backend.create_network(&names).await.expect("create the network");
         let nodes: Vec<NodeSpec> = names
             .iter()
             .zip(&addresses)
@@ -115,7 +116,7 @@ impl Lan {
             .collect();
         for node in &nodes {
             for part in [node.config_dir(), node.data_dir(), node.logs_dir()] {
-                fs::create_dir_all(part).expect("a folder");
+                fs::create_dir_all(part).expect("create a directory");
             }
         }
         let by_name: BTreeMap<_, _> = nodes.iter().map(|node| (node.name, node.address)).collect();
@@ -124,7 +125,7 @@ impl Lan {
     }
 
     fn role(role: &str) -> Launch {
-        let program = std::env::current_exe().expect("this program has a path");
+        let program = std::env::current_exe().expect("locate the current executable");
         let mut launch = Launch::new([program.to_string_lossy()]).reading(&program);
         launch.env.insert(ROLE.into(), role.into());
         launch
@@ -134,13 +135,13 @@ impl Lan {
     pub(crate) async fn start(&self, index: usize, role: &str) {
         let dropped = self.network.dropped(self.nodes[index].name).await;
         let started = self.backend.start(&self.nodes[index], &Self::role(role), &dropped).await;
-        started.expect("it starts");
+        started.expect("start the node");
     }
 
     async fn restart(&self, index: usize, role: &str) {
         let name = self.nodes[index].name;
-        self.backend.signal(name, Signal::Kill).await.expect("it can be killed");
-        self.backend.wait_exit(name, PATIENCE).await.expect("it ends");
+        self.backend.signal(name, Signal::Kill).await.expect("kill the node");
+        self.backend.wait_exit(name, PATIENCE).await.expect("wait for the node to exit");
         self.start(index, role).await;
     }
 }
@@ -162,31 +163,31 @@ pub(crate) async fn cuts_are_one_way_and_counted_by_fault(lan: &Lan) {
     for index in 0..3 {
         lan.start(index, "echo").await;
     }
-    let all = lan.network.reset().await.expect("a reset");
+    let all = lan.network.reset().await.expect("reset the network");
     assert_eq!(all.len(), 12, "three nodes and the clients: {all:?}");
     assert!(all.iter().all(|report| report.holds() == Some(true)), "{all:?}");
 
     let one_way = BTreeSet::from([Cut::nodes(node(1), node(2))]);
-    let cut = lan.network.cut(1, one_way.clone()).await.expect("a cut");
+    let cut = lan.network.cut(1, one_way.clone()).await.expect("block the links");
     assert_eq!(passes(&cut, "n1->n2"), Passes::No);
     let both = Cut::both(Endpoint::Node(node(1)), Endpoint::Node(node(2))).into();
-    let cut = lan.network.cut(2, both).await.expect("a second cut");
+    let cut = lan.network.cut(2, both).await.expect("block the links");
     assert_eq!((passes(&cut, "n1->n2"), passes(&cut, "n2->n1")), (Passes::No, Passes::No));
 
-    let healed = lan.network.heal(2).await.expect("a heal");
+    let healed = lan.network.heal(2).await.expect("heal the links");
     assert_eq!(passes(&healed, "n2->n1"), Passes::Yes);
-    assert_eq!(passes(&healed, "n1->n2"), Passes::No, "the first fault still cuts it");
+    assert_eq!(passes(&healed, "n1->n2"), Passes::No, "the first fault still blocks it");
     assert_eq!(lan.network.cut_links().await, one_way);
-    let healed = lan.network.heal(1).await.expect("a heal");
+    let healed = lan.network.heal(1).await.expect("heal the links");
     assert_eq!(passes(&healed, "n1->n2"), Passes::Yes);
 
     let clients = Cut::both(Endpoint::Clients, Endpoint::Node(node(3))).into();
-    let cut = lan.network.cut(3, clients).await.expect("a cut of clients");
+    let cut = lan.network.cut(3, clients).await.expect("block the links");
     assert_eq!(
         (passes(&cut, "clients->n3"), passes(&cut, "n3->clients")),
         (Passes::No, Passes::No)
     );
-    let all = lan.network.reset().await.expect("a reset");
+    let all = lan.network.reset().await.expect("reset the network");
     assert!(all.iter().all(|report| report.holds() == Some(true)), "{all:?}");
 }
 
@@ -199,13 +200,13 @@ pub(crate) async fn standing_connections_are_cut_too(lan: &Lan) {
     let mut cuts: BTreeSet<Cut> =
         Cut::both(Endpoint::Node(node(1)), Endpoint::Node(node(2))).into();
     cuts.extend(Cut::both(Endpoint::Clients, Endpoint::Node(node(1))));
-    let reports = lan.network.cut(1, cuts).await.expect("a cut");
+    let reports = lan.network.cut(1, cuts).await.expect("block the links");
     assert!(reports.iter().all(|report| report.passes == Passes::No), "{reports:?}");
     let then = answers();
-    assert!(!exchange(&client, "during").await, "a client's connection was not cut");
-    assert!(answers() <= then + 1, "a connection between nodes was not cut");
+    assert!(!exchange(&client, "during").await, "the client connection was not blocked");
+    assert!(answers() <= then + 1, "the connection between nodes was not blocked");
 
-    lan.network.heal(1).await.expect("a heal");
+    lan.network.heal(1).await.expect("heal the links");
     grows(&answers, then + 1).await;
 }
 
@@ -216,23 +217,27 @@ pub(crate) async fn a_cut_of_one_listener_spares_the_other(lan: &Lan) {
     let both = Cut::both(Endpoint::Node(node(1)), Endpoint::Node(node(2)));
 
     let cuts = both.map(|cut| cut.on(Plane::Controllers)).into();
-    let reports = lan.network.cut(1, cuts).await.expect("a cut");
+    let reports = lan.network.cut(1, cuts).await.expect("block the links");
     assert_eq!(passes(&reports, "n1->n2:controllers"), Passes::No);
     assert_eq!(passes(&reports, "n1->n2:brokers"), Passes::Yes);
     grows(&answers, answers() + 1).await;
 
     let cuts = both.map(|cut| cut.on(Plane::Brokers)).into();
-    let reports = lan.network.cut(2, cuts).await.expect("another cut");
+    let reports = lan.network.cut(2, cuts).await.expect("block the links");
     assert_eq!(passes(&reports, "n2->n1:brokers"), Passes::No);
-    assert_eq!(passes(&reports, "n2->n1:controllers"), Passes::No, "the first fault cuts it");
-    let healed = lan.network.heal(1).await.expect("a heal");
+    assert_eq!(
+        passes(&reports, "n2->n1:controllers"),
+        Passes::No,
+        "the first fault still blocks it"
+    );
+    let healed = lan.network.heal(1).await.expect("heal the links");
     assert_eq!(passes(&healed, "n2->n1:controllers"), Passes::Yes);
-    assert_eq!(passes(&healed, "n2->n1:brokers"), Passes::No, "the second fault cuts it");
+    assert_eq!(passes(&healed, "n2->n1:brokers"), Passes::No, "the second fault still blocks it");
     let then = answers();
     // Probing again gives an in-flight response time to arrive.
-    lan.network.look_at(node(1)).await.expect("a look");
-    assert!(answers() <= then + 1, "replication was not cut");
-    lan.network.heal(2).await.expect("a heal");
+    lan.network.look_at(node(1)).await.expect("probe the links");
+    assert!(answers() <= then + 1, "replication was not blocked");
+    lan.network.heal(2).await.expect("heal the links");
     grows(&answers, then + 1).await;
 }
 
@@ -242,14 +247,14 @@ pub(crate) async fn a_cut_holds_over_kill_and_restart(lan: &Lan) {
         lan.start(index, "echo").await;
     }
     let both: BTreeSet<Cut> = Cut::both(Endpoint::Node(node(1)), Endpoint::Node(node(2))).into();
-    lan.network.cut(1, both).await.expect("a cut");
+    lan.network.cut(1, both).await.expect("block the links");
     for index in [0, 1, 0] {
         lan.restart(index, "echo").await;
-        let reports = lan.network.look_at(lan.nodes[index].name).await.expect("a look");
+        let reports = lan.network.look_at(lan.nodes[index].name).await.expect("probe the links");
         assert_eq!(reports.len(), 2, "{reports:?}");
         assert!(reports.iter().all(|report| report.passes == Passes::No), "{reports:?}");
     }
-    let healed = lan.network.heal(1).await.expect("a heal");
+    let healed = lan.network.heal(1).await.expect("heal the links");
     assert!(healed.iter().all(|report| report.passes == Passes::Yes), "{healed:?}");
 }
 
@@ -261,7 +266,7 @@ async fn converse(lan: &Lan) -> impl Fn() -> usize {
     lan.start(1, &peer).await;
     let answers = || {
         let log = fs::read_to_string(lan.nodes[1].stdout_log()).unwrap_or_default();
-        log.lines().filter(|line| line.starts_with("answered")).count()
+        log.lines().filter(|line| line.starts_with("echoed")).count()
     };
     grows(&answers, 0).await;
     answers
@@ -270,7 +275,7 @@ async fn converse(lan: &Lan) -> impl Fn() -> usize {
 async fn grows(count: &impl Fn() -> usize, from: usize) {
     let begun = Instant::now();
     while count() <= from {
-        assert!(begun.elapsed() < PATIENCE, "no answer beyond {from} within {PATIENCE:?}");
+        assert!(begun.elapsed() < PATIENCE, "still {from} responses after {PATIENCE:?}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
@@ -288,13 +293,13 @@ pub(crate) async fn connect(address: &str) -> TcpStream {
 
 /// Returns true if the line is echoed within a second.
 pub(crate) async fn exchange(stream: &TcpStream, line: &str) -> bool {
-    let (mut stream, line) = (stream.try_clone().expect("a clone"), line.to_owned());
+    let (mut stream, line) = (stream.try_clone().expect("clone the socket"), line.to_owned());
     tokio::task::spawn_blocking(move || {
-        stream.set_read_timeout(Some(Duration::from_secs(1))).expect("a time-out can be set");
-        writeln!(stream, "{line}").expect("the connection stands");
+        stream.set_read_timeout(Some(Duration::from_secs(1))).expect("set the read timeout");
+        writeln!(stream, "{line}").expect("write to the connection");
         let mut answer = String::new();
         BufReader::new(stream).read_line(&mut answer).is_ok_and(|_| answer.trim() == line)
     })
     .await
-    .expect("the exchange does not panic")
+    .expect("join the exchange task")
 }

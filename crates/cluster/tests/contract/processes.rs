@@ -48,15 +48,15 @@ fn shell(script: &str) -> Launch {
 async fn start(lan: &Lan, index: usize, launch: &Launch) {
     let node = &lan.nodes[index];
     let dropped = lan.network.dropped(node.name).await;
-    lan.backend.start(node, launch, &dropped).await.expect("it starts");
+    lan.backend.start(node, launch, &dropped).await.expect("start the node");
 }
 
 async fn code(lan: &Lan, index: usize) -> i32 {
-    lan.backend.wait_exit(lan.nodes[index].name, PATIENCE).await.expect("it ends")
+    lan.backend.wait_exit(lan.nodes[index].name, PATIENCE).await.expect("wait for the node to exit")
 }
 
 async fn status(lan: &Lan, index: usize) -> Status {
-    lan.backend.status(lan.nodes[index].name).await.expect("a status")
+    lan.backend.status(lan.nodes[index].name).await.expect("get the node's status")
 }
 
 fn log(node: &NodeSpec) -> String {
@@ -70,13 +70,13 @@ fn counted(node: &NodeSpec) -> usize {
 async fn until(what: &str, holds: impl Fn() -> bool) {
     let begun = Instant::now();
     while !holds() {
-        assert!(begun.elapsed() < PATIENCE, "not within {PATIENCE:?}: {what}");
+        assert!(begun.elapsed() < PATIENCE, "timed out after {PATIENCE:?} waiting until {what}");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }
 
 async fn counts_beyond(node: &NodeSpec, from: usize) {
-    until("the node counts on", || counted(node) > from).await;
+    until("the counter advances", || counted(node) > from).await;
 }
 
 async fn exit_code(lan: &Lan) {
@@ -92,19 +92,20 @@ async fn term_and_kill(lan: &Lan) {
     let node = &lan.nodes[0];
     start(lan, 0, &shell(COUNTER)).await;
     counts_beyond(node, 0).await;
-    let Status::Running { pid } = status(lan, 0).await else { panic!("it runs") };
-    let program = fs::read_to_string(format!("/proc/{pid}/cmdline")).expect("a command line");
-    assert!(program.contains("count $i"), "pid {pid} is not the program's own: {program}");
-    lan.backend.signal(node.name, Signal::Term).await.expect("a signal");
+    let Status::Running { pid } = status(lan, 0).await else { panic!("the node is running") };
+    let program =
+        fs::read_to_string(format!("/proc/{pid}/cmdline")).expect("read the command line");
+    assert!(program.contains("count $i"), "pid {pid} is not the node's program: {program}");
+    lan.backend.signal(node.name, Signal::Term).await.expect("signal the node");
     assert_eq!(code(lan, 0).await, 42);
 
     let before = counted(node);
     start(lan, 0, &shell(COUNTER)).await;
     counts_beyond(node, before).await;
-    lan.backend.signal(node.name, Signal::Kill).await.expect("a signal");
+    lan.backend.signal(node.name, Signal::Kill).await.expect("signal the node");
     assert_eq!(code(lan, 0).await, 137);
     assert_eq!(status(lan, 0).await, Status::Exited { code: 137 });
-    assert!(!fs::exists(format!("/proc/{pid}")).expect("proc"), "{pid} is still there");
+    assert!(!fs::exists(format!("/proc/{pid}")).expect("proc"), "process {pid} still exists");
 }
 
 /// Checks that SIGTERM is resent. The kernel discards it for a pid 1 that has no handler yet.
@@ -113,9 +114,10 @@ async fn term_too_early(lan: &Lan) {
     let node = &lan.nodes[0];
     start(lan, 0, &shell(&deaf_at_first)).await;
     until("the node runs", || log(node).contains("begun")).await;
-    lan.backend.signal(node.name, Signal::Term).await.expect("a signal");
-    let code = lan.backend.wait_stopped(node.name, PATIENCE).await.expect("it ends");
-    assert_eq!(code, 42, "it was asked while it could hear");
+    lan.backend.signal(node.name, Signal::Term).await.expect("signal the node");
+    let code =
+        lan.backend.wait_stopped(node.name, PATIENCE).await.expect("wait for the node to exit");
+    assert_eq!(code, 42, "the handler should receive the resent SIGTERM");
 }
 
 async fn pause_and_resume(lan: &Lan) {
@@ -123,32 +125,35 @@ async fn pause_and_resume(lan: &Lan) {
     start(lan, 1, &shell(COUNTER)).await;
     counts_beyond(node, 0).await;
     for _ in 0..2 {
-        lan.backend.pause(node.name).await.expect("a pause");
+        lan.backend.pause(node.name).await.expect("pause the node");
         assert!(matches!(status(lan, 1).await, Status::Paused { .. }));
         let then = counted(node);
         tokio::time::sleep(STILL).await;
-        assert_eq!(counted(node), then, "a paused node goes on");
-        lan.backend.resume(node.name).await.expect("a resume");
+        assert_eq!(counted(node), then, "a paused node made progress");
+        lan.backend.resume(node.name).await.expect("resume the node");
         assert!(matches!(status(lan, 1).await, Status::Running { .. }));
         counts_beyond(node, then).await;
     }
-    lan.backend.pause(node.name).await.expect("a pause");
-    lan.backend.signal(node.name, Signal::Term).await.expect("a signal");
+    lan.backend.pause(node.name).await.expect("pause the node");
+    lan.backend.signal(node.name, Signal::Term).await.expect("signal the node");
     tokio::time::sleep(STILL).await;
-    assert!(matches!(status(lan, 1).await, Status::Paused { .. }), "a frozen node hears nothing");
-    lan.backend.resume(node.name).await.expect("a resume");
-    assert_eq!(code(lan, 1).await, 42, "what it was sent is heard once it is thawed");
+    assert!(
+        matches!(status(lan, 1).await, Status::Paused { .. }),
+        "SIGTERM must not resume a node"
+    );
+    lan.backend.resume(node.name).await.expect("resume the node");
+    assert_eq!(code(lan, 1).await, 42, "the pending SIGTERM is delivered on resume");
 }
 
 async fn kill_while_paused(lan: &Lan) {
     let node = &lan.nodes[2];
     start(lan, 2, &shell(COUNTER)).await;
     counts_beyond(node, 0).await;
-    lan.backend.pause(node.name).await.expect("a pause");
+    lan.backend.pause(node.name).await.expect("pause the node");
     let then = counted(node);
-    lan.backend.signal(node.name, Signal::Kill).await.expect("a signal");
+    lan.backend.signal(node.name, Signal::Kill).await.expect("signal the node");
     assert_eq!(code(lan, 2).await, 137);
-    assert_eq!(counted(node), then, "it did not thaw before it died");
+    assert_eq!(counted(node), then, "the node ran between the pause and the kill");
     start(lan, 2, &shell(COUNTER)).await;
     counts_beyond(node, then).await;
 }
@@ -179,18 +184,18 @@ async fn log_over_restarts(lan: &Lan) {
 
 async fn exec(lan: &Lan) {
     let node = &lan.nodes[0];
-    let outside = tempfile::tempdir().expect("a folder");
+    let outside = tempfile::tempdir().expect("create a directory");
     let given = outside.path().join("given");
-    fs::write(&given, "from outside\n").expect("a file");
+    fs::write(&given, "from outside\n").expect("access the file");
     let script = "echo written >\"$1/made\"; cat \"$2\"; echo to stderr >&2; cat /proc/net/fib_trie \
                   >\"$1/net\"; exit 3";
     let (dir, file) = (node.data_dir().display().to_string(), given.display().to_string());
     let launch = Launch::new(["sh", "-c", script, "sh", &dir, &file]).reading(&given);
-    for round in ["before the first start", "while the node runs", "after its end"] {
+    for round in ["before the first start", "while the node runs", "after it exits"] {
         match round {
             "while the node runs" => start(lan, 0, &shell(COUNTER)).await,
-            "after its end" => {
-                lan.backend.signal(node.name, Signal::Kill).await.expect("a signal");
+            "after it exits" => {
+                lan.backend.signal(node.name, Signal::Kill).await.expect("signal the node");
                 code(lan, 0).await;
             }
             _ => {}
@@ -199,10 +204,13 @@ async fn exec(lan: &Lan) {
         assert_eq!((output.code, output.stdout.as_str()), (3, "from outside\n"), "{round}");
         assert_eq!(output.stderr, "to stderr\n", "{round}");
         let made = node.data_dir().join("made");
-        assert_eq!(fs::read_to_string(&made).expect("a file"), "written\n", "{round}");
-        fs::remove_file(made).expect("it is ours");
-        let net = fs::read_to_string(node.data_dir().join("net")).expect("a file");
-        assert!(net.contains(&node.address.to_string()), "{round}: another network:\n{net}");
+        assert_eq!(fs::read_to_string(&made).expect("access the file"), "written\n", "{round}");
+        fs::remove_file(made).expect("remove the file");
+        let net = fs::read_to_string(node.data_dir().join("net")).expect("access the file");
+        assert!(
+            net.contains(&node.address.to_string()),
+            "{round}: wrong network namespace:\n{net}"
+        );
     }
 }
 
@@ -210,10 +218,13 @@ async fn exec_deadline(lan: &Lan) {
     let node = &lan.nodes[0];
     let begun = Instant::now();
     let launch = Launch::new(["sleep", "600"]);
-    let error =
-        lan.backend.exec(node, &launch, Duration::from_secs(1)).await.expect_err("too long");
+    let error = lan
+        .backend
+        .exec(node, &launch, Duration::from_secs(1))
+        .await
+        .expect_err("the command should time out");
     assert!(matches!(error, BackendError::Deadline { .. }), "{error}");
-    assert!(error.to_string().contains("`sleep` to end"), "{error}");
+    assert!(error.to_string().contains("`sleep` to exit"), "{error}");
     assert!(begun.elapsed() < PATIENCE, "{:?}", begun.elapsed());
     start(lan, 0, &shell("exit 0")).await;
     assert_eq!(code(lan, 0).await, 0);
@@ -223,9 +234,9 @@ async fn exec_deadline(lan: &Lan) {
 /// sends continuously, and nothing may arrive until the rules change.
 async fn rules_come_first(lan: &Lan) {
     let node = &lan.nodes[0];
-    let driver = UdpSocket::bind((driver_address(lan), 0)).expect("a socket");
-    driver.set_nonblocking(true).expect("a socket that does not block");
-    let here = driver.local_addr().expect("an address");
+    let driver = UdpSocket::bind((driver_address(lan), 0)).expect("open the socket");
+    driver.set_nonblocking(true).expect("make the socket non-blocking");
+    let here = driver.local_addr().expect("get the local address");
     let script = format!(
         "i=0; while :; do i=$((i+1)); echo $i >/dev/udp/{}/{}; echo count $i; sleep 0.02; done",
         here.ip(),
@@ -237,18 +248,18 @@ async fn rules_come_first(lan: &Lan) {
     let mut buffer = [0_u8; 64];
     for _ in 0..3 {
         let before = counted(node);
-        lan.backend.start(node, &launch, &silence).await.expect("it starts");
+        lan.backend.start(node, &launch, &silence).await.expect("start the node");
         counts_beyond(node, before + 15).await;
         let heard = driver.recv(&mut buffer);
         assert!(heard.is_err(), "a packet passed: {:?}", heard.map(|n| buffer[..n].to_vec()));
-        lan.backend.signal(node.name, Signal::Kill).await.expect("a signal");
+        lan.backend.signal(node.name, Signal::Kill).await.expect("signal the node");
         code(lan, 0).await;
     }
-    lan.backend.start(node, &launch, &silence).await.expect("it starts");
+    lan.backend.start(node, &launch, &silence).await.expect("start the node");
     counts_beyond(node, counted(node)).await;
     assert!(driver.recv(&mut buffer).is_err(), "a packet passed");
-    lan.backend.drop_packets(node.name, &Dropped::default()).await.expect("nothing is dropped");
-    until("packets pass once none is dropped", || driver.recv(&mut [0_u8; 64]).is_ok()).await;
+    lan.backend.drop_packets(node.name, &Dropped::default()).await.expect("remove the filters");
+    until("packets arrive without filters", || driver.recv(&mut [0_u8; 64]).is_ok()).await;
 }
 
 /// Returns the driver's address, which is the first in the nodes' subnet.
@@ -263,24 +274,29 @@ async fn udp_both_ways(lan: &Lan) {
     }
     let mut sockets = Vec::new();
     for node in &lan.nodes[..2] {
-        let socket =
-            lan.backend.open_udp(node.name, 0).await.expect("no error").expect("a network");
-        assert_eq!(socket.local_addr().expect("an address").ip(), node.address);
-        socket.set_read_timeout(Some(PATIENCE)).expect("a time-out");
+        let socket = lan
+            .backend
+            .open_udp(node.name, 0)
+            .await
+            .expect("open the socket")
+            .expect("create the network");
+        assert_eq!(socket.local_addr().expect("get the local address").ip(), node.address);
+        socket.set_read_timeout(Some(PATIENCE)).expect("set the read timeout");
         sockets.push(socket);
     }
     let passes = |from: &UdpSocket, to: &UdpSocket| {
-        from.send_to(b"x", to.local_addr().expect("an address")).expect("it is sent");
+        from.send_to(b"x", to.local_addr().expect("get the local address"))
+            .expect("send on the socket");
         to.recv(&mut [0_u8; 8]).is_ok()
     };
     assert!(passes(&sockets[0], &sockets[1]) && passes(&sockets[1], &sockets[0]));
 
     let dropped =
         Dropped { arriving: vec![Packets::from(lan.nodes[0].address)], ..Dropped::default() };
-    lan.backend.drop_packets(lan.nodes[1].name, &dropped).await.expect("a one-way cut");
-    assert!(passes(&sockets[1], &sockets[0]), "the other way is open");
-    sockets[1].set_read_timeout(Some(STILL)).expect("a time-out");
-    assert!(!passes(&sockets[0], &sockets[1]), "the rule drops nothing");
+    lan.backend.drop_packets(lan.nodes[1].name, &dropped).await.expect("block the links");
+    assert!(passes(&sockets[1], &sockets[0]), "the reverse direction stays open");
+    sockets[1].set_read_timeout(Some(STILL)).expect("set the read timeout");
+    assert!(!passes(&sockets[0], &sockets[1]), "the filter did not drop the packet");
 }
 
 async fn wrong_states(lan: &Lan) {
@@ -292,13 +308,13 @@ async fn wrong_states(lan: &Lan) {
     start(lan, 0, &shell(COUNTER)).await;
     let again =
         lan.backend.start(node, &shell("exit 0"), &lan.network.dropped(node.name).await).await;
-    assert!(is_state(again.expect_err("it runs")));
-    let waited = lan.backend.wait_exit(node.name, STILL).await.expect_err("it runs");
+    assert!(is_state(again.expect_err("the node is running")));
+    let waited = lan.backend.wait_exit(node.name, STILL).await.expect_err("the node is running");
     assert!(matches!(waited, BackendError::Deadline { .. }), "{waited}");
-    signal(Signal::Kill).await.expect("a signal");
+    signal(Signal::Kill).await.expect("signal the node");
     code(lan, 0).await;
-    assert!(is_state(signal(Signal::Kill).await.expect_err("it is gone")));
-    assert!(is_state(lan.backend.resume(node.name).await.expect_err("it is gone")));
+    assert!(is_state(signal(Signal::Kill).await.expect_err("the node has exited")));
+    assert!(is_state(lan.backend.resume(node.name).await.expect_err("the node has exited")));
     let stranger = NodeName::new(99);
     assert!(is_state(lan.backend.status(stranger).await.expect_err("no such node")));
 }
@@ -313,11 +329,11 @@ async fn destroy_twice(lan: &Lan) {
             pids.push(pid);
         }
     }
-    lan.backend.pause(lan.nodes[1].name).await.expect("a pause");
+    lan.backend.pause(lan.nodes[1].name).await.expect("pause the node");
     assert_eq!(pids.len(), 3);
-    lan.backend.destroy().await.expect("it is removed");
+    lan.backend.destroy().await.expect("destroy the backend");
     for pid in pids {
-        until("the node's process is gone", || !fs::exists(format!("/proc/{pid}")).unwrap()).await;
+        until("the node's process exits", || !fs::exists(format!("/proc/{pid}")).unwrap()).await;
     }
-    lan.backend.destroy().await.expect("nothing is left to remove");
+    lan.backend.destroy().await.expect("destroy the backend again");
 }

@@ -124,7 +124,7 @@ fn is_named(variable: &str, need: Need) -> bool {
         |word: &&str| *word == "everything" || Need::ALL.iter().any(|need| need.name() == *word);
     // A typo would otherwise hide a missing prerequisite.
     if let Some(word) = words.iter().find(|word| !known(word)) {
-        panic!("{variable} names `{word}`, which no case needs");
+        panic!("{variable} lists the unknown prerequisite `{word}`");
     }
     words.contains(&"everything") || words.contains(&need.name())
 }
@@ -148,9 +148,7 @@ pub(crate) fn kafka_version() -> String {
 fn works(program: &str, flag: &str, package: &str) -> Result<(), String> {
     let output = Command::new(program).arg(flag).stdin(Stdio::null()).output();
     let works = output.is_ok_and(|output| output.status.success());
-    works
-        .then_some(())
-        .ok_or_else(|| format!("`{program}` cannot be run; apt-get install {package}"))
+    works.then_some(()).ok_or_else(|| format!("cannot run `{program}`; apt-get install {package}"))
 }
 
 /// Checks that Docker is reachable and has `image`, if given. Builds the base image if it is
@@ -168,11 +166,9 @@ fn on_engine(image: Option<&ImageChoice>) -> Result<(), String> {
             None => Ok(true),
         }
     };
-    match runtime.expect("a runtime").block_on(look) {
+    match runtime.expect("create the runtime").block_on(look) {
         Ok(true) => Ok(()),
-        Ok(false) => {
-            Err("the engine has no image of Kafka; `highwater image build` makes it".to_owned())
-        }
+        Ok(false) => Err("Docker has no Kafka image; run `highwater image build`".to_owned()),
         Err::<_, BackendError>(error) => Err(error.to_string()),
     }
 }

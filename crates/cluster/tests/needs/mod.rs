@@ -5,7 +5,7 @@
     clippy::expect_used,
     clippy::print_stderr,
     clippy::print_stdout,
-    reason = "each of those programs uses its own part of this, and tells people what it does"
+    reason = "each test binary uses only part of this harness, which prints its results"
 )]
 
 pub(crate) mod machine;
@@ -128,10 +128,10 @@ pub(crate) fn any_runs(arguments: &Arguments, trials: &[Trial], needs: &[Need]) 
 pub(crate) fn run_in_sandbox(arguments: &Arguments, trials: Vec<Trial>, needs: &[Need]) -> ! {
     if any_runs(arguments, &trials, needs) {
         if !sandbox::is_inside() {
-            let status = sandbox::run_inside().expect("namespaces can be made");
+            let status = sandbox::run_inside().expect("create the sandbox");
             std::process::exit(status.code().unwrap_or(101));
         }
-        sandbox::settle_inside().expect("the sandbox can be settled in");
+        sandbox::settle_inside().expect("initialize the sandbox");
     }
     run(arguments, trials)
 }
@@ -144,7 +144,7 @@ pub(crate) fn run(arguments: &Arguments, mut trials: Vec<Trial>) -> ! {
             |trial: &&Trial| !arguments.is_filtered_out(trial) && arguments.is_ignored(trial);
         for trial in trials.iter().filter(is_left) {
             not_run(
-                "take long: `cargo test --release -- --include-ignored` runs them",
+                "slow tests: run them with `cargo test --release -- --include-ignored`",
                 trial.name(),
             );
         }
@@ -155,7 +155,7 @@ pub(crate) fn run(arguments: &Arguments, mut trials: Vec<Trial>) -> ! {
         let not_run = NOT_RUN.lock().unwrap_or_else(PoisonError::into_inner);
         not_run.tell();
         if let Err(error) = not_run.leave(env!("CARGO_CRATE_NAME")) {
-            println!("it cannot be told again at the end: {error}");
+            println!("cannot save the list of skipped tests: {error}");
         }
     }
     conclusion.exit()
@@ -170,6 +170,6 @@ fn tell_longest() {
         .map(|(time, name)| format!("{name} {} s", time.as_secs()))
         .collect();
     if !longest.is_empty() {
-        println!("longest cases: {}\n", longest.join(", "));
+        println!("slowest tests: {}\n", longest.join(", "));
     }
 }

@@ -50,7 +50,7 @@ impl NotRun {
         if folder().exists() {
             for file in fs::read_dir(folder())? {
                 for line in fs::read_to_string(file?.path())?.lines() {
-                    let (reason, case) = line.split_once('\t').unwrap_or((line, "a case"));
+                    let (reason, case) = line.split_once('\t').unwrap_or((line, "unnamed test"));
                     all.add(reason, case);
                 }
             }

@@ -38,12 +38,13 @@ pub(super) fn ask(step: &str) -> Result<Exit, Failure> {
     let state = super::current()?;
     if state.holder.is_none() {
         return Err(Failure::usage(format!(
-            "the nodes are containers of the engine; break them with `docker`, by the names highwater-{}-n1, …",
+            "manual faults need --backend namespaces; use `docker` on the containers \
+             highwater-{}-n1, …",
             state.run
         )));
     }
     let answer = asked(&socket()?, step).map_err(|error| {
-        Failure::unavailable(format!("the cluster's holder does not answer: {error}"))
+        Failure::unavailable(format!("the cluster's background process does not respond: {error}"))
     })?;
     match answer.split_once(' ') {
         Some((DONE, told)) => print(told).map(|()| Exit::Valid),
@@ -94,7 +95,7 @@ pub(super) async fn obey(cluster: &Arc<Cluster>) -> Result<Infallible, Failure> 
                 Ok(told) => format!("{DONE} {told}"),
                 Err(why) => format!("`{}`: {why}", step.trim()),
             },
-            _ => "the step did not arrive".to_owned(),
+            _ => "failed to read the step".to_owned(),
         };
         let _ = stream.write_all(answer.as_bytes()).await;
     }
@@ -115,7 +116,7 @@ impl Hands<'_> {
         if step == "heal" {
             let problems = self.nemesis.heal_all().await.problems;
             return if problems.is_empty() {
-                Ok("all is healed".to_owned())
+                Ok("all faults healed".to_owned())
             } else {
                 Err(problems.join("; "))
             };
@@ -130,10 +131,10 @@ impl Hands<'_> {
             let outcome = self.nemesis.inject_step(self.steps, step, &fault?, 0, at).await?;
             return told(step, &[outcome]);
         }
-        let heal = HealStep::read(&words).ok_or("this breaks and undoes nothing")??;
+        let heal = HealStep::read(&words).ok_or("not a fault or heal step")??;
         let outcomes = self.nemesis.heal_step(&heal, at).await?;
         if outcomes.is_empty() {
-            return Err("there is nothing to undo".to_owned());
+            return Err("no matching fault is active".to_owned());
         }
         told(step, &outcomes)
     }

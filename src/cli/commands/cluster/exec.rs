@@ -27,7 +27,7 @@ pub(super) fn exec(args: &ClusterExecArgs) -> Result<Exit, Failure> {
     let mut command = Command::new(&program);
     command.args(words).env("PATH", sandbox::search_path());
     let failed =
-        |error| Failure::unavailable(format!("`{}` cannot be run: {error}", program.display()));
+        |error| Failure::unavailable(format!("cannot run `{}`: {error}", program.display()));
     if !in_namespaces {
         // Replace this process, so that stdio, signals and the exit code need no forwarding.
         return Err(failed(command.exec()));
@@ -45,10 +45,11 @@ fn enter(state: &ClusterState, node: Option<&NodeState>) -> Result<(), Failure> 
     let Some(node) = node else { return Ok(()) };
     let name = node.spec.name;
     let pid = node.pid.ok_or_else(|| {
-        Failure::unavailable(format!("{name} did not run when the cluster came up"))
+        Failure::unavailable(format!("{name} was not running when the cluster started"))
     })?;
-    visit::enter_network(pid)
-        .map_err(|error| Failure::unavailable(format!("{name} is not within reach: {error}")))
+    visit::enter_network(pid).map_err(|error| {
+        Failure::unavailable(format!("cannot enter the network of {name}: {error}"))
+    })
 }
 
 /// Joins the holder's namespaces, from which the nodes are reachable.
@@ -59,9 +60,10 @@ pub(super) fn enter_beside_nodes(state: &ClusterState) -> Result<(), Failure> {
     let inner = state
         .holder
         .and_then(|holder| holder.inner_pid())
-        .ok_or_else(|| Failure::unavailable("the process that holds the cluster is going down"))?;
-    visit::enter(inner)
-        .map_err(|error| Failure::unavailable(format!("the cluster is not within reach: {error}")))
+        .ok_or_else(|| Failure::unavailable("the cluster is shutting down"))?;
+    visit::enter(inner).map_err(|error| {
+        Failure::unavailable(format!("cannot enter the cluster's namespaces: {error}"))
+    })
 }
 
 /// Returns the `docker exec` prefix for `node`. Without a node no prefix is needed, because
@@ -76,7 +78,7 @@ fn find<'a>(state: &'a ClusterState, name: &str) -> Result<&'a NodeState, Failur
     let wanted = NodeName::try_from(name.to_owned()).map_err(Failure::usage)?;
     state.nodes.iter().find(|node| node.spec.name == wanted).ok_or_else(|| {
         Failure::usage(format!(
-            "there is no {wanted}; the cluster has n1 to n{}",
+            "unknown node {wanted}; the cluster has n1 to n{}",
             state.nodes.len()
         ))
     })

@@ -35,7 +35,7 @@ pub(super) fn hold(args: &ClusterUpArgs) -> Result<Exit, Failure> {
         // On interruption, the started nodes die with the namespaces when this process exits.
         let cluster = tokio::select! {
             cluster = bring_up_by_hand(args, &plan, &args.dir, Lifetime::Driver) => cluster?,
-            () = interrupts.stopped() => return Err(Failure::unavailable("interrupted while the cluster came up")),
+            () = interrupts.stopped() => return Err(Failure::unavailable("interrupted during cluster startup")),
         };
         let holder = sandbox::outer_pid()
             .and_then(|pid| Some(Holder { pid, start_ticks: sandbox::outer_start_ticks()? }));
@@ -44,11 +44,11 @@ pub(super) fn hold(args: &ClusterUpArgs) -> Result<Exit, Failure> {
             () = interrupts.stopped() => {}
             Err(failure) = control::obey(&cluster) => {
                 // The cluster remains usable without the control socket.
-                tracing::warn!("it takes no steps: {failure}");
+                tracing::warn!("manual faults are unavailable: {failure}");
                 interrupts.stopped().await;
             }
         }
-        info!("taken down by hand");
+        info!("shutdown requested");
         ClusterState::remove()?;
         cluster.destroy().await?;
         Ok(Exit::Valid)
@@ -83,7 +83,7 @@ fn topics(asked: &[String], brokers: u32) -> Result<Vec<TopicSpec>, Failure> {
         let (name, partitions) = text.split_once(':').unwrap_or((text, "1"));
         let partitions = partitions.parse().ok().filter(|partitions| *partitions > 0);
         let partitions = partitions.ok_or_else(|| {
-            Failure::usage(format!("--topic {text}: write NAME:PARTITIONS, such as orders:6"))
+            Failure::usage(format!("--topic {text}: expected NAME:PARTITIONS, such as orders:6"))
         })?;
         Ok(TopicSpec {
             name: name.to_owned(),

@@ -45,7 +45,7 @@ pub(super) fn dispatch(command: ClusterCommand) -> Result<Exit, Failure> {
 /// Returns the state of the running cluster, or an error if there is none.
 fn current() -> Result<ClusterState, Failure> {
     ClusterState::read()?.ok_or_else(|| {
-        Failure::unavailable("no cluster is up; `highwater cluster up` brings one up")
+        Failure::unavailable("no cluster is running; start one with `highwater cluster up`")
     })
 }
 
@@ -57,7 +57,8 @@ fn cut(nodes: &[String], from: &[String]) -> Result<Exit, Failure> {
     };
     if let ([one, other], []) = (nodes, from) {
         print_notice(&format!(
-            "{one} and {other} still reach each other; `highwater cluster cut {one} --from {other}` cuts the link between them"
+            "{one} and {other} can still reach each other; to separate them, run `highwater \
+             cluster cut {one} --from {other}`"
         ));
     }
     let from = if from.is_empty() { others()? } else { from.to_vec() };
@@ -71,7 +72,7 @@ fn down() -> Result<Exit, Failure> {
         if let Some(holder) = state.holder {
             end(holder)?;
         }
-        told.push(format!("took down {} on {}", state.system, state.backend));
+        told.push(format!("stopped {} on {}", state.system, state.backend));
     }
     let swept = super::runtime()?.block_on(async {
         // Without an engine there are no containers to remove.
@@ -86,7 +87,7 @@ fn down() -> Result<Exit, Failure> {
     }
     ClusterState::remove()?;
     if told.is_empty() {
-        told.push("nothing was up, and nothing was left behind".into());
+        told.push("no cluster is running; nothing to clean up".into());
     }
     print(&told.join("\n"))?;
     Ok(Exit::Valid)
@@ -94,7 +95,10 @@ fn down() -> Result<Exit, Failure> {
 
 fn end(holder: state::Holder) -> Result<(), Failure> {
     let failed = |error: nix::Error| {
-        Failure::internal(format!("cannot signal the holder (pid {}): {error}", holder.pid))
+        Failure::internal(format!(
+            "cannot signal the cluster's process (pid {}): {error}",
+            holder.pid
+        ))
     };
     let pid = Pid::from_raw(holder.pid);
     kill(pid, Signal::SIGTERM).map_err(failed)?;

@@ -72,7 +72,7 @@ impl ClusterState {
             }
         };
         let state: Self = serde_json::from_str(&text)
-            .with_context(|| format!("{} is broken; remove it", path.display()))?;
+            .with_context(|| format!("{} is corrupt; remove it", path.display()))?;
         let gone = state.holder.is_some_and(|holder| !holder.is_alive());
         Ok((!gone).then_some(state))
     }
@@ -112,5 +112,5 @@ fn path() -> Result<PathBuf> {
     absolute("XDG_STATE_HOME")
         .or_else(|| absolute("HOME").map(|home| home.join(".local/state")))
         .map(|state| state.join("highwater").join("cluster.json"))
-        .context("neither XDG_STATE_HOME nor HOME names a place to keep the cluster's state")
+        .context("no state directory: set XDG_STATE_HOME or HOME to an absolute path")
 }

@@ -30,7 +30,7 @@ fn look(state: &ClusterState, faults: Option<&str>) -> Result<Exit, Failure> {
     let runtime = Builder::new_current_thread()
         .enable_all()
         .build()
-        .map_err(|error| Failure::internal(format!("the nodes cannot be asked: {error}")))?;
+        .map_err(|error| Failure::internal(format!("cannot start the async runtime: {error}")))?;
     let view = runtime.block_on(cluster_view(&nodes, &[]));
     let mut text = format!(
         "{} on {}\nbootstrap  {}\ncontroller {}\n",
@@ -42,10 +42,10 @@ fn look(state: &ClusterState, faults: Option<&str>) -> Result<Exit, Failure> {
     for node in &nodes {
         let state_of_node = match view.answers.get(&node.name) {
             None => "controller only".to_owned(),
-            Some(Err(error)) => format!("does not answer: {error}"),
+            Some(Err(error)) => format!("unreachable: {error}"),
             Some(Ok(answer)) => {
                 let alive: Vec<String> = answer.brokers.iter().map(ToString::to_string).collect();
-                format!("answers; sees {} alive", alive.join(" "))
+                format!("up; live brokers: {}", alive.join(" "))
             }
         };
         let _ =

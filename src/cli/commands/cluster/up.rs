@@ -26,7 +26,7 @@ const HOLDER_SLACK: Duration = Duration::from_secs(60);
 pub(super) fn up(args: &ClusterUpArgs) -> Result<Exit, Failure> {
     if let Some(state) = ClusterState::read()? {
         return Err(Failure::usage(format!(
-            "a cluster is up already ({} on {}); `highwater cluster down` takes it down",
+            "a cluster is already running ({} on {}); stop it with `highwater cluster down`",
             state.system, state.backend
         )));
     }
@@ -51,7 +51,7 @@ fn describe(state: &ClusterState, dir: &Path) -> String {
     let reach = if state.backend == BackendKind::Docker {
         "clients on this host connect to the bootstrap addresses"
     } else {
-        "run clients inside: `highwater cluster exec -- CMD`"
+        "run clients with `highwater cluster exec -- CMD`"
     };
     format!(
         "{} is up on {} ({} nodes)\nbootstrap {}\nfiles     {}\n{reach}",
@@ -67,13 +67,14 @@ fn fresh_dir(parent: &Path) -> Result<PathBuf, Failure> {
     let dir = parent.join(Utc::now().format("%Y%m%dT%H%M%S%.3fZ").to_string());
     fs::create_dir_all(&dir)
         .and_then(|()| dir.canonicalize())
-        .map_err(|error| Failure::internal(format!("cannot make {}: {error}", dir.display())))
+        .map_err(|error| Failure::internal(format!("cannot create {}: {error}", dir.display())))
 }
 
 /// Spawns the holder in the background with the same flags, and waits for the cluster to be ready.
 fn start_holder(dir: &Path, limit: Duration) -> Result<(), Failure> {
     let failed = |what: &str, error: std::io::Error| Failure::internal(format!("{what}: {error}"));
-    let program = std::env::current_exe().map_err(|error| failed("cannot find myself", error))?;
+    let program = std::env::current_exe()
+        .map_err(|error| failed("cannot locate the current executable", error))?;
     let log = dir.join("driver.log");
     let output =
         fs::File::create(&log).map_err(|error| failed("cannot write driver.log", error))?;
@@ -88,7 +89,7 @@ fn start_holder(dir: &Path, limit: Duration) -> Result<(), Failure> {
         .stdout(output)
         .stderr(errors)
         .spawn()
-        .map_err(|error| failed("cannot start the holder", error))?;
+        .map_err(|error| failed("cannot start the cluster's background process", error))?;
     // The holder is detached from the terminal, so interrupts must be forwarded to it.
     super::super::runtime()?.block_on(async {
         let interrupts = Interrupts::watch()?;
@@ -125,7 +126,7 @@ async fn await_ready(
                 let _ = holder.kill();
             }
             return Err(Failure::unavailable(format!(
-                "the cluster did not come up; the end of {}:\n  {}",
+                "the cluster failed to start; last lines of {}:\n  {}",
                 log.display(),
                 tail.join("\n  ")
             )));

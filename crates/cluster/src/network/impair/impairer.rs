@@ -97,7 +97,7 @@ impl Impairer {
                 shell.work(&woken)
             });
             if let Err(error) = worked {
-                tracing::debug!("packets are not impaired any more: {error}");
+                tracing::debug!("the impairment worker failed: {error}");
                 let _ = ready.send(Err(error));
             }
         })?;
@@ -110,7 +110,7 @@ impl Impairer {
             leads: false,
         };
         opened.recv_timeout(OPEN_LIMIT).map_err(|_| {
-            io::Error::new(io::ErrorKind::TimedOut, "the queue for packets was not opened in time")
+            io::Error::new(io::ErrorKind::TimedOut, "timed out opening the netfilter queue")
         })??;
         // If the thread exits, packets bypass the queue.
         impairer.namespace.inside(|| queue_packets(number, packets, SECOND_TIME_MARK))?;
@@ -142,7 +142,7 @@ impl Impairer {
         if let Some(thread) = self.thread.take()
             && thread.join().is_err()
         {
-            tracing::warn!("the thread that impaired packets has panicked");
+            tracing::warn!("the impairment worker panicked");
         }
     }
 }
@@ -150,7 +150,7 @@ impl Impairer {
 impl Drop for Impairer {
     fn drop(&mut self) {
         if let Err(error) = self.lead_past() {
-            tracing::debug!("a rule for packets stays until its namespace ends: {error}");
+            tracing::debug!("failed to remove the NFQUEUE rule: {error}");
         }
         self.stop();
     }
@@ -258,7 +258,7 @@ impl<R: Rng> Shell<R> {
             .get(16..)
             .and_then(|rest| rest.first_chunk())
             .copied()
-            .ok_or_else(|| io::Error::other("a packet without an address"))?;
+            .ok_or_else(|| io::Error::other("the packet has no destination address"))?;
         let socket = match self.second.take() {
             Some(socket) => socket,
             None => raw_socket()?,

@@ -59,8 +59,8 @@ impl FromStr for Impairment {
         for word in text.split_whitespace() {
             let wrong = || {
                 format!(
-                    "`{word}` is none of delay=50ms, jitter=20ms, loss=5%, duplicate=2%, reorder=5%, \
-                     corrupt=1%, rate=500kbit"
+                    "invalid impairment `{word}`; examples: delay=50ms, jitter=20ms, loss=5%, \
+                     duplicate=2%, reorder=5%, corrupt=1%, rate=500kbit"
                 )
             };
             let (name, value) = word.split_once('=').ok_or_else(wrong)?;
@@ -81,7 +81,7 @@ impl FromStr for Impairment {
             }
         }
         if impairment == Self::default() {
-            return Err("a link that nothing is done to is not impaired".into());
+            return Err("an impairment needs at least one nonzero parameter".into());
         }
         Ok(impairment)
     }
@@ -235,7 +235,7 @@ mod tests {
             let Fate::Goes { at, twice: false, overtaken: false, wrong_bit: None } =
                 lane.fate(100, 20, ms(step))
             else {
-                panic!("nothing else happens to it")
+                panic!("the packet should only be delayed")
             };
             assert!(at >= last && at >= ms(step + 50) && at <= ms(200 + 90));
             last = at;

@@ -54,32 +54,36 @@ impl Measured {
     /// matches.
     pub fn differs(&self, asked: &Impairment) -> Option<String> {
         if self.arrived == 0 && asked.loss < 1.0 {
-            return Some("nothing arrives at all".into());
+            return Some("no probe packets arrived".into());
         }
         if self.arrived == self.sent && (asked.loss > 0.0 || asked.corrupt > 0.0) {
-            return Some(format!("all {} datagrams arrive", self.sent));
+            return Some(format!("none of {} probe packets was lost", self.sent));
         }
         if self.arrived < self.sent && !asked.is_lossy() {
-            return Some(format!("{} of {} do not arrive", self.sent - self.arrived, self.sent));
+            return Some(format!(
+                "{} of {} probe packets were lost",
+                self.sent - self.arrived,
+                self.sent
+            ));
         }
         if asked.duplicate > 0.0 && self.again == 0 {
-            return Some("none arrives twice".into());
+            return Some("no probe packet was duplicated".into());
         }
         if asked.reorder > 0.0 && self.overtaken == 0 {
-            return Some("none is overtaken".into());
+            return Some("no probe packet was reordered".into());
         }
         if self.arrived > 0 && self.delay_ms < f64::from(asked.delay_ms) {
-            return Some(format!("they take {:.1} ms", self.delay_ms));
+            return Some(format!("the latency is only {:.1} ms", self.delay_ms));
         }
         let most = f64::from(asked.rate_kbit_per_s) * RATE_TOLERANCE;
         if let Some(rate) = self.kbit_per_s.filter(|rate| *rate > most) {
-            return Some(format!("{rate:.0} kbit/s arrive"));
+            return Some(format!("the throughput of {rate:.0} kbit/s exceeds the limit"));
         }
         if self.arrived > 0
             && asked.jitter_ms > 0
             && self.spread_ms < f64::from(asked.jitter_ms) * 0.2
         {
-            return Some(format!("they differ by {:.1} ms only", self.spread_ms));
+            return Some(format!("the jitter is only {:.1} ms", self.spread_ms));
         }
         None
     }
@@ -88,13 +92,17 @@ impl Measured {
     /// impairment of other active faults, does not explain.
     pub(in crate::network) fn still(&self, gone: &Impairment, left: &Impairment) -> Option<String> {
         if self.arrived < self.sent && !left.is_lossy() {
-            return Some(format!("{} of {} still get lost", self.sent - self.arrived, self.sent));
+            return Some(format!(
+                "{} of {} probe packets are still lost",
+                self.sent - self.arrived,
+                self.sent
+            ));
         }
         if self.again > 0 && left.duplicate == 0.0 {
-            return Some(format!("{} still arrive twice", self.again));
+            return Some(format!("{} probe packets are still duplicated", self.again));
         }
         if self.overtaken > 0 && left.reorder == 0.0 {
-            return Some(format!("{} are still overtaken", self.overtaken));
+            return Some(format!("{} probe packets are still reordered", self.overtaken));
         }
         if left.is_late() || self.arrived == 0 {
             return None;
@@ -106,11 +114,11 @@ impl Measured {
             (delay, _) => f64::from(delay),
         };
         if least > 0.0 && self.delay_ms >= least {
-            return Some(format!("they still take {:.1} ms", self.delay_ms));
+            return Some(format!("the latency is still {:.1} ms", self.delay_ms));
         }
         let most = f64::from(gone.rate_kbit_per_s) * RATE_TOLERANCE;
         let slow = self.kbit_per_s.filter(|rate| *rate <= most);
-        slow.map(|rate| format!("still only {rate:.0} kbit/s arrive"))
+        slow.map(|rate| format!("the throughput is still only {rate:.0} kbit/s"))
     }
 }
 
@@ -120,7 +128,7 @@ fn datagrams(asked: &Impairment) -> u32 {
     #[expect(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
-        reason = "positive and cut off below 2^31"
+        reason = "positive and capped below 2^31"
     )]
     let wanted = wanted.ceil().min(f64::from(MOST)) as u32;
     wanted.clamp(FEWEST, MOST)

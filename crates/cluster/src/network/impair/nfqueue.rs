@@ -88,7 +88,7 @@ impl Queue {
         match kind_of(answer) {
             Some(NLMSG_ERROR) if code == 0 => Ok(()),
             Some(NLMSG_ERROR) => Err(io::Error::from_raw_os_error(-code)),
-            _ => Err(io::Error::other("the kernel's packet queue gave no answer")),
+            _ => Err(io::Error::other("the kernel did not acknowledge the NFQUEUE configuration")),
         }
     }
 
@@ -191,6 +191,6 @@ mod tests {
         let mut text = message(MSG_PACKET, 0, 1, &attributes);
         assert_eq!(read(&text), [Packet { id: 7, bytes: b"packet".to_vec() }]);
         text.truncate(text.len() - 3);
-        assert!(read(&text).is_empty(), "a cut message holds nothing");
+        assert!(read(&text).is_empty(), "a truncated message is ignored");
     }
 }
