@@ -10,7 +10,7 @@ use crate::faults as f;
 use crate::spec::{FaultSpec, Victims};
 
 /// All faults, in display order.
-static CATALOG: &[&FaultSpec] = &[
+pub(crate) static CATALOG: &[&FaultSpec] = &[
     &f::kill::FAULT,
     &f::stop::FAULT,
     &f::pause::FAULT,
@@ -29,7 +29,7 @@ static CATALOG: &[&FaultSpec] = &[
     &f::crash_at::FAULT,
     &f::io_error_at::FAULT,
     &f::replace_disk::FAULT,
-    &f::spoil::FAULT,
+    &f::corrupt::FAULT,
     &f::spoof::FAULT,
 ];
 

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::catalog::FaultKind;
 use crate::fault::Fault;
-use crate::form::{Places, StepContext, StepForm};
+use crate::form::{Arguments, StepContext, StepForm};
 use crate::selector::{Names, Selector, endpoints, nodes};
 use crate::situation::Situation;
 use crate::spec::{HealedBy, Needs};
@@ -17,15 +17,15 @@ pub fn spaced(text: &str) -> String {
     text.replace(',', " , ").replace('=', " = ")
 }
 
-/// Tokenizes `text` and parses it with `read`. `does` names the kind of step in the error message.
+/// Tokenizes `text` and parses it with `read`. `kind` names the kind of step in the error message.
 fn parse<T>(
     text: &str,
     read: fn(&[&str]) -> Option<Result<T, String>>,
-    does: &str,
+    kind: &str,
 ) -> Result<T, String> {
     let words = spaced(text);
     let words: Vec<&str> = words.split_whitespace().collect();
-    read(&words).unwrap_or_else(|| Err(format!("`{text}` is not a {does} step")))
+    read(&words).unwrap_or_else(|| Err(format!("`{text}` is not a {kind} step")))
 }
 
 /// A step that injects a fault, such as `slow L to 30kbit`.
@@ -35,7 +35,7 @@ pub struct FaultStep {
     fault: FaultKind,
     /// Index into the fault's step forms.
     form: usize,
-    places: Places,
+    args: Arguments,
     text: String,
 }
 
@@ -51,10 +51,10 @@ impl FaultStep {
             Some((fault, index))
         })?;
         let form = &fault.spec().steps[index];
-        let places = form.places(step).unwrap_or_else(|| Err(format!("expected `{form:?}`")));
-        Some(places.and_then(|places| {
-            drop((form.read)(&places)?);
-            Ok(Self { fault, form: index, places, text: step.join(" ") })
+        let args = form.args(step).unwrap_or_else(|| Err(format!("expected `{form:?}`")));
+        Some(args.and_then(|args| {
+            drop((form.read)(&args)?);
+            Ok(Self { fault, form: index, args, text: step.join(" ") })
         }))
     }
 
@@ -72,7 +72,7 @@ impl FaultStep {
     pub fn needs(&self) -> impl Iterator<Item = Needs> + use<> {
         let spec = self.fault.spec();
         // An optional `CALL of FILE` clause adds a requirement to the fault's own.
-        let at_a_call = spec.steps[self.form].names_a_call() && !self.places.words.is_empty();
+        let at_a_call = spec.steps[self.form].names_a_call() && !self.args.words.is_empty();
         [Some(spec.needs), at_a_call.then_some(Needs::FileCalls)].into_iter().flatten()
     }
 
@@ -88,12 +88,12 @@ impl FaultStep {
 
     /// Returns the selectors of each `NODES` or `ENDS` placeholder, in order.
     pub fn who(&self) -> impl Iterator<Item = &[Selector]> {
-        self.places.who.iter().map(Vec::as_slice)
+        self.args.who.iter().map(Vec::as_slice)
     }
 
     /// Returns the partition that the step names, if any.
     pub const fn key(&self) -> Option<&Key> {
-        self.places.key.as_ref()
+        self.args.key.as_ref()
     }
 
     /// Builds the fault, resolving its selectors against the current cluster state.
@@ -105,10 +105,10 @@ impl FaultStep {
         names: &Names,
     ) -> Result<Box<dyn Fault>, String> {
         let form = &self.fault.spec().steps[self.form];
-        let ends = self.places.who.iter().map(|who| endpoints(who, situation, names));
+        let ends = self.args.who.iter().map(|who| endpoints(who, situation, names));
         let ends = ends.collect::<Result<_, _>>()?;
-        let make = (form.read)(&self.places)?;
-        make(&StepContext { id, seed, ends, key: self.places.key.clone(), situation })
+        let make = (form.read)(&self.args)?;
+        make(&StepContext { id, seed, ends, key: self.args.key.clone(), situation })
     }
 }
 
@@ -242,8 +242,8 @@ mod tests {
             ("spoil t-0 on n1 by cut-tail", "`cut-tail` takes a number"),
             ("impair n1 from n2 by magic=1", "magic"),
         ] {
-            let told = step(text).unwrap_err();
-            assert!(told.contains(error), "{text}: {told}");
+            let actual = step(text).unwrap_err();
+            assert!(actual.contains(error), "{text}: {actual}");
         }
     }
 

@@ -20,23 +20,24 @@ pub struct StepForm {
     /// Literals and placeholders, starting with the verb.
     pub pattern: &'static str,
     /// Parses the fault-specific arguments and returns the fault's constructor.
-    pub(crate) read: fn(&Places) -> Result<Maker, String>,
+    pub(crate) read: fn(&Arguments) -> Result<Constructor, String>,
 }
 
 /// A constructor that builds a fault once its targets are resolved.
-pub(crate) type Maker = Box<dyn FnOnce(&StepContext<'_>) -> Result<Box<dyn Fault>, String> + Send>;
+pub(crate) type Constructor =
+    Box<dyn FnOnce(&StepContext<'_>) -> Result<Box<dyn Fault>, String> + Send>;
 
-/// Wraps an infallible constructor in a [`Maker`].
+/// Wraps an infallible constructor in a [`Constructor`].
 #[expect(clippy::unnecessary_wraps, reason = "matches the return type of `StepForm::read`")]
-pub(crate) fn makes<F: Fault + 'static>(
+pub(crate) fn constructor<F: Fault + 'static>(
     new: impl FnOnce(&StepContext<'_>) -> F + Send + 'static,
-) -> Result<Maker, String> {
+) -> Result<Constructor, String> {
     Ok(Box::new(move |step| Ok(Box::new(new(step)))))
 }
 
 /// The arguments matched by a pattern's placeholders, in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Places {
+pub(crate) struct Arguments {
     /// Arguments for `NODES` and `ENDS`.
     pub(crate) who: Vec<Vec<Selector>>,
     /// Argument for `KEY`.
@@ -45,7 +46,7 @@ pub(crate) struct Places {
     pub(crate) words: Vec<String>,
 }
 
-impl Places {
+impl Arguments {
     /// Returns the fault-specific argument at `index`, or an empty string if it is absent.
     pub(crate) fn word(&self, index: usize) -> &str {
         self.words.get(index).map_or("", String::as_str)
@@ -117,30 +118,30 @@ impl StepForm {
     ///
     /// A placeholder consumes all tokens up to the next literal. If another placeholder follows, it
     /// consumes one token, or a whole selector list in the case of `NODES`.
-    pub(crate) fn places(&self, words: &[&str]) -> Option<Result<Places, String>> {
+    pub(crate) fn args(&self, words: &[&str]) -> Option<Result<Arguments, String>> {
         let Some((before, rest)) = self.pattern.split_once(" [") else {
-            return places(self.pattern, words);
+            return args(self.pattern, words);
         };
         let (optional, after) = rest.split_once(']').unwrap_or((rest, ""));
         // Try the optional clause first, or the preceding placeholder would consume its tokens.
-        places(&format!("{before} {optional}{after}"), words)
-            .or_else(|| places(&format!("{before}{after}"), words))
+        args(&format!("{before} {optional}{after}"), words)
+            .or_else(|| args(&format!("{before}{after}"), words))
     }
 }
 
-fn places(pattern: &str, words: &[&str]) -> Option<Result<Places, String>> {
+fn args(pattern: &str, words: &[&str]) -> Option<Result<Arguments, String>> {
     let mut found = Vec::new();
     let mut rest = words;
     let mut pattern = pattern.split(' ').peekable();
     while let Some(part) = pattern.next() {
-        if !is_place(part) {
+        if !is_placeholder(part) {
             let (first, after) = rest.split_first()?;
             rest = (*first == part).then_some(after)?;
             continue;
         }
         let length = match pattern.peek() {
             None => rest.len(),
-            Some(next) if is_place(next) => match part {
+            Some(next) if is_placeholder(next) => match part {
                 "NODES" => names(rest),
                 _ => 1,
             },
@@ -150,7 +151,7 @@ fn places(pattern: &str, words: &[&str]) -> Option<Result<Places, String>> {
         found.push((part, here));
         rest = after;
     }
-    rest.is_empty().then(|| read_places(&found))
+    rest.is_empty().then(|| parse_args(&found))
 }
 
 /// Returns the number of leading tokens that form a list of node selectors.
@@ -160,20 +161,20 @@ fn names(words: &[&str]) -> usize {
     (1..=words.len()).find(are_all).unwrap_or(1)
 }
 
-fn read_places(found: &[(&str, &[&str])]) -> Result<Places, String> {
-    let mut places = Places::default();
-    for (place, words) in found {
-        match *place {
-            "NODES" => places.who.push(nodes(words)?),
-            "ENDS" => places.who.push(ends(words)?),
-            "KEY" => places.key = Some(key_of(&words.join(" "))?),
-            _ => places.words.push(words.join(" ")),
+fn parse_args(found: &[(&str, &[&str])]) -> Result<Arguments, String> {
+    let mut args = Arguments::default();
+    for (placeholder, words) in found {
+        match *placeholder {
+            "NODES" => args.who.push(nodes(words)?),
+            "ENDS" => args.who.push(ends(words)?),
+            "KEY" => args.key = Some(key_of(&words.join(" "))?),
+            _ => args.words.push(words.join(" ")),
         }
     }
-    Ok(places)
+    Ok(args)
 }
 
-fn is_place(part: &str) -> bool {
+fn is_placeholder(part: &str) -> bool {
     part.chars().all(|letter| letter.is_ascii_uppercase())
 }
 
@@ -187,16 +188,15 @@ impl fmt::Debug for StepForm {
 mod tests {
     use super::*;
 
-    fn places(pattern: &'static str, text: &str) -> Option<Result<Places, String>> {
+    fn args(pattern: &'static str, text: &str) -> Option<Result<Arguments, String>> {
         let form = StepForm { pattern, read: |_| Err(String::new()) };
-        form.places(&text.split(' ').collect::<Vec<_>>())
+        form.args(&text.split(' ').collect::<Vec<_>>())
     }
 
     #[test]
     fn placeholder_ends_at_next_literal() {
         let all = "hold SIDE MESSAGE from NODES to NODES [after N]";
-        let found =
-            places(all, "hold requests Fetch from n1 , n2 to all after 3").unwrap().unwrap();
+        let found = args(all, "hold requests Fetch from n1 , n2 to all after 3").unwrap().unwrap();
         assert_eq!(found.words, ["requests", "Fetch", "3"]);
         let node = |id| Selector::Node(NodeName::new(id));
         assert_eq!(found.who, [vec![node(1), node(2)], vec![Selector::All]]);
@@ -208,7 +208,7 @@ mod tests {
             [("n1", 1), ("n1 , n2", 2), ("leader of t-0", 1), ("followers of t-0 , n3", 2)]
         {
             let text = format!("crash {who} before rename of *.log");
-            let found = places("crash NODES SIDE CALL of FILE", &text).unwrap().unwrap();
+            let found = args("crash NODES SIDE CALL of FILE", &text).unwrap().unwrap();
             assert_eq!(found.who[0].len(), count, "{text}");
             assert_eq!(found.words, ["before", "rename", "*.log"]);
         }
@@ -216,11 +216,11 @@ mod tests {
 
     #[test]
     fn pattern_requires_all_literals_outside_optional_clause() {
-        assert_eq!(places("kill NODES", "stop n1"), None);
-        assert_eq!(places("fill-disk NODES but SIZE", "fill-disk n1"), None);
+        assert_eq!(args("kill NODES", "stop n1"), None);
+        assert_eq!(args("fill-disk NODES but SIZE", "fill-disk n1"), None);
         let optional = "fill-disk NODES [but SIZE]";
-        assert_eq!(places(optional, "fill-disk n1").unwrap().unwrap().words, [""; 0]);
-        assert_eq!(places(optional, "fill-disk n1 but 1KiB").unwrap().unwrap().words, ["1KiB"]);
-        assert!(places("kill NODES", "kill clients").unwrap().is_err());
+        assert_eq!(args(optional, "fill-disk n1").unwrap().unwrap().words, [""; 0]);
+        assert_eq!(args(optional, "fill-disk n1 but 1KiB").unwrap().unwrap().words, ["1KiB"]);
+        assert!(args("kill NODES", "kill clients").unwrap().is_err());
     }
 }

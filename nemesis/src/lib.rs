@@ -14,22 +14,27 @@
 //! | execution of schedules and single steps | `runner.rs` | no |
 
 mod catalog;
+mod compat;
 mod fault;
 mod fault_step;
-mod faults;
+#[doc(hidden)]
+pub mod faults;
 mod form;
 mod outcome;
 mod partition;
+mod progress;
 mod runner;
 mod schedule;
 mod script;
 mod selector;
-mod sentence;
 mod situation;
 mod spec;
 mod target;
 
 pub use catalog::FaultKind;
+#[doc(hidden)]
+#[allow(deprecated, reason = "kept for compatibility")]
+pub use compat::{CATALOG, Conductor, FaultSummary, Strike, Undo, Undone, UndoneBy, Who};
 pub use fault_step::{FaultStep, HealStep, HealTarget, spaced};
 pub use form::StepForm;
 pub use outcome::{Outcome, Status};

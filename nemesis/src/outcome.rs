@@ -46,17 +46,17 @@ impl Outcome {
 
     /// Summarizes an injection. It is installed if verified on any target, indeterminate if
     /// `delivered` but unverified, and otherwise skipped.
-    pub(crate) fn of_injection(parts: Parts, delivered: bool) -> Self {
-        let status = match (parts.evidence.is_empty(), delivered) {
+    pub(crate) fn of_injection(results: TargetResults, delivered: bool) -> Self {
+        let status = match (results.evidence.is_empty(), delivered) {
             (false, _) => Status::Installed,
             (true, true) => Status::Indeterminate,
             (true, false) => Status::Skipped,
         };
-        Self { status, evidence: parts.evidence, problems: parts.problems }
+        Self { status, evidence: results.evidence, problems: results.problems }
     }
 
     /// Creates the outcome of a fault that counts as healed because the whole cluster is healthy.
-    pub(crate) fn of_whole_cluster() -> Self {
+    pub(crate) fn of_healthy_cluster() -> Self {
         let evidence = json!("every link passes and every node runs");
         Self {
             status: Status::Healed,
@@ -66,33 +66,33 @@ impl Outcome {
     }
 
     /// Summarizes a heal, which fails if any target reported a problem.
-    pub(crate) fn of_heal(parts: Parts) -> Self {
-        let status = if parts.problems.is_empty() { Status::Healed } else { Status::Failed };
-        Self { status, evidence: parts.evidence, problems: parts.problems }
+    pub(crate) fn of_heal(results: TargetResults) -> Self {
+        let status = if results.problems.is_empty() { Status::Healed } else { Status::Failed };
+        Self { status, evidence: results.evidence, problems: results.problems }
     }
 }
 
 /// Per-node or per-link results, to be summarized as an [`Outcome`].
 #[derive(Default)]
-pub(crate) struct Parts {
+pub(crate) struct TargetResults {
     pub(crate) evidence: BTreeMap<String, Value>,
     pub(crate) problems: BTreeMap<String, String>,
 }
 
-impl Parts {
-    /// Records the result for the node or link `place`. Returns true if it is `Ok`.
+impl TargetResults {
+    /// Records the result for the node or link `target`. Returns true if it is `Ok`.
     pub(crate) fn add(
         &mut self,
-        place: &impl ToString,
+        target: &impl ToString,
         result: Result<Value, impl ToString>,
     ) -> bool {
         match result {
             Ok(evidence) => {
-                self.evidence.insert(place.to_string(), evidence);
+                self.evidence.insert(target.to_string(), evidence);
                 true
             }
             Err(problem) => {
-                self.problems.insert(place.to_string(), problem.to_string());
+                self.problems.insert(target.to_string(), problem.to_string());
                 false
             }
         }

@@ -12,7 +12,7 @@ use rand::seq::{IndexedRandom, SliceRandom};
 use serde::{Deserialize, Serialize};
 
 use crate::situation::Situation;
-use crate::target::{Target, TargetError, choose_key};
+use crate::target::{Target, TargetError, choose_partition};
 
 /// The shape of a network partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -106,10 +106,12 @@ impl PartitionKind {
             Self::OneWay => {
                 let one = chosen(situation, target, rng)?;
                 let others: BTreeSet<_> = everyone.difference(&one).copied().collect();
-                let deaf = [true, false].choose(rng).copied().unwrap_or(true);
+                let inbound = [true, false].choose(rng).copied().unwrap_or(true);
                 between(&one, &others)
                     .into_iter()
-                    .filter(|cut| matches!(cut.to, Endpoint::Node(to) if one.contains(&to) == deaf))
+                    .filter(
+                        |cut| matches!(cut.to, Endpoint::Node(to) if one.contains(&to) == inbound),
+                    )
                     .collect()
             }
             Self::LeaderFromFollowers => {
@@ -145,11 +147,11 @@ fn led(
     target: Option<&Target>,
     rng: &mut impl Rng,
 ) -> Result<(NodeName, BTreeSet<NodeName>), TargetError> {
-    let wanted: Option<&Key> = match target {
+    let requested: Option<&Key> = match target {
         Some(Target::Leader(key) | Target::Followers(key)) => key.as_ref(),
         _ => None,
     };
-    let (key, leadership) = choose_key(situation, wanted, rng)?;
+    let (key, leadership) = choose_partition(situation, requested, rng)?;
     let leader = leadership.leader.ok_or(TargetError::Leaderless(key))?;
     Ok((leader, leadership.replicas.iter().copied().collect()))
 }

@@ -17,15 +17,15 @@ use crate::catalog::FaultKind;
 use crate::fault::{Context, Fault};
 use crate::fault_step::{FaultStep, HealStep, HealTarget};
 use crate::outcome::{Outcome, Status, millis};
+use crate::progress::progress;
 use crate::schedule::{Inject, Step, StepAction};
 use crate::selector::Names;
-use crate::sentence::sentence;
 use crate::situation::{Leadership, Situation};
-use crate::spec::{Draw, LastResort};
+use crate::spec::{HealFallback, Sampler};
 use crate::target::Target;
 
 /// Backoff before retrying a skipped fault.
-const RETRY_EVERY_MS: u64 = 1_000;
+const RETRY_BACKOFF_MS: u64 = 1_000;
 
 const DEFAULT_RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -54,13 +54,13 @@ pub struct HealReport {
     pub problems: Vec<String>,
 }
 
-struct Open {
+struct ActiveFault {
     kind: FaultKind,
     text: String,
     fault: Box<dyn Fault>,
 }
 
-impl Open {
+impl ActiveFault {
     /// Returns the fields that identify this fault in its heal events.
     fn heal_fields(&self) -> Json {
         json!({ "of": self.text, "heals": self.kind.spec().effects })
@@ -90,9 +90,9 @@ pub struct NemesisRunner {
     cluster: Arc<Cluster>,
     context: Context,
     active: Arc<ActiveFaults>,
-    open: BTreeMap<u64, Open>,
+    open: BTreeMap<u64, ActiveFault>,
     /// Faults whose heal failed.
-    failed: BTreeMap<u64, Open>,
+    failed: BTreeMap<u64, ActiveFault>,
     /// Fault IDs by step label.
     by_label: BTreeMap<String, u64>,
     /// Number of unscheduled terminations, used to assign their fault IDs.
@@ -128,11 +128,11 @@ impl NemesisRunner {
     /// A skipped fault, such as one whose targets are all down, is retried every second until its
     /// heal is due.
     pub async fn run(&mut self, steps: &[Step], mut stop: watch::Receiver<bool>) {
-        let begun = Instant::now();
-        let mut agenda: BTreeMap<(u64, u64), Step> =
+        let started_at = Instant::now();
+        let mut pending: BTreeMap<(u64, u64), Step> =
             steps.iter().map(|step| ((step.at_ms, step.id), step.clone())).collect();
-        while let Some((_, step)) = agenda.pop_first() {
-            let due = begun + Duration::from_millis(step.at_ms);
+        while let Some((_, step)) = pending.pop_first() {
+            let due = started_at + Duration::from_millis(step.at_ms);
             tokio::select! {
                 biased;
                 _ = stop.wait_for(|stopped| *stopped) => return,
@@ -143,12 +143,13 @@ impl NemesisRunner {
                     let status = self.inject(step.id, inject).await;
                     // Back off from the current time, since a slow fault may have delayed this
                     // step.
-                    let again_ms =
-                        millis(begun.elapsed()).max(step.at_ms).saturating_add(RETRY_EVERY_MS);
+                    let again_ms = millis(started_at.elapsed())
+                        .max(step.at_ms)
+                        .saturating_add(RETRY_BACKOFF_MS);
                     let heal_is_later =
-                        agenda.values().any(|later| later.id == step.id && later.at_ms > again_ms);
+                        pending.values().any(|later| later.id == step.id && later.at_ms > again_ms);
                     if status == Status::Skipped && heal_is_later {
-                        agenda.insert((again_ms, step.id), Step { at_ms: again_ms, ..step });
+                        pending.insert((again_ms, step.id), Step { at_ms: again_ms, ..step });
                     }
                 }
                 StepAction::Heal => drop(self.heal(step.id).await),
@@ -212,19 +213,19 @@ impl NemesisRunner {
             Err(error) => report.problems.push(error.to_string()),
         }
         self.ensure_running(&mut report).await;
-        let is_whole = report.problems.is_empty();
+        let is_healthy = report.problems.is_empty();
         for (id, mut open) in std::mem::take(&mut self.failed) {
-            let outcome = match open.kind.spec().last_resort {
-                LastResort::HealAgain => open.fault.heal(&self.cluster).await,
-                LastResort::WholeCluster if is_whole => Outcome::of_whole_cluster(),
-                LastResort::WholeCluster | LastResort::Nothing => {
+            let outcome = match open.kind.spec().heal_fallback {
+                HealFallback::Retry => open.fault.heal(&self.cluster).await,
+                HealFallback::AcceptIfHealthy if is_healthy => Outcome::of_healthy_cluster(),
+                HealFallback::AcceptIfHealthy | HealFallback::Nothing => {
                     report.problems.push(format!("{} could not be healed", open.text));
                     continue;
                 }
             };
             self.note_outcome(open.kind.spec().heal_name, id, &outcome, &open.heal_fields());
             let problems = outcome.problems.iter();
-            report.problems.extend(problems.map(|(place, why)| format!("{place}: {why}")));
+            report.problems.extend(problems.map(|(target, why)| format!("{target}: {why}")));
             // The lingering fault, such as a full disk, may have crashed a node again.
             self.ensure_running(&mut report).await;
         }
@@ -234,7 +235,7 @@ impl NemesisRunner {
         report
     }
 
-    /// Injects `step` as fault `id`. `asked` is the step's source text, and `seed` seeds its random
+    /// Injects `step` as fault `id`. `request` is the step's source text, and `seed` seeds its random
     /// choices.
     ///
     /// # Errors
@@ -242,15 +243,15 @@ impl NemesisRunner {
     pub async fn inject_step(
         &mut self,
         id: u64,
-        asked: &str,
+        request: &str,
         step: &FaultStep,
         seed: u64,
         (situation, names): (&Situation, &Names),
     ) -> Result<Outcome, String> {
         let fault = step.fault(id, seed, situation, names)?;
         self.by_label.insert(step.label().to_owned(), id);
-        let told = json!({ "step": asked });
-        Ok(self.carry_out(id, step.kind(), asked, told, Ok(fault)).await)
+        let origin = json!({ "step": request });
+        Ok(self.execute(id, step.kind(), request, origin, Ok(fault)).await)
     }
 
     /// Executes a heal step and returns one outcome per affected fault.
@@ -293,11 +294,11 @@ impl NemesisRunner {
     /// Executes a script's fault step. Records it as skipped if its targets cannot be resolved.
     async fn inject_scheduled(&mut self, id: u64, step: &FaultStep) {
         let situation = self.situation().await;
-        let asked = step.to_string();
+        let request = step.to_string();
         let names = Names::new();
-        if let Err(why) = self.inject_step(id, &asked, step, id, (&situation, &names)).await {
-            let told = json!({ "step": asked });
-            self.carry_out(id, step.kind(), &asked, told, Err(why)).await;
+        if let Err(why) = self.inject_step(id, &request, step, id, (&situation, &names)).await {
+            let origin = json!({ "step": request });
+            self.execute(id, step.kind(), &request, origin, Err(why)).await;
         }
     }
 
@@ -314,15 +315,16 @@ impl NemesisRunner {
         let ids: Vec<u64> = self.open.keys().rev().copied().collect();
         let mut outcomes = Vec::new();
         for id in ids {
-            let Some(struck) = self.open.get_mut(&id).and_then(|open| open.fault.injected()) else {
+            let Some(affected) = self.open.get_mut(&id).and_then(|open| open.fault.injected())
+            else {
                 continue;
             };
             let (now, later): (BTreeSet<_>, BTreeSet<_>) =
-                struck.iter().copied().partition(|node| nodes.contains(node));
+                affected.iter().copied().partition(|node| nodes.contains(node));
             if now.is_empty() {
                 continue;
             }
-            *struck = now;
+            *affected = now;
             outcomes.extend(self.heal_in_part(id, &later).await);
         }
         outcomes
@@ -343,50 +345,50 @@ impl NemesisRunner {
         let mut rng = ChaCha8Rng::seed_from_u64(inject.choice);
         let situation = self.situation().await;
         let (target, shape) = (inject.target.as_ref(), inject.partition);
-        let mut draw = Draw { id, target, shape, situation: &situation, rng: &mut rng };
-        let drawn = match inject.fault.spec().by_schedule {
-            Some(draws) => draws(&mut draw).map_err(|error| error.to_string()),
+        let mut sampler = Sampler { id, target, shape, situation: &situation, rng: &mut rng };
+        let fault = match inject.fault.spec().by_schedule {
+            Some(build) => build(&mut sampler).map_err(|error| error.to_string()),
             None => Err("this fault cannot be scheduled".to_owned()),
         };
-        let mut told = json!({});
-        add(&mut told, "target", inject.target.as_ref().map(ToString::to_string));
-        add(&mut told, "partition", inject.partition.as_ref().map(ToString::to_string));
-        self.carry_out(id, inject.fault, &inject.to_string(), told, drawn).await.status
+        let mut origin = json!({});
+        add(&mut origin, "target", inject.target.as_ref().map(ToString::to_string));
+        add(&mut origin, "partition", inject.partition.as_ref().map(ToString::to_string));
+        self.execute(id, inject.fault, &inject.to_string(), origin, fault).await.status
     }
 
     /// Records the attempt, injects the fault and records the outcome. Shared by schedules and
     /// steps.
-    async fn carry_out(
+    async fn execute(
         &mut self,
         id: u64,
         kind: FaultKind,
         words: &str,
-        told: Json,
+        origin: Json,
         fault: Result<Box<dyn Fault>, String>,
     ) -> Outcome {
         let name = kind.spec().name;
-        let mut struck = json!({ "effects": kind.spec().effects });
+        let mut affected = json!({ "effects": kind.spec().effects });
         if let Ok(fault) = &fault {
-            merge(&mut struck, &fault.victims());
+            merge(&mut affected, &fault.victims());
         }
-        let mut asked = json!({ "id": id, "phase": "asked" });
-        merge(&mut asked, &told);
-        merge(&mut asked, &struck);
-        self.note(name, asked);
+        let mut request = json!({ "id": id, "phase": "asked" });
+        merge(&mut request, &origin);
+        merge(&mut request, &affected);
+        self.note(name, request);
         let outcome = match fault {
             Ok(mut fault) => {
                 fault.configure(&self.context);
                 let outcome = fault.inject(&self.cluster).await;
                 if outcome.status != Status::Skipped {
-                    let text = describe(words, &struck);
+                    let text = describe(words, &affected);
                     self.active.lock().insert(id, text.clone());
-                    self.open.insert(id, Open { kind, text, fault });
+                    self.open.insert(id, ActiveFault { kind, text, fault });
                 }
                 outcome
             }
             Err(why) => Outcome::skipped(why),
         };
-        self.note_outcome(name, id, &outcome, &struck);
+        self.note_outcome(name, id, &outcome, &affected);
         outcome
     }
 
@@ -403,14 +405,14 @@ impl NemesisRunner {
         if !later.is_empty() {
             of["later"] = json!(later);
         }
-        let mut asked = json!({ "id": id, "phase": "asked" });
-        merge(&mut asked, &of);
-        self.note(name, asked);
+        let mut request = json!({ "id": id, "phase": "asked" });
+        merge(&mut request, &of);
+        self.note(name, request);
         let outcome = open.fault.heal(&self.cluster).await;
         self.note_outcome(name, id, &outcome, &of);
         match open.fault.injected() {
-            Some(struck) if !later.is_empty() => {
-                struck.clone_from(later);
+            Some(affected) if !later.is_empty() => {
+                affected.clone_from(later);
                 self.open.insert(id, open);
             }
             _ => {
@@ -447,16 +449,16 @@ impl NemesisRunner {
         }
     }
 
-    fn note_outcome(&self, name: &str, id: u64, outcome: &Outcome, struck: &Json) {
+    fn note_outcome(&self, name: &str, id: u64, outcome: &Outcome, affected: &Json) {
         let mut done = json!({ "id": id, "phase": "done" });
-        merge(&mut done, struck);
+        merge(&mut done, affected);
         merge(&mut done, &json!(outcome));
         self.note(name, done);
     }
 
     fn note(&self, name: &str, value: Json) {
-        if let Some(sentence) = sentence(name, &value) {
-            info!(target: "nemesis", "{sentence}");
+        if let Some(progress) = progress(name, &value) {
+            info!(target: "nemesis", "{progress}");
         }
         debug!(target: "nemesis", "{name} {value}");
         self.context.recorder.record(Draft::note(Process::Nemesis, name, value));
@@ -464,9 +466,9 @@ impl NemesisRunner {
 }
 
 /// Describes a fault for progress output and its heal event, such as `kill leader: n2`.
-fn describe(words: &str, struck: &Json) -> String {
+fn describe(words: &str, affected: &Json) -> String {
     let names: Vec<&str> =
-        struck["nodes"].as_array().into_iter().flatten().filter_map(Json::as_str).collect();
+        affected["nodes"].as_array().into_iter().flatten().filter_map(Json::as_str).collect();
     if names.is_empty() { words.to_owned() } else { format!("{words}: {}", names.join(" ")) }
 }
 

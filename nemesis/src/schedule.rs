@@ -130,7 +130,7 @@ pub struct Step {
 }
 
 /// Minimum remaining run time for starting a fault, as a fraction of the interval.
-const LEAST_SHARE: f64 = 0.3;
+const MIN_REMAINING_SHARE: f64 = 0.3;
 /// Fault-free period at the start of a run, as a fraction of the interval.
 const LEAD_SHARE: f64 = 0.4;
 /// Probability that a fault lasts into the next interval.
@@ -160,7 +160,7 @@ pub fn schedule(
     let mut round: Vec<FaultKind> = Vec::new();
     let mut begins = interval * LEAD_SHARE;
     let mut id = 0;
-    while !plan.faults.is_empty() && begins + interval * LEAST_SHARE <= limit {
+    while !plan.faults.is_empty() && begins + interval * MIN_REMAINING_SHARE <= limit {
         if round.is_empty() {
             if id > 0 {
                 begins += interval;
@@ -168,7 +168,7 @@ pub fn schedule(
             round.clone_from(&plan.faults);
             round.shuffle(rng);
         }
-        if begins + interval * LEAST_SHARE > limit {
+        if begins + interval * MIN_REMAINING_SHARE > limit {
             break;
         }
         let Some(fault) = round.pop() else { break };

@@ -77,7 +77,7 @@ fn parse_step(line: &str, number: u64, labels: &mut BTreeMap<String, u64>) -> Re
     };
     let action = match fault(verb, what, number) {
         Ok(inject) => StepAction::Inject(inject),
-        Err(why) => as_in_scenarios(verb, what).ok_or(why)??,
+        Err(why) => parse_scenario_step(verb, what).ok_or(why)??,
     };
     if let Some(label) = label
         && labels.insert(label.to_owned(), number).is_some()
@@ -95,10 +95,10 @@ fn fault(verb: &str, what: &[&str], number: u64) -> Result<Inject, String> {
         [] if fault.has_shape() => return Err(format!("`{fault}` must be followed by a shape")),
         what => (None, what),
     };
-    let is_struck = fault.spec().victims != Victims::Nobody;
+    let takes_target = fault.spec().victims != Victims::Nobody;
     let target = match what {
-        [] if partition.is_some() || !is_struck => None,
-        [target, ..] if !is_struck => {
+        [] if partition.is_some() || !takes_target => None,
+        [target, ..] if !takes_target => {
             return Err(format!("`{fault}` takes no target, got `{target}`"));
         }
         [] => return Err(format!("`{fault}` must be followed by a target")),
@@ -110,7 +110,7 @@ fn fault(verb: &str, what: &[&str], number: u64) -> Result<Inject, String> {
 
 /// Parses a step in scenario syntax. Returns `None` if the verb is unknown. Also returns `None` for
 /// an invalid step whose verb is a fault name, because the error from `fault` is more helpful.
-fn as_in_scenarios(verb: &str, what: &[&str]) -> Option<Result<StepAction, String>> {
+fn parse_scenario_step(verb: &str, what: &[&str]) -> Option<Result<StepAction, String>> {
     let words = spaced(&format!("{verb} {}", what.join(" ")));
     let words: Vec<&str> = words.split_whitespace().collect();
     let fault_step = FaultStep::read(&words).map(|read| read.map(StepAction::FaultStep));
@@ -165,13 +165,13 @@ mod tests {
             "1s kill leader of t-0, n2 as k; 2s cut n1 from clients; 3s reconnect n1 from clients\n\
              4s slow n1 to 30kbit; 5s hurry n1; 6s heal k",
         );
-        let told = steps.unwrap().into_iter().map(|step| match step.action {
+        let actual = steps.unwrap().into_iter().map(|step| match step.action {
             StepAction::FaultStep(fault_step) => format!("inject: {fault_step}"),
             StepAction::HealStep(heal_step) => format!("heal: {heal_step}"),
             other => format!("{other:?}"),
         });
         assert_eq!(
-            told.collect::<Vec<_>>(),
+            actual.collect::<Vec<_>>(),
             [
                 "inject: kill leader of t-0 , n2",
                 "inject: cut n1 from clients",
@@ -181,8 +181,8 @@ mod tests {
                 "Heal",
             ]
         );
-        let wrong = parse_script("1s cut n1").unwrap_err().to_string();
-        assert!(wrong.contains("expected `cut ENDS from ENDS"), "{wrong}");
+        let invalid = parse_script("1s cut n1").unwrap_err().to_string();
+        assert!(invalid.contains("expected `cut ENDS from ENDS"), "{invalid}");
     }
 
     #[test]

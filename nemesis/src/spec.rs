@@ -56,13 +56,13 @@ pub enum HealedBy {
 
 /// The fallback for a failed heal, applied after all other faults are healed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum LastResort {
+pub(crate) enum HealFallback {
     /// Report the failure.
     Nothing,
     /// Consider the fault healed if every link works and every node is running.
-    WholeCluster,
+    AcceptIfHealthy,
     /// Retry the heal, which is idempotent.
-    HealAgain,
+    Retry,
 }
 
 /// The static description of a fault kind.
@@ -84,7 +84,7 @@ pub struct FaultSpec {
     /// Constructor used by schedules. `None` if the fault needs an explicit step, because a random
     /// schedule cannot know which guarantees still apply after it.
     pub(crate) by_schedule: Option<BySchedule>,
-    pub(crate) last_resort: LastResort,
+    pub(crate) heal_fallback: HealFallback,
 }
 
 impl FaultSpec {
@@ -95,10 +95,10 @@ impl FaultSpec {
 }
 
 /// A constructor that builds a scheduled fault when it is due.
-pub(crate) type BySchedule = fn(&mut Draw<'_>) -> Result<Box<dyn Fault>, TargetError>;
+pub(crate) type BySchedule = fn(&mut Sampler<'_>) -> Result<Box<dyn Fault>, TargetError>;
 
 /// Inputs for building a scheduled fault. The same `rng` state yields the same fault.
-pub(crate) struct Draw<'a> {
+pub(crate) struct Sampler<'a> {
     /// The fault's id.
     pub(crate) id: u64,
     /// The scheduled target. `None` means any.
@@ -109,7 +109,7 @@ pub(crate) struct Draw<'a> {
     pub(crate) rng: &'a mut ChaCha8Rng,
 }
 
-impl Draw<'_> {
+impl Sampler<'_> {
     /// Resolves the target, which defaults to one random broker.
     pub(crate) fn nodes(&mut self) -> Result<BTreeSet<NodeName>, TargetError> {
         self.target.unwrap_or(&Target::One).resolve(self.situation, self.rng)

@@ -109,11 +109,11 @@ impl Target {
                 some(count, rng)
             }
             Self::Leader(key) => {
-                let (key, leadership) = choose_key(situation, key.as_ref(), rng)?;
+                let (key, leadership) = choose_partition(situation, key.as_ref(), rng)?;
                 BTreeSet::from([leadership.leader.ok_or(TargetError::Leaderless(key))?])
             }
             Self::Followers(key) => {
-                let (key, leadership) = choose_key(situation, key.as_ref(), rng)?;
+                let (key, leadership) = choose_partition(situation, key.as_ref(), rng)?;
                 let leader = leadership.leader.ok_or(TargetError::Leaderless(key))?;
                 leadership.replicas.iter().copied().filter(|node| *node != leader).collect()
             }
@@ -131,13 +131,13 @@ impl Target {
     }
 }
 
-/// Returns the `wanted` partition, or else a random one that has a leader.
-pub(crate) fn choose_key<'a>(
+/// Returns the `requested` partition, or else a random one that has a leader.
+pub(crate) fn choose_partition<'a>(
     situation: &'a Situation,
-    wanted: Option<&Key>,
+    requested: Option<&Key>,
     rng: &mut impl Rng,
 ) -> Result<(Key, &'a Leadership), TargetError> {
-    if let Some(key) = wanted {
+    if let Some(key) = requested {
         return situation
             .keys
             .get(key)
@@ -280,13 +280,13 @@ mod tests {
         for seed in 0..20 {
             let mut rng = ChaCha8Rng::seed_from_u64(seed);
             for target in [Target::One, Target::Majority, Target::Random, Target::All] {
-                let struck = target.resolve(&situation, &mut rng).unwrap();
-                assert!(struck.is_subset(&situation.alive), "{target}: {struck:?}");
+                let selected = target.resolve(&situation, &mut rng).unwrap();
+                assert!(selected.is_subset(&situation.alive), "{target}: {selected:?}");
             }
         }
         situation.alive.clear();
-        let nobody = Target::All.resolve(&situation, &mut ChaCha8Rng::seed_from_u64(1));
-        assert_eq!(nobody, Err(TargetError::NobodyLeft));
+        let result = Target::All.resolve(&situation, &mut ChaCha8Rng::seed_from_u64(1));
+        assert_eq!(result, Err(TargetError::NobodyLeft));
     }
 
     #[test]

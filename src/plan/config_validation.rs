@@ -37,41 +37,41 @@ pub(crate) fn check_system_settings(
 mod tests {
     use super::*;
 
-    fn told(system: Option<SystemKind>, name: &str, value: &str) -> Result<(), String> {
+    fn check(system: Option<SystemKind>, name: &str, value: &str) -> Result<(), String> {
         check_topic_settings(system, &[(name.to_owned(), value.to_owned())].into())
     }
 
     #[test]
     fn misspelled_broker_config_is_rejected_with_a_suggestion() {
-        let told = |name: &str| {
+        let check = |name: &str| {
             check_system_settings(SystemKind::Kafka, &[(name.to_owned(), "1".to_owned())].into())
         };
-        let why = told("min.insync.replica").unwrap_err();
+        let why = check("min.insync.replica").unwrap_err();
         assert!(why.contains("did you mean `min.insync.replicas`?"), "{why}");
         for name in ["min.insync.replicas", "log.dir", "log.dirs", "transaction.max.timeout.ms"] {
-            assert_eq!(told(name), Ok(()));
+            assert_eq!(check(name), Ok(()));
         }
     }
 
     #[test]
     fn in_repo_broker_accepts_only_known_valid_topic_configs() {
         let ours = Some(SystemKind::Highwater);
-        assert_eq!(told(ours, "retention.ms", "-1"), Ok(()));
-        let unknown = told(ours, "retnetion.ms", "5").unwrap_err();
+        assert_eq!(check(ours, "retention.ms", "-1"), Ok(()));
+        let unknown = check(ours, "retnetion.ms", "5").unwrap_err();
         assert!(unknown.ends_with("did you mean `retention.ms`?"), "{unknown}");
-        assert!(told(ours, "retention.ms", "long").is_err());
+        assert!(check(ours, "retention.ms", "long").is_err());
     }
 
     #[test]
     fn unknown_kafka_topic_configs_are_accepted_unless_misspelled() {
         for system in [Some(SystemKind::Kafka), None] {
-            assert_eq!(told(system, "remote.log.unheard.of", "5"), Ok(()));
-            assert_eq!(told(system, "retention.ms", "5"), Ok(()));
+            assert_eq!(check(system, "remote.log.unheard.of", "5"), Ok(()));
+            assert_eq!(check(system, "retention.ms", "5"), Ok(()));
             for name in ["retnetion.ms", "retention.mss", "retenton.ms"] {
-                let unknown = told(system, name, "5").unwrap_err();
+                let unknown = check(system, name, "5").unwrap_err();
                 assert!(unknown.ends_with("did you mean `retention.ms`?"), "{unknown}");
             }
-            assert!(told(system, "retention.ms", "long").unwrap_err().contains("whole number"));
+            assert!(check(system, "retention.ms", "long").unwrap_err().contains("whole number"));
         }
     }
 }

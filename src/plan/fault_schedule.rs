@@ -8,11 +8,11 @@ use crate::plan::Plan;
 use crate::scenario::{Ground, incidents};
 
 /// Typical minimum duration of an incident.
-const LEAST_INCIDENT_MS: u64 = 500;
+const MIN_INCIDENT_MS: u64 = 500;
 
 /// Byte configs that limit the size of a follower's Fetch response. Segment configs count because a
 /// read stops at the end of a segment, and a segment rolls when its index is full.
-pub(crate) const LIMIT_FETCHES: [&str; 5] = [
+pub(crate) const FETCH_SIZE_CONFIGS: [&str; 5] = [
     "fetch.max.bytes",
     "replica.fetch.max.bytes",
     "replica.fetch.response.max.bytes",
@@ -23,9 +23,9 @@ pub(crate) const LIMIT_FETCHES: [&str; 5] = [
 const RECORD_AND_BATCH_BYTES: u32 = 80;
 /// Write rate that a high-latency link can sustain. TCP may never get past its initial congestion
 /// window for each response, which gives 70 kB/s at a 200 ms round trip.
-const LITTLE_BYTES_PER_S: f64 = 20_000.0;
+const LOW_RATE_BYTES_PER_S: f64 = 20_000.0;
 /// Upper bound on the bytes written between two fetches in a run with incidents.
-const WHOLE_FETCH: u64 = 50_000;
+const MAX_BYTES_PER_FETCH: u64 = 50_000;
 
 impl Plan {
     /// Generates the timed fault schedule.
@@ -59,33 +59,37 @@ impl Plan {
             session_ms: self.setting("broker.session.timeout.ms", 9_000),
             lag_ms: self.setting("replica.lag.time.max.ms", 3_000),
             fetch_timeout_ms: self.setting("replica.socket.timeout.ms", 3_000),
-            fetches_whole: self.writes_little()
-                && self.said("segment.ms").is_none()
-                && LIMIT_FETCHES.iter().all(|name| self.setting(name, WHOLE_FETCH) >= WHOLE_FETCH),
+            fetches_whole: self.has_low_write_rate()
+                && self.config_override("segment.ms").is_none()
+                && FETCH_SIZE_CONFIGS
+                    .iter()
+                    .all(|name| self.setting(name, MAX_BYTES_PER_FETCH) >= MAX_BYTES_PER_FETCH),
             recovery_limit_ms: self.recovery_limit_ms,
             faults: self.nemesis.faults.clone(),
         };
-        let count = 1 + self.time_limit_ms / LEAST_INCIDENT_MS;
-        let drawn = incidents(&ground, count, &mut stream(self.seed, "incidents"));
-        Some(format!("load on\n{drawn}"))
+        let count = 1 + self.time_limit_ms / MIN_INCIDENT_MS;
+        let steps = incidents(&ground, count, &mut stream(self.seed, "incidents"));
+        Some(format!("load on\n{steps}"))
     }
 
     /// Returns true if the write rate is low enough for a follower to keep up over a high-latency
     /// link. Extra topics rule this out, because they have 1 MB records.
-    fn writes_little(&self) -> bool {
+    fn has_low_write_rate(&self) -> bool {
         let record_bytes = f64::from(self.queue.producer.value_bytes + RECORD_AND_BATCH_BYTES);
-        !self.queue.extra_topics && self.queue.rate_per_s * record_bytes <= LITTLE_BYTES_PER_S
+        !self.queue.extra_topics && self.queue.rate_per_s * record_bytes <= LOW_RATE_BYTES_PER_S
     }
 
     /// Returns the topic override of a config, or else its broker override.
-    fn said(&self, name: &str) -> Option<&String> {
-        let of_nodes = find(name).map_or(name, |setting| setting.broker_name);
-        self.topic_config.get(name).or_else(|| self.cluster.system_config.get(of_nodes))
+    fn config_override(&self, name: &str) -> Option<&String> {
+        let broker_name = find(name).map_or(name, |setting| setting.broker_name);
+        self.topic_config.get(name).or_else(|| self.cluster.system_config.get(broker_name))
     }
 
-    /// Returns a numeric config override, or the rig's default `otherwise`.
-    fn setting(&self, name: &str, otherwise: u64) -> u64 {
-        self.said(name).and_then(|said| said.parse().ok()).unwrap_or(otherwise)
+    /// Returns a numeric config override, or the rig's default `default`.
+    fn setting(&self, name: &str, default: u64) -> u64 {
+        self.config_override(name)
+            .and_then(|config_override| config_override.parse().ok())
+            .unwrap_or(default)
     }
 }
 
@@ -97,7 +101,7 @@ mod tests {
     use crate::cli::{Cli, Command};
 
     /// Returns true if a run with `flags` expects high-latency followers to stay in the ISR.
-    fn expects_of_afar(flags: &str) -> bool {
+    fn expects_delayed_followers_in_isr(flags: &str) -> bool {
         let line = format!(
             "highwater test --seed 1 --nemesis-rhythm incidents --nemesis kill,impair --time-limit 60s --rate 100 \
              --value-bytes 100 --system-config replica.lag.time.max.ms=2000 {flags}"
@@ -113,7 +117,7 @@ mod tests {
 
     #[test]
     fn delayed_followers_are_expected_in_isr_only_without_small_fetch_limits() {
-        assert!(expects_of_afar(""));
+        assert!(expects_delayed_followers_in_isr(""));
         for limit in [
             "--topic-config segment.index.bytes=100",
             "--system-config log.index.size.max.bytes=100",
@@ -124,8 +128,8 @@ mod tests {
             "--system-config replica.fetch.max.bytes=1000",
             "--extra-topics",
         ] {
-            assert!(!expects_of_afar(limit), "{limit}");
+            assert!(!expects_delayed_followers_in_isr(limit), "{limit}");
         }
-        assert!(expects_of_afar("--topic-config segment.bytes=100000000"));
+        assert!(expects_delayed_followers_in_isr("--topic-config segment.bytes=100000000"));
     }
 }

@@ -229,7 +229,8 @@ pub(crate) fn all_faults(cluster: &ClusterPlan) -> (Vec<FaultKind>, BTreeMap<Fau
             if fault.needs != Needs::Nothing && cluster.backend != BackendKind::Namespaces {
                 Err("it needs --backend namespaces".to_owned())
             } else {
-                preflight::fitting(fault.needs, cluster.system).map_err(|failure| failure.message)
+                preflight::fault_prerequisite(fault.needs, cluster.system)
+                    .map_err(|failure| failure.message)
             };
         match availability {
             Ok(()) => faults.push(kind),

@@ -1,6 +1,6 @@
 //! Checks host prerequisites before a run. Each error says what is missing and how to fix it.
 
-use cluster::can_have_disks;
+use cluster::check_disk_support;
 use cluster::namespaces::sandbox;
 use nemesis::Needs;
 
@@ -17,14 +17,14 @@ pub(crate) fn namespaces() -> Result<(), Failure> {
 
 /// Checks that this host can provide `needs` for nodes of `system`. Assumes that the namespaces
 /// backend is available.
-pub(crate) fn fitting(needs: Needs, system: SystemKind) -> Result<(), Failure> {
+pub(crate) fn fault_prerequisite(needs: Needs, system: SystemKind) -> Result<(), Failure> {
     system.definition().check_prerequisite(needs)?;
     match needs {
         Needs::Nothing | Needs::Namespaces | Needs::Relays | Needs::FileCalls | Needs::Clocks => {
             Ok(())
         }
-        Needs::Disks => can_have_disks(false).map_err(Failure::from),
-        Needs::SlowDisks => can_have_disks(true).map_err(Failure::from),
+        Needs::Disks => check_disk_support(false).map_err(Failure::from),
+        Needs::SlowDisks => check_disk_support(true).map_err(Failure::from),
     }
 }
 

@@ -61,7 +61,7 @@ mod tests {
 
     #[test]
     fn stored_plan_without_jitter_gets_the_default() {
-        let of_before: Probing = serde_json::from_str(r#"{"probe_interval_ms":500}"#).unwrap();
-        assert_eq!(of_before, Probing { interval_ms: 500, jitter_percent: 50 });
+        let stored: Probing = serde_json::from_str(r#"{"probe_interval_ms":500}"#).unwrap();
+        assert_eq!(stored, Probing { interval_ms: 500, jitter_percent: 50 });
     }
 }

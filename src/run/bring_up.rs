@@ -40,7 +40,7 @@ pub(crate) fn prepare(plan: &ClusterPlan) -> Result<Prepared, Failure> {
         preflight::namespaces()?;
     }
     for needs in &plan.node_needs {
-        preflight::fitting(*needs, plan.system)?;
+        preflight::fault_prerequisite(*needs, plan.system)?;
     }
     let installation = plan.system.definition().install(plan)?;
     let image = installation.image().filter(|_| !in_namespaces);
@@ -74,17 +74,17 @@ pub(crate) struct BringUp<'a> {
 
 /// Starts a cluster and waits until its topics have full ISRs. Also returns the startup time.
 ///
-/// Calls `made` as soon as the cluster exists, so that the caller can destroy it after a failure.
+/// Calls `on_created` as soon as the cluster exists, so that the caller can destroy it after a failure.
 ///
 /// # Errors
 /// If the cluster does not become ready, the error gives the unmet condition and the log tail of
 /// the responsible node.
 pub(crate) async fn bring_up(
-    how: &BringUp<'_>,
+    params: &BringUp<'_>,
     prepared: Prepared,
-    made: impl FnOnce(&Arc<Cluster>) -> Result<(), Failure>,
+    on_created: impl FnOnce(&Arc<Cluster>) -> Result<(), Failure>,
 ) -> Result<(Arc<Cluster>, Duration), Failure> {
-    let BringUp { plan, seed, dir, topics, lifetime } = *how;
+    let BringUp { plan, seed, dir, topics, lifetime } = *params;
     let backend: Arc<dyn Backend> = match &prepared.image {
         None if plan.node_needs.contains(&Needs::FileCalls) => {
             Arc::new(Namespaces::new().watching_file_calls())
@@ -97,8 +97,8 @@ pub(crate) async fn bring_up(
     let definition = plan.system.definition();
     // The planner reads one list and the checkers the other.
     debug_assert_eq!(system.capabilities(), definition.capabilities());
-    let keys = keys_of(topics);
-    let begun = Instant::now();
+    let keys = partitions_of(topics);
+    let started_at = Instant::now();
     let mut cluster = Cluster::create(system, backend, &plan.roles(), dir, keys.clone())
         .await
         .map_err(|error| Failure::unavailable(error.to_string()))?;
@@ -117,7 +117,7 @@ pub(crate) async fn bring_up(
         cluster.give_relays().await?;
     }
     let cluster = Arc::new(cluster);
-    made(&cluster)?;
+    on_created(&cluster)?;
     info!(
         "starting {} nodes of {} {} ({})",
         cluster.nodes().len(),
@@ -133,7 +133,7 @@ pub(crate) async fn bring_up(
         // Fail fast if a node exits.
         died = cluster.first_exit() => return Err(Failure::unavailable(died)),
     }
-    let took = begun.elapsed();
+    let took = started_at.elapsed();
     info!("ready after {:.1} s", took.as_secs_f64());
     Ok((cluster, took))
 }
@@ -179,7 +179,7 @@ async fn await_ready(
     Ok(())
 }
 
-fn keys_of(topics: &[TopicSpec]) -> Vec<Key> {
+fn partitions_of(topics: &[TopicSpec]) -> Vec<Key> {
     topics
         .iter()
         .flat_map(|topic| (0..topic.partitions).map(|partition| Key::new(&topic.name, partition)))

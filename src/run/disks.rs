@@ -14,9 +14,9 @@ use tracing::{info, warn};
 
 /// Timeout for a graceful shutdown, after which the node is killed and its disk is read anyway. The
 /// last node of a Kafka quorum cannot complete a controlled shutdown, and would wait for minutes.
-const STOP_LIMIT: Duration = Duration::from_secs(8);
+const STOP_TIMEOUT: Duration = Duration::from_secs(8);
 /// Maximum number of batches per `log` event.
-const MOST_BATCHES: usize = 400;
+const MAX_BATCHES: usize = 400;
 
 /// Stops all nodes, controllers last so that brokers can complete a controlled shutdown.
 pub(super) async fn stop_all(cluster: &Cluster) {
@@ -28,7 +28,7 @@ pub(super) async fn stop_all(cluster: &Cluster) {
 }
 
 async fn stop(cluster: &Cluster, node: &NodeSpec) {
-    let deadline = Deadline::for_attempt(STOP_LIMIT);
+    let deadline = Deadline::for_attempt(STOP_TIMEOUT);
     if let Err(error) = cluster.backend().signal(node.name, Signal::Term).await {
         return warn!("{}: failed to stop the node before reading its disk: {error}", node.name);
     }
@@ -46,26 +46,26 @@ async fn stop(cluster: &Cluster, node: &NodeSpec) {
 /// Records every on-disk replica of the partitions `keys`, and any read failures.
 pub(super) fn record(nodes: &[NodeSpec], keys: &[Key], recorder: &dyn Record) {
     for key in keys {
-        record_key(nodes, key, recorder);
+        record_partition(nodes, key, recorder);
     }
 }
 
 /// A cursor over the batches of one replica.
-struct Reading {
+struct Cursor {
     log: ReplicaLog,
     /// The current batch, or `None` at the end of the log.
     head: Option<BatchMark>,
     failed: Option<io::Error>,
 }
 
-impl Reading {
+impl Cursor {
     fn begin(log: ReplicaLog) -> Self {
-        let mut reading = Self { log, head: None, failed: None };
-        reading.go_on();
-        reading
+        let mut cursor = Self { log, head: None, failed: None };
+        cursor.advance();
+        cursor
     }
 
-    fn go_on(&mut self) {
+    fn advance(&mut self) {
         self.head = self.log.next_batch().unwrap_or_else(|error| {
             self.failed = Some(error);
             None
@@ -73,7 +73,7 @@ impl Reading {
     }
 }
 
-fn record_key(nodes: &[NodeSpec], key: &Key, recorder: &dyn Record) {
+fn record_partition(nodes: &[NodeSpec], key: &Key, recorder: &dyn Record) {
     let unread = |node: Option<String>, reason: String| {
         warn!(
             "{key}: cannot read the replica from {}: {reason}",
@@ -83,21 +83,21 @@ fn record_key(nodes: &[NodeSpec], key: &Key, recorder: &dyn Record) {
         recorder.record(Draft::note(Process::Observer, UNREAD, json!(value)));
     };
     let mut replicas = Vec::new();
-    let mut all_looked_at = true;
+    let mut all_opened = true;
     for node in nodes.iter().filter(|node| node.role.is_broker()) {
         match ReplicaLog::open(node, key) {
-            Ok(log) => replicas.extend(log.map(Reading::begin)),
+            Ok(log) => replicas.extend(log.map(Cursor::begin)),
             Err(error) => {
-                all_looked_at = false;
+                all_opened = false;
                 unread(Some(node.name.to_string()), error.to_string());
             }
         }
     }
-    if replicas.is_empty() && all_looked_at {
+    if replicas.is_empty() && all_opened {
         unread(None, "no node has a replica of it".to_owned());
     }
     record_batches(key, &mut replicas, recorder);
-    for Reading { log, failed, .. } in replicas {
+    for Cursor { log, failed, .. } in replicas {
         match failed {
             None => drop(recorder.record(Draft::note(Process::Observer, DISK, json!(log.replica)))),
             Some(error) => unread(Some(log.replica.node), error.to_string()),
@@ -106,8 +106,8 @@ fn record_key(nodes: &[NodeSpec], key: &Key, recorder: &dyn Record) {
 }
 
 /// Merges the replicas' batches in offset order and records which nodes hold each.
-fn record_batches(key: &Key, replicas: &mut [Reading], recorder: &dyn Record) {
-    let mut chunk = Chunk { key, held: Vec::new(), batches: Vec::new(), recorder };
+fn record_batches(key: &Key, replicas: &mut [Cursor], recorder: &dyn Record) {
+    let mut chunk = Chunk { key, holders: Vec::new(), batches: Vec::new(), recorder };
     while let Some(lowest) =
         replicas.iter().filter_map(|one| one.head).min_by_key(|mark| mark.first)
     {
@@ -116,11 +116,11 @@ fn record_batches(key: &Key, replicas: &mut [Reading], recorder: &dyn Record) {
         for replica in replicas.iter_mut() {
             if let Some(mark) = replica.head.filter(|mark| mark.first == lowest.first) {
                 kinds.entry(mark).or_default().push(replica.log.replica.node.clone());
-                replica.go_on();
+                replica.advance();
             }
         }
-        for (mark, held) in kinds {
-            chunk.add(held, mark);
+        for (mark, holders) in kinds {
+            chunk.add(holders, mark);
         }
     }
     chunk.end();
@@ -129,16 +129,16 @@ fn record_batches(key: &Key, replicas: &mut [Reading], recorder: &dyn Record) {
 /// Buffer of consecutive batches held by the same nodes, which become one event.
 struct Chunk<'a> {
     key: &'a Key,
-    held: Vec<String>,
+    holders: Vec<String>,
     batches: Vec<BatchMark>,
     recorder: &'a dyn Record,
 }
 
 impl Chunk<'_> {
-    fn add(&mut self, held: Vec<String>, mark: BatchMark) {
-        if self.held != held || self.batches.len() >= MOST_BATCHES {
+    fn add(&mut self, holders: Vec<String>, mark: BatchMark) {
+        if self.holders != holders || self.batches.len() >= MAX_BATCHES {
             self.end();
-            self.held = held;
+            self.holders = holders;
         }
         self.batches.push(mark);
     }
@@ -146,7 +146,8 @@ impl Chunk<'_> {
     fn end(&mut self) {
         let batches = std::mem::take(&mut self.batches);
         if !batches.is_empty() {
-            let value = LogValue { key: self.key.to_string(), nodes: self.held.clone(), batches };
+            let value =
+                LogValue { key: self.key.to_string(), nodes: self.holders.clone(), batches };
             self.recorder.record(Draft::note(Process::Observer, LOG, json!(value)));
         }
     }
@@ -164,9 +165,9 @@ mod tests {
     use super::*;
 
     #[derive(Default)]
-    struct Kept(Mutex<Vec<String>>);
+    struct Events(Mutex<Vec<String>>);
 
-    impl Record for Kept {
+    impl Record for Events {
         fn record(&self, draft: Draft) -> u64 {
             self.0.lock().unwrap().push(format!("{:?}", draft.value));
             0
@@ -187,18 +188,18 @@ mod tests {
             dir: dir.path().join(id.to_string()),
         };
         let nodes = [node(1), node(2)];
-        let told = |keys: &[Key]| {
-            let kept = Kept::default();
-            record(&nodes, keys, &kept);
-            kept.0.into_inner().unwrap()
+        let recorded = |keys: &[Key]| {
+            let events = Events::default();
+            record(&nodes, keys, &events);
+            events.0.into_inner().unwrap()
         };
         let keys = [Key::from("t-0")];
-        let lost = told(&keys);
+        let lost = recorded(&keys);
         assert_eq!(lost.len(), 2, "neither node has any data: {lost:?}");
         for node in &nodes {
             fs::create_dir_all(node.data_dir()).unwrap();
         }
-        let nowhere = told(&keys);
+        let nowhere = recorded(&keys);
         assert!(nowhere.len() == 1 && nowhere[0].contains("no node has a replica"), "{nowhere:?}");
         fs::create_dir_all(nodes[0].data_dir().join("t-0")).unwrap();
         // A symlink loop is unreadable even for root.
@@ -206,7 +207,7 @@ mod tests {
         fs::create_dir_all(&replica).unwrap();
         let segment = "00000000000000000000.log";
         symlink(segment, replica.join(segment)).unwrap();
-        let one = told(&keys);
+        let one = recorded(&keys);
         assert!(
             one.len() == 2 && one[0].contains("log_end") && one[1].contains("reason"),
             "{one:?}"
@@ -215,9 +216,10 @@ mod tests {
 
     #[test]
     fn batch_held_by_different_nodes_starts_a_new_event() {
-        let kept = Kept::default();
+        let events = Events::default();
         let key = Key::from("t-0");
-        let mut chunk = Chunk { key: &key, held: Vec::new(), batches: Vec::new(), recorder: &kept };
+        let mut chunk =
+            Chunk { key: &key, holders: Vec::new(), batches: Vec::new(), recorder: &events };
         let mark = |first| BatchMark { first, last: first, epoch: 0, crc: 0 };
         let both = || vec!["n1".to_owned(), "n2".to_owned()];
         chunk.add(both(), mark(0));
@@ -225,7 +227,7 @@ mod tests {
         chunk.add(vec!["n1".to_owned()], mark(2));
         chunk.end();
         chunk.end();
-        let kept = kept.0.into_inner().unwrap();
-        assert_eq!(kept.len(), 2, "{kept:?}");
+        let events = events.0.into_inner().unwrap();
+        assert_eq!(events.len(), 2, "{events:?}");
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cluster::deadline::Stopwatch;
 use cluster::probe::{ProbeError, RawConsumer, Replica, replicas, replicas_by_protocol};
-use cluster::{NodeSpec, ProcessorTime};
+use cluster::{CpuTimes, NodeSpec};
 use history::wait::{STARVED, StarvedValue};
 use history::{BUSY, BusyValue, Capability, Draft, FETCH, FetchValue, Key, Process, Record};
 use rand::RngExt as _;
@@ -19,23 +19,23 @@ use crate::plan::probing::{Probing, seen};
 use crate::plan::system::SystemKind;
 
 /// Probe timeout. A paused node never responds.
-const LIMIT: Duration = Duration::from_secs(2);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Interval between CPU usage samples.
-const PROCESSORS_EVERY: Duration = Duration::from_secs(1);
+const CPU_SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 /// Fraction of the host's CPU time used by other programs above which contention is recorded.
-const MOST_BY_OTHERS: f64 = 0.2;
+const MAX_EXTERNAL_CPU: f64 = 0.2;
 
 /// Records CPU contention from other programs until dropped, so that the resulting delays are not
 /// attributed to the cluster.
-pub(super) async fn watch_processors(recorder: Arc<dyn Record>) {
-    let (mut before, mut since_ns) = (ProcessorTime::now(), recorder.now_ns());
+pub(super) async fn watch_cpu_contention(recorder: Arc<dyn Record>) {
+    let (mut before, mut since_ns) = (CpuTimes::now(), recorder.now_ns());
     loop {
-        sleep(PROCESSORS_EVERY).await;
-        let now = ProcessorTime::now();
+        sleep(CPU_SAMPLE_INTERVAL).await;
+        let now = CpuTimes::now();
         let others =
             now.as_ref().zip(before.as_ref()).and_then(|(now, before)| now.taken_by_others(before));
-        if let Some(others) = others.filter(|others| *others > MOST_BY_OTHERS) {
+        if let Some(others) = others.filter(|others| *others > MAX_EXTERNAL_CPU) {
             let value = BusyValue { since_ns, others };
             recorder.record(Draft::note(Process::Observer, BUSY, json!(value)));
         }
@@ -49,7 +49,7 @@ pub(super) async fn watch_starvation(recorder: Arc<dyn Record>) {
     let stopwatch = Stopwatch::start();
     loop {
         let (before, since_ns) = (stopwatch.starved(), recorder.now_ns());
-        sleep(PROCESSORS_EVERY).await;
+        sleep(CPU_SAMPLE_INTERVAL).await;
         let lost = stopwatch.starved().saturating_sub(before);
         let lost_ms = u64::try_from(lost.as_millis()).unwrap_or(u64::MAX);
         if lost_ms >= MIN_LOST_MS {
@@ -61,7 +61,7 @@ pub(super) async fn watch_starvation(recorder: Arc<dyn Record>) {
 
 /// The interface used to probe a node.
 #[derive(Clone)]
-pub(super) enum Way {
+pub(super) enum ProbeMethod {
     /// The status endpoint, which has the full state of every replica.
     StatusEndpoint,
     /// The Kafka protocol.
@@ -70,7 +70,7 @@ pub(super) enum Way {
     FetchOnly,
 }
 
-impl Way {
+impl ProbeMethod {
     /// Returns the most detailed interface that `system` offers.
     pub(super) fn of(system: SystemKind) -> Self {
         if system.supports(Capability::ReplicaStatusEndpoint) {
@@ -82,10 +82,14 @@ impl Way {
         }
     }
 
-    async fn ask(&self, node: &NodeSpec, keys: &[Key]) -> Result<Vec<Replica>, ProbeError> {
+    async fn read_replicas(
+        &self,
+        node: &NodeSpec,
+        keys: &[Key],
+    ) -> Result<Vec<Replica>, ProbeError> {
         match self {
-            Self::StatusEndpoint => replicas(node, LIMIT).await,
-            Self::Protocol => replicas_by_protocol(node, keys, LIMIT).await,
+            Self::StatusEndpoint => replicas(node, PROBE_TIMEOUT).await,
+            Self::Protocol => replicas_by_protocol(node, keys, PROBE_TIMEOUT).await,
             Self::FetchOnly => Ok(Vec::new()),
         }
     }
@@ -95,7 +99,7 @@ impl Way {
 pub(super) struct Observer {
     node: NodeSpec,
     probing: Probing,
-    way: Way,
+    method: ProbeMethod,
     keys: Arc<[Key]>,
     consumer: RawConsumer,
     rng: Stream,
@@ -106,19 +110,19 @@ impl Observer {
     pub(super) fn new(
         node: NodeSpec,
         probing: Probing,
-        way: Way,
+        method: ProbeMethod,
         keys: Arc<[Key]>,
         seed: u64,
     ) -> Self {
         let rng = workloads::rng::stream(seed, &format!("observer of {}", node.name));
-        Self { node, probing, way, keys, consumer: RawConsumer::default(), rng }
+        Self { node, probing, method, keys, consumer: RawConsumer::default(), rng }
     }
 
     /// Fetches from the partitions that the node leads and records the responses. Returns true if
     /// any is suspicious.
     async fn fetch(&mut self, recorder: &dyn Record) -> bool {
         let asked_ns = recorder.now_ns();
-        let fetched = match self.consumer.fetch(&self.node, &self.keys, LIMIT).await {
+        let fetched = match self.consumer.fetch(&self.node, &self.keys, PROBE_TIMEOUT).await {
             Ok(fetched) => fetched,
             Err(error) => {
                 debug!("Fetch probe of {} failed: {error}", self.node.name);
@@ -138,7 +142,7 @@ impl Observer {
         loop {
             sleep(self.probing.next(self.rng.random())).await;
             let asked_ns = recorder.now_ns();
-            match self.way.ask(&self.node, &self.keys).await {
+            match self.method.read_replicas(&self.node, &self.keys).await {
                 Ok(found) => {
                     for replica in found {
                         recorder.record(seen(&self.node, asked_ns, replica));

@@ -37,7 +37,7 @@ use super::bring_up::{BringUp, Prepared, bring_up};
 use super::comparison::compare;
 use super::disks;
 use super::judge::judge;
-use super::observer::{Observer, Way, watch_processors, watch_starvation};
+use super::observer::{Observer, ProbeMethod, watch_cpu_contention, watch_starvation};
 use super::read_back::ReadBack;
 use crate::plan::Plan;
 use crate::plan::extra_topics;
@@ -291,9 +291,9 @@ impl Run<'_> {
         }
         // With the docker backend the run's processes cannot be distinguished from others.
         if self.plan.cluster.backend == BackendKind::Namespaces {
-            watching.spawn(watch_processors(Arc::clone(&self.recorder) as Arc<dyn Record>));
+            watching.spawn(watch_cpu_contention(Arc::clone(&self.recorder) as Arc<dyn Record>));
         }
-        let way = Way::of(self.plan.cluster.system);
+        let way = ProbeMethod::of(self.plan.cluster.system);
         let keys: Arc<[Key]> = cluster.keys().into();
         for node in cluster.nodes().iter().filter(|node| node.role.is_broker()) {
             let (node, way, keys) = (node.clone(), way.clone(), Arc::clone(&keys));

@@ -259,7 +259,11 @@ mod tests {
             ("replace-disk n1", "[cluster]\ncontrollers=0", "needs `controllers = 1`"),
             ("read t-0", "[topic]\nreplication-factor=9", "from 1 to 3 are possible"),
             ("read t-0", "[cluster]\nbrokers=0", "at least one broker"),
-            ("read t-0", "[expect]\nkafka.anomalies=['lost-writes']", "unknown anomaly `lost-writes`"),
+            (
+                "read t-0",
+                "[expect]\nkafka.anomalies=['lost-writes']",
+                "unknown anomaly `lost-writes`",
+            ),
         ] {
             let error = told(steps, rest).unwrap_err();
             assert!(error.contains(said), "{steps}: {error}");

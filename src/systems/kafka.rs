@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use cluster::docker::{Engine, ImageChoice, ImageInfo, build_images};
 use cluster::kafka::{
-    DEFAULT_VERSION, Distribution, DistributionError, Kafka, can_have_clocks, java_for,
+    DEFAULT_VERSION, Distribution, DistributionError, Kafka, check_clock_support, find_java,
 };
 use cluster::{BackendError, System};
 use history::Capability;
@@ -63,7 +63,7 @@ impl Definition for ApacheKafka {
 
     fn check_prerequisite(&self, needs: Needs) -> Result<(), Failure> {
         match needs {
-            Needs::Clocks => Ok(can_have_clocks()?),
+            Needs::Clocks => Ok(check_clock_support()?),
             _ => Ok(()),
         }
     }
@@ -100,7 +100,7 @@ impl Installation for Installed {
         let mut versions =
             BTreeMap::from([("kafka".to_owned(), self.distribution.version.clone())]);
         if self.image.is_none()
-            && let Ok((path, version)) = java_for()
+            && let Ok((path, version)) = find_java()
         {
             versions.insert("java".to_owned(), format!("{version} ({})", path.display()));
         }

@@ -13,6 +13,6 @@ mod all;
 fn main() {
     // No tests run with `--list`, so there is nothing to report.
     if !std::env::args().any(|argument| argument == "--list") {
-        all::NotRun::take().expect("the list of skipped tests").tell();
+        all::NotRun::take().expect("the list of skipped tests").print();
     }
 }

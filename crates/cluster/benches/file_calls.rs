@@ -18,11 +18,11 @@ use criterion::Criterion;
 
 /// If this variable is set, the program acts as the node and writes that many checkpoints.
 const CHECKPOINTS: &str = "HIGHWATER_BENCH_CHECKPOINTS";
-const PATIENCE: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 
 fn main() {
     if let Ok(count) = std::env::var(CHECKPOINTS) {
-        keep_checkpoints(count.parse().expect("parse the number"));
+        write_checkpoints(count.parse().expect("parse the number"));
         return;
     }
     if !sandbox::is_inside() {
@@ -49,16 +49,16 @@ fn main() {
     criterion.final_summary();
 }
 
-fn keep_checkpoints(count: u64) {
+fn write_checkpoints(count: u64) {
     let [new, kept] = ["checkpoint.tmp", "checkpoint"];
-    let begun = Instant::now();
+    let started_at = Instant::now();
     for offset in 0..count {
         let mut file = File::create(new).expect("create the file");
         writeln!(file, "{offset}").expect("write the file");
         file.sync_all().expect("sync the file");
         fs::rename(new, kept).expect("rename the file");
     }
-    fs::write("taken", begun.elapsed().as_nanos().to_string()).expect("write the file");
+    fs::write("taken", started_at.elapsed().as_nanos().to_string()).expect("write the file");
 }
 
 /// A node that writes checkpoints on demand.
@@ -89,7 +89,7 @@ impl Bench {
         launch.env.insert(CHECKPOINTS.into(), checkpoints.to_string());
         let code = self.runtime.block_on(async {
             self.backend.start(&self.node, &launch, &Dropped::default()).await?;
-            self.backend.wait_exit(self.node.name, PATIENCE).await
+            self.backend.wait_exit(self.node.name, TIMEOUT).await
         });
         assert_eq!(code.expect("run the node"), 0);
         let taken =

@@ -14,7 +14,7 @@ use crate::node::{Launch, NodeName, NodeSpec};
 use crate::packets::{Dropped, Packets};
 
 /// Interval at which SIGTERM is resent to a node that has not exited.
-const ASK_AGAIN: Duration = Duration::from_secs(2);
+const SIGTERM_INTERVAL: Duration = Duration::from_secs(2);
 
 /// A signal to a node's process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -97,7 +97,7 @@ pub enum BackendError {
 }
 
 /// Error reason for a backend that cannot proxy traffic between nodes.
-const NO_RELAYS: &str = "it does not support proxies between nodes";
+const NO_PROXIES: &str = "it does not support proxies between nodes";
 
 /// Error reason for a backend that cannot intercept file system calls.
 const NO_FILE_CALLS: &str = "it does not support intercepting file system calls";
@@ -166,12 +166,12 @@ pub trait Backend: Send + Sync {
     /// Resends the signal periodically. The process is pid 1 of its namespace, so the kernel
     /// discards a signal that arrives before the process has installed a handler.
     async fn wait_stopped(&self, node: NodeName, limit: Duration) -> Result<i32, BackendError> {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         loop {
-            let (asked, left) = (Instant::now(), limit.saturating_sub(begun.elapsed()));
-            let wait = left.min(ASK_AGAIN);
+            let (signalled_at, left) = (Instant::now(), limit.saturating_sub(started_at.elapsed()));
+            let wait = left.min(SIGTERM_INTERVAL);
             let ended = self.wait_exit(node, wait).await;
-            if ended.is_ok() || left <= ASK_AGAIN || asked.elapsed() < wait {
+            if ended.is_ok() || left <= SIGTERM_INTERVAL || signalled_at.elapsed() < wait {
                 return ended;
             }
             // A process that is shutting down ignores the signal. The next iteration detects one
@@ -213,13 +213,13 @@ pub trait Backend: Send + Sync {
     /// namespace. Traffic that originates on the node is not redirected.
     async fn redirect(&self, node: NodeName, port: u16, to: u16) -> Result<(), BackendError> {
         let _ = (node, port, to);
-        Err(BackendError::only_namespaces(self.name(), NO_RELAYS))
+        Err(BackendError::only_namespaces(self.name(), NO_PROXIES))
     }
 
     /// Creates an unbound, unconnected TCP socket in the node's network namespace.
     async fn open_tcp(&self, node: NodeName) -> Result<TcpSocket, BackendError> {
         let _ = node;
-        Err(BackendError::only_namespaces(self.name(), NO_RELAYS))
+        Err(BackendError::only_namespaces(self.name(), NO_PROXIES))
     }
 
     /// Binds a UDP socket for connectivity probes to the node's address and `port` (0 for any),

@@ -15,8 +15,8 @@ use crate::probe::admin_page;
 use crate::system::ClockSource;
 
 /// Timeout for reading a node's clock.
-const ANSWER_LIMIT: Duration = Duration::from_secs(3);
-const BETWEEN_LOOKS: Duration = Duration::from_millis(20);
+const READ_TIMEOUT: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Start of the line that follows the timestamp in a JVM thread dump.
 const DUMP: &str = "Full thread dump";
 
@@ -69,20 +69,20 @@ impl Cluster {
     /// Fails if the node does not report its time before the timeout.
     pub async fn clock_ahead_ms(&self, node: NodeName) -> Result<i64, BackendError> {
         let spec = self.spec(node)?;
-        let told_ms = match self.system().clock() {
-            ClockSource::Page => by_page(spec).await,
+        let node_ms = match self.system().clock() {
+            ClockSource::Page => read_from_endpoint(spec).await,
             ClockSource::ThreadDump => {
                 let end = fs::metadata(spec.stdout_log()).map_or(0, |file| file.len());
                 self.backend().signal(node, Signal::Quit).await?;
-                by_dump(&spec.stdout_log(), end).await
+                read_from_dump(&spec.stdout_log(), end).await
             }
         };
-        let told_ms = told_ms.map_err(|reason| BackendError::Failed {
+        let node_ms = node_ms.map_err(|reason| BackendError::Failed {
             context: format!("cannot read the clock of {node}"),
             reason,
         })?;
         let here = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        Ok(told_ms - i64::try_from(here.as_millis()).unwrap_or(i64::MAX))
+        Ok(node_ms - i64::try_from(here.as_millis()).unwrap_or(i64::MAX))
     }
 }
 
@@ -91,24 +91,24 @@ struct Page {
     wall_ms: i64,
 }
 
-async fn by_page(node: &NodeSpec) -> Result<i64, String> {
-    let page = admin_page(node, "/v1/clock", ANSWER_LIMIT).await;
+async fn read_from_endpoint(node: &NodeSpec) -> Result<i64, String> {
+    let page = admin_page(node, "/v1/clock", READ_TIMEOUT).await;
     page.map(|page: Page| page.wall_ms).map_err(|error| error.to_string())
 }
 
 /// Waits for the first thread dump after byte position `end` in a JVM's log and returns its
 /// timestamp.
-async fn by_dump(log: &Path, end: u64) -> Result<i64, String> {
-    let begun = Instant::now();
+async fn read_from_dump(log: &Path, end: u64) -> Result<i64, String> {
+    let started_at = Instant::now();
     loop {
         let text = read_from(log, end).map_err(|error| error.to_string())?;
         if let Some(time) = time_of_dump(&text) {
             return Ok(time);
         }
-        if begun.elapsed() > ANSWER_LIMIT {
-            return Err(format!("no thread dump within {} ms", ANSWER_LIMIT.as_millis()));
+        if started_at.elapsed() > READ_TIMEOUT {
+            return Err(format!("no thread dump within {} ms", READ_TIMEOUT.as_millis()));
         }
-        sleep(BETWEEN_LOOKS).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 

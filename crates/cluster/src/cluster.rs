@@ -25,11 +25,11 @@ use crate::relay::{Relays, Rule, Stopped};
 use crate::system::{System, SystemError};
 
 /// Timeout for a killed process to exit. Tearing down a large address space takes time.
-pub const KILL_DEADLINE: Duration = Duration::from_secs(20);
+pub const KILL_TIMEOUT: Duration = Duration::from_secs(20);
 /// Polling interval for detecting an unexpected exit.
-const BETWEEN_LOOKS: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Timeout for formatting a node's storage. Three JVMs may be starting at once on a busy host.
-const PREPARE_DEADLINE: Duration = Duration::from_secs(120);
+const FORMAT_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A cluster under test.
 pub struct Cluster {
@@ -191,7 +191,7 @@ impl Cluster {
         }));
         let then = AtCall::CutPower(side, cut);
         let met = self.backend.at_file_call(node, calls, then, deadline).await?;
-        self.backend.wait_exit(node, hard_limit(KILL_DEADLINE)).await?;
+        self.backend.wait_exit(node, hard_limit(KILL_TIMEOUT)).await?;
         disks.unmount(node)?;
         Ok(met)
     }
@@ -205,14 +205,15 @@ impl Cluster {
         node: NodeName,
         fault: DiskFault,
     ) -> Result<String, BackendError> {
-        let refused = |reason| BackendError::State { node, action: "inject a disk fault", reason };
+        let state_error =
+            |reason| BackendError::State { node, action: "inject a disk fault", reason };
         let Some(disks) = &self.disks else {
-            return Err(refused("the cluster was created without per-node disks".to_owned()));
+            return Err(state_error("the cluster was created without per-node disks".to_owned()));
         };
         let disks = Arc::clone(disks);
         // The test write may block on a faulty disk.
         let broken = spawn_blocking(move || disks.inject(node, fault)).await;
-        broken.map_err(|error| refused(error.to_string()))?
+        broken.map_err(|error| state_error(error.to_string()))?
     }
 
     /// Heals a disk fault, preserving the data. Restarts the node if it has exited or its file
@@ -230,7 +231,7 @@ impl Cluster {
         };
         match fault {
             DiskFault::Full(_) => disks.free(node)?,
-            DiskFault::Slow => disks.hurry(node)?,
+            DiskFault::Slow => disks.remove_latency(node)?,
             DiskFault::Failing => {
                 if status.is_alive() {
                     self.kill(node).await?;
@@ -257,12 +258,12 @@ impl Cluster {
         key: &Key,
         corruption: Corruption,
     ) -> Result<Value, BackendError> {
-        let refused =
+        let state_error =
             |reason: String| BackendError::State { node, action: "corrupt a replica", reason };
         if self.backend.status(node).await?.is_alive() {
-            return Err(refused("the node is running".to_owned()));
+            return Err(state_error("the node is running".to_owned()));
         }
-        corruption.apply(self.spec(node)?, key).map_err(|error| refused(error.to_string()))
+        corruption.apply(self.spec(node)?, key).map_err(|error| state_error(error.to_string()))
     }
 
     /// Flushes the node's file system, if it has a dedicated disk.
@@ -282,7 +283,7 @@ impl Cluster {
 
     pub(crate) async fn prepare(&self, node: &NodeSpec) -> Result<(), SystemError> {
         for launch in self.system.prepare(node, &self.nodes) {
-            let output = self.backend.exec(node, &launch, hard_limit(PREPARE_DEADLINE)).await?;
+            let output = self.backend.exec(node, &launch, hard_limit(FORMAT_TIMEOUT)).await?;
             if output.code != 0 {
                 return Err(SystemError::Prepare {
                     node: node.name,
@@ -355,7 +356,7 @@ impl Cluster {
     /// Sends SIGKILL to a node, waits for it to exit and returns its exit code.
     pub async fn kill(&self, node: NodeName) -> Result<i32, BackendError> {
         self.backend.signal(node, Signal::Kill).await?;
-        self.backend.wait_exit(node, hard_limit(KILL_DEADLINE)).await
+        self.backend.wait_exit(node, hard_limit(KILL_TIMEOUT)).await
     }
 
     /// Starts or resumes a node that is not running, and returns a description of its previous
@@ -384,7 +385,7 @@ impl Cluster {
             if let Some((node, how)) = self.ended().await.pop_first() {
                 return format!("{node}: {how}");
             }
-            sleep(BETWEEN_LOOKS).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 

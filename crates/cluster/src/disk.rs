@@ -35,16 +35,16 @@ const FILLER: &str = "filler.highwater";
 /// Size of the writes that fill the space left after `fallocate`.
 const REST_BYTES: usize = 4096;
 /// Size of a test write, in bytes.
-const A_LITTLE: u64 = 2 * REST_BYTES as u64;
+const TEST_WRITE_BYTES: u64 = 2 * REST_BYTES as u64;
 /// Name of this feature in error messages.
 const DISKS: &str = "per-node disks";
 const MAKE_FILE_SYSTEM: &str = "mkfs.ext4";
 const MOUNT: &str = "mount";
 const FUSE: &str = "/dev/fuse";
 /// Maximum attempts to fill a disk. The node may free space concurrently by deleting files.
-const FILLINGS: u32 = 5;
+const MAX_FILL_ATTEMPTS: u32 = 5;
 /// Latency added to each I/O operation on a slow disk.
-const SLOW_BY: Duration = Duration::from_millis(100);
+const ADDED_LATENCY: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiskFault {
@@ -67,7 +67,7 @@ struct Disk {
 }
 
 /// Checks that this host supports dedicated disks and, if `slowed` is set, latency injection.
-pub fn can_have_disks(slowed: bool) -> Result<(), BackendError> {
+pub fn check_disk_support(slowed: bool) -> Result<(), BackendError> {
     if !geteuid().is_root() || !is_real_root() {
         return Err(BackendError::Missing {
             what: DISKS,
@@ -114,9 +114,9 @@ impl Disks {
         nodes: &[NodeSpec],
         slowed: bool,
     ) -> Result<Self, BackendError> {
-        can_have_disks(slowed)?;
+        check_disk_support(slowed)?;
         share_mounts(dir).map_err(|error| {
-            unprepared(&format!("cannot make {} a shared mount: {error}", dir.display()))
+            setup_error(&format!("cannot make {} a shared mount: {error}", dir.display()))
         })?;
         let disks = Self { by_node: Mutex::default() };
         for node in nodes {
@@ -161,7 +161,7 @@ impl Disks {
                 // Journal replay after a power loss issues thousands of small reads, which would
                 // take minutes on a slow disk.
                 Some(slow) => slow
-                    .at_full_speed(|| mount(slow.place()))
+                    .at_full_speed(|| mount(slow.path()))
                     .map_err(|error| failed(node, "mount its disk", &error))??,
             }
             disk.mounted = true;
@@ -217,15 +217,15 @@ impl Disks {
                 fill_up(&data, u64::from(spare_kib) * 1024)
             }
             DiskFault::Failing => shut_down(&data, FLUSH_FIRST)
-                .and_then(|()| refusal(&data, A_LITTLE))
-                .map(|said| said.to_string()),
+                .and_then(|()| expect_write_error(&data, TEST_WRITE_BYTES))
+                .map(|message| message.to_string()),
             DiskFault::Slow => self.slow_down(node, &data),
         };
         seen.map_err(|error| {
             // Roll back a partial injection, because a fault that failed is never healed.
             let undone = match fault {
                 DiskFault::Full(_) => self.free(node),
-                DiskFault::Slow => self.hurry(node),
+                DiskFault::Slow => self.remove_latency(node),
                 DiskFault::Failing => Ok(()),
             };
             let also = undone.err().map_or_else(String::new, |error| format!("; {error}"));
@@ -236,15 +236,15 @@ impl Disks {
     /// Adds latency to the node's disk. Returns a message with the write latency before and after.
     fn slow_down(&self, node: NodeName, data: &Path) -> io::Result<String> {
         let timed = || {
-            let begun = Instant::now();
-            write(data, A_LITTLE).map(|()| begun.elapsed())
+            let started_at = Instant::now();
+            write(data, TEST_WRITE_BYTES).map(|()| started_at.elapsed())
         };
         let before = timed()?;
-        self.set_delay(node, SLOW_BY)?;
+        self.set_delay(node, ADDED_LATENCY)?;
         let after = timed()?;
         let evidence =
             format!("a write takes {} ms, previously {} ms", after.as_millis(), before.as_millis());
-        if after < SLOW_BY {
+        if after < ADDED_LATENCY {
             return Err(io::Error::other(format!("the latency did not increase: {evidence}")));
         }
         Ok(evidence)
@@ -260,7 +260,7 @@ impl Disks {
     }
 
     /// Removes the injected latency.
-    pub(crate) fn hurry(&self, node: NodeName) -> Result<(), BackendError> {
+    pub(crate) fn remove_latency(&self, node: NodeName) -> Result<(), BackendError> {
         self.set_delay(node, Duration::ZERO)
             .map_err(|error| failed(node, "remove the disk latency", &error))
     }
@@ -333,15 +333,15 @@ fn shut_down(data: &Path, mut flags: u32) -> io::Result<()> {
 
 /// Fills a disk until only `spare_bytes` are free. Returns the error message of a test write.
 fn fill_up(data: &Path, spare_bytes: u64) -> io::Result<String> {
-    let mut refused = Err(io::Error::other("no test write was attempted"));
-    for _ in 0..FILLINGS {
+    let mut write_error = Err(io::Error::other("no test write was attempted"));
+    for _ in 0..MAX_FILL_ATTEMPTS {
         fill(data, spare_bytes)?;
-        refused = refusal(data, spare_bytes + A_LITTLE);
-        if refused.is_ok() {
+        write_error = expect_write_error(data, spare_bytes + TEST_WRITE_BYTES);
+        if write_error.is_ok() {
             break;
         }
     }
-    match refused? {
+    match write_error? {
         full if full.kind() == io::ErrorKind::StorageFull => Ok(full.to_string()),
         other => Err(other),
     }
@@ -355,7 +355,7 @@ fn remove_filler(data: &Path) -> io::Result<()> {
 }
 
 /// Makes a write that is expected to fail and returns its error.
-fn refusal(data: &Path, bytes: u64) -> io::Result<io::Error> {
+fn expect_write_error(data: &Path, bytes: u64) -> io::Result<io::Error> {
     match write(data, bytes) {
         Ok(()) => Err(io::Error::other("a test write still succeeds")),
         Err(error) => Ok(error),
@@ -365,8 +365,8 @@ fn refusal(data: &Path, bytes: u64) -> io::Result<io::Error> {
 /// Allocates all free space except `spare_bytes`.
 fn fill(data: &Path, spare_bytes: u64) -> io::Result<()> {
     let mut filler = File::create(data.join(FILLER))?;
-    let room = nix::sys::statvfs::fstatvfs(&filler)?;
-    let mut free = room.blocks_available() * room.fragment_size();
+    let stats = nix::sys::statvfs::fstatvfs(&filler)?;
+    let mut free = stats.blocks_available() * stats.fragment_size();
     // Retry with smaller sizes, because the file's extent tree also needs space.
     while free > 0 {
         let length = i64::try_from(free).unwrap_or(i64::MAX);
@@ -405,17 +405,22 @@ fn share_mounts(dir: &Path) -> nix::Result<()> {
 /// Runs `mkfs.ext4` or `mount`.
 fn run(argv: &[&str]) -> Result<(), BackendError> {
     let [program, arguments @ ..] = argv else { return Ok(()) };
-    let place = programs::find(program).unwrap_or_else(|| program.into());
-    let output = Command::new(place).args(arguments).stdin(Stdio::null()).output();
-    let output = output.map_err(|error| unprepared(&format!("`{program}`: {error}")))?;
+    let path = programs::find(program).unwrap_or_else(|| program.into());
+    let output = Command::new(path).args(arguments).stdin(Stdio::null()).output();
+    let output = output.map_err(|error| setup_error(&format!("`{program}`: {error}")))?;
     if output.status.success() {
         return Ok(());
     }
-    let said = String::from_utf8_lossy(&output.stderr);
-    Err(unprepared(&format!("`{}` failed ({}): {}", argv.join(" "), output.status, said.trim())))
+    let message = String::from_utf8_lossy(&output.stderr);
+    Err(setup_error(&format!(
+        "`{}` failed ({}): {}",
+        argv.join(" "),
+        output.status,
+        message.trim()
+    )))
 }
 
-fn unprepared(reason: &str) -> BackendError {
+fn setup_error(reason: &str) -> BackendError {
     let context = "cannot prepare the nodes' disks".to_owned();
     BackendError::Failed { context, reason: reason.to_owned() }
 }

@@ -5,7 +5,9 @@ pub mod backend;
 mod batches;
 mod clocks;
 mod cluster;
+mod compat;
 mod corruption;
+mod cpu_times;
 pub mod deadline;
 mod disk;
 pub mod docker;
@@ -18,7 +20,6 @@ pub mod namespaces;
 mod netlink;
 mod netns;
 pub mod network;
-mod new_disk;
 pub mod node;
 mod not_done;
 mod on_disk;
@@ -26,20 +27,27 @@ mod operations;
 pub mod packets;
 pub mod probe;
 mod proc_stat;
-mod processors;
 mod programs;
 pub mod relay;
+mod replace_disk;
 pub mod server_properties;
 mod shortage;
 mod shutdown;
 mod slow_image;
+mod suggestions;
 mod system;
-mod unknown_word;
 
 pub use backend::{Backend, BackendError, Output, Signal, Status};
-pub use cluster::{Cluster, KILL_DEADLINE};
+pub use cluster::{Cluster, KILL_TIMEOUT};
+#[doc(hidden)]
+#[allow(deprecated, reason = "kept for compatibility")]
+pub use compat::{
+    Ailment, ClockFace, KILL_DEADLINE, ProcessorTime, Spoilage, can_have_disks,
+    serve_image_if_told, told_by_log,
+};
 pub use corruption::Corruption;
-pub use disk::{DiskFault, can_have_disks};
+pub use cpu_times::CpuTimes;
+pub use disk::{DiskFault, check_disk_support};
 pub use file_calls::{
     AtCall, AwaitedCalls, CallMet, CallPattern, CallSeen, Crashed, FileCall, FileError, Side,
 };
@@ -51,8 +59,7 @@ pub use operations::{Operation, elect_preferred_leaders};
 #[doc(hidden)]
 pub use probe::compat::crate_root::*;
 pub use proc_stat::start_ticks;
-pub use processors::ProcessorTime;
-pub use shortage::told_by_log;
-pub use slow_image::serve_image_if_told;
+pub use shortage::scan_log_for_exhaustion;
+pub use slow_image::serve_disk_image_if_requested;
+pub use suggestions::{nearest, no_such};
 pub use system::{ClockSource, System, SystemError, SystemOptions};
-pub use unknown_word::{nearest, no_such};

@@ -13,7 +13,7 @@ pub enum NotDone {
 
 impl fmt::Display for NotDone {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (Self::Refused(said) | Self::InTime(said)) = self;
-        f.write_str(said)
+        let (Self::Refused(message) | Self::InTime(message)) = self;
+        f.write_str(message)
     }
 }

@@ -25,7 +25,7 @@ pub struct ReplicaLog {
     segments: std::vec::IntoIter<(i64, PathBuf)>,
     reader: Option<Segment>,
     /// The last sequence number by producer id and epoch.
-    last_numbers: BTreeMap<(i64, i16), i32>,
+    last_sequences: BTreeMap<(i64, i16), i32>,
 }
 
 struct Segment {
@@ -63,8 +63,8 @@ impl ReplicaLog {
             misnumbered: Vec::new(),
             renumbered: Vec::new(),
         };
-        let last_numbers = BTreeMap::new();
-        Ok(Some(Self { replica, segments: segments.into_iter(), reader: None, last_numbers }))
+        let last_sequences = BTreeMap::new();
+        Ok(Some(Self { replica, segments: segments.into_iter(), reader: None, last_sequences }))
     }
 
     /// Returns the next batch, or `None` at the end of the log or at a torn write.
@@ -91,14 +91,14 @@ impl ReplicaLog {
                 continue;
             }
             self.replica.log_end = batch.mark.last + 1;
-            if !batch.sound {
+            if !batch.intact {
                 self.replica.damaged.push(batch.mark.first);
             }
             if let Some(numbers) = batch.numbers {
                 let (id, epoch) = numbers.producer;
-                let mut older = self.last_numbers.range((id, i16::MIN)..(id, epoch));
+                let mut older = self.last_sequences.range((id, i16::MIN)..(id, epoch));
                 let had_older = older.next().is_some();
-                let last = self.last_numbers.insert(numbers.producer, numbers.last);
+                let last = self.last_sequences.insert(numbers.producer, numbers.last);
                 if had_older && last.is_none() {
                     self.replica.renumbered.push(batch.mark.first);
                 }
@@ -114,7 +114,7 @@ impl ReplicaLog {
 
 struct Batch {
     mark: BatchMark,
-    sound: bool,
+    intact: bool,
     numbers: Option<Numbers>,
 }
 
@@ -135,7 +135,7 @@ impl Segment {
         self.left -= size as u64;
         let checked = header.get(CHECKED_FROM..).unwrap_or_default();
         let crc = crc32c::crc32c_append(crc32c::crc32c(checked), &body);
-        Ok(Some(Batch { mark, sound: crc == mark.crc, numbers: read_numbers(&header) }))
+        Ok(Some(Batch { mark, intact: crc == mark.crc, numbers: read_numbers(&header) }))
     }
 }
 
@@ -186,7 +186,7 @@ mod tests {
     use crate::batches::tests::{batch, mark};
 
     /// Creates a batch with a valid CRC.
-    fn sound(first: i64, last: i64, epoch: i32) -> (BatchMark, Vec<u8>) {
+    fn intact(first: i64, last: i64, epoch: i32) -> (BatchMark, Vec<u8>) {
         let bytes = batch(mark(first, last, epoch, 0), 9);
         let crc = crc32c::crc32c(&bytes[CHECKED_FROM..]);
         let mark = mark(first, last, epoch, crc);
@@ -203,11 +203,11 @@ mod tests {
         let node = NodeSpec::sample(1, dir.path());
         let log_dir = node.data_dir().join("t-0");
         fs::create_dir_all(&log_dir).unwrap();
-        let (a, a_bytes) = sound(3, 4, 1);
-        let (b, b_bytes) = sound(5, 5, 2);
-        let spoilt = batch(mark(6, 7, 2, 99), 9);
+        let (a, a_bytes) = intact(3, 4, 1);
+        let (b, b_bytes) = intact(5, 5, 2);
+        let corrupt = batch(mark(6, 7, 2, 99), 9);
         fs::write(log_dir.join("00000000000000000003.log"), &a_bytes).unwrap();
-        let second = [&b_bytes[..], &spoilt, &a_bytes[..20]].concat();
+        let second = [&b_bytes[..], &corrupt, &a_bytes[..20]].concat();
         fs::write(log_dir.join("00000000000000000005.log"), second).unwrap();
         fs::write(log_dir.join(EPOCHS), "0\n2\n1 3\n2 5\n").unwrap();
         let marks = "0\n2\nt 1 9\nt 0 6\n";
@@ -247,8 +247,8 @@ mod tests {
         let node = NodeSpec::sample(1, dir.path());
         let log_dir = node.data_dir().join("t-0");
         fs::create_dir_all(&log_dir).unwrap();
-        let (_, a_bytes) = sound(0, 4, 1);
-        let (b, b_bytes) = sound(5, 5, 2);
+        let (_, a_bytes) = intact(0, 4, 1);
+        let (b, b_bytes) = intact(5, 5, 2);
         let bytes = [a_bytes, b_bytes].concat();
         fs::write(log_dir.join("00000000000000000000.log"), bytes).unwrap();
         fs::write(node.data_dir().join(LOG_STARTS), "0\n1\nt 0 5\n").unwrap();

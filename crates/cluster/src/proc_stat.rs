@@ -13,7 +13,7 @@ pub fn start_ticks(pid: u32) -> Option<u64> {
 /// Returns a process's user CPU time in clock ticks, or `None` if it does not exist.
 pub(crate) fn user_ticks(pid: u32) -> Option<u64> {
     // Field 14 of the file; the state is the third.
-    behind_name(&read(pid)?)?.split(' ').nth(11)?.parse().ok()
+    fields_after_name(&read(pid)?)?.split(' ').nth(11)?.parse().ok()
 }
 
 /// Returns whether a process is stopped, or `None` if it has exited.
@@ -30,13 +30,13 @@ pub(crate) fn is_stopped(pid: i32) -> Option<bool> {
 }
 
 /// Returns true if a thread has exited, or has left its system call and stopped.
-pub(crate) fn stands_still(thread: u32) -> bool {
+pub(crate) fn is_thread_stopped(thread: u32) -> bool {
     state(thread).is_none_or(|state| matches!(state, 'T' | 'Z' | 'X'))
 }
 
 /// Returns the `ps` state letter of a process or thread, or `None` if it does not exist.
 fn state(pid: impl fmt::Display) -> Option<char> {
-    behind_name(&read(pid)?)?.chars().next()
+    fields_after_name(&read(pid)?)?.chars().next()
 }
 
 /// Returns true if SIGSTOP (signal 19, bit 18) is in the process-wide pending mask of
@@ -52,13 +52,13 @@ fn read(pid: impl fmt::Display) -> Option<String> {
 }
 
 /// Returns the fields after the command name, which may contain spaces and parentheses.
-fn behind_name(stat: &str) -> Option<&str> {
+fn fields_after_name(stat: &str) -> Option<&str> {
     Some(stat.rsplit_once(") ")?.1)
 }
 
 /// Parses the start time. Returns `None` for a zombie.
 fn parse_start_ticks(stat: &str) -> Option<u64> {
-    let mut fields = behind_name(stat)?.split(' ');
+    let mut fields = fields_after_name(stat)?.split(' ');
     let state = fields.next()?;
     // Field 22 of the file; the state is the third.
     let ticks = fields.nth(18)?.parse().ok()?;

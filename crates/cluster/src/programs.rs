@@ -6,6 +6,6 @@ use std::path::PathBuf;
 /// Finds an executable on the `PATH` or in the `sbin` directories.
 pub(crate) fn find(name: &str) -> Option<PathBuf> {
     let path = env::var_os("PATH").unwrap_or_default();
-    let places = env::split_paths(&path).chain(["/usr/sbin".into(), "/sbin".into()]);
-    places.map(|folder| folder.join(name)).find(|file| file.is_file())
+    let dirs = env::split_paths(&path).chain(["/usr/sbin".into(), "/sbin".into()]);
+    dirs.map(|dir| dir.join(name)).find(|file| file.is_file())
 }

@@ -15,35 +15,35 @@ use crate::log_patterns;
 use crate::node::NodeName;
 
 /// Maximum length in characters of a log excerpt, which ends with the matched message.
-const SHOWN: usize = 160;
+const MAX_EXCERPT_CHARS: usize = 160;
 
 /// Returns the exhausted resource that a log line reports, with an excerpt.
 fn match_line(line: &str, patterns: &[LogPattern]) -> Option<(Resource, String)> {
     patterns.iter().find_map(|LogPattern { text, meaning }| {
         let LogMeaning::Exhausted { resource } = meaning else { return None };
         let prefix = &line[..line.find(text.as_str())? + text.len()];
-        let excess = prefix.chars().count().saturating_sub(SHOWN);
+        let excess = prefix.chars().count().saturating_sub(MAX_EXCERPT_CHARS);
         Some((*resource, prefix.chars().skip(excess).collect()))
     })
 }
 
 /// Scans a log for resource exhaustion. Returns the first matching excerpt for each resource.
-pub fn told_by_log(path: &Path) -> io::Result<BTreeMap<Resource, String>> {
+pub fn scan_log_for_exhaustion(path: &Path) -> io::Result<BTreeMap<Resource, String>> {
     scan(path, &log_patterns::all())
 }
 
 fn scan(path: &Path, patterns: &[LogPattern]) -> io::Result<BTreeMap<Resource, String>> {
-    let mut told = BTreeMap::new();
+    let mut excerpts = BTreeMap::new();
     for line in BufReader::new(File::open(path)?).split(b'\n') {
-        if let Some((resource, words)) = match_line(&String::from_utf8_lossy(&line?), patterns) {
-            told.entry(resource).or_insert(words);
+        if let Some((resource, excerpt)) = match_line(&String::from_utf8_lossy(&line?), patterns) {
+            excerpts.entry(resource).or_insert(excerpt);
         }
     }
-    Ok(told)
+    Ok(excerpts)
 }
 
 /// Returns the number of OOM kills since boot.
-fn killed_for_memory() -> Option<u64> {
+fn oom_kills() -> Option<u64> {
     let counters = fs::read_to_string("/proc/vmstat").ok()?;
     counters.lines().find_map(|line| line.strip_prefix("oom_kill ")?.trim().parse().ok())
 }
@@ -53,7 +53,7 @@ impl Cluster {
     /// information at the next start.
     pub(crate) async fn note_killed_by_others(&self, node: NodeName) {
         if let Ok(true) = self.backend().was_killed_by_others(node).await {
-            let victims = killed_for_memory().map_or(String::new(), |killed| {
+            let victims = oom_kills().map_or(String::new(), |killed| {
                 format!("; the OOM killer has killed {killed} processes since boot")
             });
             self.killed_by_others().insert(node, format!("killed by an external SIGKILL{victims}"));
@@ -68,11 +68,11 @@ impl Cluster {
             self.note_killed_by_others(node.name).await;
             let killed = self.killed_by_others().get(&node.name).cloned();
             // A node that was never started has no log.
-            let mut told = scan(&node.stdout_log(), &patterns).unwrap_or_default();
+            let mut excerpts = scan(&node.stdout_log(), &patterns).unwrap_or_default();
             if let Some(killed) = killed {
-                told.entry(Resource::Memory).or_insert(killed);
+                excerpts.entry(Resource::Memory).or_insert(killed);
             }
-            found.extend(told.into_iter().map(|(of, told_by)| ShortageValue {
+            found.extend(excerpts.into_iter().map(|(of, told_by)| ShortageValue {
                 node: node.name.to_string(),
                 of,
                 told_by,
@@ -98,9 +98,9 @@ mod tests {
             "java.lang.OutOfMemoryError: unable to create native thread: possibly out of memory",
         ];
         fs::write(&log, lines.join("\n")).unwrap();
-        let told = told_by_log(&log).unwrap();
+        let excerpts = scan_log_for_exhaustion(&log).unwrap();
         let threads = "java.lang.OutOfMemoryError: unable to create native thread";
         let expected = [(Resource::OpenFiles, lines[2]), (Resource::Threads, threads)];
-        assert_eq!(told, expected.map(|(of, line)| (of, line.to_owned())).into());
+        assert_eq!(excerpts, expected.map(|(of, line)| (of, line.to_owned())).into());
     }
 }

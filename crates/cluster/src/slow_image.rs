@@ -34,43 +34,43 @@ const SERVED: &str = "served";
 /// A disk image served by a separate FUSE process. The driver may block in the kernel on this disk.
 /// If it also served the disk, it and other waiters could become unkillable.
 pub(crate) struct SlowImage {
-    place: PathBuf,
+    path: PathBuf,
     server: Mutex<Child>,
     /// The current latency per operation.
     delay: Mutex<Duration>,
 }
 
 impl SlowImage {
-    /// Mounts `image` at `place`, initially without latency.
+    /// Mounts `image` at `path`, initially without latency.
     ///
     /// # Errors
     /// Fails if FUSE is unavailable or mounting is not permitted.
-    pub(crate) fn serve(image: &Path, place: &Path) -> io::Result<Self> {
-        File::create(place)?;
+    pub(crate) fn serve(image: &Path, path: &Path) -> io::Result<Self> {
+        File::create(path)?;
         let mut server = Command::new(std::env::current_exe()?)
-            .env(SERVE, format!("{}\n{}", image.display(), place.display()))
+            .env(SERVE, format!("{}\n{}", image.display(), path.display()))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()?;
-        let mut said = String::new();
+        let mut greeting = String::new();
         if let Some(output) = &mut server.stdout {
-            BufReader::new(output).read_line(&mut said)?;
+            BufReader::new(output).read_line(&mut greeting)?;
         }
-        if said.trim() != SERVED {
+        if greeting.trim() != SERVED {
             let _ = server.wait();
-            return Err(io::Error::other(said.trim().to_owned()));
+            return Err(io::Error::other(greeting.trim().to_owned()));
         }
-        Ok(Self { place: place.to_owned(), server: Mutex::new(server), delay: Mutex::default() })
+        Ok(Self { path: path.to_owned(), server: Mutex::new(server), delay: Mutex::default() })
     }
 
     /// Returns the mount point.
-    pub(crate) fn place(&self) -> &Path {
-        &self.place
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
     }
 
     /// Sets the latency added to every read, write and sync. Fails if the server has exited.
     pub(crate) fn set_delay(&self, delay: Duration) -> io::Result<()> {
-        self.tell_delay(delay)?;
+        self.send_delay(delay)?;
         *self.delay.lock().unwrap_or_else(PoisonError::into_inner) = delay;
         Ok(())
     }
@@ -78,28 +78,26 @@ impl SlowImage {
     /// Runs `work` with the latency temporarily disabled. Fails if the server has exited.
     pub(crate) fn at_full_speed<T>(&self, work: impl FnOnce() -> T) -> io::Result<T> {
         let delay = *self.delay.lock().unwrap_or_else(PoisonError::into_inner);
-        self.tell_delay(Duration::ZERO)?;
+        self.send_delay(Duration::ZERO)?;
         let done = work();
-        self.tell_delay(delay)?;
+        self.send_delay(delay)?;
         Ok(done)
     }
 
-    fn tell_delay(&self, delay: Duration) -> io::Result<()> {
+    fn send_delay(&self, delay: Duration) -> io::Result<()> {
         let mut server = self.server.lock().unwrap_or_else(PoisonError::into_inner);
         let input =
             server.stdin.as_mut().ok_or_else(|| io::Error::other("the FUSE server has exited"))?;
         writeln!(input, "{}", delay.as_millis())?;
-        let mut answer = [0];
+        let mut ack = [0];
         let output = server.stdout.as_mut();
-        output
-            .ok_or_else(|| io::Error::other("the FUSE server has exited"))?
-            .read_exact(&mut answer)
+        output.ok_or_else(|| io::Error::other("the FUSE server has exited"))?.read_exact(&mut ack)
     }
 }
 
 impl Drop for SlowImage {
     fn drop(&mut self) {
-        let _ = umount2(&self.place, MntFlags::MNT_DETACH);
+        let _ = umount2(&self.path, MntFlags::MNT_DETACH);
         let server = self.server.get_mut().unwrap_or_else(PoisonError::into_inner);
         // The server exits when its stdin is closed.
         server.stdin = None;
@@ -109,11 +107,11 @@ impl Drop for SlowImage {
 
 /// Runs the FUSE server and exits, if this process was spawned as one. Call it at the start of
 /// `main`, like [`sandbox::trial`](crate::namespaces::sandbox::trial).
-pub fn serve_image_if_told() {
-    let Ok(told) = std::env::var(SERVE) else { return };
-    let (image, place) = told.split_once('\n').unwrap_or_default();
+pub fn serve_disk_image_if_requested() {
+    let Ok(paths) = std::env::var(SERVE) else { return };
+    let (image, path) = paths.split_once('\n').unwrap_or_default();
     let mut output = io::stdout();
-    let served = serve_until_told(Path::new(image), Path::new(place), &mut output);
+    let served = serve_until_eof(Path::new(image), Path::new(path), &mut output);
     if let Err(error) = served {
         let _ = writeln!(output, "{error}");
     }
@@ -122,7 +120,7 @@ pub fn serve_image_if_told() {
 
 /// Serves the image until stdin is closed, which also happens if the driver is killed. Each input
 /// line sets the delay in ms and is acknowledged with one byte.
-fn serve_until_told(image: &Path, place: &Path, output: &mut impl Write) -> io::Result<()> {
+fn serve_until_eof(image: &Path, path: &Path, output: &mut impl Write) -> io::Result<()> {
     let delay_ms = Arc::new(AtomicU64::new(0));
     let served = Served {
         image: File::options().read(true).write(true).open(image)?,
@@ -130,8 +128,8 @@ fn serve_until_told(image: &Path, place: &Path, output: &mut impl Write) -> io::
     };
     let mut config = Config::default();
     config.mount_options = vec![MountOption::FSName(NAME.into()), MountOption::RW];
-    let session = Session::new(served, place, &config)?;
-    forget_disks()?;
+    let session = Session::new(served, path, &config)?;
+    detach_disks()?;
     let session = session.spawn()?;
     writeln!(output, "{SERVED}")?;
     output.flush()?;
@@ -148,16 +146,16 @@ fn serve_until_told(image: &Path, place: &Path, output: &mut impl Write) -> io::
 
 /// Enters a new mount namespace and detaches the nodes' disks. The last process with a disk mounted
 /// blocks on it at exit, which would deadlock its server.
-fn forget_disks() -> io::Result<()> {
+fn detach_disks() -> io::Result<()> {
     unshare(CloneFlags::CLONE_NEWNS)?;
     mount(None::<&str>, "/", None::<&str>, MsFlags::MS_REC | MsFlags::MS_PRIVATE, None::<&str>)?;
     let mounts = std::fs::read_to_string("/proc/self/mounts")?;
     // Unmount in reverse order, so that stacked mounts go first.
     for line in mounts.lines().rev() {
         let mut words = line.split(' ');
-        let (Some(device), Some(place)) = (words.next(), words.next()) else { continue };
+        let (Some(device), Some(path)) = (words.next(), words.next()) else { continue };
         if device == NAME || device.starts_with("/dev/loop") {
-            umount2(unescaped(place).as_str(), MntFlags::MNT_DETACH)?;
+            umount2(unescaped(path).as_str(), MntFlags::MNT_DETACH)?;
         }
     }
     Ok(())
@@ -176,7 +174,7 @@ struct Served {
 }
 
 impl Served {
-    fn take_time(&self) {
+    fn apply_delay(&self) {
         let ms = self.delay_ms.load(Ordering::Relaxed);
         if ms > 0 {
             sleep(Duration::from_millis(ms));
@@ -230,7 +228,7 @@ impl Filesystem for Served {
         _: Option<LockOwner>,
         reply: ReplyData,
     ) {
-        self.take_time();
+        self.apply_delay();
         let mut bytes = vec![0; usize::try_from(size).unwrap_or_default()];
         match self.image.read_exact_at(&mut bytes, offset) {
             Ok(()) => reply.data(&bytes),
@@ -250,7 +248,7 @@ impl Filesystem for Served {
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
-        self.take_time();
+        self.apply_delay();
         match self.image.write_all_at(data, offset) {
             Ok(()) => reply.written(u32::try_from(data.len()).unwrap_or(u32::MAX)),
             Err(error) => reply.error(errno(&error)),
@@ -258,7 +256,7 @@ impl Filesystem for Served {
     }
 
     fn fsync(&self, _: &Request, _: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        self.take_time();
+        self.apply_delay();
         match self.image.sync_data() {
             Ok(()) => reply.ok(),
             Err(error) => reply.error(errno(&error)),

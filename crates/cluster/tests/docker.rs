@@ -36,7 +36,7 @@ use tokio::runtime::Runtime;
 
 /// If this variable is set, the test binary acts as a driver that the test will kill.
 const DOOMED: &str = "HIGHWATER_TEST_DOOMED_DRIVER";
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 const NEEDS: [Need; 2] = [Need::Root, Need::Docker];
 
 fn main() {
@@ -60,23 +60,23 @@ fn main() {
 
 fn trials() -> Vec<Trial> {
     let links: [(&str, Case); 4] = [
-        ("cuts_are_one_way_and_counted_by_fault", |lan| {
-            Box::pin(links::cuts_are_one_way_and_counted_by_fault(lan))
+        ("links_are_blocked_per_direction_and_fault", |lan| {
+            Box::pin(links::links_are_blocked_per_direction_and_fault(lan))
         }),
-        ("standing_connections_are_cut_too", |lan| {
-            Box::pin(links::standing_connections_are_cut_too(lan))
+        ("partition_stalls_established_connections", |lan| {
+            Box::pin(links::partition_stalls_established_connections(lan))
         }),
-        ("a_cut_of_one_listener_spares_the_other", |lan| {
-            Box::pin(links::a_cut_of_one_listener_spares_the_other(lan))
+        ("blocking_one_listener_leaves_the_other_open", |lan| {
+            Box::pin(links::blocking_one_listener_leaves_the_other_open(lan))
         }),
-        ("a_cut_holds_over_kill_and_restart", |lan| {
-            Box::pin(links::a_cut_holds_over_kill_and_restart(lan))
+        ("partition_survives_node_restart", |lan| {
+            Box::pin(links::partition_survives_node_restart(lan))
         }),
     ];
     let own: [(&str, Case); 3] = [
-        ("what_a_container_wrote_outlives_a_kill", |lan| Box::pin(writable_layer(lan))),
-        ("a_shell_that_cannot_start_is_told", |lan| Box::pin(bad_mount(lan))),
-        ("what_the_engine_tells_is_collected", |lan| Box::pin(collect(lan))),
+        ("container_files_survive_a_kill", |lan| Box::pin(writable_layer(lan))),
+        ("container_start_failure_is_reported", |lan| Box::pin(bad_mount(lan))),
+        ("container_inspection_is_collected", |lan| Box::pin(collect(lan))),
     ];
     let shared = processes::cases().into_iter().chain(links).chain(own);
     let mut trials: Vec<Trial> =
@@ -84,7 +84,7 @@ fn trials() -> Vec<Trial> {
     trials.push(needs::trial("leftovers_of_a_killed_driver_are_removed", &NEEDS, || {
         runtime().block_on(leftovers());
     }));
-    trials.push(needs::trial("an_image_that_is_not_to_be_had_is_named", &NEEDS, || {
+    trials.push(needs::trial("error_names_missing_image", &NEEDS, || {
         runtime().block_on(missing_images());
     }));
     trials
@@ -131,17 +131,17 @@ async fn writable_layer(lan: &Lan) {
     for round in 0..3 {
         start(lan, script).await;
         let written = Launch::new(["sh", "-c", "exit 0"]);
-        lan.backend.exec(node, &written, PATIENCE).await.expect("run a command on the node");
-        let begun = std::time::Instant::now();
+        lan.backend.exec(node, &written, TIMEOUT).await.expect("run a command on the node");
+        let started_at = std::time::Instant::now();
         while log().matches("kept\n").count() < round * (round + 1) / 2 {
-            assert!(begun.elapsed() < PATIENCE, "round {round}: {}", log());
+            assert!(started_at.elapsed() < TIMEOUT, "round {round}: {}", log());
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         lan.backend.signal(node.name, Signal::Kill).await.expect("signal the node");
-        lan.backend.wait_exit(node.name, PATIENCE).await.expect("wait for the node to exit");
+        lan.backend.wait_exit(node.name, TIMEOUT).await.expect("wait for the node to exit");
     }
     start(lan, "cat /tmp/kept || echo a new container").await;
-    lan.backend.wait_exit(node.name, PATIENCE).await.expect("wait for the node to exit");
+    lan.backend.wait_exit(node.name, TIMEOUT).await.expect("wait for the node to exit");
     assert!(log().ends_with("a new container\n"), "{}", log());
 }
 
@@ -153,10 +153,7 @@ async fn bad_mount(lan: &Lan) {
     assert!(error.to_string().contains("/no/such/path"), "{error}");
     start(lan, "exit 5").await;
     assert_eq!(
-        lan.backend
-            .wait_exit(lan.nodes[0].name, PATIENCE)
-            .await
-            .expect("wait for the node to exit"),
+        lan.backend.wait_exit(lan.nodes[0].name, TIMEOUT).await.expect("wait for the node to exit"),
         5
     );
 }
@@ -165,12 +162,12 @@ async fn collect(lan: &Lan) {
     let node = &lan.nodes[0];
     assert!(lan.backend.collect(node).await.expect("collect diagnostics").is_empty());
     start(lan, "exit 9").await;
-    lan.backend.wait_exit(node.name, PATIENCE).await.expect("wait for the node to exit");
+    lan.backend.wait_exit(node.name, TIMEOUT).await.expect("wait for the node to exit");
     let files = lan.backend.collect(node).await.expect("files");
-    let told = std::fs::read_to_string(&files[0]).expect("access the file");
-    let told: serde_json::Value = serde_json::from_str(&told).expect("JSON");
-    assert_eq!(told["State"]["ExitCode"], 9);
-    assert_eq!(told["HostConfig"]["RestartPolicy"]["Name"], "no");
+    let reported = std::fs::read_to_string(&files[0]).expect("access the file");
+    let reported: serde_json::Value = serde_json::from_str(&reported).expect("JSON");
+    assert_eq!(reported["State"]["ExitCode"], 9);
+    assert_eq!(reported["HostConfig"]["RestartPolicy"]["Name"], "no");
 }
 
 async fn doomed_driver() {

@@ -27,9 +27,9 @@ use needs::Need;
 use needs::machine::{distribution, kafka_version};
 
 /// Timeout for operations that normally take seconds, with margin for a busy host.
-const PATIENCE: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 /// Timeout for waits that are expected to expire.
-const IMPATIENCE: Duration = Duration::from_secs(1);
+const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 type Case = fn(Cluster) -> Pin<Box<dyn Future<Output = Cluster>>>;
 
@@ -63,10 +63,10 @@ fn run(roles: &'static [Role], case: Case) -> Result<(), Failed> {
         let system = Box::new(Kafka::new(distribution, options, 7)?);
         let roles: Vec<_> = (1..).map(NodeName::new).zip(roles.iter().copied()).collect();
         let cluster = Cluster::create(system, backend, &roles, dir.path(), keys().into()).await?;
-        let begun = Instant::now();
+        let started_at = Instant::now();
         cluster.start_all().await?;
-        probe::await_brokers(cluster.nodes(), PATIENCE).await?;
-        eprintln!("{} nodes are up after {:.1} s", roles.len(), begun.elapsed().as_secs_f64());
+        probe::await_brokers(cluster.nodes(), TIMEOUT).await?;
+        eprintln!("{} nodes are up after {:.1} s", roles.len(), started_at.elapsed().as_secs_f64());
         let cluster = case(cluster).await;
         cluster.destroy().await.map_err(Failed::from)
     })
@@ -86,15 +86,15 @@ async fn make_topic(cluster: &Cluster, replication_factor: i16) {
     let nodes = cluster.nodes();
     // Create it twice to check that an existing topic counts as success.
     for _ in 0..2 {
-        let made = probe::create_topics(nodes, std::slice::from_ref(&topic), PATIENCE).await;
+        let made = probe::create_topics(nodes, std::slice::from_ref(&topic), TIMEOUT).await;
         made.expect("create the topic");
     }
-    probe::await_full_isr(nodes, &keys(), PATIENCE).await.expect("full ISR");
+    probe::await_full_isr(nodes, &keys(), TIMEOUT).await.expect("full ISR");
 }
 
 async fn three_combined_nodes(cluster: Cluster) -> Cluster {
     let nodes = cluster.nodes();
-    refuses_what_cannot_be(nodes).await;
+    invalid_and_missing_topics_are_reported(nodes).await;
     make_topic(&cluster, 3).await;
     let all = [1, 2, 3].map(NodeName::new).into();
     let view = cluster.view().await;
@@ -111,39 +111,39 @@ async fn three_combined_nodes(cluster: Cluster) -> Cluster {
     assert_eq!(quorum.voters.keys().copied().collect::<std::collections::BTreeSet<_>>(), all);
     assert!(quorum.voters.values().any(|end| *end > 0), "{quorum:?}");
 
-    every_replica_tells_its_log_end(&cluster).await;
-    settings_are_in_force(&cluster).await;
-    a_node_that_dies_is_seen_and_comes_back(&cluster).await;
+    every_replica_reports_its_log_end(&cluster).await;
+    configs_are_applied(&cluster).await;
+    killed_node_is_detected_and_recovers(&cluster).await;
     cluster
 }
 
-async fn refuses_what_cannot_be(nodes: &[NodeSpec]) {
+async fn invalid_and_missing_topics_are_reported(nodes: &[NodeSpec]) {
     let topic = TopicSpec {
         name: "or/ders".into(),
         partitions: 1,
         replication_factor: 1,
         config: BTreeMap::new(),
     };
-    let error = probe::create_topics(nodes, &[topic], PATIENCE)
+    let error = probe::create_topics(nodes, &[topic], TIMEOUT)
         .await
         .expect_err("the topic name is invalid");
     assert!(error.to_string().contains("cannot create topic or/ders"), "{error}");
     let unknown = [Key::new("missing-topic", 0)];
-    let error = probe::await_full_isr(nodes, &unknown, IMPATIENCE)
+    let error = probe::await_full_isr(nodes, &unknown, SHORT_TIMEOUT)
         .await
         .expect_err("the partition does not exist");
     assert!(error.contains("n1 has no metadata for missing-topic-0"), "{error}");
     assert!(error.contains("stdout.log"), "the error includes the log tail: {error}");
 }
 
-async fn every_replica_tells_its_log_end(cluster: &Cluster) {
+async fn every_replica_reports_its_log_end(cluster: &Cluster) {
     let view = cluster.view().await;
     for node in cluster.nodes() {
         // A partition appears in metadata shortly before the broker creates its replica.
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let ends = loop {
             let ends = probe::offsets(node, &keys(), LogOffset::End).await.expect("get a response");
-            if ends.values().all(|end| *end == Ok(0)) || begun.elapsed() > PATIENCE {
+            if ends.values().all(|end| *end == Ok(0)) || started_at.elapsed() > TIMEOUT {
                 break ends;
             }
         };
@@ -159,42 +159,42 @@ async fn every_replica_tells_its_log_end(cluster: &Cluster) {
 
 /// Checks that the effective configs match those that the rig wrote, and that Kafka's defaults
 /// match the rig's table.
-async fn settings_are_in_force(cluster: &Cluster) {
-    let told = cluster.settings();
+async fn configs_are_applied(cluster: &Cluster) {
+    let configured = cluster.settings();
     for node in cluster.nodes() {
-        let in_force = probe::effective_settings(node, PATIENCE).await.expect("settings");
-        assert!(in_force.len() > 200, "only {} configs", in_force.len());
-        for (key, value) in &told[&node.name] {
+        let effective = probe::effective_settings(node, TIMEOUT).await.expect("settings");
+        assert!(effective.len() > 200, "only {} configs", effective.len());
+        for (key, value) in &configured[&node.name] {
             let setting =
-                in_force.get(key).unwrap_or_else(|| panic!("Kafka does not report {key}"));
+                effective.get(key).unwrap_or_else(|| panic!("Kafka does not report {key}"));
             assert_eq!(setting.value.as_ref(), Some(value), "{key}");
         }
         let ours = FAULT_FRIENDLY.iter().filter(|_| kafka_version() == DEFAULT_VERSION);
         for default in ours {
-            let kafkas = in_force[default.key].default.as_deref();
+            let kafkas = effective[default.key].default.as_deref();
             assert_eq!(kafkas, Some(default.kafka), "Kafka's default of {}", default.key);
         }
     }
 }
 
-async fn a_node_that_dies_is_seen_and_comes_back(cluster: &Cluster) {
+async fn killed_node_is_detected_and_recovers(cluster: &Cluster) {
     let nodes = cluster.nodes();
     let view = cluster.view().await;
     let active = view.controller.expect("an active controller");
     cluster.kill(active).await.expect("kill the node");
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let view = cluster.view().await;
-    assert!(begun.elapsed() < Duration::from_secs(4), "a dead node must not delay the view");
+    assert!(started_at.elapsed() < Duration::from_secs(4), "a dead node must not delay the view");
     assert!(view.answers[&active].is_err() && view.controller != Some(active), "{view:?}");
 
-    let report = probe::await_recovery(nodes, &keys(), IMPATIENCE).await;
+    let report = probe::await_recovery(nodes, &keys(), SHORT_TIMEOUT).await;
     assert!(!report.is_recovered() && report.silent.contains(&active), "{report:?}");
     assert!(report.waited_ms >= report.deadline_ms, "{report:?}");
 
     cluster.start(active).await.expect("restart the node");
-    let report = probe::await_recovery(nodes, &keys(), PATIENCE).await;
+    let report = probe::await_recovery(nodes, &keys(), TIMEOUT).await;
     assert!(report.is_recovered(), "{report:?}");
-    probe::await_full_isr(nodes, &keys(), PATIENCE).await.expect("full ISR");
+    probe::await_full_isr(nodes, &keys(), TIMEOUT).await.expect("full ISR");
 }
 
 async fn a_broker_and_a_controller(cluster: Cluster) -> Cluster {
@@ -204,14 +204,14 @@ async fn a_broker_and_a_controller(cluster: Cluster) -> Cluster {
     assert_eq!(view.answers.len(), 1, "only brokers receive Metadata requests");
     let quorum = probe::quorum_view(cluster.nodes()).await.expect("an active controller");
     assert!(quorum.observers.contains_key(&NodeName::new(1)), "{quorum:?}");
-    let told = cluster.settings();
+    let configured = cluster.settings();
     for node in cluster.nodes() {
-        let in_force = probe::effective_settings(node, PATIENCE).await.expect("settings");
-        for (key, value) in &told[&node.name] {
-            assert_eq!(in_force[key].value.as_ref(), Some(value), "{key} of {}", node.name);
+        let effective = probe::effective_settings(node, TIMEOUT).await.expect("settings");
+        for (key, value) in &configured[&node.name] {
+            assert_eq!(effective[key].value.as_ref(), Some(value), "{key} of {}", node.name);
         }
     }
-    let report = probe::await_recovery(cluster.nodes(), &keys(), PATIENCE).await;
+    let report = probe::await_recovery(cluster.nodes(), &keys(), TIMEOUT).await;
     assert!(report.is_recovered(), "{report:?}");
     cluster
 }

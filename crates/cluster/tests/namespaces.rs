@@ -9,10 +9,10 @@
     reason = "tests may panic, and test nodes print to stdout"
 )]
 
-#[path = "contract/bad_links.rs"]
-mod bad_links;
 #[path = "contract/file_calls.rs"]
 mod file_calls;
+#[path = "contract/impairments.rs"]
+mod impairments;
 #[path = "contract/links.rs"]
 mod links;
 mod needs;
@@ -38,31 +38,31 @@ fn main() {
     // The sandbox holds one network at a time.
     let arguments = needs::arguments(1);
     let cases: [(&str, Case); 9] = [
-        ("cuts_are_one_way_and_counted_by_fault", |lan| {
-            Box::pin(links::cuts_are_one_way_and_counted_by_fault(lan))
+        ("links_are_blocked_per_direction_and_fault", |lan| {
+            Box::pin(links::links_are_blocked_per_direction_and_fault(lan))
         }),
-        ("standing_connections_are_cut_too", |lan| {
-            Box::pin(links::standing_connections_are_cut_too(lan))
+        ("partition_stalls_established_connections", |lan| {
+            Box::pin(links::partition_stalls_established_connections(lan))
         }),
-        ("a_cut_of_one_listener_spares_the_other", |lan| {
-            Box::pin(links::a_cut_of_one_listener_spares_the_other(lan))
+        ("blocking_one_listener_leaves_the_other_open", |lan| {
+            Box::pin(links::blocking_one_listener_leaves_the_other_open(lan))
         }),
-        ("a_cut_holds_over_kill_and_restart", |lan| {
-            Box::pin(links::a_cut_holds_over_kill_and_restart(lan))
+        ("partition_survives_node_restart", |lan| {
+            Box::pin(links::partition_survives_node_restart(lan))
         }),
-        ("bad_links_are_as_bad_as_asked", |lan| {
-            Box::pin(bad_links::bad_links_are_as_bad_as_asked(lan))
+        ("impairments_have_the_configured_effect", |lan| {
+            Box::pin(impairments::impairments_have_the_configured_effect(lan))
         }),
-        ("a_kill_by_others_is_told_from_our_own", |lan| {
-            Box::pin(a_kill_by_others_is_told_from_our_own(lan))
+        ("external_sigkill_is_detected", |lan| Box::pin(external_sigkill_is_detected(lan))),
+        ("crash_after_call_lets_it_complete", |lan| {
+            Box::pin(file_calls::crash_after_call_lets_it_complete(lan))
         }),
-        ("who_dies_after_a_call_has_done_it", |lan| {
-            Box::pin(file_calls::who_dies_after_a_call_has_done_it(lan))
+        ("delayed_call_matches_renamed_file", |lan| {
+            Box::pin(file_calls::delayed_call_matches_renamed_file(lan))
         }),
-        ("a_late_call_is_about_the_file_as_it_is_called_by_then", |lan| {
-            Box::pin(file_calls::a_late_call_is_about_the_file_as_it_is_called_by_then(lan))
+        ("other_netfilter_rules_are_preserved", |lan| {
+            Box::pin(impairments::other_netfilter_rules_are_preserved(lan))
         }),
-        ("other_rules_stay", |lan| Box::pin(bad_links::other_rules_stay(lan))),
     ];
     let trials = cases
         .into_iter()
@@ -86,7 +86,7 @@ fn run(case: Case) -> Result<(), Failed> {
 
 /// Checks that an external SIGKILL, as from the OOM killer, is distinguished from the rig's own.
 /// Only the former counts as resource exhaustion.
-async fn a_kill_by_others_is_told_from_our_own(lan: &Lan) {
+async fn external_sigkill_is_detected(lan: &Lan) {
     let node = &lan.nodes[0];
     for by_others in [true, false] {
         let dropped = lan.network.dropped(node.name).await;
@@ -100,9 +100,9 @@ async fn a_kill_by_others_is_told_from_our_own(lan: &Lan) {
             }
             _ => lan.backend.signal(node.name, Signal::Kill).await.expect("signal the node"),
         }
-        let code = lan.backend.wait_exit(node.name, cluster::KILL_DEADLINE).await;
+        let code = lan.backend.wait_exit(node.name, cluster::KILL_TIMEOUT).await;
         assert_eq!(code.expect("wait for the node to exit"), 137);
-        let told = lan.backend.was_killed_by_others(node.name).await;
-        assert_eq!(told.expect("get the node's status"), by_others);
+        let reported = lan.backend.was_killed_by_others(node.name).await;
+        assert_eq!(reported.expect("get the node's status"), by_others);
     }
 }

@@ -17,25 +17,25 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep_until};
 
-use super::start_again::start_again;
+use super::restart_nodes::restart_nodes;
 use crate::fault::Fault;
-use crate::form::Places;
-use crate::outcome::{Outcome, Parts, millis};
+use crate::form::Arguments;
+use crate::outcome::{Outcome, TargetResults, millis};
 
 /// Time allowed for a running node to make a randomly chosen call.
-const WHILE_RUNNING: Duration = Duration::from_millis(1500);
+const RUNNING_CALL_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Time allowed for a restarting node to make a randomly chosen call.
-const WHILE_STARTING: Duration = Duration::from_secs(4);
+const STARTUP_CALL_TIMEOUT: Duration = Duration::from_secs(4);
 /// Time allowed for a node to make the call that a step names.
-const NAMED: Duration = Duration::from_secs(30);
+const NAMED_CALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum number of startup calls to let through before a second crash.
-const MOST_CALLS_OF_A_START: u32 = 512;
+const MAX_STARTUP_CALLS: u32 = 512;
 /// Time allowed for a node to exit in response to a failed call.
-const ENDS_WITHIN: Duration = Duration::from_secs(5);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The action to take at the intercepted call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Strike {
+pub(super) enum CallAction {
     /// Kill the node before or after the call.
     Kill(Side),
     /// Kill the node and discard its unsynced data.
@@ -48,7 +48,7 @@ pub(super) enum Strike {
     BeginDelay(Duration),
 }
 
-impl Strike {
+impl CallAction {
     /// Applies the action to the first of `calls` made within `deadline`, and returns that call.
     async fn at(
         self,
@@ -77,8 +77,8 @@ impl Strike {
         calls: &AwaitedCalls,
         deadline: Duration,
     ) -> Result<CallMet, BackendError> {
-        let strike = self.at(cluster, node, calls, deadline);
-        let (met, _started) = tokio::join!(strike, cluster.start(node));
+        let action = self.at(cluster, node, calls, deadline);
+        let (met, _started) = tokio::join!(action, cluster.start(node));
         met
     }
 }
@@ -89,17 +89,17 @@ pub(super) fn named(call: &str, file: &str) -> Result<CallPattern, String> {
 }
 
 /// Parses a step's `SIDE CALL of FILE` arguments, such as `before rename of *checkpoint`.
-pub(super) fn named_side(places: &Places) -> Result<(Side, CallPattern), String> {
-    Ok((places.word(0).parse()?, named(places.word(1), places.word(2))?))
+pub(super) fn named_side(args: &Arguments) -> Result<(Side, CallPattern), String> {
+    Ok((args.word(0).parse()?, named(args.word(1), args.word(2))?))
 }
 
 /// A fault that intercepts one file system call on each target node.
 pub(super) struct AtCalls {
     nodes: BTreeSet<NodeName>,
     /// The call and action given by a step. If `None`, the call is sampled from those the node has
-    /// made before, and `draw` picks the action.
-    named: Option<(CallPattern, Strike)>,
-    draw: fn(&mut ChaCha8Rng) -> Strike,
+    /// made before, and `sample_action` picks the action.
+    named: Option<(CallPattern, CallAction)>,
+    sample_action: fn(&mut ChaCha8Rng) -> CallAction,
     rng: ChaCha8Rng,
     injected: BTreeSet<NodeName>,
     /// Time by which all delayed calls have been released.
@@ -110,34 +110,33 @@ impl AtCalls {
     /// Targets `nodes` at the `named` call, or else at a call sampled using `seed`.
     pub(super) fn new(
         nodes: BTreeSet<NodeName>,
-        named: Option<(CallPattern, Strike)>,
-        draw: fn(&mut ChaCha8Rng) -> Strike,
+        named: Option<(CallPattern, CallAction)>,
+        sample_action: fn(&mut ChaCha8Rng) -> CallAction,
         seed: u64,
     ) -> Self {
         let rng = ChaCha8Rng::seed_from_u64(seed);
-        Self { nodes, named, draw, rng, injected: BTreeSet::new(), all_done: None }
+        Self { nodes, named, sample_action, rng, injected: BTreeSet::new(), all_done: None }
     }
 
     fn choose(
         &mut self,
         cluster: &Cluster,
         node: NodeName,
-    ) -> Result<(AwaitedCalls, Strike), BackendError> {
-        if let Some((call, strike)) = &self.named {
-            return Ok((AwaitedCalls::Like(call.clone()), *strike));
+    ) -> Result<(AwaitedCalls, CallAction), BackendError> {
+        if let Some((call, action)) = &self.named {
+            return Ok((AwaitedCalls::Like(call.clone()), *action));
         }
-        let strike = (self.draw)(&mut self.rng);
-        Ok((choose(cluster, node, &mut self.rng)?, strike))
+        let action = (self.sample_action)(&mut self.rng);
+        Ok((choose(cluster, node, &mut self.rng)?, action))
     }
 
     /// Randomly decides whether a killed node crashes again during startup, and after how many
     /// calls. This reaches calls made only in crash recovery. Most of those come early, so small
     /// counts are favored.
-    fn draw_second(&mut self) -> Option<AwaitedCalls> {
-        let is_drawn = self.named.is_none() && self.rng.random_ratio(1, 3);
-        let most =
-            MOST_CALLS_OF_A_START >> self.rng.random_range(0..=MOST_CALLS_OF_A_START.ilog2());
-        is_drawn.then(|| AwaitedCalls::After(self.rng.random_range(0..u64::from(most))))
+    fn sample_second_crash(&mut self) -> Option<AwaitedCalls> {
+        let is_chosen = self.named.is_none() && self.rng.random_ratio(1, 3);
+        let most = MAX_STARTUP_CALLS >> self.rng.random_range(0..=MAX_STARTUP_CALLS.ilog2());
+        is_chosen.then(|| AwaitedCalls::After(self.rng.random_range(0..u64::from(most))))
     }
 }
 
@@ -148,28 +147,28 @@ impl Fault for AtCalls {
     }
 
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
-        let mut parts = Parts::default();
-        let mut strikes = Vec::new();
+        let mut results = TargetResults::default();
+        let mut actions = Vec::new();
         for node in self.nodes.clone() {
             match self.choose(cluster, node) {
-                Ok(strike) => strikes.push((node, strike, self.draw_second())),
-                Err(error) => drop(parts.problems.insert(node.to_string(), error.to_string())),
+                Ok(action) => actions.push((node, action, self.sample_second_crash())),
+                Err(error) => drop(results.problems.insert(node.to_string(), error.to_string())),
             }
         }
         let named = self.named.is_some();
-        let struck = strikes.iter().map(|(node, strike, second)| {
-            strike_and_look(cluster, *node, strike, second.as_ref(), named)
+        let injections = actions.iter().map(|(node, action, second)| {
+            inject_and_verify(cluster, *node, action, second.as_ref(), named)
         });
-        for ((node, ..), seen) in strikes.iter().zip(join_all(struck).await) {
+        for ((node, ..), seen) in actions.iter().zip(join_all(injections).await) {
             // Regardless of the result, the node may have exited or may exit later.
             self.injected.insert(*node);
-            parts.add(node, seen);
+            results.add(node, seen);
         }
-        if let Some((_, Strike::BeginDelay(delay))) = self.named {
+        if let Some((_, CallAction::BeginDelay(delay))) = self.named {
             self.all_done = Some(Instant::now() + delay);
         }
         // A node that never made the sampled call was still killed in the attempt.
-        Outcome::of_injection(parts, !named && !strikes.is_empty())
+        Outcome::of_injection(results, !named && !actions.is_empty())
     }
 
     async fn heal(&mut self, cluster: &Arc<Cluster>) -> Outcome {
@@ -178,7 +177,7 @@ impl Fault for AtCalls {
         {
             sleep_until(all_done).await;
         }
-        start_again(cluster, &self.injected).await
+        restart_nodes(cluster, &self.injected).await
     }
 
     fn injected(&mut self) -> Option<&mut BTreeSet<NodeName>> {
@@ -193,22 +192,22 @@ async fn is_any_alive(cluster: &Cluster, nodes: &BTreeSet<NodeName>) -> bool {
 }
 
 /// Injects the fault and returns evidence of how the node reacted.
-async fn strike_and_look(
+async fn inject_and_verify(
     cluster: &Cluster,
     node: NodeName,
-    (calls, strike): &(AwaitedCalls, Strike),
+    (calls, action): &(AwaitedCalls, CallAction),
     second: Option<&AwaitedCalls>,
     named: bool,
 ) -> Result<Value, BackendError> {
     let met = if named {
-        strike_named(cluster, node, *strike, calls).await?
+        inject_at_named(cluster, node, *action, calls).await?
     } else {
-        strike_drawn(cluster, node, *strike, calls).await?
+        inject_at_sampled(cluster, node, *action, calls).await?
     };
     let backend = cluster.backend();
-    Ok(match strike {
-        Strike::Kill(side) | Strike::PowerOff(side) => {
-            let code = backend.wait_exit(node, hard_limit(cluster::KILL_DEADLINE)).await?;
+    Ok(match action {
+        CallAction::Kill(side) | CallAction::PowerOff(side) => {
+            let code = backend.wait_exit(node, hard_limit(cluster::KILL_TIMEOUT)).await?;
             let mut evidence = json!({ "gone": true, "code": code, "at": crashed(*side, met) });
             if let Some(calls) = second
                 && let Some(again) = kill_while_starting(cluster, node, *side, calls).await?
@@ -217,11 +216,11 @@ async fn strike_and_look(
             }
             evidence
         }
-        Strike::Fail(error) => {
-            let code = backend.wait_exit(node, ENDS_WITHIN).await.ok();
+        CallAction::Fail(error) => {
+            let code = backend.wait_exit(node, EXIT_TIMEOUT).await.ok();
             json!({ "at": met, "error": error, "ended_with_code": code })
         }
-        Strike::Delay(delay) | Strike::BeginDelay(delay) => {
+        CallAction::Delay(delay) | CallAction::BeginDelay(delay) => {
             json!({ "at": met, "late_ms": millis(*delay) })
         }
     })
@@ -235,9 +234,9 @@ async fn kill_while_starting(
     side: Side,
     calls: &AwaitedCalls,
 ) -> Result<Option<Crashed>, BackendError> {
-    match Strike::Kill(side).while_starting(cluster, node, calls, WHILE_STARTING).await {
+    match CallAction::Kill(side).while_starting(cluster, node, calls, STARTUP_CALL_TIMEOUT).await {
         Ok(met) => {
-            cluster.backend().wait_exit(node, hard_limit(cluster::KILL_DEADLINE)).await?;
+            cluster.backend().wait_exit(node, hard_limit(cluster::KILL_TIMEOUT)).await?;
             Ok(Some(crashed(side, met)))
         }
         Err(_) => cluster.kill(node).await.map(|_| None),
@@ -260,7 +259,7 @@ pub(super) fn choose(
         });
     }
     let all = cluster.nodes().iter().flat_map(|other| backend.file_calls_seen(other.name));
-    Ok(AwaitedCalls::OfKinds(least_struck(seen, all.flatten(), rng)))
+    Ok(AwaitedCalls::OfKinds(least_injected(seen, all.flatten(), rng)))
 }
 
 /// Selects the kinds of call in `seen` with the fewest injections across `all` nodes. The selection
@@ -268,17 +267,17 @@ pub(super) fn choose(
 ///
 /// The first matching call triggers the fault, so large selections trigger quickly on frequent
 /// calls, while small ones cover rare calls.
-fn least_struck(
+fn least_injected(
     mut seen: Vec<CallSeen>,
     all: impl Iterator<Item = CallSeen>,
     rng: &mut ChaCha8Rng,
 ) -> BTreeSet<(FileCall, String)> {
-    let mut struck = BTreeMap::new();
+    let mut injections = BTreeMap::new();
     for CallSeen { call, file, struck: times, .. } in all {
-        *struck.entry((call, file)).or_insert(0) += times;
+        *injections.entry((call, file)).or_insert(0) += times;
     }
     seen.shuffle(rng);
-    seen.sort_by_cached_key(|kind| struck.get(&(kind.call, kind.file.clone())).copied());
+    seen.sort_by_cached_key(|kind| injections.get(&(kind.call, kind.file.clone())).copied());
     let halvings = rng.random_range(1..=seen.len().ilog2().max(1));
     seen.truncate((seen.len() >> halvings).max(1));
     seen.into_iter().map(|kind| (kind.call, kind.file)).collect()
@@ -286,17 +285,17 @@ fn least_struck(
 
 /// Injects at a call named by a step, and returns the matching call. A node that is down is
 /// started, and is killed again if it does not make the call.
-pub(super) async fn strike_named(
+pub(super) async fn inject_at_named(
     cluster: &Cluster,
     node: NodeName,
-    strike: Strike,
+    action: CallAction,
     calls: &AwaitedCalls,
 ) -> Result<CallMet, BackendError> {
     let is_down = matches!(cluster.backend().status(node).await?, Status::Exited { .. });
     if !is_down {
-        return strike.at(cluster, node, calls, NAMED).await;
+        return action.at(cluster, node, calls, NAMED_CALL_TIMEOUT).await;
     }
-    let met = strike.while_starting(cluster, node, calls, NAMED).await;
+    let met = action.while_starting(cluster, node, calls, NAMED_CALL_TIMEOUT).await;
     if met.is_err() {
         // The node may already have exited.
         let _ended = cluster.kill(node).await;
@@ -307,17 +306,17 @@ pub(super) async fn strike_named(
 /// Injects at the first of the sampled `calls`, and returns it. If the running node makes none of
 /// them, it is killed and restarted: many calls occur only at startup, and recovery is where the
 /// worst bugs tend to be.
-pub(super) async fn strike_drawn(
+pub(super) async fn inject_at_sampled(
     cluster: &Cluster,
     node: NodeName,
-    strike: Strike,
+    action: CallAction,
     calls: &AwaitedCalls,
 ) -> Result<CallMet, BackendError> {
-    if let Ok(met) = strike.at(cluster, node, calls, WHILE_RUNNING).await {
+    if let Ok(met) = action.at(cluster, node, calls, RUNNING_CALL_TIMEOUT).await {
         return Ok(met);
     }
     cluster.kill(node).await?;
-    strike.while_starting(cluster, node, calls, WHILE_STARTING).await
+    action.while_starting(cluster, node, calls, STARTUP_CALL_TIMEOUT).await
 }
 
 /// Builds the crash point recorded in the history.
@@ -329,8 +328,8 @@ pub(super) fn crashed(side: Side, CallMet { call, path }: CallMet) -> Crashed {
 mod tests {
     use super::*;
 
-    fn seen(file: &str, struck: u64) -> CallSeen {
-        CallSeen { call: FileCall::Sync, file: file.to_owned(), times: 9, struck }
+    fn seen(file: &str, injections: u64) -> CallSeen {
+        CallSeen { call: FileCall::Sync, file: file.to_owned(), times: 9, struck: injections }
     }
 
     #[test]
@@ -338,18 +337,18 @@ mod tests {
         let of_node = ["*.log", "*.index", "checkpoint", "*.snapshot"]
             .into_iter()
             .zip([0, 0, 1, 3])
-            .map(|(file, struck)| seen(file, struck));
+            .map(|(file, injections)| seen(file, injections));
         let of_node: Vec<_> = of_node.collect();
         let others = [seen("*.log", 2), seen("*.swap", 0)];
         let of = |files: &[&str]| -> BTreeSet<_> {
             files.iter().map(|file| (FileCall::Sync, (*file).to_owned())).collect()
         };
-        let drawn: BTreeSet<_> = (0..20)
+        let sample: BTreeSet<_> = (0..20)
             .map(|seed| {
                 let all = of_node.iter().chain(&others).cloned();
-                least_struck(of_node.clone(), all, &mut ChaCha8Rng::seed_from_u64(seed))
+                least_injected(of_node.clone(), all, &mut ChaCha8Rng::seed_from_u64(seed))
             })
             .collect();
-        assert_eq!(drawn, [of(&["*.index"]), of(&["*.index", "checkpoint"])].into());
+        assert_eq!(sample, [of(&["*.index"]), of(&["*.index", "checkpoint"])].into());
     }
 }

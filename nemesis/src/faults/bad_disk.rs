@@ -8,7 +8,7 @@ use cluster::{Cluster, DiskFault, NodeName};
 use serde_json::{Value, json};
 
 use crate::fault::Fault;
-use crate::outcome::{Outcome, Parts};
+use crate::outcome::{Outcome, TargetResults};
 
 /// Applies a disk fault to `nodes`.
 pub(crate) struct BadDisk {
@@ -35,23 +35,23 @@ impl Fault for BadDisk {
     }
 
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
-        let mut parts = Parts::default();
+        let mut results = TargetResults::default();
         for node in &self.nodes {
             let broken = cluster.break_disk(*node, self.fault).await;
             if broken.is_ok() {
                 self.injected.insert(*node);
             }
-            parts.add(node, broken.map(|seen| json!({ "writing": seen })));
+            results.add(node, broken.map(|seen| json!({ "writing": seen })));
         }
-        Outcome::of_injection(parts, !self.injected.is_empty())
+        Outcome::of_injection(results, !self.injected.is_empty())
     }
 
     async fn heal(&mut self, cluster: &Arc<Cluster>) -> Outcome {
-        let mut parts = Parts::default();
+        let mut results = TargetResults::default();
         for node in &self.injected {
-            parts.add(node, cluster.repair_disk(*node, self.fault).await);
+            results.add(node, cluster.repair_disk(*node, self.fault).await);
         }
-        Outcome::of_heal(parts)
+        Outcome::of_heal(results)
     }
 
     fn injected(&mut self) -> Option<&mut BTreeSet<NodeName>> {

@@ -14,14 +14,14 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::fault::Fault;
-use crate::form::{StepForm, makes};
-use crate::outcome::{Outcome, Parts};
-use crate::spec::{Draw, FaultSpec, HealedBy, LastResort, Needs, Victims};
+use crate::form::{StepForm, constructor};
+use crate::outcome::{Outcome, TargetResults};
+use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Sampler, Victims};
 use crate::target::TargetError;
 
 /// Time allowed for a jump to become visible. Nodes reread their offset file once a second.
-const SEEN_WITHIN: Duration = Duration::from_secs(4);
-const BETWEEN_LOOKS: Duration = Duration::from_millis(250);
+const VERIFY_TIMEOUT: Duration = Duration::from_secs(4);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Tolerance for the difference of two clock readings. Some nodes report only whole seconds.
 const TOLERANCE_MS: i64 = 1_500;
 
@@ -36,37 +36,37 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     healed_by: HealedBy::Nodes,
     steps: &[StepForm {
         pattern: "set-clock NODES by OFFSET",
-        read: |places| {
-            let offset = offset_ms(places.word(0))?;
-            makes(move |step| Clock::new(step.nodes(), offset))
+        read: |args| {
+            let offset = offset_ms(args.word(0))?;
+            constructor(move |step| Clock::new(step.nodes(), offset))
         },
     }],
-    by_schedule: Some(drawn),
-    last_resort: LastResort::HealAgain,
+    by_schedule: Some(sample),
+    heal_fallback: HealFallback::Retry,
 };
 
 /// Range of scheduled clock offsets. The minimum is measurable at one-second resolution. The
 /// maximum fits in the recovery timeout, because a backward jump delays wall-clock timers by the
 /// same amount.
-const OFF_MS: RangeInclusive<i64> = 3_000..=20_000;
+const OFFSET_MS: RangeInclusive<i64> = 3_000..=20_000;
 
-fn drawn(draw: &mut Draw<'_>) -> Result<Box<dyn Fault>, TargetError> {
-    let nodes = draw.nodes()?;
-    let ahead_ms = draw.rng.random_range(OFF_MS);
-    let offset_ms = if draw.rng.random() { ahead_ms } else { -ahead_ms };
+fn sample(sampler: &mut Sampler<'_>) -> Result<Box<dyn Fault>, TargetError> {
+    let nodes = sampler.nodes()?;
+    let ahead_ms = sampler.rng.random_range(OFFSET_MS);
+    let offset_ms = if sampler.rng.random() { ahead_ms } else { -ahead_ms };
     Ok(Box::new(Clock::new(nodes, offset_ms)))
 }
 
 /// Parses a signed offset such as `+20s` or `-1m`.
 fn offset_ms(text: &str) -> Result<i64, String> {
-    let wrong = || format!("expected a clock offset such as +20s or -1m, got `{text}`");
+    let invalid = || format!("expected a clock offset such as +20s or -1m, got `{text}`");
     let (sign, length) = match text.split_at_checked(1) {
         Some(("+", length)) => (1, length),
         Some(("-", length)) => (-1, length),
-        _ => return Err(wrong()),
+        _ => return Err(invalid()),
     };
-    let length = humantime::parse_duration(length).map_err(|_| wrong())?;
-    let ms = i64::try_from(length.as_millis()).map_err(|_| wrong())?;
+    let length = humantime::parse_duration(length).map_err(|_| invalid())?;
+    let ms = i64::try_from(length.as_millis()).map_err(|_| invalid())?;
     Ok(sign * ms)
 }
 
@@ -84,7 +84,7 @@ impl Clock {
         Self { nodes, offset_ms, injected: BTreeSet::new(), before: BTreeMap::new() }
     }
 
-    async fn set_off(&mut self, cluster: &Cluster, node: NodeName) -> Result<Value, String> {
+    async fn skew(&mut self, cluster: &Cluster, node: NodeName) -> Result<Value, String> {
         let before = cluster.clock_ahead_ms(node).await.map_err(|error| error.to_string())?;
         self.before.insert(node, before);
         cluster.set_clock(node, self.offset_ms).map_err(|error| error.to_string())?;
@@ -100,18 +100,18 @@ impl Fault for Clock {
     }
 
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
-        let mut parts = Parts::default();
+        let mut results = TargetResults::default();
         for node in self.nodes.clone() {
-            let jumped = self.set_off(cluster, node).await;
-            parts.add(&node, jumped);
+            let jumped = self.skew(cluster, node).await;
+            results.add(&node, jumped);
         }
-        Outcome::of_injection(parts, !self.injected.is_empty())
+        Outcome::of_injection(results, !self.injected.is_empty())
     }
 
     /// Resets the clocks. A reset that cannot be observed still counts as healed, because it
     /// applies when the node next reads its offset file.
     async fn heal(&mut self, cluster: &Arc<Cluster>) -> Outcome {
-        let mut parts = Parts::default();
+        let mut results = TargetResults::default();
         for (node, before) in self.before.iter().filter(|(node, _)| self.injected.contains(node)) {
             let evidence = if let Err(error) = cluster.set_clock(*node, 0) {
                 Err(error.to_string())
@@ -119,9 +119,9 @@ impl Fault for Clock {
                 let seen = jumped(cluster, *node, *before, 0).await;
                 Ok(seen.unwrap_or_else(|why| json!({ "set_right": true, "not_seen": why })))
             };
-            parts.add(node, evidence);
+            results.add(node, evidence);
         }
-        Outcome::of_heal(parts)
+        Outcome::of_heal(results)
     }
 
     fn injected(&mut self) -> Option<&mut BTreeSet<NodeName>> {
@@ -136,7 +136,7 @@ async fn jumped(
     before: i64,
     offset_ms: i64,
 ) -> Result<Value, String> {
-    let deadline = Deadline::after(SEEN_WITHIN);
+    let deadline = Deadline::after(VERIFY_TIMEOUT);
     loop {
         let ahead_ms = cluster.clock_ahead_ms(node).await.map_err(|error| error.to_string())?;
         let measured_ms = ahead_ms - before;
@@ -148,6 +148,6 @@ async fn jumped(
                 "measured a clock offset of {measured_ms} ms, expected {offset_ms} ms"
             ));
         }
-        sleep(BETWEEN_LOOKS).await;
+        sleep(POLL_INTERVAL).await;
     }
 }

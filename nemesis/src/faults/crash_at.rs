@@ -5,9 +5,9 @@ use history::Effect;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
-use super::at_call::{AtCalls, Strike, named_side};
-use crate::form::{StepForm, makes};
-use crate::spec::{FaultSpec, HealedBy, LastResort, Needs, Victims};
+use super::at_call::{AtCalls, CallAction, named_side};
+use crate::form::{StepForm, constructor};
+use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "crash-at",
@@ -20,24 +20,24 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     healed_by: HealedBy::Nodes,
     steps: &[StepForm {
         pattern: "crash NODES SIDE CALL of FILE",
-        read: |places| {
-            let (side, call) = named_side(places)?;
+        read: |args| {
+            let (side, call) = named_side(args)?;
             if side == Side::During {
                 return Err(
                     "`during` is valid only in `power-off NODES during sync of FILE`".to_owned()
                 );
             }
-            let named = (call, Strike::Kill(side));
-            makes(|step| AtCalls::new(step.nodes(), Some(named), draw, step.seed))
+            let named = (call, CallAction::Kill(side));
+            constructor(|step| AtCalls::new(step.nodes(), Some(named), sample_action, step.seed))
         },
     }],
     by_schedule: Some(|schedule| {
         let nodes = schedule.nodes()?;
-        Ok(Box::new(AtCalls::new(nodes, None, draw, schedule.rng.random())))
+        Ok(Box::new(AtCalls::new(nodes, None, sample_action, schedule.rng.random())))
     }),
-    last_resort: LastResort::WholeCluster,
+    heal_fallback: HealFallback::AcceptIfHealthy,
 };
 
-fn draw(rng: &mut ChaCha8Rng) -> Strike {
-    Strike::Kill(if rng.random() { Side::Before } else { Side::After })
+fn sample_action(rng: &mut ChaCha8Rng) -> CallAction {
+    CallAction::Kill(if rng.random() { Side::Before } else { Side::After })
 }

@@ -4,8 +4,8 @@ use cluster::DiskFault;
 use history::Effect;
 
 use super::bad_disk::BadDisk;
-use crate::form::{StepForm, makes};
-use crate::spec::{FaultSpec, HealedBy, LastResort, Needs, Victims};
+use crate::form::{StepForm, constructor};
+use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "disk-error",
@@ -18,8 +18,8 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     healed_by: HealedBy::Nodes,
     steps: &[StepForm {
         pattern: "break-disk NODES",
-        read: |_| makes(|step| BadDisk::new(step.nodes(), DiskFault::Failing)),
+        read: |_| constructor(|step| BadDisk::new(step.nodes(), DiskFault::Failing)),
     }],
-    by_schedule: Some(|draw| Ok(Box::new(BadDisk::new(draw.nodes()?, DiskFault::Failing)))),
-    last_resort: LastResort::HealAgain,
+    by_schedule: Some(|sampler| Ok(Box::new(BadDisk::new(sampler.nodes()?, DiskFault::Failing)))),
+    heal_fallback: HealFallback::Retry,
 };

@@ -4,8 +4,8 @@ use cluster::DiskFault;
 use history::Effect;
 
 use super::bad_disk::BadDisk;
-use crate::form::{StepForm, makes};
-use crate::spec::{FaultSpec, HealedBy, LastResort, Needs, Victims};
+use crate::form::{StepForm, constructor};
+use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "disk-full",
@@ -18,13 +18,13 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     healed_by: HealedBy::Nodes,
     steps: &[StepForm {
         pattern: "fill-disk NODES [but SIZE]",
-        read: |places| {
-            let spare_kib = places.words.first().map_or(Ok(0), |size| kib(size))?;
-            makes(move |step| BadDisk::new(step.nodes(), DiskFault::Full(spare_kib)))
+        read: |args| {
+            let spare_kib = args.words.first().map_or(Ok(0), |size| kib(size))?;
+            constructor(move |step| BadDisk::new(step.nodes(), DiskFault::Full(spare_kib)))
         },
     }],
-    by_schedule: Some(|draw| Ok(Box::new(BadDisk::new(draw.nodes()?, DiskFault::Full(0))))),
-    last_resort: LastResort::HealAgain,
+    by_schedule: Some(|sampler| Ok(Box::new(BadDisk::new(sampler.nodes()?, DiskFault::Full(0))))),
+    heal_fallback: HealFallback::Retry,
 };
 
 fn kib(size: &str) -> Result<u32, String> {

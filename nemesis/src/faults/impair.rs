@@ -11,9 +11,9 @@ use rand::RngExt as _;
 use serde_json::{Value, json};
 
 use crate::fault::Fault;
-use crate::form::{Maker, Places, StepForm};
-use crate::outcome::{Outcome, Parts, Status};
-use crate::spec::{Draw, FaultSpec, HealedBy, LastResort, Needs, Victims};
+use crate::form::{Arguments, Constructor, StepForm};
+use crate::outcome::{Outcome, Status, TargetResults};
+use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Sampler, Victims};
 use crate::target::TargetError;
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
@@ -26,21 +26,21 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     victims: Victims::Target,
     healed_by: HealedBy::Words("repair"),
     steps: &[
-        StepForm { pattern: "impair ENDS from ENDS by HOW", read: |places| impairs(true, places) },
+        StepForm { pattern: "impair ENDS from ENDS by HOW", read: |args| impairs(true, args) },
         StepForm {
             pattern: "impair-one-way ENDS from ENDS by HOW",
-            read: |places| impairs(false, places),
+            read: |args| impairs(false, args),
         },
     ],
-    by_schedule: Some(drawn),
-    last_resort: LastResort::Nothing,
+    by_schedule: Some(sample),
+    heal_fallback: HealFallback::Nothing,
 };
 
 /// Picks one or two random impairments for all links between the targets and other nodes or
 /// clients.
-fn drawn(draw: &mut Draw<'_>) -> Result<Box<dyn Fault>, TargetError> {
-    let victims = draw.nodes()?;
-    let (situation, rng) = (draw.situation, &mut *draw.rng);
+fn sample(sampler: &mut Sampler<'_>) -> Result<Box<dyn Fault>, TargetError> {
+    let victims = sampler.nodes()?;
+    let (situation, rng) = (sampler.situation, &mut *sampler.rng);
     let ends = situation.nodes.keys().map(|node| Endpoint::Node(*node)).chain([Endpoint::Clients]);
     let ends: Vec<Endpoint> = ends.collect();
     let mut links = BTreeSet::new();
@@ -62,11 +62,11 @@ fn drawn(draw: &mut Draw<'_>) -> Result<Box<dyn Fault>, TargetError> {
             _ => impairment.corrupt = f64::from(rng.random_range(2..10)) / 100.0,
         }
     }
-    Ok(Box::new(Impair::new(draw.id, links, impairment, rng.random())))
+    Ok(Box::new(Impair::new(sampler.id, links, impairment, rng.random())))
 }
 
-fn impairs(both: bool, places: &Places) -> Result<Maker, String> {
-    let impairment: Impairment = places.word(0).replace(" = ", "=").parse()?;
+fn impairs(both: bool, args: &Arguments) -> Result<Constructor, String> {
+    let impairment: Impairment = args.word(0).replace(" = ", "=").parse()?;
     Ok(Box::new(move |step| {
         let links = step.links(both)?;
         Ok(Box::new(Impair::new(step.id, links, impairment, step.seed)))
@@ -96,45 +96,46 @@ impl Fault for Impair {
 
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
         let network = cluster.network();
-        let looks = match network.impair(self.id, &self.links, self.impairment, self.seed).await {
-            Ok(looks) => looks,
-            Err(error) => {
-                // A partially applied impairment has already been rolled back.
-                return Outcome::skipped(error.to_string());
-            }
-        };
-        let mut parts = Parts::default();
-        let mut blind = Vec::new();
-        for (link, measured) in looks {
+        let measurements =
+            match network.impair(self.id, &self.links, self.impairment, self.seed).await {
+                Ok(measurements) => measurements,
+                Err(error) => {
+                    // A partially applied impairment has already been rolled back.
+                    return Outcome::skipped(error.to_string());
+                }
+            };
+        let mut results = TargetResults::default();
+        let mut unmeasured = Vec::new();
+        for (link, measured) in measurements {
             match measured {
-                None => blind.push(link.to_string()),
+                None => unmeasured.push(link.to_string()),
                 Some(measured) => {
                     let evidence = match measured.differs(&self.impairment) {
                         None => Ok(json!(measured)),
                         Some(why) => Err(format!("{why}, measured {}", json!(measured))),
                     };
-                    parts.add(&link, evidence);
+                    results.add(&link, evidence);
                 }
             }
         }
-        let status = if !parts.evidence.is_empty() && parts.problems.is_empty() {
+        let status = if !results.evidence.is_empty() && results.problems.is_empty() {
             Status::Installed
         } else {
             Status::Indeterminate
         };
-        for link in blind {
+        for link in unmeasured {
             let evidence = json!("not measured: an endpoint is down");
-            parts.evidence.insert(link, evidence);
+            results.evidence.insert(link, evidence);
         }
-        Outcome { status, evidence: parts.evidence, problems: parts.problems }
+        Outcome { status, evidence: results.evidence, problems: results.problems }
     }
 
     async fn heal(&mut self, cluster: &Arc<Cluster>) -> Outcome {
-        let mut parts = Parts::default();
+        let mut results = TargetResults::default();
         match cluster.network().repair(self.id).await {
             Ok(repaired) => {
                 for (from, done) in repaired.done {
-                    parts.add(&from, Ok::<_, String>(json!(done)));
+                    results.add(&from, Ok::<_, String>(json!(done)));
                 }
                 for RepairedLink { link, measured, problem } in repaired.links {
                     let unseen = json!(
@@ -145,9 +146,9 @@ impl Fault for Impair {
                         None => Ok(evidence),
                         Some(why) => Err(format!("{why}, measured {evidence}")),
                     };
-                    parts.add(&link, evidence);
+                    results.add(&link, evidence);
                 }
-                Outcome::of_heal(parts)
+                Outcome::of_heal(results)
             }
             Err(error) => Outcome { status: Status::Failed, ..Outcome::skipped(error.to_string()) },
         }

@@ -10,9 +10,9 @@ use rand::RngExt as _;
 use serde_json::{Value, json};
 
 use crate::fault::Fault;
-use crate::form::{Maker, Places, StepForm, makes};
-use crate::outcome::{Outcome, Parts};
-use crate::spec::{Draw, FaultSpec, HealedBy, LastResort, Needs, Victims};
+use crate::form::{Arguments, Constructor, StepForm, constructor};
+use crate::outcome::{Outcome, TargetResults};
+use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Sampler, Victims};
 use crate::target::TargetError;
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
@@ -27,49 +27,49 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     steps: &[
         StepForm {
             pattern: "hold SIDE MESSAGE from NODES to NODES [after N]",
-            read: |places| intercepts(RelayAction::Hold, places),
+            read: |args| intercepts(RelayAction::Hold, args),
         },
         StepForm {
             pattern: "lose SIDE MESSAGE from NODES to NODES [after N]",
-            read: |places| intercepts(RelayAction::Lose, places),
+            read: |args| intercepts(RelayAction::Lose, args),
         },
         StepForm {
             pattern: "refuse MESSAGE from NODES to NODES [after N] with ERROR",
             read: refuses,
         },
     ],
-    by_schedule: Some(drawn),
-    last_resort: LastResort::Nothing,
+    by_schedule: Some(sample),
+    heal_fallback: HealFallback::Nothing,
 };
 
 /// Holds the requests or responses of one random message type, to or from the targets.
-fn drawn(draw: &mut Draw<'_>) -> Result<Box<dyn Fault>, TargetError> {
-    let victims = draw.nodes()?;
-    let (situation, rng) = (draw.situation, &mut *draw.rng);
+fn sample(sampler: &mut Sampler<'_>) -> Result<Box<dyn Fault>, TargetError> {
+    let victims = sampler.nodes()?;
+    let (situation, rng) = (sampler.situation, &mut *sampler.rng);
     let messages: Vec<Message> = Message::all().collect();
     let message = messages[rng.random_range(0..messages.len())];
     let side = if rng.random_bool(0.5) { Side::Requests } else { Side::Answers };
     let everyone = situation.nodes.keys().copied().collect();
     let (from, to) = if rng.random_bool(0.5) { (victims, everyone) } else { (everyone, victims) };
     let rule = Rule { action: RelayAction::Hold, side, message, from, to, spared: 0 };
-    Ok(Box::new(Intercept::new(draw.id, rule)))
+    Ok(Box::new(Intercept::new(sampler.id, rule)))
 }
 
 /// Parses the arguments of `hold` and `lose`: side, message type and an optional number of messages
 /// to let through first.
-fn intercepts(action: RelayAction, places: &Places) -> Result<Maker, String> {
-    let side = match places.word(0) {
+fn intercepts(action: RelayAction, args: &Arguments) -> Result<Constructor, String> {
+    let side = match args.word(0) {
         "requests" => Side::Requests,
         "answers" => Side::Answers,
         other => return Err(format!("expected `requests` or `responses`, got `{other}`")),
     };
-    rule(action, side, places.word(1), places.words.get(2))
+    rule(action, side, args.word(1), args.words.get(2))
 }
 
 /// Parses the arguments of `refuse`: message type, an optional number of messages to let through
 /// first, and error code.
-fn refuses(places: &Places) -> Result<Maker, String> {
-    let (message, spared, error) = match places.words.as_slice() {
+fn refuses(args: &Arguments) -> Result<Constructor, String> {
+    let (message, spared, error) = match args.words.as_slice() {
         [message, spared, error] => (message, Some(spared), error),
         [message, error] => (message, None, error),
         _ => return Err("expected an API name and an error code".into()),
@@ -85,13 +85,13 @@ fn rule(
     side: Side,
     message: &str,
     spared: Option<&String>,
-) -> Result<Maker, String> {
+) -> Result<Constructor, String> {
     let message = message.parse()?;
     let spared = match spared {
         None => 0,
         Some(text) => text.parse().map_err(|_| format!("`{text}` is not a number of messages"))?,
     };
-    makes(move |step| {
+    constructor(move |step| {
         let (from, to) = (step.nodes_at(0), step.nodes_at(1));
         Intercept::new(step.id, Rule { action, side, message, from, to, spared })
     })
@@ -116,16 +116,16 @@ impl Fault for Intercept {
     }
 
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
-        let mut parts = Parts::default();
+        let mut results = TargetResults::default();
         let evidence = cluster.intercept(self.id, self.rule.clone()).map(|()| json!("in force"));
-        let installed = parts.add(&"relays", evidence);
-        Outcome::of_injection(parts, installed)
+        let installed = results.add(&"relays", evidence);
+        Outcome::of_injection(results, installed)
     }
 
     /// Removes the rule and records what it intercepted. A rule that matched nothing had no effect.
     async fn heal(&mut self, cluster: &Arc<Cluster>) -> Outcome {
-        let mut parts = Parts::default();
-        parts.add(&"relays", cluster.let_through(self.id).map(|stopped| json!(stopped)));
-        Outcome::of_heal(parts)
+        let mut results = TargetResults::default();
+        results.add(&"relays", cluster.let_through(self.id).map(|stopped| json!(stopped)));
+        Outcome::of_heal(results)
     }
 }

@@ -7,9 +7,9 @@ use history::Effect;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
-use super::at_call::{AtCalls, Strike, named};
-use crate::form::{Maker, Places, StepForm, makes};
-use crate::spec::{FaultSpec, HealedBy, LastResort, Needs, Victims};
+use super::at_call::{AtCalls, CallAction, named};
+use crate::form::{Arguments, Constructor, StepForm, constructor};
+use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "io-error-at",
@@ -23,51 +23,53 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     steps: &[
         StepForm {
             pattern: "fail NODES CALL of FILE with ERROR",
-            read: |places| {
-                let call = named(places.word(0), places.word(1))?;
-                let error = places.word(2).parse()?;
-                let named = (call, Strike::Fail(error));
-                makes(|step| AtCalls::new(step.nodes(), Some(named), draw, step.seed))
+            read: |args| {
+                let call = named(args.word(0), args.word(1))?;
+                let error = args.word(2).parse()?;
+                let named = (call, CallAction::Fail(error));
+                constructor(|step| {
+                    AtCalls::new(step.nodes(), Some(named), sample_action, step.seed)
+                })
             },
         },
         StepForm {
             pattern: "delay NODES CALL of FILE by TIME",
-            read: |places| delays(places, Strike::Delay),
+            read: |args| delays(args, CallAction::Delay),
         },
         StepForm {
             pattern: "begin-delay NODES CALL of FILE by TIME",
-            read: |places| delays(places, Strike::BeginDelay),
+            read: |args| delays(args, CallAction::BeginDelay),
         },
     ],
     by_schedule: Some(|schedule| {
         let nodes = schedule.nodes()?;
-        Ok(Box::new(AtCalls::new(nodes, None, draw, schedule.rng.random())))
+        Ok(Box::new(AtCalls::new(nodes, None, sample_action, schedule.rng.random())))
     }),
-    last_resort: LastResort::WholeCluster,
+    heal_fallback: HealFallback::AcceptIfHealthy,
 };
 
 /// Range of scheduled delays.
 const DELAY_MS: std::ops::RangeInclusive<u64> = 100..=4_000;
 /// Maximum delay. A longer one would make the step time out.
-const LONGEST_DELAY: Duration = Duration::from_secs(60);
+const MAX_DELAY: Duration = Duration::from_secs(60);
 
 /// Parses the arguments of `delay` and `begin-delay`.
-fn delays(places: &Places, strike: fn(Duration) -> Strike) -> Result<Maker, String> {
-    let named = (named(places.word(0), places.word(1))?, strike(delay(places.word(2))?));
-    makes(|step| AtCalls::new(step.nodes(), Some(named), draw, step.seed))
+fn delays(args: &Arguments, action: fn(Duration) -> CallAction) -> Result<Constructor, String> {
+    let named = (named(args.word(0), args.word(1))?, action(delay(args.word(2))?));
+    constructor(|step| AtCalls::new(step.nodes(), Some(named), sample_action, step.seed))
 }
 
 fn delay(text: &str) -> Result<Duration, String> {
     let delay = humantime::parse_duration(text).ok();
-    let fitting = delay.filter(|delay| !delay.is_zero() && *delay <= LONGEST_DELAY);
+    let fitting = delay.filter(|delay| !delay.is_zero() && *delay <= MAX_DELAY);
     fitting.ok_or_else(|| format!("expected a duration of up to 60s such as 200ms, got `{text}`"))
 }
 
-fn draw(rng: &mut ChaCha8Rng) -> Strike {
+fn sample_action(rng: &mut ChaCha8Rng) -> CallAction {
     match rng.random_range(0..3) {
-        0 => Strike::Fail(FileError::Eio),
-        1 => Strike::Fail(FileError::Enospc),
-        _ => Strike::Delay(Duration::from_millis(rng.random_range(DELAY_MS))),
+        0 => CallAction::Fail(FileError::Eio),
+        1 => CallAction::Fail(FileError::Enospc),
+        _ => CallAction::Delay(Duration::from_millis(rng.random_range(DELAY_MS))),
     }
 }
 
@@ -78,8 +80,8 @@ mod tests {
     #[test]
     fn delay_rejects_zero_excessive_and_malformed_durations() {
         assert_eq!(delay("200ms"), Ok(Duration::from_millis(200)));
-        for wrong in ["0s", "2", "2h", "soon"] {
-            assert!(delay(wrong).unwrap_err().contains("200ms"), "{wrong}");
+        for invalid in ["0s", "2", "2h", "soon"] {
+            assert!(delay(invalid).unwrap_err().contains("200ms"), "{invalid}");
         }
     }
 }

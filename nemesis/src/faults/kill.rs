@@ -9,11 +9,11 @@ use cluster::{Cluster, NodeName, Signal};
 use history::Effect;
 use serde_json::{Value, json};
 
-use super::start_again::start_again;
+use super::restart_nodes::restart_nodes;
 use crate::fault::Fault;
-use crate::form::{StepForm, makes};
-use crate::outcome::{Outcome, Parts};
-use crate::spec::{FaultSpec, HealedBy, LastResort, Needs, Victims};
+use crate::form::{StepForm, constructor};
+use crate::outcome::{Outcome, TargetResults};
+use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "kill",
@@ -23,9 +23,12 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     needs: Needs::Nothing,
     victims: Victims::Target,
     healed_by: HealedBy::Nodes,
-    steps: &[StepForm { pattern: "kill NODES", read: |_| makes(|step| Kill::new(step.nodes())) }],
-    by_schedule: Some(|draw| Ok(Box::new(Kill::new(draw.nodes()?)))),
-    last_resort: LastResort::WholeCluster,
+    steps: &[StepForm {
+        pattern: "kill NODES",
+        read: |_| constructor(|step| Kill::new(step.nodes())),
+    }],
+    by_schedule: Some(|sampler| Ok(Box::new(Kill::new(sampler.nodes()?)))),
+    heal_fallback: HealFallback::AcceptIfHealthy,
 };
 
 pub(crate) struct Kill {
@@ -46,23 +49,23 @@ impl Fault for Kill {
     }
 
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
-        let mut parts = Parts::default();
+        let mut results = TargetResults::default();
         // Signal all nodes before waiting, so that none can react to another's failure.
         for node in &self.nodes {
             match cluster.backend().signal(*node, Signal::Kill).await {
                 Ok(()) => drop(self.injected.insert(*node)),
-                Err(error) => drop(parts.problems.insert(node.to_string(), error.to_string())),
+                Err(error) => drop(results.problems.insert(node.to_string(), error.to_string())),
             }
         }
         for node in &self.injected {
-            let gone = cluster.backend().wait_exit(*node, hard_limit(cluster::KILL_DEADLINE)).await;
-            parts.add(node, gone.map(|code| json!({ "gone": true, "code": code })));
+            let gone = cluster.backend().wait_exit(*node, hard_limit(cluster::KILL_TIMEOUT)).await;
+            results.add(node, gone.map(|code| json!({ "gone": true, "code": code })));
         }
-        Outcome::of_injection(parts, !self.injected.is_empty())
+        Outcome::of_injection(results, !self.injected.is_empty())
     }
 
     async fn heal(&mut self, cluster: &Arc<Cluster>) -> Outcome {
-        start_again(cluster, &self.injected).await
+        restart_nodes(cluster, &self.injected).await
     }
 
     fn injected(&mut self) -> Option<&mut BTreeSet<NodeName>> {

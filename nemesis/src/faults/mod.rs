@@ -6,6 +6,7 @@
 mod at_call;
 mod bad_disk;
 pub(crate) mod clock;
+pub(crate) mod corrupt;
 pub(crate) mod crash_at;
 pub(crate) mod disk_error;
 pub(crate) mod disk_full;
@@ -19,10 +20,12 @@ pub(crate) mod power_off;
 pub(crate) mod reassign;
 pub(crate) mod replace_disk;
 pub(crate) mod restart;
+mod restart_nodes;
 pub(crate) mod slow;
 pub(crate) mod slow_disk;
-pub(crate) mod spoil;
 pub(crate) mod spoof;
-mod start_again;
 pub(crate) mod stop;
 pub(crate) mod topics;
+
+// The former paths of these types.
+pub use crate::outcome::{Outcome, Status};

@@ -10,11 +10,11 @@ use history::Effect;
 use serde_json::{Value, json};
 
 use crate::fault::Fault;
-use crate::form::{Maker, Places, StepForm};
-use crate::outcome::{Outcome, Parts, Status};
+use crate::form::{Arguments, Constructor, StepForm};
+use crate::outcome::{Outcome, Status, TargetResults};
 use crate::partition::PartitionKind;
 use crate::selector::Selector;
-use crate::spec::{Draw, FaultSpec, HealedBy, LastResort, Needs, Victims};
+use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Sampler, Victims};
 use crate::target::TargetError;
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
@@ -27,26 +27,26 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     victims: Victims::Shape,
     healed_by: HealedBy::Words("reconnect"),
     steps: &[
-        StepForm { pattern: "cut ENDS from ENDS [on LISTENER]", read: |places| cuts(true, places) },
+        StepForm { pattern: "cut ENDS from ENDS [on LISTENER]", read: |args| cuts(true, args) },
         StepForm {
             pattern: "cut-one-way ENDS from ENDS [on LISTENER]",
-            read: |places| cuts(false, places),
+            read: |args| cuts(false, args),
         },
     ],
-    by_schedule: Some(drawn),
-    last_resort: LastResort::WholeCluster,
+    by_schedule: Some(sample),
+    heal_fallback: HealFallback::AcceptIfHealthy,
 };
 
-fn drawn(draw: &mut Draw<'_>) -> Result<Box<dyn Fault>, TargetError> {
+fn sample(sampler: &mut Sampler<'_>) -> Result<Box<dyn Fault>, TargetError> {
     // Schedules and scripts always set a shape, so the default is only a fallback.
-    let shape = draw.shape.unwrap_or(PartitionKind::IsolateOne);
-    let cuts = shape.cuts(draw.situation, draw.target, draw.rng)?;
-    Ok(Box::new(Partition::new(draw.id, cuts)))
+    let shape = sampler.shape.unwrap_or(PartitionKind::IsolateOne);
+    let cuts = shape.cuts(sampler.situation, sampler.target, sampler.rng)?;
+    Ok(Box::new(Partition::new(sampler.id, cuts)))
 }
 
 /// Parses `cut` and `cut-one-way`, which may be restricted to one listener.
-fn cuts(both: bool, places: &Places) -> Result<Maker, String> {
-    let plane = places.words.first().map(|listener| plane(listener, places)).transpose()?;
+fn cuts(both: bool, args: &Arguments) -> Result<Constructor, String> {
+    let plane = args.words.first().map(|listener| plane(listener, args)).transpose()?;
     Ok(Box::new(move |step| {
         let mut cuts = step.links(both)?;
         if let Some(plane) = plane {
@@ -59,8 +59,8 @@ fn cuts(both: bool, places: &Places) -> Result<Maker, String> {
     }))
 }
 
-fn plane(listener: &str, places: &Places) -> Result<Plane, String> {
-    if places.who.iter().flatten().any(|who| *who == Selector::Clients) {
+fn plane(listener: &str, args: &Arguments) -> Result<Plane, String> {
+    if args.who.iter().flatten().any(|who| *who == Selector::Clients) {
         return Err("`on LISTENER` does not apply to clients".into());
     }
     let plane = Plane::ALL.into_iter().find(|plane| plane.to_string() == listener);
@@ -89,16 +89,16 @@ impl Fault for Partition {
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
         match cluster.network().cut(self.id, self.cuts.clone()).await {
             Ok(reports) => {
-                let parts = parts_of(&reports);
+                let results = results_of(&reports);
                 // One leaking link makes this a different network partition from the one requested.
                 // A link with a stopped endpoint cannot be verified.
                 let seen = reports.iter().any(|report| report.holds() == Some(true));
-                let status = if seen && parts.problems.is_empty() {
+                let status = if seen && results.problems.is_empty() {
                     Status::Installed
                 } else {
                     Status::Indeterminate
                 };
-                Outcome { status, evidence: parts.evidence, problems: parts.problems }
+                Outcome { status, evidence: results.evidence, problems: results.problems }
             }
             Err(error) => {
                 Outcome { status: Status::Indeterminate, ..Outcome::skipped(error.to_string()) }
@@ -108,14 +108,14 @@ impl Fault for Partition {
 
     async fn heal(&mut self, cluster: &Arc<Cluster>) -> Outcome {
         match cluster.network().heal(self.id).await {
-            Ok(reports) => Outcome::of_heal(parts_of(&reports)),
+            Ok(reports) => Outcome::of_heal(results_of(&reports)),
             Err(error) => Outcome { status: Status::Failed, ..Outcome::skipped(error.to_string()) },
         }
     }
 }
 
-fn parts_of(reports: &[LinkReport]) -> Parts {
-    let mut parts = Parts::default();
+fn results_of(reports: &[LinkReport]) -> TargetResults {
+    let mut results = TargetResults::default();
     for report in reports {
         let evidence = match report.holds() {
             Some(true) if report.shall_pass => Ok(json!("packets arrive")),
@@ -124,7 +124,7 @@ fn parts_of(reports: &[LinkReport]) -> Parts {
             Some(false) => Err("the link should be blocked, but delivers packets"),
             None => Ok(json!("not probed: an endpoint is down; the filters apply when it starts")),
         };
-        parts.add(&report.link, evidence);
+        results.add(&report.link, evidence);
     }
-    parts
+    results
 }

@@ -10,9 +10,9 @@ use history::Effect;
 use serde_json::{Value, json};
 
 use crate::fault::Fault;
-use crate::form::{StepForm, makes};
-use crate::outcome::{Outcome, Parts};
-use crate::spec::{FaultSpec, HealedBy, LastResort, Needs, Victims};
+use crate::form::{StepForm, constructor};
+use crate::outcome::{Outcome, TargetResults};
+use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "pause",
@@ -22,9 +22,12 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     needs: Needs::Nothing,
     victims: Victims::Target,
     healed_by: HealedBy::Nodes,
-    steps: &[StepForm { pattern: "pause NODES", read: |_| makes(|step| Pause::new(step.nodes())) }],
-    by_schedule: Some(|draw| Ok(Box::new(Pause::new(draw.nodes()?)))),
-    last_resort: LastResort::WholeCluster,
+    steps: &[StepForm {
+        pattern: "pause NODES",
+        read: |_| constructor(|step| Pause::new(step.nodes())),
+    }],
+    by_schedule: Some(|sampler| Ok(Box::new(Pause::new(sampler.nodes()?)))),
+    heal_fallback: HealFallback::AcceptIfHealthy,
 };
 
 /// Freezes the processes of `nodes`.
@@ -46,20 +49,20 @@ impl Fault for Pause {
     }
 
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
-        let mut parts = Parts::default();
+        let mut results = TargetResults::default();
         let pauses = self.nodes.iter().map(|node| async { (*node, pause(cluster, *node).await) });
         for (node, paused) in join_all(pauses).await {
             // A partial or unconfirmed pause must still be healed.
             if !matches!(paused, Err(BackendError::State { .. })) {
                 self.injected.insert(node);
             }
-            parts.add(&node, paused.map(|()| json!({ "frozen": true })));
+            results.add(&node, paused.map(|()| json!({ "frozen": true })));
         }
-        Outcome::of_injection(parts, !self.injected.is_empty())
+        Outcome::of_injection(results, !self.injected.is_empty())
     }
 
     async fn heal(&mut self, cluster: &Arc<Cluster>) -> Outcome {
-        let mut parts = Parts::default();
+        let mut results = TargetResults::default();
         for node in &self.injected {
             let evidence = match cluster.backend().status(*node).await {
                 Ok(Status::Paused { .. }) => {
@@ -73,9 +76,9 @@ impl Fault for Pause {
                 Ok(status) => Ok(json!({ "not frozen any more": format!("{status:?}") })),
                 Err(error) => Err(error),
             };
-            parts.add(node, evidence);
+            results.add(node, evidence);
         }
-        Outcome::of_heal(parts)
+        Outcome::of_heal(results)
     }
 
     fn injected(&mut self) -> Option<&mut BTreeSet<NodeName>> {

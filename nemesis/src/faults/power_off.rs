@@ -11,12 +11,12 @@ use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
-use super::at_call::{Strike, choose, crashed, named_side, strike_drawn, strike_named};
-use super::start_again::start_again;
+use super::at_call::{CallAction, choose, crashed, inject_at_named, inject_at_sampled, named_side};
+use super::restart_nodes::restart_nodes;
 use crate::fault::Fault;
-use crate::form::{StepForm, makes};
-use crate::outcome::{Outcome, Parts};
-use crate::spec::{FaultSpec, HealedBy, LastResort, Needs, Victims};
+use crate::form::{StepForm, constructor};
+use crate::outcome::{Outcome, TargetResults};
+use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "power-off",
@@ -29,24 +29,24 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     healed_by: HealedBy::Nodes,
     steps: &[StepForm {
         pattern: "power-off NODES [SIDE CALL of FILE]",
-        read: |places| {
+        read: |args| {
             let moment =
-                if places.words.is_empty() { Moment::Now } else { Moment::At(named_side(places)?) };
+                if args.words.is_empty() { Moment::Now } else { Moment::At(named_side(args)?) };
             if let Moment::At((Side::During, call)) = &moment
                 && call.call != FileCall::Sync
             {
                 return Err(format!("`during {}`: only a sync can be interrupted", call.call));
             }
-            makes(|step| PowerOff::new(step.nodes(), moment))
+            constructor(|step| PowerOff::new(step.nodes(), moment))
         },
     }],
-    by_schedule: Some(|draw| {
-        let nodes = draw.nodes()?;
-        let at_a_call = draw.rng.random_bool(0.5);
-        let moment = if at_a_call { Moment::Drawn(draw.rng.random()) } else { Moment::Now };
+    by_schedule: Some(|sampler| {
+        let nodes = sampler.nodes()?;
+        let at_a_call = sampler.rng.random_bool(0.5);
+        let moment = if at_a_call { Moment::Sampled(sampler.rng.random()) } else { Moment::Now };
         Ok(Box::new(PowerOff::new(nodes, moment)))
     }),
-    last_resort: LastResort::WholeCluster,
+    heal_fallback: HealFallback::AcceptIfHealthy,
 };
 
 /// The timing of the power loss.
@@ -57,7 +57,7 @@ pub(crate) enum Moment {
     At((Side, CallPattern)),
     /// At a call sampled using this seed. Falls back to `Now` unless there is a single target and
     /// call interception is enabled.
-    Drawn(u64),
+    Sampled(u64),
 }
 
 pub(crate) struct PowerOff {
@@ -73,21 +73,22 @@ impl PowerOff {
 
     /// Powers off each node at the call named by the step.
     async fn cut_at(&mut self, cluster: &Cluster, (side, call): &(Side, CallPattern)) -> Outcome {
-        let mut parts = Parts::default();
-        let strike = Strike::PowerOff(*side);
+        let mut results = TargetResults::default();
+        let action = CallAction::PowerOff(*side);
         let calls = &AwaitedCalls::Like(call.clone());
-        let struck = self.nodes.iter().map(|node| strike_named(cluster, *node, strike, calls));
-        for (node, met) in self.nodes.iter().zip(join_all(struck).await) {
+        let injections =
+            self.nodes.iter().map(|node| inject_at_named(cluster, *node, action, calls));
+        for (node, met) in self.nodes.iter().zip(join_all(injections).await) {
             // The node may be down even if the power loss was not confirmed.
             self.injected.insert(*node);
-            parts.add(node, met.map(|met| lost_at(*side, met)));
+            results.add(node, met.map(|met| lost_at(*side, met)));
         }
-        Outcome::of_injection(parts, false)
+        Outcome::of_injection(results, false)
     }
 
     /// Powers off the single target at a call sampled using `seed`. Returns `None` if there are
     /// several targets, interception is disabled, or the node never makes the call.
-    async fn cut_at_drawn(&mut self, cluster: &Cluster, seed: u64) -> Option<Outcome> {
+    async fn cut_at_sampled(&mut self, cluster: &Cluster, seed: u64) -> Option<Outcome> {
         let node = self.nodes.first().copied().filter(|_| self.nodes.len() == 1)?;
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let calls = choose(cluster, node, &mut rng).ok()?;
@@ -96,11 +97,12 @@ impl PowerOff {
             (1, _) => (Side::After, calls),
             _ => (Side::Before, calls),
         };
-        let met = strike_drawn(cluster, node, Strike::PowerOff(side), &calls).await.ok()?;
+        let met =
+            inject_at_sampled(cluster, node, CallAction::PowerOff(side), &calls).await.ok()?;
         self.injected.insert(node);
-        let mut parts = Parts::default();
-        parts.add(&node, Ok::<_, String>(lost_at(side, met)));
-        Some(Outcome::of_injection(parts, true))
+        let mut results = TargetResults::default();
+        results.add(&node, Ok::<_, String>(lost_at(side, met)));
+        Some(Outcome::of_injection(results, true))
     }
 }
 
@@ -118,26 +120,26 @@ impl Fault for PowerOff {
         match std::mem::replace(&mut self.moment, Moment::Now) {
             Moment::Now => {}
             Moment::At(point) => return self.cut_at(cluster, &point).await,
-            Moment::Drawn(seed) => {
-                if let Some(outcome) = self.cut_at_drawn(cluster, seed).await {
+            Moment::Sampled(seed) => {
+                if let Some(outcome) = self.cut_at_sampled(cluster, seed).await {
                     return outcome;
                 }
             }
         }
-        let mut parts = Parts::default();
+        let mut results = TargetResults::default();
         for (node, lost) in cluster.power_off(&self.nodes).await {
             if lost.is_ok() {
                 self.injected.insert(node);
             }
             let evidence =
                 lost.map(|code| json!({ "gone": true, "code": code, "unsynced": "dropped" }));
-            parts.add(&node, evidence);
+            results.add(&node, evidence);
         }
-        Outcome::of_injection(parts, !self.injected.is_empty())
+        Outcome::of_injection(results, !self.injected.is_empty())
     }
 
     async fn heal(&mut self, cluster: &Arc<Cluster>) -> Outcome {
-        start_again(cluster, &self.injected).await
+        restart_nodes(cluster, &self.injected).await
     }
 
     fn injected(&mut self) -> Option<&mut BTreeSet<NodeName>> {

@@ -15,18 +15,18 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::fault::Fault;
-use crate::outcome::{Outcome, Parts, millis};
+use crate::outcome::{Outcome, TargetResults, millis};
 use crate::situation::Situation;
-use crate::spec::{FaultSpec, HealedBy, LastResort, Needs, Victims};
-use crate::target::{TargetError, choose_key};
+use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
+use crate::target::{TargetError, choose_partition};
 
 /// Time allowed for the controller to accept a request.
-const TAKEN_WITHIN: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time allowed for a reassignment to complete, including new replicas catching up.
-const MOVED_WITHIN: Duration = Duration::from_secs(20);
+const REASSIGNMENT_TIMEOUT: Duration = Duration::from_secs(20);
 /// Time allowed for the preferred replica to become leader.
-const LED_WITHIN: Duration = Duration::from_secs(5);
-const BETWEEN_LOOKS: Duration = Duration::from_millis(200);
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "reassign",
@@ -38,33 +38,34 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     victims: Victims::Nobody,
     healed_by: HealedBy::NoStep,
     steps: &[],
-    by_schedule: Some(|draw| Ok(Box::new(drawn(draw.situation, draw.rng)?))),
-    last_resort: LastResort::HealAgain,
+    by_schedule: Some(|sampler| Ok(Box::new(sample(sampler.situation, sampler.rng)?))),
+    heal_fallback: HealFallback::Retry,
 };
 
 /// Picks a random reassignment: shrink to one replica, rotate the replica list, or move one replica
 /// to another broker.
-fn drawn(situation: &Situation, rng: &mut ChaCha8Rng) -> Result<Reassign, TargetError> {
-    let (key, leadership) = choose_key(situation, None, rng)?;
+fn sample(situation: &Situation, rng: &mut ChaCha8Rng) -> Result<Reassign, TargetError> {
+    let (key, leadership) = choose_partition(situation, None, rng)?;
     let back = leadership.replicas.clone();
-    let mut ways: Vec<Vec<NodeName>> = Vec::new();
+    let mut candidates: Vec<Vec<NodeName>> = Vec::new();
     if back.len() > 1 {
         let alive = back.iter().filter(|node| situation.alive.contains(node));
-        ways.extend(alive.choose(rng).map(|node| vec![*node]));
+        candidates.extend(alive.choose(rng).map(|node| vec![*node]));
         let mut turned = back.clone();
         turned.rotate_left(rng.random_range(1..back.len()));
-        ways.push(turned);
+        candidates.push(turned);
     }
     let outsiders = situation.brokers().into_iter().filter(|node| !back.contains(node));
     if let Some(outsider) = outsiders.choose(rng)
         && !back.is_empty()
     {
         let mut swapped = back.clone();
-        let place = rng.random_range(0..back.len());
-        swapped[place] = outsider;
-        ways.push(swapped);
+        let index = rng.random_range(0..back.len());
+        swapped[index] = outsider;
+        candidates.push(swapped);
     }
-    let to = ways.choose(rng).cloned().ok_or_else(|| TargetError::NothingToMove(key.clone()))?;
+    let to =
+        candidates.choose(rng).cloned().ok_or_else(|| TargetError::NothingToMove(key.clone()))?;
     Ok(Reassign::new(key, to, back))
 }
 
@@ -91,31 +92,31 @@ impl Fault for Reassign {
     /// A timeout is indeterminate if the controller accepted the reassignment, which may still
     /// complete.
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
-        let mut parts = Parts::default();
+        let mut results = TargetResults::default();
         let taken = order(cluster, &self.key, Operation::Reassign(self.to.clone())).await;
         let delivered = taken.is_ok();
         let moved = match taken {
             Ok(()) => moved(cluster, &self.key, &self.back, &self.to).await,
             Err(error) => Err(error),
         };
-        parts.add(&self.key, moved);
-        Outcome::of_injection(parts, delivered)
+        results.add(&self.key, moved);
+        Outcome::of_injection(results, delivered)
     }
 
     async fn heal(&mut self, cluster: &Arc<Cluster>) -> Outcome {
-        let mut parts = Parts::default();
+        let mut results = TargetResults::default();
         let moved = match order(cluster, &self.key, Operation::Reassign(self.back.clone())).await {
             Ok(()) => moved(cluster, &self.key, &self.to, &self.back).await,
             Err(error) => Err(error),
         };
-        parts.add(&self.key, moved);
-        Outcome::of_heal(parts)
+        results.add(&self.key, moved);
+        Outcome::of_heal(results)
     }
 }
 
 async fn order(cluster: &Cluster, key: &Key, operation: Operation) -> Result<(), String> {
-    let asked = operation.ask(cluster.nodes(), key, TAKEN_WITHIN).await;
-    asked.map_err(|why| why.to_string())
+    let result = operation.ask(cluster.nodes(), key, REQUEST_TIMEOUT).await;
+    result.map_err(|why| why.to_string())
 }
 
 /// Waits until metadata lists the replicas `to` and all added replicas are in the ISR. Then
@@ -126,7 +127,7 @@ async fn moved(
     from: &[NodeName],
     to: &[NodeName],
 ) -> Result<Value, String> {
-    let deadline = Deadline::for_attempt(MOVED_WITHIN);
+    let deadline = Deadline::for_attempt(REASSIGNMENT_TIMEOUT);
     loop {
         let seen = seen(cluster, key).await;
         let mut new = to.iter().filter(|node| !from.contains(node));
@@ -134,12 +135,12 @@ async fn moved(
             break;
         }
         if deadline.expiry().is_some() {
-            let (limit, now) = (MOVED_WITHIN.as_millis(), json!(seen));
+            let (limit, now) = (REASSIGNMENT_TIMEOUT.as_millis(), json!(seen));
             return Err(format!(
                 "the reassignment did not complete within {limit} ms; current state: {now}"
             ));
         }
-        sleep(BETWEEN_LOOKS).await;
+        sleep(POLL_INTERVAL).await;
     }
     let took_ms = millis(deadline.elapsed());
     let mut evidence = json!({ "replicas": to, "took_ms": took_ms });
@@ -147,14 +148,14 @@ async fn moved(
     if let Err(refused) = order(cluster, key, Operation::ElectPreferred).await {
         evidence["election"] = json!(refused);
     }
-    let deadline = Deadline::for_attempt(LED_WITHIN);
+    let deadline = Deadline::for_attempt(ELECTION_TIMEOUT);
     loop {
         let leader = seen(cluster, key).await.leader;
         if leader == to.first().copied() || deadline.expiry().is_some() {
             evidence["leader"] = json!(leader);
             return Ok(evidence);
         }
-        sleep(BETWEEN_LOOKS).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -184,8 +185,8 @@ mod tests {
     }
 
     /// Returns the distinct assignments generated by the first 100 seeds.
-    fn ways(situation: &Situation) -> BTreeSet<Vec<u32>> {
-        let to = |seed| match drawn(situation, &mut ChaCha8Rng::seed_from_u64(seed)) {
+    fn candidates(situation: &Situation) -> BTreeSet<Vec<u32>> {
+        let to = |seed| match sample(situation, &mut ChaCha8Rng::seed_from_u64(seed)) {
             Ok(moved) => moved.to.into_iter().map(NodeName::id).collect(),
             Err(error) => panic!("{error}"),
         };
@@ -194,16 +195,16 @@ mod tests {
 
     #[test]
     fn reassignment_shrinks_rotates_or_replaces_replicas() {
-        let told = ways(&situation(3, &[2, 3, 1]));
+        let actual = candidates(&situation(3, &[2, 3, 1]));
         let all = [vec![1], vec![2], vec![3], vec![3, 1, 2], vec![1, 2, 3]];
-        assert_eq!(told, all.into());
-        let told = ways(&situation(3, &[2, 3]));
-        assert_eq!(told, [vec![2], vec![3], vec![3, 2], vec![1, 3], vec![2, 1]].into());
+        assert_eq!(actual, all.into());
+        let actual = candidates(&situation(3, &[2, 3]));
+        assert_eq!(actual, [vec![2], vec![3], vec![3, 2], vec![1, 3], vec![2, 1]].into());
     }
 
     #[test]
     fn reassignment_fails_on_single_broker_cluster() {
-        let refused = drawn(&situation(1, &[1]), &mut ChaCha8Rng::seed_from_u64(1));
+        let refused = sample(&situation(1, &[1]), &mut ChaCha8Rng::seed_from_u64(1));
         assert_eq!(refused, Err(TargetError::NothingToMove(Key::from("t-0"))));
     }
 }

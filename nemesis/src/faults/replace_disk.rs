@@ -8,11 +8,11 @@ use cluster::{Cluster, NodeName};
 use history::Effect;
 use serde_json::{Value, json};
 
-use super::start_again::start_again;
+use super::restart_nodes::restart_nodes;
 use crate::fault::Fault;
-use crate::form::{StepForm, makes};
-use crate::outcome::{Outcome, Parts};
-use crate::spec::{FaultSpec, HealedBy, LastResort, Needs, Victims};
+use crate::form::{StepForm, constructor};
+use crate::outcome::{Outcome, TargetResults};
+use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "replace-disk",
@@ -25,10 +25,12 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     healed_by: HealedBy::Nodes,
     steps: &[StepForm {
         pattern: "replace-disk NODES",
-        read: |_| makes(|step| ReplaceDisk { nodes: step.nodes(), injected: BTreeSet::new() }),
+        read: |_| {
+            constructor(|step| ReplaceDisk { nodes: step.nodes(), injected: BTreeSet::new() })
+        },
     }],
     by_schedule: None,
-    last_resort: LastResort::WholeCluster,
+    heal_fallback: HealFallback::AcceptIfHealthy,
 };
 
 /// Empties the disks of `nodes`.
@@ -44,17 +46,17 @@ impl Fault for ReplaceDisk {
     }
 
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
-        let mut parts = Parts::default();
+        let mut results = TargetResults::default();
         for node in &self.nodes {
             // The node may have been killed even if the replacement fails.
             self.injected.insert(*node);
-            parts.add(node, cluster.replace_disk(*node).await);
+            results.add(node, cluster.replace_disk(*node).await);
         }
-        Outcome::of_injection(parts, !self.injected.is_empty())
+        Outcome::of_injection(results, !self.injected.is_empty())
     }
 
     async fn heal(&mut self, cluster: &Arc<Cluster>) -> Outcome {
-        start_again(cluster, &self.injected).await
+        restart_nodes(cluster, &self.injected).await
     }
 
     fn injected(&mut self) -> Option<&mut BTreeSet<NodeName>> {

@@ -16,16 +16,16 @@ use serde_json::{Value, json};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-use super::start_again::start_if_down;
+use super::restart_nodes::start_if_down;
 use crate::fault::{Context, Fault};
-use crate::form::{StepForm, makes};
-use crate::outcome::{Outcome, Parts, millis};
-use crate::spec::{FaultSpec, HealedBy, LastResort, Needs, Victims};
+use crate::form::{StepForm, constructor};
+use crate::outcome::{Outcome, TargetResults, millis};
+use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 /// Time after which a shutdown is considered hung and the process is killed.
-const HANGS_AFTER: Duration = Duration::from_secs(60);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(60);
 /// Time to wait for the first node to exit before the schedule continues.
-const FIRST_WAIT: Duration = Duration::from_secs(5);
+const FIRST_EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "restart",
@@ -38,10 +38,10 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     healed_by: HealedBy::NoStep,
     steps: &[StepForm {
         pattern: "restart NODES",
-        read: |_| makes(|step| Restart::of_all(step.nodes())),
+        read: |_| constructor(|step| Restart::of_all(step.nodes())),
     }],
-    by_schedule: Some(|draw| Ok(Box::new(Restart::new(draw.nodes()?)))),
-    last_resort: LastResort::WholeCluster,
+    by_schedule: Some(|sampler| Ok(Box::new(Restart::new(sampler.nodes()?)))),
+    heal_fallback: HealFallback::AcceptIfHealthy,
 };
 
 /// Restarts `nodes`, one after the other.
@@ -54,9 +54,9 @@ pub(crate) struct Restart {
 
 /// A rolling restart running in the background.
 struct Roll {
-    go_on: Arc<AtomicBool>,
+    keep_going: Arc<AtomicBool>,
     /// `None` once the task has been joined.
-    work: Option<JoinHandle<Parts>>,
+    work: Option<JoinHandle<TargetResults>>,
 }
 
 impl Drop for Roll {
@@ -94,31 +94,32 @@ impl Fault for Restart {
             return Outcome::skipped("the rolling restart was not configured");
         };
         if self.all {
-            let parts = roll(cluster, &context, &self.nodes, &AtomicBool::new(true), None).await;
-            return Outcome::of_injection(parts, true);
+            let results = roll(cluster, &context, &self.nodes, &AtomicBool::new(true), None).await;
+            return Outcome::of_injection(results, true);
         }
-        let go_on = Arc::new(AtomicBool::new(true));
+        let keep_going = Arc::new(AtomicBool::new(true));
         let (first, ended) = oneshot::channel();
         let work = tokio::spawn({
             let (cluster, nodes) = (Arc::clone(cluster), self.nodes.clone());
-            let go_on = Arc::clone(&go_on);
-            async move { roll(&cluster, &context, &nodes, &go_on, Some(first)).await }
+            let keep_going = Arc::clone(&keep_going);
+            async move { roll(&cluster, &context, &nodes, &keep_going, Some(first)).await }
         });
-        self.roll = Some(Roll { go_on, work: Some(work) });
-        let mut parts = Parts::default();
-        match Deadline::for_attempt(FIRST_WAIT).run(ended).await {
-            Ok(Ok((node, down))) => drop(parts.evidence.insert(node.to_string(), down)),
+        self.roll = Some(Roll { keep_going, work: Some(work) });
+        let mut results = TargetResults::default();
+        match Deadline::for_attempt(FIRST_EXIT_TIMEOUT).run(ended).await {
+            Ok(Ok((node, down))) => drop(results.evidence.insert(node.to_string(), down)),
             // The sender was dropped: the task finished without stopping any node.
             Ok(Err(_)) => {
                 let done = self.end().await;
                 return Outcome::of_injection(done, false);
             }
             Err(_) => {
-                let waited = format!("no node had stopped after {} s", FIRST_WAIT.as_secs());
-                parts.problems.insert("first".to_owned(), waited);
+                let waited =
+                    format!("no node had stopped after {} s", FIRST_EXIT_TIMEOUT.as_secs());
+                results.problems.insert("first".to_owned(), waited);
             }
         }
-        Outcome::of_injection(parts, true)
+        Outcome::of_injection(results, true)
     }
 
     async fn heal(&mut self, _: &Arc<Cluster>) -> Outcome {
@@ -128,16 +129,16 @@ impl Fault for Restart {
 
 impl Restart {
     /// Waits for the current node's restart and skips the remaining nodes.
-    async fn end(&mut self) -> Parts {
-        let Some(mut roll) = self.roll.take() else { return Parts::default() };
-        roll.go_on.store(false, Ordering::Relaxed);
-        let Some(work) = &mut roll.work else { return Parts::default() };
+    async fn end(&mut self) -> TargetResults {
+        let Some(mut roll) = self.roll.take() else { return TargetResults::default() };
+        roll.keep_going.store(false, Ordering::Relaxed);
+        let Some(work) = &mut roll.work else { return TargetResults::default() };
         let ended = work.await;
         roll.work = None;
         ended.unwrap_or_else(|error| {
-            let mut parts = Parts::default();
-            parts.problems.insert("all".to_owned(), error.to_string());
-            parts
+            let mut results = TargetResults::default();
+            results.problems.insert("all".to_owned(), error.to_string());
+            results
         })
     }
 }
@@ -148,18 +149,18 @@ async fn roll(
     cluster: &Cluster,
     context: &Context,
     nodes: &BTreeSet<NodeName>,
-    go_on: &AtomicBool,
+    keep_going: &AtomicBool,
     mut first: Option<oneshot::Sender<(NodeName, Value)>>,
-) -> Parts {
-    let mut parts = Parts::default();
+) -> TargetResults {
+    let mut results = TargetResults::default();
     for node in nodes {
-        if !go_on.load(Ordering::Relaxed) {
+        if !keep_going.load(Ordering::Relaxed) {
             break;
         }
         let mut evidence = match bring_down(cluster, *node).await {
             Ok(down) => down,
             Err(error) => {
-                parts.problems.insert(node.to_string(), error);
+                results.problems.insert(node.to_string(), error);
                 continue;
             }
         };
@@ -168,20 +169,20 @@ async fn roll(
             let _ = first.send((*node, evidence.clone()));
         }
         if let Err(error) = start_if_down(cluster, *node).await {
-            parts.problems.insert(node.to_string(), error.to_string());
+            results.problems.insert(node.to_string(), error.to_string());
             continue;
         }
-        evidence["back_ms"] = json!(await_rejoin(cluster, context, *node, go_on).await);
-        parts.evidence.insert(node.to_string(), evidence);
+        evidence["back_ms"] = json!(await_rejoin(cluster, context, *node, keep_going).await);
+        results.evidence.insert(node.to_string(), evidence);
     }
-    parts
+    results
 }
 
 /// Sends SIGTERM and waits for the process to exit. Kills it if it hangs.
 async fn bring_down(cluster: &Cluster, node: NodeName) -> Result<Value, String> {
     let words = |error: cluster::BackendError| error.to_string();
     cluster.backend().signal(node, Signal::Term).await.map_err(words)?;
-    let deadline = Deadline::after(HANGS_AFTER);
+    let deadline = Deadline::after(SHUTDOWN_TIMEOUT);
     let error = match cluster.await_shutdown(node, &deadline).await {
         Ok(code) => {
             return Ok(
@@ -207,15 +208,15 @@ async fn await_rejoin(
     cluster: &Cluster,
     context: &Context,
     node: NodeName,
-    go_on: &AtomicBool,
+    keep_going: &AtomicBool,
 ) -> Option<u64> {
-    if !go_on.load(Ordering::Relaxed) {
+    if !keep_going.load(Ordering::Relaxed) {
         return None;
     }
     let rejoined = AtomicBool::new(false);
     let wait = cluster.watch_recovery(context.recovery_timeout, |view, _| {
         rejoined.store(is_back(view, node), Ordering::Relaxed);
-        rejoined.load(Ordering::Relaxed) || !go_on.load(Ordering::Relaxed)
+        rejoined.load(Ordering::Relaxed) || !keep_going.load(Ordering::Relaxed)
     });
     let wait = wait.await;
     let expectation = Expectation::Rejoined(node.to_string());
@@ -224,9 +225,9 @@ async fn await_rejoin(
 }
 
 fn is_back(view: &View, node: NodeName) -> bool {
-    let answers = view.answers.get(&node).is_none_or(Result::is_ok);
+    let responding = view.answers.get(&node).is_none_or(Result::is_ok);
     let in_sync = |seen: &cluster::probe::PartitionView| {
         !seen.replicas.contains(&node) || (seen.leader.is_some() && seen.isr.contains(&node))
     };
-    answers && view.keys.values().all(in_sync)
+    responding && view.keys.values().all(in_sync)
 }

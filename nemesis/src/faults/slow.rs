@@ -9,9 +9,9 @@ use history::Effect;
 use serde_json::{Value, json};
 
 use crate::fault::Fault;
-use crate::form::{StepForm, makes};
-use crate::outcome::{Outcome, Parts};
-use crate::spec::{FaultSpec, HealedBy, LastResort, Needs, Victims};
+use crate::form::{StepForm, constructor};
+use crate::outcome::{Outcome, TargetResults};
+use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 /// Factor by which the measured rate may exceed the limit, to allow for measurement error.
 const TOLERANCE: f64 = 2.0;
@@ -28,13 +28,13 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     healed_by: HealedBy::Nodes,
     steps: &[StepForm {
         pattern: "slow NODES to RATE",
-        read: |places| {
-            let kbit = kbit_per_s(places.word(0))?;
-            makes(move |step| Slow::new(step.nodes(), kbit))
+        read: |args| {
+            let kbit = kbit_per_s(args.word(0))?;
+            constructor(move |step| Slow::new(step.nodes(), kbit))
         },
     }],
-    by_schedule: Some(|draw| Ok(Box::new(Slow::new(draw.nodes()?, SLOW_KBIT)))),
-    last_resort: LastResort::HealAgain,
+    by_schedule: Some(|sampler| Ok(Box::new(Slow::new(sampler.nodes()?, SLOW_KBIT)))),
+    heal_fallback: HealFallback::Retry,
 };
 
 /// Rate limit of scheduled faults, in kbit/s. Sending a Fetch request then takes about 100 ms.
@@ -65,7 +65,7 @@ impl Fault for Slow {
     }
 
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
-        let mut parts = Parts::default();
+        let mut results = TargetResults::default();
         for node in &self.nodes {
             match cluster.network().limit(*node, self.kbit_per_s).await {
                 Err(error) => {
@@ -73,7 +73,7 @@ impl Fault for Slow {
                     if !matches!(error, BackendError::Unsupported { .. }) {
                         self.injected.insert(*node);
                     }
-                    parts.problems.insert(node.to_string(), error.to_string());
+                    results.problems.insert(node.to_string(), error.to_string());
                 }
                 Ok(measured) => {
                     self.injected.insert(*node);
@@ -86,15 +86,15 @@ impl Fault for Slow {
                         }
                         None => Err("the node has no network namespace".to_owned()),
                     };
-                    parts.add(node, evidence);
+                    results.add(node, evidence);
                 }
             }
         }
-        Outcome::of_injection(parts, !self.injected.is_empty())
+        Outcome::of_injection(results, !self.injected.is_empty())
     }
 
     async fn heal(&mut self, cluster: &Arc<Cluster>) -> Outcome {
-        let mut parts = Parts::default();
+        let mut results = TargetResults::default();
         for node in &self.injected {
             let evidence = match cluster.network().unlimit(*node).await {
                 Err(error) => Err(error.to_string()),
@@ -107,9 +107,9 @@ impl Fault for Slow {
                 }
                 Ok(kbit) => Ok(json!({ "measured_kbit_per_s": kbit.map(f64::round) })),
             };
-            parts.add(node, evidence);
+            results.add(node, evidence);
         }
-        Outcome::of_heal(parts)
+        Outcome::of_heal(results)
     }
 
     fn injected(&mut self) -> Option<&mut BTreeSet<NodeName>> {

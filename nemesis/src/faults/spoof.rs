@@ -14,13 +14,13 @@ use tokio::time::sleep;
 
 use crate::fault::Fault;
 use crate::form::{StepContext, StepForm};
-use crate::outcome::{Outcome, Parts};
-use crate::spec::{FaultSpec, HealedBy, LastResort, Needs, Victims};
+use crate::outcome::{Outcome, TargetResults};
+use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 /// Fetch interval. Kept short so that writes appear replicated soon after the leader appends them.
-const EVERY: Duration = Duration::from_millis(50);
+const FETCH_INTERVAL: Duration = Duration::from_millis(50);
 /// Request timeout.
-const LIMIT: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "spoof",
@@ -33,7 +33,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     healed_by: HealedBy::NoStep,
     steps: &[StepForm { pattern: "spoof NODES at KEY", read: |_| Ok(Box::new(at_leader)) }],
     by_schedule: None,
-    last_resort: LastResort::Nothing,
+    heal_fallback: HealFallback::Nothing,
 };
 
 /// Builds the fault against the partition's current leader.
@@ -50,27 +50,27 @@ pub(crate) struct Spoof {
     leader: NodeName,
     followers: BTreeSet<NodeName>,
     key: Key,
-    believed: Arc<AtomicU64>,
+    accepted_rounds: Arc<AtomicU64>,
     impostor: Option<JoinHandle<()>>,
 }
 
 impl Spoof {
     pub(crate) fn new(leader: NodeName, followers: BTreeSet<NodeName>, key: Key) -> Self {
-        Self { leader, followers, key, believed: Arc::default(), impostor: None }
+        Self { leader, followers, key, accepted_rounds: Arc::default(), impostor: None }
     }
 
     /// Sends one round of fetches and, if the leader accepts it, spawns the fetch loop.
     async fn begin(&mut self, cluster: &Arc<Cluster>) -> Result<Value, String> {
         let leader = cluster.spec(self.leader).map_err(|error| error.to_string())?.clone();
         let (followers, key) = (self.followers.clone(), self.key.clone());
-        let end = pretend_caught_up(&leader, &followers, &key, LIMIT).await?;
-        let believed = Arc::clone(&self.believed);
-        believed.fetch_add(1, Ordering::Relaxed);
+        let end = pretend_caught_up(&leader, &followers, &key, REQUEST_TIMEOUT).await?;
+        let accepted_rounds = Arc::clone(&self.accepted_rounds);
+        accepted_rounds.fetch_add(1, Ordering::Relaxed);
         self.impostor = Some(tokio::spawn(async move {
             loop {
-                sleep(EVERY).await;
-                if pretend_caught_up(&leader, &followers, &key, LIMIT).await.is_ok() {
-                    believed.fetch_add(1, Ordering::Relaxed);
+                sleep(FETCH_INTERVAL).await;
+                if pretend_caught_up(&leader, &followers, &key, REQUEST_TIMEOUT).await.is_ok() {
+                    accepted_rounds.fetch_add(1, Ordering::Relaxed);
                 }
             }
         }));
@@ -97,17 +97,17 @@ impl Fault for Spoof {
     }
 
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
-        let mut parts = Parts::default();
-        parts.add(&self.leader.clone(), self.begin(cluster).await);
-        Outcome::of_injection(parts, false)
+        let mut results = TargetResults::default();
+        results.add(&self.leader.clone(), self.begin(cluster).await);
+        Outcome::of_injection(results, false)
     }
 
     /// Stops fetching. The leader keeps the spoofed offsets until the real followers fetch again.
     async fn heal(&mut self, _: &Arc<Cluster>) -> Outcome {
         self.end();
-        let mut parts = Parts::default();
-        let rounds = self.believed.load(Ordering::Relaxed);
-        parts.evidence.insert(self.leader.to_string(), json!({ "rounds_believed": rounds }));
-        Outcome::of_heal(parts)
+        let mut results = TargetResults::default();
+        let rounds = self.accepted_rounds.load(Ordering::Relaxed);
+        results.evidence.insert(self.leader.to_string(), json!({ "rounds_believed": rounds }));
+        Outcome::of_heal(results)
     }
 }

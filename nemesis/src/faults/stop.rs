@@ -10,16 +10,16 @@ use cluster::{Cluster, NodeName, Signal};
 use history::Effect;
 use serde_json::{Value, json};
 
-use super::start_again::start_again;
+use super::restart_nodes::restart_nodes;
 use crate::fault::{Context, Fault};
-use crate::form::{StepForm, makes};
-use crate::outcome::{Outcome, Parts, millis};
-use crate::spec::{FaultSpec, HealedBy, LastResort, Needs, Victims};
+use crate::form::{StepForm, constructor};
+use crate::outcome::{Outcome, TargetResults, millis};
+use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 /// Default time that injection waits for the shutdown. A slower one continues in the background.
-const FIRST_WAIT: Duration = Duration::from_secs(5);
+const DEFAULT_STOP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time that the heal waits for the shutdown before it kills the node.
-const LAST_WAIT: Duration = Duration::from_secs(20);
+const HEAL_STOP_TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "stop",
@@ -30,11 +30,14 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     victims: Victims::Target,
     healed_by: HealedBy::Nodes,
     steps: &[
-        StepForm { pattern: "stop NODES", read: |_| makes(|step| Stop::new(step.nodes())) },
-        StepForm { pattern: "begin-stop NODES", read: |_| makes(|step| Stop::begun(step.nodes())) },
+        StepForm { pattern: "stop NODES", read: |_| constructor(|step| Stop::new(step.nodes())) },
+        StepForm {
+            pattern: "begin-stop NODES",
+            read: |_| constructor(|step| Stop::without_waiting(step.nodes())),
+        },
     ],
-    by_schedule: Some(|draw| Ok(Box::new(Stop::new(draw.nodes()?)))),
-    last_resort: LastResort::WholeCluster,
+    by_schedule: Some(|sampler| Ok(Box::new(Stop::new(sampler.nodes()?)))),
+    heal_fallback: HealFallback::AcceptIfHealthy,
 };
 
 pub(crate) struct Stop {
@@ -50,7 +53,7 @@ impl Stop {
     }
 
     /// Like [`Self::new`], but injection does not wait for the nodes to exit. The heal does.
-    pub(crate) fn begun(nodes: BTreeSet<NodeName>) -> Self {
+    pub(crate) fn without_waiting(nodes: BTreeSet<NodeName>) -> Self {
         Self { waits: false, ..Self::new(nodes) }
     }
 }
@@ -66,34 +69,35 @@ impl Fault for Stop {
     }
 
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
-        let mut parts = Parts::default();
+        let mut results = TargetResults::default();
         for node in &self.nodes {
             match cluster.backend().signal(*node, Signal::Term).await {
                 Ok(()) => drop(self.injected.insert(*node)),
-                Err(error) => drop(parts.problems.insert(node.to_string(), error.to_string())),
+                Err(error) => drop(results.problems.insert(node.to_string(), error.to_string())),
             }
         }
         if !self.waits {
             for node in &self.injected {
-                parts.evidence.insert(node.to_string(), json!({ "asked_to_stop": true }));
+                results.evidence.insert(node.to_string(), json!({ "asked_to_stop": true }));
             }
-            return Outcome::of_injection(parts, !self.injected.is_empty());
+            return Outcome::of_injection(results, !self.injected.is_empty());
         }
-        let deadline =
-            self.step_timeout.map_or_else(|| Deadline::for_attempt(FIRST_WAIT), Deadline::after);
+        let deadline = self
+            .step_timeout
+            .map_or_else(|| Deadline::for_attempt(DEFAULT_STOP_TIMEOUT), Deadline::after);
         for node in &self.injected {
-            let gone = cluster.await_shutdown(*node, &deadline).await;
-            let ended = gone.map(
+            let exit = cluster.await_shutdown(*node, &deadline).await;
+            let ended = exit.map(
                 |code| json!({ "gone": true, "code": code, "took_ms": millis(deadline.elapsed()) }),
             );
-            parts.add(node, ended);
+            results.add(node, ended);
         }
-        Outcome::of_injection(parts, !self.injected.is_empty())
+        Outcome::of_injection(results, !self.injected.is_empty())
     }
 
     async fn heal(&mut self, cluster: &Arc<Cluster>) -> Outcome {
-        let mut forced = Parts::default();
-        let deadline = Deadline::after(LAST_WAIT);
+        let mut forced = TargetResults::default();
+        let deadline = Deadline::after(HEAL_STOP_TIMEOUT);
         for node in &self.injected {
             if cluster.await_shutdown(*node, &deadline).await.is_ok() {
                 continue;
@@ -104,7 +108,7 @@ impl Fault for Stop {
             });
             forced.add(&format!("{node} shutdown"), evidence);
         }
-        let mut outcome = start_again(cluster, &self.injected).await;
+        let mut outcome = restart_nodes(cluster, &self.injected).await;
         outcome.evidence.extend(forced.evidence);
         outcome.problems.extend(forced.problems);
         outcome

@@ -13,16 +13,16 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::fault::Fault;
-use crate::outcome::{Outcome, Parts, millis};
-use crate::spec::{FaultSpec, HealedBy, LastResort, Needs, Victims};
+use crate::outcome::{Outcome, TargetResults, millis};
+use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 const PARTITIONS: i32 = 3;
-const MOST_REPLICAS: usize = 3;
+const MAX_REPLICAS: usize = 3;
 /// Timeout for `CreateTopics`, and again for all partitions to have leaders.
-const MADE_WITHIN: Duration = Duration::from_secs(5);
+const CREATE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for `DeleteTopics`, and again for the deletion to reach every broker.
-const GONE_WITHIN: Duration = Duration::from_secs(15);
-const BETWEEN_LOOKS: Duration = Duration::from_millis(200);
+const DELETE_TIMEOUT: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "topics",
@@ -33,8 +33,8 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     victims: Victims::Nobody,
     healed_by: HealedBy::NoStep,
     steps: &[],
-    by_schedule: Some(|draw| Ok(Box::new(Topics::new(draw.id)))),
-    last_resort: LastResort::HealAgain,
+    by_schedule: Some(|sampler| Ok(Box::new(Topics::new(sampler.id)))),
+    heal_fallback: HealFallback::Retry,
 };
 
 pub(crate) struct Topics {
@@ -56,10 +56,10 @@ impl Topics {
         let spec = TopicSpec {
             name: self.name.clone(),
             partitions: PARTITIONS,
-            replication_factor: i16::try_from(brokers.min(MOST_REPLICAS)).unwrap_or(1),
+            replication_factor: i16::try_from(brokers.min(MAX_REPLICAS)).unwrap_or(1),
             config: BTreeMap::new(),
         };
-        create_topics(cluster.nodes(), &[spec], MADE_WITHIN)
+        create_topics(cluster.nodes(), &[spec], CREATE_TIMEOUT)
             .await
             .map_err(|why| why.to_string())?;
         let led = |view: &View| {
@@ -72,22 +72,24 @@ impl Topics {
                 Err("not all partitions have a leader".to_owned())
             }
         };
-        self.seen(cluster, MADE_WITHIN, led).await
+        self.seen(cluster, CREATE_TIMEOUT, led).await
     }
 
     /// Deletes the topic and waits until no responding broker lists it.
     async fn delete(&self, cluster: &Cluster) -> Result<Value, String> {
-        delete_topic(cluster.nodes(), &self.name, GONE_WITHIN).await?;
+        delete_topic(cluster.nodes(), &self.name, DELETE_TIMEOUT).await?;
         let gone = |view: &View| {
-            let answers =
-                view.answers.iter().filter_map(|(node, said)| Some((node, said.as_ref().ok()?)));
+            let responding = view
+                .answers
+                .iter()
+                .filter_map(|(node, metadata)| Some((node, metadata.as_ref().ok()?)));
             let (knowing, all): (BTreeSet<_>, Vec<_>) = (
-                answers
+                responding
                     .clone()
-                    .filter(|(_, said)| !said.keys.is_empty())
+                    .filter(|(_, metadata)| !metadata.keys.is_empty())
                     .map(|(node, _)| *node)
                     .collect(),
-                answers.map(|(node, _)| *node).collect(),
+                responding.map(|(node, _)| *node).collect(),
             );
             if all.is_empty() {
                 return Err("no broker responds".to_owned());
@@ -97,19 +99,19 @@ impl Topics {
             }
             Ok(json!({ "unknown_to": all }))
         };
-        self.seen(cluster, GONE_WITHIN, gone).await
+        self.seen(cluster, DELETE_TIMEOUT, gone).await
     }
 
-    /// Polls the topic's metadata until `look` succeeds or `limit` elapses.
+    /// Polls the topic's metadata until `check` succeeds or `limit` elapses.
     async fn seen(
         &self,
         cluster: &Cluster,
         limit: Duration,
-        look: impl Fn(&View) -> Result<Value, String> + Send,
+        check: impl Fn(&View) -> Result<Value, String> + Send,
     ) -> Result<Value, String> {
         let deadline = Deadline::for_attempt(limit);
         loop {
-            match look(&cluster_view(cluster.nodes(), &self.keys()).await) {
+            match check(&cluster_view(cluster.nodes(), &self.keys()).await) {
                 Ok(mut evidence) => {
                     evidence["took_ms"] = json!(millis(deadline.elapsed()));
                     return Ok(evidence);
@@ -117,7 +119,7 @@ impl Topics {
                 Err(lacking) if deadline.expiry().is_some() => {
                     return Err(format!("timed out after {} ms: {lacking}", limit.as_millis()));
                 }
-                Err(_) => sleep(BETWEEN_LOOKS).await,
+                Err(_) => sleep(POLL_INTERVAL).await,
             }
         }
     }
@@ -131,14 +133,14 @@ impl Fault for Topics {
 
     /// A failure is indeterminate: the topic may exist anyway, so the heal must delete it.
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
-        let mut parts = Parts::default();
-        parts.add(&self.name, self.make(cluster).await);
-        Outcome::of_injection(parts, true)
+        let mut results = TargetResults::default();
+        results.add(&self.name, self.make(cluster).await);
+        Outcome::of_injection(results, true)
     }
 
     async fn heal(&mut self, cluster: &Arc<Cluster>) -> Outcome {
-        let mut parts = Parts::default();
-        parts.add(&self.name, self.delete(cluster).await);
-        Outcome::of_heal(parts)
+        let mut results = TargetResults::default();
+        results.add(&self.name, self.delete(cluster).await);
+        Outcome::of_heal(results)
     }
 }

@@ -22,7 +22,9 @@ pub(crate) fn nemeses() -> Result<Exit, Failure> {
         }
         let can_be_had = |system| match fault.needs {
             Needs::Nothing => Ok(()),
-            needs => namespaces.clone().and(availability(preflight::fitting(needs, system))),
+            needs => {
+                namespaces.clone().and(availability(preflight::fault_prerequisite(needs, system)))
+            }
         };
         if let Err(why) = can_be_had(SystemKind::default()) {
             let _ = writeln!(text, "{:<10} NOT HERE: {why}", "");

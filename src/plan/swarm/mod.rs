@@ -17,7 +17,7 @@ use workloads::rng::{Stream, stream};
 use self::timeouts::{
     CONSUMER_PROTOCOL_CONFIGS, SHORT_JVM_TIMEOUTS, SHORT_SESSIONS, SHORT_TIMEOUTS,
 };
-use crate::plan::fault_schedule::LIMIT_FETCHES;
+use crate::plan::fault_schedule::FETCH_SIZE_CONFIGS;
 use crate::plan::flag::GivenFlag;
 use crate::plan::system::SystemKind;
 use crate::systems::Tuning;
@@ -117,7 +117,7 @@ const INCIDENT_RATE: &str = "100";
 const MAX_INCIDENT_VALUE_BYTES: u32 = 1000;
 
 /// Probability that an incident run tests in-sync followers on high-latency links. Such a run omits
-/// [`LIMIT_FETCHES`] and [`LOW_LATENCY_CONFIGS`], so that one small Fetch response holds all new data.
+/// [`FETCH_SIZE_CONFIGS`] and [`LOW_LATENCY_CONFIGS`], so that one small Fetch response holds all new data.
 const HIGH_LATENCY_PROBABILITY: f64 = 0.1;
 const LOW_LATENCY_CONFIGS: [&str; 3] = ["segment.ms", "replica.lag.time.max.ms", "preallocate"];
 const HIGH_LATENCY_LAG: &str = "replica.lag.time.max.ms=2000";
@@ -297,7 +297,7 @@ impl Draw {
         }
         let conflicts = |value: &String| {
             let name = value.split('=').next().unwrap_or_default();
-            LIMIT_FETCHES.contains(&name) || LOW_LATENCY_CONFIGS.contains(&name)
+            FETCH_SIZE_CONFIGS.contains(&name) || LOW_LATENCY_CONFIGS.contains(&name)
         };
         self.drawn.retain(|flag| flag.name != "extra-topics" && !flag.values.iter().any(conflicts));
         self.settings(&[HIGH_LATENCY_LAG]);

@@ -17,7 +17,9 @@ use tokio::time::timeout;
 
 use super::context::{self, Entry};
 use super::engine::{Content, Engine};
-use super::image_build::{BUILD_SILENCE, ImageInfo, Progress, build, built, inspect_image, pull};
+use super::image_build::{
+    BUILD_IDLE_TIMEOUT, ImageInfo, Progress, build, built, inspect_image, pull,
+};
 use super::labels::RECIPE;
 use crate::backend::BackendError;
 use crate::programs;
@@ -34,7 +36,7 @@ const PACKAGES: &str = include_str!("../../docker/base/packages");
 const BOOTSTRAP: &str = include_str!("../../docker/base/bootstrap.sh");
 /// Timeout for bootstrapping the base image, which takes about 40 s with a nearby package mirror
 /// and minutes with a distant one.
-const BOOTSTRAP_DEADLINE: Duration = Duration::from_secs(1200);
+const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(1200);
 
 /// The source of the base image.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -129,8 +131,8 @@ async fn bootstrap(
     progress: Progress<'_>,
 ) -> Result<(), BackendError> {
     check_bootstrap(why)?;
-    let work =
-        work_folder().map_err(|error| failed("create a working directory", &error.to_string()))?;
+    let work = create_work_dir()
+        .map_err(|error| failed("create a working directory", &error.to_string()))?;
     let tar = work.path().join("rootfs.tar");
     make_root_file_system(work.path(), &tar, progress).await?;
     let file = File::open(&tar)
@@ -147,7 +149,7 @@ async fn bootstrap(
     ];
     progress(&format!("importing {BASE_TAG}"));
     let body = Content::Tar(file);
-    Ok(engine.follow("/images/create", &query, body, BUILD_SILENCE, &|_| {}).await?)
+    Ok(engine.follow("/images/create", &query, body, BUILD_IDLE_TIMEOUT, &|_| {}).await?)
 }
 
 /// Checks that debootstrap can run. `why` explains in the error why it is needed.
@@ -171,7 +173,7 @@ fn check_bootstrap(why: Option<&str>) -> Result<(), BackendError> {
 
 /// Creates the working directory. Defaults to `/var/tmp`, because a root file system is large and
 /// `/tmp` is often in memory.
-fn work_folder() -> std::io::Result<TempDir> {
+fn create_work_dir() -> std::io::Result<TempDir> {
     let parent = env::var_os("TMPDIR").map_or_else(|| PathBuf::from("/var/tmp"), PathBuf::from);
     tempfile::Builder::new().prefix("highwater-base-").tempdir_in(parent)
 }
@@ -197,12 +199,12 @@ async fn make_root_file_system(
         .stdout(Stdio::piped())
         .kill_on_drop(true);
     progress("creating a root file system with debootstrap (first use only, about a minute)");
-    match timeout(BOOTSTRAP_DEADLINE, run(command, progress)).await {
+    match timeout(BOOTSTRAP_TIMEOUT, run(command, progress)).await {
         Ok(Ok(())) => Ok(()),
         Ok(Err(reason)) => Err(failed("create a root file system with debootstrap", &reason)),
         Err(_) => Err(failed(
             "create a root file system with debootstrap",
-            &format!("timed out after {} s", BOOTSTRAP_DEADLINE.as_secs()),
+            &format!("timed out after {} s", BOOTSTRAP_TIMEOUT.as_secs()),
         )),
     }
 }

@@ -25,7 +25,7 @@ pub(super) enum Attachment {
 
 /// Configuration shared by all containers of a run.
 #[derive(Clone, Debug)]
-pub(super) struct Surroundings {
+pub(super) struct ContainerTemplate {
     pub(super) image: String,
     /// The driver's `uid:gid`. Containers run as this user so that it owns the files in the node
     /// directories.
@@ -33,7 +33,7 @@ pub(super) struct Surroundings {
     pub(super) labels: BTreeMap<String, String>,
 }
 
-impl Surroundings {
+impl ContainerTemplate {
     /// Returns the create request for a node's container.
     pub(super) fn node(&self, node: &NodeSpec, launch: &Launch, network: &str) -> Value {
         let command = gate::command_behind_gate(node, launch);
@@ -188,8 +188,8 @@ mod tests {
         }
     }
 
-    fn surroundings() -> Surroundings {
-        Surroundings {
+    fn template() -> ContainerTemplate {
+        ContainerTemplate {
             image: "i:1".into(),
             user: "7:8".into(),
             labels: BTreeMap::from([("highwater".into(), "1".into())]),
@@ -199,7 +199,7 @@ mod tests {
     #[test]
     fn node_container_has_mounts_address_and_no_capabilities() {
         let launch = Launch::new(["java"]).reading(Path::new("/opt/libs"));
-        let body = surroundings().node(&node(), &launch, "highwater-r");
+        let body = template().node(&node(), &launch, "highwater-r");
         let host = &body["HostConfig"];
         assert_eq!(body["User"], "7:8");
         assert_eq!(body["Labels"]["highwater.node"], "n2");
@@ -214,16 +214,16 @@ mod tests {
     #[test]
     fn digest_changes_with_launch_command() {
         let launch = Launch::new(["java"]);
-        let body = surroundings().node(&node(), &launch, "net");
-        assert_eq!(digest(&body), digest(&surroundings().node(&node(), &launch, "net")));
-        let other = surroundings().node(&node(), &Launch::new(["java", "-x"]), "net");
+        let body = template().node(&node(), &launch, "net");
+        assert_eq!(digest(&body), digest(&template().node(&node(), &launch, "net")));
+        let other = template().node(&node(), &Launch::new(["java", "-x"]), "net");
         assert_ne!(digest(&body), digest(&other));
     }
 
     #[test]
     fn one_off_container_shares_network_of_running_node() {
         let at = Attachment::Container("abc".into());
-        let body = surroundings().one_off(&node(), &Launch::new(["ls"]), &at);
+        let body = template().one_off(&node(), &Launch::new(["ls"]), &at);
         assert_eq!(body["HostConfig"]["NetworkMode"], "container:abc");
         assert!(body.get("Hostname").is_none(), "Docker rejects a hostname on a shared network");
     }

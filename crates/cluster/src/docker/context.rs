@@ -14,7 +14,7 @@ pub(super) enum Entry<'a> {
     /// An executable, copied from the given path.
     Program(&'a str, &'a Path),
     /// The files in the given directory.
-    Folder(&'a str, &'a Path),
+    Directory(&'a str, &'a Path),
 }
 
 /// Writes the context to an unnamed temporary file.
@@ -39,8 +39,8 @@ pub(super) fn write(entries: &[Entry<'_>]) -> io::Result<File> {
                 header.set_size(file.metadata()?.len());
                 tar.append_data(&mut header, name, &mut file)?;
             }
-            Entry::Folder(name, folder) => {
-                for path in files_of(folder)? {
+            Entry::Directory(name, dir) => {
+                for path in files_of(dir)? {
                     let file_name = path.file_name().unwrap_or_default();
                     tar.append_path_with_name(&path, Path::new(name).join(file_name))?;
                 }
@@ -53,9 +53,9 @@ pub(super) fn write(entries: &[Entry<'_>]) -> io::Result<File> {
 }
 
 /// Lists the files in a directory, sorted. Follows symlinks and skips subdirectories.
-pub(super) fn files_of(folder: &Path) -> io::Result<Vec<PathBuf>> {
+pub(super) fn files_of(dir: &Path) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
-    for entry in std::fs::read_dir(folder)? {
+    for entry in std::fs::read_dir(dir)? {
         let path = entry?.path();
         if path.is_file() {
             files.push(path);
@@ -80,7 +80,7 @@ mod tests {
         }
         fs::create_dir(dir.path().join("sub")).unwrap();
         std::os::unix::fs::symlink("a.jar", dir.path().join("link.jar")).unwrap();
-        let entries = [Entry::Text("Dockerfile", "FROM x\n"), Entry::Folder("libs", dir.path())];
+        let entries = [Entry::Text("Dockerfile", "FROM x\n"), Entry::Directory("libs", dir.path())];
         let read = || {
             let mut bytes = Vec::new();
             write(&entries).unwrap().read_to_end(&mut bytes).unwrap();
@@ -110,6 +110,6 @@ mod tests {
 
     #[test]
     fn missing_directory_is_an_error() {
-        assert!(write(&[Entry::Folder("libs", Path::new("/no/such/dir"))]).is_err());
+        assert!(write(&[Entry::Directory("libs", Path::new("/no/such/dir"))]).is_err());
     }
 }

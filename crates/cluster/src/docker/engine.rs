@@ -22,9 +22,9 @@ const OLDEST_API: (u32, u32) = (1, 41);
 /// requires it.
 const NEWEST_API: (u32, u32) = (1, 47);
 /// Timeout for a short request. Starting a container on a busy host takes seconds.
-pub(super) const REQUEST_DEADLINE: Duration = Duration::from_secs(60);
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout for the initial version request, to which a healthy engine responds immediately.
-const FIRST_ANSWER: Duration = Duration::from_secs(10);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The version and socket of a Docker engine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -101,8 +101,8 @@ impl Engine {
                 socket: socket.to_owned(),
             },
         };
-        let found: Version = engine.first_answer().await?;
-        engine.info.api_version = agreed_api(&found)?;
+        let found: Version = engine.fetch_version().await?;
+        engine.info.api_version = negotiate_api(&found)?;
         engine.info.version = found.engine;
         let security: Security = engine.get("/info", &[]).await?;
         let options = security.security_options.unwrap_or_default();
@@ -122,8 +122,11 @@ impl Engine {
         &self.info
     }
 
-    async fn first_answer(&self) -> Result<Version, EngineError> {
-        match self.ask(Method::GET, "/version", &[], Content::Nothing, FIRST_ANSWER).await {
+    async fn fetch_version(&self) -> Result<Version, EngineError> {
+        match self
+            .request_json(Method::GET, "/version", &[], Content::Nothing, CONNECT_TIMEOUT)
+            .await
+        {
             Err(EngineError::Deadline { waited_ms, .. }) => Err(EngineError::Unreachable {
                 socket: self.info.socket.display().to_string(),
                 reason: format!(
@@ -131,7 +134,7 @@ impl Engine {
                 ),
                 remedy: "Check the Docker engine's log and restart it.".into(),
             }),
-            answer => answer,
+            response => response,
         }
     }
 
@@ -141,7 +144,7 @@ impl Engine {
         path: &str,
         query: &[(&str, &str)],
     ) -> Result<T, EngineError> {
-        self.ask(Method::GET, path, query, Content::Nothing, REQUEST_DEADLINE).await
+        self.request_json(Method::GET, path, query, Content::Nothing, REQUEST_TIMEOUT).await
     }
 
     /// Like `get`, but returns `None` on 404.
@@ -159,12 +162,12 @@ impl Engine {
         query: &[(&str, &str)],
         body: &Value,
     ) -> Result<T, EngineError> {
-        self.ask(Method::POST, path, query, Content::Json(body), REQUEST_DEADLINE).await
+        self.request_json(Method::POST, path, query, Content::Json(body), REQUEST_TIMEOUT).await
     }
 
     /// Sends a POST request without a body. Treats 304 Not Modified as success.
     pub(super) async fn act(&self, path: &str, query: &[(&str, &str)]) -> Result<(), EngineError> {
-        self.send(Method::POST, path, query, Content::Nothing, REQUEST_DEADLINE).await.map(drop)
+        self.send(Method::POST, path, query, Content::Nothing, REQUEST_TIMEOUT).await.map(drop)
     }
 
     /// Sends a DELETE request. Treats 404 as success.
@@ -173,12 +176,12 @@ impl Engine {
         path: &str,
         query: &[(&str, &str)],
     ) -> Result<(), EngineError> {
-        let sent = self.send(Method::DELETE, path, query, Content::Nothing, REQUEST_DEADLINE).await;
+        let sent = self.send(Method::DELETE, path, query, Content::Nothing, REQUEST_TIMEOUT).await;
         absent(sent.map(drop), ())
     }
 
     /// Sends a request with a custom timeout and decodes the response.
-    pub(super) async fn ask<T: DeserializeOwned>(
+    pub(super) async fn request_json<T: DeserializeOwned>(
         &self,
         method: Method,
         path: &str,
@@ -202,30 +205,30 @@ impl Engine {
         query: &[(&str, &str)],
     ) -> Result<Vec<u8>, EngineError> {
         let response =
-            self.send(Method::GET, path, query, Content::Nothing, REQUEST_DEADLINE).await?;
-        let bytes = within(REQUEST_DEADLINE, &format!("GET {path}"), response.bytes()).await?;
+            self.send(Method::GET, path, query, Content::Nothing, REQUEST_TIMEOUT).await?;
+        let bytes = within(REQUEST_TIMEOUT, &format!("GET {path}"), response.bytes()).await?;
         Ok(bytes.to_vec())
     }
 
     /// Posts `content` and streams the engine's progress messages to `progress`. Fails on the first
-    /// error message, or if no message arrives within `silence`.
+    /// error message, or if no message arrives within `idle_timeout`.
     pub(super) async fn follow(
         &self,
         path: &str,
         query: &[(&str, &str)],
         content: Content<'_>,
-        silence: Duration,
+        idle_timeout: Duration,
         progress: &(dyn Fn(&str) + Send + Sync),
     ) -> Result<(), EngineError> {
         let request = format!("POST {path}");
-        let mut response = self.send(Method::POST, path, query, content, silence).await?;
+        let mut response = self.send(Method::POST, path, query, content, idle_timeout).await?;
         let mut lines = Lines::default();
-        while let Some(chunk) = within(silence, &request, response.chunk()).await? {
+        while let Some(chunk) = within(idle_timeout, &request, response.chunk()).await? {
             for line in lines.push(&chunk) {
-                tell(&request, &line, progress)?;
+                forward_progress(&request, &line, progress)?;
             }
         }
-        lines.rest().map_or(Ok(()), |line| tell(&request, &line, progress))
+        lines.rest().map_or(Ok(()), |line| forward_progress(&request, &line, progress))
     }
 
     async fn send(
@@ -249,14 +252,14 @@ impl Engine {
             Ok(Ok(response)) => response,
             Ok(Err(error)) if error.is_connect() => return Err(self.unreachable(error)),
             Ok(Err(error)) => return Err(broken(&name, error)),
-            Err(_) => return Err(silent(&name, deadline)),
+            Err(_) => return Err(timed_out(&name, deadline)),
         };
         let status = response.status();
         if status.is_success() || status == StatusCode::NOT_MODIFIED {
             return Ok(response);
         }
         let text = within(deadline, &name, response.bytes()).await?;
-        let message = said(&String::from_utf8_lossy(&text));
+        let message = error_message(&String::from_utf8_lossy(&text));
         Err(EngineError::Refused { request: name, status: status.as_u16(), message })
     }
 
@@ -305,7 +308,7 @@ fn socket_path(docker_host: Option<String>) -> Result<PathBuf, EngineError> {
 }
 
 /// Negotiates the API version.
-fn agreed_api(found: &Version) -> Result<String, EngineError> {
+fn negotiate_api(found: &Version) -> Result<String, EngineError> {
     let newest_there = parse_api(&found.newest_api);
     let oldest_there = parse_api(&found.oldest_api).unwrap_or(OLDEST_API);
     match newest_there {
@@ -332,14 +335,14 @@ fn parse_api(text: &str) -> Option<(u32, u32)> {
 }
 
 /// Maps a 404 error to `fallback`.
-fn absent<T>(answer: Result<T, EngineError>, fallback: T) -> Result<T, EngineError> {
-    match answer {
+fn absent<T>(response: Result<T, EngineError>, fallback: T) -> Result<T, EngineError> {
+    match response {
         Err(EngineError::Refused { status: 404, .. }) => Ok(fallback),
         other => other,
     }
 }
 
-fn tell(
+fn forward_progress(
     request: &str,
     line: &str,
     progress: &(dyn Fn(&str) + Send + Sync),
@@ -372,7 +375,7 @@ fn without_colours(line: &str) -> String {
 }
 
 /// Extracts the message from an error body of the form `{"message": "…"}`.
-fn said(text: &str) -> String {
+fn error_message(text: &str) -> String {
     serde_json::from_str::<Value>(text)
         .ok()
         .and_then(|body| Some(body["message"].as_str()?.to_owned()))
@@ -382,16 +385,16 @@ fn said(text: &str) -> String {
 async fn within<T>(
     deadline: Duration,
     request: &str,
-    answer: impl Future<Output = reqwest::Result<T>>,
+    response: impl Future<Output = reqwest::Result<T>>,
 ) -> Result<T, EngineError> {
-    match timeout(deadline, answer).await {
+    match timeout(deadline, response).await {
         Ok(Ok(value)) => Ok(value),
         Ok(Err(error)) => Err(broken(request, error)),
-        Err(_) => Err(silent(request, deadline)),
+        Err(_) => Err(timed_out(request, deadline)),
     }
 }
 
-fn silent(request: &str, deadline: Duration) -> EngineError {
+fn timed_out(request: &str, deadline: Duration) -> EngineError {
     EngineError::Deadline { request: request.to_owned(), waited_ms: deadline.as_millis() }
 }
 
@@ -416,12 +419,12 @@ mod tests {
 
     #[test]
     fn negotiated_api_version_is_within_engine_range() {
-        assert_eq!(agreed_api(&version("1.41", "1.12")).unwrap(), "1.41");
-        assert_eq!(agreed_api(&version("1.52", "1.44")).unwrap(), "1.47");
-        assert_eq!(agreed_api(&version("1.60", "1.50")).unwrap(), "1.50");
-        let error = agreed_api(&version("1.39", "1.12")).unwrap_err();
+        assert_eq!(negotiate_api(&version("1.41", "1.12")).unwrap(), "1.41");
+        assert_eq!(negotiate_api(&version("1.52", "1.44")).unwrap(), "1.47");
+        assert_eq!(negotiate_api(&version("1.60", "1.50")).unwrap(), "1.50");
+        let error = negotiate_api(&version("1.39", "1.12")).unwrap_err();
         assert!(error.to_string().contains("Docker 20.10"), "{error}");
-        assert!(agreed_api(&version("", "")).is_err());
+        assert!(negotiate_api(&version("", "")).is_err());
     }
 
     #[test]
@@ -451,13 +454,20 @@ mod tests {
     #[test]
     fn progress_stream_forwards_lines_and_propagates_errors() {
         let quiet = |_: &str| {};
-        assert!(tell("POST /build", r#"{"stream":"Step 1/2 : FROM x"}"#, &quiet).is_ok());
+        assert!(
+            forward_progress("POST /build", r#"{"stream":"Step 1/2 : FROM x"}"#, &quiet).is_ok()
+        );
         let heard = std::sync::Mutex::new(Vec::new());
         let listen = |line: &str| heard.lock().unwrap().push(line.to_owned());
-        tell("POST /build", r#"{"stream":"\u001b[91mopenjdk 17\nServer VM\n\u001b[0m"}"#, &listen)
-            .unwrap();
+        forward_progress(
+            "POST /build",
+            r#"{"stream":"\u001b[91mopenjdk 17\nServer VM\n\u001b[0m"}"#,
+            &listen,
+        )
+        .unwrap();
         assert_eq!(*heard.lock().unwrap(), ["openjdk 17", "Server VM"]);
-        let error = tell("POST /build", r#"{"error":"no such file"}"#, &quiet).unwrap_err();
+        let error =
+            forward_progress("POST /build", r#"{"error":"no such file"}"#, &quiet).unwrap_err();
         assert!(error.to_string().contains("no such file"), "{error}");
     }
 }

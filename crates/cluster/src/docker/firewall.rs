@@ -15,7 +15,7 @@ use crate::node::NodeName;
 use crate::packets::Dropped;
 
 /// Checks that this process is root, which it needs to enter a container's network namespace.
-pub(super) fn check_rights() -> Result<(), BackendError> {
+pub(super) fn check_root() -> Result<(), BackendError> {
     if geteuid().is_root() {
         return Ok(());
     }
@@ -29,14 +29,14 @@ pub(super) fn check_rights() -> Result<(), BackendError> {
 }
 
 /// A handle to a container's network namespace.
-pub(super) struct Site<'a> {
+pub(super) struct ContainerNetwork<'a> {
     pub(super) engine: &'a Engine,
     pub(super) node: NodeName,
     /// The container's id.
     pub(super) container: &'a str,
 }
 
-impl Site<'_> {
+impl ContainerNetwork<'_> {
     /// Replaces the rig's drop rules. Returns false if the namespace does not exist.
     pub(super) async fn drop_packets(&self, dropped: &Dropped) -> Result<bool, BackendError> {
         let dropped = dropped.clone();

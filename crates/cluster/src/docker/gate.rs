@@ -14,20 +14,20 @@ use nix::unistd::mkfifo;
 use crate::node::{Launch, NodeSpec};
 
 /// Exit code of the wrapper script if it does not read `open` from the FIFO.
-const TURNED_AWAY: &str = "125";
+const GATE_FAILURE: &str = "125";
 
 /// Wrapper script that waits for `open` on the FIFO, then execs the node's program, which keeps the
 /// pid and inherits only PATH. Arguments: the FIFO, the log file, `NAME=value` pairs, the command.
-const WAIT_AND_BECOME: &str = "\
+const WAIT_AND_EXEC: &str = "\
 word=
 read -r word <\"$1\"
-[ \"$word\" = open ] || exit TURNED_AWAY
+[ \"$word\" = open ] || exit GATE_FAILURE
 log=$2
 shift 2
 exec env -i \"PATH=$PATH\" \"$@\" >>\"$log\" 2>&1";
 
 /// Wrapper script that execs immediately. Arguments: `NAME=value` pairs, the command.
-const BECOME: &str = "exec env -i \"PATH=$PATH\" \"$@\"";
+const EXEC: &str = "exec env -i \"PATH=$PATH\" \"$@\"";
 
 /// Returns the path of the node's FIFO.
 pub(super) fn path(node: &NodeSpec) -> PathBuf {
@@ -36,7 +36,7 @@ pub(super) fn path(node: &NodeSpec) -> PathBuf {
 
 /// Returns the entrypoint of a node's container.
 pub(super) fn command_behind_gate(node: &NodeSpec, launch: &Launch) -> Vec<String> {
-    let script = WAIT_AND_BECOME.replace("TURNED_AWAY", TURNED_AWAY);
+    let script = WAIT_AND_EXEC.replace("GATE_FAILURE", GATE_FAILURE);
     let files = [path(node), node.stdout_log()];
     let files = files.iter().map(|file| file.display().to_string());
     ["sh".into(), "-c".into(), script, "sh".into()]
@@ -48,7 +48,7 @@ pub(super) fn command_behind_gate(node: &NodeSpec, launch: &Launch) -> Vec<Strin
 
 /// Returns the entrypoint of a one-off container.
 pub(super) fn command(launch: &Launch) -> Vec<String> {
-    ["sh", "-c", BECOME, "sh"]
+    ["sh", "-c", EXEC, "sh"]
         .into_iter()
         .map(str::to_owned)
         .chain(environment_and_program(launch))
@@ -98,9 +98,12 @@ mod tests {
         let mut child =
             Command::new(&command[0]).args(&command[1..]).stdin(Stdio::null()).spawn().unwrap();
         assert!(!node.stdout_log().exists());
-        let begun = Instant::now();
+        let started_at = Instant::now();
         while !try_open(&path(&node)).unwrap() {
-            assert!(begun.elapsed() < Duration::from_secs(10), "the script never opened the FIFO");
+            assert!(
+                started_at.elapsed() < Duration::from_secs(10),
+                "the script never opened the FIFO"
+            );
             std::thread::sleep(Duration::from_millis(2));
         }
         assert_eq!(child.wait().unwrap().code(), Some(7));

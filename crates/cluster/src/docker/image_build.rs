@@ -13,9 +13,9 @@ use super::labels::RECIPE;
 use crate::backend::BackendError;
 
 /// Idle timeout for build output. A build step may print nothing for minutes.
-pub(super) const BUILD_SILENCE: Duration = Duration::from_secs(300);
+pub(super) const BUILD_IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 /// Idle timeout for an image pull.
-const PULL_SILENCE: Duration = Duration::from_secs(60);
+const PULL_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A callback that receives progress messages, one line at a time.
 pub type Progress<'a> = &'a (dyn Fn(&str) + Send + Sync);
@@ -89,7 +89,7 @@ pub(super) async fn build(
         ("forcerm", "1"),
     ];
     let context = Content::Tar(context);
-    Ok(engine.follow("/build", &query, context, BUILD_SILENCE, progress).await?)
+    Ok(engine.follow("/build", &query, context, BUILD_IDLE_TIMEOUT, progress).await?)
 }
 
 /// Inspects a newly built image, failing if it does not exist.
@@ -110,7 +110,7 @@ pub(super) async fn pull(
     let (name, tag) = split_reference(reference);
     let query = [("fromImage", name), ("tag", tag)];
     // Discard per-layer progress, which arrives many times a second.
-    engine.follow("/images/create", &query, Content::Nothing, PULL_SILENCE, &|_| {}).await
+    engine.follow("/images/create", &query, Content::Nothing, PULL_IDLE_TIMEOUT, &|_| {}).await
 }
 
 /// Splits a reference into name and tag, defaulting to `latest`. Without a tag or digest, the

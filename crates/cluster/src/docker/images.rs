@@ -182,7 +182,8 @@ async fn kafka_context(libs: &Path, base_id: &str) -> Result<(String, File), Bac
             return Err(io::Error::other("the checkpoint is missing"));
         }
         let recipe = recipe_of(KAFKA_DOCKERFILE, &jars, &base_id)?;
-        let entries = [Entry::Text("Dockerfile", KAFKA_DOCKERFILE), Entry::Folder("libs", &libs)];
+        let entries =
+            [Entry::Text("Dockerfile", KAFKA_DOCKERFILE), Entry::Directory("libs", &libs)];
         Ok((recipe, context::write(&entries)?))
     })
     .await

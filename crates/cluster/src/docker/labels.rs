@@ -62,7 +62,7 @@ impl ProcessId {
 
     /// Returns true if the process has definitely exited. A process in another pid namespace is
     /// assumed to be alive.
-    fn is_gone(&self, here: &Self) -> bool {
+    fn has_exited(&self, here: &Self) -> bool {
         if self.boot != here.boot {
             return true;
         }
@@ -98,9 +98,9 @@ impl Owner {
     }
 
     /// Returns true if the owner has exited, leaving its resources orphaned.
-    pub(super) fn is_gone(&self) -> bool {
+    pub(super) fn has_exited(&self) -> bool {
         match self {
-            Self::Process(process) => process.is_gone(&ProcessId::current()),
+            Self::Process(process) => process.has_exited(&ProcessId::current()),
             Self::Kept | Self::Unreadable => false,
         }
     }
@@ -147,24 +147,24 @@ mod tests {
     fn current_owner_round_trips_and_is_alive() {
         let owner = Owner::current(Lifetime::Driver);
         assert_eq!(Owner::parse(&owner.to_string()), owner);
-        assert!(!owner.is_gone());
+        assert!(!owner.has_exited());
     }
 
     #[test]
     fn owner_with_different_start_time_or_boot_id_has_exited() {
         let here = ProcessId::current();
         let later = ProcessId { start_ticks: here.start_ticks + 1, ..here.clone() };
-        assert!(Owner::Process(later.clone()).is_gone(), "the pid was reused");
+        assert!(Owner::Process(later.clone()).has_exited(), "the pid was reused");
         let earlier_boot = ProcessId { boot: "other".into(), ..here.clone() };
-        assert!(Owner::Process(earlier_boot).is_gone());
+        assert!(Owner::Process(earlier_boot).has_exited());
         let elsewhere = ProcessId { pid_namespace: "1".into(), ..later };
-        assert!(!Owner::Process(elsewhere).is_gone(), "another pid namespace is not visible");
+        assert!(!Owner::Process(elsewhere).has_exited(), "another pid namespace is not visible");
     }
 
     #[test]
     fn kept_or_unparsable_owner_is_not_treated_as_exited() {
         for label in ["", "kept", "12", "1:2:3", "1:2:boot:ns:more", "x:1:boot:ns"] {
-            assert!(!Owner::parse(label).is_gone(), "{label}");
+            assert!(!Owner::parse(label).has_exited(), "{label}");
         }
         assert_eq!(Owner::parse("kept"), Owner::Kept);
         assert_eq!(Owner::parse("1:2:3"), Owner::Unreadable);

@@ -14,12 +14,12 @@ use super::labels::{self, Owner};
 use crate::backend::BackendError;
 
 /// Timeout for removing a network. Removed containers detach from it with a delay.
-const NETWORK_DEADLINE: Duration = Duration::from_secs(20);
+const NETWORK_TIMEOUT: Duration = Duration::from_secs(20);
 /// Delay between sweeps. Docker completes a killed driver's last request, so a container may appear
 /// shortly after the others were removed.
-const LATE_REQUEST: Duration = Duration::from_secs(1);
+const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 /// Overall timeout if sweeps keep finding resources.
-const SWEEP_DEADLINE: Duration = Duration::from_secs(60);
+const SWEEP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The scope of a cleanup. Resources of a live process are never removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,25 +61,25 @@ impl Removed {
 /// # Errors
 /// Returns the first engine error, after removing as much as possible.
 pub async fn remove_leftovers(engine: &Engine, sweep: Sweep) -> Result<Removed, BackendError> {
-    let wanted = |labels: &BTreeMap<String, String>| {
+    let is_selected = |labels: &BTreeMap<String, String>| {
         let owner = Owner::parse(labels.get(labels::OWNER).map_or("", String::as_str));
-        owner.is_gone() || (sweep == Sweep::KeptToo && owner == Owner::Kept)
+        owner.has_exited() || (sweep == Sweep::KeptToo && owner == Owner::Kept)
     };
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let mut removed = Removed::default();
     loop {
-        let found = remove_labelled(engine, &format!("{}=1", labels::MARK), wanted).await?;
+        let found = remove_labelled(engine, &format!("{}=1", labels::MARK), is_selected).await?;
         if found.is_empty() {
             return Ok(removed);
         }
         removed.add(found);
-        if begun.elapsed() > SWEEP_DEADLINE {
+        if started_at.elapsed() > SWEEP_TIMEOUT {
             return Err(BackendError::Failed {
                 context: "cannot remove orphaned containers and networks".into(),
-                reason: format!("some remain after {} s", begun.elapsed().as_secs()),
+                reason: format!("some remain after {} s", started_at.elapsed().as_secs()),
             });
         }
-        sleep(LATE_REQUEST).await;
+        sleep(SWEEP_INTERVAL).await;
     }
 }
 
@@ -91,7 +91,7 @@ pub(super) async fn remove_run(engine: &Engine, run: &str) -> Result<Removed, En
 async fn remove_labelled(
     engine: &Engine,
     label: &str,
-    wanted: impl Fn(&BTreeMap<String, String>) -> bool,
+    is_selected: impl Fn(&BTreeMap<String, String>) -> bool,
 ) -> Result<Removed, EngineError> {
     #[derive(Deserialize)]
     #[serde(rename_all = "PascalCase")]
@@ -113,7 +113,7 @@ async fn remove_labelled(
     let mut first_error = None;
     let query = [("all", "1"), ("filters", filters.as_str())];
     let containers: Vec<Container> = engine.get("/containers/json", &query).await?;
-    for found in containers.iter().filter(|it| it.labels.as_ref().is_some_and(&wanted)) {
+    for found in containers.iter().filter(|it| it.labels.as_ref().is_some_and(&is_selected)) {
         match container::remove(engine, &found.id).await {
             Ok(()) => removed.containers.push(
                 found.names.first().map_or(&*found.id, |name| name.trim_start_matches('/')).into(),
@@ -124,7 +124,7 @@ async fn remove_labelled(
         }
     }
     let networks: Vec<Network> = engine.get("/networks", &[("filters", &filters)]).await?;
-    for found in networks.iter().filter(|it| it.labels.as_ref().is_some_and(&wanted)) {
+    for found in networks.iter().filter(|it| it.labels.as_ref().is_some_and(&is_selected)) {
         match remove_network(engine, &found.id).await {
             Ok(()) => removed.networks.push(found.name.clone()),
             Err(error) => {
@@ -136,11 +136,13 @@ async fn remove_labelled(
 }
 
 async fn remove_network(engine: &Engine, id: &str) -> Result<(), EngineError> {
-    let begun = Instant::now();
+    let started_at = Instant::now();
     loop {
         match engine.remove(&format!("/networks/{id}"), &[]).await {
             // "has active endpoints"
-            Err(EngineError::Refused { status: 403, .. }) if begun.elapsed() < NETWORK_DEADLINE => {
+            Err(EngineError::Refused { status: 403, .. })
+                if started_at.elapsed() < NETWORK_TIMEOUT =>
+            {
                 sleep(Duration::from_millis(50)).await;
             }
             other => return other,
@@ -158,14 +160,14 @@ mod tests {
     use super::*;
 
     /// State of a mock engine. `late` is a container that is still being created.
-    struct Has {
+    struct MockEngine {
         containers: Vec<&'static str>,
         networks: Vec<&'static str>,
         late: Option<&'static str>,
     }
 
-    impl Has {
-        fn answer(&mut self, method: &str, path: &str) -> String {
+    impl MockEngine {
+        fn response(&mut self, method: &str, path: &str) -> String {
             let list = |names: &[&str]| {
                 let owner = "1:0:an earlier boot:1";
                 let labels = json!({ labels::MARK: "1", labels::OWNER: owner });
@@ -190,20 +192,20 @@ mod tests {
         }
     }
 
-    async fn serve(mut stream: UnixStream, has: Arc<Mutex<Has>>) {
-        let mut asked = Vec::new();
-        while !asked.ends_with(b"\r\n\r\n") {
-            if stream.read_buf(&mut asked).await.unwrap_or(0) == 0 {
+    async fn serve(mut stream: UnixStream, mock: Arc<Mutex<MockEngine>>) {
+        let mut request = Vec::new();
+        while !request.ends_with(b"\r\n\r\n") {
+            if stream.read_buf(&mut request).await.unwrap_or(0) == 0 {
                 return;
             }
         }
-        let asked = String::from_utf8_lossy(&asked);
-        let mut words = asked.split(' ');
+        let request = String::from_utf8_lossy(&request);
+        let mut words = request.split(' ');
         let (method, path) = (words.next().unwrap(), words.next().unwrap());
-        let body = has.lock().unwrap().answer(method, path);
+        let body = mock.lock().unwrap().response(method, path);
         let head = "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nConnection: close";
-        let answer = format!("{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
-        let _ = stream.write_all(answer.as_bytes()).await;
+        let response = format!("{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+        let _ = stream.write_all(response.as_bytes()).await;
     }
 
     #[tokio::test]
@@ -211,9 +213,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let socket = dir.path().join("engine.sock");
         let listener = UnixListener::bind(&socket).unwrap();
-        let has = Has { containers: vec!["n1"], networks: vec!["net"], late: Some("n2") };
-        let has = Arc::new(Mutex::new(has));
-        let shared = Arc::clone(&has);
+        let mock = MockEngine { containers: vec!["n1"], networks: vec!["net"], late: Some("n2") };
+        let mock = Arc::new(Mutex::new(mock));
+        let shared = Arc::clone(&mock);
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
                 tokio::spawn(serve(stream, Arc::clone(&shared)));
@@ -223,7 +225,7 @@ mod tests {
         let removed = remove_leftovers(&engine, Sweep::OwnerGone).await.unwrap();
         assert_eq!(removed.containers, ["n1", "n2"]);
         assert_eq!(removed.networks, ["net"]);
-        let has = has.lock().unwrap();
-        assert!(has.containers.is_empty() && has.networks.is_empty());
+        let mock = mock.lock().unwrap();
+        assert!(mock.containers.is_empty() && mock.networks.is_empty());
     }
 }

@@ -40,6 +40,6 @@ use crate::backend::BackendError;
 /// [`BackendError::Unsupported`] with a remedy.
 pub async fn preflight() -> Result<EngineInfo, BackendError> {
     let engine = Engine::connect().await?;
-    firewall::check_rights()?;
+    firewall::check_root()?;
     Ok(engine.info().clone())
 }

@@ -15,10 +15,10 @@ use nix::unistd::{Pid, getegid, geteuid};
 use serde_json::Value;
 use tokio::time::sleep;
 
-use super::container::{self, Attachment, Surroundings};
+use super::container::{self, Attachment, ContainerTemplate};
 use super::engine::Engine;
 use super::engine_error::EngineError;
-use super::firewall::{self, Site};
+use super::firewall::{self, ContainerNetwork};
 use super::gate;
 use super::labels::{self, Lifetime, Owner};
 use super::leftovers::remove_run;
@@ -28,20 +28,20 @@ use crate::node::{Launch, NodeName, NodeSpec};
 use crate::packets::Dropped;
 
 /// Timeout for a started container's wrapper script to open the gate FIFO.
-const GATE_DEADLINE: Duration = Duration::from_secs(30);
+const GATE_TIMEOUT: Duration = Duration::from_secs(30);
 const GATE_POLL: Duration = Duration::from_millis(5);
 
 /// The `docker` backend: the containers and the network of one run.
 pub struct Docker {
     engine: Engine,
     run: String,
-    surroundings: Surroundings,
-    places: Mutex<BTreeMap<NodeName, Arc<Place>>>,
+    template: ContainerTemplate,
+    slots: Mutex<BTreeMap<NodeName, Arc<NodeSlot>>>,
     /// Counter for the names of one-off containers.
     one_offs: AtomicU64,
 }
 
-struct Place {
+struct NodeSlot {
     address: Ipv4Addr,
     container: Mutex<Option<Container>>,
     /// Held while starting a container, or running a one-off container, at the node's address.
@@ -73,16 +73,16 @@ impl Docker {
                 reason: "expected 1 to 100 letters, digits, `_`, `.` or `-`".into(),
             });
         }
-        firewall::check_rights()?;
+        firewall::check_root()?;
         Ok(Self {
             engine,
             run: run.to_owned(),
-            surroundings: Surroundings {
+            template: ContainerTemplate {
                 image: image.to_owned(),
                 user: format!("{}:{}", geteuid(), getegid()),
                 labels: labels::of_run(run, &Owner::current(lifetime)),
             },
-            places: Mutex::default(),
+            slots: Mutex::default(),
             one_offs: AtomicU64::new(0),
         })
     }
@@ -97,15 +97,15 @@ impl Docker {
         format!("{}-{node}-{what}-{number}", self.network())
     }
 
-    fn place(&self, node: NodeName, action: &'static str) -> Result<Arc<Place>, BackendError> {
-        lock(&self.places)
+    fn slot(&self, node: NodeName, action: &'static str) -> Result<Arc<NodeSlot>, BackendError> {
+        lock(&self.slots)
             .get(&node)
             .cloned()
             .ok_or_else(|| state(node, action, "no such node in this cluster"))
     }
 
-    async fn status_of(&self, node: NodeName, place: &Place) -> Result<Status, BackendError> {
-        let Some(container) = place.container() else {
+    async fn status_of(&self, node: NodeName, slot: &NodeSlot) -> Result<Status, BackendError> {
+        let Some(container) = slot.container() else {
             return Ok(Status::NotStarted);
         };
         match container::inspect(&self.engine, &container.id).await? {
@@ -120,9 +120,9 @@ impl Docker {
         node: NodeName,
         action: &'static str,
     ) -> Result<(String, Status), BackendError> {
-        let place = self.place(node, action)?;
-        let status = self.status_of(node, &place).await?;
-        match (place.container(), status) {
+        let slot = self.slot(node, action)?;
+        let status = self.status_of(node, &slot).await?;
+        match (slot.container(), status) {
             (Some(container), status) if status.is_alive() => Ok((container.id, status)),
             (Some(_), Status::Exited { .. }) => Err(state(node, action, "its process has exited")),
             _ => Err(state(node, action, "it was never started")),
@@ -130,8 +130,8 @@ impl Docker {
     }
 
     /// Returns a handle to the container's network namespace.
-    fn with_site<'a>(&'a self, node: NodeName, container: &'a str) -> Site<'a> {
-        Site { engine: &self.engine, node, container }
+    fn network_of<'a>(&'a self, node: NodeName, container: &'a str) -> ContainerNetwork<'a> {
+        ContainerNetwork { engine: &self.engine, node, container }
     }
 
     /// Returns the id of a container for the create request `body`. Reuses the previous container
@@ -139,35 +139,35 @@ impl Docker {
     async fn container_for(
         &self,
         node: NodeName,
-        place: &Place,
+        slot: &NodeSlot,
         body: &Value,
     ) -> Result<String, BackendError> {
         let digest = container::digest(body);
-        if let Some(old) = place.container() {
+        if let Some(old) = slot.container() {
             if old.digest == digest && container::inspect(&self.engine, &old.id).await?.is_some() {
                 return Ok(old.id);
             }
             container::remove(&self.engine, &old.id).await?;
-            *lock(&place.container) = None;
+            *lock(&slot.container) = None;
         }
         let name = format!("{}-{node}", self.network());
         let id = container::create(&self.engine, &name, body).await?;
-        *lock(&place.container) = Some(Container { id: id.clone(), digest });
+        *lock(&slot.container) = Some(Container { id: id.clone(), digest });
         Ok(id)
     }
 
     /// Installs the drop rules in a started container, then opens its gate.
-    async fn let_go(
+    async fn release(
         &self,
         node: &NodeSpec,
         id: &str,
         dropped: &Dropped,
     ) -> Result<(), BackendError> {
-        if !self.with_site(node.name, id).drop_packets(dropped).await? {
+        if !self.network_of(node.name, id).drop_packets(dropped).await? {
             return Err(self.ended_early(node.name, id).await);
         }
         let gate = gate::path(node);
-        let begun = Instant::now();
+        let started_at = Instant::now();
         loop {
             match gate::try_open(&gate) {
                 Ok(true) => break,
@@ -180,11 +180,11 @@ impl Docker {
             if !inspection.is_some_and(|inspection| inspection.state.status().is_alive()) {
                 return Err(self.ended_early(node.name, id).await);
             }
-            if begun.elapsed() > GATE_DEADLINE {
+            if started_at.elapsed() > GATE_TIMEOUT {
                 return Err(BackendError::Deadline {
                     node: node.name,
                     awaited: "its container's entrypoint to open the startup FIFO".into(),
-                    waited_ms: begun.elapsed().as_millis(),
+                    waited_ms: started_at.elapsed().as_millis(),
                 });
             }
             sleep(GATE_POLL).await;
@@ -195,18 +195,18 @@ impl Docker {
     }
 
     async fn ended_early(&self, node: NodeName, id: &str) -> BackendError {
-        let said = match container::inspect(&self.engine, id).await {
+        let detail = match container::inspect(&self.engine, id).await {
             Ok(Some(inspection)) => {
                 format!("{:?} {}", inspection.state.status(), inspection.state.error)
             }
             Ok(None) => "it was removed".into(),
             Err(error) => error.to_string(),
         };
-        state(node, "start", &format!("its container exited before running the node: {said}"))
+        state(node, "start", &format!("its container exited before running the node: {detail}"))
     }
 }
 
-impl Place {
+impl NodeSlot {
     fn container(&self) -> Option<Container> {
         lock(&self.container).clone()
     }
@@ -222,29 +222,29 @@ impl Backend for Docker {
         &self,
         nodes: &[NodeName],
     ) -> Result<(Vec<Ipv4Addr>, Ipv4Addr), BackendError> {
-        if !lock(&self.places).is_empty() {
+        if !lock(&self.slots).is_empty() {
             return Err(BackendError::Failed {
                 context: "cannot create the network".into(),
                 reason: "it already exists".into(),
             });
         }
         let name = self.network();
-        let block = subnet::create(&self.engine, &name, &self.surroundings.labels).await?;
+        let block = subnet::create(&self.engine, &name, &self.template.labels).await?;
         let mut addresses = Vec::new();
-        let mut places = BTreeMap::new();
+        let mut slots = BTreeMap::new();
         for node in nodes {
             let address = block.node(*node).ok_or_else(|| {
                 failed(*node, "allocate an address", "the subnet is limited to 244 nodes")
             })?;
             addresses.push(address);
-            let place = Place {
+            let slot = NodeSlot {
                 address,
                 container: Mutex::default(),
                 address_in_use: tokio::sync::Mutex::default(),
             };
-            places.insert(*node, Arc::new(place));
+            slots.insert(*node, Arc::new(slot));
         }
-        *lock(&self.places) = places;
+        *lock(&self.slots) = slots;
         Ok((addresses, block.driver()))
     }
 
@@ -254,25 +254,25 @@ impl Backend for Docker {
         launch: &Launch,
         dropped: &Dropped,
     ) -> Result<(), BackendError> {
-        let place = self.place(node.name, "start")?;
-        let _address = place.address_in_use.lock().await;
-        if self.status_of(node.name, &place).await?.is_alive() {
+        let slot = self.slot(node.name, "start")?;
+        let _address = slot.address_in_use.lock().await;
+        if self.status_of(node.name, &slot).await?.is_alive() {
             return Err(state(node.name, "start", "it is already running"));
         }
-        prepare_folder(node)
+        create_dirs(node)
             .and_then(|()| gate::close(&gate::path(node)))
             .map_err(|error| failed(node.name, "create its directories", &error.to_string()))?;
-        let body = self.surroundings.node(node, launch, &self.network());
-        let id = self.container_for(node.name, &place, &body).await?;
+        let body = self.template.node(node, launch, &self.network());
+        let id = self.container_for(node.name, &slot, &body).await?;
         let started = match self.engine.act(&format!("/containers/{id}/start"), &[]).await {
-            Ok(()) => self.let_go(node, &id, dropped).await,
+            Ok(()) => self.release(node, &id, dropped).await,
             Err(error) => Err(error.into()),
         };
         if started.is_err() {
             // A wrapper script that is stuck at the gate would be reported as a running node.
             let killed = container::remove(&self.engine, &id).await;
             if killed.is_ok() {
-                *lock(&place.container) = None;
+                *lock(&slot.container) = None;
             }
         }
         started
@@ -284,19 +284,19 @@ impl Backend for Docker {
         launch: &Launch,
         deadline: Duration,
     ) -> Result<Output, BackendError> {
-        let place = self.place(node.name, "run a command")?;
-        prepare_folder(node)
+        let slot = self.slot(node.name, "run a command")?;
+        create_dirs(node)
             .map_err(|error| failed(node.name, "create its directories", &error.to_string()))?;
-        let address = place.address_in_use.lock().await;
-        let alive = self.status_of(node.name, &place).await?.is_alive();
-        let (attachment, address) = match place.container() {
+        let address = slot.address_in_use.lock().await;
+        let alive = self.status_of(node.name, &slot).await?.is_alive();
+        let (attachment, address) = match slot.container() {
             Some(container) if alive => {
                 drop(address);
                 (Attachment::Container(container.id), None)
             }
             _ => (Attachment::Network(self.network()), Some(address)),
         };
-        let body = self.surroundings.one_off(node, launch, &attachment);
+        let body = self.template.one_off(node, launch, &attachment);
         let name = self.next_name(node.name, "exec");
         let output = one_off::run(&self.engine, &name, &body, deadline).await?;
         drop(address);
@@ -348,14 +348,14 @@ impl Backend for Docker {
     }
 
     async fn status(&self, node: NodeName) -> Result<Status, BackendError> {
-        self.status_of(node, &*self.place(node, "get its status")?).await
+        self.status_of(node, &*self.slot(node, "get its status")?).await
     }
 
     async fn wait_exit(&self, node: NodeName, deadline: Duration) -> Result<i32, BackendError> {
         let action = "wait for its exit";
-        let place = self.place(node, action)?;
+        let slot = self.slot(node, action)?;
         let container =
-            place.container().ok_or_else(|| state(node, action, "it was never started"))?;
+            slot.container().ok_or_else(|| state(node, action, "it was never started"))?;
         one_off::wait(&self.engine, &container.id, deadline).await?.ok_or_else(|| {
             BackendError::Deadline {
                 node,
@@ -366,7 +366,7 @@ impl Backend for Docker {
     }
 
     async fn was_killed_by_others(&self, node: NodeName) -> Result<bool, BackendError> {
-        let Some(container) = self.place(node, "get its status")?.container() else {
+        let Some(container) = self.slot(node, "get its status")?.container() else {
             return Ok(false);
         };
         let inspection = container::inspect(&self.engine, &container.id).await?;
@@ -374,46 +374,46 @@ impl Backend for Docker {
     }
 
     async fn drop_packets(&self, node: NodeName, dropped: &Dropped) -> Result<(), BackendError> {
-        match self.place(node, "use its network")?.container() {
+        match self.slot(node, "use its network")?.container() {
             Some(container) => {
-                self.with_site(node, &container.id).drop_packets(dropped).await.map(drop)
+                self.network_of(node, &container.id).drop_packets(dropped).await.map(drop)
             }
             None => Ok(()),
         }
     }
 
     async fn open_udp(&self, node: NodeName, port: u16) -> Result<Option<UdpSocket>, BackendError> {
-        let place = self.place(node, "use its network")?;
-        match place.container() {
+        let slot = self.slot(node, "use its network")?;
+        match slot.container() {
             Some(container) => {
-                self.with_site(node, &container.id).open_udp(place.address, port).await
+                self.network_of(node, &container.id).open_udp(slot.address, port).await
             }
             None => Ok(None),
         }
     }
 
     async fn collect(&self, node: &NodeSpec) -> Result<Vec<PathBuf>, BackendError> {
-        let Some(container) = self.place(node.name, "collect diagnostics")?.container() else {
+        let Some(container) = self.slot(node.name, "collect diagnostics")?.container() else {
             return Ok(Vec::new());
         };
         let path = format!("/containers/{}/json", container.id);
-        let Some(told) = self.engine.find::<Value>(&path).await? else {
+        let Some(inspection) = self.engine.find::<Value>(&path).await? else {
             return Ok(Vec::new());
         };
         let file = node.logs_dir().join("container.json");
-        fs::write(&file, format!("{told:#}\n"))
+        fs::write(&file, format!("{inspection:#}\n"))
             .map_err(|error| failed(node.name, "write container.json", &error.to_string()))?;
         Ok(vec![file])
     }
 
     async fn destroy(&self) -> Result<(), BackendError> {
         remove_run(&self.engine, &self.run).await?;
-        lock(&self.places).clear();
+        lock(&self.slots).clear();
         Ok(())
     }
 }
 
-fn prepare_folder(node: &NodeSpec) -> io::Result<()> {
+fn create_dirs(node: &NodeSpec) -> io::Result<()> {
     [node.config_dir(), node.data_dir(), node.logs_dir()].iter().try_for_each(fs::create_dir_all)
 }
 

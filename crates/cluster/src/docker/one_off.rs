@@ -55,7 +55,10 @@ pub(super) async fn wait(
     }
     let path = format!("/containers/{id}/wait");
     let not_running = [("condition", "not-running")];
-    match engine.ask::<Ended>(Method::POST, &path, &not_running, Content::Nothing, deadline).await {
+    match engine
+        .request_json::<Ended>(Method::POST, &path, &not_running, Content::Nothing, deadline)
+        .await
+    {
         Ok(ended) => Ok(Some(ended.status_code)),
         Err(EngineError::Deadline { .. }) => Ok(None),
         Err(error) => Err(error),

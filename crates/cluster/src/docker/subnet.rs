@@ -19,12 +19,12 @@ const FIRST_NODE: u32 = 10;
 
 /// A block of IPv4 addresses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Block {
+pub(super) struct Subnet {
     network: u32,
     prefix_bits: u8,
 }
 
-impl Block {
+impl Subnet {
     pub(super) fn new(address: Ipv4Addr, prefix_bits: u8) -> Self {
         let prefix_bits = prefix_bits.min(32);
         Self { network: u32::from(address) & mask(prefix_bits), prefix_bits }
@@ -65,7 +65,7 @@ pub(super) async fn create(
     engine: &Engine,
     name: &str,
     labels: &BTreeMap<String, String>,
-) -> Result<Block, BackendError> {
+) -> Result<Subnet, BackendError> {
     let taken = taken(engine).await?;
     let free = candidates().filter(|block| !taken.iter().any(|other| block.overlaps(*other)));
     let mut last_refusal = None;
@@ -98,17 +98,17 @@ pub(super) async fn create(
 }
 
 /// Returns the private subnets to try.
-fn candidates() -> impl Iterator<Item = Block> {
+fn candidates() -> impl Iterator<Item = Subnet> {
     let ranges = [[10, 118], [172, 30], [192, 168]];
     ranges.into_iter().flat_map(|[first, second]| {
         (0..=255)
             .rev()
-            .map(move |third| Block::new(Ipv4Addr::new(first, second, third, 0), PREFIX_BITS))
+            .map(move |third| Subnet::new(Ipv4Addr::new(first, second, third, 0), PREFIX_BITS))
     })
 }
 
 /// Returns the subnets used by Docker networks and host routes.
-async fn taken(engine: &Engine) -> Result<Vec<Block>, EngineError> {
+async fn taken(engine: &Engine) -> Result<Vec<Subnet>, EngineError> {
     #[derive(Deserialize)]
     #[serde(rename_all = "PascalCase")]
     struct Found {
@@ -129,20 +129,20 @@ async fn taken(engine: &Engine) -> Result<Vec<Block>, EngineError> {
     }
     let networks: Vec<Found> = engine.get("/networks", &[]).await?;
     let pools = networks.into_iter().flat_map(|network| network.ipam.config.unwrap_or_default());
-    let mut blocks: Vec<Block> = pools.filter_map(|pool| Block::parse(&pool.subnet)).collect();
+    let mut blocks: Vec<Subnet> = pools.filter_map(|pool| Subnet::parse(&pool.subnet)).collect();
     blocks.extend(routes(&fs::read_to_string("/proc/net/route").unwrap_or_default()));
     Ok(blocks)
 }
 
 /// Parses the destinations in `/proc/net/route`, skipping the default route.
-fn routes(table: &str) -> Vec<Block> {
+fn routes(table: &str) -> Vec<Subnet> {
     let parse = |line: &str| {
         let fields: Vec<&str> = line.split_whitespace().collect();
         let hexadecimal =
             |field: usize| Some(u32::from_str_radix(fields.get(field)?, 16).ok()?.swap_bytes());
         let (destination, netmask) = (hexadecimal(1)?, hexadecimal(7)?);
         let bits = u8::try_from(netmask.leading_ones()).ok()?;
-        (bits > 0).then(|| Block::new(Ipv4Addr::from(destination), bits))
+        (bits > 0).then(|| Subnet::new(Ipv4Addr::from(destination), bits))
     };
     table.lines().skip(1).filter_map(parse).collect()
 }
@@ -158,8 +158,8 @@ const fn mask(prefix_bits: u8) -> u32 {
 mod tests {
     use super::*;
 
-    fn block(text: &str) -> Block {
-        Block::parse(text).unwrap()
+    fn block(text: &str) -> Subnet {
+        Subnet::parse(text).unwrap()
     }
 
     #[test]
@@ -174,7 +174,7 @@ mod tests {
             assert_eq!(block(a).overlaps(block(b)), overlap, "{a} {b}");
             assert_eq!(block(b).overlaps(block(a)), overlap, "{b} {a}");
         }
-        assert_eq!(Block::parse("fd00::/8"), None);
+        assert_eq!(Subnet::parse("fd00::/8"), None);
     }
 
     #[test]

@@ -120,7 +120,7 @@ fn program() -> Vec<sock_filter> {
 ///
 /// # Errors
 /// Fails if the kernel does not support or permit seccomp user notification.
-pub(crate) fn stop_this_thread_at_file_calls() -> io::Result<OwnedFd> {
+pub(crate) fn install_seccomp_filter() -> io::Result<OwnedFd> {
     let mut program = program();
     let filter = sock_fprog {
         len: u16::try_from(program.len()).map_err(io::Error::other)?,

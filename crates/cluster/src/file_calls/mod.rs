@@ -29,7 +29,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 use uuid::fmt::{Hyphenated, Simple};
 
-pub(crate) use filter::stop_this_thread_at_file_calls;
+pub(crate) use filter::install_seccomp_filter;
 pub(crate) use watcher::{FileCallWatcher, Watched};
 
 /// A kind of file system call.
@@ -120,7 +120,7 @@ pub struct CallPattern {
 }
 
 impl CallPattern {
-    fn is_met_by(&self, call: FileCall, path: &str) -> bool {
+    fn is_match(&self, call: FileCall, path: &str) -> bool {
         call == self.call && ends_like(path, &self.file)
     }
 }
@@ -144,9 +144,9 @@ pub enum AwaitedCalls {
 
 impl AwaitedCalls {
     /// Returns true if the call matches. Invoke it once per call, because it counts skipped calls.
-    fn are_met_by(&mut self, kind: &(FileCall, String), path: &str) -> bool {
+    fn is_triggered_by(&mut self, kind: &(FileCall, String), path: &str) -> bool {
         match self {
-            Self::Like(call) => call.is_met_by(kind.0, path),
+            Self::Like(call) => call.is_match(kind.0, path),
             Self::OfKinds(kinds) => kinds.contains(kind),
             Self::After(0) => true,
             Self::After(others) => {
@@ -182,8 +182,8 @@ impl fmt::Display for AwaitedCalls {
             }
             Self::OfKinds(kinds) => kinds,
         };
-        for (place, (call, file)) in kinds.iter().enumerate() {
-            write!(f, "{}a {call} of {file}", if place == 0 { "" } else { " or " })?;
+        for (position, (call, file)) in kinds.iter().enumerate() {
+            write!(f, "{}a {call} of {file}", if position == 0 { "" } else { " or " })?;
         }
         Ok(())
     }
@@ -315,8 +315,10 @@ fn matches(text: &str, pattern: &str) -> bool {
 /// Returns the position of the first UUID in `name`, with or without hyphens.
 fn uuid_in(name: &str) -> Option<Range<usize>> {
     let lengths = [Hyphenated::LENGTH, Simple::LENGTH];
-    let mut places = (0..name.len()).flat_map(|start| lengths.map(|length| start..start + length));
-    places.find(|place| name.get(place.clone()).is_some_and(|part| Uuid::try_parse(part).is_ok()))
+    let mut ranges = (0..name.len()).flat_map(|start| lengths.map(|length| start..start + length));
+    ranges.find(|position| {
+        name.get(position.clone()).is_some_and(|part| Uuid::try_parse(part).is_ok())
+    })
 }
 
 /// Normalizes a file name to its kind. Numbers and a UUID become `*`, and the topic in a partition
@@ -328,16 +330,16 @@ fn kind_of(path: &str) -> String {
     let name = name.strip_suffix(UNLINKED).unwrap_or(name);
     let uuid = uuid_in(name).unwrap_or_default();
     let mut kind = String::with_capacity(name.len());
-    for (place, letter) in name.char_indices() {
-        if !(letter.is_ascii_digit() || uuid.contains(&place)) {
+    for (position, letter) in name.char_indices() {
+        if !(letter.is_ascii_digit() || uuid.contains(&position)) {
             kind.push(letter);
         } else if !kind.ends_with('*') {
             kind.push('*');
         }
     }
-    for folder in ["-*", "-*.*-delete", "-*.*-stray"] {
-        if kind.ends_with(folder) && !kind.starts_with("__") {
-            return format!("TOPIC{folder}");
+    for suffix in ["-*", "-*.*-delete", "-*.*-stray"] {
+        if kind.ends_with(suffix) && !kind.starts_with("__") {
+            return format!("TOPIC{suffix}");
         }
     }
     kind
@@ -383,7 +385,7 @@ mod tests {
         let mut calls = AwaitedCalls::After(2);
         let kind = (FileCall::Sync, "*.log".to_owned());
         assert_eq!(
-            [(); 3].map(|()| calls.are_met_by(&kind, "/data/t-0/7.log")),
+            [(); 3].map(|()| calls.is_triggered_by(&kind, "/data/t-0/7.log")),
             [false, false, true]
         );
     }

@@ -13,11 +13,11 @@ use super::filter::{File, system_calls};
 use super::{FileCall, kind_of};
 
 /// `PATH_MAX`, in bytes.
-const LONGEST_PATH: usize = 4096;
+const MAX_PATH_BYTES: usize = 4096;
 /// The smallest page size.
 const PAGE_BYTES: u64 = 4096;
 /// `AT_FDCWD`, the current working directory.
-const HERE: u64 = nix::libc::AT_FDCWD.cast_unsigned() as u64;
+const CWD: u64 = nix::libc::AT_FDCWD.cast_unsigned() as u64;
 /// Mask for the file descriptor in a 64-bit argument.
 const NUMBER_BITS: u64 = 0xffff_ffff;
 /// `SECCOMP_USER_NOTIF_FLAG_CONTINUE`: executes the call normally.
@@ -34,7 +34,7 @@ mod ioctl {
 
 /// A thread that is blocked in an intercepted system call.
 #[derive(Debug)]
-pub(super) struct Stopped {
+pub(super) struct BlockedCall {
     id: u64,
     /// Thread id in the driver's pid namespace.
     pub(super) thread: u32,
@@ -49,7 +49,7 @@ pub(super) struct Stopped {
 ///
 /// # Errors
 /// `ENOENT` means that the calling thread has died. Further notifications may follow.
-pub(super) fn next(listener: &OwnedFd) -> io::Result<Option<Stopped>> {
+pub(super) fn next(listener: &OwnedFd) -> io::Result<Option<BlockedCall>> {
     // The kernel requires a zeroed struct.
     let mut seen = seccomp_notif {
         id: 0,
@@ -62,16 +62,16 @@ pub(super) fn next(listener: &OwnedFd) -> io::Result<Option<Stopped>> {
     unsafe { ioctl::receive(listener.as_raw_fd(), &raw mut seen) }?;
     let known = system_calls().find(|call| call.number == i64::from(seen.data.nr));
     let Some(known) = known else {
-        go_on(listener, seen.id)?;
+        proceed(listener, seen.id)?;
         return Ok(None);
     };
     let arguments = seen.data.args;
     let (path, open) = match known.file {
-        File::Path(path) => (absolute(seen.pid, HERE, arguments[path]), None),
+        File::Path(path) => (absolute(seen.pid, CWD, arguments[path]), None),
         File::PathAt(path) => (absolute(seen.pid, arguments[path - 1], arguments[path]), None),
         File::Open(file) => (open_file(seen.pid, arguments[file]), Some(arguments[file])),
     };
-    Ok(Some(Stopped {
+    Ok(Some(BlockedCall {
         id: seen.id,
         thread: seen.pid,
         call: known.call,
@@ -87,19 +87,19 @@ fn open_file(thread: u32, number: u64) -> io::Result<PathBuf> {
 }
 
 /// Reads a path from a thread's memory. Resolves a relative path against the directory descriptor
-/// `folder`.
-fn absolute(thread: u32, folder: u64, address: u64) -> io::Result<PathBuf> {
+/// `dir`.
+fn absolute(thread: u32, dir: u64, address: u64) -> io::Result<PathBuf> {
     let path = path_at(thread, address)?;
     if Path::new(&path).is_absolute() {
         return Ok(path.into());
     }
     // File descriptors are 32 bits wide, so ignore the upper half of the argument.
-    let folder = if folder & NUMBER_BITS == HERE & NUMBER_BITS {
+    let dir = if dir & NUMBER_BITS == CWD & NUMBER_BITS {
         fs::read_link(format!("/proc/{thread}/cwd"))
     } else {
-        open_file(thread, folder & NUMBER_BITS)
+        open_file(thread, dir & NUMBER_BITS)
     };
-    folder.map(|folder| folder.join(path))
+    dir.map(|dir| dir.join(path))
 }
 
 /// Reads a NUL-terminated path from a thread's memory.
@@ -108,7 +108,7 @@ fn path_at(thread: u32, address: u64) -> io::Result<String> {
     let mut bytes = Vec::with_capacity(256);
     let mut part = [0; 256];
     let mut next = address;
-    while bytes.len() < LONGEST_PATH {
+    while bytes.len() < MAX_PATH_BYTES {
         // Stop at the page boundary, because the next page may be unmapped.
         let to_page = usize::try_from(PAGE_BYTES - next % PAGE_BYTES).unwrap_or(part.len());
         let wanted = to_page.min(part.len());
@@ -123,7 +123,7 @@ fn path_at(thread: u32, address: u64) -> io::Result<String> {
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-impl Stopped {
+impl BlockedCall {
     /// Returns the call with its current path, if a rename has changed the kind of its file.
     pub(super) fn renamed(&self) -> Option<Self> {
         let path = open_file(self.thread, self.open?).ok()?;
@@ -132,26 +132,26 @@ impl Stopped {
     }
 
     /// Lets the call execute.
-    pub(super) fn go_on(&self, listener: &OwnedFd) -> io::Result<()> {
-        go_on(listener, self.id)
+    pub(super) fn proceed(&self, listener: &OwnedFd) -> io::Result<()> {
+        proceed(listener, self.id)
     }
 
     /// Fails the call with `error` without executing it.
     pub(super) fn fail(&self, listener: &OwnedFd, error: Errno) -> io::Result<()> {
-        answer(
+        respond(
             listener,
             seccomp_notif_resp { id: self.id, val: 0, error: -(error as i32), flags: 0 },
         )
     }
 }
 
-fn go_on(listener: &OwnedFd, id: u64) -> io::Result<()> {
-    answer(listener, seccomp_notif_resp { id, val: 0, error: 0, flags: CONTINUE })
+fn proceed(listener: &OwnedFd, id: u64) -> io::Result<()> {
+    respond(listener, seccomp_notif_resp { id, val: 0, error: 0, flags: CONTINUE })
 }
 
-fn answer(listener: &OwnedFd, mut answer: seccomp_notif_resp) -> io::Result<()> {
+fn respond(listener: &OwnedFd, mut response: seccomp_notif_resp) -> io::Result<()> {
     #[expect(unsafe_code, reason = "SECCOMP_IOCTL_NOTIF_SEND has no safe wrapper")]
-    // SAFETY: `answer` lives until the call returns, which copies it.
-    unsafe { ioctl::send(listener.as_raw_fd(), &raw mut answer) }?;
+    // SAFETY: `response` lives until the call returns, which copies it.
+    unsafe { ioctl::send(listener.as_raw_fd(), &raw mut response) }?;
     Ok(())
 }

@@ -15,17 +15,17 @@ use nix::unistd::Pid;
 use tokio::sync::oneshot;
 use tracing::debug;
 
-use super::stopped::{Stopped, next};
+use super::stopped::{BlockedCall, next};
 use super::torn::{Synced, tear};
 use super::{AtCall, AwaitedCalls, CallMet, CallSeen, FileCall, Side, kind_of};
-use crate::proc_stat::{is_stopped, stands_still};
+use crate::proc_stat::{is_stopped, is_thread_stopped};
 
 /// Maximum wait for a call, such as an fsync on a slow disk, to complete before a crash that is
 /// meant to follow it.
-const LONGEST_CALL: Duration = Duration::from_secs(5);
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Maximum wait for SIGSTOP to take effect.
-const LONGEST_STOP: Duration = Duration::from_millis(500);
+const SIGSTOP_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A node's call counters and armed fault, which persist across restarts.
 #[derive(Clone, Debug, Default)]
@@ -33,15 +33,15 @@ pub(crate) struct FileCallWatcher(Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
 struct State {
-    seen: BTreeMap<(FileCall, String), Times>,
+    seen: BTreeMap<(FileCall, String), Counts>,
     armed: Option<Armed>,
 }
 
 /// The number of calls of one kind, and of faults injected at them.
 #[derive(Clone, Copy, Debug, Default)]
-struct Times {
+struct Counts {
     seen: u64,
-    struck: u64,
+    injected: u64,
 }
 
 /// A fault to inject at the first matching call, and the channel for its result.
@@ -55,12 +55,12 @@ struct Armed {
 /// A handle to an armed fault. Dropping it disarms the fault, because a node killed after all
 /// faults were healed would be reported as an unexpected crash.
 #[derive(Debug)]
-pub(crate) struct Strike {
+pub(crate) struct ArmedHandle {
     watcher: FileCallWatcher,
     met: oneshot::Receiver<Result<CallMet, String>>,
 }
 
-impl Strike {
+impl ArmedHandle {
     /// Waits for the fault to fire and returns the triggering call, or `None` if the watcher has
     /// exited.
     pub(crate) async fn met(&mut self) -> Option<Result<CallMet, String>> {
@@ -68,7 +68,7 @@ impl Strike {
     }
 }
 
-impl Drop for Strike {
+impl Drop for ArmedHandle {
     fn drop(&mut self) {
         self.met.close();
         self.watcher.state().armed.take_if(|armed| armed.report.is_closed());
@@ -81,7 +81,7 @@ pub(crate) struct Watched {
     /// Process id in the driver's pid namespace.
     pub(crate) pid: i32,
     /// The node's directory. Calls on files outside it are ignored.
-    pub(crate) folder: PathBuf,
+    pub(crate) dir: PathBuf,
     /// Set before the rig kills the process.
     pub(crate) killed: Arc<AtomicBool>,
 }
@@ -89,9 +89,9 @@ pub(crate) struct Watched {
 impl Watched {
     /// Returns the path at which the driver can access the call's file, if it is in the node's
     /// directory.
-    fn path_of(&self, stopped: &Stopped) -> Option<PathBuf> {
+    fn path_of(&self, stopped: &BlockedCall) -> Option<PathBuf> {
         let inside = stopped.path.strip_prefix("/").ok()?;
-        let is_own = stopped.path.starts_with(&self.folder);
+        let is_own = stopped.path.starts_with(&self.dir);
         is_own.then(|| Path::new("/proc").join(self.pid.to_string()).join("root").join(inside))
     }
 }
@@ -138,24 +138,24 @@ impl FileCallWatcher {
         &self,
         listener: &Arc<OwnedFd>,
         process: &Watched,
-        (stopped, synced): (Stopped, Option<u64>),
+        (stopped, synced): (BlockedCall, Option<u64>),
     ) -> io::Result<()> {
-        match self.met(&stopped, &process.folder, synced.is_some()) {
-            Some(armed) => self.strike(listener, process, (stopped, synced), armed),
-            None => stopped.go_on(listener),
+        match self.met(&stopped, &process.dir, synced.is_some()) {
+            Some(armed) => self.inject(listener, process, (stopped, synced), armed),
+            None => stopped.proceed(listener),
         }
     }
 
     /// Injects the armed fault at a blocked call.
-    fn strike(
+    fn inject(
         &self,
         listener: &Arc<OwnedFd>,
         process: &Watched,
-        (stopped, synced): (Stopped, Option<u64>),
+        (stopped, synced): (BlockedCall, Option<u64>),
         Armed { then, report, .. }: Armed,
     ) -> io::Result<()> {
         let path = stopped.path.to_string_lossy().into_owned();
-        let mut told = Ok(CallMet { call: stopped.call, path });
+        let mut outcome = Ok(CallMet { call: stopped.call, path });
         let is_done = match &then {
             AtCall::Kill(side) | AtCall::CutPower(side, _) => {
                 pass(listener, process, &stopped, *side)?
@@ -166,7 +166,7 @@ impl FileCallWatcher {
             return if is_done {
                 signal(process, Signal::SIGCONT)
             } else {
-                stopped.go_on(listener)
+                stopped.proceed(listener)
             };
         }
         match then {
@@ -182,22 +182,22 @@ impl FileCallWatcher {
                 }
                 // Kill the node even if the shutdown fails, so that it does not stay blocked.
                 if let Err(why) = (cut.0)() {
-                    told = Err(why);
+                    outcome = Err(why);
                 }
                 end(process)?;
             }
             AtCall::Fail(error) => stopped.fail(listener, error.number())?,
             AtCall::Delay(delay) => {
                 return self.delay(listener, process, (stopped, delay), move |done| {
-                    let told = done.and(told);
-                    let _ = report.send(told);
+                    let outcome = done.and(outcome);
+                    let _ = report.send(outcome);
                 });
             }
             AtCall::BeginDelay(delay) => {
                 self.delay(listener, process, (stopped, delay), drop)?;
             }
         }
-        let _ = report.send(told);
+        let _ = report.send(outcome);
         Ok(())
     }
 
@@ -209,7 +209,7 @@ impl FileCallWatcher {
         &self,
         listener: &Arc<OwnedFd>,
         process: &Watched,
-        (stopped, delay): (Stopped, Duration),
+        (stopped, delay): (BlockedCall, Duration),
         report: impl FnOnce(Result<(), String>) + Send + 'static,
     ) -> io::Result<()> {
         let (watcher, listener, process) = (self.clone(), Arc::clone(listener), process.clone());
@@ -218,7 +218,7 @@ impl FileCallWatcher {
                 thread::sleep(delay);
                 let done = match stopped.renamed() {
                     Some(renamed) => watcher.decide(&listener, &process, (renamed, None)),
-                    None => stopped.go_on(&listener),
+                    None => stopped.proceed(&listener),
                 };
                 report(done.map_err(|error| {
                     format!("the calling thread exited during the delay: {error}")
@@ -229,28 +229,28 @@ impl FileCallWatcher {
 
     /// Counts a call in the node's directory, and takes the armed fault if it matches. `may_tear`
     /// is true for a sync whose unsynced range is known.
-    fn met(&self, stopped: &Stopped, folder: &Path, may_tear: bool) -> Option<Armed> {
-        if !stopped.path.starts_with(folder) {
+    fn met(&self, stopped: &BlockedCall, dir: &Path, may_tear: bool) -> Option<Armed> {
+        if !stopped.path.starts_with(dir) {
             return None;
         }
         let path = stopped.path.to_string_lossy();
         let mut state = self.state();
         let kind = (stopped.call, kind_of(&path));
         let armed = state.armed.take_if(|armed| {
-            (may_tear || !armed.then.tears()) && armed.calls.are_met_by(&kind, &path)
+            (may_tear || !armed.then.tears()) && armed.calls.is_triggered_by(&kind, &path)
         });
         let times = state.seen.entry(kind).or_default();
         times.seen += 1;
-        times.struck += u64::from(armed.is_some());
+        times.injected += u64::from(armed.is_some());
         armed
     }
 
     /// Arms `then` for the next call that matches `calls`, until the returned handle is dropped.
     /// Replaces any armed fault.
-    pub(crate) fn arm(&self, calls: AwaitedCalls, then: AtCall) -> Strike {
+    pub(crate) fn arm(&self, calls: AwaitedCalls, then: AtCall) -> ArmedHandle {
         let (report, met) = oneshot::channel();
         self.state().armed = Some(Armed { calls, then, report });
-        Strike { watcher: self.clone(), met }
+        ArmedHandle { watcher: self.clone(), met }
     }
 
     /// Returns the call counters by kind of file.
@@ -261,7 +261,7 @@ impl FileCallWatcher {
             call: *call,
             file: file.clone(),
             times: times.seen,
-            struck: times.struck,
+            struck: times.injected,
         })
         .collect()
     }
@@ -277,18 +277,23 @@ fn is_gone(error: &io::Error) -> bool {
 ///
 /// There is no way to observe whether a released thread has executed its call, but SIGSTOP only
 /// takes effect when the thread returns to user space.
-fn pass(listener: &OwnedFd, process: &Watched, stopped: &Stopped, side: Side) -> io::Result<bool> {
+fn pass(
+    listener: &OwnedFd,
+    process: &Watched,
+    stopped: &BlockedCall,
+    side: Side,
+) -> io::Result<bool> {
     let is_done = side == Side::After;
     if is_done {
-        stopped.go_on(listener)?;
-        stop_until(process, LONGEST_CALL, || stands_still(stopped.thread))?;
+        stopped.proceed(listener)?;
+        stop_until(process, CALL_TIMEOUT, || is_thread_stopped(stopped.thread))?;
     }
     Ok(is_done)
 }
 
 /// Stops every thread of the process.
 fn stop(process: &Watched) -> io::Result<()> {
-    stop_until(process, LONGEST_STOP, || is_stopped(process.pid) != Some(false))
+    stop_until(process, SIGSTOP_TIMEOUT, || is_stopped(process.pid) != Some(false))
 }
 
 /// Sends SIGSTOP and waits up to `limit` for it to take effect.
@@ -298,8 +303,8 @@ fn stop_until(
     has_stopped: impl Fn() -> bool,
 ) -> io::Result<()> {
     signal(process, Signal::SIGSTOP)?;
-    let begun = Instant::now();
-    while !has_stopped() && begun.elapsed() < limit {
+    let started_at = Instant::now();
+    while !has_stopped() && started_at.elapsed() < limit {
         thread::yield_now();
     }
     Ok(())
@@ -318,7 +323,7 @@ fn signal(process: &Watched, signal: Signal) -> io::Result<()> {
 mod tests {
     use super::*;
 
-    fn arm(watcher: &FileCallWatcher) -> Strike {
+    fn arm(watcher: &FileCallWatcher) -> ArmedHandle {
         watcher.arm(AwaitedCalls::After(0), AtCall::Kill(Side::Before))
     }
 

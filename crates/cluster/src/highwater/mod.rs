@@ -20,7 +20,7 @@ pub const ADMIN_PORT: u16 = 9644;
 
 /// Configs that the rig sets for Kafka but this broker lacks: those for the JVM, transactions and
 /// share groups, and the fetch timeout of the pull-based KRaft quorum.
-const OF_KAFKA_ALONE: [&str; 10] = [
+const KAFKA_ONLY_CONFIGS: [&str; 10] = [
     "controller.quorum.fetch.timeout.ms",
     "log.cleaner.dedupe.buffer.size",
     "num.network.threads",
@@ -100,7 +100,7 @@ impl System for Highwater {
         let defaults = FAULT_FRIENDLY
             .iter()
             .filter(|default| !(default.is_timeout && self.options.stock_timeouts))
-            .filter(|default| !OF_KAFKA_ALONE.contains(&default.key))
+            .filter(|default| !KAFKA_ONLY_CONFIGS.contains(&default.key))
             .map(|default| (default.key.to_owned(), default.rig.to_owned()))
             .chain(own.map(|(key, value)| (key.to_owned(), value)))
             .chain(self.options.own_clocks.then(|| {

@@ -22,11 +22,11 @@ use crate::netlink;
 use crate::netns::NetworkNamespace;
 
 /// Startup timeout. A single broker starts in 2 to 4 s on an idle host.
-const START_DEADLINE: Duration = Duration::from_secs(90);
+const START_TIMEOUT: Duration = Duration::from_secs(90);
 /// Shutdown timeout, which includes about 3 s for writing the archive.
-const DUMP_DEADLINE: Duration = Duration::from_secs(90);
-const FORMAT_DEADLINE: Duration = Duration::from_secs(60);
-const BETWEEN_LOOKS: Duration = Duration::from_millis(50);
+const DUMP_TIMEOUT: Duration = Duration::from_secs(90);
+const FORMAT_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The message that Kafka 4.x logs when it is ready.
 const STARTED: &str = "Kafka Server started";
 /// An arbitrary 16-byte id in base64. The training broker has no peers.
@@ -47,11 +47,11 @@ pub(super) struct Recipe<'a> {
 
 /// The cache state of an archive.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Known {
+pub(super) enum ArchiveState {
     /// The archive exists at this path.
     Archive(PathBuf),
     /// An earlier build failed.
-    CannotBeMade,
+    BuildFailed,
     /// No build has been attempted.
     Nothing,
 }
@@ -85,14 +85,14 @@ impl Recipe<'_> {
     }
 
     /// Looks up the archive in `dir`.
-    pub(super) fn known(&self, dir: &Path) -> Known {
+    pub(super) fn known(&self, dir: &Path) -> ArchiveState {
         let archive = self.archive(dir);
         if archive.is_file() {
-            Known::Archive(archive)
+            ArchiveState::Archive(archive)
         } else if self.note(dir).is_file() {
-            Known::CannotBeMade
+            ArchiveState::BuildFailed
         } else {
-            Known::Nothing
+            ArchiveState::Nothing
         }
     }
 
@@ -135,7 +135,7 @@ impl Recipe<'_> {
         write("log4j2.properties", LOG_CONFIG)?;
         let mut format = self.java(at, &[]);
         format.args(["kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c"]);
-        let formatted = bounded::output(format.arg(at.join("server.properties")), FORMAT_DEADLINE)?;
+        let formatted = bounded::output(format.arg(at.join("server.properties")), FORMAT_TIMEOUT)?;
         if !formatted.status.success() {
             return Err(format!("formatting failed: {}", last_line(&formatted.stderr)));
         }
@@ -144,7 +144,7 @@ impl Recipe<'_> {
         let outcome = until_started(&mut broker, &at.join("broker.log")).and_then(|()| {
             kill(Pid::from_raw(broker.id().cast_signed()), Signal::SIGTERM)
                 .map_err(|error| format!("cannot stop the broker: {error}"))?;
-            bounded::wait(&mut broker, DUMP_DEADLINE)
+            bounded::wait(&mut broker, DUMP_TIMEOUT)
         });
         bounded::end(&mut broker);
         outcome?;
@@ -161,7 +161,7 @@ impl Recipe<'_> {
         java.stdin(Stdio::null()).stdout(log).stderr(errors);
         let started = NetworkNamespace::create().and_then(|network| {
             network.inside(|| {
-                netlink::raise("lo")?;
+                netlink::set_link_up("lo")?;
                 java.spawn()
             })
         });
@@ -193,32 +193,32 @@ fn properties(at: &Path) -> String {
 }
 
 fn until_started(broker: &mut Child, log: &Path) -> Result<(), String> {
-    let begun = Instant::now();
+    let started_at = Instant::now();
     loop {
-        let said = fs::read(log).unwrap_or_default();
-        if String::from_utf8_lossy(&said).contains(STARTED) {
+        let printed = fs::read(log).unwrap_or_default();
+        if String::from_utf8_lossy(&printed).contains(STARTED) {
             return Ok(());
         }
         match broker.try_wait() {
             Ok(None) => {}
             Ok(Some(status)) => {
-                return Err(format!("the broker exited with {status}: {}", last_line(&said)));
+                return Err(format!("the broker exited with {status}: {}", last_line(&printed)));
             }
             Err(error) => return Err(format!("cannot get the broker's status: {error}")),
         }
-        if begun.elapsed() > START_DEADLINE {
+        if started_at.elapsed() > START_TIMEOUT {
             return Err(format!(
                 "the broker did not start within {} s: {}",
-                START_DEADLINE.as_secs(),
-                last_line(&said)
+                START_TIMEOUT.as_secs(),
+                last_line(&printed)
             ));
         }
-        thread::sleep(BETWEEN_LOOKS);
+        thread::sleep(POLL_INTERVAL);
     }
 }
 
-fn last_line(said: &[u8]) -> String {
-    let text = String::from_utf8_lossy(said);
+fn last_line(printed: &[u8]) -> String {
+    let text = String::from_utf8_lossy(printed);
     text.lines().rfind(|line| !line.trim().is_empty()).unwrap_or("no output").to_owned()
 }
 
@@ -250,11 +250,14 @@ mod tests {
     fn failed_build_is_reported_and_not_retried() {
         let dir = tempfile::tempdir().unwrap();
         let recipe = recipe(Path::new("/no/such/java"), &[]);
-        let mut told = Vec::new();
-        assert_eq!(recipe.known(dir.path()), Known::Nothing);
-        assert_eq!(recipe.make(dir.path(), &mut |text| told.push(text.to_owned())), None);
-        assert!(told[1].contains("/no/such/java") && told[1].contains(".failed"), "{told:?}");
-        assert_eq!(recipe.known(dir.path()), Known::CannotBeMade);
+        let mut messages = Vec::new();
+        assert_eq!(recipe.known(dir.path()), ArchiveState::Nothing);
+        assert_eq!(recipe.make(dir.path(), &mut |text| messages.push(text.to_owned())), None);
+        assert!(
+            messages[1].contains("/no/such/java") && messages[1].contains(".failed"),
+            "{messages:?}"
+        );
+        assert_eq!(recipe.known(dir.path()), ArchiveState::BuildFailed);
         let left: Vec<_> = fs::read_dir(dir.path()).unwrap().collect();
         assert_eq!(left.len(), 1, "only the failure marker remains: {left:?}");
     }

@@ -6,7 +6,7 @@ use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-const BETWEEN_LOOKS: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Runs `command` with an empty stdin and returns its output.
 ///
@@ -41,11 +41,11 @@ fn read(file: &mut File) -> io::Result<Vec<u8>> {
 
 /// Waits for `child` to exit. Kills it and returns an error after `deadline`.
 pub(super) fn wait(child: &mut Child, deadline: Duration) -> Result<ExitStatus, String> {
-    let begun = Instant::now();
+    let started_at = Instant::now();
     loop {
         match child.try_wait() {
             Ok(Some(status)) => return Ok(status),
-            Ok(None) if begun.elapsed() < deadline => thread::sleep(BETWEEN_LOOKS),
+            Ok(None) if started_at.elapsed() < deadline => thread::sleep(POLL_INTERVAL),
             Ok(None) => {
                 end(child);
                 return Err(format!("killed after a timeout of {} s", deadline.as_secs()));
@@ -79,10 +79,10 @@ mod tests {
 
     #[test]
     fn program_is_killed_on_timeout() {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let error = output(Command::new("sleep").arg("60"), Duration::from_millis(50)).unwrap_err();
         assert!(error.contains("`sleep`") && error.contains("killed"), "{error}");
-        assert!(begun.elapsed() < Duration::from_secs(30));
+        assert!(started_at.elapsed() < Duration::from_secs(30));
     }
 
     #[test]

@@ -14,9 +14,9 @@ use super::{DEFAULT_VERSION, bounded};
 
 const POM: &str = include_str!("../../docker/kafka/pom.xml");
 /// Timeout for downloading 43 MB from a possibly distant repository.
-const FETCH_DEADLINE: Duration = Duration::from_secs(600);
-const LOCK_DEADLINE: Duration = Duration::from_secs(900);
-const BETWEEN_LOOKS: Duration = Duration::from_millis(100);
+const FETCH_TIMEOUT: Duration = Duration::from_secs(600);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(900);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Prefixes of the temporary directories for downloads and CDS training runs. Any that exist when
 /// the lock is acquired were left by a killed driver.
 const SCRATCH: [&str; 2] = ["fetching-", "training-"];
@@ -43,8 +43,8 @@ pub(super) fn lock(cache: &Path, progress: &mut dyn FnMut(&str)) -> Result<Flock
     let lock_error =
         |error: &dyn std::fmt::Display| format!("cannot lock {}: {error}", path.display());
     let mut file = File::create(&path).map_err(|error| lock_error(&error))?;
-    let begun = Instant::now();
-    let mut is_told = false;
+    let started_at = Instant::now();
+    let mut is_announced = false;
     loop {
         match Flock::lock(file, FlockArg::LockExclusiveNonblock) {
             Ok(lock) => {
@@ -54,15 +54,15 @@ pub(super) fn lock(cache: &Path, progress: &mut dyn FnMut(&str)) -> Result<Flock
             Err((back, Errno::EAGAIN | Errno::EINTR)) => file = back,
             Err((_, error)) => return Err(lock_error(&error)),
         }
-        if begun.elapsed() > LOCK_DEADLINE {
-            let waited = LOCK_DEADLINE.as_secs();
+        if started_at.elapsed() > LOCK_TIMEOUT {
+            let waited = LOCK_TIMEOUT.as_secs();
             return Err(lock_error(&format!("another run has held it for more than {waited} s")));
         }
-        if !is_told {
+        if !is_announced {
             progress("waiting for another run to release the cache lock");
-            is_told = true;
+            is_announced = true;
         }
-        thread::sleep(BETWEEN_LOOKS);
+        thread::sleep(POLL_INTERVAL);
     }
 }
 
@@ -82,12 +82,12 @@ pub(super) enum Missing {
     /// There is no such release.
     Release(String),
     /// The download failed on this host.
-    Way(String),
+    Download(String),
 }
 
 impl From<String> for Missing {
     fn from(reason: String) -> Self {
-        Self::Way(reason)
+        Self::Download(reason)
     }
 }
 
@@ -148,21 +148,21 @@ fn fetch(version: &str, dir: &Path) -> Result<(), Missing> {
         .args(["dependency:copy-dependencies", "-DincludeScope=runtime"])
         .arg(format!("-DoutputDirectory={}", dir.join("libs").display()))
         .arg(format!("-Dkafka.version={version}"));
-    let output = bounded::output(&mut maven, FETCH_DEADLINE)
+    let output = bounded::output(&mut maven, FETCH_TIMEOUT)
         .map_err(|error| format!("the Maven download failed: {error}"))?;
     if output.status.success() {
         return Ok(());
     }
-    let said = String::from_utf8_lossy(&output.stdout);
-    if said.contains("Could not find artifact") {
+    let printed = String::from_utf8_lossy(&output.stdout);
+    if printed.contains("Could not find artifact") {
         return Err(Missing::Release("not found in the Maven repository".to_owned()));
     }
-    Err(Missing::Way(format!("the Maven download failed ({})", why(&said))))
+    Err(Missing::Download(format!("the Maven download failed ({})", first_error(&printed))))
 }
 
 /// Extracts Maven's first error message, without the trailing help text.
-fn why(said: &str) -> String {
-    let line = said.lines().find(|line| line.contains("[ERROR]")).unwrap_or("no output");
+fn first_error(printed: &str) -> String {
+    let line = printed.lines().find(|line| line.contains("[ERROR]")).unwrap_or("no output");
     // Each escape character is followed by a colour code such as `[0m`.
     let plain =
         |part: &str| part.split_once('m').map_or(String::new(), |(_, rest)| rest.to_owned());
@@ -217,20 +217,24 @@ mod tests {
     fn malformed_version_is_rejected_without_download() {
         let cache = tempfile::tempdir().unwrap();
         for version in ["4.1", "latest", "4.1.1.1", "v4.1.1", ""] {
-            let mut told = Vec::new();
-            let why = jars(cache.path(), version, &mut |text| told.push(text.to_owned()));
-            assert!(matches!(why, Err(Missing::Release(_))), "{version}: {why:?}");
-            assert!(told.is_empty(), "{told:?}");
+            let mut messages = Vec::new();
+            let first_error =
+                jars(cache.path(), version, &mut |text| messages.push(text.to_owned()));
+            assert!(matches!(first_error, Err(Missing::Release(_))), "{version}: {first_error:?}");
+            assert!(messages.is_empty(), "{messages:?}");
         }
         assert!(is_release("4.1.1") && is_release("4.2.0-rc1"));
     }
 
     #[test]
     fn maven_output_is_reduced_to_first_error() {
-        let said = "\n[ERROR] Failed to execute goal on project x: no such version -> [Help 1]\n[ERROR] \n[ERROR] To see the full stack trace";
-        assert_eq!(why(said), "Failed to execute goal on project x: no such version");
-        assert_eq!(why("[\u{1b}[1;31mERROR\u{1b}[m] \u{1b}[0mNo plugin"), "no output");
-        assert_eq!(why("[ERROR] \u{1b}[0mNo \u{1b}[1mplugin\u{1b}[m found"), "No plugin found");
-        assert_eq!(why(""), "no output");
+        let printed = "\n[ERROR] Failed to execute goal on project x: no such version -> [Help 1]\n[ERROR] \n[ERROR] To see the full stack trace";
+        assert_eq!(first_error(printed), "Failed to execute goal on project x: no such version");
+        assert_eq!(first_error("[\u{1b}[1;31mERROR\u{1b}[m] \u{1b}[0mNo plugin"), "no output");
+        assert_eq!(
+            first_error("[ERROR] \u{1b}[0mNo \u{1b}[1mplugin\u{1b}[m found"),
+            "No plugin found"
+        );
+        assert_eq!(first_error(""), "no output");
     }
 }

@@ -3,11 +3,11 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::archive::{Known, Recipe};
+use super::archive::{ArchiveState, Recipe};
 use super::cache;
 use super::cache::Missing;
 use super::error::DistributionError;
-use super::java::java_for;
+use super::java::find_java;
 use crate::namespaces::sandbox;
 
 const JAR_PREFIX: &str = "kafka_2.13-";
@@ -41,7 +41,7 @@ impl Distribution {
         kafka_home: Option<&Path>,
         progress: &mut dyn FnMut(&str),
     ) -> Result<Self, DistributionError> {
-        let (java, java_version) = java_for()?;
+        let (java, java_version) = find_java()?;
         let (libs, version) = Self::resolve_libs(version, kafka_home, progress)?;
         let jars = jars_in(&libs);
         // List the jars explicitly. The expansion order of `libs/*` depends on the file system, and
@@ -82,7 +82,7 @@ impl Distribution {
                 Missing::Release(reason) => {
                     DistributionError::NoRelease { version: version.to_owned(), reason }
                 }
-                Missing::Way(reason) => missing(reason),
+                Missing::Download(reason) => missing(reason),
             })?
         };
         let libs =
@@ -112,19 +112,19 @@ impl Distribution {
 fn archive_of(recipe: &Recipe<'_>, progress: &mut dyn FnMut(&str)) -> Option<PathBuf> {
     let cache = cache::dir().ok()?;
     let found = match recipe.known(&cache) {
-        Known::Nothing if sandbox::is_inside() => {
+        ArchiveState::Nothing if sandbox::is_inside() => {
             let _lock = cache::lock(&cache, progress).ok()?;
             // Another run may have built the archive while this one waited for the lock.
             match recipe.known(&cache) {
-                Known::Nothing => return recipe.make(&cache, progress),
+                ArchiveState::Nothing => return recipe.make(&cache, progress),
                 known => known,
             }
         }
         known => known,
     };
     match found {
-        Known::Archive(archive) => Some(archive),
-        Known::CannotBeMade | Known::Nothing => None,
+        ArchiveState::Archive(archive) => Some(archive),
+        ArchiveState::BuildFailed | ArchiveState::Nothing => None,
     }
 }
 

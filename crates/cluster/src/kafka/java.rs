@@ -9,21 +9,23 @@ use super::bounded;
 use super::error::DistributionError;
 
 /// The oldest Java that Kafka 4 runs on.
-pub(super) const LEAST_JAVA: u32 = 17;
-const ANSWER_DEADLINE: Duration = Duration::from_secs(30);
+pub(super) const MIN_JAVA: u32 = 17;
+const VERSION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Finds `java` in `JAVA_HOME` or on the PATH. Returns its path and version line.
 ///
 /// # Errors
 /// [`DistributionError::Java`].
-pub fn java_for() -> Result<(PathBuf, String), DistributionError> {
+pub fn find_java() -> Result<(PathBuf, String), DistributionError> {
     let home = env::var_os("JAVA_HOME").map(|home| PathBuf::from(home).join("bin"));
     let path = env::var_os("PATH").unwrap_or_default();
     find(home.into_iter().chain(env::split_paths(&path)))
 }
 
-fn find(folders: impl Iterator<Item = PathBuf>) -> Result<(PathBuf, String), DistributionError> {
-    let java = folders
+fn find(
+    search_dirs: impl Iterator<Item = PathBuf>,
+) -> Result<(PathBuf, String), DistributionError> {
+    let java = search_dirs
         .map(|dir| dir.join("java"))
         .find(|java| java.is_file())
         .ok_or_else(|| DistributionError::Java("`java` was not found on the PATH".into()))?;
@@ -34,19 +36,19 @@ fn find(folders: impl Iterator<Item = PathBuf>) -> Result<(PathBuf, String), Dis
             java.display()
         ))
     })?;
-    if major < LEAST_JAVA {
+    if major < MIN_JAVA {
         return Err(DistributionError::Java(format!("{} is Java {major}", java.display())));
     }
     Ok((java, version))
 }
 
 fn version_of(java: &Path) -> Result<String, DistributionError> {
-    let output = bounded::output(Command::new(java).arg("-version"), ANSWER_DEADLINE)
+    let output = bounded::output(Command::new(java).arg("-version"), VERSION_TIMEOUT)
         .map_err(DistributionError::Java)?;
-    let said = String::from_utf8_lossy(&output.stderr);
+    let printed = String::from_utf8_lossy(&output.stderr);
     // The JVM prints options picked up from the environment before the version line.
-    let line = said.lines().find(|line| line.contains(" version \""));
-    Ok(line.or_else(|| said.lines().next()).unwrap_or_default().to_owned())
+    let line = printed.lines().find(|line| line.contains(" version \""));
+    Ok(line.or_else(|| printed.lines().next()).unwrap_or_default().to_owned())
 }
 
 /// Parses the major version: 17 from `openjdk version "17.0.15" 2025-04-15`, or 8 from `java
@@ -68,7 +70,7 @@ mod tests {
     use super::*;
 
     /// Creates a directory with a fake `java` that prints `line`.
-    fn java_that_says(line: &str) -> tempfile::TempDir {
+    fn fake_java(line: &str) -> tempfile::TempDir {
         let dir = tempfile::tempdir().unwrap();
         let java = dir.path().join("java");
         fs::write(&java, format!("#!/bin/sh\necho 'Picked up X' >&2\necho '{line}' >&2\n"))
@@ -89,14 +91,14 @@ mod tests {
     #[test]
     fn first_java_on_path_is_used_and_must_meet_minimum_version() {
         let (old, new) = (
-            java_that_says(r#"openjdk version "11.0.2" 2019-01-15"#),
-            java_that_says(r#"openjdk version "21.0.1" 2023-10-17"#),
+            fake_java(r#"openjdk version "11.0.2" 2019-01-15"#),
+            fake_java(r#"openjdk version "21.0.1" 2023-10-17"#),
         );
-        let folders = |dirs: [&tempfile::TempDir; 2]| dirs.map(|dir| dir.path().to_owned());
-        let (java, version) = find(folders([&new, &old]).into_iter()).unwrap();
+        let search_dirs = |dirs: [&tempfile::TempDir; 2]| dirs.map(|dir| dir.path().to_owned());
+        let (java, version) = find(search_dirs([&new, &old]).into_iter()).unwrap();
         assert_eq!(java, new.path().join("java"));
         assert!(version.contains("21.0.1"));
-        let error = find(folders([&old, &new]).into_iter()).unwrap_err().to_string();
+        let error = find(search_dirs([&old, &new]).into_iter()).unwrap_err().to_string();
         assert!(error.contains("is Java 11. Install Java 17 or newer"), "{error}");
     }
 
@@ -104,7 +106,7 @@ mod tests {
     fn missing_java_and_unparsable_version_are_reported() {
         let none = find(std::iter::empty()).unwrap_err().to_string();
         assert!(none.contains("`java` was not found on the PATH. Install Java 17"), "{none}");
-        let odd = java_that_says("hello");
+        let odd = fake_java("hello");
         let error = find(std::iter::once(odd.path().to_owned())).unwrap_err().to_string();
         assert!(error.contains("cannot parse the version"), "{error}");
     }

@@ -126,23 +126,23 @@ impl System for Kafka {
         let flags = if self.options.stock_jvm { &STOCK } else { quick.as_slice() };
         let launch = self.java(node, flags, "kafka.Kafka", &[&config]);
         match &self.faketime {
-            Some(library) => own_clock(launch, node, library),
+            Some(library) => with_faketime(launch, node, library),
             None => launch,
         }
     }
 }
 
 /// Checks that libfaketime is installed, which clock skew on Kafka nodes requires.
-pub fn can_have_clocks() -> Result<(), BackendError> {
+pub fn check_clock_support() -> Result<(), BackendError> {
     find_faketime().map(drop)
 }
 
 /// Finds the multithreaded libfaketime, trying Debian's path first.
 fn find_faketime() -> Result<PathBuf, BackendError> {
     let of_machine = format!("/usr/lib/{}-linux-gnu/faketime", std::env::consts::ARCH);
-    let folders = [of_machine.as_str(), "/usr/lib64/faketime", "/usr/lib/faketime"];
-    let places = folders.iter().map(|folder| Path::new(folder).join("libfaketimeMT.so.1"));
-    places.into_iter().find(|path| path.is_file()).ok_or_else(|| BackendError::Missing {
+    let search_dirs = [of_machine.as_str(), "/usr/lib64/faketime", "/usr/lib/faketime"];
+    let candidates = search_dirs.iter().map(|dir| Path::new(dir).join("libfaketimeMT.so.1"));
+    candidates.into_iter().find(|path| path.is_file()).ok_or_else(|| BackendError::Missing {
         what: "clock skew for Kafka",
         reason: "libfaketimeMT.so.1 is not installed".to_owned(),
         remedy: "Install it (Debian: apt-get install faketime).".to_owned(),
@@ -151,7 +151,7 @@ fn find_faketime() -> Result<PathBuf, BackendError> {
 
 /// Preloads libfaketime to skew the wall clock by the offset in the node's clock file. Monotonic
 /// clocks and file timestamps are unaffected.
-fn own_clock(launch: Launch, node: &NodeSpec, library: &Path) -> Launch {
+fn with_faketime(launch: Launch, node: &NodeSpec, library: &Path) -> Launch {
     let mut launch = launch.reading(library);
     let settings = [
         ("LD_PRELOAD", library.display().to_string()),

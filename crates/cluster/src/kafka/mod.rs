@@ -14,8 +14,12 @@ mod kraft;
 pub use defaults::{Default as SettingDefault, FAULT_FRIENDLY};
 pub use distribution::Distribution;
 pub use error::DistributionError;
-pub use java::java_for;
-pub use kraft::{Kafka, can_have_clocks};
+pub use java::find_java;
+pub use kraft::{Kafka, check_clock_support};
+
+#[doc(hidden)]
+#[allow(deprecated, reason = "kept for compatibility")]
+pub use crate::compat::{can_have_clocks, java_for};
 
 /// The newest version that is known to run on Java 17.
 pub const DEFAULT_VERSION: &str = "4.4.0";

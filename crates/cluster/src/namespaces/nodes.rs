@@ -37,12 +37,12 @@ const BRIDGE: &str = "hw0";
 /// Name of a node's only non-loopback interface.
 const NODE_LINK: &str = "eth0";
 /// Timeout for SIGSTOP or SIGCONT, which take effect at the next return to user space.
-const PAUSE_DEADLINE: Duration = Duration::from_secs(5);
+const PAUSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for a killed process to exit. Tearing down a large address space takes time.
-const KILL_DEADLINE: Duration = Duration::from_secs(20);
+const KILL_TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Debug)]
-struct Place {
+struct NodeSlot {
     namespace: Arc<NetworkNamespace>,
     address: Ipv4Addr,
     process: Option<NodeProcess>,
@@ -52,7 +52,7 @@ struct Place {
 /// The `namespaces` backend. Create it only inside the sandbox (see [`super::sandbox`]).
 #[derive(Debug, Default)]
 pub struct Namespaces {
-    places: Mutex<BTreeMap<NodeName, Place>>,
+    slots: Mutex<BTreeMap<NodeName, NodeSlot>>,
     watches_file_calls: bool,
 }
 
@@ -76,43 +76,43 @@ impl Namespaces {
         if !self.watches_file_calls {
             return Err(state(node, action, "the cluster was created without interception"));
         }
-        let places = self.places();
-        let place = places.get(&node).ok_or_else(|| state(node, action, "no such node"))?;
-        Ok(place.file_calls.clone())
+        let slots = self.slots();
+        let slot = slots.get(&node).ok_or_else(|| state(node, action, "no such node"))?;
+        Ok(slot.file_calls.clone())
     }
 
-    fn places(&self) -> MutexGuard<'_, BTreeMap<NodeName, Place>> {
+    fn slots(&self) -> MutexGuard<'_, BTreeMap<NodeName, NodeSlot>> {
         // Poisoning is harmless, because the map is never left partially updated.
-        self.places.lock().unwrap_or_else(PoisonError::into_inner)
+        self.slots.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn namespace(&self, node: NodeName) -> Result<Arc<NetworkNamespace>, BackendError> {
-        self.places()
+        self.slots()
             .get(&node)
-            .map(|place| Arc::clone(&place.namespace))
+            .map(|slot| Arc::clone(&slot.namespace))
             .ok_or_else(|| state(node, "use its network", "no such node in this cluster"))
     }
 
-    /// Applies `look` to the node's process. Fails if it was never started or has exited.
+    /// Applies `apply` to the node's process. Fails if it was never started or has exited.
     fn with_process<T>(
         &self,
         node: NodeName,
         action: &'static str,
-        look: impl FnOnce(&NodeProcess) -> io::Result<T>,
+        apply: impl FnOnce(&NodeProcess) -> io::Result<T>,
     ) -> Result<T, BackendError> {
-        let places = self.places();
-        let process = places
+        let slots = self.slots();
+        let process = slots
             .get(&node)
-            .and_then(|place| place.process.as_ref())
+            .and_then(|slot| slot.process.as_ref())
             .ok_or_else(|| state(node, action, "it was never started"))?;
         if process.exit.borrow().is_some() {
             return Err(state(node, action, "its process has exited"));
         }
-        look(process).map_err(|error| failed(&format!("{action} ({node})"), &error))
+        apply(process).map_err(|error| failed(&format!("{action} ({node})"), &error))
     }
 
     async fn await_stopped(&self, node: NodeName, stopped: bool) -> Result<(), BackendError> {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         loop {
             let watched = self.with_process(node, "watch", |process| Ok(process.is_stopped()));
             // A signal that was pending during the pause may terminate the process on resume.
@@ -129,12 +129,12 @@ impl Namespaces {
                     process.signal_all(signal::Signal::SIGSTOP)
                 })?;
             }
-            if begun.elapsed() > crate::deadline::hard_limit(PAUSE_DEADLINE) {
+            if started_at.elapsed() > crate::deadline::hard_limit(PAUSE_TIMEOUT) {
                 let what = if stopped { "to pause" } else { "to resume" };
                 return Err(BackendError::Deadline {
                     node,
                     awaited: format!("every process of the node {what}"),
-                    waited_ms: begun.elapsed().as_millis(),
+                    waited_ms: started_at.elapsed().as_millis(),
                 });
             }
             sleep(Duration::from_millis(2)).await;
@@ -152,13 +152,13 @@ impl Backend for Namespaces {
         &self,
         nodes: &[NodeName],
     ) -> Result<(Vec<Ipv4Addr>, Ipv4Addr), BackendError> {
-        let made = blocking("create the network", {
+        let created = blocking("create the network", {
             let nodes = nodes.to_vec();
             move || make_network(&nodes)
         })
         .await?;
-        let addresses = made.iter().map(|(_, place)| place.address).collect();
-        self.places().extend(made);
+        let addresses = created.iter().map(|(_, slot)| slot.address).collect();
+        self.slots().extend(created);
         Ok((addresses, DRIVER_ADDRESS))
     }
 
@@ -179,8 +179,8 @@ impl Backend for Namespaces {
             NodeProcess::start(&namespace, &spec, &launch, file_calls.as_ref())
         })
         .await?;
-        if let Some(place) = self.places().get_mut(&node.name) {
-            place.process = Some(process);
+        if let Some(slot) = self.slots().get_mut(&node.name) {
+            slot.process = Some(process);
         }
         Ok(())
     }
@@ -225,10 +225,9 @@ impl Backend for Namespaces {
     }
 
     async fn status(&self, node: NodeName) -> Result<Status, BackendError> {
-        let places = self.places();
-        let place =
-            places.get(&node).ok_or_else(|| state(node, "get its status", "no such node"))?;
-        let Some(process) = &place.process else {
+        let slots = self.slots();
+        let slot = slots.get(&node).ok_or_else(|| state(node, "get its status", "no such node"))?;
+        let Some(process) = &slot.process else {
             return Ok(Status::NotStarted);
         };
         if let Some(code) = *process.exit.borrow() {
@@ -243,9 +242,9 @@ impl Backend for Namespaces {
 
     async fn wait_exit(&self, node: NodeName, deadline: Duration) -> Result<i32, BackendError> {
         let mut exit = self
-            .places()
+            .slots()
             .get(&node)
-            .and_then(|place| place.process.as_ref())
+            .and_then(|slot| slot.process.as_ref())
             .map(|process| process.exit.clone())
             .ok_or_else(|| state(node, "wait for its exit", "it was never started"))?;
         match timeout(deadline, exit.wait_for(Option::is_some)).await {
@@ -262,8 +261,8 @@ impl Backend for Namespaces {
     }
 
     async fn was_killed_by_others(&self, node: NodeName) -> Result<bool, BackendError> {
-        let places = self.places();
-        let process = places.get(&node).and_then(|place| place.process.as_ref());
+        let slots = self.slots();
+        let process = slots.get(&node).and_then(|slot| slot.process.as_ref());
         Ok(process.is_some_and(NodeProcess::was_killed_by_others))
     }
 
@@ -327,10 +326,10 @@ impl Backend for Namespaces {
 
     async fn open_udp(&self, node: NodeName, port: u16) -> Result<Option<UdpSocket>, BackendError> {
         let (namespace, address) = {
-            let places = self.places();
-            let place =
-                places.get(&node).ok_or_else(|| state(node, "use its network", "no such node"))?;
-            (Arc::clone(&place.namespace), place.address)
+            let slots = self.slots();
+            let slot =
+                slots.get(&node).ok_or_else(|| state(node, "use its network", "no such node"))?;
+            (Arc::clone(&slot.namespace), slot.address)
         };
         blocking(&format!("open a UDP socket on {node}"), move || {
             namespace.open_udp(address, port).map(Some)
@@ -351,8 +350,8 @@ impl Backend for Namespaces {
             AtCall::Delay(delay) => deadline + *delay,
             _ => deadline,
         };
-        let mut strike = watcher.arm(calls.clone(), then);
-        match crate::deadline::Deadline::for_attempt(deadline).run(strike.met()).await {
+        let mut armed = watcher.arm(calls.clone(), then);
+        match crate::deadline::Deadline::for_attempt(deadline).run(armed.met()).await {
             Ok(Some(Ok(met))) => Ok(met),
             Ok(Some(Err(why))) => Err(state(node, "inject a fault at a file system call", &why)),
             _ => Err(BackendError::Deadline {
@@ -374,10 +373,10 @@ impl Backend for Namespaces {
 
     async fn destroy(&self) -> Result<(), BackendError> {
         let alive: Vec<NodeName> = self
-            .places()
+            .slots()
             .iter()
-            .filter(|(_, place)| {
-                place.process.as_ref().is_some_and(|process| process.exit.borrow().is_none())
+            .filter(|(_, slot)| {
+                slot.process.as_ref().is_some_and(|process| process.exit.borrow().is_none())
             })
             .map(|(name, _)| *name)
             .collect();
@@ -388,30 +387,30 @@ impl Backend for Namespaces {
             }
         }
         for node in alive {
-            if let Err(error) = self.wait_exit(node, KILL_DEADLINE).await {
+            if let Err(error) = self.wait_exit(node, KILL_TIMEOUT).await {
                 first_error.get_or_insert(error);
             }
         }
         // Delete the links before releasing the namespaces. The kernel cleans up a released
         // namespace asynchronously, so its links could collide with those of the next network.
-        let made: Vec<NodeName> = self.places().keys().copied().collect();
-        if let Err(error) = blocking("remove the network", move || remove_network(&made)).await {
+        let created: Vec<NodeName> = self.slots().keys().copied().collect();
+        if let Err(error) = blocking("remove the network", move || remove_network(&created)).await {
             first_error.get_or_insert(error);
         }
-        self.places().clear();
+        self.slots().clear();
         first_error.map_or(Ok(()), Err)
     }
 }
 
-fn make_network(nodes: &[NodeName]) -> io::Result<Vec<(NodeName, Place)>> {
-    let mut made = Vec::new();
+fn make_network(nodes: &[NodeName]) -> io::Result<Vec<(NodeName, NodeSlot)>> {
+    let mut created = Vec::new();
     for node in nodes {
         let last = u8::try_from(FIRST_NODE + node.id()).map_err(|_| {
             io::Error::other(format!("{node} exceeds the subnet's limit of 244 nodes"))
         })?;
-        made.push((
+        created.push((
             *node,
-            Place {
+            NodeSlot {
                 namespace: Arc::new(NetworkNamespace::create()?),
                 address: Ipv4Addr::new(SUBNET[0], SUBNET[1], SUBNET[2], last),
                 process: None,
@@ -421,15 +420,15 @@ fn make_network(nodes: &[NodeName]) -> io::Result<Vec<(NodeName, Place)>> {
     }
     netlink::add_bridge(BRIDGE)?;
     netlink::add_address(BRIDGE, DRIVER_ADDRESS)?;
-    for (node, place) in &made {
-        netlink::add_pair(&link_of(*node), BRIDGE, NODE_LINK, place.namespace.as_fd())?;
-        place.namespace.inside(|| {
-            netlink::raise("lo")?;
-            netlink::raise(NODE_LINK)?;
-            netlink::add_address(NODE_LINK, place.address)
+    for (node, slot) in &created {
+        netlink::add_pair(&link_of(*node), BRIDGE, NODE_LINK, slot.namespace.as_fd())?;
+        slot.namespace.inside(|| {
+            netlink::set_link_up("lo")?;
+            netlink::set_link_up(NODE_LINK)?;
+            netlink::add_address(NODE_LINK, slot.address)
         })?;
     }
-    Ok(made)
+    Ok(created)
 }
 
 /// Returns the name of the bridge-side end of a node's veth pair.

@@ -15,7 +15,7 @@ use nix::unistd::Pid;
 use tokio::sync::watch;
 
 use crate::backend::Output;
-use crate::file_calls::{FileCallWatcher, Watched, stop_this_thread_at_file_calls};
+use crate::file_calls::{FileCallWatcher, Watched, install_seccomp_filter};
 use crate::netns::NetworkNamespace;
 use crate::node::{Launch, NodeSpec};
 use crate::proc_stat::is_stopped;
@@ -51,14 +51,14 @@ impl NodeProcess {
             let mut command = command(node, launch);
             command.stdout(streams.0).stderr(streams.1);
             // The child inherits the seccomp filter. This thread exits after spawning it.
-            let listener = file_calls.map(|_| stop_this_thread_at_file_calls()).transpose()?;
+            let listener = file_calls.map(|_| install_seccomp_filter()).transpose()?;
             Ok((command.spawn()?, listener))
         })?;
         let pid = child.id().cast_signed();
         let killed = Arc::new(AtomicBool::new(false));
         if let Some((watcher, listener)) = file_calls.zip(listener) {
-            let (folder, killed) = (node.dir.clone(), Arc::clone(&killed));
-            watcher.watch(listener, Watched { pid, folder, killed })?;
+            let (dir, killed) = (node.dir.clone(), Arc::clone(&killed));
+            watcher.watch(listener, Watched { pid, dir, killed })?;
         }
         let (sender, exit) = watch::channel(None);
         thread::Builder::new().name(format!("wait-{}", node.name)).spawn(move || {

@@ -116,7 +116,7 @@ pub fn settle_inside() -> Result<(), BackendError> {
             "Inside a container, run it with unmasked /proc (docker run --security-opt systempaths=unconfined), or use --backend docker",
         ),
     )?;
-    netlink::raise("lo").map_err(|error| failed("bring up the loopback interface", &error))
+    netlink::set_link_up("lo").map_err(|error| failed("bring up the loopback interface", &error))
 }
 
 /// Checks that this host supports namespaces, link configuration and packet filters. The check runs
@@ -133,8 +133,8 @@ pub fn probe() -> Result<(), BackendError> {
     if output.status.success() {
         return Ok(());
     }
-    let said = String::from_utf8_lossy(&output.stderr);
-    Err(unsupported(said.trim().to_owned(), &remedy(geteuid().is_root())))
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    Err(unsupported(stderr.trim().to_owned(), &remedy(geteuid().is_root())))
 }
 
 /// Runs the support check if [`probe`] spawned this process, and returns `None` otherwise. Call it
@@ -142,7 +142,8 @@ pub fn probe() -> Result<(), BackendError> {
 pub fn trial() -> Option<Result<(), String>> {
     env::var_os(TRIAL)?;
     Some(unshare_all().and_then(|()| {
-        let tried = netlink::raise("lo").and_then(|()| netlink::drop_packets(&Dropped::default()));
+        let tried =
+            netlink::set_link_up("lo").and_then(|()| netlink::drop_packets(&Dropped::default()));
         tried.map_err(|error| format!("cannot install packet filters: {error}"))
     }))
 }
@@ -151,11 +152,11 @@ pub fn trial() -> Option<Result<(), String>> {
 /// lacks the privileges, as root in a container may.
 fn unshare_all() -> Result<(), String> {
     let (uid, gid) = (geteuid(), getegid());
-    let wanted = CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWPID;
-    let refused = |error: Errno| format!("cannot create namespaces ({error})");
-    let done = if uid.is_root() { unshare(wanted) } else { Err(Errno::EPERM) };
+    let flags = CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWPID;
+    let denied = |error: Errno| format!("cannot create namespaces ({error})");
+    let done = if uid.is_root() { unshare(flags) } else { Err(Errno::EPERM) };
     if done == Err(Errno::EPERM) {
-        unshare(wanted | CloneFlags::CLONE_NEWUSER).map_err(refused)?;
+        unshare(flags | CloneFlags::CLONE_NEWUSER).map_err(denied)?;
         let maps = [
             ("/proc/self/setgroups", "deny".to_owned()),
             ("/proc/self/uid_map", format!("0 {uid} 1")),
@@ -165,7 +166,7 @@ fn unshare_all() -> Result<(), String> {
             fs::write(file, text).map_err(|error| format!("cannot write {file}: {error}"))?;
         }
     } else {
-        done.map_err(refused)?;
+        done.map_err(denied)?;
     }
     // Keep mounts from propagating to the host.
     mount(None::<&str>, "/", None::<&str>, MsFlags::MS_REC | MsFlags::MS_PRIVATE, None::<&str>)

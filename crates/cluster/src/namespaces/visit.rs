@@ -17,7 +17,7 @@ use super::sandbox::wait_and_forward;
 /// # Errors
 /// Fails if the driver has exited or belongs to another user.
 pub fn enter(pid: i32) -> io::Result<()> {
-    let folder = env::current_dir();
+    let dir = env::current_dir();
     let mut kinds = vec![
         ("mnt", CloneFlags::CLONE_NEWNS),
         ("net", CloneFlags::CLONE_NEWNET),
@@ -34,7 +34,7 @@ pub fn enter(pid: i32) -> io::Result<()> {
         setns(&namespace, flag)?;
     }
     // Entering a mount namespace resets the working directory, so restore it.
-    folder.and_then(env::set_current_dir)
+    dir.and_then(env::set_current_dir)
 }
 
 /// Enters the network namespace of the node that has this `pid` inside the sandbox. Call it after

@@ -10,7 +10,7 @@ use netlink_packet_core::{NLM_F_ACK, NLM_F_APPEND, NLM_F_CREATE};
 use nix::sys::socket::SockProtocol;
 
 use super::message::{Attribute, Message, netfilter};
-use super::socket::ask;
+use super::socket::execute;
 use crate::packets::{Dropped, Packets, Port, Protocol};
 
 const NF_TABLES: u16 = 10;
@@ -60,11 +60,11 @@ struct Hook {
     chain_type: &'static str,
 }
 
-const ARRIVING: Hook = Hook { number: 1, priority: 0, chain_type: "filter" };
-const LEAVING: Hook = Hook { number: 3, priority: 0, chain_type: "filter" };
+const INPUT: Hook = Hook { number: 1, priority: 0, chain_type: "filter" };
+const OUTPUT: Hook = Hook { number: 3, priority: 0, chain_type: "filter" };
 /// Runs before the drop rules, so impairments apply before network partitions.
-const LEAVING_EARLY: Hook = Hook { number: 3, priority: -150, chain_type: "filter" };
-const BEFORE_ROUTING: Hook = Hook { number: 0, priority: -100, chain_type: "nat" };
+const EARLY_OUTPUT: Hook = Hook { number: 3, priority: -150, chain_type: "filter" };
+const PREROUTING: Hook = Hook { number: 0, priority: -100, chain_type: "nat" };
 
 /// A chain and its rules, each a list of expressions.
 struct Chain {
@@ -82,8 +82,8 @@ pub(crate) fn drop_packets(dropped: &Dropped) -> io::Result<()> {
     let rules = |packets: &[Packets]| {
         packets.iter().map(|which| [matching(which), vec![drop_it()]].concat()).collect()
     };
-    let arriving = Chain { name: "arriving", hook: ARRIVING, rules: rules(&dropped.arriving) };
-    let leaving = Chain { name: "leaving", hook: LEAVING, rules: rules(&dropped.leaving) };
+    let arriving = Chain { name: "arriving", hook: INPUT, rules: rules(&dropped.arriving) };
+    let leaving = Chain { name: "leaving", hook: OUTPUT, rules: rules(&dropped.leaving) };
     replace(DROPPED, &[arriving, leaving])
 }
 
@@ -97,7 +97,7 @@ pub(crate) fn queue_packets(number: u16, packets: &[Packets], mark: u32) -> io::
     let with = |queue: fn(u16) -> Attribute| {
         let rule = |which| [matching(which), unmarked(mark), vec![queue(number)]].concat();
         let rules = packets.iter().map(rule).collect();
-        replace(&table, &[Chain { name: "leaving", hook: LEAVING_EARLY, rules }])
+        replace(&table, &[Chain { name: "leaving", hook: EARLY_OUTPUT, rules }])
     };
     match with(queue) {
         // Some kernels support only the iptables NFQUEUE target.
@@ -124,7 +124,7 @@ pub(crate) fn redirect(port: u16, to: u16) -> io::Result<()> {
         expression("redir", vec![Attribute::net_number(1, REGISTER)]),
     ];
     let rules = vec![[matching(&which), there.to_vec()].concat()];
-    replace(&format!("highwater-{port}"), &[Chain { name: "before", hook: BEFORE_ROUTING, rules }])
+    replace(&format!("highwater-{port}"), &[Chain { name: "before", hook: PREROUTING, rules }])
 }
 
 fn queue_table(number: u16) -> String {
@@ -152,7 +152,7 @@ fn batch(mut changes: Vec<Message>) -> io::Result<()> {
     let edge = |kind| Message::new(kind, 0, vec![0, 0, high, low], Vec::new());
     changes.insert(0, edge(BATCH_BEGIN));
     changes.push(edge(BATCH_END));
-    ask(SockProtocol::NetlinkNetFilter, &changes).map_err(|error| {
+    execute(SockProtocol::NetlinkNetFilter, &changes).map_err(|error| {
         let missing = [nix::Error::EPROTONOSUPPORT, nix::Error::EOPNOTSUPP];
         if missing.iter().any(|code| error.raw_os_error() == Some(*code as i32)) {
             return io::Error::new(

@@ -10,7 +10,7 @@ use nix::net::if_::if_nametoindex;
 use nix::sys::socket::SockProtocol;
 
 use super::message::{Attribute, INET, Message};
-use super::socket::ask;
+use super::socket::execute;
 
 const RTM_NEWLINK: u16 = 16;
 const RTM_DELLINK: u16 = 17;
@@ -36,7 +36,7 @@ const TC_H_ROOT: u32 = u32::MAX;
 const ETHERNET: u8 = 1;
 /// The burst is one full packet. The backlog is large so that a rate limit causes no packet loss.
 const BURST_BYTES: u32 = 2 * 1024;
-const WAITING_BYTES: u32 = 4 * 1024 * 1024;
+const BACKLOG_BYTES: u32 = 4 * 1024 * 1024;
 
 /// Creates a bridge and brings it up.
 pub(crate) fn add_bridge(name: &str) -> io::Result<()> {
@@ -45,15 +45,15 @@ pub(crate) fn add_bridge(name: &str) -> io::Result<()> {
     route(RTM_NEWLINK, NLM_F_CREATE | NLM_F_EXCL, link_head(0, true), attributes)
 }
 
-/// Creates a veth pair, with `name` attached to `bridge` and `peer_name` in the namespace `place`.
+/// Creates a veth pair, with `name` attached to `bridge` and `peer_name` in the namespace `namespace`.
 /// The caller must bring the peer up, because the kernel cannot do so before the pair is complete.
 pub(crate) fn add_pair(
     name: &str,
     bridge: &str,
     peer_name: &str,
-    place: BorrowedFd<'_>,
+    namespace: BorrowedFd<'_>,
 ) -> io::Result<()> {
-    let descriptor = place.as_raw_fd().cast_unsigned();
+    let descriptor = namespace.as_raw_fd().cast_unsigned();
     let peer = vec![
         Attribute::text(IFLA_IFNAME, peer_name),
         Attribute::number(IFLA_NET_NS_FD, descriptor),
@@ -72,7 +72,7 @@ pub(crate) fn add_pair(
 }
 
 /// Brings an interface up.
-pub(crate) fn raise(name: &str) -> io::Result<()> {
+pub(crate) fn set_link_up(name: &str) -> io::Result<()> {
     route(RTM_NEWLINK, 0, link_head(if_nametoindex(name)?, true), Vec::new())
 }
 
@@ -118,7 +118,7 @@ fn token_bucket(kbit_per_s: u32) -> Vec<u8> {
     let mut bucket = vec![0, ETHERNET, 0, 0, 0, 0, 0, 0];
     bucket.extend(bytes_per_s.to_ne_bytes());
     bucket.extend([0; 12]);
-    bucket.extend(WAITING_BYTES.to_ne_bytes());
+    bucket.extend(BACKLOG_BYTES.to_ne_bytes());
     bucket.extend([0; 8]);
     bucket
 }
@@ -135,7 +135,7 @@ fn queue_head(index: u32) -> Vec<u8> {
 }
 
 fn route(kind: u16, flags: u16, head: Vec<u8>, attributes: Vec<Attribute>) -> io::Result<()> {
-    ask(SockProtocol::NetlinkRoute, &[Message::new(kind, flags | NLM_F_ACK, head, attributes)])
+    execute(SockProtocol::NetlinkRoute, &[Message::new(kind, flags | NLM_F_ACK, head, attributes)])
 }
 
 #[cfg(test)]

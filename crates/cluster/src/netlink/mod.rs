@@ -8,5 +8,5 @@ mod socket;
 
 pub(crate) use filters::{drop_packets, queue_packets, redirect, remove_queueing};
 pub(crate) use links::{
-    add_address, add_bridge, add_pair, lift_limit, limit_rate, raise, remove_link,
+    add_address, add_bridge, add_pair, lift_limit, limit_rate, remove_link, set_link_up,
 };

@@ -13,7 +13,7 @@ use super::message::Message;
 
 const NLMSG_ERROR: u16 = 2;
 /// Receive buffer size, enough for all responses to one batch.
-const ANSWER_BYTES: usize = 64 * 1024;
+const RESPONSE_BYTES: usize = 64 * 1024;
 /// Send buffer size, enough for the rules of hundreds of blocked links.
 const REQUEST_BYTES: usize = 4 * 1024 * 1024;
 
@@ -24,7 +24,7 @@ const REQUEST_BYTES: usize = 4 * 1024 * 1024;
 ///
 /// # Errors
 /// Returns the first error that the kernel reports.
-pub(super) fn ask(protocol: SockProtocol, messages: &[Message]) -> io::Result<()> {
+pub(super) fn execute(protocol: SockProtocol, messages: &[Message]) -> io::Result<()> {
     let socket = socket(AddressFamily::Netlink, SockType::Raw, SockFlag::SOCK_CLOEXEC, protocol)?;
     bind(socket.as_raw_fd(), &NetlinkAddr::new(0, 0))?;
     // Only the host's root may exceed the kernel's buffer limit, and only large clusters need to.
@@ -35,16 +35,16 @@ pub(super) fn ask(protocol: SockProtocol, messages: &[Message]) -> io::Result<()
         message.write(sequence, &mut request).map_err(io::Error::other)?;
     }
     send(socket.as_raw_fd(), &request, MsgFlags::empty())?;
-    read_answers(&socket)
+    read_responses(&socket)
 }
 
-fn read_answers(socket: &OwnedFd) -> io::Result<()> {
-    let mut buffer = vec![0; ANSWER_BYTES];
-    let mut answered = false;
+fn read_responses(socket: &OwnedFd) -> io::Result<()> {
+    let mut buffer = vec![0; RESPONSE_BYTES];
+    let mut acknowledged = false;
     loop {
         let length = match recv(socket.as_raw_fd(), &mut buffer, MsgFlags::MSG_DONTWAIT) {
             Ok(length) => length,
-            Err(nix::Error::EAGAIN) if answered => return Ok(()),
+            Err(nix::Error::EAGAIN) if acknowledged => return Ok(()),
             Err(nix::Error::EAGAIN) => {
                 return Err(io::Error::other("no netlink response from the kernel"));
             }
@@ -52,7 +52,7 @@ fn read_answers(socket: &OwnedFd) -> io::Result<()> {
             Err(error) => return Err(error.into()),
         };
         for code in codes(buffer.get(..length).unwrap_or_default()) {
-            answered = true;
+            acknowledged = true;
             if code != 0 {
                 return Err(io::Error::from_raw_os_error(-code));
             }
@@ -61,14 +61,14 @@ fn read_answers(socket: &OwnedFd) -> io::Result<()> {
 }
 
 /// Returns the result code of each response: 0 or a negative errno.
-pub(crate) fn codes(mut answers: &[u8]) -> Vec<i32> {
+pub(crate) fn codes(mut responses: &[u8]) -> Vec<i32> {
     let mut codes = Vec::new();
-    while let Ok(answer) = NetlinkBuffer::new(answers) {
-        if answer.message_type() == NLMSG_ERROR {
-            codes.extend(answer.payload().first_chunk().copied().map(i32::from_ne_bytes));
+    while let Ok(response) = NetlinkBuffer::new(responses) {
+        if response.message_type() == NLMSG_ERROR {
+            codes.extend(response.payload().first_chunk().copied().map(i32::from_ne_bytes));
         }
-        let next = usize::try_from(answer.length()).unwrap_or(usize::MAX).next_multiple_of(4);
-        answers = answers.get(next..).unwrap_or_default();
+        let next = usize::try_from(response.length()).unwrap_or(usize::MAX).next_multiple_of(4);
+        responses = responses.get(next..).unwrap_or_default();
     }
     codes
 }
@@ -80,19 +80,19 @@ mod tests {
 
     #[test]
     fn result_codes_are_parsed_from_complete_responses() {
-        let answer = |code: i32| {
+        let response = |code: i32| {
             let header = [[20_u32.to_ne_bytes(), [2, 0, 0, 0]].concat(), vec![0; 8]].concat();
             [header, code.to_ne_bytes().to_vec()].concat()
         };
-        assert_eq!(codes(&[answer(0), answer(-1)].concat()), [0, -1]);
-        assert!(codes(&answer(-1)[..18]).is_empty(), "a truncated response is ignored");
+        assert_eq!(codes(&[response(0), response(-1)].concat()), [0, -1]);
+        assert!(codes(&response(-1)[..18]).is_empty(), "a truncated response is ignored");
     }
 
     #[test]
     fn rejected_request_returns_errno() {
         // RTM_DELLINK for a nonexistent link. It also fails without privileges.
         let gone = Message::new(17, 4, vec![0; 16], vec![Attribute::text(3, "none")]);
-        let error = ask(SockProtocol::NetlinkRoute, &[gone]).unwrap_err();
+        let error = execute(SockProtocol::NetlinkRoute, &[gone]).unwrap_err();
         let codes = [nix::Error::ENODEV, nix::Error::EPERM].map(|code| Some(code as i32));
         assert!(codes.contains(&error.raw_os_error()), "{error}");
     }

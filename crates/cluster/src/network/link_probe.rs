@@ -19,7 +19,7 @@ use crate::node::{CLIENT_PORT, NodeName};
 /// Port for probes between nodes. No service uses it.
 const PROBE_PORT: u16 = 9097;
 /// Resend interval. Local delivery takes microseconds.
-const RESEND_EVERY: Duration = Duration::from_millis(25);
+const RESEND_INTERVAL: Duration = Duration::from_millis(25);
 /// A link counts as blocked if no datagram arrives for this long.
 const SILENCE: Duration = Duration::from_millis(150);
 
@@ -43,14 +43,14 @@ pub(super) enum ProbeSocket {
 
 /// Probes all `links` concurrently.
 ///
-/// With `patience`, the links are expected to be open, and probing stops when all have delivered or
+/// With `open_timeout`, the links are expected to be open, and probing stops when all have delivered or
 /// that timeout expires. Without it, they are expected to be blocked and are probed for
 /// [`SILENCE`].
 pub(super) async fn measure(
     backend: &dyn Backend,
     driver: Ipv4Addr,
     links: &BTreeSet<Cut>,
-    patience: Option<Duration>,
+    open_timeout: Option<Duration>,
 ) -> Result<BTreeMap<Cut, Seen>, BackendError> {
     let mut sockets: BTreeMap<ProbeSocket, Option<Arc<UdpSocket>>> = BTreeMap::new();
     for link in links {
@@ -75,9 +75,9 @@ pub(super) async fn measure(
             }
         }
     }
-    let until = Instant::now() + patience.unwrap_or(SILENCE);
+    let until = Instant::now() + open_timeout.unwrap_or(SILENCE);
     let listeners = sockets.into_values().flatten().collect();
-    for index in exchange(&routes, listeners, until, patience.is_some()).await {
+    for index in exchange(&routes, listeners, until, open_timeout.is_some()).await {
         if let Some((link, ..)) = routes.get(index) {
             seen.insert(*link, Seen::Arrived);
         }
@@ -113,7 +113,7 @@ async fn exchange(
             // A local send error (EPERM from an output rule) also means that the link is blocked.
             let _ = socket.try_send_to(&(index as u64).to_be_bytes(), *target);
         }
-        let round = (Instant::now() + RESEND_EVERY).min(until);
+        let round = (Instant::now() + RESEND_INTERVAL).min(until);
         while let Ok(Some(index)) = timeout_at(round.into(), heard.recv()).await {
             arrived.extend(usize::try_from(index));
         }
@@ -173,9 +173,9 @@ fn failed(link: &Cut, error: &io::Error) -> BackendError {
     }
 }
 
-fn unopened(place: &str, error: &io::Error) -> BackendError {
+fn unopened(location: &str, error: &io::Error) -> BackendError {
     BackendError::Failed {
-        context: format!("cannot open a probe socket at {place}"),
+        context: format!("cannot open a probe socket at {location}"),
         reason: error.to_string(),
     }
 }

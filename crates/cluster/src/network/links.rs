@@ -19,7 +19,7 @@ use crate::node::NodeName;
 use crate::packets::Dropped;
 
 /// Timeout for an open link to pass verification on a busy host.
-const HEAL_PATIENCE: Duration = Duration::from_secs(3);
+const HEAL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The result of a connectivity probe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,7 +56,7 @@ impl LinkReport {
 }
 
 /// The links that one fault impairs.
-struct BadLinks {
+struct ImpairedLinks {
     links: BTreeSet<Cut>,
     impairment: Impairment,
     /// One worker per sender.
@@ -90,7 +90,7 @@ pub struct Network {
     driver: Ipv4Addr,
     cuts: Mutex<BTreeMap<u64, BTreeSet<Cut>>>,
     /// Active impairments by fault id.
-    bad: Mutex<BTreeMap<u64, BadLinks>>,
+    impaired: Mutex<BTreeMap<u64, ImpairedLinks>>,
     /// Egress rate limits in kbit/s.
     limits: Mutex<BTreeMap<NodeName, u32>>,
     /// The next netfilter queue number. Each is used once.
@@ -109,7 +109,7 @@ impl Network {
             addresses,
             driver,
             cuts: Mutex::default(),
-            bad: Mutex::default(),
+            impaired: Mutex::default(),
             limits: Mutex::default(),
             next_queue: AtomicU16::new(1),
         }
@@ -119,12 +119,12 @@ impl Network {
     pub async fn cut(
         &self,
         id: u64,
-        wanted: BTreeSet<Cut>,
+        requested: BTreeSet<Cut>,
     ) -> Result<Vec<LinkReport>, BackendError> {
         let mut cuts = self.cuts.lock().await;
-        cuts.insert(id, wanted.clone());
-        self.enforce(&union(&cuts), &touched(&wanted)).await?;
-        self.look(&cuts, &wanted).await
+        cuts.insert(id, requested.clone());
+        self.enforce(&union(&cuts), &touched(&requested)).await?;
+        self.probe(&cuts, &requested).await
     }
 
     /// Unblocks the links of fault `id`, except those that other faults also block.
@@ -133,11 +133,11 @@ impl Network {
     /// installs the correct rules.
     pub async fn heal(&self, id: u64) -> Result<Vec<LinkReport>, BackendError> {
         let mut cuts = self.cuts.lock().await;
-        let Some(gone) = cuts.remove(&id) else {
+        let Some(removed) = cuts.remove(&id) else {
             return Ok(Vec::new());
         };
-        self.enforce(&union(&cuts), &touched(&gone)).await?;
-        self.look(&cuts, &gone).await
+        self.enforce(&union(&cuts), &touched(&removed)).await?;
+        self.probe(&cuts, &removed).await
     }
 
     /// Removes the drop rules from every node and probes all links.
@@ -146,7 +146,7 @@ impl Network {
         cuts.clear();
         let everyone = self.addresses.keys().copied().collect();
         self.enforce(&BTreeSet::new(), &everyone).await?;
-        self.look(&cuts, &self.all_links()).await
+        self.probe(&cuts, &self.all_links()).await
     }
 
     /// Limits a node's egress rate. Returns the measured rate in kbit/s, or `None` if the node has
@@ -193,26 +193,26 @@ impl Network {
         for link in links {
             by_sender.entry(link.from).or_default().insert(link.to);
         }
-        let mut begun = BTreeMap::new();
+        let mut started = BTreeMap::new();
         for (from, to) in by_sender {
             let number = self.next_queue.fetch_add(1, Ordering::Relaxed);
             let matches = impair::matches(from, &to, &self.addresses, self.driver);
-            // On error, dropping `begun` stops the workers that were already started.
+            // On error, dropping `started` stops the workers that were already started.
             let stream = seed.wrapping_add(u64::from(number));
             let impairer = self.backend.impair(from, number, matches, impairment, stream).await?;
-            begun.insert(from, impairer);
+            started.insert(from, impairer);
         }
-        let bad = BadLinks { links: links.clone(), impairment, impairers: begun };
-        self.bad.lock().await.insert(id, bad);
-        let mut looks = Vec::new();
+        let impaired = ImpairedLinks { links: links.clone(), impairment, impairers: started };
+        self.impaired.lock().await.insert(id, impaired);
+        let mut measurements = Vec::new();
         for link in links {
-            let measured = impair::look(&*self.backend, self.driver, *link, &impairment).await;
+            let measured = impair::probe(&*self.backend, self.driver, *link, &impairment).await;
             if let Err(error) = &measured {
                 tracing::debug!("{error}");
             }
-            looks.push((*link, measured.ok().flatten()));
+            measurements.push((*link, measured.ok().flatten()));
         }
-        Ok(looks)
+        Ok(measurements)
     }
 
     /// Removes the impairment of fault `id` and verifies that its links have recovered.
@@ -220,10 +220,10 @@ impl Network {
     /// # Errors
     /// Fails if a rule cannot be removed. Packets still pass, because the queue is no longer bound.
     pub async fn repair(&self, id: u64) -> Result<Repaired, BackendError> {
-        let Some(bad) = self.bad.lock().await.remove(&id) else {
+        let Some(impaired) = self.impaired.lock().await.remove(&id) else {
             return Ok(Repaired::default());
         };
-        let BadLinks { links, impairment, impairers } = bad;
+        let ImpairedLinks { links, impairment, impairers } = impaired;
         let ending = tokio::task::spawn_blocking(move || {
             let ended = impairers.into_iter().map(|(from, one)| one.end().map(|done| (from, done)));
             ended.collect::<Result<Vec<_>, _>>()
@@ -239,39 +239,41 @@ impl Network {
             links.into_iter().partition(|link| link.to == Endpoint::Clients);
         let mut links = Vec::new();
         for together in [others, to_clients] {
-            let looks = together.into_iter().map(|link| self.look_repaired(link, &impairment));
-            links.extend(join_all(looks).await);
+            let measurements =
+                together.into_iter().map(|link| self.verify_repaired(link, &impairment));
+            links.extend(join_all(measurements).await);
         }
         Ok(Repaired { done, links })
     }
 
-    /// Measures a link after `gone` was removed, until other faults explain all remaining
+    /// Measures a link after `removed` was removed, until other faults explain all remaining
     /// degradation or the timeout expires.
-    async fn look_repaired(&self, link: Cut, gone: &Impairment) -> RepairedLink {
-        let begun = Instant::now();
+    async fn verify_repaired(&self, link: Cut, removed: &Impairment) -> RepairedLink {
+        let started = Instant::now();
         loop {
-            let seen = impair::look(&*self.backend, self.driver, link, gone).await;
+            let seen = impair::probe(&*self.backend, self.driver, link, removed).await;
             // Read this after measuring, to account for faults that started during the measurement.
-            let left = self.left_on(&link).await;
+            let left = self.remaining_on(&link).await;
             let (measured, problem) = match (seen, left) {
                 (Err(error), _) => (None, Some(error.to_string())),
                 (Ok(None), _) | (_, None) => (None, None),
-                (Ok(Some(seen)), Some(left)) => (Some(seen), seen.still(gone, &left)),
+                (Ok(Some(seen)), Some(left)) => (Some(seen), seen.still(removed, &left)),
             };
-            if problem.is_none() || begun.elapsed() >= HEAL_PATIENCE {
+            if problem.is_none() || started.elapsed() >= HEAL_TIMEOUT {
                 return RepairedLink { link, measured, problem };
             }
         }
     }
 
     /// Returns the combined impairment of all active faults on a link, or `None` if it is blocked.
-    async fn left_on(&self, link: &Cut) -> Option<Impairment> {
+    async fn remaining_on(&self, link: &Cut) -> Option<Impairment> {
         if link.is_among(&self.cut_links().await) {
             return None;
         }
-        let bad = self.bad.lock().await;
-        let others = bad.values().filter(|bad| bad.links.contains(link));
-        let mut left = others.fold(Impairment::default(), |left, bad| left.with(&bad.impairment));
+        let impaired = self.impaired.lock().await;
+        let others = impaired.values().filter(|impaired| impaired.links.contains(link));
+        let mut left =
+            others.fold(Impairment::default(), |left, impaired| left.with(&impaired.impairment));
         if let Endpoint::Node(from) = link.from
             && let Some(kbit_per_s) = self.limits.lock().await.get(&from)
         {
@@ -290,7 +292,7 @@ impl Network {
         let cuts = self.cuts.lock().await;
         let here = Endpoint::Node(node);
         let links = union(&cuts).into_iter().filter(|cut| cut.from == here || cut.to == here);
-        self.look(&cuts, &links.collect()).await
+        self.probe(&cuts, &links.collect()).await
     }
 
     /// Returns the links that are currently blocked.
@@ -313,7 +315,7 @@ impl Network {
         first_error.map_or(Ok(()), Err)
     }
 
-    async fn look(
+    async fn probe(
         &self,
         cuts: &BTreeMap<u64, BTreeSet<Cut>>,
         links: &BTreeSet<Cut>,
@@ -321,13 +323,13 @@ impl Network {
         let all = union(cuts);
         // Also verify that blocking one plane leaves the other open.
         let spared = links.iter().flat_map(|link| link.spared());
-        let looked_at = links.iter().copied().chain(spared);
+        let probed = links.iter().copied().chain(spared);
         let (closed, open): (BTreeSet<_>, BTreeSet<_>) =
-            looked_at.partition(|link| link.is_among(&all));
+            probed.partition(|link| link.is_among(&all));
         let mut reports = Vec::new();
         for (links, shall_pass) in [(closed, false), (open, true)] {
-            let patience = shall_pass.then_some(HEAL_PATIENCE);
-            let seen = measure(&*self.backend, self.driver, &links, patience).await?;
+            let open_timeout = shall_pass.then_some(HEAL_TIMEOUT);
+            let seen = measure(&*self.backend, self.driver, &links, open_timeout).await?;
             reports.extend(seen.into_iter().map(|(link, seen)| LinkReport {
                 link: link.to_string(),
                 shall_pass,

@@ -15,7 +15,7 @@ const DATAGRAMS: u32 = 12;
 const PAYLOAD: usize = 1_000;
 const WIRE_BYTES: u32 = 1_042;
 /// Timeout for each datagram, in addition to the time allowed for the rate limit.
-const PATIENCE: Duration = Duration::from_secs(2);
+const RECEIVE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns the node's egress rate in kbit/s, or `None` if it has no network. `expected` is the
 /// configured limit, which scales the timeout.
@@ -42,7 +42,7 @@ pub(super) async fn measure(
     let mut buffer = vec![0_u8; PAYLOAD];
     let mut first = None;
     for _ in 0..DATAGRAMS {
-        let heard = timeout(each * 4 + PATIENCE, to.recv(&mut buffer)).await;
+        let heard = timeout(each * 4 + RECEIVE_TIMEOUT, to.recv(&mut buffer)).await;
         if !matches!(heard, Ok(Ok(_))) {
             return Err(failed(io::Error::other("a probe packet was lost")));
         }

@@ -16,7 +16,7 @@ use cluster::{Backend, Launch, NodeName, NodeSpec, Role, Signal};
 
 /// If this variable is set, the test binary acts as a node.
 const ROLE: &str = "HIGHWATER_TEST_ROLE";
-pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Acts as a node and exits, if this process was started as one. Call it at the start of `main`.
 pub(crate) fn play_role() {
@@ -32,7 +32,7 @@ pub(crate) fn play_role() {
             }
         }
         (Some("dial"), Some(address)) => dial(address),
-        (Some("move"), Some(folder)) => move_to_and_fro(Path::new(folder)),
+        (Some("move"), Some(dir)) => rename_forever(Path::new(dir)),
         (Some("sync"), Some(file)) => sync(Path::new(file)),
         _ => panic!("no such role: {role}"),
     }
@@ -54,8 +54,8 @@ fn echo(port: u16) {
 }
 
 /// Renames a file back and forth forever.
-fn move_to_and_fro(folder: &Path) {
-    let [here, there] = ["here", "there"].map(|name| folder.join(name));
+fn rename_forever(dir: &Path) {
+    let [here, there] = ["here", "there"].map(|name| dir.join(name));
     loop {
         fs::rename(&here, &there).expect("the target should exist");
         fs::rename(&there, &here).expect("the target should exist");
@@ -72,21 +72,21 @@ fn sync(file: &Path) {
 
 /// Exchanges lines with an echo server on one connection and prints each response.
 fn dial(address: &str) {
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let stream = loop {
         match TcpStream::connect(address) {
             Ok(stream) => break stream,
-            Err(error) => assert!(begun.elapsed() < PATIENCE, "{address}: {error}"),
+            Err(error) => assert!(started_at.elapsed() < TIMEOUT, "{address}: {error}"),
         }
         thread::sleep(Duration::from_millis(10));
     };
     let mut writer = stream.try_clone().expect("clone the socket");
-    let mut answers = BufReader::new(stream).lines();
+    let mut responses = BufReader::new(stream).lines();
     for number in 0.. {
         writeln!(writer, "{number}").expect("write to the connection");
-        let answer =
-            answers.next().expect("the connection should stay open").expect("get a response");
-        println!("echoed {answer}");
+        let response =
+            responses.next().expect("the connection should stay open").expect("get a response");
+        println!("echoed {response}");
         thread::sleep(Duration::from_millis(10));
     }
 }
@@ -141,7 +141,7 @@ impl Lan {
     async fn restart(&self, index: usize, role: &str) {
         let name = self.nodes[index].name;
         self.backend.signal(name, Signal::Kill).await.expect("kill the node");
-        self.backend.wait_exit(name, PATIENCE).await.expect("wait for the node to exit");
+        self.backend.wait_exit(name, TIMEOUT).await.expect("wait for the node to exit");
         self.start(index, role).await;
     }
 }
@@ -159,7 +159,7 @@ fn passes(reports: &[LinkReport], link: &str) -> Passes {
 }
 
 /// Checks that links are blocked per direction, until the last overlapping fault is healed.
-pub(crate) async fn cuts_are_one_way_and_counted_by_fault(lan: &Lan) {
+pub(crate) async fn links_are_blocked_per_direction_and_fault(lan: &Lan) {
     for index in 0..3 {
         lan.start(index, "echo").await;
     }
@@ -192,8 +192,8 @@ pub(crate) async fn cuts_are_one_way_and_counted_by_fault(lan: &Lan) {
 }
 
 /// Checks that an established connection stalls during a partition and resumes after it.
-pub(crate) async fn standing_connections_are_cut_too(lan: &Lan) {
-    let answers = converse(lan).await;
+pub(crate) async fn partition_stalls_established_connections(lan: &Lan) {
+    let responses = start_echo_traffic(lan).await;
     let client = connect(&lan.nodes[0].client_endpoint()).await;
     assert!(exchange(&client, "before").await);
 
@@ -202,25 +202,25 @@ pub(crate) async fn standing_connections_are_cut_too(lan: &Lan) {
     cuts.extend(Cut::both(Endpoint::Clients, Endpoint::Node(node(1))));
     let reports = lan.network.cut(1, cuts).await.expect("block the links");
     assert!(reports.iter().all(|report| report.passes == Passes::No), "{reports:?}");
-    let then = answers();
+    let then = responses();
     assert!(!exchange(&client, "during").await, "the client connection was not blocked");
-    assert!(answers() <= then + 1, "the connection between nodes was not blocked");
+    assert!(responses() <= then + 1, "the connection between nodes was not blocked");
 
     lan.network.heal(1).await.expect("heal the links");
-    grows(&answers, then + 1).await;
+    grows(&responses, then + 1).await;
 }
 
 /// Checks that blocking one listener stalls its connections in both directions and leaves the other
 /// listener reachable.
-pub(crate) async fn a_cut_of_one_listener_spares_the_other(lan: &Lan) {
-    let answers = converse(lan).await;
+pub(crate) async fn blocking_one_listener_leaves_the_other_open(lan: &Lan) {
+    let responses = start_echo_traffic(lan).await;
     let both = Cut::both(Endpoint::Node(node(1)), Endpoint::Node(node(2)));
 
     let cuts = both.map(|cut| cut.on(Plane::Controllers)).into();
     let reports = lan.network.cut(1, cuts).await.expect("block the links");
     assert_eq!(passes(&reports, "n1->n2:controllers"), Passes::No);
     assert_eq!(passes(&reports, "n1->n2:brokers"), Passes::Yes);
-    grows(&answers, answers() + 1).await;
+    grows(&responses, responses() + 1).await;
 
     let cuts = both.map(|cut| cut.on(Plane::Brokers)).into();
     let reports = lan.network.cut(2, cuts).await.expect("block the links");
@@ -233,16 +233,16 @@ pub(crate) async fn a_cut_of_one_listener_spares_the_other(lan: &Lan) {
     let healed = lan.network.heal(1).await.expect("heal the links");
     assert_eq!(passes(&healed, "n2->n1:controllers"), Passes::Yes);
     assert_eq!(passes(&healed, "n2->n1:brokers"), Passes::No, "the second fault still blocks it");
-    let then = answers();
+    let then = responses();
     // Probing again gives an in-flight response time to arrive.
     lan.network.look_at(node(1)).await.expect("probe the links");
-    assert!(answers() <= then + 1, "replication was not blocked");
+    assert!(responses() <= then + 1, "replication was not blocked");
     lan.network.heal(2).await.expect("heal the links");
-    grows(&answers, then + 1).await;
+    grows(&responses, then + 1).await;
 }
 
 /// Checks that a network partition still applies after a node is killed and restarted.
-pub(crate) async fn a_cut_holds_over_kill_and_restart(lan: &Lan) {
+pub(crate) async fn partition_survives_node_restart(lan: &Lan) {
     for index in 0..2 {
         lan.start(index, "echo").await;
     }
@@ -260,32 +260,32 @@ pub(crate) async fn a_cut_holds_over_kill_and_restart(lan: &Lan) {
 
 /// Connects node 2 to an echo server on node 1 and waits for a response. Returns a function that
 /// counts the responses.
-async fn converse(lan: &Lan) -> impl Fn() -> usize {
+async fn start_echo_traffic(lan: &Lan) -> impl Fn() -> usize {
     lan.start(0, "echo").await;
     let peer = format!("dial {}:{BROKER_PORT}", lan.nodes[0].address);
     lan.start(1, &peer).await;
-    let answers = || {
+    let responses = || {
         let log = fs::read_to_string(lan.nodes[1].stdout_log()).unwrap_or_default();
         log.lines().filter(|line| line.starts_with("echoed")).count()
     };
-    grows(&answers, 0).await;
-    answers
+    grows(&responses, 0).await;
+    responses
 }
 
 async fn grows(count: &impl Fn() -> usize, from: usize) {
-    let begun = Instant::now();
+    let started_at = Instant::now();
     while count() <= from {
-        assert!(begun.elapsed() < PATIENCE, "still {from} responses after {PATIENCE:?}");
+        assert!(started_at.elapsed() < TIMEOUT, "still {from} responses after {TIMEOUT:?}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
 pub(crate) async fn connect(address: &str) -> TcpStream {
-    let begun = Instant::now();
+    let started_at = Instant::now();
     loop {
         match TcpStream::connect(address) {
             Ok(stream) => return stream,
-            Err(error) => assert!(begun.elapsed() < PATIENCE, "{address}: {error}"),
+            Err(error) => assert!(started_at.elapsed() < TIMEOUT, "{address}: {error}"),
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
@@ -297,8 +297,8 @@ pub(crate) async fn exchange(stream: &TcpStream, line: &str) -> bool {
     tokio::task::spawn_blocking(move || {
         stream.set_read_timeout(Some(Duration::from_secs(1))).expect("set the read timeout");
         writeln!(stream, "{line}").expect("write to the connection");
-        let mut answer = String::new();
-        BufReader::new(stream).read_line(&mut answer).is_ok_and(|_| answer.trim() == line)
+        let mut response = String::new();
+        BufReader::new(stream).read_line(&mut response).is_ok_and(|_| response.trim() == line)
     })
     .await
     .expect("join the exchange task")

@@ -12,9 +12,9 @@ use cluster::{BackendError, Launch, NodeName, NodeSpec, Signal, Status};
 
 use crate::links::Lan;
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// Time to wait before concluding that an event does not occur.
-const STILL: Duration = Duration::from_millis(400);
+const QUIET_PERIOD: Duration = Duration::from_millis(400);
 /// A script that prints a counter and exits with code 42 on SIGTERM.
 const COUNTER: &str = "trap 'exit 42' TERM; i=0; \
                        while :; do i=$((i+1)); echo count $i; sleep 0.02; done";
@@ -25,18 +25,18 @@ pub(crate) type Case = for<'a> fn(&'a Lan) -> Pin<Box<dyn Future<Output = ()> + 
 /// Returns all test cases with their names.
 pub(crate) fn cases() -> Vec<(&'static str, Case)> {
     vec![
-        ("an_exit_code_is_the_programs_own", |lan| Box::pin(exit_code(lan))),
-        ("term_reaches_the_program_and_kill_ends_it", |lan| Box::pin(term_and_kill(lan))),
-        ("a_node_that_cannot_hear_yet_is_asked_again", |lan| Box::pin(term_too_early(lan))),
+        ("exit_code_is_reported", |lan| Box::pin(exit_code(lan))),
+        ("sigterm_and_sigkill_are_delivered", |lan| Box::pin(term_and_kill(lan))),
+        ("sigterm_is_resent_until_handled", |lan| Box::pin(term_too_early(lan))),
         ("a_paused_node_does_nothing_until_resumed", |lan| Box::pin(pause_and_resume(lan))),
         ("a_paused_node_can_be_killed", |lan| Box::pin(kill_while_paused(lan))),
-        ("nothing_but_the_launch_is_inherited", |lan| Box::pin(environment(lan))),
-        ("the_log_is_appended_to_over_restarts", |lan| Box::pin(log_over_restarts(lan))),
+        ("only_path_is_inherited", |lan| Box::pin(environment(lan))),
+        ("log_is_kept_across_restarts", |lan| Box::pin(log_over_restarts(lan))),
         ("exec_sees_the_nodes_files_and_network", |lan| Box::pin(exec(lan))),
         ("exec_has_a_deadline", |lan| Box::pin(exec_deadline(lan))),
-        ("rules_hold_from_the_first_instruction", |lan| Box::pin(rules_come_first(lan))),
+        ("filters_apply_before_the_node_starts", |lan| Box::pin(rules_come_first(lan))),
         ("sockets_open_inside_the_nodes_network", |lan| Box::pin(udp_both_ways(lan))),
-        ("what_a_node_cannot_do_now_is_said", |lan| Box::pin(wrong_states(lan))),
+        ("action_in_wrong_state_is_rejected", |lan| Box::pin(wrong_states(lan))),
         ("destroy_can_be_repeated", |lan| Box::pin(destroy_twice(lan))),
     ]
 }
@@ -52,7 +52,7 @@ async fn start(lan: &Lan, index: usize, launch: &Launch) {
 }
 
 async fn code(lan: &Lan, index: usize) -> i32 {
-    lan.backend.wait_exit(lan.nodes[index].name, PATIENCE).await.expect("wait for the node to exit")
+    lan.backend.wait_exit(lan.nodes[index].name, TIMEOUT).await.expect("wait for the node to exit")
 }
 
 async fn status(lan: &Lan, index: usize) -> Status {
@@ -68,9 +68,9 @@ fn counted(node: &NodeSpec) -> usize {
 }
 
 async fn until(what: &str, holds: impl Fn() -> bool) {
-    let begun = Instant::now();
+    let started_at = Instant::now();
     while !holds() {
-        assert!(begun.elapsed() < PATIENCE, "timed out after {PATIENCE:?} waiting until {what}");
+        assert!(started_at.elapsed() < TIMEOUT, "timed out after {TIMEOUT:?} waiting until {what}");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }
@@ -110,13 +110,13 @@ async fn term_and_kill(lan: &Lan) {
 
 /// Checks that SIGTERM is resent. The kernel discards it for a pid 1 that has no handler yet.
 async fn term_too_early(lan: &Lan) {
-    let deaf_at_first = format!("echo begun; sleep 1; {COUNTER}");
+    let late_handler = format!("echo begun; sleep 1; {COUNTER}");
     let node = &lan.nodes[0];
-    start(lan, 0, &shell(&deaf_at_first)).await;
+    start(lan, 0, &shell(&late_handler)).await;
     until("the node runs", || log(node).contains("begun")).await;
     lan.backend.signal(node.name, Signal::Term).await.expect("signal the node");
     let code =
-        lan.backend.wait_stopped(node.name, PATIENCE).await.expect("wait for the node to exit");
+        lan.backend.wait_stopped(node.name, TIMEOUT).await.expect("wait for the node to exit");
     assert_eq!(code, 42, "the handler should receive the resent SIGTERM");
 }
 
@@ -128,7 +128,7 @@ async fn pause_and_resume(lan: &Lan) {
         lan.backend.pause(node.name).await.expect("pause the node");
         assert!(matches!(status(lan, 1).await, Status::Paused { .. }));
         let then = counted(node);
-        tokio::time::sleep(STILL).await;
+        tokio::time::sleep(QUIET_PERIOD).await;
         assert_eq!(counted(node), then, "a paused node made progress");
         lan.backend.resume(node.name).await.expect("resume the node");
         assert!(matches!(status(lan, 1).await, Status::Running { .. }));
@@ -136,7 +136,7 @@ async fn pause_and_resume(lan: &Lan) {
     }
     lan.backend.pause(node.name).await.expect("pause the node");
     lan.backend.signal(node.name, Signal::Term).await.expect("signal the node");
-    tokio::time::sleep(STILL).await;
+    tokio::time::sleep(QUIET_PERIOD).await;
     assert!(
         matches!(status(lan, 1).await, Status::Paused { .. }),
         "SIGTERM must not resume a node"
@@ -200,7 +200,7 @@ async fn exec(lan: &Lan) {
             }
             _ => {}
         }
-        let output = lan.backend.exec(node, &launch, PATIENCE).await.expect(round);
+        let output = lan.backend.exec(node, &launch, TIMEOUT).await.expect(round);
         assert_eq!((output.code, output.stdout.as_str()), (3, "from outside\n"), "{round}");
         assert_eq!(output.stderr, "to stderr\n", "{round}");
         let made = node.data_dir().join("made");
@@ -216,7 +216,7 @@ async fn exec(lan: &Lan) {
 
 async fn exec_deadline(lan: &Lan) {
     let node = &lan.nodes[0];
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let launch = Launch::new(["sleep", "600"]);
     let error = lan
         .backend
@@ -225,7 +225,7 @@ async fn exec_deadline(lan: &Lan) {
         .expect_err("the command should time out");
     assert!(matches!(error, BackendError::Deadline { .. }), "{error}");
     assert!(error.to_string().contains("`sleep` to exit"), "{error}");
-    assert!(begun.elapsed() < PATIENCE, "{:?}", begun.elapsed());
+    assert!(started_at.elapsed() < TIMEOUT, "{:?}", started_at.elapsed());
     start(lan, 0, &shell("exit 0")).await;
     assert_eq!(code(lan, 0).await, 0);
 }
@@ -281,7 +281,7 @@ async fn udp_both_ways(lan: &Lan) {
             .expect("open the socket")
             .expect("create the network");
         assert_eq!(socket.local_addr().expect("get the local address").ip(), node.address);
-        socket.set_read_timeout(Some(PATIENCE)).expect("set the read timeout");
+        socket.set_read_timeout(Some(TIMEOUT)).expect("set the read timeout");
         sockets.push(socket);
     }
     let passes = |from: &UdpSocket, to: &UdpSocket| {
@@ -295,7 +295,7 @@ async fn udp_both_ways(lan: &Lan) {
         Dropped { arriving: vec![Packets::from(lan.nodes[0].address)], ..Dropped::default() };
     lan.backend.drop_packets(lan.nodes[1].name, &dropped).await.expect("block the links");
     assert!(passes(&sockets[1], &sockets[0]), "the reverse direction stays open");
-    sockets[1].set_read_timeout(Some(STILL)).expect("set the read timeout");
+    sockets[1].set_read_timeout(Some(QUIET_PERIOD)).expect("set the read timeout");
     assert!(!passes(&sockets[0], &sockets[1]), "the filter did not drop the packet");
 }
 
@@ -309,7 +309,8 @@ async fn wrong_states(lan: &Lan) {
     let again =
         lan.backend.start(node, &shell("exit 0"), &lan.network.dropped(node.name).await).await;
     assert!(is_state(again.expect_err("the node is running")));
-    let waited = lan.backend.wait_exit(node.name, STILL).await.expect_err("the node is running");
+    let waited =
+        lan.backend.wait_exit(node.name, QUIET_PERIOD).await.expect_err("the node is running");
     assert!(matches!(waited, BackendError::Deadline { .. }), "{waited}");
     signal(Signal::Kill).await.expect("signal the node");
     code(lan, 0).await;

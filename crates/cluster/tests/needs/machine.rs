@@ -4,9 +4,9 @@ use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
 use cluster::docker::{BaseSource, Engine, ImageChoice, ensure_base, inspect_image, preflight};
-use cluster::kafka::{DEFAULT_VERSION, Distribution, can_have_clocks};
+use cluster::kafka::{DEFAULT_VERSION, Distribution, check_clock_support};
 use cluster::namespaces::sandbox;
-use cluster::{BackendError, can_have_disks};
+use cluster::{BackendError, check_disk_support};
 use nix::unistd::geteuid;
 
 /// Environment variable that lists mandatory prerequisites. If one is missing, its tests fail
@@ -82,24 +82,24 @@ impl Need {
     pub(super) fn missing(self) -> Option<&'static str> {
         static SEEN: [OnceLock<Option<String>>; Need::ALL.len()] =
             [const { OnceLock::new() }; Need::ALL.len()];
-        SEEN[self as usize].get_or_init(|| self.look().err()).as_deref()
+        SEEN[self as usize].get_or_init(|| self.detect().err()).as_deref()
     }
 
-    fn look(self) -> Result<(), String> {
-        let told = |can: Result<(), BackendError>| can.map_err(|why| why.to_string());
+    fn detect(self) -> Result<(), String> {
+        let describe = |can: Result<(), BackendError>| can.map_err(|why| why.to_string());
         match self {
             Self::Alone => Ok(()),
             Self::Namespaces if sandbox::is_inside() => Ok(()),
-            Self::Namespaces => told(sandbox::probe()),
+            Self::Namespaces => describe(sandbox::probe()),
             Self::Root => {
                 geteuid().is_root().then_some(()).ok_or_else(|| "run the tests as root".to_owned())
             }
-            Self::Disks => told(can_have_disks(false)),
-            Self::SlowDisks => told(can_have_disks(true)),
+            Self::Disks => describe(check_disk_support(false)),
+            Self::SlowDisks => describe(check_disk_support(true)),
             Self::Docker => on_engine(None),
             Self::KafkaImage => on_engine(Some(&ImageChoice::Kafka(DEFAULT_VERSION.to_owned()))),
             Self::Kafka => distribution().as_ref().map(drop).map_err(Clone::clone),
-            Self::Faketime => told(can_have_clocks()),
+            Self::Faketime => describe(check_clock_support()),
             Self::Maven => works("mvn", "--version", "maven"),
             Self::Kcat => works("kcat", "-V", "kcat"),
             Self::Chromium => works("chromium", "--version", "chromium"),
@@ -155,7 +155,7 @@ fn works(program: &str, flag: &str, package: &str) -> Result<(), String> {
 /// missing.
 fn on_engine(image: Option<&ImageChoice>) -> Result<(), String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let look = async {
+    let detect = async {
         preflight().await?;
         let engine = Engine::connect().await?;
         ensure_base(&engine, &BaseSource::from_environment(), &|_| {}).await?;
@@ -166,7 +166,7 @@ fn on_engine(image: Option<&ImageChoice>) -> Result<(), String> {
             None => Ok(true),
         }
     };
-    match runtime.expect("create the runtime").block_on(look) {
+    match runtime.expect("create the runtime").block_on(detect) {
         Ok(true) => Ok(()),
         Ok(false) => Err("Docker has no Kafka image; run `highwater image build`".to_owned()),
         Err::<_, BackendError>(error) => Err(error.to_string()),

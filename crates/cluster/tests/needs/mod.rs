@@ -43,14 +43,14 @@ impl From<Result<(), Failed>> for Ran {
 /// The tests skipped so far.
 static NOT_RUN: Mutex<NotRun> = Mutex::new(NotRun::new());
 /// The duration of each completed test.
-static TAKEN: Mutex<Vec<(Duration, String)>> = Mutex::new(Vec::new());
+static DURATIONS: Mutex<Vec<(Duration, String)>> = Mutex::new(Vec::new());
 /// Tests with JVMs or containers saturate a small host, so they take this lock exclusively. Other
 /// tests share it.
 static MACHINE: RwLock<()> = RwLock::new(());
 /// Test kind for the cases that `HIGHWATER_EXCEPT` omits.
 const RUN_BEFORE: &str = "run before";
 /// Number of slowest tests to print.
-const LONGEST: usize = 5;
+const MAX_SLOWEST: usize = 5;
 
 fn not_run(reason: &str, case: &str) {
     NOT_RUN.lock().unwrap_or_else(PoisonError::into_inner).add(reason, case);
@@ -86,13 +86,13 @@ pub(crate) fn trial<R: Into<Ran>>(
         } else {
             (None, Some(MACHINE.read().unwrap_or_else(PoisonError::into_inner)))
         };
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let missing = needs.iter().find_map(|need| Some((*need, need.missing()?.to_owned())));
         let ran = missing.map_or_else(|| case().into(), |(need, why)| Ran::Lacking(need, why));
         match ran {
             Ran::Whole(result) => {
-                let mut taken = TAKEN.lock().unwrap_or_else(PoisonError::into_inner);
-                taken.push((begun.elapsed(), own_name));
+                let mut taken = DURATIONS.lock().unwrap_or_else(PoisonError::into_inner);
+                taken.push((started_at.elapsed(), own_name));
                 result.map(|()| Completion::Completed)
             }
             Ran::Lacking(need, why) if need.is_required() => {
@@ -151,22 +151,22 @@ pub(crate) fn run(arguments: &Arguments, mut trials: Vec<Trial>) -> ! {
     }
     let conclusion = libtest_mimic::run(arguments, trials);
     if !arguments.list {
-        tell_longest();
+        print_slowest();
         let not_run = NOT_RUN.lock().unwrap_or_else(PoisonError::into_inner);
-        not_run.tell();
-        if let Err(error) = not_run.leave(env!("CARGO_CRATE_NAME")) {
+        not_run.print();
+        if let Err(error) = not_run.save(env!("CARGO_CRATE_NAME")) {
             println!("cannot save the list of skipped tests: {error}");
         }
     }
     conclusion.exit()
 }
 
-fn tell_longest() {
-    let mut taken = TAKEN.lock().unwrap_or_else(PoisonError::into_inner);
+fn print_slowest() {
+    let mut taken = DURATIONS.lock().unwrap_or_else(PoisonError::into_inner);
     taken.sort_unstable_by(|one, other| other.cmp(one));
     let longest: Vec<String> = taken
         .iter()
-        .take(LONGEST)
+        .take(MAX_SLOWEST)
         .map(|(time, name)| format!("{name} {} s", time.as_secs()))
         .collect();
     if !longest.is_empty() {

@@ -22,7 +22,7 @@ impl NotRun {
     }
 
     /// Prints each reason and the affected tests.
-    pub(crate) fn tell(&self) {
+    pub(crate) fn print(&self) {
         if !self.0.is_empty() {
             println!("NOT RUN:");
         }
@@ -35,32 +35,32 @@ impl NotRun {
     }
 
     /// Saves the list for the combined summary, replacing the previous list of `program`.
-    pub(crate) fn leave(&self, program: &str) -> io::Result<()> {
+    pub(crate) fn save(&self, program: &str) -> io::Result<()> {
         let mut lines = String::new();
         for (reason, cases) in &self.0 {
             lines.extend(cases.iter().flat_map(|case| [reason.as_str(), "\t", case, "\n"]));
         }
-        fs::create_dir_all(folder())?;
-        fs::write(folder().join(program), lines)
+        fs::create_dir_all(dir())?;
+        fs::write(dir().join(program), lines)
     }
 
     /// Reads and deletes the lists saved by all test binaries.
     pub(crate) fn take() -> io::Result<Self> {
         let mut all = Self::new();
-        if folder().exists() {
-            for file in fs::read_dir(folder())? {
+        if dir().exists() {
+            for file in fs::read_dir(dir())? {
                 for line in fs::read_to_string(file?.path())?.lines() {
                     let (reason, case) = line.split_once('\t').unwrap_or((line, "unnamed test"));
                     all.add(reason, case);
                 }
             }
-            fs::remove_dir_all(folder())?;
+            fs::remove_dir_all(dir())?;
         }
         Ok(all)
     }
 }
 
 /// Returns the directory of saved lists, which all workspace packages share.
-fn folder() -> PathBuf {
+fn dir() -> PathBuf {
     Path::new(env!("CARGO_TARGET_TMPDIR")).join("not-run")
 }

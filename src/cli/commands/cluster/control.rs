@@ -22,9 +22,9 @@ use crate::process::exit::{Exit, Failure};
 use crate::scenario::NodeNames;
 
 /// Timeout for one step. A graceful node shutdown can take a minute.
-const STEP_LIMIT: Duration = Duration::from_secs(180);
+const STEP_TIMEOUT: Duration = Duration::from_secs(180);
 /// Timeout for reading a one-line request.
-const LINE_LIMIT: Duration = Duration::from_secs(5);
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// Prefix of a successful response.
 const DONE: &str = "done";
 /// Request that lists the active faults.
@@ -34,7 +34,7 @@ const FAULTS: &str = "faults";
 ///
 /// # Errors
 /// Fails if no cluster is running in namespaces or the step fails.
-pub(super) fn ask(step: &str) -> Result<Exit, Failure> {
+pub(super) fn send_step(step: &str) -> Result<Exit, Failure> {
     let state = super::current()?;
     if state.holder.is_none() {
         return Err(Failure::usage(format!(
@@ -43,44 +43,44 @@ pub(super) fn ask(step: &str) -> Result<Exit, Failure> {
             state.run
         )));
     }
-    let answer = asked(&socket()?, step).map_err(|error| {
+    let response = request(&socket()?, step).map_err(|error| {
         Failure::unavailable(format!("the cluster's background process does not respond: {error}"))
     })?;
-    match answer.split_once(' ') {
-        Some((DONE, told)) => print(told).map(|()| Exit::Valid),
-        _ => Err(Failure::usage(answer)),
+    match response.split_once(' ') {
+        Some((DONE, summary)) => print(summary).map(|()| Exit::Valid),
+        _ => Err(Failure::usage(response)),
     }
 }
 
 /// Returns the active faults, or `None` if there are none or the holder does not respond.
 pub(super) fn faults() -> Option<String> {
-    let answer = asked(&socket().ok()?, FAULTS).ok()?;
-    let (done, told) = answer.split_once(' ')?;
-    (done == DONE && !told.is_empty()).then(|| told.to_owned())
+    let response = request(&socket().ok()?, FAULTS).ok()?;
+    let (done, summary) = response.split_once(' ')?;
+    (done == DONE && !summary.is_empty()).then(|| summary.to_owned())
 }
 
-fn asked(path: &Path, step: &str) -> io::Result<String> {
+fn request(path: &Path, step: &str) -> io::Result<String> {
     let mut stream = UnixStream::connect(path)?;
-    stream.set_read_timeout(Some(STEP_LIMIT))?;
+    stream.set_read_timeout(Some(STEP_TIMEOUT))?;
     stream.write_all(step.as_bytes())?;
     stream.shutdown(Shutdown::Write)?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer)?;
-    Ok(answer)
+    let mut response = String::new();
+    stream.read_to_string(&mut response)?;
+    Ok(response)
 }
 
 /// Serves step requests one at a time for the lifetime of the cluster.
 ///
 /// # Errors
 /// Fails if the control socket cannot be bound.
-pub(super) async fn obey(cluster: &Arc<Cluster>) -> Result<Infallible, Failure> {
+pub(super) async fn serve(cluster: &Arc<Cluster>) -> Result<Infallible, Failure> {
     let path = socket()?;
     let _ = std::fs::remove_file(&path);
     let listener = UnixListener::bind(&path)
         .map_err(|error| Failure::internal(format!("{}: {error}", path.display())))?;
     let recorder = Arc::new(Unrecorded(Instant::now()));
     let faults = Arc::new(ActiveFaults::default());
-    let mut hands = Hands {
+    let mut handler = StepHandler {
         cluster,
         nemesis: NemesisRunner::new(Arc::clone(cluster), recorder, Arc::clone(&faults)),
         faults,
@@ -89,27 +89,27 @@ pub(super) async fn obey(cluster: &Arc<Cluster>) -> Result<Infallible, Failure> 
     loop {
         let Ok((mut stream, _)) = listener.accept().await else { continue };
         let mut step = String::new();
-        let read = timeout(LINE_LIMIT, stream.read_to_string(&mut step)).await;
-        let answer = match read {
-            Ok(Ok(_)) => match hands.carry_out(step.trim()).await {
-                Ok(told) => format!("{DONE} {told}"),
+        let read = timeout(READ_TIMEOUT, stream.read_to_string(&mut step)).await;
+        let response = match read {
+            Ok(Ok(_)) => match handler.execute(step.trim()).await {
+                Ok(summary) => format!("{DONE} {summary}"),
                 Err(why) => format!("`{}`: {why}", step.trim()),
             },
             _ => "failed to read the step".to_owned(),
         };
-        let _ = stream.write_all(answer.as_bytes()).await;
+        let _ = stream.write_all(response.as_bytes()).await;
     }
 }
 
-struct Hands<'a> {
+struct StepHandler<'a> {
     cluster: &'a Arc<Cluster>,
     nemesis: NemesisRunner,
     faults: Arc<ActiveFaults>,
     steps: u64,
 }
 
-impl Hands<'_> {
-    async fn carry_out(&mut self, step: &str) -> Result<String, String> {
+impl StepHandler<'_> {
+    async fn execute(&mut self, step: &str) -> Result<String, String> {
         if step == FAULTS {
             return Ok(self.faults.list().join("; "));
         }
@@ -129,27 +129,27 @@ impl Hands<'_> {
         self.steps += 1;
         if let Some(fault) = FaultStep::read(&words) {
             let outcome = self.nemesis.inject_step(self.steps, step, &fault?, 0, at).await?;
-            return told(step, &[outcome]);
+            return summary(step, &[outcome]);
         }
         let heal = HealStep::read(&words).ok_or("not a fault or heal step")??;
         let outcomes = self.nemesis.heal_step(&heal, at).await?;
         if outcomes.is_empty() {
             return Err("no matching fault is active".to_owned());
         }
-        told(step, &outcomes)
+        summary(step, &outcomes)
     }
 }
 
-fn told(step: &str, outcomes: &[Outcome]) -> Result<String, String> {
-    let came_about =
+fn summary(step: &str, outcomes: &[Outcome]) -> Result<String, String> {
+    let succeeded =
         |outcome: &&Outcome| matches!(outcome.status, Status::Installed | Status::Healed);
-    match outcomes.iter().find(|outcome| !came_about(outcome)) {
+    match outcomes.iter().find(|outcome| !succeeded(outcome)) {
         None => Ok(step.to_owned()),
         Some(other) => {
-            let problems = other.problems.iter().map(|(place, why)| match place.as_str() {
+            let problems = other.problems.iter().map(|(target, why)| match target.as_str() {
                 "all" => why.clone(),
-                place if why.starts_with(place) => why.clone(),
-                place => format!("{place}: {why}"),
+                target if why.starts_with(target) => why.clone(),
+                target => format!("{target}: {why}"),
             });
             Err(problems.collect::<Vec<_>>().join("; "))
         }

@@ -41,7 +41,7 @@ pub(super) fn exec(args: &ClusterExecArgs) -> Result<Exit, Failure> {
 
 /// Joins the cluster's namespaces, and the network namespace of `node` if given.
 fn enter(state: &ClusterState, node: Option<&NodeState>) -> Result<(), Failure> {
-    enter_beside_nodes(state)?;
+    enter_sandbox(state)?;
     let Some(node) = node else { return Ok(()) };
     let name = node.spec.name;
     let pid = node.pid.ok_or_else(|| {
@@ -56,7 +56,7 @@ fn enter(state: &ClusterState, node: Option<&NodeState>) -> Result<(), Failure> 
 ///
 /// # Errors
 /// Fails if the cluster is shutting down or belongs to another user.
-pub(super) fn enter_beside_nodes(state: &ClusterState) -> Result<(), Failure> {
+pub(super) fn enter_sandbox(state: &ClusterState) -> Result<(), Failure> {
     let inner = state
         .holder
         .and_then(|holder| holder.inner_pid())
@@ -75,10 +75,10 @@ fn in_docker(state: &ClusterState, node: Option<&NodeState>) -> Vec<OsString> {
 }
 
 fn find<'a>(state: &'a ClusterState, name: &str) -> Result<&'a NodeState, Failure> {
-    let wanted = NodeName::try_from(name.to_owned()).map_err(Failure::usage)?;
-    state.nodes.iter().find(|node| node.spec.name == wanted).ok_or_else(|| {
+    let requested = NodeName::try_from(name.to_owned()).map_err(Failure::usage)?;
+    state.nodes.iter().find(|node| node.spec.name == requested).ok_or_else(|| {
         Failure::usage(format!(
-            "unknown node {wanted}; the cluster has n1 to n{}",
+            "unknown node {requested}; the cluster has n1 to n{}",
             state.nodes.len()
         ))
     })

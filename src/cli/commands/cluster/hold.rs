@@ -23,7 +23,7 @@ use crate::run::{BringUp, bring_up, prepare, run_id};
 
 /// Starts a cluster in namespaces and keeps it running until a signal arrives.
 pub(super) fn hold(args: &ClusterUpArgs) -> Result<Exit, Failure> {
-    let plan = plan_by_hand(args)?;
+    let plan = manual_plan(args)?;
     let leave_terminal = || {
         // Start a new session to outlive the terminal. This can fail if `hold` was started
         // manually.
@@ -34,7 +34,7 @@ pub(super) fn hold(args: &ClusterUpArgs) -> Result<Exit, Failure> {
         let interrupts = Interrupts::watch()?;
         // On interruption, the started nodes die with the namespaces when this process exits.
         let cluster = tokio::select! {
-            cluster = bring_up_by_hand(args, &plan, &args.dir, Lifetime::Driver) => cluster?,
+            cluster = start_cluster(args, &plan, &args.dir, Lifetime::Driver) => cluster?,
             () = interrupts.stopped() => return Err(Failure::unavailable("interrupted during cluster startup")),
         };
         let holder = sandbox::outer_pid()
@@ -42,7 +42,7 @@ pub(super) fn hold(args: &ClusterUpArgs) -> Result<Exit, Failure> {
         write_state(&cluster, BackendKind::Namespaces, &args.dir, holder).await?;
         tokio::select! {
             () = interrupts.stopped() => {}
-            Err(failure) = control::obey(&cluster) => {
+            Err(failure) = control::serve(&cluster) => {
                 // The cluster remains usable without the control socket.
                 tracing::warn!("manual faults are unavailable: {failure}");
                 interrupts.stopped().await;
@@ -62,14 +62,14 @@ pub(super) fn keep_in_docker(
     dir: &Path,
 ) -> Result<(), Failure> {
     super::super::runtime()?.block_on(async {
-        let cluster = bring_up_by_hand(args, plan, dir, Lifetime::Kept).await?;
+        let cluster = start_cluster(args, plan, dir, Lifetime::Kept).await?;
         write_state(&cluster, BackendKind::Docker, dir, None).await
     })
 }
 
 /// Validates the flags of `up` and builds the cluster plan. Enables automatic topic creation by
 /// default, as interactive users expect.
-pub(super) fn plan_by_hand(args: &ClusterUpArgs) -> Result<ClusterPlan, Failure> {
+pub(super) fn manual_plan(args: &ClusterUpArgs) -> Result<ClusterPlan, Failure> {
     let mut plan = ClusterPlan::from_args(&args.cluster)?;
     topics(&args.topic, plan.brokers)?;
     let on_first_use = "auto.create.topics.enable".to_owned();
@@ -78,7 +78,7 @@ pub(super) fn plan_by_hand(args: &ClusterUpArgs) -> Result<ClusterPlan, Failure>
 }
 
 /// Parses `NAME[:PARTITIONS]` arguments such as `orders:6`.
-fn topics(asked: &[String], brokers: u32) -> Result<Vec<TopicSpec>, Failure> {
+fn topics(specs: &[String], brokers: u32) -> Result<Vec<TopicSpec>, Failure> {
     let topic = |text: &String| {
         let (name, partitions) = text.split_once(':').unwrap_or((text, "1"));
         let partitions = partitions.parse().ok().filter(|partitions| *partitions > 0);
@@ -92,10 +92,10 @@ fn topics(asked: &[String], brokers: u32) -> Result<Vec<TopicSpec>, Failure> {
             config: BTreeMap::new(),
         })
     };
-    asked.iter().map(topic).collect()
+    specs.iter().map(topic).collect()
 }
 
-async fn bring_up_by_hand(
+async fn start_cluster(
     args: &ClusterUpArgs,
     plan: &ClusterPlan,
     dir: &Path,
@@ -104,18 +104,18 @@ async fn bring_up_by_hand(
     // A failure here only loses log output.
     let _ = Console::begin(&args.output, None);
     let prepared = prepare(plan)?;
-    let mut made = None;
+    let mut created = None;
     let topics = topics(&args.topic, plan.brokers)?;
     let how = BringUp { plan, seed: args.seed, dir, topics: &topics, lifetime };
     let up = bring_up(&how, prepared, |cluster| {
-        made = Some(Arc::clone(cluster));
+        created = Some(Arc::clone(cluster));
         Ok(())
     })
     .await;
     match up {
         Ok((cluster, _)) => Ok(cluster),
         Err(failure) => {
-            if let Some(cluster) = made {
+            if let Some(cluster) = created {
                 cluster.destroy().await?;
             }
             Err(failure)

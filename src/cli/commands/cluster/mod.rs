@@ -23,7 +23,7 @@ use crate::process::console::{print, print_notice};
 use crate::process::exit::{Exit, Failure};
 
 /// Time allowed after SIGTERM for the holder to stop its cluster.
-const DOWN_LIMIT: Duration = Duration::from_secs(60);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) fn dispatch(command: ClusterCommand) -> Result<Exit, Failure> {
     match command {
@@ -32,13 +32,19 @@ pub(super) fn dispatch(command: ClusterCommand) -> Result<Exit, Failure> {
         ClusterCommand::Status => status::status(),
         ClusterCommand::Exec(args) => exec::exec(&args),
         ClusterCommand::Down => down(),
-        ClusterCommand::Kill { nodes } => control::ask(&format!("kill {}", nodes.join(","))),
-        ClusterCommand::Pause { nodes } => control::ask(&format!("pause {}", nodes.join(","))),
-        ClusterCommand::Start { nodes } => control::ask(&format!("start {}", nodes.join(","))),
-        ClusterCommand::Resume { nodes } => control::ask(&format!("resume {}", nodes.join(","))),
+        ClusterCommand::Kill { nodes } => control::send_step(&format!("kill {}", nodes.join(","))),
+        ClusterCommand::Pause { nodes } => {
+            control::send_step(&format!("pause {}", nodes.join(",")))
+        }
+        ClusterCommand::Start { nodes } => {
+            control::send_step(&format!("start {}", nodes.join(",")))
+        }
+        ClusterCommand::Resume { nodes } => {
+            control::send_step(&format!("resume {}", nodes.join(",")))
+        }
         ClusterCommand::Cut { nodes, from } => cut(&nodes, &from),
-        ClusterCommand::Heal => control::ask("heal"),
-        ClusterCommand::Step { words } => control::ask(&words.join(" ")),
+        ClusterCommand::Heal => control::send_step("heal"),
+        ClusterCommand::Step { words } => control::send_step(&words.join(" ")),
     }
 }
 
@@ -62,17 +68,17 @@ fn cut(nodes: &[String], from: &[String]) -> Result<Exit, Failure> {
         ));
     }
     let from = if from.is_empty() { others()? } else { from.to_vec() };
-    control::ask(&format!("cut {} from {}", nodes.join(","), from.join(",")))
+    control::send_step(&format!("cut {} from {}", nodes.join(","), from.join(",")))
 }
 
 /// Stops the cluster and cleans up after killed runs.
 fn down() -> Result<Exit, Failure> {
-    let mut told = Vec::new();
+    let mut summary = Vec::new();
     if let Some(state) = ClusterState::read()? {
         if let Some(holder) = state.holder {
             end(holder)?;
         }
-        told.push(format!("stopped {} on {}", state.system, state.backend));
+        summary.push(format!("stopped {} on {}", state.system, state.backend));
     }
     let swept = super::runtime()?.block_on(async {
         // Without an engine there are no containers to remove.
@@ -83,13 +89,13 @@ fn down() -> Result<Exit, Failure> {
     })?;
     if let Some(removed) = swept.filter(|removed| !removed.is_empty()) {
         let names = [removed.containers, removed.networks].concat();
-        told.push(format!("removed {}", names.join(", ")));
+        summary.push(format!("removed {}", names.join(", ")));
     }
     ClusterState::remove()?;
-    if told.is_empty() {
-        told.push("no cluster is running; nothing to clean up".into());
+    if summary.is_empty() {
+        summary.push("no cluster is running; nothing to clean up".into());
     }
-    print(&told.join("\n"))?;
+    print(&summary.join("\n"))?;
     Ok(Exit::Valid)
 }
 
@@ -102,9 +108,9 @@ fn end(holder: state::Holder) -> Result<(), Failure> {
     };
     let pid = Pid::from_raw(holder.pid);
     kill(pid, Signal::SIGTERM).map_err(failed)?;
-    let begun = Instant::now();
+    let started_at = Instant::now();
     while holder.is_alive() {
-        if begun.elapsed() > DOWN_LIMIT {
+        if started_at.elapsed() > SHUTDOWN_TIMEOUT {
             // The kernel removes everything in its namespaces.
             kill(pid, Signal::SIGKILL).map_err(failed)?;
         }

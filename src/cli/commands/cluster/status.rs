@@ -7,7 +7,7 @@ use cluster::probe::cluster_view;
 use tokio::runtime::Builder;
 
 use super::control;
-use super::exec::enter_beside_nodes;
+use super::exec::enter_sandbox;
 use super::state::ClusterState;
 use crate::plan::system::BackendKind;
 use crate::process::console::print;
@@ -19,12 +19,12 @@ pub(super) fn status() -> Result<Exit, Failure> {
     // Query the holder first: its socket is unreachable from inside the namespaces.
     let faults = control::faults();
     if state.backend == BackendKind::Namespaces {
-        enter_beside_nodes(&state)?;
+        enter_sandbox(&state)?;
     }
-    look(&state, faults.as_deref())
+    print_status(&state, faults.as_deref())
 }
 
-fn look(state: &ClusterState, faults: Option<&str>) -> Result<Exit, Failure> {
+fn print_status(state: &ClusterState, faults: Option<&str>) -> Result<Exit, Failure> {
     let nodes: Vec<NodeSpec> = state.nodes.iter().map(|node| node.spec.clone()).collect();
     // After joining a pid namespace, a process can spawn children but not threads.
     let runtime = Builder::new_current_thread()
@@ -43,8 +43,8 @@ fn look(state: &ClusterState, faults: Option<&str>) -> Result<Exit, Failure> {
         let state_of_node = match view.answers.get(&node.name) {
             None => "controller only".to_owned(),
             Some(Err(error)) => format!("unreachable: {error}"),
-            Some(Ok(answer)) => {
-                let alive: Vec<String> = answer.brokers.iter().map(ToString::to_string).collect();
+            Some(Ok(response)) => {
+                let alive: Vec<String> = response.brokers.iter().map(ToString::to_string).collect();
                 format!("up; live brokers: {}", alive.join(" "))
             }
         };

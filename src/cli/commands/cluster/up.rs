@@ -30,7 +30,7 @@ pub(super) fn up(args: &ClusterUpArgs) -> Result<Exit, Failure> {
             state.system, state.backend
         )));
     }
-    let plan = hold::plan_by_hand(args)?;
+    let plan = hold::manual_plan(args)?;
     if plan.backend == BackendKind::Docker {
         crate::plan::preflight::docker()?;
     }
@@ -103,7 +103,7 @@ async fn await_ready(
     limit: Duration,
     interrupts: &Interrupts,
 ) -> Result<(), Failure> {
-    let begun = Instant::now();
+    let started_at = Instant::now();
     loop {
         if interrupts.is_stopped() {
             let pid = i32::try_from(holder.id()).ok().and_then(Holder::of);
@@ -118,9 +118,9 @@ async fn await_ready(
             return Ok(());
         }
         let ended = holder.try_wait().ok().flatten();
-        if ended.is_some() || begun.elapsed() > limit {
-            let said = fs::read_to_string(log).unwrap_or_default();
-            let lines: Vec<&str> = said.lines().collect();
+        if ended.is_some() || started_at.elapsed() > limit {
+            let output = fs::read_to_string(log).unwrap_or_default();
+            let lines: Vec<&str> = output.lines().collect();
             let tail = &lines[lines.len().saturating_sub(20)..];
             if ended.is_none() {
                 let _ = holder.kill();

@@ -17,16 +17,16 @@ use nix::sys::socket::{
 use rand::Rng;
 use serde::Serialize;
 
-use super::impairment::{Fate, Impairment, Lane};
+use super::impairment::{Decision, Impairment, LinkModel};
 use super::nfqueue::{Packet, Queue};
 use crate::netlink::{queue_packets, remove_queueing};
 use crate::netns::NetworkNamespace;
 use crate::packets::Packets;
 
 /// Firewall mark that keeps duplicated packets from being queued again.
-const SECOND_TIME_MARK: u32 = 0x4857;
+const DUPLICATE_MARK: u32 = 0x4857;
 /// Timeout for the worker thread to open its queue.
-const OPEN_LIMIT: Duration = Duration::from_secs(5);
+const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Autocorking holds small writes until earlier data has left the host. That is immediate on a real
 /// link, but here the data waits in the queue, so a request written in two parts would be delayed
 /// twice.
@@ -65,7 +65,7 @@ pub struct Impairer {
     namespace: Arc<NetworkNamespace>,
     number: u16,
     /// Whether the queueing rules are installed.
-    leads: bool,
+    has_rules: bool,
 }
 
 impl Impairer {
@@ -86,15 +86,15 @@ impl Impairer {
         // running.
         let (woken, wake) = io::pipe()?;
         let (woken, wake) = (OwnedFd::from(woken), OwnedFd::from(wake));
-        let place = Arc::clone(&namespace);
+        let worker_namespace = Arc::clone(&namespace);
         let counted = Arc::clone(&counters);
         let thread = thread::Builder::new().name(format!("impair-{number}")).spawn(move || {
-            let worked = place.inside_here(|| {
+            let worked = worker_namespace.inside_here(|| {
                 fs::write(AUTOCORKING, "0")?;
-                let shell = Shell::open(number, Lane::new(impairment, rng), counted)?;
+                let worker = Worker::open(number, LinkModel::new(impairment, rng), counted)?;
                 // If the caller has stopped waiting, it also stops this thread.
                 let _ = ready.send(Ok(()));
-                shell.work(&woken)
+                worker.work(&woken)
             });
             if let Err(error) = worked {
                 tracing::debug!("the impairment worker failed: {error}");
@@ -107,14 +107,14 @@ impl Impairer {
             thread: Some(thread),
             namespace,
             number,
-            leads: false,
+            has_rules: false,
         };
-        opened.recv_timeout(OPEN_LIMIT).map_err(|_| {
+        opened.recv_timeout(OPEN_TIMEOUT).map_err(|_| {
             io::Error::new(io::ErrorKind::TimedOut, "timed out opening the netfilter queue")
         })??;
         // If the thread exits, packets bypass the queue.
-        impairer.namespace.inside(|| queue_packets(number, packets, SECOND_TIME_MARK))?;
-        impairer.leads = true;
+        impairer.namespace.inside(|| queue_packets(number, packets, DUPLICATE_MARK))?;
+        impairer.has_rules = true;
         Ok(impairer)
     }
 
@@ -123,15 +123,15 @@ impl Impairer {
     /// # Errors
     /// Fails if the rules cannot be removed. Packets then bypass the queue anyway.
     pub fn end(mut self) -> io::Result<Done> {
-        let removed = self.lead_past();
+        let removed = self.remove_rules();
         self.stop();
         removed.map(|()| *lock(&self.counters))
     }
 
     /// Removes the queueing rules.
-    fn lead_past(&mut self) -> io::Result<()> {
+    fn remove_rules(&mut self) -> io::Result<()> {
         let number = self.number;
-        if std::mem::take(&mut self.leads) {
+        if std::mem::take(&mut self.has_rules) {
             self.namespace.inside(|| remove_queueing(number))?;
         }
         Ok(())
@@ -149,7 +149,7 @@ impl Impairer {
 
 impl Drop for Impairer {
     fn drop(&mut self) {
-        if let Err(error) = self.lead_past() {
+        if let Err(error) = self.remove_rules() {
             tracing::debug!("failed to remove the NFQUEUE rule: {error}");
         }
         self.stop();
@@ -157,13 +157,13 @@ impl Drop for Impairer {
 }
 
 /// State of the worker thread.
-struct Shell<R> {
+struct Worker<R> {
     queue: Queue,
-    lane: Lane<R>,
+    model: LinkModel<R>,
     /// Raw socket for sending duplicates, opened on first use.
     second: Option<OwnedFd>,
     counters: Counters,
-    begun: Instant,
+    started_at: Instant,
     /// Held packets, ordered by release time and then by arrival.
     held: BTreeMap<(Duration, u64), Held>,
     next: u64,
@@ -175,14 +175,14 @@ struct Held {
     twice: bool,
 }
 
-impl<R: Rng> Shell<R> {
-    fn open(number: u16, lane: Lane<R>, counters: Counters) -> io::Result<Self> {
+impl<R: Rng> Worker<R> {
+    fn open(number: u16, model: LinkModel<R>, counters: Counters) -> io::Result<Self> {
         Ok(Self {
             queue: Queue::open(number)?,
-            lane,
+            model,
             second: None,
             counters,
-            begun: Instant::now(),
+            started_at: Instant::now(),
             held: BTreeMap::new(),
             next: 0,
         })
@@ -194,24 +194,24 @@ impl<R: Rng> Shell<R> {
             for packet in self.queue.packets()? {
                 self.take(packet)?;
             }
-            self.let_go(self.begun.elapsed())?;
+            self.release(self.started_at.elapsed())?;
         }
-        self.let_go(Duration::MAX)
+        self.release(Duration::MAX)
     }
 
     /// Waits until a packet arrives or is due. Returns true if the thread should stop.
     fn wait(&self, woken: &OwnedFd) -> io::Result<bool> {
         let timeout = self.held.first_key_value().map_or(PollTimeout::NONE, |((at, _), _)| {
             // Round up, so that the wait covers the full delay.
-            let wait = at.saturating_sub(self.begun.elapsed());
+            let wait = at.saturating_sub(self.started_at.elapsed());
             PollTimeout::try_from(wait.as_micros().div_ceil(1_000)).unwrap_or(PollTimeout::MAX)
         });
-        let mut places = [
+        let mut fds = [
             PollFd::new(self.queue.fd(), PollFlags::POLLIN),
             PollFd::new(woken.as_fd(), PollFlags::POLLIN),
         ];
-        match poll(&mut places, timeout) {
-            Ok(_) => Ok(places[1].any().unwrap_or(true)),
+        match poll(&mut fds, timeout) {
+            Ok(_) => Ok(fds[1].any().unwrap_or(true)),
             Err(nix::Error::EINTR) => Ok(false),
             Err(error) => Err(error.into()),
         }
@@ -219,10 +219,10 @@ impl<R: Rng> Shell<R> {
 
     fn take(&mut self, mut packet: Packet) -> io::Result<()> {
         let headers = header_bytes(&packet.bytes);
-        let fate = self.lane.fate(packet.bytes.len(), headers, self.begun.elapsed());
+        let decision = self.model.decision(packet.bytes.len(), headers, self.started_at.elapsed());
         let mut done = lock(&self.counters);
         done.seen += 1;
-        let Fate::Goes { at, twice, overtaken, wrong_bit } = fate else {
+        let Decision::Forward { at, twice, overtaken, wrong_bit } = decision else {
             done.lost += 1;
             return self.queue.decide(packet.id, false, None);
         };
@@ -239,7 +239,7 @@ impl<R: Rng> Shell<R> {
     }
 
     /// Releases the packets that are due at `now`.
-    fn let_go(&mut self, now: Duration) -> io::Result<()> {
+    fn release(&mut self, now: Duration) -> io::Result<()> {
         while let Some(first) = self.held.first_entry()
             && first.key().0 <= now
         {
@@ -274,7 +274,7 @@ impl<R: Rng> Shell<R> {
 fn raw_socket() -> io::Result<OwnedFd> {
     let socket =
         socket(AddressFamily::Inet, SockType::Raw, SockFlag::SOCK_CLOEXEC, SockProtocol::Raw)?;
-    setsockopt(&socket, sockopt::Mark, &SECOND_TIME_MARK)?;
+    setsockopt(&socket, sockopt::Mark, &DUPLICATE_MARK)?;
     Ok(socket)
 }
 

@@ -8,10 +8,10 @@ use rand::{Rng, RngExt};
 use serde::{Deserialize, Serialize};
 
 /// Extra delay of a reordered packet. The configured delay is used if it is longer.
-const HELD_BACK: Duration = Duration::from_millis(20);
+const REORDER_DELAY: Duration = Duration::from_millis(20);
 /// Maximum queueing delay on a rate-limited link. Further packets are dropped, as by a router with
 /// a full queue.
-const MOST_BACKLOG: Duration = Duration::from_secs(2);
+const MAX_BACKLOG: Duration = Duration::from_secs(2);
 
 /// Parameters of a degraded link. Probabilities range from 0 to 1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -129,11 +129,11 @@ impl Impairment {
 
 /// The decision for one packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fate {
+pub(super) enum Decision {
     /// The packet is dropped.
     Lost,
     /// The packet is forwarded.
-    Goes {
+    Forward {
         /// Release time, relative to the start of the impairment.
         at: Duration,
         /// Whether the packet is duplicated.
@@ -146,7 +146,7 @@ pub(super) enum Fate {
 }
 
 /// The packet scheduler of an impaired link.
-pub(super) struct Lane<R> {
+pub(super) struct LinkModel<R> {
     impairment: Impairment,
     rng: R,
     /// Time at which the link finishes sending its backlog, relative to the start of the
@@ -156,7 +156,7 @@ pub(super) struct Lane<R> {
     last_at: Duration,
 }
 
-impl<R: Rng> Lane<R> {
+impl<R: Rng> LinkModel<R> {
     pub(super) const fn new(impairment: Impairment, rng: R) -> Self {
         Self { impairment, rng, free_at: Duration::ZERO, last_at: Duration::ZERO }
     }
@@ -164,25 +164,30 @@ impl<R: Rng> Lane<R> {
     /// Decides how to treat a packet that arrives at `now`, relative to the start of the
     /// impairment. The first `header_bytes` are never corrupted, because that could misroute the
     /// packet.
-    pub(super) fn fate(&mut self, bytes: usize, header_bytes: usize, now: Duration) -> Fate {
+    pub(super) fn decision(
+        &mut self,
+        bytes: usize,
+        header_bytes: usize,
+        now: Duration,
+    ) -> Decision {
         let Impairment { delay_ms, jitter_ms, loss, duplicate, reorder, corrupt, .. } =
             self.impairment;
         if self.rng.random_bool(loss) {
-            return Fate::Lost;
+            return Decision::Lost;
         }
-        let Some(sent_at) = self.sent_at(bytes, now) else { return Fate::Lost };
+        let Some(sent_at) = self.sent_at(bytes, now) else { return Decision::Lost };
         let delay = Duration::from_millis(delay_ms.into());
         let jitter = Duration::from_millis(jitter_ms.into()).mul_f64(self.rng.random::<f64>());
         let mut at = (sent_at + delay + jitter).max(self.last_at);
         let overtaken = self.rng.random_bool(reorder);
         if overtaken {
-            at += delay.max(HELD_BACK);
+            at += delay.max(REORDER_DELAY);
         } else {
             self.last_at = at;
         }
         let wrong_bit = (bytes > header_bytes && self.rng.random_bool(corrupt))
             .then(|| self.rng.random_range(header_bytes * 8..bytes * 8));
-        Fate::Goes { at, twice: self.rng.random_bool(duplicate), overtaken, wrong_bit }
+        Decision::Forward { at, twice: self.rng.random_bool(duplicate), overtaken, wrong_bit }
     }
 
     /// Returns the time at which a packet finishes transmission, or `None` if the backlog is full.
@@ -192,7 +197,7 @@ impl<R: Rng> Lane<R> {
             return Some(now);
         }
         let begin = self.free_at.max(now);
-        if begin.saturating_sub(now) > MOST_BACKLOG {
+        if begin.saturating_sub(now) > MAX_BACKLOG {
             return None;
         }
         let micros = (bytes as u64) * 8_000 / u64::from(rate);
@@ -208,8 +213,8 @@ mod tests {
 
     use super::*;
 
-    fn lane(text: &str) -> Lane<ChaCha8Rng> {
-        Lane::new(text.parse().unwrap(), ChaCha8Rng::seed_from_u64(3))
+    fn model(text: &str) -> LinkModel<ChaCha8Rng> {
+        LinkModel::new(text.parse().unwrap(), ChaCha8Rng::seed_from_u64(3))
     }
 
     fn ms(ms: u64) -> Duration {
@@ -229,11 +234,11 @@ mod tests {
 
     #[test]
     fn delay_and_jitter_preserve_packet_order() {
-        let mut lane = lane("delay=50ms jitter=40ms");
+        let mut model = model("delay=50ms jitter=40ms");
         let mut last = Duration::ZERO;
         for step in 0..200 {
-            let Fate::Goes { at, twice: false, overtaken: false, wrong_bit: None } =
-                lane.fate(100, 20, ms(step))
+            let Decision::Forward { at, twice: false, overtaken: false, wrong_bit: None } =
+                model.decision(100, 20, ms(step))
             else {
                 panic!("the packet should only be delayed")
             };
@@ -244,12 +249,12 @@ mod tests {
 
     #[test]
     fn observed_frequencies_match_configured_probabilities() {
-        let mut lane = lane("loss=20% duplicate=30% reorder=10% corrupt=5%");
+        let mut model = model("loss=20% duplicate=30% reorder=10% corrupt=5%");
         let (mut lost, mut twice, mut overtaken, mut wrong) = (0, 0, 0, 0);
         for _ in 0..10_000 {
-            match lane.fate(100, 40, ms(1)) {
-                Fate::Lost => lost += 1,
-                Fate::Goes { twice: t, overtaken: o, wrong_bit, .. } => {
+            match model.decision(100, 40, ms(1)) {
+                Decision::Lost => lost += 1,
+                Decision::Forward { twice: t, overtaken: o, wrong_bit, .. } => {
                     twice += u32::from(t);
                     overtaken += u32::from(o);
                     wrong += u32::from(wrong_bit.is_some());
@@ -264,15 +269,15 @@ mod tests {
     #[test]
     fn rate_limit_paces_packets_and_drops_excess_backlog() {
         // 1000 bytes at 80 kbit a second take 100 ms.
-        let mut lane = lane("rate=80kbit");
-        let at = |fate| match fate {
-            Fate::Goes { at, .. } => Some(at),
-            Fate::Lost => None,
+        let mut model = model("rate=80kbit");
+        let at = |decision| match decision {
+            Decision::Forward { at, .. } => Some(at),
+            Decision::Lost => None,
         };
-        assert_eq!(at(lane.fate(1_000, 20, ms(0))), Some(ms(100)));
-        assert_eq!(at(lane.fate(1_000, 20, ms(0))), Some(ms(200)));
-        assert_eq!(at(lane.fate(1_000, 20, ms(1_000))), Some(ms(1_100)));
-        let sent = (0..100).filter_map(|_| at(lane.fate(1_000, 20, ms(1_000)))).count();
+        assert_eq!(at(model.decision(1_000, 20, ms(0))), Some(ms(100)));
+        assert_eq!(at(model.decision(1_000, 20, ms(0))), Some(ms(200)));
+        assert_eq!(at(model.decision(1_000, 20, ms(1_000))), Some(ms(1_100)));
+        let sent = (0..100).filter_map(|_| at(model.decision(1_000, 20, ms(1_000)))).count();
         assert_eq!(sent, 20);
     }
 }

@@ -12,18 +12,18 @@ use tokio::time::{sleep, timeout_at};
 use super::impairment::Impairment;
 
 /// Minimum and maximum number of datagrams per measurement.
-const FEWEST: u32 = 40;
-const MOST: u32 = 500;
+const MIN_PROBES: u32 = 40;
+const MAX_PROBES: u32 = 500;
 /// Expected number of occurrences of the rarest effect in one measurement.
 const EXPECTED: f64 = 6.0;
 /// Interval between datagrams.
-const SPACE: Duration = Duration::from_millis(2);
+const PROBE_INTERVAL: Duration = Duration::from_millis(2);
 /// A link counts as rate-limited up to this multiple of the configured rate.
 const RATE_TOLERANCE: f64 = 1.3;
 /// Time to wait for late datagrams, in addition to the configured delay.
-const PATIENCE: Duration = Duration::from_millis(300);
+const RECEIVE_TIMEOUT: Duration = Duration::from_millis(300);
 /// Time to wait for duplicates after every datagram has arrived.
-const REPEATS: Duration = Duration::from_millis(50);
+const DUPLICATE_WAIT: Duration = Duration::from_millis(50);
 /// Payload size: a sequence number, the send time and padding.
 const BYTES: usize = 200;
 /// Size of the IP and UDP headers.
@@ -52,45 +52,49 @@ pub struct Measured {
 impl Measured {
     /// Describes how the measurement contradicts the configured impairment, or returns `None` if it
     /// matches.
-    pub fn differs(&self, asked: &Impairment) -> Option<String> {
-        if self.arrived == 0 && asked.loss < 1.0 {
+    pub fn differs(&self, configured: &Impairment) -> Option<String> {
+        if self.arrived == 0 && configured.loss < 1.0 {
             return Some("no probe packets arrived".into());
         }
-        if self.arrived == self.sent && (asked.loss > 0.0 || asked.corrupt > 0.0) {
+        if self.arrived == self.sent && (configured.loss > 0.0 || configured.corrupt > 0.0) {
             return Some(format!("none of {} probe packets was lost", self.sent));
         }
-        if self.arrived < self.sent && !asked.is_lossy() {
+        if self.arrived < self.sent && !configured.is_lossy() {
             return Some(format!(
                 "{} of {} probe packets were lost",
                 self.sent - self.arrived,
                 self.sent
             ));
         }
-        if asked.duplicate > 0.0 && self.again == 0 {
+        if configured.duplicate > 0.0 && self.again == 0 {
             return Some("no probe packet was duplicated".into());
         }
-        if asked.reorder > 0.0 && self.overtaken == 0 {
+        if configured.reorder > 0.0 && self.overtaken == 0 {
             return Some("no probe packet was reordered".into());
         }
-        if self.arrived > 0 && self.delay_ms < f64::from(asked.delay_ms) {
+        if self.arrived > 0 && self.delay_ms < f64::from(configured.delay_ms) {
             return Some(format!("the latency is only {:.1} ms", self.delay_ms));
         }
-        let most = f64::from(asked.rate_kbit_per_s) * RATE_TOLERANCE;
+        let most = f64::from(configured.rate_kbit_per_s) * RATE_TOLERANCE;
         if let Some(rate) = self.kbit_per_s.filter(|rate| *rate > most) {
             return Some(format!("the throughput of {rate:.0} kbit/s exceeds the limit"));
         }
         if self.arrived > 0
-            && asked.jitter_ms > 0
-            && self.spread_ms < f64::from(asked.jitter_ms) * 0.2
+            && configured.jitter_ms > 0
+            && self.spread_ms < f64::from(configured.jitter_ms) * 0.2
         {
             return Some(format!("the jitter is only {:.1} ms", self.spread_ms));
         }
         None
     }
 
-    /// Describes any degradation that remains after `gone` was removed and that `left`, the
+    /// Describes any degradation that remains after `removed` was removed and that `left`, the
     /// impairment of other active faults, does not explain.
-    pub(in crate::network) fn still(&self, gone: &Impairment, left: &Impairment) -> Option<String> {
+    pub(in crate::network) fn still(
+        &self,
+        removed: &Impairment,
+        left: &Impairment,
+    ) -> Option<String> {
         if self.arrived < self.sent && !left.is_lossy() {
             return Some(format!(
                 "{} of {} probe packets are still lost",
@@ -109,72 +113,74 @@ impl Measured {
         }
         // A busy host also adds latency, so only require the median to fall below the removed
         // delay.
-        let least = match (gone.delay_ms, gone.jitter_ms) {
+        let least = match (removed.delay_ms, removed.jitter_ms) {
             (0, jitter) => f64::from(jitter) / 4.0,
             (delay, _) => f64::from(delay),
         };
         if least > 0.0 && self.delay_ms >= least {
             return Some(format!("the latency is still {:.1} ms", self.delay_ms));
         }
-        let most = f64::from(gone.rate_kbit_per_s) * RATE_TOLERANCE;
+        let most = f64::from(removed.rate_kbit_per_s) * RATE_TOLERANCE;
         let slow = self.kbit_per_s.filter(|rate| *rate <= most);
         slow.map(|rate| format!("the throughput is still only {rate:.0} kbit/s"))
     }
 }
 
 /// Returns the number of datagrams needed to verify the impairment.
-fn datagrams(asked: &Impairment) -> u32 {
-    let wanted = asked.least_share().map_or(0.0, |share| EXPECTED / share);
+fn datagrams(configured: &Impairment) -> u32 {
+    let needed = configured.least_share().map_or(0.0, |share| EXPECTED / share);
     #[expect(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
         reason = "positive and capped below 2^31"
     )]
-    let wanted = wanted.ceil().min(f64::from(MOST)) as u32;
-    wanted.clamp(FEWEST, MOST)
+    let needed = needed.ceil().min(f64::from(MAX_PROBES)) as u32;
+    needed.clamp(MIN_PROBES, MAX_PROBES)
 }
 
 /// Sends datagrams from one socket to the other and summarizes their arrival.
 pub(super) async fn measure(
     from: &UdpSocket,
     to: &UdpSocket,
-    asked: &Impairment,
+    configured: &Impairment,
 ) -> io::Result<Measured> {
     let target = to.local_addr()?;
-    let count = datagrams(asked);
-    let begun = Instant::now();
+    let count = datagrams(configured);
+    let started_at = Instant::now();
     // Send faster than the rate limit, but without overflowing the backlog.
     let wire_bits = (u32::try_from(BYTES).unwrap_or(u32::MAX) + HEADERS) * 8;
-    let space = match asked.rate_kbit_per_s {
-        0 => SPACE,
+    let space = match configured.rate_kbit_per_s {
+        0 => PROBE_INTERVAL,
         rate => Duration::from_micros(u64::from(wire_bits) * 600 / u64::from(rate)),
     };
     let late = space * count
-        + Duration::from_millis((u64::from(asked.delay_ms) + u64::from(asked.jitter_ms)) * 2);
+        + Duration::from_millis(
+            (u64::from(configured.delay_ms) + u64::from(configured.jitter_ms)) * 2,
+        );
     let sending = async {
         let mut pace = tokio::time::interval(space);
         for number in 0..count {
             pace.tick().await;
             let mut datagram = vec![0; BYTES];
             datagram.splice(..4, number.to_be_bytes());
-            let now = u64::try_from(begun.elapsed().as_nanos()).unwrap_or(u64::MAX);
+            let now = u64::try_from(started_at.elapsed().as_nanos()).unwrap_or(u64::MAX);
             datagram.splice(4..12, now.to_be_bytes());
             // A local send error counts as packet loss.
             let _ = from.send_to(&datagram, target).await;
         }
         // Start the timeout after the last send, which may be much delayed on a busy host.
-        sleep(late + PATIENCE).await;
+        sleep(late + RECEIVE_TIMEOUT).await;
     };
-    let mut heard = Vec::new();
+    let mut arrivals = Vec::new();
     tokio::select! {
         () = sending => {}
-        () = hear(to, begun, count, &mut heard) => {}
+        () = receive(to, started_at, count, &mut arrivals) => {}
     }
-    let mut measured = summary(count, &heard);
-    if asked.rate_kbit_per_s > 0
-        && let [(_, _, first), .., (_, _, last)] = heard.as_slice()
+    let mut measured = summary(count, &arrivals);
+    if configured.rate_kbit_per_s > 0
+        && let [(_, _, first), .., (_, _, last)] = arrivals.as_slice()
     {
-        let bits = f64::from(wire_bits) * (heard.len() - 1) as f64;
+        let bits = f64::from(wire_bits) * (arrivals.len() - 1) as f64;
         let seconds = last.saturating_sub(*first).as_secs_f64().max(1e-6);
         measured.kbit_per_s = Some((bits / seconds / 1_000.0).round());
     }
@@ -182,11 +188,11 @@ pub(super) async fn measure(
 }
 
 /// A datagram's sequence number, latency and arrival time.
-type Heard = (u32, Duration, Duration);
+type Arrival = (u32, Duration, Duration);
 
 /// Records datagrams in arrival order until all `count` have arrived and the wait for duplicates is
 /// over.
-async fn hear(to: &UdpSocket, begun: Instant, count: u32, heard: &mut Vec<Heard>) {
+async fn receive(to: &UdpSocket, started_at: Instant, count: u32, arrivals: &mut Vec<Arrival>) {
     let mut until = None;
     let mut missing: BTreeSet<u32> = (0..count).collect();
     let mut buffer = [0; BYTES];
@@ -201,25 +207,25 @@ async fn hear(to: &UdpSocket, begun: Instant, count: u32, heard: &mut Vec<Heard>
         };
         // Ignore ICMP port unreachable errors caused by earlier sends.
         let Ok(length) = received else { continue };
-        let now = begun.elapsed();
+        let now = started_at.elapsed();
         let number = buffer.first_chunk().map(|bytes| u32::from_be_bytes(*bytes));
         let sent = buffer.get(4..).and_then(|rest| rest.first_chunk());
         let sent = sent.map(|bytes| Duration::from_nanos(u64::from_be_bytes(*bytes)));
         if let (BYTES, Some(number), Some(sent)) = (length, number, sent)
             && number < count
         {
-            heard.push((number, now.saturating_sub(sent), now));
+            arrivals.push((number, now.saturating_sub(sent), now));
             if missing.remove(&number) && missing.is_empty() {
-                until = Some(tokio::time::Instant::now() + REPEATS);
+                until = Some(tokio::time::Instant::now() + DUPLICATE_WAIT);
             }
         }
     }
 }
 
-fn summary(sent: u32, heard: &[Heard]) -> Measured {
+fn summary(sent: u32, arrivals: &[Arrival]) -> Measured {
     let mut times: BTreeMap<u32, u32> = BTreeMap::new();
     let (mut highest, mut overtaken) = (None, 0);
-    for (number, ..) in heard {
+    for (number, ..) in arrivals {
         let again = times.entry(*number).or_default();
         *again += 1;
         if *again == 1 && highest.is_some_and(|highest| *number < highest) {
@@ -228,7 +234,7 @@ fn summary(sent: u32, heard: &[Heard]) -> Measured {
         highest = highest.max(Some(*number));
     }
     let mut took: Vec<f64> =
-        heard.iter().map(|(_, took, _)| took.as_secs_f64() * 1_000.0).collect();
+        arrivals.iter().map(|(_, took, _)| took.as_secs_f64() * 1_000.0).collect();
     took.sort_by(f64::total_cmp);
     let at = |tenths: usize| took.get(took.len() * tenths / 10).copied().unwrap_or_default();
     let rounded = |ms: f64| (ms * 100.0).round() / 100.0;
@@ -247,33 +253,34 @@ fn summary(sent: u32, heard: &[Heard]) -> Measured {
 mod tests {
     use super::*;
 
-    fn heard(numbers: &[u32], ms: u64) -> Vec<Heard> {
+    fn arrivals(numbers: &[u32], ms: u64) -> Vec<Arrival> {
         let took = Duration::from_millis(ms);
         numbers.iter().map(|number| (*number, took, took)).collect()
     }
 
-    fn differs(asked: &str, measured: &Measured) -> bool {
-        measured.differs(&asked.parse().unwrap()).is_some()
+    fn differs(configured: &str, measured: &Measured) -> bool {
+        measured.differs(&configured.parse().unwrap()).is_some()
     }
 
     #[test]
     fn loss_duplication_and_reordering_are_counted() {
-        let seen = summary(6, &heard(&[0, 2, 1, 2, 5], 7));
+        let seen = summary(6, &arrivals(&[0, 2, 1, 2, 5], 7));
         assert_eq!((seen.sent, seen.arrived, seen.again, seen.overtaken), (6, 4, 1, 1));
         assert!((seen.delay_ms - 7.0).abs() < 0.1);
-        for asked in ["loss=10%", "loss=10% duplicate=5%", "loss=10% delay=7ms", "corrupt=5%"] {
-            assert!(!differs(asked, &seen), "{asked}");
+        for configured in ["loss=10%", "loss=10% duplicate=5%", "loss=10% delay=7ms", "corrupt=5%"]
+        {
+            assert!(!differs(configured, &seen), "{configured}");
         }
-        for asked in ["delay=5ms", "loss=10% delay=9ms", "loss=10% jitter=5ms"] {
-            assert!(differs(asked, &seen), "{asked}");
+        for configured in ["delay=5ms", "loss=10% delay=9ms", "loss=10% jitter=5ms"] {
+            assert!(differs(configured, &seen), "{configured}");
         }
     }
 
     #[test]
     fn missing_impairment_effect_is_reported() {
-        let seen = summary(3, &heard(&[0, 1, 2], 0));
-        for asked in ["loss=10%", "corrupt=10%", "duplicate=5%", "reorder=5%", "delay=1ms"] {
-            assert!(differs(asked, &seen), "{asked}");
+        let seen = summary(3, &arrivals(&[0, 1, 2], 0));
+        for configured in ["loss=10%", "corrupt=10%", "duplicate=5%", "reorder=5%", "delay=1ms"] {
+            assert!(differs(configured, &seen), "{configured}");
         }
         assert!(differs("loss=10%", &summary(3, &[])));
         assert!(!differs("loss=100%", &summary(3, &[])));
@@ -283,17 +290,19 @@ mod tests {
 
     #[test]
     fn link_is_healed_if_other_faults_explain_remaining_effects() {
-        let still = |seen: &Measured, gone: &str, left: &str| {
+        let still = |seen: &Measured, removed: &str, left: &str| {
             let left = if left.is_empty() { Impairment::default() } else { left.parse().unwrap() };
-            seen.still(&gone.parse().unwrap(), &left).is_some()
+            seen.still(&removed.parse().unwrap(), &left).is_some()
         };
-        let good = summary(4, &heard(&[0, 1, 2, 3], 3));
-        for gone in ["loss=10% duplicate=5% reorder=5%", "delay=5ms", "jitter=20ms", "rate=9kbit"] {
-            assert!(!still(&good, gone, ""), "{gone}");
+        let good = summary(4, &arrivals(&[0, 1, 2, 3], 3));
+        for removed in
+            ["loss=10% duplicate=5% reorder=5%", "delay=5ms", "jitter=20ms", "rate=9kbit"]
+        {
+            assert!(!still(&good, removed, ""), "{removed}");
         }
         assert!(still(&good, "delay=2ms", "") && still(&good, "jitter=10ms", ""));
         assert!(!still(&good, "delay=2ms", "delay=1ms"));
-        let bad = summary(4, &heard(&[0, 2, 1, 1], 3));
+        let bad = summary(4, &arrivals(&[0, 2, 1, 1], 3));
         assert!(still(&bad, "loss=10%", "") && still(&bad, "loss=10%", "corrupt=1%"));
         assert!(!still(&bad, "loss=10%", "corrupt=1% duplicate=1% reorder=1%"));
         let of_rate = |kbit_per_s| Measured { kbit_per_s: Some(kbit_per_s), ..good };

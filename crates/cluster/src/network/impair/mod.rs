@@ -50,11 +50,11 @@ pub(super) fn matches(
 }
 
 /// Measures a link. Returns `None` if an endpoint has no network namespace.
-pub(super) async fn look(
+pub(super) async fn probe(
     backend: &dyn Backend,
     driver: Ipv4Addr,
     link: Cut,
-    asked: &Impairment,
+    configured: &Impairment,
 ) -> Result<Option<Measured>, BackendError> {
     let failed = |error: std::io::Error| BackendError::Failed {
         context: format!("cannot measure the link {link}"),
@@ -70,7 +70,7 @@ pub(super) async fn look(
     let from = link_probe::open(backend, driver, probe_socket(link.from, link.to)).await?;
     let to = link_probe::open(backend, driver, probe_socket(link.to, link.from)).await?;
     let (Some(from), Some(to)) = (from, to) else { return Ok(None) };
-    measure::measure(&from, &to, asked).await.map(Some).map_err(failed)
+    measure::measure(&from, &to, configured).await.map(Some).map_err(failed)
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ const MSG_VERDICT: u16 = 1;
 const MSG_CONFIG: u16 = 2;
 const CONFIG_COMMAND: u16 = 1;
 const CONFIG_PARAMETERS: u16 = 2;
-const CONFIG_MOST_WAITING: u16 = 3;
+const CONFIG_QUEUE_LENGTH: u16 = 3;
 const COMMAND_BIND: u8 = 1;
 const FAMILY_INET: u8 = 2;
 const COPY_PACKET: u8 = 2;
@@ -33,7 +33,7 @@ const BUFFER_BYTES: usize = 128 * 1024;
 /// Socket receive buffer size. Packets are dropped when it is full.
 const SOCKET_BYTES: usize = 8 * 1024 * 1024;
 /// Maximum length of the kernel queue, in packets.
-const MOST_WAITING: u32 = 65_536;
+const MAX_QUEUE_LENGTH: u32 = 65_536;
 
 /// A packet that awaits a verdict.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -69,7 +69,7 @@ impl Queue {
         queue.configure(CONFIG_COMMAND, &[COMMAND_BIND, 0, 0, FAMILY_INET])?;
         let [a, b, c, d] = u32::from(u16::MAX).to_be_bytes();
         queue.configure(CONFIG_PARAMETERS, &[a, b, c, d, COPY_PACKET])?;
-        queue.configure(CONFIG_MOST_WAITING, &MOST_WAITING.to_be_bytes())?;
+        queue.configure(CONFIG_QUEUE_LENGTH, &MAX_QUEUE_LENGTH.to_be_bytes())?;
         Ok(queue)
     }
 
@@ -83,9 +83,9 @@ impl Queue {
         let text = message(MSG_CONFIG, flags, self.number, &[(attribute, value)]);
         send(self.socket.as_raw_fd(), &text, MsgFlags::empty())?;
         let length = recv(self.socket.as_raw_fd(), &mut self.buffer, MsgFlags::empty())?;
-        let answer = self.buffer.get(..length).unwrap_or_default();
-        let code = number_at(answer, HEADER_BYTES).map_or(0, u32::cast_signed);
-        match kind_of(answer) {
+        let response = self.buffer.get(..length).unwrap_or_default();
+        let code = number_at(response, HEADER_BYTES).map_or(0, u32::cast_signed);
+        match kind_of(response) {
             Some(NLMSG_ERROR) if code == 0 => Ok(()),
             Some(NLMSG_ERROR) => Err(io::Error::from_raw_os_error(-code)),
             _ => Err(io::Error::other("the kernel did not acknowledge the NFQUEUE configuration")),

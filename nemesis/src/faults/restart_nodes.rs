@@ -5,15 +5,15 @@ use std::collections::BTreeSet;
 use cluster::{BackendError, Cluster, NodeName};
 use serde_json::{Value, json};
 
-use crate::outcome::{Outcome, Parts};
+use crate::outcome::{Outcome, TargetResults};
 
 /// Restarts `nodes` sequentially.
-pub(super) async fn start_again(cluster: &Cluster, nodes: &BTreeSet<NodeName>) -> Outcome {
-    let mut parts = Parts::default();
+pub(super) async fn restart_nodes(cluster: &Cluster, nodes: &BTreeSet<NodeName>) -> Outcome {
+    let mut results = TargetResults::default();
     for node in nodes {
-        parts.add(node, start_if_down(cluster, *node).await);
+        results.add(node, start_if_down(cluster, *node).await);
     }
-    Outcome::of_heal(parts)
+    Outcome::of_heal(results)
 }
 
 /// Starts a node unless it is alive. Healing another fault, such as a disk fault, may have started

@@ -5,32 +5,34 @@ use std::fmt::Write as _;
 use serde_json::Value as Json;
 
 /// Maximum number of nodes or links to list before "and N more".
-const MOST_NAMES: usize = 4;
+const MAX_NAMES: usize = 4;
 
 /// Formats the outcome of an injection or heal. Returns `None` for other events.
-pub(crate) fn sentence(name: &str, value: &Json) -> Option<String> {
+pub(crate) fn progress(name: &str, value: &Json) -> Option<String> {
     let word = |field: &str| value.get(field).and_then(Json::as_str);
     let problems = || {
         let problems = value["problems"].as_object().into_iter().flatten();
-        let told =
-            problems.map(|(whom, why)| format!("{whom}: {}", why.as_str().unwrap_or_default()));
-        told.collect::<Vec<_>>().join("; ")
+        let message = problems
+            .map(|(targets, why)| format!("{targets}: {}", why.as_str().unwrap_or_default()));
+        message.collect::<Vec<_>>().join("; ")
     };
     match (word("phase")?, word("outcome")) {
-        ("done", Some("installed")) => Some(format!("{name} {}", struck(value))),
-        ("done", Some("healed")) => Some(format!("healed: {}", over(word("of").unwrap_or(name)))),
+        ("done", Some("installed")) => Some(format!("{name} {}", format_targets(value))),
+        ("done", Some("healed")) => {
+            Some(format!("healed: {}", shorten(word("of").unwrap_or(name))))
+        }
         ("done", Some("failed")) => {
             Some(format!("heal failed: {}: {}", word("of").unwrap_or(name), problems()))
         }
         ("done", Some(_)) => {
-            Some(format!("{name} {} was not confirmed: {}", struck(value), problems()))
+            Some(format!("{name} {} was not confirmed: {}", format_targets(value), problems()))
         }
         _ => None,
     }
 }
 
 /// Shortens the description of a healed fault: `kill minority: n1 n3` becomes `kill n1, n3`.
-fn over(of: &str) -> String {
+fn shorten(of: &str) -> String {
     match of.split_once(": ") {
         Some((fault, nodes)) => {
             let words = fault.trim_start_matches("try ");
@@ -42,18 +44,18 @@ fn over(of: &str) -> String {
 }
 
 /// Formats a fault's targets, abbreviated to fit on one line.
-fn struck(value: &Json) -> String {
+fn format_targets(value: &Json) -> String {
     let names = |field: &str| {
         let names = value[field].as_array().into_iter().flatten().filter_map(Json::as_str);
         names.map(str::to_owned).collect::<Vec<String>>()
     };
-    let mut whom = names("nodes");
-    if whom.is_empty() {
-        whom = names("links");
+    let mut targets = names("nodes");
+    if targets.is_empty() {
+        targets = names("links");
     }
-    let more = whom.len().saturating_sub(MOST_NAMES);
-    whom.truncate(MOST_NAMES);
-    let mut text = whom.join(", ");
+    let more = targets.len().saturating_sub(MAX_NAMES);
+    targets.truncate(MAX_NAMES);
+    let mut text = targets.join(", ");
     if more > 0 {
         let _ = write!(text, " and {more} more");
     }
@@ -82,23 +84,23 @@ mod tests {
 
     #[test]
     fn only_completed_injections_and_heals_produce_messages() {
-        let told = |name, value: Json| sentence(name, &value);
+        let message = |name, value: Json| progress(name, &value);
         let kill =
             json!({ "id": 2, "nodes": ["n3"], "phase": "asked", "target": "leader:orders-0" });
-        assert_eq!(told("kill", kill.clone()), None);
+        assert_eq!(message("kill", kill.clone()), None);
         let mut done = kill;
         done["phase"] = json!("done");
         done["outcome"] = json!("installed");
-        assert_eq!(told("kill", done).unwrap(), "kill n3 (leader of orders-0)");
+        assert_eq!(message("kill", done).unwrap(), "kill n3 (leader of orders-0)");
         let links = ["n1->n2", "n2->n1", "n2->n3", "n3->n2", "n1->n3"];
         let cut = json!({ "links": links, "partition": "halves", "phase": "done", "outcome": "installed" });
         assert_eq!(
-            told("partition", cut).unwrap(),
+            message("partition", cut).unwrap(),
             "partition n1->n2, n2->n1, n2->n3, n3->n2 and 1 more (halves)"
         );
         let healed = json!({ "of": "kill random: n1 n3", "phase": "done", "outcome": "healed" });
-        assert_eq!(told("start", healed).unwrap(), "healed: kill n1, n3");
+        assert_eq!(message("start", healed).unwrap(), "healed: kill n1, n3");
         let skipped = json!({ "nodes": [], "phase": "done", "outcome": "skipped", "problems": { "n1": "it is down" } });
-        assert_eq!(told("pause", skipped).unwrap(), "pause  was not confirmed: n1: it is down");
+        assert_eq!(message("pause", skipped).unwrap(), "pause  was not confirmed: n1: it is down");
     }
 }

@@ -9,7 +9,7 @@ use cluster::node::CLIENT_PORT;
 use crate::links::{Lan, connect, exchange, node};
 
 /// Checks that each kind of impairment has the configured effect until it is removed.
-pub(crate) async fn bad_links_are_as_bad_as_asked(lan: &Lan) {
+pub(crate) async fn impairments_have_the_configured_effect(lan: &Lan) {
     let link = Cut::nodes(NodeName::new(1), NodeName::new(2));
     let all = [
         "delay=30ms jitter=20ms",
@@ -20,28 +20,28 @@ pub(crate) async fn bad_links_are_as_bad_as_asked(lan: &Lan) {
         "rate=300kbit",
         "delay=5ms",
     ];
-    for (id, asked) in (1..).zip(all) {
-        let asked: Impairment = asked.parse().expect("parse the impairment");
-        let looks = lan.network.impair(id, &BTreeSet::from([link]), asked, 5).await;
-        let looks = looks.expect("impair the link");
-        let measured = looks[0].1.expect("measure the link");
+    for (id, impairment) in (1..).zip(all) {
+        let impairment: Impairment = impairment.parse().expect("parse the impairment");
+        let measurements = lan.network.impair(id, &BTreeSet::from([link]), impairment, 5).await;
+        let measurements = measurements.expect("impair the link");
+        let measured = measurements[0].1.expect("measure the link");
         // This also detects effects left over from the previous impairment.
-        assert_eq!(measured.differs(&asked), None, "{asked}: {measured:?}");
+        assert_eq!(measured.differs(&impairment), None, "{impairment}: {measured:?}");
         let repaired = lan.network.repair(id).await.expect("remove the impairment");
         let (done, after) = (repaired.done[0].1, &repaired.links[0]);
-        assert!(done.seen >= u64::from(measured.sent), "{asked}: {done:?}");
-        assert!(after.measured.is_some(), "{asked}: the link was not measured");
-        assert_eq!(after.problem, None, "{asked}: {:?}", after.measured);
+        assert!(done.seen >= u64::from(measured.sent), "{impairment}: {done:?}");
+        assert!(after.measured.is_some(), "{impairment}: the link was not measured");
+        assert_eq!(after.problem, None, "{impairment}: {:?}", after.measured);
     }
-    repaired_within_what_others_do(lan, link).await;
+    heal_tolerates_overlapping_faults(lan, link).await;
 }
 
 /// Checks that a second fault on the link does not make healing the first one fail.
-async fn repaired_within_what_others_do(lan: &Lan, link: Cut) {
+async fn heal_tolerates_overlapping_faults(lan: &Lan, link: Cut) {
     let links = BTreeSet::from([link]);
-    for (id, asked) in [(21, "delay=30ms"), (22, "loss=50%")] {
-        let asked = asked.parse().expect("parse the impairment");
-        lan.network.impair(id, &links, asked, 5).await.expect("impair the link");
+    for (id, impairment) in [(21, "delay=30ms"), (22, "loss=50%")] {
+        let impairment = impairment.parse().expect("parse the impairment");
+        lan.network.impair(id, &links, impairment, 5).await.expect("impair the link");
     }
     // A node started during the fault must not inherit a descriptor that blocks the heal.
     lan.start(2, "echo").await;
@@ -56,7 +56,7 @@ async fn repaired_within_what_others_do(lan: &Lan, link: Cut) {
 }
 
 /// Checks that adding and removing drop rules preserves other netfilter rules.
-pub(crate) async fn other_rules_stay(lan: &Lan) {
+pub(crate) async fn other_netfilter_rules_are_preserved(lan: &Lan) {
     lan.start(0, "echo").await;
     let elsewhere = CLIENT_PORT + 1;
     lan.backend.redirect(node(1), elsewhere, CLIENT_PORT).await.expect("redirect the port");

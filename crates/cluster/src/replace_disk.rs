@@ -20,25 +20,25 @@ impl Cluster {
     /// if wiping or formatting fails.
     pub async fn replace_disk(&self, node: NodeName) -> Result<Value, SystemError> {
         let spec = self.spec(node)?;
-        let refused = |reason| BackendError::State { node, action: "replace its disk", reason };
+        let state_error = |reason| BackendError::State { node, action: "replace its disk", reason };
         if spec.role.is_controller() {
             let why = "it is a controller and would forget its vote; use dedicated controllers";
-            return Err(refused(why.to_owned()).into());
+            return Err(state_error(why.to_owned()).into());
         }
         if self.backend().status(node).await?.is_alive() {
             self.kill(node).await?;
         }
         self.mount_disk(node)?;
-        let removed = empty(&spec.data_dir()).map_err(|error| refused(error.to_string()))?;
+        let removed = empty(&spec.data_dir()).map_err(|error| state_error(error.to_string()))?;
         self.prepare(spec).await?;
         Ok(json!({ "gone": true, "removed": removed }))
     }
 }
 
 /// Removes a directory's contents and returns the number of entries.
-fn empty(folder: &Path) -> io::Result<usize> {
+fn empty(dir: &Path) -> io::Result<usize> {
     let mut removed = 0;
-    for entry in fs::read_dir(folder)? {
+    for entry in fs::read_dir(dir)? {
         let entry = entry?;
         if entry.file_type()?.is_dir() {
             fs::remove_dir_all(entry.path())?;

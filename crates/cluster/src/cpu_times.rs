@@ -7,7 +7,7 @@ use crate::proc_stat::user_ticks;
 
 /// Cumulative CPU times since boot, in clock ticks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ProcessorTime {
+pub struct CpuTimes {
     /// Total time, including idle time.
     total: u64,
     /// Idle and iowait time.
@@ -18,7 +18,7 @@ pub struct ProcessorTime {
     own: BTreeMap<u32, u64>,
 }
 
-impl ProcessorTime {
+impl CpuTimes {
     /// Takes a sample, or returns `None` if `/proc` cannot be read. Inside the sandbox only the
     /// run's processes are visible, so all other usage is external.
     pub fn now() -> Option<Self> {
@@ -48,11 +48,11 @@ impl ProcessorTime {
     /// `None` if the CPUs were not saturated or the interval is too short.
     pub fn taken_by_others(&self, before: &Self) -> Option<f64> {
         /// Above this idle fraction, the host is not saturated.
-        const MOST_IDLE: f64 = 0.05;
-        const LEAST_TICKS: u64 = 20;
-        let total = self.total.checked_sub(before.total).filter(|total| *total >= LEAST_TICKS)?;
+        const MAX_IDLE: f64 = 0.05;
+        const MIN_TICKS: u64 = 20;
+        let total = self.total.checked_sub(before.total).filter(|total| *total >= MIN_TICKS)?;
         let idle = self.idle.saturating_sub(before.idle);
-        if idle as f64 > total as f64 * MOST_IDLE {
+        if idle as f64 > total as f64 * MAX_IDLE {
             return None;
         }
         let own = self
@@ -72,7 +72,7 @@ mod tests {
     fn external_cpu_share_is_reported_only_on_saturated_host() {
         let at = |user: u64, idle: u64, own: u64| {
             let stat = format!("cpu  {user} 0 100 {idle} 0 0 0 0 0 0\ncpu0 1 2 3\n");
-            ProcessorTime::parsed(&stat, [(7, own)].into()).unwrap()
+            CpuTimes::parsed(&stat, [(7, own)].into()).unwrap()
         };
         let before = at(1_000, 5_000, 300);
         assert_eq!(at(1_200, 5_000, 350).taken_by_others(&before), Some(0.75));
@@ -83,6 +83,6 @@ mod tests {
             "the CPUs were one third idle"
         );
         assert_eq!(before.taken_by_others(&before), None);
-        assert!(ProcessorTime::now().is_some());
+        assert!(CpuTimes::now().is_some());
     }
 }

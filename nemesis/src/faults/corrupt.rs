@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 
 use crate::fault::Fault;
 use crate::form::StepForm;
-use crate::outcome::{Outcome, Parts};
-use crate::spec::{FaultSpec, HealedBy, LastResort, Needs, Victims};
+use crate::outcome::{Outcome, TargetResults};
+use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "spoil",
@@ -24,63 +24,63 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     healed_by: HealedBy::NoStep,
     steps: &[StepForm {
         pattern: "spoil KEY on NODES by HOW",
-        read: |places| {
-            let corruption = corruption(places.word(0))?;
+        read: |args| {
+            let corruption = corruption(args.word(0))?;
             Ok(Box::new(move |step| {
-                Ok(Box::new(Spoil::new(step.nodes(), step.key()?.clone(), corruption)))
+                Ok(Box::new(Corrupt::new(step.nodes(), step.key()?.clone(), corruption)))
             }))
         },
     }],
     by_schedule: None,
-    last_resort: LastResort::Nothing,
+    heal_fallback: HealFallback::Nothing,
 };
 
 fn corruption(how: &str) -> Result<Corruption, String> {
     let (how, number) = how.split_once(' ').unwrap_or((how, ""));
-    let wrong = || format!("`{how}` takes a number, got `{number}`");
+    let invalid = || format!("`{how}` takes a number, got `{number}`");
     match (how, number) {
         ("flip-bit", "") => Ok(Corruption::FlipBit),
         ("empty-epochs", "") => Ok(Corruption::EmptyEpochs),
-        ("cut-tail", _) => number.parse().map(Corruption::CutTail).map_err(|_| wrong()),
-        ("stale-epochs", _) => number.parse().map(Corruption::StaleEpochs).map_err(|_| wrong()),
-        ("set-hw", _) => number.parse().map(Corruption::SetHighWatermark).map_err(|_| wrong()),
+        ("cut-tail", _) => number.parse().map(Corruption::CutTail).map_err(|_| invalid()),
+        ("stale-epochs", _) => number.parse().map(Corruption::StaleEpochs).map_err(|_| invalid()),
+        ("set-hw", _) => number.parse().map(Corruption::SetHighWatermark).map_err(|_| invalid()),
         _ => Err("expected flip-bit, empty-epochs, `stale-epochs N`, `truncate BYTES` or `set-hw OFFSET`".into()),
     }
 }
 
 /// Corrupts the replicas of partition `key` on `nodes`.
-pub(crate) struct Spoil {
+pub(crate) struct Corrupt {
     nodes: BTreeSet<NodeName>,
     key: Key,
     corruption: Corruption,
 }
 
-impl Spoil {
+impl Corrupt {
     pub(crate) fn new(nodes: BTreeSet<NodeName>, key: Key, corruption: Corruption) -> Self {
         Self { nodes, key, corruption }
     }
 }
 
 #[async_trait]
-impl Fault for Spoil {
+impl Fault for Corrupt {
     fn victims(&self) -> Value {
         json!({ "nodes": self.nodes, "key": self.key, "what": format!("{:?}", self.corruption) })
     }
 
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
-        let mut parts = Parts::default();
+        let mut results = TargetResults::default();
         for node in &self.nodes {
-            parts.add(node, cluster.corrupt_replica(*node, &self.key, self.corruption).await);
+            results.add(node, cluster.corrupt_replica(*node, &self.key, self.corruption).await);
         }
-        Outcome::of_injection(parts, false)
+        Outcome::of_injection(results, false)
     }
 
     /// Leaves the corruption for the system under test to repair.
     async fn heal(&mut self, _: &Arc<Cluster>) -> Outcome {
-        let mut parts = Parts::default();
+        let mut results = TargetResults::default();
         for node in &self.nodes {
-            parts.evidence.insert(node.to_string(), json!("left as it is"));
+            results.evidence.insert(node.to_string(), json!("left as it is"));
         }
-        Outcome::of_heal(parts)
+        Outcome::of_heal(results)
     }
 }
