@@ -11,6 +11,7 @@ use crate::form::{Arguments, StepContext, StepForm};
 use crate::selector::{Names, Selector, endpoints, nodes};
 use crate::situation::Situation;
 use crate::spec::{HealedBy, Needs};
+use crate::synonyms::{canonical_step, with_synonyms};
 
 /// Pads commas and `=` with spaces so that they become separate tokens.
 pub fn spaced(text: &str) -> String {
@@ -45,13 +46,17 @@ impl FaultStep {
     /// # Errors
     /// Describes the invalid argument or the expected syntax.
     pub fn read(step: &[&str]) -> Option<Result<Self, String>> {
+        let written_verb = step.first()?;
+        let step = &canonical_step(step);
         let verb = step.first()?;
         let (fault, index) = FaultKind::all().find_map(|fault| {
             let index = fault.spec().steps.iter().position(|form| form.verb() == *verb)?;
             Some((fault, index))
         })?;
         let form = &fault.spec().steps[index];
-        let args = form.args(step).unwrap_or_else(|| Err(format!("expected `{form:?}`")));
+        let args = form.args(step).unwrap_or_else(|| {
+            Err(format!("expected `{}`", form.pattern.replacen(verb, written_verb, 1)))
+        });
         Some(args.and_then(|args| {
             drop((form.read)(&args)?);
             Ok(Self { fault, form: index, args, text: step.join(" ") })
@@ -61,7 +66,7 @@ impl FaultStep {
     /// Returns the verbs that start a fault step.
     pub fn verbs() -> Vec<&'static str> {
         let forms = FaultKind::all().flat_map(|fault| fault.spec().steps);
-        forms.map(StepForm::verb).collect()
+        with_synonyms(forms.map(StepForm::verb).collect())
     }
 
     pub const fn kind(&self) -> FaultKind {
@@ -157,6 +162,7 @@ impl HealStep {
     /// # Errors
     /// Fails if a node selector is invalid.
     pub fn read(step: &[&str]) -> Option<Result<Self, String>> {
+        let step = canonical_step(step);
         let (verb, rest) = step.split_first()?;
         let what = FaultKind::all().find_map(|fault| match fault.spec().healed_by {
             HealedBy::Nodes if fault.spec().heal_name == *verb => {
@@ -184,7 +190,7 @@ impl HealStep {
                 verbs.push(verb);
             }
         }
-        verbs
+        with_synonyms(verbs)
     }
 }
 
@@ -214,6 +220,25 @@ mod tests {
 
     fn step(text: &str) -> Result<FaultStep, String> {
         text.to_owned().try_into()
+    }
+
+    #[test]
+    fn synonyms_parse_to_the_same_step() {
+        let dropped = step("drop responses Fetch from n1 to n2").unwrap();
+        assert_eq!(dropped, step("lose answers Fetch from n1 to n2").unwrap());
+        assert_eq!(dropped.label(), crate::canonical_label("responses Fetch from n1 to n2"));
+        let heal = HealStep::try_from("release responses Fetch from n1 to n2".to_owned()).unwrap();
+        assert_eq!(heal.what, HealTarget::Label(dropped.label().to_owned()));
+        assert_eq!(step("corrupt t-0 on n1 by truncate 9").unwrap().kind().to_string(), "spoil");
+        assert_eq!(step("throttle n1").unwrap_err(), "expected `throttle NODES to RATE`");
+    }
+
+    #[test]
+    fn each_synonym_has_a_verb_and_shadows_none() {
+        let verbs = [FaultStep::verbs(), HealStep::verbs()].concat();
+        for (synonym, _) in crate::synonyms::VERBS {
+            assert_eq!(verbs.iter().filter(|verb| **verb == synonym).count(), 1, "{synonym}");
+        }
     }
 
     #[test]

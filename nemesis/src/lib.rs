@@ -5,7 +5,7 @@
 //! | the faults, one file each: injecting and healing | `faults/` | no |
 //! | the list of all faults | `catalog.rs` | yes |
 //! | fault specifications | `spec.rs` | yes |
-//! | syntax of fault and heal steps | `form.rs`, `fault_step.rs` | yes |
+//! | syntax of fault and heal steps | `form.rs`, `fault_step.rs`, `synonyms.rs` | yes |
 //! | node, client and partition selectors in steps | `selector.rs` | yes |
 //! | how a schedule chooses its target nodes | `target.rs` | yes |
 //! | network partition shapes | `partition.rs` | yes |
@@ -29,6 +29,7 @@ mod script;
 mod selector;
 mod situation;
 mod spec;
+mod synonyms;
 mod target;
 
 pub use catalog::FaultKind;
@@ -45,4 +46,5 @@ pub use script::{ScriptError, parse_script};
 pub use selector::{Known, Names, Selector, key_of, names, nodes};
 pub use situation::{Leadership, Situation};
 pub use spec::{FaultSpec, HealedBy, Needs, Victims};
+pub use synonyms::canonical_label;
 pub use target::{Target, TargetError};

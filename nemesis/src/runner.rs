@@ -22,6 +22,7 @@ use crate::schedule::{Inject, Step, StepAction};
 use crate::selector::Names;
 use crate::situation::{Leadership, Situation};
 use crate::spec::{HealFallback, Sampler};
+use crate::synonyms::canonical_label;
 use crate::target::Target;
 
 /// Backoff before retrying a skipped fault.
@@ -286,7 +287,7 @@ impl NemesisRunner {
     /// Fails if the label is unknown or a heal step has already used it.
     pub fn by_label(&self, words: &str) -> Result<u64, String> {
         self.by_label
-            .get(words)
+            .get(&canonical_label(words))
             .copied()
             .ok_or_else(|| format!("no active fault step has the arguments `{words}`"))
     }

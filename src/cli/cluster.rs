@@ -45,6 +45,7 @@ pub(crate) enum ClusterCommand {
         nodes: Vec<String>,
     },
     /// Create a network partition.
+    #[command(visible_alias = "block")]
     Cut {
         /// Nodes to disconnect.
         #[arg(required = true, value_name = "NODE")]

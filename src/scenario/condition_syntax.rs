@@ -110,7 +110,7 @@ pub(super) fn condition(words: &[&str]) -> Result<Condition, String> {
                 humantime::parse_duration(age).map_err(|error| format!("`{age}`: {error}"))?;
             Condition::Finds(key_of(key)?, age, offset_of(offset)?)
         }
-        [rest @ .., "stopped"] => Condition::Stopped(rest.join(" ")),
+        [rest @ .., "stopped"] => Condition::Stopped(nemesis::canonical_label(&rest.join(" "))),
         [rest @ .., "are" | "is", "alive"] => Condition::Alive(nodes(rest)?),
         [rest @ .., "are" | "is", "gone"] => Condition::Gone(nodes(rest)?),
         [rest @ .., "answer" | "answers"] => Condition::Answer(nodes(rest)?),

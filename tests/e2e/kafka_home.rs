@@ -73,7 +73,7 @@ fn version_wins() {
         let output = run(&format!("{command} kafka:4.1.1"));
         let text = output_text(&output);
         assert_eq!(output.status.code(), Some(69), "{command}: {text}");
-        assert!(text.contains("fetching Kafka 4.1.1"), "{command}: {text}");
+        assert!(text.contains("downloading Kafka 4.1.1"), "{command}: {text}");
     }
 }
 

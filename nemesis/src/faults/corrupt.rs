@@ -41,7 +41,7 @@ fn corruption(how: &str) -> Result<Corruption, String> {
     match (how, number) {
         ("flip-bit", "") => Ok(Corruption::FlipBit),
         ("empty-epochs", "") => Ok(Corruption::EmptyEpochs),
-        ("cut-tail", _) => number.parse().map(Corruption::CutTail).map_err(|_| invalid()),
+        ("truncate" | "cut-tail", _) => number.parse().map(Corruption::CutTail).map_err(|_| invalid()),
         ("stale-epochs", _) => number.parse().map(Corruption::StaleEpochs).map_err(|_| invalid()),
         ("set-hw", _) => number.parse().map(Corruption::SetHighWatermark).map_err(|_| invalid()),
         _ => Err("expected flip-bit, empty-epochs, `stale-epochs N`, `truncate BYTES` or `set-hw OFFSET`".into()),

@@ -23,6 +23,8 @@ use crate::scenario::NodeNames;
 
 /// Timeout for one step. A graceful node shutdown can take a minute.
 const STEP_TIMEOUT: Duration = Duration::from_secs(180);
+/// Time that a `stop` step waits for its nodes to exit, as in scenarios.
+const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for reading a one-line request.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// Prefix of a successful response.
@@ -86,6 +88,7 @@ pub(super) async fn serve(cluster: &Arc<Cluster>) -> Result<Infallible, Failure>
         faults,
         steps: 0,
     };
+    handler.nemesis.set_step_timeout(Some(STOP_TIMEOUT));
     loop {
         let Ok((mut stream, _)) = listener.accept().await else { continue };
         let mut step = String::new();
