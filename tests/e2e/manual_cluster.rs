@@ -84,12 +84,12 @@ fn inject_and_heal() {
     let sees = |who: &str| output_text(&highwater(&["cluster", "status"])).contains(who);
     let (code, printed) = asked(&["kill", "n2"]);
     assert_eq!(code, Some(0), "{printed}");
-    eventually("n2 to be fenced", || sees("sees n1 n3 alive"));
+    eventually("n2 to be fenced", || sees("live brokers: n1 n3"));
     let (code, printed) = asked(&["step", "explode", "n1"]);
     assert!(code == Some(64) && printed.contains("explode n1"), "{printed}");
     let (code, printed) = asked(&["heal"]);
     assert_eq!(code, Some(0), "{printed}");
-    eventually("n2 to be back", || !sees("sees n1 n3 alive") && sees("sees n1 n2 n3 alive"));
+    eventually("n2 to be back", || !sees("live brokers: n1 n3") && sees("live brokers: n1 n2 n3"));
 }
 
 /// Exercises `cluster up`, `status`, `exec` and `down`.
@@ -106,7 +106,7 @@ pub(crate) fn up_status_exec_down(system: &str, backend: &str) {
     let status = highwater(&["cluster", "status"]);
     assert_eq!(status.status.code(), Some(0), "{}", output_text(&status));
     assert_eq!(
-        output_text(&status).matches("sees n1 n2 n3 alive").count(),
+        output_text(&status).matches("live brokers: n1 n2 n3").count(),
         3,
         "{}",
         output_text(&status)

@@ -33,7 +33,7 @@ pub fn rust() -> Vec<LogPattern> {
     exhaustion(&[
         ("OS can't spawn worker thread", Resource::Threads),
         ("failed to spawn thread", Resource::Threads),
-        ("no threads can be started", Resource::Threads),
+        ("cannot start the async runtime", Resource::Threads),
     ])
 }
 
