@@ -115,7 +115,7 @@ impl Fault for Reassign {
 }
 
 async fn order(cluster: &Cluster, key: &Key, operation: Operation) -> Result<(), String> {
-    let result = operation.ask(cluster.nodes(), key, REQUEST_TIMEOUT).await;
+    let result = operation.execute(cluster.nodes(), key, REQUEST_TIMEOUT).await;
     result.map_err(|why| why.to_string())
 }
 
