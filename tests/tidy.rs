@@ -15,7 +15,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ("history", &[]),
     ("checkers", &["history"]),
     ("import", &["history"]),
-    ("workloads", &["history"]),
+    ("workloads", &["cluster", "history"]),
     ("client", &["cluster", "history", "workloads"]),
     ("cluster", &["history", "wire"]),
     ("nemesis", &["cluster", "history"]),
@@ -95,7 +95,7 @@ fn crates_have_only_allowed_dependencies() {
 
 #[test]
 fn pure_crates_stay_pure() {
-    for name in ["history", "checkers", "import", "workloads", "replication"] {
+    for name in ["history", "checkers", "import", "replication"] {
         let manifest = fs::read_to_string(crate_dir(name).join("Cargo.toml")).expect("a manifest");
         for impure in ["tokio", "rdkafka", "reqwest", "nix"] {
             assert!(!manifest.contains(&format!("\n{impure}")), "{name} must not need {impure}");

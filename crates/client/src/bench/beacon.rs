@@ -7,15 +7,15 @@ use rdkafka::ClientConfig;
 use rdkafka::message::DeliveryResult;
 use rdkafka::producer::ProducerContext;
 use tokio::sync::{Notify, oneshot};
+use workloads::Stop;
+use workloads::logs;
+use workloads::outcome;
+use workloads::thread::{ClientError, on_thread};
 
 use super::polled::Polled;
 use super::quantiles::micros;
 use super::window::Window;
 use super::{BenchError, BenchTopic, StopOnDrop, payload, refused_settings, settings};
-use crate::logs;
-use crate::outcome;
-use crate::stop::Stop;
-use crate::thread::{ClientError, on_thread};
 
 /// Send interval, which is also the resolution of the measurement.
 const SEND_EVERY: Duration = Duration::from_millis(5);

@@ -5,14 +5,14 @@ use std::time::{Duration, Instant};
 
 use rdkafka::message::DeliveryResult;
 use rdkafka::producer::ProducerContext;
+use workloads::Stop;
+use workloads::logs;
+use workloads::outcome;
 
 use super::polled::Polled;
 use super::quantiles::{Latencies, Quantiles, micros};
 use super::window::Window;
 use super::{BenchError, BenchTopic, driven, given_up, payload, refused_settings, settings};
-use crate::logs;
-use crate::outcome;
-use crate::stop::Stop;
 
 /// Timeout for the acknowledgement of the initial sends, and of those in flight at the end.
 const DRAIN_LIMIT: Duration = Duration::from_secs(20);

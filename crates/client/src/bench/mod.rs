@@ -39,10 +39,9 @@ pub use quantiles::Quantiles;
 pub use read_back::{Consumed, ReadBack, consume};
 pub use served::fetch;
 pub use settings::client_settings;
-
-use crate::background_close::BackgroundClose;
-use crate::stop::Stop;
-use crate::thread::{ClientError, on_thread};
+use workloads::Stop;
+use workloads::background_close::BackgroundClose;
+use workloads::thread::{ClientError, on_thread};
 
 /// Maximum wait for a client to close before the next one starts.
 const CLOSE_LIMIT: Duration = Duration::from_secs(5);

@@ -9,6 +9,10 @@ use std::time::{Duration, Instant};
 use rdkafka::error::KafkaError;
 use rdkafka::message::{DeliveryResult, Message as _};
 use rdkafka::producer::ProducerContext;
+use workloads::Stop;
+use workloads::logs;
+use workloads::outcome;
+use workloads::thread::ClientError;
 
 use super::polled::Polled;
 use super::quantiles::{Latencies, Quantiles, micros};
@@ -16,10 +20,6 @@ use super::read_back::{self, Reader, tolerated};
 use super::{
     BenchError, BenchTopic, driven, given_up, part_with, payload, refused_settings, settings,
 };
-use crate::logs;
-use crate::outcome;
-use crate::stop::Stop;
-use crate::thread::ClientError;
 
 /// Name of the consumer thread.
 const READER: &str = "bench-latency-reader";

@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 use rdkafka::consumer::{BaseConsumer, Consumer as _, ConsumerContext};
 use rdkafka::error::KafkaError;
 use rdkafka::{ClientConfig, Offset, TopicPartitionList};
+use workloads::Stop;
+use workloads::logs;
+use workloads::outcome::{self, Aftermath};
 
 use super::{BenchError, BenchTopic, driven, given_up, part_with, refused_settings, settings};
-use crate::logs;
-use crate::outcome::{self, Aftermath};
-use crate::stop::Stop;
 
 /// Poll timeout.
 const POLL: Duration = Duration::from_millis(50);

@@ -4,15 +4,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use cluster::probe::{Dialogue, ProbeError, fetches};
+use cluster::probe::{Dialogue as Connection, ProbeError, fetches};
 use history::Key;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
+use workloads::protocol::brokers::{Brokers, TopicPartition, refused};
+use workloads::protocol::reads::{fetch as request, offset_behind};
 use workloads::rng;
 
 use super::read_back::{Consumed, ReadBack};
 use super::{BenchError, BenchTopic};
-use crate::raw::{Brokers, Place, fetch as request, offset_behind, refused};
 
 /// Kafka's defaults for `max.partition.fetch.bytes` and `fetch.max.bytes`.
 const MOST_BYTES: (i32, i32) = (1 << 20, 50 << 20);
@@ -44,8 +45,8 @@ fn late(limit: Duration) -> BenchError {
 
 /// A connection to a broker, and the partitions that it leads.
 struct Reader {
-    connection: Dialogue,
-    leads: Vec<Place>,
+    connection: Connection,
+    leads: Vec<TopicPartition>,
 }
 
 /// Connects to each broker that leads a partition of `topic`.
@@ -54,7 +55,7 @@ async fn readers(topic: &BenchTopic) -> Result<Vec<Reader>, ProbeError> {
     // The seed only selects the broker for the Metadata request.
     let rng = rng::stream(0, "bench/fetch");
     let mut brokers = Brokers::new(Arc::from(topic.bootstrap.as_str()), &keys, rng);
-    let mut led: BTreeMap<String, Vec<Place>> = BTreeMap::new();
+    let mut led: BTreeMap<String, Vec<TopicPartition>> = BTreeMap::new();
     for (place, leader) in brokers.leaders().await? {
         led.entry(leader.clone()).or_default().push(place.clone());
     }
@@ -65,7 +66,7 @@ async fn readers(topic: &BenchTopic) -> Result<Vec<Reader>, ProbeError> {
     }
     let mut readers = Vec::new();
     for (address, leads) in led {
-        readers.push(Reader { connection: Dialogue::open_at(address).await?, leads });
+        readers.push(Reader { connection: Connection::open_at(address).await?, leads });
     }
     Ok(readers)
 }
@@ -91,7 +92,7 @@ async fn read_once(readers: &mut Vec<Reader>) -> Result<Consumed, ProbeError> {
 impl Reader {
     /// Fetches each partition up to its high watermark and counts the records.
     async fn read(mut self) -> Result<(Self, u64), ProbeError> {
-        let mut positions: Vec<(Place, i64)> =
+        let mut positions: Vec<(TopicPartition, i64)> =
             self.leads.iter().map(|place| (place.clone(), 0)).collect();
         let mut records = 0;
         while !positions.is_empty() {
@@ -101,7 +102,7 @@ impl Reader {
                 for data in &topic.partitions {
                     let name = topic.topic.0.as_str();
                     refused(&format!("{name}-{}", data.partition_index), data.error_code)?;
-                    let is_it = |(place, _): &(Place, i64)| {
+                    let is_it = |(place, _): &(TopicPartition, i64)| {
                         place.0 == name && place.1 == data.partition_index
                     };
                     let Some(at) = positions.iter().position(is_it) else { continue };

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 
 use rdkafka::ClientConfig;
+use workloads::config;
 use workloads::{Acks, ConsumerPlan, ProducerPlan};
-
-use crate::config;
 
 /// Maximum in-flight payload bytes at full speed. This saturates every broker; a higher limit would
 /// only add queueing time in the client.

@@ -1,0 +1,100 @@
+//! Creates, alters and deletes SCRAM users, and reads them back after recovery.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cluster::probe::ProbeError;
+use history::observation::{Check, Metadata, Observed};
+use kafka_protocol::messages::AlterUserScramCredentialsRequest;
+use kafka_protocol::messages::alter_user_scram_credentials_request::{
+    ScramCredentialDeletion, ScramCredentialUpsertion,
+};
+use kafka_protocol::protocol::StrBytes;
+use rand::RngExt as _;
+
+use crate::context::Context;
+use crate::journal::Journal;
+use crate::protocol::barrier::Barrier;
+use crate::protocol::brokers::{Brokers, refused};
+use crate::protocol::metadata_query::Query;
+pub(crate) use crate::protocol::metadata_query::{SCRAM, describe_user as describe};
+use crate::protocol::observe::{CheckLog, omitted, write_outcome};
+use crate::rng::Stream;
+
+pub(crate) const SHA_256: i8 = 1;
+pub(crate) const SHA_512: i8 = 2;
+/// Kafka rejects credentials with fewer iterations.
+pub(crate) const MIN_ITERATIONS: i32 = 4096;
+const SALT: &[u8] = b"highwater-highwater-highwater-32";
+
+/// The only writer of some users. Credentials are distinguished by their iteration counts.
+pub(crate) struct ScramUsers {
+    journal: Arc<Journal>,
+    brokers: Brokers,
+    barrier: Barrier,
+    users: BTreeSet<String>,
+}
+
+impl ScramUsers {
+    /// Creates a client with no users. `rng` selects the broker for each request.
+    pub(crate) fn new(context: &Context, mut rng: Stream) -> Self {
+        Self {
+            journal: Arc::clone(&context.journal),
+            barrier: Barrier::new(context, rng.random(), "users"),
+            brokers: Brokers::new(Arc::clone(&context.bootstrap), &[], rng),
+            users: BTreeSet::new(),
+        }
+    }
+
+    /// Upserts the user's credential with `iterations`, or deletes it if `None`.
+    pub(crate) async fn set(
+        &mut self,
+        user: &str,
+        iterations: Option<i32>,
+    ) -> Result<(), ProbeError> {
+        let request = change(user, SHA_256, iterations);
+        let code = self.brokers.ask_any(SCRAM, &request).await.and_then(|response| {
+            Ok(response.results.first().ok_or_else(|| omitted(user))?.error_code)
+        });
+        self.users.insert(user.to_owned());
+        let value = iterations.map_or(Metadata::Absent, Metadata::Iterations);
+        CheckLog::new(&self.journal, Check::Credential, user)
+            .record(Observed::Write { value, outcome: write_outcome(&code) });
+        refused(user, code?)
+    }
+
+    /// Reads every user back from every broker.
+    pub(crate) async fn finish(&mut self, budget: Duration) {
+        let mut wait = self.barrier.raise(budget);
+        for user in &self.users {
+            let log = CheckLog::new(&self.journal, Check::Credential, user);
+            self.barrier.read_back(&log, Query::Credential, &mut wait).await;
+        }
+    }
+}
+
+/// Builds a request that upserts a credential, or deletes it if `iterations` is `None`.
+pub(crate) fn change(
+    user: &str,
+    mechanism: i8,
+    iterations: Option<i32>,
+) -> AlterUserScramCredentialsRequest {
+    let Some(iterations) = iterations else {
+        let gone =
+            ScramCredentialDeletion::default().with_name(name(user)).with_mechanism(mechanism);
+        return AlterUserScramCredentialsRequest::default().with_deletions(vec![gone]);
+    };
+    let set = ScramCredentialUpsertion::default()
+        .with_name(name(user))
+        .with_mechanism(mechanism)
+        .with_iterations(iterations)
+        .with_salt(Bytes::from_static(SALT))
+        .with_salted_password(Bytes::from_static(SALT));
+    AlterUserScramCredentialsRequest::default().with_upsertions(vec![set])
+}
+
+fn name(user: &str) -> StrBytes {
+    StrBytes::from_string(user.to_owned())
+}

@@ -1,0 +1,194 @@
+//! Replays the steps of a recorded session and observes each response.
+
+use cluster::deadline::Deadline;
+use history::Expiry;
+use history::conformance::{Disturbance, Outcome};
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::DescribeConfigsRequest;
+use serde_json::json;
+
+use super::player::{Player, STEP};
+use super::question::{GroupQuestion, Question};
+use crate::conformance::attempt::Attempt;
+use crate::conformance::exchange::{WAIT_TIMEOUT, back_off};
+use crate::conformance::observation::{Abort, is_retriable, pending, values};
+use crate::protocol::topic_settings::describe_resource;
+
+/// Errors with which a broker rejects a request that it is not ready to serve.
+const NOT_READY: [&str; 4] = [
+    "NotLeaderOrFollower",
+    "NotCoordinator",
+    "CoordinatorNotAvailable",
+    "CoordinatorLoadInProgress",
+];
+const MAX_ERROR_CODE: i16 = 255;
+const BROKER_RESOURCE: i8 = 4;
+const GROUP_CLEANUP_CONFIG: &str = "offsets.retention.check.interval.ms";
+const DEFAULT_GROUP_CLEANUP_MS: u64 = 600_000;
+
+/// A step and its recorded response. `None` if the response varied between recordings.
+pub(super) type Exchange = (Question, Option<String>);
+
+/// Replays numbered steps up to the first unexpected outcome, since later steps depend on it.
+pub(super) async fn replay<'a>(
+    player: &mut Player<'_>,
+    session: usize,
+    steps: impl Iterator<Item = (usize, &'a Exchange)>,
+) -> Result<(), Abort> {
+    for (number, (question, expected)) in steps {
+        let result = match expected {
+            Some(expected) => Box::pin(compare_step(player, question, expected)).await,
+            None => Box::pin(apply_step(player, question)).await,
+        };
+        if let Err(mut abort) = result {
+            abort.0.check = question.name();
+            abort.0.subject = format!("session {session}, step {number}, {}", json!(question));
+            return Err(abort);
+        }
+        if question.changes_metadata() {
+            player.attempt.await_metadata().await?;
+        }
+    }
+    Ok(())
+}
+
+/// Runs a step without a recorded response, for its effect on later steps.
+async fn apply_step(player: &mut Player<'_>, question: &Question) -> Result<(), Abort> {
+    let deadline = Deadline::after(WAIT_TIMEOUT);
+    let is_indeterminate = loop {
+        match player.ask(question).await {
+            Ok(response) if is_deferred(&response) && !question.writes() => {
+                if deadline.expiry().is_some() {
+                    let broker = player.attempt.anybody();
+                    return Err(Abort::new(STEP, &broker, Outcome::Retriable(response)));
+                }
+                back_off(&deadline).await;
+            }
+            Ok(response) => break has_new_retriable_error("", &response),
+            Err(abort) => break abort.is_transient(),
+        }
+    };
+    if is_indeterminate {
+        player.attempt.disturb(Disturbance::IndeterminateRequest);
+    }
+    Ok(())
+}
+
+/// Runs a step, and repeats it while that is safe and the response differs from the recording.
+async fn compare_step(
+    player: &mut Player<'_>,
+    question: &Question,
+    expected: &str,
+) -> Result<(), Abort> {
+    let (check, broker) = (question.name(), player.attempt.anybody());
+    let deadline = Deadline::after(WAIT_TIMEOUT);
+    let mut may_be_applied = false;
+    loop {
+        let expiry = deadline.expiry();
+        let actual = match player.ask(question).await {
+            Err(abort) if abort.is_transient() && question.only_looks() && expiry.is_none() => {
+                back_off(&deadline).await;
+                continue;
+            }
+            result => result?,
+        };
+        let mut seen = values(&check, &broker, expected, &actual);
+        if actual == expected {
+            player.attempt.observe(seen);
+            return Ok(());
+        }
+        if has_new_retriable_error(expected, &actual) {
+            seen.actual = Outcome::Retriable(actual.clone());
+            // A coordinator also returns its retriable errors after a write that may still commit.
+            may_be_applied = !question.only_looks();
+        } else if may_be_applied {
+            player.attempt.disturb(Disturbance::IndeterminateRequest);
+        } else if may_need_empty_group(question) && deletes_empty_groups(player.attempt).await? {
+            let reason = format!("a short {GROUP_CLEANUP_CONFIG} deletes empty groups");
+            return Err(Abort::skipped(&check, reason));
+        }
+        match expiry {
+            None if can_repeat(question, expected, &actual) => back_off(&deadline).await,
+            Some(Expiry::HardLimit) => return Err(pending(seen, Expiry::HardLimit).into()),
+            _ => return Err(seen.into()),
+        }
+    }
+}
+
+/// Returns true if the step is read-only or was rejected as a whole.
+fn can_repeat(question: &Question, expected: &str, actual: &str) -> bool {
+    if question.only_looks() {
+        true
+    } else if question.joins() {
+        false
+    } else if has_new_retriable_error(expected, actual) {
+        // A leader that steps down may already have appended the records.
+        is_deferred(actual) && !question.writes()
+    } else {
+        !actual.contains("ok")
+    }
+}
+
+/// Returns true if the broker was not ready and no part of the request succeeded.
+pub(super) fn is_deferred(response: &str) -> bool {
+    NOT_READY.iter().any(|error| response.contains(error)) && !response.contains("ok")
+}
+
+/// Returns true if `actual` names a retriable error more often than `expected`. An unknown topic
+/// does not count, because a metadata barrier follows every change.
+fn has_new_retriable_error(expected: &str, actual: &str) -> bool {
+    let unknown_topic = [ResponseError::UnknownTopicOrPartition, ResponseError::UnknownTopicId];
+    (1..=MAX_ERROR_CODE)
+        .filter_map(ResponseError::try_from_code)
+        .filter(|error| is_retriable(*error) && !unknown_topic.contains(error))
+        .map(|error| format!("{error:?}"))
+        .any(|name| actual.matches(&name).count() > expected.matches(&name).count())
+}
+
+/// Returns true if the response can depend on whether an empty group without offsets still exists.
+const fn may_need_empty_group(question: &Question) -> bool {
+    let Question::Group(question) = question else { return false };
+    !matches!(
+        question,
+        GroupQuestion::Members { .. }
+            | GroupQuestion::Committed { .. }
+            | GroupQuestion::CommittedOf { .. }
+            | GroupQuestion::FindCoordinators { .. }
+    )
+}
+
+/// Returns true if the cluster deletes empty groups sooner than the recorded one did.
+async fn deletes_empty_groups(attempt: &Attempt) -> Result<bool, Abort> {
+    let Some((id, broker)) = attempt.brokers(STEP).await?.pop_first() else { return Ok(false) };
+    let keys = Some(vec![GROUP_CLEANUP_CONFIG.into()]);
+    let resource = describe_resource(BROKER_RESOURCE, &id.to_string(), keys);
+    let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
+    let results = attempt.describe_configs(STEP, &broker, &request).await?;
+    let mut configs = results.iter().flat_map(|result| &result.configs);
+    let interval_ms = configs.find_map(|config| config.value.as_ref()?.parse::<u64>().ok());
+    Ok(interval_ms.is_some_and(|interval_ms| interval_ms < DEFAULT_GROUP_CLEANUP_MS))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn retriable_error_counts_unless_it_was_recorded() {
+        assert!(has_new_retriable_error("ok 0, ok 0", "ok 0, RequestTimedOut"));
+        assert!(!has_new_retriable_error("NotLeaderOrFollower, ok 0", "NotLeaderOrFollower, ok 1"));
+        assert!(!has_new_retriable_error("ok", "UnknownTopicOrPartition"));
+    }
+
+    #[test]
+    fn step_that_may_have_been_applied_is_not_repeated() {
+        let step = |value| serde_json::from_value::<Question>(value).unwrap();
+        let delete = step(json!({"delete-group": {"group": "a"}}));
+        assert_eq!(delete.name(), "delete-group");
+        assert!(can_repeat(&delete, "ok", "CoordinatorLoadInProgress"));
+        assert!(!can_repeat(&delete, "ok", "RequestTimedOut"));
+        assert!(!can_repeat(&delete, "ok, ok", "ok, NotCoordinator"));
+        let produce = step(json!({"produce-all": {"partitions": []}}));
+        assert!(!can_repeat(&produce, "ok", "NotLeaderOrFollower"));
+    }
+}

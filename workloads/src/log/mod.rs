@@ -1,0 +1,3 @@
+//! The `log` workload: offset lookups, `DeleteRecords`, compaction and retention.
+
+pub(crate) mod topics;

@@ -1,0 +1,84 @@
+//! Fetches each group's committed offsets after all faults are healed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use history::{COMMITTED, CommittedValue};
+use rdkafka::TopicPartitionList;
+use rdkafka::consumer::{BaseConsumer, Consumer as _};
+use rdkafka::error::KafkaResult;
+use serde_json::json;
+
+use super::clients::QueueClients;
+use super::group::{COMMITTED_LIMIT, committed_by_key};
+use crate::config;
+use crate::context::Context;
+use crate::stop::Stop;
+use crate::thread::{ClientError, on_thread};
+
+/// Backoff after a failed `OffsetFetch`.
+const RETRY_AFTER: Duration = Duration::from_millis(500);
+
+/// The last error of each group whose committed offsets could not be fetched.
+pub type SilentGroups = BTreeMap<String, String>;
+
+impl QueueClients {
+    /// Fetches and records the committed offsets of every group, retrying until `limit` or `stop`.
+    /// Returns the groups for which that failed. Does nothing if the run made no commits.
+    ///
+    /// # Errors
+    /// Fails only if a thread cannot be spawned or panics.
+    pub async fn committed(
+        &self,
+        limit: Duration,
+        stop: &Stop,
+    ) -> Result<SilentGroups, ClientError> {
+        let context = self.context();
+        if !context.journal.has_commits() {
+            return Ok(SilentGroups::new());
+        }
+        let stop = stop.clone();
+        on_thread("committed", move || ask_all(&context, Instant::now() + limit, &stop))?
+            .joined()
+            .await
+    }
+}
+
+fn ask_all(context: &Context, until: Instant, stop: &Stop) -> SilentGroups {
+    let plan = &context.plan;
+    let groups: BTreeSet<String> =
+        (0..plan.consumers).map(|number| plan.consumer.group_of(number)).collect();
+    let mut silent = SilentGroups::new();
+    for group in groups {
+        loop {
+            let asked_ns = context.journal.now_ns();
+            match ask(context, &group) {
+                Ok(offsets) => {
+                    let value = CommittedValue { group, asked_ns, offsets };
+                    context.journal.observe(COMMITTED, json!(value));
+                    break;
+                }
+                Err(error) if Instant::now() + RETRY_AFTER >= until || stop.wait(RETRY_AFTER) => {
+                    silent.insert(group, error.to_string());
+                    break;
+                }
+                Err(error) => {
+                    tracing::debug!(group, %error, "cannot fetch committed offsets yet; retrying");
+                }
+            }
+        }
+    }
+    silent
+}
+
+fn ask(context: &Context, group: &str) -> KafkaResult<BTreeMap<String, Option<i64>>> {
+    let plan = &context.plan.consumer;
+    let config = config::consumer(plan, &context.bootstrap, "highwater-committed", group, None);
+    // This client never subscribes, so it does not join the group.
+    let client: BaseConsumer = config.create()?;
+    let mut list = TopicPartitionList::new();
+    for target in context.partitions.all() {
+        list.add_partition(&target.topic, target.partition);
+    }
+    committed_by_key(&context.partitions, &client.committed_offsets(list, COMMITTED_LIMIT)?)
+}

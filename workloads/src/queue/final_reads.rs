@@ -1,0 +1,332 @@
+//! Final reads: consumes every partition in full at the end of a run.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use cluster::deadline::Deadline;
+use history::{Draft, Function, Key, Kind, LogBoundsValue, MicroOp, Process, Value};
+use rdkafka::consumer::Consumer as _;
+use rdkafka::error::KafkaResult;
+use rdkafka::{Offset, TopicPartitionList};
+
+use super::clients::QueueClients;
+use super::closing::{ClosingWrite, ClosingWrites};
+use super::group::GroupContext;
+use super::reader::{Batch, Reader};
+use crate::ConsumerPlan;
+use crate::config;
+use crate::context::Context;
+use crate::outcome::{Aftermath, error_text};
+use crate::stop::Stop;
+use crate::thread::{ClientError, on_thread};
+
+/// Maximum number of topics read concurrently.
+const PARALLEL: usize = 4;
+/// Maximum number of records per poll.
+const POLL_RECORDS: usize = 5_000;
+/// How long a poll waits for its first record.
+const POLL_WAIT: Duration = Duration::from_millis(200);
+/// Backoff before replacing a failed client.
+const RETRY_AFTER: Duration = Duration::from_millis(500);
+
+/// Partitions that were not read to the end, with the reason.
+pub type UnreadKeys = BTreeMap<Key, String>;
+
+/// The record that a read must reach.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Target {
+    /// The last record below this high watermark.
+    HighWatermark(i64),
+    /// The closing write with this value.
+    ClosingWrite(i64),
+    /// None, because the leader reported an empty log.
+    Empty,
+    /// Neither the leader's offsets nor a closing write are available.
+    Unknown,
+}
+
+impl Target {
+    fn new(bounds: Option<&LogBoundsValue>, closing: Option<&ClosingWrite>) -> Self {
+        // While a broker is unreachable, the bounds may come from a deposed leader.
+        match (bounds.filter(|bounds| bounds.unreachable.is_empty() || closing.is_none()), closing)
+        {
+            (Some(bounds), _) if bounds.log_start >= bounds.high_watermark => Self::Empty,
+            (Some(bounds), _) => Self::HighWatermark(bounds.high_watermark),
+            (None, Some(write)) => Self::ClosingWrite(write.value),
+            (None, None) => Self::Unknown,
+        }
+    }
+}
+
+/// The state of reading one partition.
+#[derive(Debug)]
+struct Progress {
+    target: Target,
+    target_seen: bool,
+    highest_offset: Option<i64>,
+    at_end: bool,
+    /// The partition holds a record that the consumer cannot decode.
+    unreadable: bool,
+}
+
+impl Progress {
+    const fn is_over(&self) -> bool {
+        let is_reached = self.target_seen || matches!(self.target, Target::Empty | Target::Unknown);
+        self.unreadable || (self.at_end && is_reached)
+    }
+}
+
+impl QueueClients {
+    /// Like [`read_back`](Self::read_back), without the leaders' offsets.
+    pub async fn final_reads(
+        &self,
+        keys: &[Key],
+        closing: &ClosingWrites,
+        limit: Duration,
+        stop: &Stop,
+    ) -> Result<UnreadKeys, ClientError> {
+        self.read_back(keys, closing, &BTreeMap::new(), limit, stop).await
+    }
+
+    /// Reads each partition from its log start offset to the high watermark in `bounds`, or else
+    /// to its closing write. Gives up on `stop`, or after `limit` without a new record. Returns the
+    /// partitions that were not read to their end, including those whose end is unknown.
+    ///
+    /// # Errors
+    /// Fails if a thread cannot be spawned or panics. Broker errors and timeouts are reported per
+    /// partition.
+    pub async fn read_back(
+        &self,
+        keys: &[Key],
+        closing: &ClosingWrites,
+        bounds: &BTreeMap<Key, LogBoundsValue>,
+        limit: Duration,
+        stop: &Stop,
+    ) -> Result<UnreadKeys, ClientError> {
+        let mut unread = UnreadKeys::new();
+        let mut topics: BTreeMap<String, BTreeMap<i32, Progress>> = BTreeMap::new();
+        for key in keys {
+            let Some((topic, partition)) = key.split() else {
+                unread.insert(key.clone(), "it is not of the form topic-partition".to_owned());
+                continue;
+            };
+            let closing = closing.get(key).and_then(|result| result.as_ref().ok());
+            topics.entry(topic.to_owned()).or_default().insert(
+                partition,
+                Progress {
+                    target: Target::new(bounds.get(key), closing),
+                    target_seen: false,
+                    highest_offset: None,
+                    at_end: false,
+                    unreadable: false,
+                },
+            );
+        }
+        // Use one client per topic, because a partition EOF event does not name its topic.
+        let mut shares: Vec<Vec<(String, BTreeMap<i32, Progress>)>> = Vec::new();
+        shares.resize_with(PARALLEL.min(topics.len()), Vec::new);
+        let parallel = shares.len();
+        for (place, topic) in topics.into_iter().enumerate() {
+            shares[place % parallel].push(topic);
+        }
+        let mut readers = Vec::new();
+        for (number, share) in shares.into_iter().enumerate() {
+            let (context, stop) = (self.context(), stop.clone());
+            readers.push(on_thread(&format!("final-reads-{number}"), move || {
+                let mut unread = UnreadKeys::new();
+                let deadline = Deadline::after(limit);
+                for (topic, keys) in share {
+                    let reader = TopicReader::new(&context, topic, keys);
+                    unread.extend(reader.read(&deadline, &stop));
+                }
+                unread
+            })?);
+        }
+        for reader in readers {
+            unread.extend(reader.joined().await?);
+        }
+        Ok(unread)
+    }
+}
+
+/// Reads one topic to its end.
+struct TopicReader<'a> {
+    context: &'a Context,
+    topic: String,
+    keys: BTreeMap<i32, Progress>,
+    process: u64,
+    client: Option<Reader>,
+    incarnation: u32,
+    last_error: Option<String>,
+}
+
+impl<'a> TopicReader<'a> {
+    fn new(context: &'a Context, topic: String, keys: BTreeMap<i32, Progress>) -> Self {
+        Self {
+            context,
+            topic,
+            keys,
+            process: context.journal.new_process(),
+            client: None,
+            incarnation: 0,
+            last_error: None,
+        }
+    }
+
+    fn read(mut self, deadline: &Deadline, stop: &Stop) -> UnreadKeys {
+        while !self.keys.values().all(Progress::is_over)
+            && deadline.expiry().is_none()
+            && !stop.is_stopped()
+        {
+            if (self.client.is_some() || self.assign()) && self.poll(deadline) {
+                continue;
+            }
+            self.retire();
+            if stop.wait(RETRY_AFTER) {
+                break;
+            }
+        }
+        self.retire();
+        let reason = self.last_error.unwrap_or_else(|| "timed out".to_owned());
+        let mut unread = UnreadKeys::new();
+        for (partition, progress) in &self.keys {
+            let why = match progress.target {
+                _ if progress.unreadable => "it holds a record that is no integer".to_owned(),
+                Target::Unknown => "no high watermark or closing write marks its end".to_owned(),
+                _ if progress.is_over() => continue,
+                Target::HighWatermark(end) => format!("offset {end} was not reached: {reason}"),
+                Target::ClosingWrite(_) | Target::Empty => {
+                    format!("its end was not reached: {reason}")
+                }
+            };
+            unread.insert(self.context.partitions.key(&self.topic, *partition), why);
+        }
+        unread
+    }
+
+    fn event(&self, kind: Kind, function: Function, value: Value) -> Draft {
+        Draft::new(Process::Client(self.process), kind, function, value)
+    }
+
+    /// Drops the client and switches to a new history process ID.
+    fn retire(&mut self) {
+        if let Some(client) = self.client.take() {
+            self.context.closing.close(client);
+            self.incarnation += 1;
+            self.process = self.context.journal.new_process();
+        }
+    }
+
+    /// Creates a client and assigns the unfinished partitions from the beginning. Returns false on
+    /// failure.
+    fn assign(&mut self) -> bool {
+        let partitions: BTreeSet<i32> = self
+            .keys
+            .iter_mut()
+            .filter(|(_, progress)| !progress.is_over())
+            .map(|(partition, progress)| {
+                progress.at_end = false;
+                progress.target_seen = false;
+                *partition
+            })
+            .collect();
+        let names =
+            partitions.iter().map(|p| self.context.partitions.key(&self.topic, *p).as_str().into());
+        let value = Value::Names(names.collect());
+        let mut invoke = self.event(Kind::Invoke, Function::Assign, value.clone());
+        invoke.seek_to_beginning = true;
+        self.context.journal.record(invoke);
+        let done = self.start(&partitions);
+        let (kind, error) = match done {
+            Ok(client) => {
+                self.client = Some(client);
+                (Kind::Ok, None)
+            }
+            Err(error) => (Kind::Fail, Some(error_text(&error))),
+        };
+        let mut event = self.event(kind, Function::Assign, value);
+        event.seek_to_beginning = true;
+        event.error.clone_from(&error);
+        self.context.journal.record(event);
+        self.last_error = error.or_else(|| self.last_error.take());
+        kind == Kind::Ok
+    }
+
+    fn start(&self, partitions: &BTreeSet<i32>) -> KafkaResult<Reader> {
+        let plan = ConsumerPlan { fetch_min_bytes: 1, ..self.context.plan.consumer.clone() };
+        let (topic, incarnation) = (&self.topic, self.incarnation);
+        let client_id = format!("highwater-final-{topic}-{incarnation}");
+        let group = format!("{}-final", plan.group);
+        let config = config::consumer(&plan, &self.context.bootstrap, &client_id, &group, None);
+        let (journal, keys) = (&self.context.journal, &self.context.partitions);
+        let group_context = GroupContext::new(&group, journal, keys, false, true);
+        let client = Reader::start(&config, &self.context.partitions, group_context)?;
+        let mut list = TopicPartitionList::new();
+        for partition in partitions {
+            list.add_partition_offset(topic, *partition, Offset::Beginning)?;
+        }
+        client.consumer().assign(&list)?;
+        Ok(client)
+    }
+
+    /// Polls once. Returns false if the client must be replaced.
+    fn poll(&mut self, deadline: &Deadline) -> bool {
+        let Some(client) = &mut self.client else {
+            return false;
+        };
+        let asked = Value::Ops(vec![MicroOp::Poll]);
+        self.context.journal.invoke(self.process, Function::Poll, asked.clone(), None);
+        let batch = client.poll(POLL_WAIT, POLL_RECORDS);
+        self.note(&batch, deadline);
+        let Batch { records, fault, .. } = batch;
+        let event = match &fault {
+            None => {
+                let read = Value::Ops(vec![MicroOp::Polled(records)]);
+                self.event(Kind::Ok, Function::Poll, read)
+            }
+            Some(fault) => {
+                let kind = match fault.aftermath {
+                    Aftermath::GoesOn => Kind::Fail,
+                    Aftermath::Lost => Kind::Info,
+                };
+                self.event(kind, Function::Poll, asked).with_error(fault.error.clone())
+            }
+        };
+        self.context.journal.record(event);
+        let Some(fault) = fault else {
+            return true;
+        };
+        let unreadable = fault.unreadable.and_then(|p| self.keys.get_mut(&p));
+        if let Some(progress) = unreadable {
+            progress.unreadable = true;
+        }
+        self.last_error = Some(fault.error);
+        fault.aftermath == Aftermath::GoesOn
+    }
+
+    fn note(&mut self, batch: &Batch, deadline: &Deadline) {
+        for (key, pairs) in &batch.records {
+            let progress = key.split().and_then(|(_, partition)| self.keys.get_mut(&partition));
+            let Some(progress) = progress else {
+                continue;
+            };
+            progress.at_end = false;
+            // Rereading records after a client error is not progress.
+            let highest = pairs.last().map(|(offset, _)| *offset);
+            if highest > progress.highest_offset {
+                progress.highest_offset = highest;
+                deadline.progress();
+            }
+            progress.target_seen |= pairs.iter().any(|(offset, value)| match progress.target {
+                Target::HighWatermark(end) => *offset >= end - 1,
+                Target::ClosingWrite(closing) => *value == closing,
+                Target::Empty | Target::Unknown => false,
+            });
+        }
+        for partition in &batch.at_end {
+            if let Some(progress) = self.keys.get_mut(partition) {
+                progress.at_end = true;
+            }
+        }
+    }
+}

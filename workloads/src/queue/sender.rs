@@ -1,0 +1,211 @@
+//! The thread that executes the open-loop send schedule.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use rdkafka::ClientConfig;
+use rdkafka::error::KafkaError;
+
+use super::in_flight::{Entry, InFlight};
+use super::pace::{LATE_NS, Pace};
+use super::producer::{Completion, Producer, Queued};
+use crate::PlannedSend;
+use crate::background_close::BackgroundClose;
+use crate::config;
+use crate::context::Context;
+use crate::journal::{Journal, ProcessPool};
+use crate::partitions::PartitionTable;
+use crate::stop::Stop;
+use crate::values::NextValues;
+
+/// Minimum sleep. Sends scheduled within this interval go out together, at most this late.
+const SLEEP_MIN: Duration = Duration::from_millis(1);
+/// Interval between checks for overdue sends.
+const CHECK_EVERY: Duration = Duration::from_millis(200);
+
+/// A logical producer, which outlives the librdkafka clients that it uses.
+struct Slot {
+    config: ClientConfig,
+    pool: Arc<ProcessPool>,
+    producer: Producer,
+}
+
+/// Drives all producers of the main workload.
+pub(crate) struct Sender {
+    journal: Arc<Journal>,
+    keys: Arc<PartitionTable>,
+    in_flight: Arc<InFlight>,
+    values: Arc<NextValues>,
+    closing: BackgroundClose,
+    slots: Vec<Slot>,
+    /// A client is replaced when one of its sends has been in flight for this long.
+    overdue_after: Duration,
+    time_limit_ns: u64,
+    pace: Pace,
+    next_check_ns: u64,
+    /// Minimum size of a record value.
+    value_bytes: usize,
+    /// While set, scheduled sends are skipped.
+    is_held: Arc<AtomicBool>,
+}
+
+impl Sender {
+    /// Starts the plan's producers. Fails if librdkafka rejects the config.
+    pub(crate) fn start(context: &Context, values: &Arc<NextValues>) -> Result<Self, KafkaError> {
+        let plan = &context.plan;
+        let mut overdue_after = Duration::from_millis(plan.producer.delivery_timeout_ms.into());
+        if !plan.producer.is_idempotent() {
+            // librdkafka times out non-idempotent sends itself. Allow time for its next queue scan.
+            overdue_after += Duration::from_secs(3);
+        }
+        let mut sender = Self {
+            journal: Arc::clone(&context.journal),
+            keys: Arc::clone(&context.partitions),
+            in_flight: Arc::new(InFlight::new(plan.max_outstanding as usize)),
+            values: Arc::clone(values),
+            closing: context.closing.clone(),
+            slots: Vec::new(),
+            overdue_after,
+            time_limit_ns: plan.time_limit_ms.saturating_mul(1_000_000),
+            pace: Pace::new(plan.send_rate_per_s()),
+            next_check_ns: 0,
+            value_bytes: plan.producer.value_bytes as usize,
+            is_held: Arc::clone(&context.writes_paused),
+        };
+        for number in 0..plan.producers {
+            let client_id = format!("highwater-producer-{number}");
+            let config = config::producer(&plan.producer, &context.bootstrap, &client_id);
+            let pool = Arc::new(ProcessPool::new(Arc::clone(&context.journal)));
+            let producer = Producer::start(&config, sender.completion(&pool))?;
+            sender.slots.push(Slot { config, pool, producer });
+        }
+        Ok(sender)
+    }
+
+    fn completion(&self, pool: &Arc<ProcessPool>) -> Completion {
+        Completion::new(&self.journal, &self.keys, pool, &self.in_flight, None)
+            .with_value_bytes(self.value_bytes)
+    }
+
+    /// Runs `schedule` until it ends or `stop` is requested, then waits for in-flight sends.
+    /// Schedule times are relative to `start_ns` on the run's clock. Returns the number of
+    /// abandoned sends, which are recorded as `info`.
+    pub(crate) fn run(
+        mut self,
+        schedule: impl Iterator<Item = PlannedSend>,
+        start_ns: u64,
+        stop: &Stop,
+    ) -> usize {
+        for send in schedule {
+            let scheduled_ns = start_ns + send.time_ns;
+            let now_ns = self.journal.now_ns();
+            let early = Duration::from_nanos(self.pace.wait_ns(scheduled_ns, now_ns));
+            if !self.wait(early, stop) || now_ns - start_ns >= self.time_limit_ns {
+                break;
+            }
+            if self.is_held.load(Relaxed) {
+                continue;
+            }
+            if !self.enter(stop) {
+                break;
+            }
+            self.send(send, scheduled_ns);
+        }
+        let left = self.in_flight.wait_empty(self.overdue_after);
+        // Close the clients concurrently, because each may take 500 ms to purge its queue.
+        for slot in self.slots.drain(..) {
+            // Called for its side effect: overdue sends are then recorded as timed out.
+            slot.producer.is_overdue(self.overdue_after);
+            self.closing.close(slot.producer);
+        }
+        self.in_flight.wait_empty(Duration::from_secs(5));
+        left
+    }
+
+    /// Sleeps for `early` while checking for overdue clients. Returns false if `stop` was
+    /// requested.
+    fn wait(&mut self, early: Duration, stop: &Stop) -> bool {
+        let until_ns = self.journal.now_ns() + u64::try_from(early.as_nanos()).unwrap_or(u64::MAX);
+        loop {
+            self.look_after_clients();
+            let left_ns = until_ns.saturating_sub(self.journal.now_ns());
+            if left_ns == 0 {
+                return !stop.is_stopped();
+            }
+            let sleep = Duration::from_nanos(left_ns).clamp(SLEEP_MIN, CHECK_EVERY);
+            if stop.wait(sleep) {
+                return false;
+            }
+        }
+    }
+
+    /// Acquires an in-flight slot. Returns false if `stop` was requested while waiting.
+    fn enter(&mut self, stop: &Stop) -> bool {
+        let mut delayed = false;
+        loop {
+            match self.in_flight.enter() {
+                Entry::Full if stop.is_stopped() => return false,
+                Entry::Full => delayed = true,
+                entry => {
+                    if delayed || entry == Entry::Delayed {
+                        self.journal.live().delayed_sends.fetch_add(1, Relaxed);
+                    }
+                    return true;
+                }
+            }
+            self.look_after_clients();
+        }
+    }
+
+    /// Replaces clients that have an overdue send.
+    fn look_after_clients(&mut self) {
+        let now_ns = self.journal.now_ns();
+        if now_ns < self.next_check_ns {
+            return;
+        }
+        self.next_check_ns = now_ns + u64::try_from(CHECK_EVERY.as_nanos()).unwrap_or(0);
+        for number in 0..self.slots.len() {
+            if self.slots[number].producer.is_overdue(self.overdue_after) {
+                self.replace(number, "a send is overdue");
+            }
+        }
+    }
+
+    fn send(&mut self, send: PlannedSend, scheduled_ns: u64) {
+        if self.journal.now_ns().saturating_sub(scheduled_ns) > LATE_NS {
+            self.journal.live().late_sends.fetch_add(1, Relaxed);
+        }
+        self.values.used(send.key, send.value);
+        let Some(slot) = self.slots.get(send.producer) else {
+            self.in_flight.leave();
+            return;
+        };
+        let queued = slot.producer.send(send.key, send.value, Some(scheduled_ns));
+        if queued == Queued::Broken {
+            self.replace(send.producer, "it had a fatal error");
+        }
+    }
+
+    /// Replaces a producer's client. The old client's in-flight sends are recorded as `info` and
+    /// are not resent, because the new client has a different producer ID.
+    fn replace(&mut self, number: usize, why: &str) {
+        let Some(slot) = self.slots.get(number) else {
+            return;
+        };
+        match Producer::start(&slot.config, self.completion(&slot.pool)) {
+            Ok(fresh) => {
+                tracing::info!("producer {number}: {why}; its client is replaced");
+                let old = std::mem::replace(&mut self.slots[number].producer, fresh);
+                self.closing.close(old);
+            }
+            Err(error) => tracing::warn!(
+                producer = number,
+                why,
+                %error,
+                "cannot start a producer client to replace this one yet"
+            ),
+        }
+    }
+}

@@ -1,0 +1,80 @@
+//! Compares durable cluster state before and after a full restart or a failover.
+
+use std::time::Duration;
+
+use history::conformance::{AttemptValue, CONFORMANCE};
+use history::{ANSWER, AnswerValue};
+use serde_json::json;
+
+use super::snapshot::{Since, Snapshot};
+use super::topic_creation::create_topics_without_broker;
+use crate::conformance::{definite_mismatches, to_answer};
+use crate::queue::clients::QueueClients;
+
+impl QueueClients {
+    /// Takes a snapshot of topics, configs, users, groups and logs after the workload has stopped.
+    /// If that fails within `limit`, records the failure and returns `None`.
+    pub async fn survey(&self, limit: Duration) -> Option<Snapshot> {
+        let baseline = Box::pin(Snapshot::baseline(&self.context().bootstrap, limit)).await;
+        baseline.map_err(|attempt| self.record_attempts(&[attempt])).ok()
+    }
+
+    /// Compares the cluster's state with `before`, waiting up to `limit` for it to match.
+    pub async fn observe_state(
+        &self,
+        before: &Snapshot,
+        since: &Since,
+        limit: Duration,
+    ) -> AttemptValue {
+        Box::pin(before.verify(&self.context().bootstrap, since, limit)).await
+    }
+
+    /// Creates topics while one broker is down. `seed` selects the API versions.
+    pub async fn observe_topic_creation(
+        &self,
+        since: &Since,
+        seed: u64,
+        limit: Duration,
+    ) -> Vec<AttemptValue> {
+        create_topics_without_broker(&since.there(&self.context().bootstrap), seed, limit).await
+    }
+
+    /// Records attempts. Call it after recovery: a failure recorded during a fault is inconclusive.
+    pub fn record_attempts(&self, attempts: &[AttemptValue]) {
+        for attempt in attempts {
+            self.context().journal.observe(CONFORMANCE, json!(attempt));
+        }
+    }
+
+    /// Returns the state that still differs from `before` after `limit`.
+    #[deprecated(note = "use `observe_state`, which keeps every outcome")]
+    pub async fn changed(
+        &self,
+        before: &Snapshot,
+        since: &Since,
+        limit: Duration,
+    ) -> Vec<AnswerValue> {
+        let attempt = self.observe_state(before, since, limit).await;
+        definite_mismatches(&attempt).map(to_answer).collect()
+    }
+
+    /// Returns the wrong responses to topic creation while one broker is down.
+    #[deprecated(note = "use `observe_topic_creation`, which keeps every outcome")]
+    pub async fn wrong_new_topics(
+        &self,
+        since: &Since,
+        seed: u64,
+        limit: Duration,
+    ) -> Vec<AnswerValue> {
+        let attempts = self.observe_topic_creation(since, seed, limit).await;
+        attempts.last().into_iter().flat_map(definite_mismatches).map(to_answer).collect()
+    }
+
+    /// Records each value as a confirmed `wrong-answer`.
+    #[deprecated(note = "use `record_attempts`")]
+    pub fn record(&self, wrong: Vec<AnswerValue>) {
+        for answer in wrong {
+            self.context().journal.observe(ANSWER, json!(answer));
+        }
+    }
+}
