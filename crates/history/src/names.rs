@@ -10,25 +10,30 @@ pub type NameId = u32;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Names {
     by_id: Vec<Arc<str>>,
-    by_name: FxHashMap<Arc<str>, NameId>,
+    by_name: FxHashMap<Arc<[u8]>, NameId>,
 }
 
 impl Names {
     /// Returns the id of `name`, inserting it if necessary.
     pub fn intern(&mut self, name: &str) -> NameId {
-        if let Some(id) = self.by_name.get(name) {
+        if let Some(id) = self.by_name.get(name.as_bytes()) {
             return *id;
         }
         let id = NameId::try_from(self.by_id.len()).unwrap_or(NameId::MAX);
         let name: Arc<str> = name.into();
         self.by_id.push(Arc::clone(&name));
-        self.by_name.insert(name, id);
+        self.by_name.insert(name.into(), id);
         id
+    }
+
+    /// Like [`Names::intern`], but returns `None` if `name` is not UTF-8.
+    pub(crate) fn intern_bytes(&mut self, name: &[u8]) -> Option<NameId> {
+        self.by_name.get(name).copied().or_else(|| Some(self.intern(str::from_utf8(name).ok()?)))
     }
 
     /// Returns the id of `name` without inserting it.
     pub fn find(&self, name: &str) -> Option<NameId> {
-        self.by_name.get(name).copied()
+        self.by_name.get(name.as_bytes()).copied()
     }
 
     /// Returns the name for `id`, or an empty string if `id` is out of range.

@@ -87,6 +87,7 @@ impl Sent {
     pub(crate) const NOWHERE: i64 = -1;
 
     /// Returns the record's offset, if the client knew it. Never negative.
+    #[inline]
     pub fn offset(&self) -> Option<i64> {
         (self.offset >= 0).then_some(self.offset)
     }
@@ -115,7 +116,18 @@ impl Run {
 pub struct Batch {
     /// The polling operation.
     pub op: OpId,
+    /// The record ids, if they are consecutive, as they nearly always are. Otherwise `start` is
+    /// greater than `end`, and `end..start` indexes `KeyLog::runs`.
     pub(crate) runs: Run,
+}
+
+impl Batch {
+    /// Returns the batch's range of `KeyLog::runs`, unless its only run is stored inline.
+    #[inline]
+    fn spilled(&self) -> Option<Range<usize>> {
+        let Run { start, end } = self.runs;
+        (start > end).then_some(end as usize..start as usize)
+    }
 }
 
 /// The sends and polls of one partition, in completion order.
@@ -138,13 +150,23 @@ impl KeyLog {
     }
 
     /// Returns the records of `batch` as ranges of ids.
+    #[inline]
+    pub fn id_ranges<'a>(&'a self, batch: &'a Batch) -> &'a [Run] {
+        batch.spilled().map_or(std::slice::from_ref(&batch.runs), |range| &self.runs[range])
+    }
+
+    /// Like [`KeyLog::id_ranges`], but searches for `batch` so that the result does not borrow it.
     pub fn runs(&self, batch: &Batch) -> &[Run] {
-        &self.runs[batch.runs.start as usize..batch.runs.end as usize]
+        let first = self.batches.partition_point(|stored| stored.op < batch.op);
+        let stored = self.batches[first..].iter().find(|stored| *stored == batch);
+        stored.map_or(&[], |stored| self.id_ranges(stored))
     }
 
     /// Iterates over the record ids of `batch`.
+    #[inline]
     pub fn ids(&self, batch: &Batch) -> impl Iterator<Item = RecordId> + '_ {
-        self.runs(batch).iter().flat_map(Run::ids)
+        let spilled = &self.runs[batch.spilled().unwrap_or_default()];
+        batch.runs.ids().chain(spilled.iter().flat_map(Run::ids))
     }
 }
 
@@ -293,6 +315,7 @@ impl History {
         self.names.get(key)
     }
 
+    #[inline]
     pub fn op(&self, op: OpId) -> &Operation {
         &self.operations[op as usize]
     }

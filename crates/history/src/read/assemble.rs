@@ -1,10 +1,12 @@
 //! Merges parsed chunks in order and pairs invocations with their completions.
 
 use super::chunk::{Chunk, RawEvent, RawOp, RawValue};
+use super::column;
 use super::line::LineError;
 use super::observed;
 use super::processes::{Invocation, InvokedOp, Phase, Processes, State};
 use super::records::Records;
+use super::samples::Sample;
 use crate::error::ReadError;
 use crate::event::{Kind, Process};
 use crate::names::NameId;
@@ -24,6 +26,8 @@ pub(super) struct Assembly {
     /// The number of lines in all previous chunks.
     lines: u64,
     time_went_back: bool,
+    /// The remaining samples of the current chunk.
+    samples: std::vec::IntoIter<Sample>,
 }
 
 /// A chunk with the mapping from its local name ids to the history's ids.
@@ -58,12 +62,13 @@ fn json<'a>(event: &RawEvent, part: &Part<'a>) -> &'a serde_json::Value {
 
 impl Assembly {
     /// Adds the next chunk. `ended` is true if it ends with a newline.
-    pub(super) fn add(&mut self, chunk: &Chunk, ended: bool) -> Result<(), ReadError> {
+    pub(super) fn add(&mut self, mut chunk: Chunk, ended: bool) -> Result<(), ReadError> {
+        self.samples = std::mem::take(&mut chunk.samples).into_iter();
         let history = &mut self.history;
         let names = &mut history.names;
         let functions = &mut history.functions;
         let part = Part {
-            chunk,
+            chunk: &chunk,
             names: chunk.name_table.iter().map(|n| names.intern(n)).collect(),
             functions: (chunk.function_table.iter()).map(|name| functions.intern(name)).collect(),
         };
@@ -140,6 +145,11 @@ impl Assembly {
         let value = json(event, part);
         if event.process == Process::Observer {
             let at = (event.index, event.time_ns);
+            if event.value == RawValue::Sample
+                && let Some(sample) = self.samples.next()
+            {
+                return observed::take_sample(&mut self.history, at, sample);
+            }
             return observed::take(&mut self.history, function, at, value);
         }
         self.history.nemesis.push(Note {
@@ -228,23 +238,29 @@ impl Assembly {
         // There are fewer operations than lines.
         let op = OpId::try_from(operations.len()).unwrap_or(NEVER);
         let sends = invocation.ops.iter().filter(|invoked| **invoked != InvokedOp::Poll).count();
-        operations.push(Operation {
-            process,
-            function: invocation.function,
-            outcome,
-            sends: u32::try_from(sends).unwrap_or(u32::MAX),
-            invoked: invocation.index,
-            completed,
-            wanted_ns: invocation.wanted_ns,
-            invoked_ns: invocation.time_ns,
-            completed_ns,
-        });
+        column::push(
+            operations,
+            Operation {
+                process,
+                function: invocation.function,
+                outcome,
+                sends: u32::try_from(sends).unwrap_or(u32::MAX),
+                invoked: invocation.index,
+                completed,
+                wanted_ns: invocation.wanted_ns,
+                invoked_ns: invocation.time_ns,
+                completed_ns,
+            },
+        );
         op
     }
 
     fn push_invoked(&mut self, op: OpId, invoked: InvokedOp) {
         if let InvokedOp::Send { key, value } = invoked {
-            self.history.logs[key as usize].sends.push(Sent { op, offset: Sent::NOWHERE, value });
+            column::push(
+                &mut self.history.logs[key as usize].sends,
+                Sent { op, offset: Sent::NOWHERE, value },
+            );
         }
     }
 
@@ -271,12 +287,11 @@ impl Assembly {
                         return Err(self.mismatch(invoked, "a poll".to_owned()));
                     }
                 }
-                RawOp::Batch { key, pairs } if !pairs.is_empty() => {
+                RawOp::Batch { key, pairs } => {
                     let key = part.name(key) as usize;
                     let pairs = &part.chunk.pairs[pairs.range()];
                     self.records[key].add(&mut self.history.logs[key], op, pairs);
                 }
-                RawOp::Batch { .. } => {}
             }
         }
         match invoked_ops.next() {
@@ -298,7 +313,7 @@ impl Assembly {
             return Err(self.mismatch(invoked, found));
         }
         let sent = Sent { op, offset, value };
-        self.history.logs[key as usize].sends.push(sent);
+        column::push(&mut self.history.logs[key as usize].sends, sent);
         Ok(())
     }
 

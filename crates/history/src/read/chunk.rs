@@ -5,6 +5,7 @@ use memchr::memchr;
 use super::fast;
 use super::line::LineError;
 use super::observed;
+use super::samples::Sample;
 use crate::event::{Event, Function, Kind, MicroOp, Pair, Process, Value};
 use crate::names::{NameId, Names};
 use crate::operations::Sent;
@@ -37,6 +38,8 @@ pub(crate) enum RawValue {
     Names(Span),
     /// An index into `jsons`.
     Json(u32),
+    /// The next element of `samples`.
+    Sample,
 }
 
 /// One read or write; a poll is followed by its batches.
@@ -75,10 +78,13 @@ pub(crate) struct Chunk {
     /// Concatenated lists of partition and topic name ids.
     pub(crate) names: Vec<NameId>,
     pub(crate) jsons: Vec<serde_json::Value>,
+    pub(crate) samples: Vec<Sample>,
     /// Partition and topic names.
     pub(crate) name_table: Names,
     /// Values of `f`.
     pub(crate) function_table: Names,
+    /// The ids in `function_table` of the operations that the fast path has seen.
+    pub(crate) function_ids: [Option<NameId>; fast::FUNCTIONS],
     /// Error codes.
     pub(crate) error_table: Names,
     /// The line count, including blank lines.
@@ -99,6 +105,10 @@ impl Chunk {
     /// Parses `text`, stopping at the first malformed line.
     pub(crate) fn parse(text: &[u8]) -> Self {
         let mut chunk = Self::default();
+        // These capacities suffice for a typical mix of sends and polls.
+        chunk.events.reserve(text.len() / 100);
+        chunk.ops.reserve(text.len() / 32);
+        chunk.pairs.reserve(text.len() / 32);
         let mut rest = text;
         while !rest.is_empty() {
             let (line, next) = match memchr(b'\n', rest) {
@@ -125,7 +135,7 @@ impl Chunk {
         if line.iter().all(u8::is_ascii_whitespace) {
             return Ok(());
         }
-        self.push_event(&Event::from_line(line)?);
+        self.push_event(Event::from_line(line)?);
         Ok(())
     }
 
@@ -145,11 +155,11 @@ impl Chunk {
         Span { start: short(start), end: short(end) }
     }
 
-    pub(crate) fn push_event(&mut self, event: &Event) {
-        let body = &event.body;
-        let value = match &body.value {
+    pub(crate) fn push_event(&mut self, event: Event) {
+        let body = event.body;
+        let value = match body.value {
             Value::Null => RawValue::Nothing,
-            Value::Ops(ops) => self.push_ops(ops),
+            Value::Ops(ops) => self.push_ops(&ops),
             Value::Names(names) => {
                 let start = self.names.len();
                 let ids = names.iter().map(|name| self.name_table.intern(name));
@@ -222,7 +232,7 @@ impl Chunk {
         &mut self,
         process: Process,
         function: &Function,
-        json: &serde_json::Value,
+        json: serde_json::Value,
     ) -> RawValue {
         let kept = match process {
             Process::Client(_) => false,
@@ -232,7 +242,7 @@ impl Chunk {
         if !kept {
             return RawValue::Nothing;
         }
-        self.jsons.push(json.clone());
+        self.jsons.push(json);
         RawValue::Json(Self::span(0, self.jsons.len() - 1).end)
     }
 }

@@ -1,34 +1,80 @@
-//! The fast-path parser, which reads common client events directly into columns.
+//! The fast-path parser, which reads common events directly into columns.
 //!
 //! It returns `None` for anything else, such as an unknown field, an escape sequence, a signed or
 //! fractional number, or a `value` that precedes `f`. The caller must then roll back the columns
 //! and fall back to [`super::line`].
 
 use super::chunk::{Chunk, RawEvent, RawOp, RawValue, Span};
+use super::samples::Sample;
+use super::scanner::Scanner;
 use crate::event::{Kind, Process};
 use crate::names::NameId;
 use crate::operations::Sent;
 
 /// Parses one line, given without its newline.
 pub(crate) fn parse(line: &[u8], chunk: &mut Chunk) -> Option<RawEvent> {
-    let mut cursor = Cursor { bytes: line, at: 0 };
+    let mut scanner = Scanner { rest: line };
     let mut fields = Fields::default();
-    cursor.expect(b'{')?;
+    scanner.expect(b'{')?;
+    // Try the field order of `Event::write_line` first, which needs no dispatch on field names.
+    if scanner.skip(br#""index":"#) {
+        fields.index = Some(scanner.unsigned()?);
+    } else {
+        fields.read(&mut scanner, chunk)?;
+    }
+    if scanner.skip(br#","time":"#) {
+        once(&mut fields.time_ns, scanner.unsigned()?)?;
+    }
+    if scanner.skip(br#","process":"#) {
+        if scanner.skip(br#""observer","type":"info","f":"#) {
+            return sample(fields.index?, fields.time_ns?, scanner, chunk);
+        }
+        once(&mut fields.process, scanner.unsigned()?)?;
+    }
+    if scanner.skip(br#","type":"invoke""#) {
+        once(&mut fields.kind, Kind::Invoke)?;
+    } else if scanner.skip(br#","type":"ok""#) {
+        once(&mut fields.kind, Kind::Ok)?;
+    }
+    if scanner.skip(br#","f":"send","value":"#) {
+        once(&mut fields.function, Known::Send)?;
+        once(&mut fields.value, scanner.ops(fields.kind?, Known::Send, chunk)?)?;
+    }
+    if scanner.skip(br#","scheduled":"#) {
+        once(&mut fields.scheduled_ns, scanner.unsigned()?)?;
+    }
     loop {
-        let name = cursor.string()?;
-        cursor.expect(b':')?;
-        fields.read(name, &mut cursor, chunk)?;
-        match cursor.next()? {
-            b',' => {}
-            b'}' => break,
+        match scanner.next()? {
+            b',' => fields.read(&mut scanner, chunk)?,
+            b'}' if scanner.peek().is_none() => return fields.finish(chunk),
             _ => return None,
         }
     }
-    cursor.skip_space();
-    if cursor.at < line.len() {
-        return None;
-    }
-    fields.finish(chunk)
+}
+
+/// Parses the rest of an observer event, starting at the value of `f`, if it is a [`Sample`].
+fn sample(
+    index: u64,
+    time_ns: u64,
+    mut scanner: Scanner<'_>,
+    chunk: &mut Chunk,
+) -> Option<RawEvent> {
+    let function = str::from_utf8(scanner.string()?).ok()?;
+    let value = scanner.rest.strip_prefix(br#","value":"#)?.strip_suffix(b"}")?;
+    chunk.samples.push(Sample::parse(function, str::from_utf8(value).ok()?)?);
+    Some(RawEvent {
+        index,
+        time_ns,
+        scheduled_ns: None,
+        process: Process::Observer,
+        line: chunk.lines,
+        function: chunk.function_table.intern(function),
+        kind: Kind::Info,
+        seek_to_beginning: false,
+        error: None,
+        value: RawValue::Sample,
+        rebalanced: Span::default(),
+    })
 }
 
 /// The fields parsed so far. Each may occur only once.
@@ -57,6 +103,9 @@ enum Known {
     Crash,
 }
 
+/// The number of [`Known`] operations.
+pub(super) const FUNCTIONS: usize = Known::Crash as usize + 1;
+
 impl Known {
     const fn name(self) -> &'static str {
         match self {
@@ -76,14 +125,16 @@ fn once<T>(field: &mut Option<T>, value: T) -> Option<()> {
 }
 
 impl Fields {
-    fn read(&mut self, name: &[u8], cursor: &mut Cursor<'_>, chunk: &mut Chunk) -> Option<()> {
+    fn read(&mut self, scanner: &mut Scanner<'_>, chunk: &mut Chunk) -> Option<()> {
+        let name = scanner.string()?;
+        scanner.expect(b':')?;
         match name {
-            b"index" => once(&mut self.index, cursor.natural()?),
-            b"time" => once(&mut self.time_ns, cursor.natural()?),
-            b"scheduled" => once(&mut self.scheduled_ns, cursor.natural()?),
-            b"process" => once(&mut self.process, cursor.natural()?),
+            b"index" => once(&mut self.index, scanner.unsigned()?),
+            b"time" => once(&mut self.time_ns, scanner.unsigned()?),
+            b"scheduled" => once(&mut self.scheduled_ns, scanner.unsigned()?),
+            b"process" => once(&mut self.process, scanner.unsigned()?),
             b"type" => {
-                let kind = match cursor.string()? {
+                let kind = match scanner.string()? {
                     b"invoke" => Kind::Invoke,
                     b"ok" => Kind::Ok,
                     b"fail" => Kind::Fail,
@@ -93,7 +144,7 @@ impl Fields {
                 once(&mut self.kind, kind)
             }
             b"f" => {
-                let function = match cursor.string()? {
+                let function = match scanner.string()? {
                     b"send" => Known::Send,
                     b"poll" => Known::Poll,
                     b"txn" => Known::Txn,
@@ -110,34 +161,37 @@ impl Fields {
                 self.process?;
                 let value = match self.function? {
                     known @ (Known::Send | Known::Poll | Known::Txn) => {
-                        cursor.ops(self.kind?, known, chunk)?
+                        scanner.ops(self.kind?, known, chunk)?
                     }
-                    Known::Assign | Known::Subscribe => RawValue::Names(cursor.names(chunk)?),
+                    Known::Assign | Known::Subscribe => RawValue::Names(scanner.names(chunk)?),
                     Known::Crash => {
-                        cursor.null()?;
+                        scanner.null()?;
                         RawValue::Nothing
                     }
                 };
                 once(&mut self.value, value)
             }
-            b"seek-to-beginning" => once(&mut self.seek_to_beginning, cursor.boolean()?),
+            b"seek-to-beginning" => once(&mut self.seek_to_beginning, scanner.boolean()?),
             b"error" => {
-                let text = str::from_utf8(cursor.string()?).ok()?;
+                let text = str::from_utf8(scanner.string()?).ok()?;
                 once(&mut self.error, chunk.intern_error(text))
             }
-            b"rebalance-log" => once(&mut self.rebalanced, cursor.rebalance_log(chunk)?),
+            b"rebalance-log" => once(&mut self.rebalanced, scanner.rebalance_log(chunk)?),
             _ => None,
         }
     }
 
     fn finish(self, chunk: &mut Chunk) -> Option<RawEvent> {
+        let known = self.function?;
+        let function = *chunk.function_ids[known as usize]
+            .get_or_insert_with(|| chunk.function_table.intern(known.name()));
         Some(RawEvent {
             index: self.index?,
             time_ns: self.time_ns?,
             scheduled_ns: self.scheduled_ns,
             process: Process::Client(self.process?),
             line: chunk.lines,
-            function: chunk.function_table.intern(self.function?.name()),
+            function,
             kind: self.kind?,
             seek_to_beginning: self.seek_to_beginning.unwrap_or(false),
             error: self.error,
@@ -147,110 +201,15 @@ impl Fields {
     }
 }
 
-/// A read position in a line.
-struct Cursor<'a> {
-    bytes: &'a [u8],
-    at: usize,
-}
-
-impl<'a> Cursor<'a> {
-    fn skip_space(&mut self) {
-        while let Some(b' ' | b'\t' | b'\r') = self.bytes.get(self.at) {
-            self.at += 1;
-        }
-    }
-
-    /// Returns the next non-whitespace byte without consuming it.
-    fn peek(&mut self) -> Option<u8> {
-        self.skip_space();
-        self.bytes.get(self.at).copied()
-    }
-
-    /// Consumes the next non-whitespace byte.
-    fn next(&mut self) -> Option<u8> {
-        let byte = self.peek()?;
-        self.at += 1;
-        Some(byte)
-    }
-
-    fn expect(&mut self, byte: u8) -> Option<()> {
-        (self.next()? == byte).then_some(())
-    }
-
-    /// Parses a string that has no escape sequences.
-    fn string(&mut self) -> Option<&'a [u8]> {
-        self.expect(b'"')?;
-        let rest = self.bytes.get(self.at..)?;
-        let end = rest.iter().position(|byte| matches!(byte, b'"' | b'\\' | 0..0x20))?;
-        self.at += end + 1;
-        (rest[end] == b'"').then(|| &rest[..end])
-    }
-
-    /// Parses an unsigned integer of at most 18 digits.
-    fn natural(&mut self) -> Option<u64> {
-        self.peek()?;
-        let rest = self.bytes.get(self.at..)?;
-        let mut number = 0_u64;
-        let mut digits = 0;
-        while let Some(byte @ b'0'..=b'9') = rest.get(digits) {
-            number = number.wrapping_mul(10).wrapping_add(u64::from(byte - b'0'));
-            digits += 1;
-        }
-        // The caller checks that a comma or a bracket follows.
-        let plain = (1..=18).contains(&digits) && (digits == 1 || rest[0] != b'0');
-        self.at += digits;
-        plain.then_some(number)
-    }
-
-    fn integer(&mut self) -> Option<i64> {
-        i64::try_from(self.natural()?).ok()
-    }
-
-    fn word(&mut self, word: &[u8]) -> Option<()> {
-        self.peek()?;
-        let found = self.bytes.get(self.at..)?.starts_with(word);
-        self.at += word.len();
-        found.then_some(())
-    }
-
-    fn null(&mut self) -> Option<()> {
-        self.word(b"null")
-    }
-
-    fn boolean(&mut self) -> Option<bool> {
-        if self.peek()? == b't' {
-            self.word(b"true").map(|()| true)
-        } else {
-            self.word(b"false").map(|()| false)
-        }
-    }
-
-    /// Parses an array, calling `item` for each element.
-    fn list(&mut self, mut item: impl FnMut(&mut Self) -> Option<()>) -> Option<()> {
-        self.expect(b'[')?;
-        if self.peek()? == b']' {
-            self.at += 1;
-            return Some(());
-        }
-        loop {
-            item(self)?;
-            match self.next()? {
-                b',' => {}
-                b']' => return Some(()),
-                _ => return None,
-            }
-        }
-    }
-
+impl Scanner<'_> {
     fn name(&mut self, chunk: &mut Chunk) -> Option<NameId> {
-        let text = str::from_utf8(self.string()?).ok()?;
-        Some(chunk.name_table.intern(text))
+        chunk.name_table.intern_bytes(self.string()?)
     }
 
     fn names(&mut self, chunk: &mut Chunk) -> Option<Span> {
         let start = chunk.names.len();
-        self.list(|cursor| {
-            let name = cursor.name(chunk)?;
+        self.list(|scanner| {
+            let name = scanner.name(chunk)?;
             chunk.names.push(name);
             Some(())
         })?;
@@ -259,11 +218,14 @@ impl<'a> Cursor<'a> {
 
     fn ops(&mut self, kind: Kind, known: Known, chunk: &mut Chunk) -> Option<RawValue> {
         let start = chunk.ops.len();
-        self.list(|cursor| {
-            cursor.expect(b'[')?;
-            match cursor.string()? {
-                b"send" if known != Known::Poll => cursor.send(kind, chunk),
-                b"poll" if known != Known::Send => cursor.poll(kind, chunk),
+        self.list(|scanner| {
+            if known != Known::Poll && scanner.skip(br#"["send""#) {
+                return scanner.send(kind, chunk);
+            }
+            scanner.expect(b'[')?;
+            match scanner.string()? {
+                b"send" if known != Known::Poll => scanner.send(kind, chunk),
+                b"poll" if known != Known::Send => scanner.poll(kind, chunk),
                 _ => None,
             }
         })?;
@@ -279,7 +241,7 @@ impl<'a> Cursor<'a> {
             if kind == Kind::Invoke {
                 return None;
             }
-            self.at += 1;
+            self.expect(b'[')?;
             let offset = if self.peek()? == b'n' {
                 self.null()?;
                 Sent::NOWHERE
@@ -317,8 +279,7 @@ impl<'a> Cursor<'a> {
     fn records(&mut self, chunk: &mut Chunk) -> Option<()> {
         self.expect(b'{')?;
         if self.peek()? == b'}' {
-            self.at += 1;
-            return Some(());
+            return self.expect(b'}');
         }
         let mut last: &[u8] = b"";
         loop {
@@ -328,16 +289,16 @@ impl<'a> Cursor<'a> {
                 return None;
             }
             last = name;
-            let key = chunk.name_table.intern(str::from_utf8(name).ok()?);
+            let key = chunk.name_table.intern_bytes(name)?;
             self.expect(b':')?;
             let first = chunk.pairs.len();
-            self.list(|cursor| {
-                cursor.expect(b'[')?;
-                let offset = cursor.integer()?;
-                cursor.expect(b',')?;
-                let value = cursor.integer()?;
+            self.list(|scanner| {
+                scanner.expect(b'[')?;
+                let offset = scanner.integer()?;
+                scanner.expect(b',')?;
+                let value = scanner.integer()?;
                 chunk.pairs.push((offset, value));
-                cursor.expect(b']')
+                scanner.expect(b']')
             })?;
             let pairs = Chunk::span(first, chunk.pairs.len());
             chunk.ops.push(RawOp::Batch { key, pairs });
@@ -352,22 +313,22 @@ impl<'a> Cursor<'a> {
     /// Parses `[{"event":"assign","keys":[…]},…]`, keeping only the partitions.
     fn rebalance_log(&mut self, chunk: &mut Chunk) -> Option<Span> {
         let start = chunk.names.len();
-        self.list(|cursor| {
-            cursor.expect(b'{')?;
-            if cursor.string()? != b"event" {
+        self.list(|scanner| {
+            scanner.expect(b'{')?;
+            if scanner.string()? != b"event" {
                 return None;
             }
-            cursor.expect(b':')?;
-            if !matches!(cursor.string()?, b"assign" | b"revoke") {
+            scanner.expect(b':')?;
+            if !matches!(scanner.string()?, b"assign" | b"revoke") {
                 return None;
             }
-            cursor.expect(b',')?;
-            if cursor.string()? != b"keys" {
+            scanner.expect(b',')?;
+            if scanner.string()? != b"keys" {
                 return None;
             }
-            cursor.expect(b':')?;
-            cursor.names(chunk)?;
-            cursor.expect(b'}')
+            scanner.expect(b':')?;
+            scanner.names(chunk)?;
+            scanner.expect(b'}')
         })?;
         Some(Chunk::span(start, chunk.names.len()))
     }

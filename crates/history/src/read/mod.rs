@@ -6,13 +6,16 @@
 
 mod assemble;
 mod chunk;
+mod column;
 mod events;
 mod fast;
 mod line;
 mod observed;
 mod processes;
 mod records;
+mod samples;
 mod saved;
+mod scanner;
 #[cfg(test)]
 mod tests;
 
@@ -21,9 +24,9 @@ use std::io::{self, Read};
 use std::panic::catch_unwind;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc;
-use std::thread;
 
 use memchr::memrchr;
+use rayon::{ThreadBuilder, ThreadPool, ThreadPoolBuilder};
 
 use crate::error::ReadError;
 use crate::operations::History;
@@ -34,9 +37,10 @@ pub use saved::{MAX_LINE_BYTES, decoded};
 
 /// Large enough to amortize the handoff between threads, and small enough to fit in the CPU cache
 /// and keep memory use low.
-const CHUNK_BYTES: usize = 1 << 20;
-/// The number of parser threads.
-const SIDE_BY_SIDE: usize = 2;
+const CHUNK_BYTES: usize = 1 << 19;
+const MIN_READ_BYTES: usize = 1 << 13;
+/// The number of chunks read ahead for each parser thread.
+const CHUNKS_PER_THREAD: usize = 3;
 
 impl History {
     /// Reads a plain, zstd or gzip history, encoded as UTF-8 or as UTF-16 with a byte order mark. A
@@ -57,101 +61,101 @@ impl History {
 }
 
 fn read_lines(input: impl Read) -> Result<History, ReadError> {
-    let mut cutter = Cutter::new(input);
+    let mut splitter = Splitter::new(input);
     let mut assembly = Assembly::default();
     // Starting threads would cost more than parsing a short history.
-    if let Some(text) = cutter.next()? {
-        let chunk = catch_unwind(|| Chunk::parse(&text)).map_err(|_| panicked())?;
-        assembly.add(&chunk, text.ends_with(b"\n"))?;
-        cutter.give_back(text);
+    for _ in 0..3 {
+        let Some(text) = splitter.next()? else { return Ok(assembly.finish()) };
+        assembly.add(parse(&text)?, text.ends_with(b"\n"))?;
+        splitter.recycle(text);
     }
-    let mut next = cutter.next()?;
-    if next.is_none() {
-        return Ok(assembly.finish());
-    }
-    thread::scope(|scope| {
-        // Each parser thread runs until its channel closes, so it can reuse its memory.
-        let parsers: Vec<_> = (0..SIDE_BY_SIDE)
-            .map(|_| {
-                let (texts, to_parse) = mpsc::channel::<Vec<u8>>();
-                let (done, parsed) = mpsc::channel();
-                scope.spawn(move || {
-                    for text in to_parse {
-                        // Returning closes the channel, which signals the panic to the receiver.
-                        let Ok(chunk) = catch_unwind(|| Chunk::parse(&text)) else { return };
-                        if done.send((chunk, text)).is_err() {
-                            return;
-                        }
-                    }
-                });
-                (texts, parsed)
-            })
-            .collect();
-        // Pending chunks in file order: the result channel, and whether the chunk ends with a
-        // newline.
-        let mut under_way = VecDeque::new();
-        let mut turns = parsers.iter().cycle();
-        loop {
-            while under_way.len() < 2 * SIDE_BY_SIDE
-                && let Some(text) = next.take()
-            {
-                next = cutter.next()?;
-                let Some((texts, parsed)) = turns.next() else { break };
-                under_way.push_back((parsed, text.ends_with(b"\n")));
-                texts.send(text).map_err(|_| panicked())?;
-            }
-            let Some((parsed, ended)) = under_way.pop_front() else { break };
-            let (chunk, text) = parsed.recv().map_err(|_| panicked())?;
-            cutter.give_back(text);
-            assembly.add(&chunk, ended)?;
-        }
-        Ok(assembly.finish())
-    })
+    // The pool is scoped because a process with threads cannot enter a user namespace.
+    ThreadPoolBuilder::new()
+        .build_scoped(ThreadBuilder::run, |pool| read_parallel(pool, splitter, assembly))
+        .map_err(io::Error::other)?
 }
 
-fn panicked() -> io::Error {
-    io::Error::other("a parser thread panicked")
+/// Parses chunks on `pool`, while this thread reads ahead and merges the results in order.
+fn read_parallel(
+    pool: &ThreadPool,
+    mut splitter: Splitter<impl Read>,
+    mut assembly: Assembly,
+) -> Result<History, ReadError> {
+    let mut pending = VecDeque::new();
+    loop {
+        while pending.len() < CHUNKS_PER_THREAD * pool.current_num_threads()
+            && let Some(text) = splitter.next()?
+        {
+            let (sender, receiver) = mpsc::sync_channel(1);
+            // Sending fails only if an earlier chunk was malformed.
+            pool.spawn(move || drop(sender.send((parse(&text), text))));
+            pending.push_back(receiver);
+        }
+        let Some(receiver) = pending.pop_front() else { return Ok(assembly.finish()) };
+        let (chunk, text) = receiver.recv().map_err(io::Error::other)?;
+        assembly.add(chunk?, text.ends_with(b"\n"))?;
+        splitter.recycle(text);
+    }
+}
+
+fn parse(text: &[u8]) -> io::Result<Chunk> {
+    catch_unwind(|| Chunk::parse(text)).map_err(|_| io::Error::other("the parser panicked"))
 }
 
 /// Splits its input into chunks of complete lines. Only the last chunk may lack a final newline.
-struct Cutter<R> {
+struct Splitter<R> {
     input: R,
     /// The partial line carried over to the next chunk.
-    begun: Vec<u8>,
+    partial: Vec<u8>,
     spare: Vec<Vec<u8>>,
     ended: bool,
 }
 
-impl<R: Read> Cutter<R> {
+impl<R: Read> Splitter<R> {
     fn new(input: R) -> Self {
-        Self { input, begun: Vec::new(), spare: Vec::new(), ended: false }
+        Self { input, partial: Vec::new(), spare: Vec::new(), ended: false }
     }
 
     fn next(&mut self) -> io::Result<Option<Vec<u8>>> {
         if self.ended {
-            return Ok(None);
+            return Ok(Some(std::mem::take(&mut self.partial)).filter(|last| !last.is_empty()));
         }
         let mut text = self.spare.pop().unwrap_or_default();
-        text.clear();
-        text.append(&mut self.begun);
+        // Overwrite the recycled buffer, because clearing it would require zeroing it again.
+        let mut filled = self.partial.len();
+        text.resize(filled + text.len().clamp(MIN_READ_BYTES, CHUNK_BYTES), 0);
+        text[..filled].copy_from_slice(&self.partial);
+        self.partial.clear();
         loop {
-            let before = text.len();
-            let read = (&mut self.input).take(CHUNK_BYTES as u64).read_to_end(&mut text)?;
-            if read == 0 {
-                self.ended = true;
-                return Ok((!text.is_empty()).then_some(text));
+            let limit = text.len().min(filled + CHUNK_BYTES);
+            match self.input.read(&mut text[filled..limit]) {
+                Ok(0) => {
+                    self.ended = true;
+                    // An unterminated last line is a chunk of its own, as only it may be truncated.
+                    let end = memrchr(b'\n', &text[..filled]).map_or(filled, |end| end + 1);
+                    self.partial.extend_from_slice(&text[end..filled]);
+                    text.truncate(end);
+                    return Ok((end > 0).then_some(text));
+                }
+                Ok(read) => filled += read,
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                Err(error) => return Err(error),
             }
-            // Keep reading if a line is longer than a chunk.
-            if let Some(end) = memrchr(b'\n', &text[before..]) {
-                self.begun.extend_from_slice(&text[before + end + 1..]);
-                text.truncate(before + end + 1);
+            if filled < text.len() {
+                continue;
+            }
+            if filled > CHUNK_BYTES / 2
+                && let Some(end) = memrchr(b'\n', &text)
+            {
+                self.partial.extend_from_slice(&text[end + 1..]);
+                text.truncate(end + 1);
                 return Ok(Some(text));
             }
+            text.resize(2 * filled, 0);
         }
     }
 
-    /// Recycles a buffer.
-    fn give_back(&mut self, text: Vec<u8>) {
+    fn recycle(&mut self, text: Vec<u8>) {
         self.spare.push(text);
     }
 }

@@ -4,17 +4,18 @@ use serde::de::DeserializeOwned;
 use serde_json::Value as Json;
 
 use super::line::LineError;
+use super::samples::Sample;
 use crate::admin::{ANSWER, DELETED, DeletedValue, PRODUCER_ID, REASSIGNMENT, TOPIC, USER};
 use crate::broker::BROKER_EVENT;
 use crate::commits::{At, COMMIT, COMMITTED};
 use crate::conformance::CONFORMANCE;
 use crate::extra_topics::EXTRA;
-use crate::fetched::{FETCH, FetchValue, Fetched};
+use crate::fetched::{FETCH, Fetched};
 use crate::group_member::MEMBER;
 use crate::isr_change::ISR_CHANGE;
 use crate::names::Names;
 use crate::observation::OBSERVATION;
-use crate::on_disk::{DISK, DiskValue, LOG, LogValue, OnDisk, Stored, UNREAD, Unread};
+use crate::on_disk::{DISK, DiskValue, LOG, OnDisk, Stored, UNREAD, Unread};
 use crate::operations::{History, Note};
 use crate::probe::{PROBE, Probe, ProbeValue};
 use crate::promise::{EXEMPT, PROMISE};
@@ -97,22 +98,8 @@ pub(super) fn take(
 ) -> Result<(), LineError> {
     let names = &mut history.probed;
     match function {
-        PROBE => {
-            let seen: ProbeValue = read(value, "a replica state sample")?;
-            check_request_time(seen.asked_ns, time_ns)?;
-            history.probes.push(probe(names, (index, time_ns), seen));
-        }
-        FETCH => {
-            let value: FetchValue = read(value, "a Fetch response")?;
-            check_request_time(value.asked_ns, time_ns)?;
-            history.fetches.push(Fetched {
-                index,
-                answered_ns: time_ns,
-                node: names.intern(&value.node),
-                key: names.intern(&value.key),
-                value,
-            });
-        }
+        PROBE => take_sample(history, at, Sample::Probe(read(value, "a replica state sample")?))?,
+        FETCH => take_sample(history, at, Sample::Fetch(read(value, "a Fetch response")?))?,
         DISK => {
             let value: DiskValue = read(value, "a replica's on-disk state")?;
             let (node, key) = (names.intern(&value.node), names.intern(&value.key));
@@ -122,15 +109,7 @@ pub(super) fn take(
             let value = read(value, "a disk read error")?;
             history.unread.push(Unread { index, value });
         }
-        LOG => {
-            let value: LogValue = read(value, "a list of on-disk batches")?;
-            history.stored.push(Stored {
-                index,
-                key: names.intern(&value.key),
-                nodes: value.nodes.iter().map(|node| names.intern(node)).collect(),
-                batches: value.batches,
-            });
-        }
+        LOG => take_sample(history, at, Sample::Log(read(value, "a list of on-disk batches")?))?,
         RUN_CONFIG => history.run_config = Some(read(value, "a run configuration")?),
         RETENTION => history.retention.push(read(value, "a retention change")?),
         SLO => history.slos.push(read(value, "an SLO")?),
@@ -153,6 +132,41 @@ pub(super) fn take(
             history.custom.push(Note { index, time_ns, function, value });
         }
         _ => push_unchanged(history, function, at, value)?,
+    }
+    Ok(())
+}
+
+/// Adds a deserialized sample. `at` is the event's index and time.
+pub(super) fn take_sample(
+    history: &mut History,
+    at: (u64, u64),
+    sample: Sample,
+) -> Result<(), LineError> {
+    let (index, time_ns) = at;
+    let names = &mut history.probed;
+    match sample {
+        Sample::Probe(seen) => {
+            check_request_time(seen.asked_ns, time_ns)?;
+            history.probes.push(probe(names, (index, time_ns), seen));
+        }
+        Sample::Fetch(value) => {
+            check_request_time(value.asked_ns, time_ns)?;
+            history.fetches.push(Fetched {
+                index,
+                answered_ns: time_ns,
+                node: names.intern(&value.node),
+                key: names.intern(&value.key),
+                value,
+            });
+        }
+        Sample::Log(value) => {
+            history.stored.push(Stored {
+                index,
+                key: names.intern(&value.key),
+                nodes: value.nodes.iter().map(|node| names.intern(node)).collect(),
+                batches: value.batches,
+            });
+        }
     }
     Ok(())
 }

@@ -12,19 +12,28 @@ use crate::{
     RebalanceKind, Value,
 };
 
+/// Generates numbers of every length, most of them short enough for the fast path.
+fn number() -> impl Strategy<Value = u64> {
+    (any::<u64>(), 0..64_u32).prop_map(|(number, shift)| number >> shift)
+}
+
+fn offset() -> impl Strategy<Value = i64> {
+    number().prop_map(|number| (number / 2).cast_signed())
+}
+
 fn key() -> impl Strategy<Value = Key> {
     "[a-z]{1,3}-[0-9]".prop_map(|name| Key::from(name.as_str()))
 }
 
 fn micro_op(kind: Kind, sends: bool) -> BoxedStrategy<MicroOp> {
-    let value = prop_oneof![0..1_000_i64, any::<i64>()];
+    let value = prop_oneof![9 => offset(), 1 => any::<i64>()];
     match (sends, kind) {
-        (true, Kind::Ok) => (key(), prop::option::of(0..i64::MAX), value)
+        (true, Kind::Ok) => (key(), prop::option::of(offset()), value)
             .prop_map(|(key, offset, value)| MicroOp::Sent { key, offset, value })
             .boxed(),
         (true, _) => (key(), value).prop_map(|(key, value)| MicroOp::Send { key, value }).boxed(),
         (false, Kind::Ok) => {
-            let pairs = prop::collection::vec((0..i64::MAX, value), 0..4);
+            let pairs = prop::collection::vec((offset(), value), 0..4);
             prop::collection::btree_map(key(), pairs, 0..3).prop_map(MicroOp::Polled).boxed()
         }
         (false, _) => Just(MicroOp::Poll).boxed(),
@@ -47,11 +56,11 @@ fn body() -> impl Strategy<Value = Draft> {
         Rebalance { event, keys }
     });
     let rest = (
-        prop_oneof![0..50_u64, any::<u64>()],
+        prop_oneof![0..50_u64, number()],
         prop::option::of(".{0,12}"),
         any::<bool>(),
         prop::collection::vec(rebalance, 0..2),
-        prop::option::of(any::<u64>()),
+        prop::option::of(number()),
     );
     (kind, function, rest).prop_flat_map(|(kind, function, rest)| {
         let ops = move |sends: Vec<bool>| -> BoxedStrategy<Value> {
@@ -82,11 +91,7 @@ fn body() -> impl Strategy<Value = Draft> {
 }
 
 fn event() -> impl Strategy<Value = Event> {
-    (any::<u64>(), any::<u64>(), body()).prop_map(|(index, time_ns, body)| Event {
-        index,
-        time_ns,
-        body,
-    })
+    (number(), number(), body()).prop_map(|(index, time_ns, body)| Event { index, time_ns, body })
 }
 
 /// Serializes an event with its fields rotated, optionally adding whitespace and an unknown field.
@@ -121,7 +126,7 @@ fn describe(chunk: &Chunk) -> Vec<String> {
     };
     let events = chunk.events.iter().map(|event| {
         let value: Vec<String> = match event.value {
-            RawValue::Nothing => Vec::new(),
+            RawValue::Nothing | RawValue::Sample => Vec::new(),
             RawValue::Ops(span) => chunk.ops[span.range()].iter().map(op).collect(),
             RawValue::Names(span) => chunk.names[span.range()].iter().map(name).collect(),
             RawValue::Json(place) => vec![chunk.jsons[place as usize].to_string()],
@@ -146,7 +151,7 @@ fn describe(chunk: &Chunk) -> Vec<String> {
 
 fn reference(line: &[u8]) -> Option<Chunk> {
     let mut chunk = Chunk::default();
-    chunk.push_event(&Event::from_line(line).ok()?);
+    chunk.push_event(Event::from_line(line).ok()?);
     Some(chunk)
 }
 
@@ -176,6 +181,8 @@ proptest! {
             prop_assert_eq!(describe(&fast_path), describe(&reference));
         }
         prop_assert_eq!(describe(&Chunk::parse(line.as_bytes())), describe(&reference));
+        let canonical = serde_json::to_vec(&event).unwrap();
+        prop_assert_eq!(describe(&Chunk::parse(&canonical)), describe(&reference));
     }
 
     #[test]
@@ -217,6 +224,30 @@ fn common_client_events_take_fast_path() {
     ] {
         assert!(fast_path(line.as_bytes()).is_some(), "{line}");
     }
+}
+
+#[test]
+fn observer_samples_parse_identically_on_both_paths() {
+    let value = serde_json::json!({
+        "node": "n1", "nodes": ["n1"], "id": 1, "key": "t-0", "asked_ns": 1, "leads": true,
+        "leader_epoch": 2, "partition_epoch": 3, "isr": [1], "epochs": [[2, 0]], "from": 4,
+        "high_watermark": 7, "last_stable": 6, "log_start": 0, "log_end": 8,
+        "batches": [[4, 5, 2, 9]],
+    });
+    for function in ["probe", "fetch", "log"] {
+        let body = Draft::note(Process::Observer, function, value.clone());
+        let event = Event { index: 0, time_ns: 5, body };
+        let (fast, slow) =
+            (serde_json::to_vec(&event).unwrap(), reformatted(&event, 0, true, true));
+        assert!(fast_path(&fast).is_some() && fast_path(slow.as_bytes()).is_none());
+        assert_eq!(History::read(&*fast).unwrap(), History::read(slow.as_bytes()).unwrap());
+    }
+}
+
+#[test]
+fn malformed_line_before_unterminated_last_line_is_rejected() {
+    let result = History::read(format!("{{\n{INVOKE}").as_bytes());
+    assert!(matches!(result, Err(ReadError::Line { line: 1, .. })), "{result:?}");
 }
 
 const INVOKE: &str =
