@@ -56,8 +56,7 @@ impl<'a> Cursors<'a> {
     }
 
     /// Advances to `batch`, which must come from a successful poll. Call in completion order.
-    pub(crate) fn advance(&mut self, batch: &Batch) -> PositionChange {
-        let process = self.history.op(batch.op).process;
+    pub(crate) fn advance(&mut self, batch: &Batch, process: u32) -> PositionChange {
         let position = self.positions.entry(process).or_insert_with(|| Position {
             ahead: self.history.setups.get(&process).map_or(&[], Vec::as_slice),
             mode: Mode::Unspecified,
@@ -144,7 +143,7 @@ mod tests {
         }
         let history = History::read(text.as_bytes()).unwrap();
         let mut cursors = Cursors::new(&history, 0);
-        history.logs[0].batches.iter().map(|batch| cursors.advance(batch)).collect()
+        history.logs[0].batches.iter().map(|batch| cursors.advance(batch, 0)).collect()
     }
 
     /// The rebalance may have followed the poll's records, so the next poll may also jump.

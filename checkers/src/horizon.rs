@@ -35,9 +35,9 @@ impl Horizon {
         u64::from(op.invoked) >= self.index
     }
 
-    /// Returns true if the process of `op` did nothing before the horizon.
-    pub(crate) const fn precedes_process_of(&self, op: &Operation) -> bool {
-        op.process >= self.first_fresh_process
+    /// Returns true if the process did nothing before the horizon.
+    pub(crate) const fn precedes_process(&self, process: u32) -> bool {
+        process >= self.first_fresh_process
     }
 }
 

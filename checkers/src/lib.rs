@@ -24,6 +24,7 @@ mod parallel;
 mod passes;
 mod ranks;
 mod removal;
+mod search;
 mod starvation;
 mod stats;
 mod survival;
@@ -46,10 +47,14 @@ pub use verdict::{Anomaly, CheckerReport, Example, MAX_EXAMPLES, SHORTAGE, Valid
 
 use std::io::Read;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::thread;
 
 use history::{History, ReadError};
 
+use checks::BUILT_IN;
+use findings::Findings;
 use order::Orders;
+use stats::{PartitionStats, Readers};
 
 /// Reads a plain or compressed history and checks it. The verdict depends only on the history, and
 /// is unknown for an empty one.
@@ -82,13 +87,13 @@ pub fn check_with_allowing(
     custom: &[&dyn CustomChecker],
     allow: &[String],
 ) -> Verdict {
-    let orders = match catch_unwind(AssertUnwindSafe(|| Orders::new(history))) {
-        Ok(orders) => orders,
+    let (findings, stats) = match catch(|| parallel::with_pool(history, || analyze(history))) {
+        Ok(results) => results,
         Err(panic) => return checks::crashed(Verdict::default(), "version-order", &*panic),
     };
-    let mut verdict = checks::run(custom, &orders, history, allow);
+    let mut verdict = BUILT_IN.verdict(findings, custom, history, allow);
     event_times::set_example_times(&mut verdict, history);
-    match catch_unwind(AssertUnwindSafe(|| stats::measure(&orders, history))) {
+    match stats {
         Ok(stats) => {
             verdict.stats = stats;
             citations::cite(&mut verdict, history);
@@ -96,4 +101,28 @@ pub fn check_with_allowing(
         }
         Err(panic) => checks::crashed(verdict, "stats", &*panic),
     }
+}
+
+/// Computes findings and statistics together, so that each version order is built only once. A
+/// panic in the statistics does not discard the findings.
+fn analyze(history: &History) -> (Vec<Findings>, thread::Result<Stats>) {
+    let (orders, readers) = parallel::join(|| Orders::new(history), || Readers::new(history));
+    let partitions = orders.map(|order| {
+        (BUILT_IN.check_partition(order), catch(|| PartitionStats::new(order, &readers)))
+    });
+    let (findings, partition_stats): (Vec<_>, Vec<_>) = partitions.into_iter().unzip();
+    parallel::join(
+        || BUILT_IN.check_history(&orders, history, findings),
+        || {
+            let mut stats = catch(|| stats::measure(history))?;
+            for partition in partition_stats {
+                partition?.add_to(&mut stats);
+            }
+            Ok(stats)
+        },
+    )
+}
+
+fn catch<T>(work: impl FnOnce() -> T) -> thread::Result<T> {
+    catch_unwind(AssertUnwindSafe(work))
 }

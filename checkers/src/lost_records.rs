@@ -20,14 +20,14 @@ pub struct LostRecord {
 
 /// Returns the queue workload's records that count as `lost-write`, grouped by partition.
 pub fn lost_records(history: &History) -> Vec<LostRecord> {
-    let mut lost = Vec::new();
-    for order in &Orders::new(history).partitions {
+    let lost = Orders::new(history).map(|order| {
+        let mut lost = Vec::new();
         let survival = Survival::new(order);
         for value in order.value_ids().filter(|value| order.is_committed(*value)) {
             let Some(sent) = order.writer(value) else { continue };
-            let (send, was_read) = (history.op(sent.op), order.is_read(value));
-            if (send.outcome == history::Outcome::Ok || !was_read)
-                && matches!(survival.fate(value, send), Fate::Lost(_))
+            let (op, was_read) = (history.op(sent.op), order.is_read(value));
+            if (op.outcome == history::Outcome::Ok || !was_read)
+                && matches!(survival.fate(value, op), Fate::Lost(_))
             {
                 lost.push(LostRecord {
                     partition: order.id(),
@@ -38,6 +38,7 @@ pub fn lost_records(history: &History) -> Vec<LostRecord> {
                 });
             }
         }
-    }
-    lost
+        lost
+    });
+    lost.concat()
 }

@@ -1,55 +1,61 @@
-//! A parallel map over all available CPUs.
+//! Parallelism without rayon's global pool, whose threads never exit. A process with threads
+//! cannot enter a user namespace, as it must to start a run after checking a history.
 
-use std::panic::resume_unwind;
-use std::sync::LazyLock;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::thread;
+use history::History;
+use rayon::prelude::*;
+use rayon::{ThreadBuilder, ThreadPoolBuilder};
 
-static CPUS: LazyLock<usize> =
-    LazyLock::new(|| thread::available_parallelism().map_or(1, usize::from));
+/// For fewer events, starting threads takes longer than checking.
+const MIN_EVENTS: u64 = 2_000;
 
-/// Applies `work` to the items in parallel and returns the results in input order. Panics propagate
-/// to the caller.
-pub(crate) fn map_parallel<T: Send, R: Send>(
-    items: Vec<T>,
-    work: impl Fn(T) -> R + Sync,
+/// Runs `work` on a temporary pool with one thread per CPU. Runs it on this thread instead if the
+/// history is short or threads cannot be started.
+pub(crate) fn with_pool<R: Send>(history: &History, work: impl Fn() -> R + Sync) -> R {
+    if history.events < MIN_EVENTS {
+        return work();
+    }
+    ThreadPoolBuilder::new()
+        .build_scoped(ThreadBuilder::run, |pool| pool.install(&work))
+        .unwrap_or_else(|_| work())
+}
+
+/// Applies `work` to the items, in parallel if called on a pool. The results are in input order.
+pub(crate) fn map_parallel<'a, T: Sync, R: Send>(
+    items: &'a [T],
+    work: impl Fn(&'a T) -> R + Sync,
 ) -> Vec<R> {
-    let items: Vec<_> = items.into_iter().map(|item| std::sync::Mutex::new(Some(item))).collect();
-    let next = AtomicUsize::new(0);
-    let share = || {
-        let mut done = Vec::new();
-        loop {
-            let place = next.fetch_add(1, Ordering::Relaxed);
-            let Some(slot) = items.get(place) else {
-                return done;
-            };
-            let item = slot.lock().unwrap_or_else(std::sync::PoisonError::into_inner).take();
-            done.extend(item.map(|item| (place, work(item))));
-        }
-    };
-    let mut done = thread::scope(|scope| {
-        let others: Vec<_> = (1..items.len().min(*CPUS)).map(|_| scope.spawn(share)).collect();
-        let mut done = share();
-        for other in others {
-            match other.join() {
-                Ok(more) => done.extend(more),
-                Err(panic) => resume_unwind(panic),
-            }
-        }
-        done
-    });
-    done.sort_unstable_by_key(|(place, _)| *place);
-    done.into_iter().map(|(_, result)| result).collect()
+    if is_on_pool() {
+        items.par_iter().with_max_len(1).map(&work).collect()
+    } else {
+        items.iter().map(work).collect()
+    }
+}
+
+/// Runs both closures, in parallel if called on a pool.
+pub(crate) fn join<A: Send, B: Send>(
+    a: impl FnOnce() -> A + Send,
+    b: impl FnOnce() -> B + Send,
+) -> (A, B) {
+    if is_on_pool() { rayon::join(a, b) } else { (a(), b()) }
+}
+
+fn is_on_pool() -> bool {
+    rayon::current_thread_index().is_some()
 }
 
 #[cfg(test)]
 mod tests {
-    use super::map_parallel;
+    use super::*;
 
     #[test]
-    fn results_keep_input_order() {
-        let doubled = map_parallel((0..1000).collect(), |n: u32| n * 2);
-        assert_eq!(doubled, (0..1000).map(|n| n * 2).collect::<Vec<_>>());
-        assert!(map_parallel(Vec::<u32>::new(), |n| n).is_empty());
+    fn results_keep_input_order_with_and_without_pool() {
+        let items: Vec<u32> = (0..1000).collect();
+        for events in [0, MIN_EVENTS] {
+            with_pool(&History { events, ..History::default() }, || {
+                assert_eq!(is_on_pool(), events > 0);
+                assert!(map_parallel(&items, |n| n * 2).into_iter().eq((0..2000).step_by(2)));
+                assert!(map_parallel(&items[..0], |n| *n).is_empty());
+            });
+        }
     }
 }

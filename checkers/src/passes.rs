@@ -43,22 +43,26 @@ pub(crate) fn passes(order: &PartitionOrder<'_>) -> Vec<Pass> {
     let mut passes: Vec<Pass> = Vec::new();
     let mut current: FxHashMap<u32, usize> = FxHashMap::default();
     let mut cursors = Cursors::new(order.history, order.id());
-    for (position, batch) in (0..).zip(&order.log.batches) {
-        let op = order.batch_op(batch);
+    for (position, (batch, op)) in (0..).zip(order.batches()) {
         let Some(first) = order.first(batch) else {
             continue;
         };
         if op.outcome != Outcome::Ok {
             continue;
         }
-        let since = cursors.advance(batch);
+        let since = cursors.advance(batch, op.process);
         let known = current.get(&op.process).copied();
         let pass = known.filter(|_| since.continues && !since.rebalanced).unwrap_or_else(|| {
             passes.push(Pass::new(start(&since), first.rank));
+            current.insert(op.process, passes.len() - 1);
             passes.len() - 1
         });
-        current.insert(op.process, pass);
         passes[pass].add(order, position, batch);
+    }
+    for pass in &mut passes {
+        if let Some(last) = pass.batches.last() {
+            pass.completed_ns = order.batch_op(&order.log.batches[*last as usize]).completed_ns;
+        }
     }
     passes
 }
@@ -88,7 +92,6 @@ impl Pass {
 
     fn add(&mut self, order: &PartitionOrder<'_>, position: u32, batch: &Batch) {
         self.batches.push(position);
-        self.completed_ns = order.batch_op(batch).completed_ns;
         for id in order.log.ids(batch) {
             let (earliest, sent) = (order.earliest(id), order.sent(id));
             if earliest >= self.bound {
@@ -142,11 +145,8 @@ mod tests {
 {"index":5,"time":5,"process":1,"type":"ok","f":"poll","rebalance-log":[{"event":"assign","keys":["k-0"]}],"value":[["poll",{"k-0":[[0,1]]}]]}
 "#;
         let history = History::read(text.trim_start().as_bytes()).unwrap();
-        let batches: Vec<usize> = Orders::new(&history).partitions[0]
-            .passes()
-            .iter()
-            .map(|pass| pass.batches.len())
-            .collect();
+        let batches: Vec<usize> =
+            Orders::new(&history).first().passes().iter().map(|pass| pass.batches.len()).collect();
         assert_eq!(batches, [2, 1]);
     }
 

@@ -7,6 +7,8 @@ const WORD: usize = u64::BITS as usize;
 /// A set of integers with rank and select queries.
 #[derive(Debug)]
 pub(crate) enum Ranks {
+    /// A range without gaps, which is the usual case for offsets and values.
+    Contiguous { base: i64, len: u32 },
     /// A bitmap starting at `base`, with the count of set bits before each word.
     Dense { base: i64, words: Vec<u64>, before: Vec<u32> },
     /// A sorted list, for widely spaced numbers. Its size is independent of their range.
@@ -48,11 +50,15 @@ impl Ranks {
                 here
             })
             .collect();
+        if u64::from(total) > span {
+            return Self::Contiguous { base: min, len: total };
+        }
         Self::Dense { base: min, words, before }
     }
 
     pub(crate) fn len(&self) -> usize {
         match self {
+            Self::Contiguous { len, .. } => *len as usize,
             Self::Dense { words, before, .. } => match (words.last(), before.last()) {
                 (Some(word), Some(before)) => (before + word.count_ones()) as usize,
                 _ => 0,
@@ -62,8 +68,12 @@ impl Ranks {
     }
 
     /// Returns the 0-based position of `number` in sorted order, or `None` if it is absent.
+    #[inline]
     pub(crate) fn rank(&self, number: i64) -> Option<u32> {
         match self {
+            Self::Contiguous { base, len } => {
+                u32::try_from(number.checked_sub(*base)?).ok().filter(|rank| rank < len)
+            }
             Self::Dense { base, words, before } => {
                 if number < *base {
                     return None;
@@ -81,8 +91,10 @@ impl Ranks {
     }
 
     /// Returns the number with the given rank.
+    #[inline]
     pub(crate) fn number(&self, rank: u32) -> Option<i64> {
         match self {
+            Self::Contiguous { base, len } => (rank < *len).then(|| base + i64::from(rank)),
             Self::Dense { base, words, before } => {
                 let position = before.partition_point(|before| *before <= rank).checked_sub(1)?;
                 let mut word = words[position];

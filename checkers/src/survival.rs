@@ -10,7 +10,7 @@
 
 use std::cell::OnceCell;
 
-use history::{At, LogBoundsValue, NEVER, OpId, Operation, Outcome};
+use history::{At, LogBoundsValue, NEVER, Operation, Outcome};
 
 use crate::order::{PartitionOrder, ValueId};
 use crate::passes::{Pass, Start};
@@ -89,8 +89,8 @@ impl<'a> Passes<'a> {
 /// The reads of one value.
 #[derive(Clone, Copy, Default)]
 struct Reads {
-    /// The last successful poll that returned it, if [`PartitionOrder::is_read`].
-    last: OpId,
+    /// The index of the last successful batch that contains it, if [`PartitionOrder::is_read`].
+    last: u32,
     /// True if the value was fetched from a broker after the horizon.
     is_final: bool,
 }
@@ -118,13 +118,14 @@ impl<'a> Survival<'a> {
                 Start::Unspecified | Start::Unknown => None,
             };
             rereads.extend(seek.map(|seek| (seek.invoked, pass)));
-            for batch in pass.batches.iter().map(|index| &order.log.batches[*index as usize]) {
+            for &index in &pass.batches {
+                let batch = &order.log.batches[index as usize];
                 // A consumer that was already running may return records that it prefetched.
                 let is_fresh = seek.is_some_and(|seek| horizon.precedes(seek))
-                    || horizon.precedes_process_of(order.batch_op(batch));
+                    || horizon.precedes_process(order.batch_ops[index as usize].process);
                 for id in order.log.ids(batch) {
                     let reads = &mut reads[order.record(id).value as usize];
-                    reads.last = reads.last.max(batch.op);
+                    reads.last = reads.last.max(index);
                     reads.is_final |= is_fresh || u64::from(order.sent(id)) >= horizon.index;
                 }
             }
@@ -149,14 +150,18 @@ impl<'a> Survival<'a> {
 
     /// Returns the last successful poll that returned `value`.
     pub(crate) fn last_read(&self, value: ValueId) -> Option<&'a Operation> {
-        self.order.is_read(value).then(|| self.order.history.op(self.reads[value as usize].last))
+        self.last_batch(value).map(|index| self.order.batch_op(&self.order.log.batches[index]))
+    }
+
+    fn last_batch(&self, value: ValueId) -> Option<usize> {
+        self.order.is_read(value).then(|| self.reads[value as usize].last as usize)
     }
 
     fn skipped(&self, value: ValueId, send: &Operation) -> Option<Skipped<'a>> {
         let order = self.order;
         let first = order.span(value).map(|(first, _)| first);
         let proof = |pass| self.skipped_by(pass, value, send);
-        let Some(read) = self.last_read(value) else {
+        let Some(read) = self.last_batch(value) else {
             let furthest = self.passes.from(first)?;
             // After a truncation, a running consumer is already past the offsets that are reused.
             let may_be_ahead = |pass: &Pass| {
@@ -165,7 +170,7 @@ impl<'a> Survival<'a> {
             };
             let passes =
                 [furthest.rank, furthest.time].into_iter().filter(|pass| !may_be_ahead(pass));
-            return passes.chain(self.rereads_after(send)).find_map(proof);
+            return passes.chain(self.rereads_after(send.completed)).find_map(proof);
         };
         let first = first?;
         // If the history does not state the retention, only the disks can rule it out.
@@ -174,11 +179,11 @@ impl<'a> Survival<'a> {
                 || order.history.run_config.is_some()
                 || order.kept_from.is_some_and(|from| order.offset(first) >= from)
         };
-        self.rereads_after(read).filter(covers).find_map(proof)
+        self.rereads_after(order.batch_ops[read].completed).filter(covers).find_map(proof)
     }
 
-    fn rereads_after(&self, op: &Operation) -> impl Iterator<Item = &'a Pass> {
-        let later = self.rereads.iter().rev().take_while(|(seek, _)| *seek > op.completed);
+    fn rereads_after(&self, index: u32) -> impl Iterator<Item = &'a Pass> {
+        let later = self.rereads.iter().rev().take_while(move |(seek, _)| *seek > index);
         later.map(|(_, pass)| *pass)
     }
 
@@ -217,9 +222,9 @@ impl<'a> Survival<'a> {
 
     fn out_of_bounds(&self, value: ValueId, send: &Operation) -> Option<Proof<'a>> {
         let order = self.order;
-        let (first, last) = order.span(value).filter(|_| send.outcome == Outcome::Ok)?;
+        let (first, last) = order.span(value)?;
         let seen_ns =
-            self.last_read(value).map_or(0, |read| read.completed_ns).max(send.completed_ns);
+            || self.last_read(value).map_or(0, |read| read.completed_ns).max(send.completed_ns);
         let excludes = |bounds: &&At<LogBoundsValue>| {
             let LogBoundsValue { requested_ns, unreachable, log_start, log_end, .. } =
                 &bounds.value;
@@ -228,9 +233,10 @@ impl<'a> Survival<'a> {
                 offset < *log_start && !order.removal.permits(offset, Some(send), bounds.time_ns)
             };
             // The log end decides, because the high watermark may trail an acks=1 write.
-            *requested_ns > seen_ns
+            (order.offset(first) >= *log_end || is_before_start())
                 && unreachable.is_empty()
-                && (order.offset(first) >= *log_end || is_before_start())
+                && send.outcome == Outcome::Ok
+                && *requested_ns > seen_ns()
         };
         order.bounds.iter().copied().find(excludes).map(Proof::OutOfBounds)
     }

@@ -18,7 +18,7 @@ pub(super) const CHECKER: Checker = per_partition("aborted-read", &[G1A, NO_WRIT
 
 fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
     for value in order.value_ids().filter(|value| order.is_read(*value)) {
-        match order.writer_op(value) {
+        match order.writer_summary(value) {
             Some(op) if op.outcome == Outcome::Fail => {
                 findings.add(G1A, Validity::False, || example(order, value));
             }

@@ -7,7 +7,7 @@ use super::checker::{Checker, overall};
 use crate::class::Class;
 use crate::faults::faults;
 use crate::findings::Findings;
-use crate::order::{Orders, PartitionOrder};
+use crate::order::{Orders, Partition};
 
 /// The maximum number of partitions named in one message.
 const MAX_PARTITIONS_SHOWN: usize = 8;
@@ -40,13 +40,15 @@ fn missing_evidence(orders: &Orders<'_>, history: &History) -> Vec<String> {
     // Reads must continue after the last nemesis event, even one in another tool's format.
     let last_fault = history.nemesis.last().map(|note| note.index);
     reasons.extend(no_poll(history, last_fault));
-    reasons.extend(orders.partitions.iter().filter_map(|order| not_read_since(order, last_fault)));
+    reasons.extend(
+        orders.partitions.iter().filter_map(|partition| not_read_since(partition, last_fault)),
+    );
     reasons.extend(unread_disks(history));
     let resent: Vec<&str> = orders
         .partitions
         .iter()
-        .filter(|order| !order.resent.is_empty())
-        .map(PartitionOrder::name)
+        .filter(|partition| partition.has_resent_values())
+        .map(Partition::name)
         .take(MAX_PARTITIONS_SHOWN)
         .collect();
     if !resent.is_empty() {
@@ -98,34 +100,37 @@ fn no_poll(history: &History, last_fault: Option<u64>) -> Option<String> {
     }
 }
 
-fn is_acknowledged(order: &PartitionOrder<'_>) -> bool {
-    let mut sends = order.log.sends.iter();
-    sends.any(|sent| order.history.op(sent.op).outcome == Outcome::Ok)
+fn is_acknowledged(partition: &Partition<'_>) -> bool {
+    let mut sends = partition.log.sends.iter();
+    sends.any(|sent| partition.history.op(sent.op).outcome == Outcome::Ok)
 }
 
 /// Returns true if there is nothing to read back, because every send definitely failed or the topic
 /// was deleted intentionally.
-fn has_no_records(order: &PartitionOrder<'_>) -> bool {
-    let mut sends = order.log.sends.iter();
-    order.history.deleted.contains(order.name())
-        || sends.all(|sent| order.history.op(sent.op).outcome == Outcome::Fail)
+fn has_no_records(partition: &Partition<'_>) -> bool {
+    let mut sends = partition.log.sends.iter();
+    partition.history.deleted.contains(partition.name())
+        || sends.all(|sent| partition.history.op(sent.op).outcome == Outcome::Fail)
 }
 
 /// Reports a partition that has only indeterminate sends and was not read after the last fault.
 /// The ledger covers partitions with acknowledged sends.
-fn not_read_since(order: &PartitionOrder<'_>, last_fault: Option<u64>) -> Option<String> {
+fn not_read_since(partition: &Partition<'_>, last_fault: Option<u64>) -> Option<String> {
     let after = last_fault.unwrap_or(0);
-    let read = order.log.batches.iter().any(|batch| {
-        let op = order.batch_op(batch);
+    let read = partition.log.batches.iter().rev().any(|batch| {
+        let op = partition.history.op(batch.op);
         op.outcome == Outcome::Ok && u64::from(op.invoked) >= after
     });
-    if read || is_acknowledged(order) || has_no_records(order) {
+    if read || is_acknowledged(partition) || has_no_records(partition) {
         return None;
     }
     Some(match last_fault {
         Some(index) => {
-            format!("no record of {} was read after the last fault (index {index})", order.name())
+            format!(
+                "no record of {} was read after the last fault (index {index})",
+                partition.name()
+            )
         }
-        None => format!("no record of {} was read", order.name()),
+        None => format!("no record of {} was read", partition.name()),
     })
 }

@@ -135,10 +135,10 @@ impl<'a, 'h> Dependencies<'a, 'h> {
         counts: impl Fn(OpId) -> bool,
         matters: impl Fn(OpId, OpId) -> bool,
     ) -> Self {
-        let mut writes: Vec<Vec<(u32, OpId)>> = Vec::with_capacity(orders.partitions.len());
+        let mut writes: Vec<Vec<(u32, OpId)>> = Vec::with_capacity(orders.transactional.len());
         let mut reads: Vec<(OpId, OpId, Edge)> = Vec::new();
         let mut takes_part = vec![false; history.operations.len()];
-        for (key, order) in (0..).zip(&orders.partitions) {
+        for (key, order) in (0..).zip(&orders.transactional) {
             // The writer of a value that was sent twice is ambiguous.
             let resent: FxHashSet<ValueId> = order.resent.iter().copied().collect();
             let sender = |value: ValueId| {
@@ -384,7 +384,7 @@ impl<'a, 'h> Dependencies<'a, 'h> {
     ) -> (String, Vec<(&'a PartitionOrder<'h>, u32)>) {
         let [line, next_line] = [op, next].map(label_of);
         let wrote = |key: u32, first: u32, second: u32| {
-            let order = &self.orders.partitions[key as usize];
+            let order = &self.orders.transactional[key as usize];
             let [(value, offset), (next_value, next_offset)] =
                 [first, second].map(|rank| (order.value(order.at(rank)), order.offset(rank)));
             let text = format!(
@@ -396,7 +396,7 @@ impl<'a, 'h> Dependencies<'a, 'h> {
         };
         match (labels.first(), labels.last()) {
             (Some(Edge::Read(key, value)), _) => {
-                let order = &self.orders.partitions[*key as usize];
+                let order = &self.orders.transactional[*key as usize];
                 let text = format!(
                     "{line} wrote value {} to {}, which {next_line} consumed",
                     order.value(*value),

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use history::{BatchMark, Capability, Fetched, History, NameId, OnDisk};
+use history::{BatchMark, Capability, Fetched, History, NameId, OnDisk, Stored};
 
 use super::checker::{Checker, gray_box};
 use super::vanished::NAME as READ_UNCOMMITTED_HW;
@@ -17,13 +17,19 @@ pub(crate) const REPLICA_DIVERGENCE: &str = "replica-divergence";
 pub(crate) const DAMAGED_BATCH: &str = "damaged-batch";
 pub(crate) const MISNUMBERED_BATCH: &str = "misnumbered-batch";
 
-/// The on-disk batches of a partition, by base offset.
-type BatchesByOffset = BTreeMap<i64, Vec<StoredBatch>>;
+#[derive(Clone, Copy)]
+struct StoredBatch<'a> {
+    mark: &'a BatchMark,
+    event: &'a Stored,
+}
 
-struct StoredBatch {
-    mark: BatchMark,
-    nodes: Vec<NameId>,
-    index: u64,
+/// Returns the batches with base offset `first`, given batches sorted by base offset.
+fn starting_at<'a>(
+    batches: &[StoredBatch<'a>],
+    first: i64,
+) -> impl Iterator<Item = StoredBatch<'a>> + Clone {
+    let start = batches.partition_point(|batch| batch.mark.first < first);
+    batches[start..].iter().copied().take_while(move |batch| batch.mark.first == first)
 }
 
 pub(super) const CHECKER: Checker = gray_box(
@@ -35,7 +41,7 @@ pub(super) const CHECKER: Checker = gray_box(
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     let losses = Losses::new(history);
-    let mut keys: BTreeMap<NameId, (Vec<&OnDisk>, BatchesByOffset)> = BTreeMap::new();
+    let mut keys: BTreeMap<NameId, (Vec<&OnDisk>, Vec<StoredBatch<'_>>)> = BTreeMap::new();
     for replica in &history.disks {
         let (replicas, _) = keys.entry(replica.key).or_default();
         replicas.extend((!is_left_behind(history, replica, &losses)).then_some(replica));
@@ -53,15 +59,10 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     }
     for stored in &history.stored {
         let Some((_, starts)) = keys.get_mut(&stored.key) else { continue };
-        for mark in &stored.batches {
-            starts.entry(mark.first).or_default().push(StoredBatch {
-                mark: *mark,
-                nodes: stored.nodes.clone(),
-                index: stored.index,
-            });
-        }
+        starts.extend(stored.batches.iter().map(|mark| StoredBatch { mark, event: stored }));
     }
-    for (replicas, starts) in keys.values() {
+    for (replicas, starts) in keys.values_mut() {
+        starts.sort_by_key(|batch| batch.mark.first);
         divergence(history, replicas, starts, findings);
     }
     let topic_ids = TopicIds::new(history);
@@ -99,32 +100,33 @@ fn must_contain(replica: &OnDisk, mark: &BatchMark) -> bool {
 fn divergence(
     history: &History,
     replicas: &[&OnDisk],
-    starts: &BatchesByOffset,
+    starts: &[StoredBatch<'_>],
     findings: &mut Findings,
 ) {
-    for held in starts.values().flatten() {
+    for held in starts {
         let find = |holds: bool| {
-            let mut these = replicas.iter().filter(|one| held.nodes.contains(&one.node) == holds);
-            these.find(|one| must_contain(one, &held.mark))
+            let mut these =
+                replicas.iter().filter(|one| held.event.nodes.contains(&one.node) == holds);
+            these.find(|one| must_contain(one, held.mark))
         };
         let (Some(holder), Some(lacking)) = (find(true), find(false)) else { continue };
-        let instead = starts.get(&held.mark.first).into_iter().flatten();
-        let instead = instead.into_iter().find(|other| other.nodes.contains(&lacking.node));
+        let instead = starting_at(starts, held.mark.first)
+            .find(|other| other.event.nodes.contains(&lacking.node));
         findings.add(REPLICA_DIVERGENCE, Validity::False, || {
             let key = history.probed.get(lacking.key);
             let text = format!(
                 "{key}: {} and {} both committed offsets {}, but {} has {} and {} has {}.",
                 holder.value.node,
                 lacking.value.node,
-                range(&held.mark),
+                range(held.mark),
                 holder.value.node,
-                describe(&held.mark),
+                describe(held.mark),
                 lacking.value.node,
-                instead.map_or("no batch at that offset".to_owned(), |other| describe(&other.mark)),
+                instead.map_or("no batch at that offset".to_owned(), |other| describe(other.mark)),
             );
             let mut example = Example::new(key, text);
-            example.ops.extend([held.index, holder.index, lacking.index]);
-            example.ops.extend(instead.map(|other| other.index));
+            example.ops.extend([held.event.index, holder.index, lacking.index]);
+            example.ops.extend(instead.map(|other| other.event.index));
             example.ops.sort_unstable();
             example.ops.dedup();
             example
@@ -138,18 +140,14 @@ fn check_served_batches(
     history: &History,
     fetched: &Fetched,
     replicas: &[&OnDisk],
-    starts: &BatchesByOffset,
+    starts: &[StoredBatch<'_>],
     findings: &mut Findings,
 ) {
     let value = &fetched.value;
     for mark in value.batches.iter().filter(|mark| mark.last < value.high_watermark) {
-        let held = starts.get(&mark.first).into_iter().flatten();
-        let holders: Vec<NameId> = held
-            .filter(|held| held.mark == *mark)
-            .flat_map(|held| held.nodes.iter().copied())
-            .collect();
-        let lacking =
-            replicas.iter().find(|one| !holders.contains(&one.node) && must_contain(one, mark));
+        let copies = starting_at(starts, mark.first).filter(|held| held.mark == mark);
+        let has_copy = |node| copies.clone().any(|held| held.event.nodes.contains(&node));
+        let lacking = replicas.iter().find(|one| !has_copy(one.node) && must_contain(one, mark));
         let Some(lacking) = lacking else { continue };
         findings.add(READ_UNCOMMITTED_HW, Validity::False, || {
             let key = history.probed.get(fetched.key);

@@ -17,14 +17,17 @@ pub(super) const CHECKER: Checker = per_partition("lost-write", &[LOST, UNSEEN],
 
 fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
     let survival = Survival::new(order);
-    let before_fault = |op: &Operation| Some(u64::from(op.invoked)) < order.horizon.last_fault;
+    let before_fault = |invoked: u32| Some(u64::from(invoked)) < order.horizon.last_fault;
     let mut unverified = Vec::new();
     for value in order.value_ids().filter(|value| order.is_committed(*value)) {
-        let Some(send) = order.writer_op(value) else { continue };
-        let is_acknowledged = send.outcome == Outcome::Ok;
+        let Some((send, summary)) = order.writer_op(value).zip(order.writer_summary(value)) else {
+            continue;
+        };
+        let is_acknowledged = summary.outcome == Outcome::Ok;
         if !is_acknowledged && let Some(read) = order.reader(value) {
             // The `vanished` checker covers records that were read but never acknowledged.
-            findings.ledger.exposed_unacknowledged += u64::from(before_fault(order.batch_op(read)));
+            findings.ledger.exposed_unacknowledged +=
+                u64::from(before_fault(order.batch_op(read).invoked));
             continue;
         }
         let state = match survival.fate(value, send) {
@@ -43,14 +46,14 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
             continue;
         }
         findings.ledger.count(state);
-        findings.ledger.exposed_to_faults += u64::from(before_fault(send));
+        findings.ledger.exposed_to_faults += u64::from(before_fault(summary.invoked));
         if state == RecordState::Unverified {
             unverified.push((value, send.completed));
             if !order.is_read(value) {
                 findings.add(UNSEEN, Validity::Unknown, || unseen(order, value));
             }
         } else if state == RecordState::Lost
-            && before_fault(send)
+            && before_fault(summary.invoked)
             && let Some(config) = config_permitting_loss(order, value)
         {
             *findings.ledger.expected_losses.entry(config.to_owned()).or_default() += 1;

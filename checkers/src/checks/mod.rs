@@ -60,7 +60,7 @@ use history::History;
 use crate::class::Class;
 use crate::custom::{self, CustomChecker};
 use crate::findings::Findings;
-use crate::order::Orders;
+use crate::order::{Orders, PartitionOrder};
 use crate::parallel::map_parallel;
 use crate::verdict::{CheckerReport, Validity, Verdict};
 
@@ -118,74 +118,88 @@ pub fn is_gray_box(anomaly: &str) -> bool {
     reporting.all(|checker| checker.is_gray_box)
 }
 
-/// Runs every checker; statistics are left empty.
-pub(crate) fn run(
-    custom: &[&dyn CustomChecker],
-    orders: &Orders<'_>,
-    history: &History,
-    allow: &[String],
-) -> Verdict {
-    run_all(CHECKERS, custom, orders, history, allow)
-}
+/// A list of checkers. Its methods take and return one [`Findings`] per checker.
+#[derive(Clone, Copy)]
+pub(crate) struct Suite<'a>(&'a [&'a Checker]);
 
-fn run_all(
-    checkers: &[&Checker],
-    custom: &[&dyn CustomChecker],
-    orders: &Orders<'_>,
-    history: &History,
-    allow: &[String],
-) -> Verdict {
-    let recorded = history.run_config.iter().flat_map(|config| &config.allow);
-    let mut verdict =
-        Verdict { allowed: recorded.chain(allow).cloned().collect(), ..Verdict::default() };
-    let per_partition = map_parallel(orders.partitions.iter().collect(), |order| {
-        let scoped = checkers.iter().map(|checker| match checker.scope {
+pub(crate) const BUILT_IN: Suite<'_> = Suite(CHECKERS);
+
+impl Suite<'_> {
+    pub(crate) fn check_partition(self, order: &PartitionOrder<'_>) -> Vec<Findings> {
+        let findings = self.0.iter().map(|checker| match checker.scope {
             Scope::Partition(check) => guarded(|findings| check(order, findings)),
             Scope::Orders(_) | Scope::Ledger(_) => Findings::default(),
         });
-        scoped.collect::<Vec<Findings>>()
-    });
-    let mut sums: Vec<Findings> = checkers.iter().map(|_| Findings::default()).collect();
-    for found in per_partition {
-        for (sum, more) in sums.iter_mut().zip(found) {
-            sum.append(more);
-        }
+        findings.collect()
     }
-    let exhausted = shortage::host_was_exhausted(history);
-    let mut report = |name: &str, mut findings: Findings| {
-        if exhausted {
-            findings.excuse("the host ran out of resources");
+
+    /// Runs the whole-history checkers and merges the results of [`Suite::check_partition`].
+    pub(crate) fn check_history(
+        self,
+        orders: &Orders<'_>,
+        history: &History,
+        per_partition: Vec<Vec<Findings>>,
+    ) -> Vec<Findings> {
+        let mut sums = map_parallel(self.0, |checker| match checker.scope {
+            Scope::Orders(check) => guarded(|findings| check(orders, history, findings)),
+            Scope::Partition(_) | Scope::Ledger(_) => Findings::default(),
+        });
+        for found in per_partition {
+            for (sum, more) in sums.iter_mut().zip(found) {
+                sum.append(more);
+            }
         }
-        findings.allow(&verdict.allowed);
-        let report = verdict.checkers.entry(name.to_owned()).or_default();
-        report.valid = report.valid.merge(findings.valid());
-        report.anomalies.extend(findings.names());
-        report.reasons.extend(findings.undecided().map(|(_, reason)| reason));
-        findings
-    };
-    let mut all = Findings::default();
-    for (checker, mut findings) in checkers.iter().zip(sums) {
-        findings.append(guarded(|findings| match checker.scope {
-            Scope::Partition(_) => {}
-            Scope::Orders(check) => check(orders, history, findings),
-            Scope::Ledger(check) => check(&all.ledger, history, findings),
-        }));
-        if let Some(reason) = checker.skip_reason(history) {
-            findings = Findings::default();
-            findings.skipped(checker.name, Class::Safety, reason);
+        sums
+    }
+
+    /// Runs the ledger checkers and `custom`, and returns the verdict without statistics.
+    pub(crate) fn verdict(
+        self,
+        sums: Vec<Findings>,
+        custom: &[&dyn CustomChecker],
+        history: &History,
+        allow: &[String],
+    ) -> Verdict {
+        let recorded = history.run_config.iter().flat_map(|config| &config.allow);
+        let mut verdict =
+            Verdict { allowed: recorded.chain(allow).cloned().collect(), ..Verdict::default() };
+        let exhausted = shortage::host_was_exhausted(history);
+        let mut report = |name: &str, mut findings: Findings| {
+            if exhausted {
+                findings.excuse("the host ran out of resources");
+            }
+            findings.allow(&verdict.allowed);
+            let report = verdict.checkers.entry(name.to_owned()).or_default();
+            report.valid = report.valid.merge(findings.valid());
+            report.anomalies.extend(findings.names());
+            report.reasons.extend(findings.undecided().map(|(_, reason)| reason));
+            findings
+        };
+        let mut all = Findings::default();
+        for (checker, mut findings) in self.0.iter().zip(sums) {
+            if let Scope::Ledger(check) = checker.scope {
+                findings.append(guarded(|findings| check(&all.ledger, history, findings)));
+            }
+            if let Some(reason) = checker.skip_reason(history) {
+                findings = Findings::default();
+                findings.skipped(checker.name, Class::Safety, reason);
+            }
+            all.append(report(checker.name, findings));
         }
-        all.append(report(checker.name, findings));
+        for checker in custom {
+            let id = format!("custom.{}", checker.name());
+            all.append(report(
+                &id,
+                guarded(|findings| custom::run(*checker, &id, history, findings)),
+            ));
+        }
+        verdict.valid = all.valid();
+        verdict.classes = all.classes();
+        verdict.checks = std::mem::take(&mut all.checks);
+        verdict.ledger = Some(std::mem::take(&mut all.ledger));
+        verdict.anomalies = all.into_anomalies();
+        verdict
     }
-    for checker in custom {
-        let id = format!("custom.{}", checker.name());
-        all.append(report(&id, guarded(|findings| custom::run(*checker, &id, history, findings))));
-    }
-    verdict.valid = all.valid();
-    verdict.classes = all.classes();
-    verdict.checks = std::mem::take(&mut all.checks);
-    verdict.ledger = Some(std::mem::take(&mut all.ledger));
-    verdict.anomalies = all.into_anomalies();
-    verdict
 }
 
 /// Runs `check`. If it panics, keeps its findings so far and adds the panic as a reason for an
@@ -226,7 +240,13 @@ fn crash_reason(panic: &(dyn Any + Send)) -> String {
 mod tests {
     use super::checker::per_partition;
     use super::*;
-    use crate::order::PartitionOrder;
+
+    fn run_all(checkers: &[&Checker], orders: &Orders<'_>, history: &History) -> Verdict {
+        let suite = Suite(checkers);
+        let findings =
+            suite.check_history(orders, history, orders.map(|order| suite.check_partition(order)));
+        suite.verdict(findings, &[], history, &[])
+    }
 
     #[test]
     fn anomaly_visible_to_clients_is_not_gray_box() {
@@ -256,7 +276,7 @@ mod tests {
                 r#"{{"index":0,"time":0,"process":"observer","type":"info","f":"{f}","value":{value}}}"#
             ) + "\n";
             let history = History::read(line.as_bytes()).unwrap();
-            run_all(&[&checker], &[], &Orders::new(&history), &history, &[])
+            run_all(&[&checker], &Orders::new(&history), &history)
         };
         let skipped = check("system", "from-a-later-release");
         assert_eq!(skipped.valid, Validity::True);
@@ -287,13 +307,13 @@ mod tests {
         let orders = Orders::new(&history);
         let crashing = per_partition("crashing", &[], crashes);
         let checkers = [&crashing, &aborted_read::CHECKER];
-        let alone = run_all(&checkers[..1], &[], &orders, &history, &[]);
+        let alone = run_all(&checkers[..1], &orders, &history);
         assert_eq!(alone.valid, Validity::Unknown);
         assert_eq!(
             alone.checkers["crashing"].reasons,
             ["internal error: the checker panicked: on purpose"]
         );
-        let both = run_all(&checkers, &[], &orders, &history, &[]);
+        let both = run_all(&checkers, &orders, &history);
         assert_eq!(both.valid, Validity::False);
         assert_eq!(both.anomalies["G1a"].count, 1);
         assert_eq!(both.checkers["crashing"].valid, Validity::Unknown);

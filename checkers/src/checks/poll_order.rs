@@ -33,8 +33,8 @@ struct Step<'a> {
     to: Record,
     /// The completions that returned them.
     lines: [u32; 2],
-    /// The time at which `to` was returned.
-    time_ns: u64,
+    /// The batch that contains `to`.
+    batch: &'a Batch,
     /// The reason why Kafka permits a jump here, if it does.
     allowed: Option<&'a str>,
 }
@@ -46,14 +46,13 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
     let mut cursors = Cursors::new(order.history, order.id());
     let mut last: FxHashMap<u32, (Record, u32)> = FxHashMap::default();
     let mut before: Option<&Batch> = None;
-    for batch in &order.log.batches {
-        let op = order.batch_op(batch);
+    for (batch, op) in order.batches() {
         let same_op = before.filter(|before| before.op == batch.op);
         before = Some(batch);
         let (Some(first), Some(end)) = (order.first(batch), order.last(batch)) else {
             continue;
         };
-        let since = (op.outcome == Outcome::Ok).then(|| cursors.advance(batch));
+        let since = (op.outcome == Outcome::Ok).then(|| cursors.advance(batch, op.process));
         let unsure =
             since.map_or_else(|| rebalanced_in(order, batch), |since| since.rebalanced_now);
         if !unsure {
@@ -70,7 +69,7 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
                 from,
                 to: first,
                 lines: [line, op.completed],
-                time_ns: op.completed_ns,
+                batch,
                 allowed: allowed(&since, order.logs_rebalances),
             };
             check_step(order, &step, SKIP, BACK, findings);
@@ -86,19 +85,13 @@ fn within(
     findings: &mut Findings,
 ) {
     let mut before = before;
-    for run in order.log.runs(batch) {
+    for run in order.log.id_ranges(batch) {
         // Most runs have consecutive ranks, so only the step into the run needs checking.
         let ids = if order.is_consecutive(*run) { run.start..run.start + 1 } else { run.ids() };
         for to in ids.map(|id| order.record(id)) {
             if let Some(from) = before {
                 let op = order.batch_op(batch);
-                let step = Step {
-                    from,
-                    to,
-                    lines: [op.completed; 2],
-                    time_ns: op.completed_ns,
-                    allowed: None,
-                };
+                let step = Step { from, to, lines: [op.completed; 2], batch, allowed: None };
                 check_step(order, &step, INT_SKIP, INT_BACK, findings);
             }
             before = Some(to);
@@ -138,8 +131,12 @@ fn check_step(
     findings: &mut Findings,
 ) {
     let valid = if step.allowed.is_some() { Validity::True } else { Validity::False };
-    let must_remain =
-        |rank| !order.may_be_removed(Record { rank, value: order.at(rank) }, step.time_ns);
+    let must_remain = |rank| {
+        !order.may_be_removed(
+            Record { rank, value: order.at(rank) },
+            order.batch_op(step.batch).completed_ns,
+        )
+    };
     if step.to.rank <= step.from.rank {
         findings.add(back, valid, || nonmonotonic(order, step));
     } else if (step.from.rank + 1..step.to.rank).any(must_remain) {

@@ -10,9 +10,8 @@ pub(crate) const NAME: &str = "precommitted-read";
 pub(super) const CHECKER: Checker = per_partition("precommitted-read", &[NAME], check);
 
 fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
-    for batch in &order.log.batches {
-        let op = order.batch_op(batch);
-        if op.sends == 0 {
+    for (batch, op) in order.batches() {
+        if !op.has_sends {
             continue;
         }
         for record in order.log.ids(batch).map(|id| order.record(id)) {

@@ -6,6 +6,7 @@ use history::Outcome;
 use super::checker::{Checker, per_partition};
 use crate::findings::Findings;
 use crate::order::PartitionOrder;
+use crate::search::partition_point_near;
 use crate::verdict::{Example, Validity};
 
 pub(crate) const NAME: &str = "realtime-order";
@@ -23,34 +24,25 @@ struct Placed {
 pub(super) const CHECKER: Checker = per_partition("realtime-order", &[NAME], check);
 
 fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
-    let mut acknowledged: Vec<Placed> = Vec::new();
-    let mut all: Vec<Placed> = Vec::new();
-    for (send, sent) in order.log.sends.iter().enumerate() {
-        let Some(rank) = order.written_rank(send) else {
-            continue;
-        };
-        let op = order.history.op(sent.op);
+    // The acknowledged sends that raised the highest rank, in completion order.
+    let mut highest: Vec<Placed> = Vec::new();
+    let mut violations = Vec::new();
+    for (send, op) in order.send_ops.iter().enumerate() {
+        let Some(rank) = order.written_rank(send) else { continue };
         let placed = Placed { send, rank, invoked: op.invoked, completed: op.completed };
-        // Sends are already in completion order.
-        if op.outcome == Outcome::Ok {
-            acknowledged.push(placed);
+        if highest.last().is_none_or(|last| rank > last.rank) {
+            highest.extend((op.outcome == Outcome::Ok).then_some(placed));
+            continue;
         }
-        all.push(placed);
+        let earlier =
+            partition_point_near(&highest, highest.len(), |done| done.completed < op.invoked);
+        if let Some(before) = highest[..earlier].last().filter(|before| before.rank > rank) {
+            violations.push((*before, placed));
+        }
     }
-    all.sort_by_key(|placed| placed.invoked);
-    let mut earlier = acknowledged.iter().peekable();
-    let mut furthest: Option<Placed> = None;
-    for placed in all {
-        while let Some(done) = earlier.next_if(|done| done.completed < placed.invoked) {
-            if furthest.is_none_or(|furthest| done.rank > furthest.rank) {
-                furthest = Some(*done);
-            }
-        }
-        if let Some(before) = furthest
-            && before.rank > placed.rank
-        {
-            findings.add(NAME, Validity::False, || example(order, before, placed));
-        }
+    violations.sort_by_key(|(_, after)| after.invoked);
+    for (before, after) in violations {
+        findings.add(NAME, Validity::False, || example(order, before, after));
     }
 }
 

@@ -24,7 +24,7 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
         let Some(rank) = order.written_rank(position) else {
             continue;
         };
-        let process = order.history.op(sent.op).process;
+        let process = order.send_ops[position].process;
         let Some((before, from)) = last.insert(process, (position, rank)) else {
             continue;
         };

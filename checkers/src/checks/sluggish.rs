@@ -48,9 +48,10 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
 
 /// Returns the fault-free intervals as (start, end), excluding warm-up and settling time.
 fn fault_free(history: &History) -> Vec<(u64, u64)> {
-    let sends = operations(history, "send");
-    let Some(first_ns) = sends.clone().map(|op| op.completed_ns).min() else { return Vec::new() };
-    let last_ns = sends.map(|op| op.completed_ns).max().unwrap_or(0);
+    let mut times = operations(history, "send").map(|op| op.completed_ns);
+    let Some(time_ns) = times.next() else { return Vec::new() };
+    let (first_ns, last_ns) =
+        times.fold((time_ns, time_ns), |(min, max), ns| (min.min(ns), max.max(ns)));
     let mut fault_free = Vec::new();
     let mut since_ns = first_ns + WARM_UP_NS;
     let mut open = BTreeSet::new();
@@ -116,13 +117,12 @@ fn operations<'a>(
     all.filter(move |op| Some(op.function) == function && op.outcome == Outcome::Ok)
 }
 
-fn latencies(history: &History, function: &str) -> Vec<Sample> {
-    let taken = operations(history, function).map(|op| Sample {
+fn latencies(history: &History, function: &str) -> impl Iterator<Item = Sample> {
+    operations(history, function).map(|op| Sample {
         duration_ns: op.completed_ns.saturating_sub(op.wanted_ns),
         start_ns: op.wanted_ns,
         index: op.completed.into(),
-    });
-    taken.collect()
+    })
 }
 
 fn commits(history: &History) -> Vec<Sample> {
@@ -155,15 +155,17 @@ fn gaps(history: &History) -> Vec<Sample> {
 }
 
 /// Returns the samples that lie entirely within a `fault_free` interval, sorted by duration.
-fn within(samples: Vec<Sample>, fault_free: &[(u64, u64)]) -> Vec<Sample> {
-    let is_fault_free = |sample: &Sample| {
-        let position = fault_free.partition_point(|(from, _)| *from <= sample.start_ns);
-        let window = position.checked_sub(1).and_then(|position| fault_free.get(position));
-        window.is_some_and(|(_, to)| sample.start_ns + sample.duration_ns <= *to)
-    };
+fn within(samples: impl IntoIterator<Item = Sample>, fault_free: &[(u64, u64)]) -> Vec<Sample> {
+    let is_fault_free = |sample: &Sample| interval_of(sample, fault_free).is_some();
     let mut samples: Vec<Sample> = samples.into_iter().filter(is_fault_free).collect();
     samples.sort_by_key(|sample| sample.duration_ns);
     samples
+}
+
+/// Returns the index of the interval that contains all of `sample`.
+fn interval_of(sample: &Sample, intervals: &[(u64, u64)]) -> Option<usize> {
+    let index = intervals.partition_point(|(from, _)| *from <= sample.start_ns).checked_sub(1)?;
+    (sample.start_ns + sample.duration_ns <= intervals[index].1).then_some(index)
 }
 
 fn at(samples: &[Sample], quantile: f64) -> Option<&Sample> {
@@ -244,13 +246,24 @@ fn recoveries(history: &History) -> Vec<Sample> {
 fn compare_with_baseline(history: &History, fault_free: &[(u64, u64)], findings: &mut Findings) {
     let first_fault_ns = history.nemesis.iter().find(|note| note.function != "step");
     let Some(first_fault_ns) = first_fault_ns.map(|note| note.time_ns) else { return };
+    // Avoid copying and sorting every send unless at least half of some interval is slow.
+    let mut slow_surplus = vec![None; fault_free.len()];
+    for sample in latencies(history, "send") {
+        if let Some(index) = interval_of(&sample, fault_free) {
+            *slow_surplus[index].get_or_insert(0_i64) +=
+                if sample.duration_ns >= MIN_MEDIAN_NS { 1 } else { -1 };
+        }
+    }
+    if slow_surplus.iter().all(|surplus| *surplus < Some(0)) {
+        return;
+    }
     // Sort by start time, so that binary search finds each window's samples.
-    let mut sends = latencies(history, "send");
+    let mut sends: Vec<Sample> = latencies(history, "send").collect();
     sends.sort_by_key(|sample| sample.start_ns);
     let median = |window: &(u64, u64)| {
         let position = |time_ns| sends.partition_point(|sample| sample.start_ns < time_ns);
         let begun = sends.get(position(window.0)..position(window.1)).unwrap_or_default();
-        let samples = within(begun.to_vec(), slice::from_ref(window));
+        let samples = within(begun.iter().copied(), slice::from_ref(window));
         (samples.len() >= MIN_SAMPLES).then(|| at(&samples, 0.5).copied()).flatten()
     };
     let (before, after): (Vec<_>, Vec<_>) =

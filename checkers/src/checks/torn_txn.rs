@@ -22,7 +22,7 @@ pub(super) const CHECKER: Checker = overall("torn-txn", &[NAME], check);
 
 fn check(orders: &Orders<'_>, _: &History, findings: &mut Findings) {
     let mut writes: BTreeMap<OpId, Vec<Write<'_, '_>>> = BTreeMap::new();
-    for order in &orders.partitions {
+    for order in &orders.transactional {
         // No full read covers the transactions that ended after this index.
         let last = order.passes().iter().filter_map(|pass| read_whole(order, pass)).max();
         for sent in &order.log.sends {

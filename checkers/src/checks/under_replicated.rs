@@ -11,7 +11,7 @@ use super::checker::{Checker, gray_box};
 use crate::findings::Findings;
 use crate::log_ends::{LogEnd, LogEnds};
 use crate::min_isr::MinIsr;
-use crate::order::{Orders, PartitionOrder};
+use crate::order::{Orders, Partition};
 use crate::topic_ids::TopicIds;
 use crate::verdict::{Example, Validity};
 
@@ -40,16 +40,16 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     for of_key in exempt.values_mut() {
         prepare_ranges(of_key);
     }
-    for order in &orders.partitions {
-        let Some(key) = history.probed.find(order.name()) else { continue };
+    for partition in &orders.partitions {
+        let Some(key) = history.probed.find(partition.name()) else { continue };
         // Skip recreated topics, because a send does not record the topic id.
         let topic = topic_ids.newest(key).filter(|_| topic_ids.has_single_id(key));
         let log_ends = topic.and_then(|topic| log_ends.get(&(key, topic)));
         let min_isr =
-            MinIsr::new(history, order.name(), probes.get(&key).map_or(&[], Vec::as_slice));
+            MinIsr::new(history, partition.name(), probes.get(&key).map_or(&[], Vec::as_slice));
         if let (Some(min_isr), Some(log_ends)) = (min_isr, log_ends) {
-            let exempt = exempt.get(order.name()).map_or(&[][..], Vec::as_slice);
-            check_partition(order, exempt, &min_isr, log_ends, findings);
+            let exempt = exempt.get(partition.name()).map_or(&[][..], Vec::as_slice);
+            check_partition(partition, exempt, &min_isr, log_ends, findings);
         }
     }
 }
@@ -65,18 +65,18 @@ fn prepare_ranges(exempt: &mut Exempt) {
 }
 
 fn check_partition(
-    order: &PartitionOrder<'_>,
+    partition: &Partition<'_>,
     exempt: &[(i64, i64)],
     configs: &MinIsr,
     log_ends: &LogEnds,
     findings: &mut Findings,
 ) {
-    let (history, replicas) = (order.history, configs.replicas());
+    let (history, replicas) = (partition.history, configs.replicas());
     let exempt = |value: i64| {
         let begun = exempt.partition_point(|(first, _)| *first <= value);
         begun.checked_sub(1).is_some_and(|position| value <= exempt[position].1)
     };
-    for sent in &order.log.sends {
+    for sent in &partition.log.sends {
         let op = history.op(sent.op);
         let Some(offset) = sent.offset().filter(|_| op.outcome == Outcome::Ok) else { continue };
         if op.completed == NEVER || exempt(sent.value) {
@@ -93,11 +93,11 @@ fn check_partition(
             let text = format!(
                 "{}: value {} at offset {offset} was acknowledged but later missing from {}; \
                  acks=all requires {min_isr} of {replicas} replicas.",
-                order.name(),
+                partition.name(),
                 sent.value,
                 nodes.join(" and "),
             );
-            let mut example = Example::new(order.name(), text)
+            let mut example = Example::new(partition.name(), text)
                 .offsets([offset])
                 .values([sent.value])
                 .lines([op.invoked, op.completed]);

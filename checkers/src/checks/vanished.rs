@@ -44,10 +44,7 @@ impl Delivered {
         let mut ids: Vec<RecordId> = order.record_ids().collect();
         // The ids are usually sorted already, which makes the stable sort linear.
         ids.sort_by_key(|id| order.record(*id));
-        let line = |id: &RecordId| {
-            let batch = order.first_read(*id);
-            batch.map_or(NEVER, |batch| order.batch_op(batch).completed)
-        };
+        let line = |id: &RecordId| order.first_read_index(*id).unwrap_or(NEVER);
         let first: Vec<u32> = ids.iter().map(line).collect();
         let mut from = first.clone();
         for position in (1..from.len()).rev() {

@@ -4,36 +4,25 @@
 //! The *rank* of an offset is its 0-based position among the partition's observed offsets. Unlike
 //! offsets, ranks have no gaps.
 
+mod all;
+mod values;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use history::{
-    At, Batch, Change, History, KeyLog, LogBoundsValue, NameId, OpId, Operation, Outcome, RecordId,
-    Run, Sent,
+    At, Batch, History, KeyLog, LogBoundsValue, NameId, OpId, Operation, Outcome, RecordId, Run,
+    Sent,
 };
 use rustc_hash::FxHashSet;
 
 use crate::horizon::Horizon;
-use crate::losses::kept;
-use crate::parallel::map_parallel;
 use crate::passes::{Pass, passes};
 use crate::ranks::Ranks;
-use crate::removal::{Removal, Removals};
-
-/// Sentinel for a missing rank, batch or send.
-const NONE: u32 = u32::MAX;
-
-/// The writer, position and first reader of one value.
-#[derive(Clone, Copy, Debug)]
-struct ValueFacts {
-    /// Index into the partition's sends.
-    writer: u32,
-    /// The lowest rank of the value. `last` is the highest.
-    first: u32,
-    last: u32,
-    /// The first successful poll of the value, as an index into the partition's batches.
-    reader: u32,
-}
+use crate::removal::Removal;
+pub(crate) use all::{Orders, Partition};
+pub(crate) use values::OpSummary;
+use values::{NONE, PartitionValues, ValueFacts};
 
 /// A polled record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,139 +41,12 @@ struct RecordFacts {
     jumps: u32,
     /// The first successful poll of the record, as an index into the partition's batches.
     first_read: u32,
-    /// The lowest rank of the record's value.
-    earliest: u32,
     /// The invocation index of the value's send, or 0 if unknown.
     sent: u32,
 }
 
 /// The index of a value among the sorted values of its partition.
 pub(crate) type ValueId = u32;
-
-/// The writers and readers of a partition's values, regardless of offsets.
-#[derive(Debug)]
-struct PartitionValues {
-    values: Ranks,
-    facts: Vec<ValueFacts>,
-    resent: Vec<ValueId>,
-    first_read: Vec<u32>,
-}
-
-impl PartitionValues {
-    fn new(history: &History, log: &KeyLog) -> Self {
-        let sent = log.sends.iter().map(|sent| sent.value);
-        let values = Ranks::new(sent.chain(log.records.iter().map(|(_, value)| *value)));
-        let unknown = ValueFacts { writer: NONE, first: NONE, last: NONE, reader: NONE };
-        let mut known = Self {
-            facts: vec![unknown; values.len()],
-            values,
-            resent: Vec::new(),
-            first_read: Vec::new(),
-        };
-        known.index_writers(history, log);
-        known.index_readers(history, log);
-        known
-    }
-
-    fn index_writers(&mut self, history: &History, log: &KeyLog) {
-        // If a value was sent several times, prefer the send most likely to have succeeded.
-        let uncertainty = |sent: &Sent| match history.op(sent.op).outcome {
-            Outcome::Ok => 0,
-            Outcome::Info | Outcome::Open => 1,
-            Outcome::Fail => 2,
-        };
-        for (position, sent) in (0..).zip(&log.sends) {
-            let Some(value) = self.values.rank(sent.value) else {
-                continue;
-            };
-            let facts = &mut self.facts[value as usize];
-            let other = log.sends.get(facts.writer as usize);
-            if other.is_none_or(|other| uncertainty(sent) < uncertainty(other)) {
-                facts.writer = position;
-            }
-            if other.is_some() {
-                self.resent.push(value);
-            }
-        }
-    }
-
-    fn index_readers(&mut self, history: &History, log: &KeyLog) {
-        self.first_read = vec![NONE; log.records.len()];
-        for (position, batch) in (0..).zip(&log.batches) {
-            if history.op(batch.op).outcome != Outcome::Ok {
-                continue;
-            }
-            for id in log.ids(batch) {
-                let first = &mut self.first_read[id as usize];
-                *first = (*first).min(position);
-            }
-        }
-        for ((_, value), first) in log.records.iter().zip(&self.first_read) {
-            if let Some(value) = self.values.rank(*value) {
-                let reader = &mut self.facts[value as usize].reader;
-                *reader = (*reader).min(*first);
-            }
-        }
-    }
-
-    /// Returns the multi-send operations with a value in this partition that was successfully
-    /// polled.
-    fn seen_txns(&self, history: &History, log: &KeyLog) -> Vec<OpId> {
-        let several = log.sends.iter().filter(|sent| history.op(sent.op).sends > 1);
-        several
-            .filter(|sent| {
-                let value = self.values.rank(sent.value);
-                value.is_some_and(|value| self.facts[value as usize].reader != NONE)
-            })
-            .map(|sent| sent.op)
-            .collect()
-    }
-}
-
-/// The version orders of all partitions, shared by the checkers.
-#[derive(Debug)]
-pub(crate) struct Orders<'a> {
-    /// The partitions that have sends or polls, sorted by name.
-    pub(crate) partitions: Vec<PartitionOrder<'a>>,
-    /// Multi-send operations known to have committed, because one of their values was successfully
-    /// polled.
-    pub(crate) seen_txns: FxHashSet<OpId>,
-}
-
-impl<'a> Orders<'a> {
-    /// Computes the version order of every partition in `history`.
-    pub(crate) fn new(history: &'a History) -> Self {
-        let mut names: Vec<NameId> = (0..)
-            .zip(&history.logs)
-            .filter(|(_, log)| !log.is_empty())
-            .map(|(key, _)| key)
-            .collect();
-        names.sort_by_key(|key| history.key(*key));
-        let log = |key: NameId| &history.logs[key as usize];
-        let values = map_parallel(names.clone(), |key| PartitionValues::new(history, log(key)));
-        let mut seen_txns = FxHashSet::default();
-        for (key, values) in names.iter().zip(&values) {
-            seen_txns.extend(values.seen_txns(history, log(*key)));
-        }
-        let mut setups = history.setups.values().flatten();
-        let logs_rebalances = setups.any(|setup| matches!(setup.change, Change::Rebalance { .. }));
-        let kept = kept(history);
-        let (removals, horizon) = (Removals::new(history), Horizon::new(history));
-        let mut bounds: BTreeMap<&str, Vec<_>> = BTreeMap::new();
-        for event in &history.log_bounds {
-            bounds.entry(&event.value.partition).or_default().push(event);
-        }
-        let parts = names.into_iter().zip(values).collect();
-        let partitions = map_parallel(parts, |(key, values)| {
-            let kept_from = kept.get(history.key(key)).copied();
-            let order = PartitionOrder::new(history, key, values, &seen_txns);
-            let removal = removals.of(order.name(), order.log);
-            let bounds = bounds.get(order.name()).cloned().unwrap_or_default();
-            PartitionOrder { logs_rebalances, kept_from, removal, bounds, horizon, ..order }
-        });
-        Self { partitions, seen_txns }
-    }
-}
 
 /// The version order of one partition.
 #[derive(Debug)]
@@ -205,6 +67,10 @@ pub(crate) struct PartitionOrder<'a> {
     pub(crate) resent: Vec<ValueId>,
     /// For each of the partition's sends, true if it is known to have been written.
     committed: Vec<bool>,
+    /// The operation of each of the partition's sends.
+    pub(crate) send_ops: Vec<OpSummary>,
+    /// The operation of each of the partition's batches.
+    pub(crate) batch_ops: Vec<OpSummary>,
     passes: Vec<Pass>,
     /// True if the history records a rebalance of any partition.
     pub(crate) logs_rebalances: bool,
@@ -224,11 +90,12 @@ impl<'a> PartitionOrder<'a> {
         seen_txns: &FxHashSet<OpId>,
     ) -> Self {
         let log = &history.logs[key as usize];
-        let PartitionValues { values, facts, resent, first_read } = known;
+        let PartitionValues { values, facts, resent, first_read, send_ops, batch_ops } = known;
         let committed: Vec<bool> = log
             .sends
             .iter()
-            .map(|sent| match history.op(sent.op).outcome {
+            .zip(&send_ops)
+            .map(|(sent, op)| match op.outcome {
                 Outcome::Ok => true,
                 Outcome::Fail => false,
                 Outcome::Info | Outcome::Open => {
@@ -258,6 +125,8 @@ impl<'a> PartitionOrder<'a> {
             records: Vec::with_capacity(log.records.len()),
             resent,
             committed,
+            send_ops,
+            batch_ops,
             passes: Vec::new(),
             logs_rebalances: false,
             kept_from: None,
@@ -305,13 +174,9 @@ impl<'a> PartitionOrder<'a> {
                 record,
                 jumps,
                 first_read: *first_read,
-                earliest: NONE,
-                sent: self.writer_op(record.value).map_or(0, |op| op.invoked),
+
+                sent: self.writer_summary(record.value).map_or(0, |op| op.invoked),
             });
-        }
-        // The lowest ranks are final only after all records are placed.
-        for facts in &mut self.records {
-            facts.earliest = self.facts[facts.record.value as usize].first;
         }
     }
 
@@ -385,6 +250,21 @@ impl<'a> PartitionOrder<'a> {
         self.writer(value).map(|sent| self.history.op(sent.op))
     }
 
+    /// A faster alternative to [`Self::writer_op`].
+    pub(crate) fn writer_summary(&self, value: ValueId) -> Option<&OpSummary> {
+        self.send_ops.get(self.facts[value as usize].writer as usize)
+    }
+
+    /// Iterates over the partition's batches and their operations, in completion order.
+    pub(crate) fn batches(&self) -> impl Iterator<Item = (&'a Batch, &OpSummary)> {
+        self.log.batches.iter().zip(&self.batch_ops)
+    }
+
+    /// Returns the completion index of the record's first successful poll.
+    pub(crate) fn first_read_index(&self, id: RecordId) -> Option<u32> {
+        self.batch_ops.get(self.records[id as usize].first_read as usize).map(|op| op.completed)
+    }
+
     /// Returns true if `value` was acknowledged, or if its send was indeterminate and a successful
     /// poll returned any value of the same transaction.
     pub(crate) fn is_committed(&self, value: ValueId) -> bool {
@@ -413,7 +293,7 @@ impl<'a> PartitionOrder<'a> {
 
     /// Returns the lowest rank of the record's value.
     pub(crate) fn earliest(&self, id: RecordId) -> u32 {
-        self.records[id as usize].earliest
+        self.facts[self.record(id).value as usize].first
     }
 
     /// Returns the invocation index of the record's send, or 0 if unknown.
@@ -434,12 +314,12 @@ impl<'a> PartitionOrder<'a> {
 
     /// Returns the first record of `batch`.
     pub(crate) fn first(&self, batch: &Batch) -> Option<Record> {
-        self.log.runs(batch).first().map(|run| self.record(run.start))
+        self.log.id_ranges(batch).first().map(|run| self.record(run.start))
     }
 
     /// Returns the last record of `batch`.
     pub(crate) fn last(&self, batch: &Batch) -> Option<Record> {
-        self.log.runs(batch).last().map(|run| self.record(run.end - 1))
+        self.log.id_ranges(batch).last().map(|run| self.record(run.end - 1))
     }
 
     /// Returns the highest rank in `batch`.
@@ -451,7 +331,7 @@ impl<'a> PartitionOrder<'a> {
                 run.ids().map(|id| self.record(id).rank).max()
             }
         };
-        self.log.runs(batch).iter().filter_map(highest).max()
+        self.log.id_ranges(batch).iter().filter_map(highest).max()
     }
 
     pub(crate) fn batch_op(&self, batch: &Batch) -> &'a Operation {
@@ -536,7 +416,7 @@ mod tests {
         {
             let history = history(&sends);
             let orders = Orders::new(&history);
-            let invoked = orders.partitions[0].writer_op(0).map(|op| op.invoked);
+            let invoked = orders.first().writer_op(0).map(|op| op.invoked);
             assert_eq!(invoked, Some(2 * expected), "{sends:?}");
         }
     }
@@ -550,7 +430,7 @@ mod tests {
             ("poll", "ok", json!([["poll", {"k-0": [[5, 70], [9, 80]]}]])),
         ]);
         let orders = Orders::new(&history);
-        let order = &orders.partitions[0];
+        let order = &orders.first();
         assert_eq!((order.value(0), order.value(1)), (70, 80));
         assert_eq!((order.offset(0), order.offset(1)), (5, 9));
         assert_eq!(
@@ -566,7 +446,7 @@ mod tests {
             ("poll", "info", json!([["poll", {"k-0": [[5, 70]]}]])),
             ("poll", "info", json!([["poll", {"k-0": [[9, 80]]}]])),
         ]);
-        let order = &Orders::new(&history).partitions[0];
+        let order = &Orders::new(&history).first();
         assert_eq!(
             (order.first_observation(0, 0), order.first_observation(1, 1)),
             (Some(1), Some(3))

@@ -10,6 +10,7 @@ use rustc_hash::FxHashMap;
 
 use super::RealtimeLag;
 use crate::order::PartitionOrder;
+use crate::search::partition_point_near;
 
 /// The first evidence that a partition's log extends to `offset`.
 #[derive(Clone, Copy)]
@@ -17,7 +18,7 @@ struct Reach {
     offset: i64,
     /// Index of the completion that showed it.
     line: u32,
-    time_ns: u64,
+    op: OpId,
 }
 
 /// Each increase of a partition's highest known offset, in order.
@@ -25,48 +26,39 @@ struct KnownOffsets(Vec<Reach>);
 
 impl KnownOffsets {
     fn new(order: &PartitionOrder<'_>) -> Self {
-        let history = order.history;
-        let sends = order.log.sends.iter();
-        let sent = sends.filter(|sent| history.op(sent.op).outcome == Outcome::Ok);
-        let sent = sent.filter_map(|sent| Some((sent.op, sent.offset()?)));
-        let polled = order
-            .log
-            .batches
-            .iter()
-            .filter_map(|batch| Some((batch.op, order.offset(order.highest(batch)?))));
+        let sends = order.log.sends.iter().zip(&order.send_ops);
+        let sent = sends.filter(|(_, op)| op.outcome == Outcome::Ok).filter_map(|(sent, op)| {
+            Some(Reach { offset: sent.offset()?, line: op.completed, op: sent.op })
+        });
+        let polled = order.batches().filter_map(|(batch, op)| {
+            Some(Reach {
+                offset: order.offset(order.highest(batch)?),
+                line: op.completed,
+                op: batch.op,
+            })
+        });
         let mut sent = sent.peekable();
         let mut polled = polled.peekable();
         let mut reaches: Vec<Reach> = Vec::new();
         loop {
             // Merge the two sequences, which are both in completion order.
             let sent_first = match (sent.peek(), polled.peek()) {
-                (Some((sent, _)), Some((polled, _))) => sent <= polled,
+                (Some(sent), Some(polled)) => sent.op <= polled.op,
                 (sent, _) => sent.is_some(),
             };
             let next = if sent_first { sent.next() } else { polled.next() };
-            let Some((op, offset)) = next else {
+            let Some(next) = next else {
                 return Self(reaches);
             };
-            if reaches.last().is_none_or(|last| offset > last.offset) {
-                let op = history.op(op);
-                reaches.push(Reach { offset, line: op.completed, time_ns: op.completed_ns });
+            if reaches.last().is_none_or(|last| next.offset > last.offset) {
+                reaches.push(next);
             }
         }
     }
 
     /// Returns the index of the first entry above `offset`, using `near` as a search hint.
     fn beyond(&self, offset: i64, near: usize) -> usize {
-        let passed =
-            |position: usize| self.0.get(position).is_some_and(|reach| reach.offset <= offset);
-        if near > 0 && !passed(near - 1) {
-            return self.0.partition_point(|reach| reach.offset <= offset);
-        }
-        // Consumers advance in small steps, so scan linearly.
-        let mut position = near;
-        while passed(position) {
-            position += 1;
-        }
-        position
+        partition_point_near(&self.0, near, |reach| reach.offset <= offset)
     }
 }
 
@@ -81,7 +73,7 @@ struct Poll {
 
 /// An index of consumers, built once so that each partition visits only its own.
 #[derive(Debug, Default)]
-pub(super) struct Readers {
+pub(crate) struct Readers {
     /// The successful polls of each process, in order.
     polls: FxHashMap<u32, Vec<Poll>>,
     /// For each partition, the processes that sought to its beginning.
@@ -89,7 +81,7 @@ pub(super) struct Readers {
 }
 
 impl Readers {
-    pub(super) fn new(history: &History) -> Self {
+    pub(crate) fn new(history: &History) -> Self {
         let functions = [history.functions.find("poll"), history.functions.find("txn")];
         let mut readers = Self::default();
         for (number, op) in (0..).zip(&history.operations) {
@@ -130,8 +122,7 @@ pub(super) fn lag(order: &PartitionOrder<'_>, readers: &Readers) -> Option<Realt
     for process in readers.sought.get(&order.id()).into_iter().flatten() {
         batches.entry(*process).or_default();
     }
-    for (position, batch) in (0..).zip(&order.log.batches) {
-        let op = order.batch_op(batch);
+    for (position, op) in (0..).zip(&order.batch_ops) {
         if op.outcome == Outcome::Ok {
             batches.entry(op.process).or_default().push(position);
         }
@@ -174,7 +165,7 @@ impl Reader<'_, '_> {
             self.change(op);
             let until = self.next_change().unwrap_or(OpId::MAX);
             let (before, ahead) =
-                self.polls.split_at(self.polls.partition_point(|poll| poll.op < until));
+                self.polls.split_at(partition_point_near(self.polls, 0, |poll| poll.op < until));
             self.polls = ahead;
             if let Some(poll) = before.last().filter(|poll| poll.op >= op) {
                 worst = worse(worst, self.lag_at(*poll));
@@ -205,8 +196,8 @@ impl Reader<'_, '_> {
             self.batches = ahead;
             if let Some(highest) = self.order.highest(batch) {
                 let last = self.order.offset(highest);
-                let invoked_ns = self.order.batch_op(batch).invoked_ns;
-                let (offset, since) = self.position.unwrap_or((last, invoked_ns));
+                let invoked_ns = || self.order.batch_op(batch).invoked_ns;
+                let (offset, since) = self.position.unwrap_or_else(|| (last, invoked_ns()));
                 self.position = Some((offset.max(last), since));
             }
         }
@@ -216,10 +207,10 @@ impl Reader<'_, '_> {
     fn lag_at(&mut self, poll: Poll) -> Option<Lag> {
         let (offset, since_ns) = self.position?;
         self.next = self.known.beyond(offset, self.next);
-        let reach = *self.known.0.get(self.next)?;
-        let behind_since = reach.time_ns.max(since_ns);
+        let reach = *self.known.0.get(self.next).filter(|reach| reach.line < poll.invoked)?;
+        let behind_since = self.order.history.op(reach.op).completed_ns.max(since_ns);
         let lag_ns = poll.invoked_ns.saturating_sub(behind_since);
-        (lag_ns > 0 && reach.line < poll.invoked).then_some((lag_ns, reach, poll.op))
+        (lag_ns > 0).then_some((lag_ns, reach, poll.op))
     }
 
     fn set_up(&mut self, setup: &Setup) {

@@ -6,11 +6,15 @@ use std::collections::btree_map::Entry;
 use hdrhistogram::Histogram;
 use history::{History, NameId, Operation, Outcome};
 
-use super::{Availability, FaultWindow, FunctionStats, KeyStats, Latency, Outcomes, Stats, lag};
+use super::{
+    Availability, FaultWindow, FunctionStats, KeyStats, Latency, Outcomes, RealtimeLag, Stats, lag,
+};
 use crate::faults::{Fault, faults};
-use crate::order::{Orders, PartitionOrder};
-use crate::parallel::map_parallel;
+use crate::order::PartitionOrder;
+use crate::parallel::{join, map_parallel};
 
+/// The number of event indices that are sorted at a time.
+const SORT_WINDOW: u32 = 1 << 15;
 /// Significant digits of the latency histograms, which support at most five.
 const DIGITS: u8 = 3;
 /// The maximum number of error codes reported per operation type.
@@ -20,34 +24,45 @@ const LATE_NS: u64 = 1_000_000_000;
 /// A longer pause with no send in flight counts as idle time rather than unavailability.
 const IDLE_NS: u64 = 1_000_000_000;
 
-/// Computes the statistics of a history.
-pub(crate) fn measure(orders: &Orders<'_>, history: &History) -> Stats {
-    let readers = lag::Readers::new(history);
-    let keys = map_parallel(orders.partitions.iter().collect(), |order| {
-        (key_stats(order), lag::lag(order, &readers))
-    });
-    let mut by_key = BTreeMap::new();
-    let mut worst = None;
-    for (order, (stats, lag)) in orders.partitions.iter().zip(keys) {
-        by_key.insert(order.name().to_owned(), stats);
-        if lag.as_ref().map(|lag| lag.max_ns)
-            > worst.as_ref().map(|lag: &super::RealtimeLag| lag.max_ns)
-        {
-            worst = lag;
+/// One partition's contribution to [`Stats`].
+pub(crate) struct PartitionStats {
+    name: String,
+    counts: KeyStats,
+    lag: Option<RealtimeLag>,
+}
+
+impl PartitionStats {
+    pub(crate) fn new(order: &PartitionOrder<'_>, readers: &lag::Readers) -> Self {
+        Self {
+            name: order.name().to_owned(),
+            counts: key_stats(order),
+            lag: lag::lag(order, readers),
         }
     }
+
+    pub(crate) fn add_to(self, stats: &mut Stats) {
+        stats.keys.insert(self.name, self.counts);
+        let max_ns = |lag: &RealtimeLag| lag.max_ns;
+        if self.lag.as_ref().map(max_ns) > stats.realtime_lag.as_ref().map(max_ns) {
+            stats.realtime_lag = self.lag;
+        }
+    }
+}
+
+/// Computes the statistics of a history, except for [`PartitionStats`].
+pub(crate) fn measure(history: &History) -> Stats {
     let windows = faults(history);
-    let by_f = by_function(history);
+    let (by_f, availability) = join(|| by_function(history), || availability(history));
     let timed_out = by_f.get("send").filter(|_| windows.is_empty()).and_then(timed_out_sends);
     Stats {
         events: history.events,
         operations: history.operations.len() as u64,
         duration_ns: history.duration_ns,
         by_f,
-        availability: availability(history),
-        realtime_lag: worst,
-        keys: by_key,
-        fault_windows: windows.iter().map(|fault| window(history, fault)).collect(),
+        availability,
+        realtime_lag: None,
+        keys: BTreeMap::new(),
+        fault_windows: map_parallel(&windows, |fault| window(history, fault)),
         warnings: history
             .warnings
             .iter()
@@ -201,7 +216,7 @@ fn key_stats(order: &PartitionOrder<'_>) -> KeyStats {
         ..KeyStats::default()
     };
     for value in order.value_ids() {
-        let acked = order.writer_op(value).is_some_and(|op| op.outcome == Outcome::Ok);
+        let acked = order.writer_summary(value).is_some_and(|op| op.outcome == Outcome::Ok);
         let read = order.is_read(value);
         stats.acked += u64::from(acked);
         stats.read += u64::from(read);
@@ -250,11 +265,34 @@ impl Waiting {
     }
 }
 
+/// Yields the index and time of each send's invocation, in index order. Sorts `window` indices at a
+/// time to bound memory. Operations are nearly sorted, so few blocks overlap each window.
+fn send_invocations(ops: &[Operation], window: u32) -> impl Iterator<Item = (u32, u64)> {
+    let span = |block: &[Operation]| {
+        block
+            .iter()
+            .fold((u32::MAX, 0), |(min, max), op| (op.invoked.min(min), op.invoked.max(max)))
+    };
+    let blocks: Vec<_> =
+        ops.chunks(window.isqrt() as usize * 4).map(|block| (span(block), block)).collect();
+    let last = blocks.iter().map(|((_, max), _)| *max).max().unwrap_or(0);
+    (0..=last).step_by(window as usize).flat_map(move |start| {
+        let indices = start..start.saturating_add(window.min(last - start + 1));
+        let mut times = vec![None; indices.len()];
+        for (_, block) in
+            blocks.iter().filter(|((min, max), _)| *min < indices.end && *max >= start)
+        {
+            for op in block.iter().filter(|op| op.sends > 0 && indices.contains(&op.invoked)) {
+                times[(op.invoked - start) as usize] = Some(op.invoked_ns);
+            }
+        }
+        indices.zip(times).filter_map(|(index, time_ns)| Some((index, time_ns?)))
+    })
+}
+
 fn availability(history: &History) -> Option<Availability> {
     let sends = || history.operations.iter().filter(|op| op.sends > 0);
-    let mut begins: Vec<(u32, u64)> = sends().map(|op| (op.invoked, op.invoked_ns)).collect();
-    begins.sort_unstable();
-    let mut begins = begins.into_iter().peekable();
+    let mut begins = send_invocations(&history.operations, SORT_WINDOW).peekable();
     let mut waiting = Waiting { open: 0, since_ns: None, last_ns: 0, longest: None };
     // Operations are in completion order, with incomplete ones last.
     for op in sends().filter(|op| op.outcome != Outcome::Open) {
@@ -297,5 +335,30 @@ fn window(history: &History, fault: &Fault) -> FaultWindow {
         ops: std::iter::once(start_line).chain(fault.ended.map(|(line, _)| line)).collect(),
         outcomes,
         latency: by_function.collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn send_invocations_are_sorted_for_any_window_size() {
+        let op = |invoked: u32| Operation {
+            process: 0,
+            function: 0,
+            outcome: Outcome::Ok,
+            sends: invoked % 3,
+            invoked,
+            completed: 0,
+            wanted_ns: 0,
+            invoked_ns: invoked.into(),
+            completed_ns: 0,
+        };
+        let ops: Vec<_> = (0..101).map(|n| op(n * 7 % 101)).collect();
+        for window in 1..110 {
+            let expected = (0..101_u32).filter(|n| n % 3 > 0).map(|n| (n, u64::from(n)));
+            assert!(send_invocations(&ops, window).eq(expected), "window {window}");
+        }
     }
 }

@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use measure::measure;
+pub(crate) use lag::Readers;
+pub(crate) use measure::{PartitionStats, measure};
 
 /// The statistics of a history.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
