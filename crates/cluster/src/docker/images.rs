@@ -179,7 +179,7 @@ async fn kafka_context(libs: &Path, base_id: &str) -> Result<(String, File), Bac
     blocking(&context, move || {
         let jars = context::files_of(&libs)?;
         if !jars.iter().any(|path| path.extension().is_some_and(|it| it == "jar")) {
-            return Err(io::Error::other("the checkpoint is missing"));
+            return Err(io::Error::other("none found"));
         }
         let recipe = recipe_of(KAFKA_DOCKERFILE, &jars, &base_id)?;
         let entries =

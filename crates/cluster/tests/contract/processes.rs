@@ -279,7 +279,7 @@ async fn udp_both_ways(lan: &Lan) {
             .open_udp(node.name, 0)
             .await
             .expect("open the socket")
-            .expect("create the network");
+            .expect("the node has a network");
         assert_eq!(socket.local_addr().expect("get the local address").ip(), node.address);
         socket.set_read_timeout(Some(TIMEOUT)).expect("set the read timeout");
         sockets.push(socket);
