@@ -6,7 +6,6 @@ use clap::{Args, ValueEnum};
 
 use super::Format;
 use super::allow::AllowArgs;
-use crate::report::explain::What;
 
 /// Format of an imported history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -47,28 +46,6 @@ pub(crate) struct CheckArgs {
     /// Print only the verdict.
     #[arg(long, short)]
     pub(crate) quiet: bool,
-    /// Output format.
-    #[arg(long, value_enum, default_value_t)]
-    pub(crate) format: Format,
-}
-
-/// Arguments of `explain`.
-#[derive(Debug, Args)]
-pub(crate) struct ExplainArgs {
-    /// Run directory, NAME/TIMESTAMP, NAME or `latest`.
-    ///
-    /// NAME selects the latest run with that name.
-    #[arg(default_value = "latest")]
-    pub(crate) run: String,
-    /// Record or anomaly to explain.
-    ///
-    /// Identify a record by offset (orders-0@123) or by value (orders-0:17). Defaults to the first
-    /// example of each anomaly.
-    #[arg(value_name = "WHAT")]
-    pub(crate) what: Option<What>,
-    /// Results directory.
-    #[arg(long, default_value = "results", value_name = "DIR")]
-    pub(crate) results: PathBuf,
     /// Output format.
     #[arg(long, value_enum, default_value_t)]
     pub(crate) format: Format,

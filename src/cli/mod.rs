@@ -31,17 +31,16 @@ pub(crate) use self::cluster::{ClusterCommand, ClusterExecArgs, ClusterUpArgs};
 pub(crate) use self::compare::CompareArgs;
 pub use self::entry::main;
 pub(crate) use self::given::given_flags;
-pub(crate) use self::histories::{CheckArgs, ExplainArgs, ExportArgs, ImportArgs, SourceFormat};
+pub(crate) use self::histories::{CheckArgs, ExportArgs, ImportArgs, SourceFormat};
 pub(crate) use self::hunt::HuntArgs;
 pub(crate) use self::input::InputArgs;
 pub(crate) use self::nightly::{NightlyArgs, NightlyCommand};
 pub(crate) use self::prove::ProveArgs;
 pub(crate) use self::replay::{AgainArgs, By, ReplayArgs, ShrinkArgs};
-pub(crate) use self::report::{ReportArgs, ServeArgs};
+pub(crate) use self::report::{ExplainArgs, ReportArgs, ServeArgs, ShowArgs};
 pub(crate) use self::scenario::{ScenarioArgs, ScenarioCommand};
 pub(crate) use self::test::{ClusterArgs, TestArgs};
 pub(crate) use crate::plan::flag::GivenFlag;
-use crate::report::offset_events::KeyOffset;
 
 /// Injects faults into Kafka-compatible clusters and checks their guarantees.
 #[derive(Debug, Parser)]
@@ -174,31 +173,6 @@ pub(crate) struct RunsArgs {
     /// Results directory.
     #[arg(long, default_value = "results", value_name = "DIR")]
     pub(crate) results: PathBuf,
-    /// Output format.
-    #[arg(long, value_enum, default_value_t)]
-    pub(crate) format: Format,
-}
-
-/// Arguments of `show`.
-#[derive(Debug, Args)]
-pub(crate) struct ShowArgs {
-    /// Run directory, NAME/TIMESTAMP, NAME or `latest`.
-    ///
-    /// NAME selects the latest run with that name.
-    #[arg(default_value = "latest")]
-    pub(crate) run: String,
-    /// Results directory.
-    #[arg(long, default_value = "results", value_name = "DIR")]
-    pub(crate) results: PathBuf,
-    /// Show all stored examples instead of two per anomaly.
-    #[arg(long, conflicts_with = "at")]
-    pub(crate) all: bool,
-    /// Show the events for one offset, e.g. orders-0@123.
-    ///
-    /// Replaces the verdict with the sends and reads of the offset, and the time at which each
-    /// replica passed it.
-    #[arg(long, value_name = "PARTITION@OFFSET")]
-    pub(crate) at: Option<KeyOffset>,
     /// Output format.
     #[arg(long, value_enum, default_value_t)]
     pub(crate) format: Format,

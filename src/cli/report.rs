@@ -1,25 +1,77 @@
-//! The command lines of `highwater report` and `highwater serve`.
+//! The command lines of `highwater explain`, `show`, `report` and `serve`.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::Args;
 
+use super::{Format, InputArgs};
+use crate::report::offset_events::PartitionOffset;
+
+/// Arguments of `explain`.
+#[derive(Debug, Args)]
+#[command(
+    override_usage = "highwater explain [OPTIONS] [RUN|FILE]... [WHAT]",
+    after_help = "WHAT is an anomaly (lost-write), a cause id, a partition (orders-0), an offset \
+                  (orders-0@123) or a record id (orders-0:17, or just 17). By default, each cause \
+                  is explained."
+)]
+pub(crate) struct ExplainArgs {
+    #[command(flatten)]
+    input: InputArgs,
+    /// Results directory.
+    #[arg(long, default_value = "results", value_name = "DIR")]
+    pub(crate) results: PathBuf,
+    /// Output format.
+    #[arg(long, value_enum, default_value_t)]
+    pub(crate) format: Format,
+}
+
+impl ExplainArgs {
+    /// Separates the input from WHAT, which is the last of several arguments unless that is a path.
+    pub(crate) fn split_selector(&self) -> (InputArgs, Option<String>) {
+        let mut input = self.input.clone();
+        let has_several = input.paths.len() > 1;
+        let last =
+            input.paths.pop_if(|last| has_several && !last.exists() && last.as_os_str() != "-");
+        (input, last.map(|last| last.to_string_lossy().into_owned()))
+    }
+}
+
+/// Arguments of `show`.
+#[derive(Debug, Args)]
+pub(crate) struct ShowArgs {
+    #[command(flatten)]
+    pub(crate) input: InputArgs,
+    /// Results directory.
+    #[arg(long, default_value = "results", value_name = "DIR")]
+    pub(crate) results: PathBuf,
+    /// Show all stored examples instead of two per anomaly.
+    #[arg(long, conflicts_with = "at")]
+    pub(crate) all: bool,
+    /// Show the events for one offset, e.g. orders-0@123.
+    ///
+    /// Replaces the verdict with the sends and reads of the offset, and the time at which each
+    /// replica passed it.
+    #[arg(long, value_name = "PARTITION@OFFSET")]
+    pub(crate) at: Option<PartitionOffset>,
+    /// Output format.
+    #[arg(long, value_enum, default_value_t)]
+    pub(crate) format: Format,
+}
+
 /// Arguments of `report`.
 #[derive(Debug, Args)]
 pub(crate) struct ReportArgs {
-    /// Run or history file.
-    ///
-    /// A run is a directory, NAME/TIMESTAMP, NAME for its latest run, or `latest`.
-    #[arg(default_value = "latest")]
-    pub(crate) run: String,
+    #[command(flatten)]
+    pub(crate) input: InputArgs,
     /// Results directory.
     #[arg(long, default_value = "results", value_name = "DIR")]
     pub(crate) results: PathBuf,
     /// Output file for the HTML report.
     ///
-    /// Defaults to report.html in the run directory, or to the history's path with the extension
-    /// .html.
+    /// Defaults to report.html in the run directory or the current directory. For a single input
+    /// file, defaults to its path with the extension .html.
     #[arg(long, value_name = "FILE")]
     pub(crate) output: Option<PathBuf>,
     /// Write an SVG chart instead of the HTML report.

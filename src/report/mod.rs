@@ -1,12 +1,14 @@
 //! Presents verdicts and histories: terminal reports, explanations and HTML pages.
 
 pub(crate) mod anomaly_order;
+pub(crate) mod diagnosis;
 pub(crate) mod explain;
+pub(crate) mod fault_context;
 pub(crate) mod figures;
 pub(crate) mod history_lines;
-pub(crate) mod moment;
 pub(crate) mod offset_events;
 pub(crate) mod page;
+pub(crate) mod plain_text;
 pub(crate) mod serve;
 pub(crate) mod terminal;
 pub(crate) mod verdict_summary;

@@ -4,39 +4,50 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::str::FromStr;
 
-use history::{History, Key, KeyLog, NEVER, OpId, Outcome, Probe};
+use history::source::Origin;
+use history::{History, Key, KeyLog, Note, OpId, Outcome, Probe, Sent};
 use serde::Serialize;
+
+use crate::report::diagnosis::{node_list, probes_of};
+use crate::report::history_lines::source_of;
+use crate::report::plain_text::sanitized;
 
 /// An offset of a partition, written `orders-0@123`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct KeyOffset {
-    key: Key,
+pub(crate) struct PartitionOffset {
+    pub(crate) partition: Key,
     offset: i64,
 }
 
-impl KeyOffset {
-    /// Creates a reference to `offset` in the partition `key`, such as `orders-0`.
-    pub(crate) fn new(key: &str, offset: i64) -> Self {
-        Self { key: key.into(), offset }
+impl PartitionOffset {
+    /// Creates a reference to `offset` in `partition`, such as `orders-0`.
+    pub(crate) fn new(partition: &str, offset: i64) -> Self {
+        Self { partition: partition.into(), offset }
     }
 }
 
-impl FromStr for KeyOffset {
+impl FromStr for PartitionOffset {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || format!("`{text}` is not KEY@OFFSET, like orders-0@123");
-        let (key, offset) = text.trim().rsplit_once('@').ok_or_else(wrong)?;
-        let (topic, partition) = key.rsplit_once('-').ok_or_else(wrong)?;
-        let partition = partition.parse().map_err(|_| wrong())?;
-        let offset = offset.parse().ok().filter(|offset| *offset >= 0).ok_or_else(wrong)?;
-        Ok(Self { key: Key::new(topic, partition), offset })
+        let invalid = || format!("expected PARTITION@OFFSET, such as orders-0@123, got `{text}`");
+        let (partition, offset) = text.trim().rsplit_once('@').ok_or_else(invalid)?;
+        let (topic, partition) = partition.rsplit_once('-').ok_or_else(invalid)?;
+        let partition = partition.parse().map_err(|_| invalid())?;
+        let offset = offset.parse().ok().filter(|offset| *offset >= 0).ok_or_else(invalid)?;
+        Ok(Self { partition: Key::new(topic, partition), offset })
     }
 }
 
-/// Returns the sends and polls of partition `key`.
-pub(crate) fn log<'a>(history: &'a History, key: &str) -> Option<&'a KeyLog> {
-    history.logs.get(history.names.find(key)? as usize)
+/// Returns the sends and polls of `partition`.
+pub(crate) fn log<'a>(history: &'a History, partition: &str) -> Option<&'a KeyLog> {
+    history.logs.get(history.names.find(partition)? as usize)
+}
+
+/// Returns true if clients, replica samples or broker files mention partition `name`.
+pub(crate) fn has_partition(history: &History, name: &str) -> bool {
+    history.names.find(name).or(history.probed.find(name)).is_some()
+        || history.broker_events.iter().any(|it| it.value.partition.as_deref() == Some(name))
 }
 
 /// One entry in the timeline of an offset.
@@ -44,182 +55,163 @@ pub(crate) fn log<'a>(history: &'a History, key: &str) -> Option<&'a KeyLog> {
 pub(crate) struct OffsetEvent {
     /// History line number, starting at 1.
     pub(crate) line: u64,
-    /// Nanoseconds since the run began.
+    /// The file and line that the event was imported from.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    source: Option<String>,
+    /// Nanoseconds since the start of the run.
     pub(crate) time_ns: u64,
-    /// The actor, such as `process 17`, `n2` or `nemesis`.
-    pub(crate) who: String,
-    /// Description of the event.
-    pub(crate) what: String,
+    /// For example `process 17`, `n2` or `nemesis`.
+    #[serde(rename = "who")]
+    pub(crate) actor: String,
+    #[serde(rename = "what")]
+    pub(crate) description: String,
+}
+
+impl OffsetEvent {
+    pub(crate) fn new(index: u64, time_ns: u64, actor: &str, description: String) -> Self {
+        Self { line: index + 1, source: None, time_ns, actor: actor.to_owned(), description }
+    }
 }
 
 /// Returns the timeline of an offset: its sends and polls, each replica's log end offset and high
 /// watermark crossing it in either direction, concurrent faults, and the final state on disk.
-///
-/// # Errors
-/// Fails if the partition is not in the history.
-pub(crate) fn events_at(history: &History, at: &KeyOffset) -> Result<Vec<OffsetEvent>, String> {
-    let key = at.key.as_str();
-    let log = log(history, key);
-    let replica_key = history.probed.find(key);
-    if log.is_none() && replica_key.is_none() {
-        return Err(format!("the history knows no partition {key}"));
-    }
-    let mut events = Vec::new();
-    if let Some(log) = log {
+/// Returns `None` if the partition is not in the history.
+pub(crate) fn events_at(history: &History, at: &PartitionOffset) -> Option<Vec<OffsetEvent>> {
+    let partition = Some(at.partition.as_str()).filter(|name| has_partition(history, name))?;
+    let mut events = crossings(history, partition, at.offset);
+    if let Some(log) = log(history, partition) {
         let polled = log.records.iter().filter(|(offset, _)| *offset == at.offset);
         let sent = log.sends.iter().filter(|sent| sent.offset() == Some(at.offset));
         let values: BTreeSet<i64> =
             polled.map(|(_, value)| *value).chain(sent.map(|sent| sent.value)).collect();
-        for sent in log.sends.iter().filter(|sent| values.contains(&sent.value)) {
-            let landed = sent.offset().map_or(String::new(), |offset| format!(" at {offset}"));
-            operation(history, sent.op, &format!("send {}", sent.value), &landed, &mut events);
-        }
+        let sends = log.sends.iter().filter(|sent| values.contains(&sent.value));
+        events.extend(sends.flat_map(|sent| send_events(history, sent)));
         for batch in &log.batches {
             let records = log.ids(batch).map(|id| log.records[id as usize]);
             for (_, value) in records.filter(|(offset, _)| *offset == at.offset) {
-                let poll = history.op(batch.op);
-                events.push(OffsetEvent {
-                    line: u64::from(poll.completed) + 1,
-                    time_ns: poll.completed_ns,
-                    who: process(history, batch.op),
-                    what: format!("poll returned {value}"),
-                });
+                let (poll, actor) = (history.op(batch.op), client(history, batch.op, "consumer"));
+                let text = format!("poll returned {}", history.source.id(value));
+                events.push(OffsetEvent::new(
+                    poll.completed.into(),
+                    poll.completed_ns,
+                    &actor,
+                    text,
+                ));
             }
         }
     }
-    let looks = history.probes.iter().filter(|probe| Some(probe.key) == replica_key);
-    passing(history, looks, at.offset, &mut events);
-    for disk in history.disks.iter().filter(|disk| Some(disk.key) == replica_key) {
-        let held = (disk.value.log_start..disk.value.log_end).contains(&at.offset);
+    for disk in history.disks.iter().filter(|disk| history.probed.get(disk.key) == partition) {
         let (start, end) = (disk.value.log_start, disk.value.log_end);
-        let has = if held { "has" } else { "lacks" };
-        events.push(OffsetEvent {
-            line: disk.index + 1,
-            time_ns: history.duration_ns,
-            who: disk.value.node.clone(),
-            what: format!("its disk after the run {has} this offset: log from {start} to {end}"),
-        });
+        let has = if (start..end).contains(&at.offset) { "has" } else { "lacks" };
+        let text = format!("final log on disk {has} this offset: log start {start}, log end {end}");
+        events.push(OffsetEvent::new(disk.index, history.duration_ns, &disk.value.node, text));
     }
     let lines = events.iter().map(|event| event.line);
     if let (Some(first), Some(last)) = (lines.clone().min(), lines.max()) {
-        let meanwhile = first..=last;
-        let notes = history.nemesis.iter().filter(|note| meanwhile.contains(&(note.index + 1)));
-        events.extend(notes.filter_map(|note| {
-            Some(OffsetEvent {
-                line: note.index + 1,
-                time_ns: note.time_ns,
-                who: "nemesis".to_owned(),
-                what: fault(&note.function, &note.value)?,
-            })
-        }));
+        let concurrent =
+            history.nemesis.iter().filter(|it| (first..=last).contains(&(it.index + 1)));
+        events.extend(concurrent.filter_map(fault_event));
     }
     events.sort_by_key(|event| event.line);
-    Ok(events)
+    for event in &mut events {
+        event.source = source_of(history, event.line - 1);
+    }
+    Some(events)
 }
 
 /// Describes a nemesis event. Returns `None` for events that only announce an action.
-pub(crate) fn fault(function: &str, value: &serde_json::Value) -> Option<String> {
-    let is_begun = ["asked", "begun"].iter().any(|phase| value["phase"] == *phase);
-    if is_begun || function == "step" {
+pub(crate) fn fault_event(event: &Note) -> Option<OffsetEvent> {
+    let Note { function, value, .. } = event;
+    if function == "step" || value["phase"].as_str().is_some_and(|phase| phase != "done") {
         return None;
     }
-    let words = |name: &str| match &value[name] {
+    let field = |name: &str| match &value[name] {
         serde_json::Value::String(text) => Some(text.clone()),
-        serde_json::Value::Array(all) => {
-            Some(all.iter().filter_map(|one| one.as_str()).collect::<Vec<_>>().join(", "))
+        serde_json::Value::Array(items) => {
+            Some(items.iter().filter_map(|item| item.as_str()).collect::<Vec<_>>().join(", "))
         }
         _ => None,
     };
-    let outcome = words("outcome").map(|outcome| format!(": {outcome}")).unwrap_or_default();
-    if let Some(healed) = words("of") {
-        return Some(format!("{healed}{outcome}"));
-    }
-    let whom = ["nodes", "links", "messages"].into_iter().find_map(words).unwrap_or_default();
-    Some(format!("{function} {whom}{outcome}"))
-}
-
-fn process(history: &History, op: OpId) -> String {
-    format!("process {}", history.processes[history.op(op).process as usize])
-}
-
-/// Appends an operation's invocation and completion to `events`.
-fn operation(
-    history: &History,
-    op: OpId,
-    asked: &str,
-    result: &str,
-    events: &mut Vec<OffsetEvent>,
-) {
-    let (who, op) = (process(history, op), history.op(op));
-    events.push(OffsetEvent {
-        line: u64::from(op.invoked) + 1,
-        time_ns: op.invoked_ns,
-        who: who.clone(),
-        what: format!("{asked}: invoke"),
+    let outcome = field("outcome").map(|outcome| format!(": {outcome}")).unwrap_or_default();
+    let fault = field("of").unwrap_or_else(|| {
+        let target = ["nodes", "links", "messages"].into_iter().find_map(field);
+        let target = target.or_else(|| Some(format!("{} to {}", field("key")?, field("to")?)));
+        format!("{function} {}", target.unwrap_or_default())
     });
-    let outcome = match op.outcome {
-        Outcome::Ok => "ok",
-        Outcome::Fail => "fail",
-        Outcome::Info => "info",
-        Outcome::Open => return,
+    Some(OffsetEvent::new(event.index, event.time_ns, "nemesis", fault + &outcome))
+}
+
+/// Names the client of `op`. The process numbers of imported logs mean nothing to the user.
+fn client(history: &History, op: OpId, role: &str) -> String {
+    match history.source.info.client_logs {
+        Some(_) => role.to_owned(),
+        None => format!("process {}", history.processes[history.op(op).process as usize]),
+    }
+}
+
+/// Returns a send's invocation, if its time is known, and its completion.
+pub(crate) fn send_events(history: &History, sent: &Sent) -> Vec<OffsetEvent> {
+    let (op, actor) = (history.op(sent.op), client(history, sent.op, "producer"));
+    let event = |index: u32, time_ns, state: &str| {
+        let text = format!("send {}: {state}", history.source.id(sent.value));
+        OffsetEvent::new(index.into(), time_ns, &actor, text)
     };
-    debug_assert_ne!(op.completed, NEVER);
-    events.push(OffsetEvent {
-        line: u64::from(op.completed) + 1,
-        time_ns: op.completed_ns,
-        who,
-        what: format!("{asked}: {outcome}{result}"),
-    });
+    let is_timed = !history.source.origin(op.invoked).has(Origin::UNTIMED);
+    let mut events = Vec::from_iter(is_timed.then(|| event(op.invoked, op.invoked_ns, "invoke")));
+    let outcome = match op.outcome {
+        Outcome::Ok => "acknowledged",
+        Outcome::Fail => "failed",
+        Outcome::Info => "indeterminate",
+        Outcome::Open => return events,
+    };
+    let offset = sent.offset().map_or(String::new(), |offset| format!(" at offset {offset}"));
+    events.push(event(op.completed, op.completed_ns, &format!("{outcome}{offset}")));
+    events
 }
 
-/// A replica's state: `((log end > offset, high watermark > offset, is leader), ISR if leader)`.
-type Told<'a> = ((bool, bool, bool), &'a [i32]);
+pub(crate) fn sample_event(history: &History, probe: &Probe) -> OffsetEvent {
+    let state = &probe.state;
+    let elr = state.elr.as_ref().filter(|elr| !elr.is_empty());
+    let text = format!(
+        "{} in epoch {}: log end {}, high watermark {}, ISR {}{}",
+        if probe.leads { "leader" } else { "follower" },
+        state.leader_epoch,
+        state.log_end,
+        state.high_watermark,
+        node_list(&state.isr),
+        elr.map_or_else(String::new, |elr| format!(", ELR {}", node_list(elr)))
+    );
+    OffsetEvent::new(probe.index, probe.answered_ns, history.probed.get(probe.node), text)
+}
 
-/// Appends the probes in which a replica crosses `offset` in either direction, gains or loses
+/// Returns the samples in which a replica crosses `offset` in either direction, gains or loses
 /// leadership, or reports a new ISR as leader.
-fn passing<'a>(
-    history: &History,
-    probes: impl Iterator<Item = &'a Probe>,
-    offset: i64,
-    events: &mut Vec<OffsetEvent>,
-) {
-    let mut last: BTreeMap<_, Told<'_>> = BTreeMap::new();
-    for probe in probes {
+fn crossings(history: &History, partition: &str, offset: i64) -> Vec<OffsetEvent> {
+    let mut last = BTreeMap::new();
+    let changed = probes_of(history, partition).into_iter().filter(|&probe| {
         let state = &probe.state;
-        let now = (state.log_end > offset, state.high_watermark > offset, probe.leads);
-        let isr: &[i32] = if probe.leads { &state.isr } else { &[] };
-        if last.insert(probe.node, (now, isr)).unwrap_or_default() == (now, isr) {
-            continue;
-        }
-        let side = |past| if past { "past it" } else { "not past it" };
-        events.push(OffsetEvent {
-            line: probe.index + 1,
-            time_ns: probe.answered_ns,
-            who: history.probed.get(probe.node).to_owned(),
-            what: format!(
-                "log end {} ({}), high watermark {} ({}), leader epoch {}, ISR {:?}{}",
-                state.log_end,
-                side(now.0),
-                state.high_watermark,
-                side(now.1),
-                state.leader_epoch,
-                state.isr,
-                if probe.leads { ", leads" } else { "" }
-            ),
-        });
-    }
+        let now = (
+            state.log_end > offset,
+            state.high_watermark > offset,
+            probe.leads.then_some(&state.isr),
+        );
+        last.insert(probe.node, now).unwrap_or_default() != now
+    });
+    changed.map(|probe| sample_event(history, probe)).collect()
 }
 
 /// Formats the events as a table.
-pub(crate) fn offset_report(at: &KeyOffset, events: &[OffsetEvent]) -> String {
-    let mut text = format!("{}@{}, by the lines of the history\n\n", at.key, at.offset);
-    for event in events {
-        let seconds = std::time::Duration::from_nanos(event.time_ns).as_secs_f64();
-        let OffsetEvent { line, who, what, .. } = event;
-        let _ = writeln!(text, "{line:>9}  {seconds:>9.3} s  {who:<14} {what}");
+pub(crate) fn offset_report(at: &PartitionOffset, events: &[OffsetEvent]) -> String {
+    let mut text =
+        format!("Events for {}@{}, with their line numbers\n\n", at.partition, at.offset);
+    for OffsetEvent { line, source, time_ns, actor, description } in events {
+        let location = source.clone().unwrap_or_else(|| line.to_string());
+        let row =
+            format!("{location:>9}  {:>9.3} s  {actor:<14} {description}", *time_ns as f64 / 1e9);
+        let _ = writeln!(text, "{}", sanitized(&row));
     }
     if events.is_empty() {
-        text.push_str("nobody was seen to write or read there\n");
+        text.push_str("No send or read of this offset was recorded.\n");
     }
     text
 }
@@ -242,34 +234,37 @@ mod tests {
     fn events(at: &str) -> Vec<(u64, String)> {
         let history = History::read(HISTORY.as_bytes()).unwrap();
         let events = events_at(&history, &at.parse().unwrap()).unwrap();
-        events.into_iter().map(|event| (event.line, event.what)).collect()
+        events.into_iter().map(|event| (event.line, event.description)).collect()
     }
 
     #[test]
     fn offset_timeline_lists_all_events_in_history_order() {
-        let told = events("orders-0@40");
+        let actual = events("orders-0@40");
         let expected = [
             (1, "send 7: invoke"),
-            (2, "send 7: ok at 40"),
+            (2, "send 7: acknowledged at offset 40"),
             (3, "send 8: invoke"),
-            (4, "send 8: info"),
+            (4, "send 8: indeterminate"),
             (5, "kill n1, n2: installed"),
             (7, "poll returned 8"),
             (8, "kill leader: n1: healed"),
-            (9, "its disk after the run lacks this offset: log from 0 to 40"),
+            (9, "final log on disk lacks this offset: log start 0, log end 40"),
         ];
-        assert_eq!(told, expected.map(|(line, what)| (line, what.to_owned())));
+        assert_eq!(actual, expected.map(|(line, text)| (line, text.to_owned())));
         assert!(events("orders-0@39")[0].1.contains("has this offset"));
         let history = History::read(HISTORY.as_bytes()).unwrap();
-        assert!(events_at(&history, &"orders-1@40".parse().unwrap()).is_err());
+        assert!(events_at(&history, &"orders-1@40".parse().unwrap()).is_none());
     }
 
     #[test]
     fn partition_at_offset_syntax_is_parsed_and_validated() {
-        let at: KeyOffset = " a-b-12@0".parse().unwrap();
-        assert_eq!((at.key.as_str(), at.offset), ("a-b-12", 0));
-        for wrong in ["", "orders-0", "orders@1", "orders-0@", "orders-0@-1", "orders-0@x"] {
-            assert!(wrong.parse::<KeyOffset>().unwrap_err().contains("orders-0@123"), "{wrong}");
+        let at: PartitionOffset = " a-b-12@0".parse().unwrap();
+        assert_eq!((at.partition.as_str(), at.offset), ("a-b-12", 0));
+        for invalid in ["", "orders-0", "orders@1", "orders-0@", "orders-0@-1", "orders-0@x"] {
+            assert!(
+                invalid.parse::<PartitionOffset>().unwrap_err().contains("orders-0@123"),
+                "{invalid}"
+            );
         }
     }
 }

@@ -8,17 +8,16 @@ use checkers::{
     Verdict,
 };
 use nemesis::FaultKind;
-use textwrap::{Options, fill};
 
 use crate::plan::text::drawn_text;
 use crate::report::anomaly_order::rank;
+use crate::report::explain::{Diagnosis, diagnose_run, diagnosis_report};
+use crate::report::fault_context::time_with_fault;
 use crate::report::history_lines::by_line;
-use crate::report::moment::moment;
+use crate::report::plain_text::{sanitized, shell_path, wrapped};
 use crate::report::verdict_summary::summary_rows;
 use crate::run::store::{RunDir, TestFile, near};
 
-/// Default terminal width in columns.
-const WIDTH: usize = 80;
 /// Width of the column for a fault's name and target.
 const FAULT_WIDTH: usize = 30;
 /// Number of examples shown per anomaly; `verdict.json` has more.
@@ -29,9 +28,9 @@ const MAX_REASONS: usize = 8;
 
 /// Selects the examples to show for each anomaly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Shown {
+pub(crate) enum Shown<'a> {
     /// The first few, followed by this command or flag for showing the rest.
-    FirstOf(&'static str),
+    FirstOf(&'a str),
     /// All stored examples.
     All,
 }
@@ -55,46 +54,48 @@ pub(crate) fn run_report(run: &RunDir, test: &TestFile, verdict: &Verdict, all: 
         plan.seed
     );
     if !plan.nemesis.left_out.is_empty() {
-        let _ = writeln!(report, "{}", left_out(&plan.nemesis.left_out));
+        let _ = writeln!(report, "{}", skipped_faults(&plan.nemesis.left_out));
     }
     report.push_str(&drawn_text(&plan.drawn));
-    let shown = if all { Shown::All } else { Shown::FirstOf("highwater show --all") };
-    report.push_str(&verdict_report(verdict, shown));
-    let place = near(run.path());
-    let place = place.display();
-    let _ = writeln!(report, "\nfiles  {place}");
+    let path = near(run.path());
+    let argument = shell_path(&path);
+    let show_all = format!("highwater show {argument} --all");
+    let shown = if all { Shown::All } else { Shown::FirstOf(&show_all) };
+    report.push_str(&verdict_report(verdict, &diagnose_run(run, verdict), shown));
+    let _ = writeln!(report, "\nfiles    {}", path.display());
     if run.path().join("report.html").exists() {
-        let _ = writeln!(report, "page   {place}/report.html");
+        let _ = writeln!(report, "report   {}/report.html", path.display());
     }
     if verdict.valid == Validity::False {
-        let _ = writeln!(report, "why    highwater explain {place}");
+        let _ = writeln!(report, "explain  highwater explain {argument}");
     }
-    let _ = writeln!(report, "judge  highwater check {place}");
+    let _ = writeln!(report, "recheck  highwater check {argument}");
     report
 }
 
 /// Formats the unavailable faults on one line, grouped by reason.
-fn left_out(faults: &BTreeMap<FaultKind, String>) -> String {
+fn skipped_faults(faults: &BTreeMap<FaultKind, String>) -> String {
     let mut by_reason: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for (fault, why) in faults {
-        by_reason.entry(why).or_default().push(fault.spec().name);
+    for (fault, reason) in faults {
+        by_reason.entry(reason).or_default().push(fault.spec().name);
     }
     let groups = by_reason
         .iter()
-        .map(|(why, names)| format!("{} ({})", names.join(", "), why.trim_end_matches('.')));
-    format!("faults left out: {}", groups.collect::<Vec<_>>().join("; "))
+        .map(|(reason, names)| format!("{} ({})", names.join(", "), reason.trim_end_matches('.')));
+    format!("skipped faults: {}", groups.collect::<Vec<_>>().join("; "))
 }
 
 /// Formats a verdict without run metadata, as needed for a standalone history.
-pub(crate) fn verdict_report(verdict: &Verdict, shown: Shown) -> String {
+pub(crate) fn verdict_report(verdict: &Verdict, diagnoses: &[Diagnosis], shown: Shown) -> String {
     let mut text = format!("\n{}\n", headline(verdict));
     let open = verdict.checkers.iter().filter(|(_, result)| result.valid != Validity::True);
     let (first, rest): (Vec<_>, Vec<_>) = open.partition(|(name, _)| *name == SHORTAGE);
     let reasons = |checkers: Vec<(&String, &CheckerReport)>| -> String {
-        let told = |(name, result): (&String, &CheckerReport)| {
-            let told = |reason: &String| wrapped(&format!("{name}: {}", by_line(reason)), 2) + "\n";
+        let section = |(name, result): (&String, &CheckerReport)| {
+            let paragraph =
+                |reason: &String| wrapped(&format!("{name}: {}", by_line(reason)), 2) + "\n";
             let max = if shown == Shown::All { usize::MAX } else { MAX_REASONS };
-            let mut lines: String = result.reasons.iter().take(max).map(told).collect();
+            let mut lines: String = result.reasons.iter().take(max).map(paragraph).collect();
             if let (Shown::FirstOf(rest), more @ 1..) =
                 (shown, result.reasons.len().saturating_sub(max))
             {
@@ -102,15 +103,21 @@ pub(crate) fn verdict_report(verdict: &Verdict, shown: Shown) -> String {
             }
             lines
         };
-        checkers.into_iter().map(told).collect()
+        checkers.into_iter().map(section).collect()
     };
     text.push_str(&reasons(first));
+    text.push_str(&diagnosis_report(diagnoses, shown == Shown::All));
     text.push('\n');
     for (label, row) in summary_rows(verdict) {
         let _ = writeln!(text, "  {label:<12} {row}");
     }
     let mut anomalies: Vec<_> = verdict.anomalies.iter().collect();
     anomalies.sort_by_key(|(name, anomaly)| rank(name, anomaly));
+    let is_consequence = |name: &String| {
+        diagnoses.iter().any(|it| it.consequences.contains_key(name))
+            && diagnoses.iter().all(|it| it.anomaly != *name)
+    };
+    anomalies.retain(|(name, _)| shown == Shown::All || !is_consequence(name));
     for (name, anomaly) in anomalies {
         text.push_str(&anomaly_report(name, anomaly, &verdict.stats.fault_windows, shown));
     }
@@ -118,28 +125,27 @@ pub(crate) fn verdict_report(verdict: &Verdict, shown: Shown) -> String {
     if !rest.is_empty() {
         let _ = write!(text, "\n{rest}");
     }
-    for warning in &verdict.stats.warnings {
-        let _ = writeln!(text, "{}", wrapped(&format!("warning: {}", by_line(warning)), 2));
+    text.push_str(&warnings(verdict));
+    if verdict.stats.operations > 0 || !verdict.stats.fault_windows.is_empty() {
+        text.push_str(&stats_report(&verdict.stats));
     }
-    text.push_str(&stats_report(&verdict.stats));
     text
 }
 
 /// Formats the headline with a colored verdict. Printing strips the color if it is unsupported.
-fn headline(verdict: &Verdict) -> String {
-    let (colour, word) = match verdict.valid {
+pub(crate) fn headline(verdict: &Verdict) -> String {
+    let (colour, label) = match verdict.valid {
         Validity::True => (32, "VALID"),
         Validity::False => (31, "INVALID"),
         Validity::Unknown => (33, "UNKNOWN"),
     };
-    format!("\x1b[1;{colour}m{word}\x1b[0m: {}", verdict.headline())
+    format!("\x1b[1;{colour}m{label}\x1b[0m: {}", verdict.headline())
 }
 
-/// Wraps `text` to [`WIDTH`] columns, indented by `indent` spaces.
-fn wrapped(text: &str, indent: usize) -> String {
-    let blanks = " ".repeat(indent);
-    let options = Options::new(WIDTH).initial_indent(&blanks).subsequent_indent(&blanks);
-    fill(text, options.break_words(false))
+/// Formats the verdict's warnings, one paragraph each.
+pub(crate) fn warnings(verdict: &Verdict) -> String {
+    let warnings = verdict.stats.warnings.iter();
+    warnings.map(|warning| wrapped(&format!("warning: {}", by_line(warning)), 2) + "\n").collect()
 }
 
 fn anomaly_report(name: &str, anomaly: &Anomaly, faults: &[FaultWindow], shown: Shown) -> String {
@@ -151,19 +157,19 @@ fn anomaly_report(name: &str, anomaly: &Anomaly, faults: &[FaultWindow], shown: 
     };
     let mut text = format!("\n  {name} x {} ({label})\n", anomaly.count);
     // By default, show only the count of an allowed anomaly.
-    let most = match shown {
+    let limit = match shown {
         Shown::All => anomaly.examples.len(),
         Shown::FirstOf(_) if anomaly.valid == Validity::True => 0,
         Shown::FirstOf(_) => EXAMPLES_SHOWN,
     };
-    for example in anomaly.examples.iter().take(most) {
+    for example in anomaly.examples.iter().take(limit) {
         let _ = writeln!(text, "{}", wrapped(&example_line(example, faults), 4));
     }
     if let Shown::FirstOf(rest) = shown
-        && most > 0
-        && anomaly.examples.len() > most
+        && limit > 0
+        && anomaly.examples.len() > limit
     {
-        let _ = writeln!(text, "    {} more: {rest}", anomaly.examples.len() - most);
+        let _ = writeln!(text, "    {} more: {rest}", anomaly.examples.len() - limit);
     }
     text
 }
@@ -171,9 +177,10 @@ fn anomaly_report(name: &str, anomaly: &Anomaly, faults: &[FaultWindow], shown: 
 fn example_line(example: &Example, faults: &[FaultWindow]) -> String {
     let text = by_line(&example.text);
     let lines: Vec<String> = example.ops.iter().map(|index| (index + 1).to_string()).collect();
-    let when = example.time_ns.map(|time_ns| moment(time_ns, faults));
-    let is_told = |line: &String| text.contains(&format!("line {line}"));
-    let lines = (!lines.iter().all(is_told)).then(|| format!("history lines {}", lines.join(", ")));
+    let when = example.time_ns.map(|time_ns| time_with_fault(time_ns, faults));
+    let is_mentioned = |line: &String| text.contains(&format!("line {line}"));
+    let lines =
+        (!lines.iter().all(is_mentioned)).then(|| format!("history lines {}", lines.join(", ")));
     let more: Vec<String> = when.into_iter().chain(lines).collect();
     if more.is_empty() { text } else { format!("{text} [{}]", more.join("; ")) }
 }
@@ -204,17 +211,17 @@ fn stats_report(stats: &Stats) -> String {
     if let Some(gap) = &stats.availability {
         let _ = writeln!(
             text,
-            "\n  longest time without an ok send  {} (from {:.1} s)",
-            length(gap.longest_gap_ns),
+            "\n  longest gap between send acks    {} (from {:.1} s)",
+            duration(gap.longest_gap_ns),
             seconds(gap.start_ns)
         );
     }
     if let Some(lag) = &stats.realtime_lag {
         let _ = writeln!(
             text,
-            "  stalest poll                     {} ({})",
-            length(lag.max_ns),
-            lag.key
+            "  max consumer lag (time)          {} ({})",
+            duration(lag.max_ns),
+            sanitized(&lag.key)
         );
     }
     text
@@ -225,6 +232,7 @@ fn window_line(window: &FaultWindow) -> String {
         Some(target) => format!("{} {target}", window.fault),
         None => window.fault.clone(),
     };
+    name = sanitized(&name);
     if name.chars().count() > FAULT_WIDTH {
         name = name.chars().take(FAULT_WIDTH - 1).chain(['…']).collect();
     }
@@ -251,7 +259,7 @@ fn seconds(ns: u64) -> f64 {
 }
 
 /// Formats a duration in milliseconds or seconds, depending on its size.
-fn length(ns: u64) -> String {
+fn duration(ns: u64) -> String {
     if ns < 1_000_000_000 { millis(ns) } else { format!("{:.1} s", seconds(ns)) }
 }
 

@@ -1,34 +1,45 @@
-//! `highwater explain`: the timeline and root cause of a lost record.
+//! `highwater explain`: the cause and timeline of a finding, record or partition.
 
-use super::stored::{Recorded, print_json, recorded};
+use checkers::Validity;
+
+use super::stored::print_json;
 use crate::cli::{ExplainArgs, Format};
 use crate::process::console::print;
 use crate::process::exit::{Exit, Failure};
-use crate::report::explain::{story, subjects, texts};
+use crate::report::explain::{self, Context, diagnose, explanation_report, subjects};
+use crate::report::terminal::{headline, warnings};
 
-/// Prints an explanation of each selected record.
+const HINT: &str = "To see a timeline, add a partition (orders-0), an offset (orders-0@123) or a record id (orders-0:17).";
+
+/// Prints an explanation of each selected subject.
 ///
 /// # Errors
-/// Fails if the run, record or anomaly does not exist, or the run's files are corrupt.
+/// Fails if the input is missing or corrupt, or does not contain the selected subject.
 pub(super) fn explain(args: &ExplainArgs) -> Result<Exit, Failure> {
-    let Recorded { run, path, history, verdict } = recorded(&args.results, &args.run)?;
-    let begun_ns = run.read_test().ok().and_then(|test| import::time_of(&test.started_at).ok());
-    let found = subjects(&history, &verdict, args.what.as_ref())
-        .map_err(|error| Failure::bad_data(format!("{}: {error}", path.display())))?;
-    let stories: Vec<_> =
-        found.into_iter().map(|subject| story(&history, run.path(), begun_ns, subject)).collect();
-    match args.format {
-        Format::Json => print_json(&stories)?,
-        Format::Human if stories.is_empty() && history.operations.is_empty() => {
-            print("This run never began: its history has no operation. Its driver.log says why.")?;
-        }
-        Format::Human if stories.is_empty() => print(
-            "Nothing was found in this run that must not be. A record is explained by its place, such as orders-0@123, or its value, orders-0:17.",
-        )?,
-        Format::Human => print(&texts(&stories))?,
+    let (input, selector) = args.split_selector();
+    let input = input.load(&args.results)?;
+    let context = Context::of(&input);
+    let Context { history, verdict, .. } = context;
+    let subjects = subjects(history, verdict, &diagnose(history, verdict), selector.as_deref())
+        .map_err(|error| Failure::bad_data(format!("{}: {error:#}", input.name)))?;
+    let explanations: Vec<_> =
+        subjects.into_iter().map(|it| explain::explain(&context, it)).collect();
+    if args.format == Format::Json {
+        print_json(&explanations)?;
+    } else {
+        let body = if !explanations.is_empty() {
+            explanation_report(&explanations, history.source.info.started_ns)
+        } else if input.run_dir.is_some() && history.operations.is_empty() {
+            "The workload never started; see driver.log in the run directory.\n".to_owned()
+        } else if verdict.valid == Validity::Unknown {
+            format!("No violations found; `highwater show` lists the missing evidence.\n{HINT}\n")
+        } else {
+            format!("No violations found.\n{HINT}\n")
+        };
+        print(format!("{}\n{body}\n{}", headline(verdict), warnings(verdict)).trim_end())?;
     }
     // The process is about to exit, and dropping a million operations takes longer than the
     // explanation itself.
-    std::mem::forget(history);
+    std::mem::forget(input);
     Ok(Exit::Valid)
 }

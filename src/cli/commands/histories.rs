@@ -43,7 +43,7 @@ pub(super) fn check(args: &CheckArgs) -> Result<Exit, Failure> {
                 } else {
                     print(&format!(
                         "{name}{}",
-                        verdict_report(verdict, Shown::FirstOf("--format json"))
+                        verdict_report(verdict, &[], Shown::FirstOf("--format json"))
                     ))?;
                 }
             }

@@ -23,7 +23,7 @@ use crate::plan::{Plan, pairs};
 use crate::process::console::Console;
 use crate::process::exit::{Exit, Failure};
 use crate::process::interrupt::Interrupts;
-use crate::report::explain::{cause, subjects};
+use crate::report::explain::diagnose_run;
 use crate::run::store::{self, RunDir, can_store_in};
 use crate::scenario::{Expectation, Scenario};
 
@@ -286,14 +286,7 @@ const OF_LOSS: [&str; 3] = ["lost-write", "inconsistent-offsets", "read-uncommit
 fn decided_by(dir: &Path) -> Option<String> {
     let run = store::newest(dir)?;
     let verdict = run.read_verdict().ok()??;
-    let history = History::read(File::open(run.history()).ok()?).ok()?;
-    let subjects = subjects(&history, &verdict, None).ok()?;
-    let lost = subjects.iter().filter(|subject| {
-        subject.anomaly.as_ref().is_some_and(|name| OF_LOSS.contains(&name.as_str()))
-    });
-    let mut causes = lost.filter_map(|subject| cause(&history, subject.record.as_ref()?).ok());
-    let cause = causes.next().map(|cause| format!("{}.", cause.sentence));
-    cause.or_else(|| subjects.first().map(|subject| without_indices(&subject.text)))
+    diagnose_run(&run, &verdict).first().map(|found| without_indices(&found.summary))
 }
 
 /// Removes the `(index N)` history references from an example's text.

@@ -12,8 +12,10 @@ use serde_json::json;
 use crate::cli::{Format, RunsArgs, ShowArgs};
 use crate::process::console::print;
 use crate::process::exit::{Exit, Failure};
-use crate::report::offset_events::{KeyOffset, events_at, offset_report};
-use crate::report::terminal::run_report;
+use crate::report::explain::{diagnose, diagnose_run};
+use crate::report::offset_events::{PartitionOffset, events_at, offset_report};
+use crate::report::terminal::{Shown, run_report, verdict_report};
+use crate::run::input::Input;
 use crate::run::store::{self, RunDir};
 
 /// Resolves `path`, a history file or a run directory, to an existing history file.
@@ -76,15 +78,15 @@ pub(super) fn runs(args: &RunsArgs) -> Result<Exit, Failure> {
     }
     let mut text = String::new();
     for row in &rows {
-        let word = |name: &str| row[name].as_str().unwrap_or_default().to_owned();
+        let field = |name: &str| row[name].as_str().unwrap_or_default().to_owned();
         let _ = writeln!(
             text,
             "{:<48} {:<14} {:<10} seed {:<18} {}",
-            word("run"),
-            word("system"),
-            word("verdict"),
+            field("run"),
+            field("system"),
+            field("verdict"),
             row["seed"],
-            word("anomalies")
+            field("anomalies")
         );
     }
     if rows.is_empty() {
@@ -114,9 +116,7 @@ fn row(run: &RunDir) -> serde_json::Value {
             let names: Vec<&str> = verdict.anomalies.keys().map(String::as_str).collect();
             (verdict.valid.to_string(), names.join(" "))
         }
-        Ok(None) => {
-            ("none".into(), "did not come to a verdict; `highwater check` judges it".into())
-        }
+        Ok(None) => ("none".into(), "no verdict; run `highwater check`".into()),
         Err(error) => ("broken".into(), format!("{error:#}")),
     };
     json!({
@@ -135,22 +135,46 @@ fn row(run: &RunDir) -> serde_json::Value {
     })
 }
 
-/// Prints the report of a stored run, or the events for the offset given with `--at`.
+/// Prints the report of a history, or the events for the offset given with `--at`.
 pub(super) fn show(args: &ShowArgs) -> Result<Exit, Failure> {
-    let run = store::find(&args.results, &args.run).map_err(bad_data)?;
-    if let Some(at) = &args.at {
-        return show_offset(&run, at, args.format);
+    // A stored run has a report even if its history is missing.
+    if let ([path], None) = (args.input.paths.as_slice(), &args.at)
+        && !path.is_file()
+        && let Ok(run) = store::find(&args.results, &path.to_string_lossy())
+        && run.path().join("test.json").exists()
+    {
+        return show_run(&run, args);
     }
+    let input = args.input.load(&args.results)?;
+    if let Some(at) = &args.at {
+        return show_offset(&input, at, args.format);
+    }
+    let Input { path, history, verdict, .. } = &input;
+    let diagnoses = diagnose(history, verdict);
+    let shown = if args.all { Shown::All } else { Shown::FirstOf("add --all") };
+    match args.format {
+        Format::Human => print(&verdict_report(verdict, &diagnoses, shown))?,
+        Format::Json => print_json(
+            &json!({ "path": path, "test": null, "verdict": verdict, "diagnoses": diagnoses }),
+        )?,
+    }
+    Ok(Exit::Valid)
+}
+
+fn show_run(run: &RunDir, args: &ShowArgs) -> Result<Exit, Failure> {
     let test = run.read_test().map_err(bad_data)?;
     let verdict = run.read_verdict().map_err(bad_data)?;
     if args.format == Format::Json {
-        print_json(&json!({ "path": run.path(), "test": test, "verdict": verdict }))?;
+        let diagnoses = verdict.as_ref().map(|it| diagnose_run(run, it)).unwrap_or_default();
+        print_json(
+            &json!({ "path": run.path(), "test": test, "verdict": verdict, "diagnoses": diagnoses }),
+        )?;
         return Ok(Exit::Valid);
     }
     match verdict {
-        Some(verdict) => print(&run_report(&run, &test, &verdict, args.all))?,
+        Some(verdict) => print(&run_report(run, &test, &verdict, args.all))?,
         None => print(&format!(
-            "{}: started {}, seed {}; it did not come to a verdict\nto judge what there is: highwater check {0}",
+            "{}: started {}, seed {}; the run has no verdict\nto check its partial history: highwater check {0}",
             run.path().display(),
             test.started_at,
             test.plan.seed
@@ -159,11 +183,10 @@ pub(super) fn show(args: &ShowArgs) -> Result<Exit, Failure> {
     Ok(Exit::Valid)
 }
 
-fn show_offset(run: &RunDir, at: &KeyOffset, format: Format) -> Result<Exit, Failure> {
-    let path = history_of(run.path())?;
-    let history = read_history(&path)?;
-    let events = events_at(&history, at)
-        .map_err(|error| Failure::bad_data(format!("{}: {error}", path.display())))?;
+fn show_offset(input: &Input, at: &PartitionOffset, format: Format) -> Result<Exit, Failure> {
+    let events = events_at(&input.history, at).ok_or_else(|| {
+        Failure::bad_data(format!("{}: unknown partition {}", input.name, at.partition))
+    })?;
     match format {
         Format::Human => print(&offset_report(at, &events))?,
         Format::Json => print_json(&events)?,
@@ -173,12 +196,13 @@ fn show_offset(run: &RunDir, at: &KeyOffset, format: Format) -> Result<Exit, Fai
 
 /// Prints `value` as one JSON document.
 pub(super) fn print_json(value: &impl Serialize) -> Result<(), Failure> {
-    let text = serde_json::to_string_pretty(value)
-        .map_err(|error| Failure::internal(format!("cannot be written as JSON: {error}")))?;
+    let text = serde_json::to_string_pretty(value).map_err(|error| {
+        Failure::internal(format!("cannot serialize the output as JSON: {error}"))
+    })?;
     print(&text)
 }
 
-#[expect(clippy::needless_pass_by_value, reason = "shaped for map_err")]
+#[expect(clippy::needless_pass_by_value, reason = "passed to map_err")]
 pub(super) fn bad_data(error: anyhow::Error) -> Failure {
     Failure::bad_data(format!("{error:#}"))
 }

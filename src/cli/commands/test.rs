@@ -15,6 +15,7 @@ use crate::plan::text::plan_text;
 use crate::process::console::{Console, print};
 use crate::process::exit::{Exit, Failure};
 use crate::process::interrupt::Interrupts;
+use crate::report::explain::{Diagnosed, diagnose_run};
 use crate::report::page::leave_page;
 use crate::report::terminal::run_report;
 use crate::run::store::{RunDir, TestFile, can_store_in};
@@ -96,7 +97,10 @@ async fn run_in(
         run_dir.remove_data();
     }
     match args.output.format {
-        Format::Json => super::stored::print_json(&*verdict)?,
+        Format::Json => super::stored::print_json(&Diagnosed {
+            diagnoses: &diagnose_run(run_dir, &verdict),
+            verdict: &verdict,
+        })?,
         Format::Human if args.output.quiet => console.print(&format!("{}", verdict.valid))?,
         Format::Human => console.print(&run_report(run_dir, &test, &verdict, false))?,
     }

@@ -4,27 +4,27 @@ use std::fs::{self, File};
 use std::io::BufReader;
 use std::path::Path;
 
-use import::lines_about;
+use import::{LogLine, lines_about};
 
-use super::Moment;
+/// The lines of one log file that concern a partition.
+pub(super) struct Matches {
+    pub(super) node: String,
+    /// The path relative to the run directory.
+    pub(super) file: String,
+    pub(super) lines: Vec<LogLine>,
+}
 
-/// Returns the lines about partition `key` in all node logs under `dir`. `begun_ns` is the run's
-/// start in Unix nanoseconds.
-pub(super) fn about(dir: &Path, key: &str, begun_ns: i64) -> Vec<Moment> {
+pub(super) fn search(run_dir: &Path, partition: &str) -> Vec<Matches> {
     let mut found = Vec::new();
-    for node in fs::read_dir(dir).into_iter().flatten().flatten() {
-        let name = node.file_name().to_string_lossy().into_owned();
-        for file in fs::read_dir(node.path().join("logs")).into_iter().flatten().flatten() {
-            let place = format!("{name}/logs/{}", file.file_name().to_string_lossy());
-            let Ok(log) = File::open(file.path()) else { continue };
-            found.extend(lines_about(&mut BufReader::new(log), key).into_iter().map(|line| {
-                Moment {
-                    time_ns: line.time_ns - begun_ns,
-                    place: format!("{place}:{}", line.line),
-                    who: name.clone(),
-                    what: line.text,
-                }
-            }));
+    for node_dir in fs::read_dir(run_dir).into_iter().flatten().flatten() {
+        let node = node_dir.file_name().to_string_lossy().into_owned();
+        for entry in fs::read_dir(node_dir.path().join("logs")).into_iter().flatten().flatten() {
+            let Ok(log) = File::open(entry.path()) else { continue };
+            found.push(Matches {
+                node: node.clone(),
+                file: format!("{node}/logs/{}", entry.file_name().to_string_lossy()),
+                lines: lines_about(&mut BufReader::new(log), partition),
+            });
         }
     }
     found

@@ -1,189 +1,223 @@
-//! Selects the record or anomaly to explain.
+//! Selects the findings, record or partition to explain.
 
-use std::convert::Infallible;
-use std::ops::RangeInclusive;
-use std::str::FromStr;
+use std::collections::BTreeSet;
 
-use checkers::{Example, FaultWindow, Validity, Verdict};
+use anyhow::{Context as _, Result, bail, ensure};
+use checkers::{Example, Verdict};
 use history::{History, Sent};
 use serde::Serialize;
 
-use super::partition_events::time_of;
-use super::record::Record;
-use crate::report::anomaly_order::rank;
-use crate::report::offset_events::log;
+use crate::report::diagnosis::{Diagnosis, probes_of};
+use crate::report::offset_events::{has_partition, log};
 
-/// The user's selection on the command line.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum What {
-    /// `orders-0@123`.
-    Offset(String, i64),
-    /// `orders-0:17`.
-    Value(String, i64),
-    /// The first example of an anomaly.
-    Anomaly(String),
+/// The maximum number of partitions whose timelines are shown without being selected.
+const MAX_PARTITIONS: usize = 5;
+
+/// A record of a partition.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct Record {
+    #[serde(rename = "key")]
+    pub(crate) partition: String,
+    pub(crate) offset: i64,
+    pub(crate) value: Option<i64>,
+    /// The value as it appears in the user's files.
+    pub(crate) id: Option<String>,
 }
 
-impl FromStr for What {
-    type Err = Infallible;
-
-    fn from_str(text: &str) -> Result<Self, Infallible> {
-        let text = text.trim();
-        let pair = |separator: char| {
-            let (key, number) = text.rsplit_once(separator)?;
-            Some((key.to_owned(), number.parse().ok()?))
-        };
-        Ok(match (pair('@'), pair(':')) {
-            (Some((key, offset)), _) => Self::Offset(key, offset),
-            (None, Some((key, value))) => Self::Value(key, value),
-            (None, None) => Self::Anomaly(text.to_owned()),
-        })
-    }
-}
-
-/// A record or anomaly example to explain.
+/// A finding, record or partition to explain.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub(crate) struct Subject {
-    /// Name of the anomaly.
+    /// The findings about the subject. The timeline covers the first.
+    pub(crate) diagnoses: Vec<Diagnosis>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) anomaly: Option<String>,
     /// Text of the anomaly example.
     pub(crate) text: String,
-    /// The affected partition.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) key: Option<String>,
-    /// History indices of the supporting events.
+    #[serde(rename = "key", skip_serializing_if = "Option::is_none")]
+    pub(crate) partition: Option<String>,
+    /// History indices of the example's events.
     #[serde(skip)]
     pub(crate) cited: Vec<u64>,
-    /// Time range of the timeline. Set only if `record` is `None`.
-    #[serde(skip)]
-    pub(crate) time: Option<RangeInclusive<u64>>,
-    /// The affected record.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) record: Option<Record>,
 }
 
-/// Resolves `what` to subjects. Defaults to the first example of each violation.
+/// Resolves an anomaly name, cause id, partition, `PARTITION@OFFSET`, `PARTITION:ID` or record id.
+/// The default is one subject for each cause, followed by the anomalies that they explain.
 ///
 /// # Errors
-/// Fails if the partition, record or anomaly is not in this run.
+/// Fails if `selector` matches nothing in the history.
 pub(crate) fn subjects(
     history: &History,
     verdict: &Verdict,
-    what: Option<&What>,
-) -> Result<Vec<Subject>, String> {
-    let record = |key: &str, offset: i64, value: Option<i64>| {
-        let key = key.to_owned();
-        vec![Subject { record: Some(Record { key, offset, value }), ..Subject::default() }]
-    };
-    let faults = &verdict.stats.fault_windows;
-    match what {
-        Some(What::Offset(key, offset)) => {
-            known(history, key)?;
-            let end = end(history, key);
-            if *offset >= end {
-                return Err(format!(
-                    "nobody saw an offset {offset} of {key}: its log ended at {end}"
-                ));
+    diagnoses: &[Diagnosis],
+    selector: Option<&str>,
+) -> Result<Vec<Subject>> {
+    let resolver = Resolver { history, verdict, diagnoses };
+    selector.map_or_else(|| Ok(resolver.all()), |text| resolver.select(text.trim()))
+}
+
+struct Resolver<'a> {
+    history: &'a History,
+    verdict: &'a Verdict,
+    diagnoses: &'a [Diagnosis],
+}
+
+impl Resolver<'_> {
+    fn all(&self) -> Vec<Subject> {
+        let causes = self.diagnoses.chunk_by(|a, b| a.cause == b.cause);
+        let mut subjects: Vec<_> = causes.map(|group| self.of_cause(group)).collect();
+        for name in self.verdict.broken() {
+            if subjects.iter().all(|subject| subject.anomaly.as_deref() != Some(name)) {
+                subjects.extend(self.of_anomaly(name));
             }
-            Ok(record(key, *offset, value_at(history, key, *offset)))
         }
-        Some(What::Value(key, value)) => {
-            known(history, key)?;
-            let offset = offset_of(history, key, *value).ok_or_else(|| {
-                format!("nobody says at which offset of {key} the value {value} stood")
-            })?;
-            Ok(record(key, offset, Some(*value)))
+        let logged = self.history.broker_events.iter();
+        let partitions: BTreeSet<_> =
+            logged.filter_map(|it| it.value.partition.as_deref()).collect();
+        if subjects.is_empty()
+            && self.history.operations.is_empty()
+            && partitions.len() <= MAX_PARTITIONS
+        {
+            subjects.extend(partitions.into_iter().map(|name| self.of_partition(name)));
         }
-        Some(What::Anomaly(name)) => {
-            let found =
-                verdict.anomalies.iter().find(|(known, _)| known.eq_ignore_ascii_case(name));
-            let found = found.and_then(|(name, found)| Some((name, found.examples.first()?)));
-            let names: Vec<&str> = verdict.anomalies.keys().map(String::as_str).collect();
-            let (name, found) = found.ok_or_else(|| match names.as_slice() {
-                [] => format!("there is no `{name}`: nothing was found in this run"),
-                names => format!("there is no `{name}` in this run; there is {}", names.join(", ")),
-            })?;
-            Ok(vec![of_example(history, faults, name, found)])
+        subjects
+    }
+
+    fn select(&self, text: &str) -> Result<Vec<Subject>> {
+        let history = self.history;
+        let split =
+            |separator| text.split_once(separator).filter(|(name, _)| has_partition(history, name));
+        if let Some((partition, offset)) = split('@') {
+            let offset: i64 =
+                offset.parse().with_context(|| format!("invalid offset in `{text}`"))?;
+            let end = observed_end(history, partition).unwrap_or(i64::MAX);
+            ensure!(offset < end, "offset {offset} is beyond the end of {partition} ({end})");
+            return Ok(vec![self.of_offset(partition, offset)]);
         }
-        None => {
-            let mut broken: Vec<_> = verdict
-                .anomalies
-                .iter()
-                .filter(|(_, found)| found.valid == Validity::False)
-                .collect();
-            broken.sort_by_key(|(name, found)| rank(name, found));
-            let examples = broken
-                .into_iter()
-                .filter_map(|(name, found)| Some((name, found.examples.first()?)));
-            Ok(examples.map(|(name, example)| of_example(history, faults, name, example)).collect())
+        if let Some((partition, id)) = split(':') {
+            let subjects = self.of_id(partition, id);
+            ensure!(!subjects.is_empty(), "no offset is known for record {id} of {partition}");
+            return Ok(subjects);
         }
+        if has_partition(history, text) {
+            return Ok(vec![self.of_partition(text)]);
+        }
+        if let Some(subject) = self.of_anomaly(text) {
+            return Ok(vec![subject]);
+        }
+        let causes = self.diagnoses.chunks(1).filter(|one| one[0].cause == text);
+        let records = history.names.iter().flat_map(|partition| self.of_id(partition, text));
+        let subjects: Vec<_> = causes.map(|one| self.of_cause(one)).chain(records).collect();
+        if subjects.is_empty() {
+            let names: Vec<&str> = self.verdict.anomalies.keys().map(String::as_str).collect();
+            let names = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
+            bail!(
+                "`{text}` matches no file, anomaly, partition or record; anomalies found: {names}"
+            );
+        }
+        Ok(subjects)
+    }
+
+    fn of_cause(&self, group: &[Diagnosis]) -> Subject {
+        let first = &group[0];
+        let anomaly = self.verdict.anomalies.get(&first.anomaly);
+        let example =
+            anomaly.into_iter().flat_map(|it| &it.examples).find(|example| {
+                match example.key.as_ref().zip(example.offsets.first()) {
+                    Some((partition, offset)) if first.offsets.is_some() => {
+                        first.covers(partition, *offset)
+                    }
+                    _ => example.ops.iter().all(|index| first.events.contains(index)),
+                }
+            });
+        let subject = match (example, first.partition.as_ref().zip(first.offsets)) {
+            (Some(example), _) => self.of_example(example),
+            (None, Some((partition, (offset, _)))) if first.ids.is_some() => {
+                self.of_offset(partition, offset)
+            }
+            (None, _) => Subject { partition: first.partition.clone(), ..Subject::default() },
+        };
+        Subject { diagnoses: group.to_vec(), anomaly: Some(first.anomaly.clone()), ..subject }
+    }
+
+    fn of_anomaly(&self, name: &str) -> Option<Subject> {
+        let (name, anomaly) =
+            self.verdict.anomalies.iter().find(|(it, _)| it.eq_ignore_ascii_case(name))?;
+        let mut causes = self.diagnoses.chunk_by(|a, b| a.cause == b.cause);
+        if let Some(group) = causes.find(|group| group[0].anomaly == *name) {
+            return Some(self.of_cause(group));
+        }
+        let diagnoses = self.matching(|it| it.consequences.contains_key(name));
+        Some(Subject {
+            diagnoses,
+            anomaly: Some(name.clone()),
+            ..self.of_example(anomaly.examples.first()?)
+        })
+    }
+
+    fn of_example(&self, example: &Example) -> Subject {
+        let partition = example.key.clone().filter(|name| !name.is_empty());
+        let record = partition.as_ref().and_then(|partition| {
+            let by_value = example.values.iter().find_map(|value| self.of_value(partition, *value));
+            by_value.or_else(|| Some(self.of_offset(partition, *example.offsets.first()?)))
+        });
+        Subject {
+            text: example.text.clone(),
+            partition,
+            cited: example.ops.clone(),
+            ..record.unwrap_or_default()
+        }
+    }
+
+    fn of_partition(&self, name: &str) -> Subject {
+        let diagnoses = self.matching(|it| it.partition.as_deref() == Some(name));
+        Subject { diagnoses, partition: Some(name.to_owned()), ..Subject::default() }
+    }
+
+    fn of_id(&self, partition: &str, id: &str) -> Vec<Subject> {
+        let values = self.history.source.values_of(id).into_iter();
+        values.filter_map(|value| self.of_value(partition, value)).collect()
+    }
+
+    fn of_value(&self, partition: &str, value: i64) -> Option<Subject> {
+        let (offset, _) = records(self.history, partition).find(|(_, other)| *other == value)?;
+        Some(self.of_record(partition, offset, Some(value)))
+    }
+
+    fn of_offset(&self, partition: &str, offset: i64) -> Subject {
+        let record = records(self.history, partition).find(|(other, _)| *other == offset);
+        self.of_record(partition, offset, record.map(|(_, value)| value))
+    }
+
+    fn of_record(&self, partition: &str, offset: i64, value: Option<i64>) -> Subject {
+        let id = value.map(|value| self.history.source.id(value).into_owned());
+        Subject {
+            diagnoses: self.matching(|it| it.covers(partition, offset)),
+            partition: Some(partition.to_owned()),
+            record: Some(Record { partition: partition.to_owned(), offset, value, id }),
+            ..Subject::default()
+        }
+    }
+
+    fn matching(&self, predicate: impl Fn(&Diagnosis) -> bool) -> Vec<Diagnosis> {
+        self.diagnoses.iter().filter(|it| predicate(it)).cloned().collect()
     }
 }
 
-/// Returns the highest observed offset of partition `key` plus one.
-fn end(history: &History, key: &str) -> i64 {
-    let log = log(history, key);
-    let sent = log.into_iter().flat_map(|log| &log.sends).filter_map(Sent::offset);
-    let read = log.into_iter().flat_map(|log| &log.records).map(|(offset, _)| *offset);
-    let probed = history.probed.find(key);
-    let looks = history.probes.iter().filter(|look| Some(look.key) == probed);
-    let ends = looks.map(|look| look.state.log_end);
-    sent.chain(read).map(|offset| offset + 1).chain(ends).max().unwrap_or(0)
+/// Returns the (offset, value) pairs of a partition's acknowledgements, then those of its reads.
+fn records<'a>(
+    history: &'a History,
+    partition: &str,
+) -> impl Iterator<Item = (i64, i64)> + use<'a> {
+    log(history, partition).into_iter().flat_map(|log| {
+        let sent = log.sends.iter().filter_map(|sent: &Sent| Some((sent.offset()?, sent.value)));
+        sent.chain(log.records.iter().copied())
+    })
 }
 
-fn known(history: &History, key: &str) -> Result<(), String> {
-    if history.names.find(key).is_some() || history.probed.find(key).is_some() {
-        return Ok(());
-    }
-    Err(format!("the history knows no partition {key}"))
-}
-
-fn of_example(history: &History, faults: &[FaultWindow], name: &str, example: &Example) -> Subject {
-    let record = example.key.as_ref().and_then(|key| {
-        // The relevant value is last in examples that compare values, and first in examples of
-        // loss.
-        let values = example.values.iter().copied();
-        let placed =
-            values.clone().find_map(|value| Some((offset_of(history, key, value)?, Some(value))));
-        let first =
-            example.offsets.first().map(|offset| (*offset, value_at(history, key, *offset)));
-        let (offset, value) = placed.or(first)?;
-        Some(Record { key: key.clone(), offset, value })
-    });
-    // A record's timeline has all of its events, so it needs no time range.
-    let time = if record.is_none() { time_of(history, example, faults) } else { None };
-    Subject {
-        anomaly: Some(name.to_owned()),
-        text: example.text.clone(),
-        key: example.key.clone().filter(|key| !key.is_empty()),
-        cited: example.ops.clone(),
-        time,
-        record,
-    }
-}
-
-fn offset_of(history: &History, key: &str, value: i64) -> Option<i64> {
-    let log = log(history, key)?;
-    let sent = log.sends.iter().filter(|sent| sent.value == value).find_map(Sent::offset);
-    sent.or_else(|| log.records.iter().find(|(_, read)| *read == value).map(|(offset, _)| *offset))
-}
-
-fn value_at(history: &History, key: &str, offset: i64) -> Option<i64> {
-    let log = log(history, key)?;
-    let sent = log.sends.iter().find(|sent| sent.offset() == Some(offset)).map(|sent| sent.value);
-    sent.or_else(|| log.records.iter().find(|(at, _)| *at == offset).map(|(_, value)| *value))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn selector_parses_as_offset_value_or_anomaly() {
-        let what = |text: &str| text.parse::<What>().unwrap();
-        assert_eq!(what("orders-0@12"), What::Offset("orders-0".into(), 12));
-        assert_eq!(what(" a-b-1:7 "), What::Value("a-b-1".into(), 7));
-        assert_eq!(what("Lost-Write"), What::Anomaly("Lost-Write".into()));
-    }
+/// Returns the highest offset that clients or samples saw, plus one.
+fn observed_end(history: &History, partition: &str) -> Option<i64> {
+    let sampled = probes_of(history, partition).into_iter().map(|probe| probe.state.log_end);
+    records(history, partition).map(|(offset, _)| offset.saturating_add(1)).chain(sampled).max()
 }

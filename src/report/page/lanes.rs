@@ -10,11 +10,11 @@ use serde::Serialize;
 use super::rates::rounded;
 
 /// Maximum number of operations shown. Each adds about 40 bytes to the page.
-const MOST: usize = 24_000;
+const MAX_OPERATIONS: usize = 24_000;
 /// Operations this close to an anomaly have priority when downsampling.
 const NEAR_NS: u64 = 1_000_000_000;
 /// Maximum number of lanes that are distinguishable on screen.
-const MOST_LANES: usize = 48;
+const MAX_LANES: usize = 48;
 
 /// Operations in the order in which they were invoked.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
@@ -25,26 +25,27 @@ pub(super) struct Lanes {
     /// invocation and completion, and process.
     pub(super) ops: Vec<(usize, u8, f64, f64, u64, u64, u64)>,
     /// Number of operations omitted by downsampling.
-    pub(super) left_out: usize,
+    pub(super) omitted: usize,
 }
 
 /// Lays out the operations. `cited` holds the history indices that anomalies refer to.
 pub(super) fn lanes(history: &History, cited: &BTreeSet<u64>) -> Lanes {
-    let chosen = chosen(&history.operations, cited);
+    let selected = selected(&history.operations, cited);
     let mut by_group: BTreeMap<&str, Vec<&Operation>> = BTreeMap::new();
-    for op in &chosen {
+    for op in &selected {
         by_group.entry(group(history.functions.get(op.function))).or_default().push(op);
     }
-    let mut lanes = Lanes { left_out: history.operations.len() - chosen.len(), ..Lanes::default() };
+    let mut lanes =
+        Lanes { omitted: history.operations.len() - selected.len(), ..Lanes::default() };
     let mut first = 0;
     for (name, ops) in by_group {
-        let most = MOST_LANES.saturating_sub(first).clamp(1, MOST_LANES / 2);
+        let max_lanes = MAX_LANES.saturating_sub(first).clamp(1, MAX_LANES / 2);
         let mut used = 0;
         // Reuse the lane that became free first.
         let mut free: BinaryHeap<Reverse<(u64, usize)>> = BinaryHeap::new();
         for op in ops {
             let is_free = free.peek().is_some_and(|Reverse((since, _))| *since <= op.invoked_ns);
-            let taken = if is_free || used >= most { free.pop() } else { None };
+            let taken = if is_free || used >= max_lanes { free.pop() } else { None };
             let lane = taken.map_or(used, |Reverse((_, lane))| lane);
             used = used.max(lane + 1);
             // An operation that never completed extends to the end of the run.
@@ -56,14 +57,14 @@ pub(super) fn lanes(history: &History, cited: &BTreeSet<u64>) -> Lanes {
                 Outcome::Fail => 1,
                 Outcome::Info | Outcome::Open => 2,
             };
-            let place = |index: u32| if index == NEVER { 0 } else { u64::from(index) + 1 };
+            let line = |index: u32| if index == NEVER { 0 } else { u64::from(index) + 1 };
             lanes.ops.push((
                 first + lane,
                 outcome,
                 rounded(op.invoked_ns as f64 / 1e9),
                 rounded(end_ns as f64 / 1e9),
-                place(op.invoked),
-                place(op.completed),
+                line(op.invoked),
+                line(op.completed),
                 history.processes.get(op.process as usize).copied().unwrap_or_default(),
             ));
         }
@@ -78,9 +79,9 @@ fn group(function: &str) -> &str {
     if ["assign", "subscribe", "crash"].contains(&function) { "consumers" } else { function }
 }
 
-/// Selects up to [`MOST`] operations, sorted by invocation time.
-fn chosen<'a>(all: &'a [Operation], cited: &BTreeSet<u64>) -> Vec<&'a Operation> {
-    let mut chosen: Vec<&Operation> = if all.len() <= MOST {
+/// Selects up to [`MAX_OPERATIONS`] operations, sorted by invocation time.
+fn selected<'a>(all: &'a [Operation], cited: &BTreeSet<u64>) -> Vec<&'a Operation> {
+    let mut selected: Vec<&Operation> = if all.len() <= MAX_OPERATIONS {
         all.iter().collect()
     } else {
         let is_cited = |op: &&Operation| {
@@ -104,21 +105,22 @@ fn chosen<'a>(all: &'a [Operation], cited: &BTreeSet<u64>) -> Vec<&'a Operation>
         for op in all {
             by_rank[rank(&op)].push(op);
         }
-        let mut left = MOST;
-        let mut picked = Vec::with_capacity(MOST);
+        let mut left = MAX_OPERATIONS;
+        let mut picked = Vec::with_capacity(MAX_OPERATIONS);
         let last = by_rank.len() - 1;
         for (rank, ops) in by_rank.into_iter().enumerate() {
             // Leave capacity for lower priorities, because a period without bars looks like an
             // outage.
-            let room = if rank == 0 || rank == last { left } else { left / 2 };
-            let share = if ops.len() > room && room > 1 { ops.len().div_ceil(room) } else { 1 };
-            picked.extend(ops.into_iter().step_by(share).take(room));
-            left = MOST - picked.len();
+            let capacity = if rank == 0 || rank == last { left } else { left / 2 };
+            let stride =
+                if ops.len() > capacity && capacity > 1 { ops.len().div_ceil(capacity) } else { 1 };
+            picked.extend(ops.into_iter().step_by(stride).take(capacity));
+            left = MAX_OPERATIONS - picked.len();
         }
         picked
     };
-    chosen.sort_unstable_by_key(|op| (op.invoked_ns, op.invoked));
-    chosen
+    selected.sort_unstable_by_key(|op| (op.invoked_ns, op.invoked));
+    selected
 }
 
 #[cfg(test)]
@@ -143,7 +145,7 @@ mod tests {
         assert_eq!(lanes.groups, [("send".to_owned(), 2)]);
         let of: Vec<(usize, u8)> = lanes.ops.iter().map(|op| (op.0, op.1)).collect();
         assert_eq!(of, [(0, 0), (1, 2), (0, 2)]);
-        assert_eq!((lanes.ops[0].4, lanes.ops[0].5, lanes.left_out), (1, 3, 0));
+        assert_eq!((lanes.ops[0].4, lanes.ops[0].5, lanes.omitted), (1, 3, 0));
     }
 
     #[test]
@@ -163,10 +165,10 @@ mod tests {
             );
         }
         let lanes = lanes(&History::read(text.as_bytes()).unwrap(), &BTreeSet::from([80_001]));
-        assert!(lanes.ops.len() <= MOST && lanes.ops.len() + lanes.left_out == 60_000);
-        assert!(lanes.ops.iter().any(|op| op.5 == 80_002), "the one that is named");
-        assert!(lanes.ops.iter().any(|op| op.1 == 1), "the one that failed");
+        assert!(lanes.ops.len() <= MAX_OPERATIONS && lanes.ops.len() + lanes.omitted == 60_000);
+        assert!(lanes.ops.iter().any(|op| op.5 == 80_002), "the cited operation is missing");
+        assert!(lanes.ops.iter().any(|op| op.1 == 1), "the failed operation is missing");
         let near = lanes.ops.iter().filter(|op| (39.5..40.5).contains(&op.2)).count();
-        assert!(near >= 1_000, "all around it: {near}");
+        assert!(near >= 1_000, "only {near} nearby operations");
     }
 }

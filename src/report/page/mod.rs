@@ -8,52 +8,54 @@
 //! | `partitions.rs` | replicas, leaders, ISRs and consumers per partition | yes |
 //! | `mod.rs` | assembles the page | yes |
 //! | `stored.rs` | the report of a stored run | no |
-//! | `picture.rs` | SVG chart | yes |
+//! | `svg.rs` | SVG chart | yes |
 //! | `page.html`, `page.css`, `page.js` | browser code | |
 //!
 //! Charts use uPlot, which is vendored in `uplot/` with its license.
 
 mod lanes;
 mod partitions;
-mod picture;
 mod rates;
 mod stored;
+mod svg;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use checkers::{CheckReport, SHORTAGE, Validity, Verdict, times_of};
-use history::History;
+use checkers::{CheckReport, Example, SHORTAGE, Validity, times_of};
 use serde::Serialize;
 
 use crate::report::anomaly_order::rank;
-use crate::report::explain::Story;
-use crate::report::history_lines::by_line;
-use crate::report::moment::moment;
+use crate::report::explain::{Context, Diagnosis, Explanation, diagnose, explain, subjects};
+use crate::report::fault_context::time_with_fault;
+use crate::report::history_lines::{by_line, source_of};
 use crate::report::verdict_summary::summary_rows;
 use lanes::{Lanes, lanes};
 use partitions::{Partition, partitions};
-pub(crate) use picture::picture;
 use rates::{Rates, rates, rounded};
-pub(crate) use stored::{leave_page, page_of_history, page_of_run};
+pub(crate) use stored::{leave_page, page_of_input, page_of_run};
+pub(crate) use svg::svg_chart;
 
-const FRAME: &str = include_str!("page.html");
+const TEMPLATE: &str = include_str!("page.html");
 const STYLE: &str = include_str!("page.css");
 const SCRIPT: &str = include_str!("page.js");
 const PLOTS: &str = include_str!("uplot/uPlot.iife.min.js");
 const PLOTS_STYLE: &str = include_str!("uplot/uPlot.min.css");
 
+/// Maximum number of timelines. Each one scans the node logs.
+const MAX_EXPLANATIONS: usize = 6;
+
 /// The report's header.
 #[derive(Clone, Debug, Default)]
-struct About {
+struct Header {
     title: String,
     /// Name-value pairs, such as the broker count and the seed.
     facts: Vec<(String, String)>,
     /// Start time in RFC 3339 format, if known.
-    begun_at: Option<String>,
+    started_at: Option<String>,
     /// True if the run is in progress, which makes the page refresh itself.
-    goes_on: bool,
+    in_progress: bool,
     /// The command that prints the full details.
-    again: String,
+    command: String,
 }
 
 /// The JSON data embedded in the page.
@@ -62,11 +64,12 @@ struct Data<'a> {
     title: &'a str,
     valid: String,
     headline: String,
+    findings: Vec<Finding<'a>>,
     summary: Vec<(&'static str, String)>,
     checks: &'a BTreeMap<String, CheckReport>,
     facts: &'a [(String, String)],
-    begun_at: &'a Option<String>,
-    again: &'a str,
+    started_at: &'a Option<String>,
+    command: &'a str,
     duration_s: f64,
     operations: u64,
     events: u64,
@@ -74,7 +77,7 @@ struct Data<'a> {
     gap: Option<(f64, f64)>,
     reasons: Vec<String>,
     warnings: Vec<String>,
-    anomalies: Vec<Found<'a>>,
+    anomalies: Vec<AnomalyView<'a>>,
     faults: Vec<Fault<'a>>,
     errors: Vec<(String, u64)>,
     rates: Rates,
@@ -83,25 +86,35 @@ struct Data<'a> {
 }
 
 #[derive(Serialize)]
-struct Found<'a> {
+struct Finding<'a> {
+    #[serde(flatten)]
+    diagnosis: &'a Diagnosis,
+    extent: String,
+    /// Present for the first finding of each cause.
+    explanation: Option<&'a Explanation>,
+}
+
+#[derive(Serialize)]
+struct AnomalyView<'a> {
     name: &'a str,
     count: u64,
     /// `allowed` if Kafka's guarantees permit the anomaly, `inconclusive`, or empty for a
     /// violation.
-    weight: &'static str,
-    examples: Vec<Shown<'a>>,
-    /// Explanation of the first example.
-    story: Option<&'a Story>,
+    status: &'static str,
+    examples: Vec<ExampleView<'a>>,
 }
 
 #[derive(Serialize)]
-struct Shown<'a> {
+struct ExampleView<'a> {
     text: String,
     /// Start time and the fault that was active then.
     when: Option<String>,
     key: &'a Option<String>,
     /// Supporting history line numbers.
     lines: Vec<u64>,
+    /// The locations of those events in imported files.
+    sources: Vec<String>,
+    explanation: Option<&'a Explanation>,
     /// Start of the example's time range in seconds, or `None` if no cited event has a time.
     from: Option<f64>,
     to: Option<f64>,
@@ -116,39 +129,46 @@ struct Fault<'a> {
     healed: bool,
 }
 
-/// Renders the report. `stories` holds any explanations of the anomalies' first examples.
-fn page(
-    history: &History,
-    verdict: &Verdict,
-    stories: &[Story],
-    about: &About,
-) -> Result<String, serde_json::Error> {
+fn page(context: &Context, header: &Header) -> Result<String, serde_json::Error> {
+    let Context { history, verdict, .. } = *context;
+    let (mut diagnoses, mut explanations) = (Vec::new(), Vec::new());
+    if !header.in_progress {
+        diagnoses = diagnose(history, verdict);
+        let subjects = subjects(history, verdict, &diagnoses, None).unwrap_or_default();
+        explanations
+            .extend(subjects.into_iter().take(MAX_EXPLANATIONS).map(|it| explain(context, it)));
+    }
+    let findings = diagnoses.iter().filter(|it| it.is_informative()).map(|diagnosis| Finding {
+        diagnosis,
+        extent: diagnosis.extent(),
+        explanation: explanations.iter().find(|it| it.subject.diagnoses.first() == Some(diagnosis)),
+    });
     let examples = || verdict.anomalies.values().flat_map(|found| &found.examples);
     let cited: BTreeSet<u64> = examples().flat_map(|example| example.ops.iter().copied()).collect();
-    let keys: BTreeSet<String> = examples().filter_map(|example| example.key.clone()).collect();
-    let decided = stories.iter().filter_map(|story| story.cause.as_ref());
-    let decided = decided.flat_map(|cause| cause.lines.iter().map(|line| line - 1));
-    let times = times_of(history, cited.iter().copied().chain(decided));
+    let affected: BTreeSet<String> = examples().filter_map(|example| example.key.clone()).collect();
+    let evidence = diagnoses.iter().flat_map(|diagnosis| diagnosis.events.iter().copied());
+    let times = times_of(history, cited.iter().copied().chain(evidence));
     let stats = &verdict.stats;
     let errors = history.errors.iter().map(|((function, code), count)| {
         (format!("{} {code}", history.functions.get(*function)), *count)
     });
     let data = Data {
-        title: &about.title,
+        title: &header.title,
         valid: verdict.valid.to_string(),
         headline: verdict.headline(),
+        findings: findings.collect(),
         summary: summary_rows(verdict),
         checks: &verdict.checks,
-        facts: &about.facts,
-        begun_at: &about.begun_at,
-        again: &about.again,
+        facts: &header.facts,
+        started_at: &header.started_at,
+        command: &header.command,
         duration_s: seconds(history.duration_ns),
         operations: stats.operations,
         events: history.events,
         gap: stats.availability.map(|gap| (seconds(gap.longest_gap_ns), seconds(gap.start_ns))),
         reasons: verdict.reasons().iter().map(|reason| by_line(reason)).collect(),
         warnings: stats.warnings.iter().map(|warning| by_line(warning)).collect(),
-        anomalies: anomalies(verdict, stories, &times),
+        anomalies: anomalies(context, &explanations, &times),
         faults: stats
             .fault_windows
             .iter()
@@ -163,14 +183,15 @@ fn page(
         errors: errors.collect(),
         rates: rates(history),
         lanes: lanes(history, &cited),
-        partitions: partitions(history, &keys),
+        partitions: partitions(history, &affected),
     };
-    let refresh = if about.goes_on { "<meta http-equiv=\"refresh\" content=\"5\">" } else { "" };
+    let refresh =
+        if header.in_progress { "<meta http-equiv=\"refresh\" content=\"5\">" } else { "" };
     // Escape `<` so that the data cannot close its script element.
     let data = serde_json::to_string(&data)?.replace('<', "\\u003c");
     let parts = [
         ("{{refresh}}", refresh),
-        ("{{title}}", &escaped(&about.title)),
+        ("{{title}}", &escaped(&header.title)),
         ("{{plots-style}}", PLOTS_STYLE),
         ("{{style}}", STYLE),
         ("{{plots}}", PLOTS),
@@ -178,12 +199,12 @@ fn page(
         ("{{data}}", &data),
     ];
     let mut page = String::with_capacity(data.len() + 100_000);
-    let mut rest = FRAME;
+    let mut rest = TEMPLATE;
     // Substitute in template order, so that inserted text is never scanned for placeholders.
-    for (mark, part) in parts {
-        let (before, behind) = rest.split_once(mark).unwrap_or((rest, ""));
+    for (placeholder, part) in parts {
+        let (before, after) = rest.split_once(placeholder).unwrap_or((rest, ""));
         page.extend([before, part]);
-        rest = behind;
+        rest = after;
     }
     page.push_str(rest);
     Ok(page)
@@ -200,60 +221,45 @@ fn escaped(text: &str) -> String {
 
 /// Prepares the anomalies for display, violations first.
 fn anomalies<'a>(
-    verdict: &'a Verdict,
-    stories: &'a [Story],
+    context: &Context<'a>,
+    explanations: &'a [Explanation],
     times: &BTreeMap<u64, u64>,
-) -> Vec<Found<'a>> {
-    let mut anomalies: Vec<_> = verdict.anomalies.iter().collect();
+) -> Vec<AnomalyView<'a>> {
+    let Context { history, verdict, .. } = *context;
+    let example_view = |example: &'a Example| {
+        let explanation = explanations.iter().find(|it| it.subject.text == example.text);
+        let times_of =
+            |events: &'a [u64]| events.iter().filter_map(|index| times.get(index).copied());
+        // The time of the cause is more useful than that of the last poll that missed the record.
+        let diagnosis = explanation.and_then(|it| it.subject.diagnoses.first());
+        let span = times_of(diagnosis.map_or(&example.ops, |it| &it.events));
+        // Verdicts stored by older releases have no `time_ns`.
+        let time_ns = example.time_ns.or_else(|| times_of(&example.ops).min());
+        ExampleView {
+            text: by_line(&example.text),
+            when: time_ns.map(|time_ns| time_with_fault(time_ns, &verdict.stats.fault_windows)),
+            key: &example.key,
+            lines: example.ops.iter().map(|index| index + 1).collect(),
+            sources: example.ops.iter().filter_map(|index| source_of(history, *index)).collect(),
+            explanation,
+            from: span.clone().min().map(seconds),
+            to: span.max().map(seconds),
+        }
+    };
+    let mut anomalies: Vec<_> =
+        verdict.anomalies.iter().filter(|(name, _)| *name != SHORTAGE).collect();
     anomalies.sort_by_key(|(name, anomaly)| rank(name, anomaly));
-    let found =
-        anomalies.into_iter().filter(|(name, _)| *name != SHORTAGE).map(|(name, anomaly)| Found {
-            name,
-            count: anomaly.count,
-            weight: match anomaly.valid {
-                Validity::False => "",
-                Validity::Unknown => "inconclusive",
-                Validity::True => "allowed",
-            },
-            examples: anomaly
-                .examples
-                .iter()
-                .map(|example| {
-                    // The time of the root cause is more useful than that of the last poll that
-                    // missed the record.
-                    let story = stories.iter().find(|story| story.subject.cited == example.ops);
-                    let span = story.map(|story| span_of(story, times)).unwrap_or_default();
-                    let at = || example.ops.iter().filter_map(|index| times.get(index).copied());
-                    let (from, to) = span.unwrap_or_else(|| (at().min(), at().max()));
-                    Shown {
-                        text: by_line(&example.text),
-                        // Verdicts stored by older releases have no `time_ns`.
-                        when: example
-                            .time_ns
-                            .or_else(|| at().min())
-                            .map(|time_ns| moment(time_ns, &verdict.stats.fault_windows)),
-                        key: &example.key,
-                        lines: example.ops.iter().map(|index| index + 1).collect(),
-                        from: from.map(seconds),
-                        to: to.map(seconds),
-                    }
-                })
-                .collect(),
-            story: stories
-                .iter()
-                .find(|story| story.subject.anomaly.as_ref().is_some_and(|of| of == name)),
-        });
-    found.collect()
-}
-
-/// Returns the time range that is relevant to an explanation.
-fn span_of(story: &Story, times: &BTreeMap<u64, u64>) -> Option<(Option<u64>, Option<u64>)> {
-    if story.subject.record.is_none() {
-        return story.subject.time.as_ref().map(|time| (Some(*time.start()), Some(*time.end())));
-    }
-    let lines = &story.cause.as_ref()?.lines;
-    let at = || lines.iter().filter_map(|line| times.get(&(line - 1)).copied());
-    Some((at().min(), at().max()))
+    let views = anomalies.into_iter().map(|(name, anomaly)| AnomalyView {
+        name,
+        count: anomaly.count,
+        status: match anomaly.valid {
+            Validity::False => "",
+            Validity::Unknown => "inconclusive",
+            Validity::True => "allowed",
+        },
+        examples: anomaly.examples.iter().map(example_view).collect(),
+    });
+    views.collect()
 }
 
 #[cfg(test)]
@@ -268,12 +274,19 @@ mod tests {
             r#"{"index":1,"time":5,"process":0,"type":"fail","f":"send","value":[["send","</script><b>-0",1]],"error":"<img src=x>: y"}"#,
             "\n",
         );
-        let history = History::read(text.as_bytes()).unwrap();
+        let history = history::History::read(text.as_bytes()).unwrap();
         let verdict = checkers::judge(&history);
-        let about = About { title: "{{data}} <i>".to_owned(), ..About::default() };
-        let page = page(&history, &verdict, &[], &about).unwrap();
+        let header = Header { title: "{{data}} <i>".to_owned(), ..Header::default() };
+        let context = Context {
+            history: &history,
+            verdict: &verdict,
+            history_file: "h",
+            run_dir: None,
+            started_ns: None,
+        };
+        let page = page(&context, &header).unwrap();
         assert!(!page.contains("<b>-0") && !page.contains("<img") && !page.contains("<i>"));
         assert!(page.contains("<title>{{data}} &lt;i&gt;</title>"));
-        assert_eq!(page.matches("</script>").count(), 4, "its own four");
+        assert_eq!(page.matches("</script>").count(), 4, "the template has four scripts");
     }
 }

@@ -1,33 +1,32 @@
 "use strict";
-// Draws what `page/mod.rs` has counted. Whatever comes out of a history is set as text, never as markup.
+// Renders the data from `page/mod.rs`. History content is inserted as text, never as markup.
 
 const plots = [];
 let run = null;
 let range = null;
-let chosen = null;
-let moving = false;
+let selected = null;
 
 function element(name, properties, ...children) {
-  const made = document.createElement(name);
+  const created = document.createElement(name);
   for (const [key, value] of Object.entries(properties || {})) {
-    if (key === "class") made.className = value;
-    else if (key.startsWith("on")) made.addEventListener(key.slice(2), value);
-    else made.setAttribute(key, value);
+    if (key === "class") created.className = value;
+    else if (key.startsWith("on")) created.addEventListener(key.slice(2), value);
+    else created.setAttribute(key, value);
   }
-  made.append(...children.filter((child) => child !== null && child !== undefined));
-  return made;
+  created.append(...children.filter((child) => child !== null && child !== undefined));
+  return created;
 }
 
 const color = (name) => getComputedStyle(document.documentElement).getPropertyValue("--" + name).trim();
 const COLORS = ["a", "b", "c", "d", "e", "f"];
-/* The same in every plot. */
+/* A node has the same color in every plot. */
 const nodeColor = (node) => COLORS[(Number(node.slice(1)) || 0) % COLORS.length];
 const seconds = (value) => value.toFixed(value < 100 ? 2 : 1) + " s";
 
 function wallClock(at) {
-  if (!run.begun_at) return "";
-  const begun = Date.parse(run.begun_at);
-  return Number.isNaN(begun) ? "" : " (" + new Date(begun + at * 1000).toISOString().slice(11, 23) + " UTC)";
+  if (!run.started_at) return "";
+  const started = Date.parse(run.started_at);
+  return Number.isNaN(started) ? "" : " (" + new Date(started + at * 1000).toISOString().slice(11, 23) + " UTC)";
 }
 
 /* The time axis, which all plots share. */
@@ -37,9 +36,7 @@ function setRange(min, max) {
   const width = Math.min(Math.max(max - min, 0.01), end);
   const from = Math.min(Math.max(min, 0), end - width);
   range = [from, from + width];
-  moving = true;
   for (const plot of plots) plot.setScale("x", { min: range[0], max: range[1] });
-  moving = false;
 }
 
 function zoom(how) {
@@ -55,9 +52,9 @@ function zoom(how) {
 /* Plots. */
 
 function axes(label, rows) {
-  const look = { stroke: color("faint"), grid: { stroke: color("line"), width: 1 }, ticks: { stroke: color("line") } };
-  const x = { ...look, size: 30, values: (_, splits) => splits.map((at) => at + " s") };
-  const y = { ...look, size: 92, label: rows ? undefined : label, labelSize: rows ? 0 : 18 };
+  const style = { stroke: color("faint"), grid: { stroke: color("line"), width: 1 }, ticks: { stroke: color("line") } };
+  const x = { ...style, size: 30, values: (_, splits) => splits.map((at) => at + " s") };
+  const y = { ...style, size: 92, label: rows ? undefined : label, labelSize: rows ? 0 : 18 };
   if (rows) {
     y.splits = () => rows.map((_, row) => rows.length - row - 0.5);
     y.values = () => rows;
@@ -70,25 +67,25 @@ function axes(label, rows) {
   return [x, y];
 }
 
-/* Faults behind everything, and the example that was chosen. */
-function behind(plot) {
+/* Shades the fault windows and marks the selected example. */
+function drawBackground(plot) {
   const { ctx, bbox } = plot;
-  const place = (at) => Math.min(Math.max(plot.valToPos(at, "x", true), bbox.left), bbox.left + bbox.width);
+  const toX = (at) => Math.min(Math.max(plot.valToPos(at, "x", true), bbox.left), bbox.left + bbox.width);
   ctx.save();
   ctx.fillStyle = color("band");
   for (const fault of run.faults) {
-    const from = place(fault.from);
-    ctx.fillRect(from, bbox.top, Math.max(place(fault.to) - from, 1), bbox.height);
+    const from = toX(fault.from);
+    ctx.fillRect(from, bbox.top, Math.max(toX(fault.to) - from, 1), bbox.height);
   }
-  if (chosen) {
+  if (selected) {
     ctx.strokeStyle = color("mark");
     ctx.lineWidth = 2 * devicePixelRatio;
     ctx.setLineDash([6, 4]);
-    for (const at of new Set([chosen.from, chosen.to])) {
+    for (const at of new Set([selected.from, selected.to])) {
       if (at === null || at < range[0] || at > range[1]) continue;
       ctx.beginPath();
-      ctx.moveTo(place(at), bbox.top);
-      ctx.lineTo(place(at), bbox.top + bbox.height);
+      ctx.moveTo(toX(at), bbox.top);
+      ctx.lineTo(toX(at), bbox.top + bbox.height);
       ctx.stroke();
     }
   }
@@ -98,7 +95,7 @@ function behind(plot) {
 function plot(parent, title, data, series, options) {
   const box = element("div", { class: "plot" }, element("h3", {}, title));
   parent.append(box);
-  const made = new uPlot(
+  const created = new uPlot(
     {
       width: Math.max(parent.clientWidth, 280),
       height: options.height || 190,
@@ -107,7 +104,7 @@ function plot(parent, title, data, series, options) {
       legend: { show: !options.rows },
       cursor: { sync: { key: "run", setSeries: false }, drag: { x: true, y: false }, points: { show: !options.rows } },
       hooks: {
-        drawClear: [behind],
+        drawClear: [drawBackground],
         draw: options.draw ? [options.draw] : [],
         setCursor: options.hover ? [options.hover] : [],
         setSelect: [
@@ -120,16 +117,16 @@ function plot(parent, title, data, series, options) {
           },
         ],
       },
-      series: [{ label: "at", value: (_, at) => (at === null || at === undefined ? "-" : seconds(at) + wallClock(at)) }, ...series],
+      series: [{ label: "time", value: (_, at) => (at === null || at === undefined ? "-" : seconds(at) + wallClock(at)) }, ...series],
     },
     data,
     box,
   );
-  // The plot's own zoom would know nothing of the others.
-  made.cursor.drag.setScale = false;
-  made.over.addEventListener("dblclick", () => setRange(0, run.duration_s));
-  plots.push(made);
-  return made;
+  // Disable uPlot's own zoom, which would not update the other plots.
+  created.cursor.drag.setScale = false;
+  created.over.addEventListener("dblclick", () => setRange(0, run.duration_s));
+  plots.push(created);
+  return created;
 }
 
 const line = (label, name, dash, unit) => ({
@@ -141,12 +138,12 @@ const line = (label, name, dash, unit) => ({
   value: (_, value) => (value === null || value === undefined ? "-" : Number(value.toPrecision(4)).toLocaleString("en") + (unit || "")),
 });
 
-/* Rows of stretches with a text each: faults, leaders, ISRs, readers, operations. `items`: [row, from, to, text, look]. */
+/* Draws rows of labelled intervals: faults, leaders, ISRs, readers, operations. `items`: [row, from, to, text, style]. */
 function strip(parent, title, rows, items, height) {
-  const told = element("output", { class: "small" }, "\u00a0");
+  const readout = element("output", { class: "small" }, "\u00a0");
   const draw = (self) => {
     const { ctx, bbox } = self;
-    const high = bbox.height / rows.length;
+    const rowHeight = bbox.height / rows.length;
     ctx.save();
     ctx.beginPath();
     ctx.rect(bbox.left, bbox.top, bbox.width, bbox.height);
@@ -154,32 +151,32 @@ function strip(parent, title, rows, items, height) {
     ctx.font = 11 * devicePixelRatio + "px system-ui, sans-serif";
     ctx.textBaseline = "middle";
     ctx.textAlign = "left";
-    for (const [row, from, to, text, look] of items) {
+    for (const [row, from, to, text, style] of items) {
       if (to < range[0] || from > range[1]) continue;
       const left = self.valToPos(from, "x", true);
       const width = Math.max(self.valToPos(to, "x", true) - left, 2);
-      const top = bbox.top + row * high;
-      ctx.fillStyle = ctx.strokeStyle = color(look.color);
-      if (look.shape === "cross") {
-        // Colour alone does not tell how an operation ended.
-        ctx.fillRect(left, top + high * 0.42, width, Math.max(high * 0.16, 1));
-        ctx.fillRect(left + width - 2, top + high * 0.1, 3, high * 0.8);
-      } else if (look.shape === "hollow") {
+      const top = bbox.top + row * rowHeight;
+      ctx.fillStyle = ctx.strokeStyle = color(style.color);
+      if (style.shape === "cross") {
+        // Distinguish outcomes by shape as well as by color.
+        ctx.fillRect(left, top + rowHeight * 0.42, width, Math.max(rowHeight * 0.16, 1));
+        ctx.fillRect(left + width - 2, top + rowHeight * 0.1, 3, rowHeight * 0.8);
+      } else if (style.shape === "hollow") {
         ctx.lineWidth = 1;
-        ctx.strokeRect(left, top + high * 0.25, width, high * 0.5);
+        ctx.strokeRect(left, top + rowHeight * 0.25, width, rowHeight * 0.5);
       } else {
-        ctx.globalAlpha = look.text ? 0.35 : 1;
-        ctx.fillRect(left, top + high * 0.15, width, high * 0.7);
+        ctx.globalAlpha = style.text ? 0.35 : 1;
+        ctx.fillRect(left, top + rowHeight * 0.15, width, rowHeight * 0.7);
         ctx.globalAlpha = 1;
       }
-      if (look.text && width > 24 * devicePixelRatio) {
+      if (style.text && width > 24 * devicePixelRatio) {
         ctx.fillStyle = color("ink");
         const shown = Math.max(left, bbox.left) + 4;
         ctx.save();
         ctx.beginPath();
-        ctx.rect(left, top, width - 2, high);
+        ctx.rect(left, top, width - 2, rowHeight);
         ctx.clip();
-        ctx.fillText(text, shown, top + high / 2);
+        ctx.fillText(text, shown, top + rowHeight / 2);
         ctx.restore();
       }
     }
@@ -191,9 +188,9 @@ function strip(parent, title, rows, items, height) {
     const at = self.posToVal(left, "x");
     const row = Math.floor((top / self.over.clientHeight) * rows.length);
     const near = (range[1] - range[0]) / 200;
-    const there = items.filter((item) => item[0] === row && item[1] <= at + near && item[2] >= at - near);
-    const found = there.sort((one, other) => Math.abs(one[1] - at) - Math.abs(other[1] - at))[0];
-    told.textContent = seconds(at) + wallClock(at) + (found ? ": " + found[3] + ", " + seconds(found[1]) + " to " + seconds(found[2]) : "");
+    const nearby = items.filter((item) => item[0] === row && item[1] <= at + near && item[2] >= at - near);
+    const found = nearby.sort((one, other) => Math.abs(one[1] - at) - Math.abs(other[1] - at))[0];
+    readout.textContent = seconds(at) + wallClock(at) + (found ? ": " + found[3] + ", " + seconds(found[1]) + " to " + seconds(found[2]) : "");
   };
   const data = [[0, Math.max(run.duration_s, 0.1)], [null, null]];
   const names = rows.map((name) => (name.length > 13 ? name.slice(0, 12) + "\u2026" : name));
@@ -204,7 +201,7 @@ function strip(parent, title, rows, items, height) {
     draw,
     hover,
   });
-  parent.lastElementChild.append(told);
+  parent.lastElementChild.append(readout);
 }
 
 function overview(parent) {
@@ -217,27 +214,27 @@ function overview(parent) {
     });
     strip(parent, "Faults", names, items);
   }
-  plot(parent, "Operations a second", [rates.t, rates.ok, rates.fail, rates.info], [line("ok", "ok"), line("fail", "fail", [6, 3]), line("info (nobody can know)", "info", [2, 3])], { unit: "a second" });
+  plot(parent, "Operations per second", [rates.t, rates.ok, rates.fail, rates.info], [line("ok", "ok"), line("fail", "fail", [6, 3]), line("indeterminate (may have taken effect)", "info", [2, 3])], { unit: "ops/s" });
   if (rates.p99.some((value) => value !== null)) {
-    plot(parent, "From a send to its acknowledgement", [rates.t, rates.p50, rates.p99, rates.max], [line("p50", "ok", null, " ms"), line("p99", "fail", [6, 3], " ms"), line("max", "info", [2, 3], " ms")], { unit: "ms", scale: { distr: 3 } });
+    plot(parent, "Send latency", [rates.t, rates.p50, rates.p99, rates.max], [line("p50", "ok", null, " ms"), line("p99", "fail", [6, 3], " ms"), line("max", "info", [2, 3], " ms")], { unit: "ms", scale: { distr: 3 } });
   }
   if (rates.unread.some((value) => value > 0)) {
-    plot(parent, "Acknowledged and not yet read", [rates.t, rates.unread], [line("values", "ok")], { unit: "values", height: 140 });
-    plot(parent, "For how long the oldest of them has waited", [rates.t, rates.unread_ms], [line("the oldest waits for", "ok", null, " ms")], { unit: "ms", height: 140 });
+    plot(parent, "Acknowledged records not yet consumed", [rates.t, rates.unread], [line("records", "ok")], { unit: "records", height: 140 });
+    plot(parent, "Age of the oldest unconsumed record", [rates.t, rates.unread_ms], [line("age", "ok", null, " ms")], { unit: "ms", height: 140 });
   }
   const lanes = run.lanes;
   const total = lanes.groups.reduce((sum, group) => sum + group[1], 0);
   if (total > 0) {
     const rows = lanes.groups.flatMap(([name, count]) => Array.from({ length: count }, (_, row) => (row === 0 ? name : "")));
-    const looks = [{ color: "ok" }, { color: "fail", shape: "cross" }, { color: "info", shape: "hollow" }];
+    const styles = [{ color: "ok" }, { color: "fail", shape: "cross" }, { color: "info", shape: "hollow" }];
     const ends = ["ok", "fail", "info"];
     const items = lanes.ops.map(([lane, outcome, from, to, invoked, completed, process]) => {
       const text = rowName(lanes.groups, lane) + " by process " + process + ": " + ends[outcome] + ", line " + invoked + (completed ? " and " + completed : "");
-      return [lane, from, to, text, looks[outcome]];
+      return [lane, from, to, text, styles[outcome]];
     });
-    const left = lanes.left_out > 0 ? "; " + lanes.left_out.toLocaleString("en") + " more are not shown" : "";
+    const left = lanes.omitted > 0 ? "; " + lanes.omitted.toLocaleString("en") + " more are not shown" : "";
     const height = 40 + Math.max(total * 9, 60);
-    strip(parent, "Operations: bars are ok, bars with an end mark failed, hollow ones are info" + left, rows, items, height);
+    strip(parent, "Operations (solid: ok, end mark: failed, hollow: indeterminate)" + left, rows, items, height);
   }
 }
 
@@ -255,146 +252,208 @@ function rowName(groups, lane) {
 function partitionView(parent) {
   if (run.partitions.length === 0) return;
   const select = element("select", { id: "key", onchange: () => drawPartition(select.value) });
-  const broken = new Set(run.anomalies.filter((found) => !found.weight).flatMap((found) => found.examples.map((example) => example.key)));
+  const broken = new Set(run.anomalies.filter((found) => !found.status).flatMap((found) => found.examples.map((example) => example.key)));
   for (const partition of run.partitions) {
     select.append(element("option", { value: partition.key }, partition.key + (broken.has(partition.key) ? " \u2717" : "")));
   }
   const label = element("label", { for: "key" }, "Partition ");
   parent.append(element("div", { class: "bar" }, element("h2", {}, "Replicas"), element("span", {}, label, select)), element("div", { id: "replicas" }));
-  drawPartition(run.partitions[0].key);
+  drawPartition((run.partitions.find((one) => one.key === run.findings[0]?.partition) || run.partitions[0]).key);
 }
 
 function drawPartition(key) {
   const partition = run.partitions.find((one) => one.key === key);
   const parent = document.getElementById("replicas");
   if (!partition || !parent) return;
-  for (const gone of plots.filter((one) => parent.contains(one.root))) {
-    plots.splice(plots.indexOf(gone), 1);
-    gone.destroy();
+  for (const old of plots.filter((one) => parent.contains(one.root))) {
+    plots.splice(plots.indexOf(old), 1);
+    old.destroy();
   }
   parent.replaceChildren();
   document.getElementById("key").value = key;
-  const until = (list, place) => (place + 1 < list.length ? list[place + 1][0] : run.duration_s);
   const items = [];
   const rows = ["leader", "ISR"];
-  partition.leaders.forEach(([at, node, epoch], place) => {
-    const look = { color: nodeColor(node), text: true };
-    items.push([0, at, until(partition.leaders, place), node + ", epoch " + epoch, look]);
-  });
-  const whole = Math.max(0, ...partition.isrs.map(([, isr]) => isr.length));
-  partition.isrs.forEach(([at, isr], place) => {
-    const look = { color: isr.length < whole ? "fail" : "ok", text: true };
-    items.push([1, at, until(partition.isrs, place), "ISR " + isr.join(","), look]);
-  });
+  for (const { from, to, state: [node, epoch] } of partition.leaders) {
+    items.push([0, from, to, node + ", epoch " + epoch, { color: nodeColor(node), text: true }]);
+  }
+  const fullIsr = Math.max(0, ...partition.isrs.map((span) => span.state.length));
+  for (const { from, to, state: isr } of partition.isrs) {
+    if (isr.length > 0) items.push([1, from, to, "ISR " + isr.join(","), { color: isr.length < fullIsr ? "fail" : "ok", text: true }]);
+  }
   if (partition.readers.length > 0) {
-    rows.push("read by");
+    rows.push("consumer");
     for (const [process, from, to] of partition.readers) {
       items.push([2, from, to, "process " + process, { color: COLORS[process % COLORS.length], text: true }]);
     }
   }
-  strip(parent, "Leader, ISR and readers of " + key, rows, items);
+  const losses = run.findings.filter((finding) => finding.partition === key && finding.acknowledged_ns);
+  if (losses.length > 0) rows.push("lost writes");
+  for (const loss of losses) {
+    items.push([rows.length - 1, ...loss.acknowledged_ns.map((ns) => ns / 1e9), lossLabel(loss), { color: "bad", text: true }]);
+  }
+  strip(parent, "Leader, ISR and consumers of " + key, rows, items);
   const replicas = partition.replicas.filter((replica) => replica.t.length > 0);
   if (replicas.length === 0) {
-    parent.append(element("p", { class: "hint" }, "Nobody looked at its replicas."));
+    parent.append(element("p", { class: "hint" }, "No replica samples for this partition."));
     return;
   }
   const data = uPlot.join(replicas.map(withGaps));
   const series = replicas.flatMap((replica) => [
-    line(replica.node + " log end", nodeColor(replica.node)),
-    line(replica.node + " high watermark", nodeColor(replica.node), [5, 4]),
+    { ...line(replica.node + " log end", nodeColor(replica.node)), points: { show: true, size: 3 } },
+    line(replica.node + " rowHeight watermark", nodeColor(replica.node), [5, 4]),
   ]);
-  plot(parent, "Log ends, and high watermarks (dashed)", data, series, { unit: "offset", height: 260 });
+  const title = "Log end offsets and rowHeight watermarks (dashed); gaps have no samples";
+  plot(parent, title, data, series, { unit: "offset", height: 260, draw: (self) => drawLosses(self, losses) });
 }
 
-/* Where a node told nothing for a while there is no line: nobody knows where its log ended. */
+const lossLabel = (loss) => (loss.offsets ? "lost offsets " + [...new Set(loss.offsets)].join("-") : "lost");
+
+/* Draws a box around the offsets and acknowledgement times of each loss. */
+function drawLosses(plot, losses) {
+  const { ctx, bbox } = plot;
+  ctx.save();
+  ctx.beginPath();
+  ctx.rect(bbox.left, bbox.top, bbox.width, bbox.height);
+  ctx.clip();
+  ctx.fillStyle = ctx.strokeStyle = color("bad");
+  ctx.font = 12 * devicePixelRatio + "px system-ui, sans-serif";
+  ctx.textAlign = "left";
+  ctx.textBaseline = "bottom";
+  ctx.setLineDash([]);
+  for (const loss of losses.filter((one) => one.offsets)) {
+    const [left, right] = loss.acknowledged_ns.map((ns) => plot.valToPos(ns / 1e9, "x", true));
+    const [bottom, top] = [loss.offsets[0], loss.offsets[1] + 1].map((offset) => plot.valToPos(offset, "y", true));
+    const box = [left, top, Math.max(right - left, 3), Math.max(bottom - top, 3)];
+    ctx.globalAlpha = 0.15;
+    ctx.fillRect(...box);
+    ctx.globalAlpha = 1;
+    ctx.strokeRect(...box);
+    ctx.fillText(lossLabel(loss), left, Math.max(top - 2, bbox.top + 14 * devicePixelRatio));
+  }
+  ctx.restore();
+}
+
+/* Inserts nulls so that uPlot draws no line across a period without samples. */
 function withGaps(replica) {
-  const steps = replica.t.slice(1).map((at, place) => at - replica.t[place]);
-  const usual = [...steps].sort((one, other) => one - other)[Math.floor(steps.length / 2)] || 1;
+  const gaps = new Set(replica.gaps);
   const [t, end, hw] = [[], [], []];
-  replica.t.forEach((at, place) => {
-    if (place > 0 && at - replica.t[place - 1] > Math.max(usual * 4, 1)) {
-      // At both ends, or the line would go on for half of the way.
-      for (const edge of [replica.t[place - 1] + 0.001, at - 0.001]) {
+  replica.t.forEach((at, index) => {
+    if (gaps.has(index)) {
+      // A single null would let the line extend to the middle of the gap.
+      for (const edge of [replica.t[index - 1] + 0.001, at - 0.001]) {
         t.push(edge);
         end.push(null);
         hw.push(null);
       }
     }
     t.push(at);
-    end.push(replica.end[place]);
-    hw.push(replica.hw[place]);
+    end.push(replica.end[index]);
+    hw.push(replica.hw[index]);
   });
   return [t, end, hw];
 }
 
 /* Anomalies. */
 
-function proof(found, example, isFirst) {
-  const lines = example.lines.join(", ");
-  const box = element("div", { class: "proof" }, element("p", {}, example.text), element("p", { class: "small" }, "History lines " + lines));
-  const story = isFirst ? found.story : null;
-  if (story) {
-    const said = story.cause ? story.cause.sentence + "." : story.missing ? "What decided it cannot be said: " + story.missing + "." : "";
-    if (said) box.append(element("p", {}, element("b", {}, said)));
-    const telling = new Set([...(story.cause ? story.cause.lines : []), ...example.lines].map((line) => "history.jsonl:" + line));
-    const rows = story.moments.map((moment) =>
-      element(
-        "tr",
-        telling.has(moment.place) ? { class: "telling" } : {},
-        element("td", {}, seconds(moment.time_ns / 1e9)),
-        element("td", {}, moment.who),
-        element("td", {}, moment.what),
-        element("td", { class: "place" }, moment.place),
-      ),
-    );
-    if (rows.length > 0) box.append(element("div", { class: "scroll", tabindex: "0" }, element("table", { class: "story" }, element("tbody", {}, ...rows))));
-  }
+function timeline(entries) {
+  const rows = entries.map((entry) =>
+    element(
+      "tr",
+      entry.cited ? { class: "cited" } : {},
+      element("td", {}, entry.timed ? seconds(entry.time_ns / 1e9) + wallClock(entry.time_ns / 1e9) : "-"),
+      element("td", {}, entry.who),
+      element("td", {}, entry.what),
+      element("td", { class: "location" }, entry.place),
+    ),
+  );
+  return element("div", { class: "scroll", tabindex: "0" }, element("table", { class: "timeline" }, element("tbody", {}, ...rows)));
+}
+
+function proof(example) {
+  const sources = [...new Set(example.sources)].join(", ") || "History lines " + example.lines.join(", ");
+  const box = element("div", { class: "proof" }, element("p", {}, example.text), element("p", { class: "small" }, sources));
+  const { cause, missing, moments } = example.explanation || {};
+  if (cause || missing) box.append(element("p", {}, element("b", {}, (cause ? cause.sentence : missing) + ".")));
+  if (moments?.length > 0) box.append(timeline(moments));
   return box;
 }
+
+/* Returns one box for each cause, with its ranges, its timeline and the anomalies that it explains. */
+function findings() {
+  const unlisted = new Set(run.anomalies.filter(isConsequence));
+  return [...new Set(run.findings.map((finding) => finding.cause))].map((cause) => {
+    const group = run.findings.filter((finding) => finding.cause === cause);
+    const [first] = group;
+    const box = element(
+      "div",
+      { class: "finding" },
+      element("h2", {}, "Cause: " + cause + (first.basis === "inferred" ? " (inferred)" : "")),
+      element("p", {}, first.summary),
+      element("ul", { class: "scroll" }, ...group.map((finding) => element("li", { title: finding.summary }, finding.extent))),
+      element("p", { class: "small" }, "Evidence: " + first.sources.join(", ")),
+    );
+    if (first.explanation) box.append(element("details", {}, element("summary", {}, "Timeline"), timeline(first.explanation.moments)));
+    const consequences = [...unlisted].filter((found) => group.some((finding) => finding.consequences[found.name]));
+    if (consequences.length > 0) {
+      const counts = consequences.map((found) => found.name + " \u00d7 " + found.count.toLocaleString("en"));
+      const details = element("details", {}, element("summary", {}, "Consequences: " + counts.join(", ")));
+      anomalies(details, consequences);
+      consequences.forEach((found) => unlisted.delete(found));
+      box.append(details);
+    }
+    return box;
+  });
+}
+
+const isConsequence = (found) => run.findings.some((finding) => finding.consequences[found.name]);
 
 function choose(found, example, button, box) {
   const isOpen = button.getAttribute("aria-expanded") === "true";
   for (const other of document.querySelectorAll(".anomaly")) other.setAttribute("aria-expanded", "false");
   for (const other of document.querySelectorAll(".proof")) other.remove();
-  chosen = null;
+  selected = null;
   if (!isOpen) {
     button.setAttribute("aria-expanded", "true");
-    box.append(proof(found, example, example === found.examples[0]));
-    const telling = box.querySelector(".telling");
+    box.append(proof(example));
+    const cited = box.querySelector(".cited");
     const scroll = box.querySelector(".scroll");
-    if (telling && scroll) scroll.scrollTop = Math.max(telling.offsetTop - 60, 0);
-    chosen = example;
-    // Where the page comes from disk, some browsers do not let it change its address.
+    if (cited && scroll) scroll.scrollTop = Math.max(cited.offsetTop - 60, 0);
+    selected = example;
+    // Some browsers reject replaceState on file: URLs.
     try {
       history.replaceState(null, "", "#" + encodeURIComponent(found.name));
     } catch {}
     if (example.key && run.partitions.some((one) => one.key === example.key)) drawPartition(example.key);
   }
-  if (chosen && chosen.from !== null) {
-    const around = Math.max((chosen.to - chosen.from) * 0.3, 1);
-    setRange(chosen.from - around, chosen.to + around);
+  if (selected && selected.from !== null) {
+    const around = Math.max((selected.to - selected.from) * 0.3, 1);
+    setRange(selected.from - around, selected.to + around);
   } else {
     setRange(range[0], range[1]);
   }
 }
 
-function anomalies(parent) {
+function verdictDetails(parent) {
   for (const reason of run.reasons) parent.append(element("p", {}, reason));
   for (const warning of run.warnings) parent.append(element("p", { class: "small" }, "Warning: " + warning));
-  for (const found of run.anomalies) {
-    found.examples.forEach((example, place) => {
-      const count = place === 0 && found.count > 1 ? " \u00d7 " + found.count.toLocaleString("en") : "";
-      const weight = found.weight ? " (" + found.weight + ")" : "";
+  anomalies(parent, run.anomalies.filter((found) => !isConsequence(found)));
+}
+
+function anomalies(parent, list) {
+  for (const found of list) {
+    found.examples.forEach((example, index) => {
+      const count = index === 0 && found.count > 1 ? " \u00d7 " + found.count.toLocaleString("en") : "";
+      const status = found.status ? " (" + found.status + ")" : "";
       const box = element("div", {});
       const button = element(
         "button",
-        { class: "anomaly" + (found.weight ? " allowed" : ""), "aria-expanded": "false", "data-anomaly": found.name, onclick: () => choose(found, example, button, box) },
-        element("b", {}, found.name + count + weight),
+        { class: "anomaly" + (found.status ? " allowed" : ""), "aria-expanded": "false", "data-anomaly": found.name, onclick: () => choose(found, example, button, box) },
+        element("b", {}, found.name + count + status),
         example.text,
         example.when ? element("span", { class: "when" }, example.when) : "",
       );
       box.append(button);
-      if (place > 0) box.hidden = true;
+      if (index > 0) box.hidden = true;
       parent.append(box);
     });
     if (found.examples.length > 1) {
@@ -409,34 +468,35 @@ function anomalies(parent) {
   }
 }
 
-/* The rest. */
+/* Header and tables. */
 
 const VERDICTS = { valid: "\u2713 Valid", invalid: "\u2717 Invalid", unknown: "? Unknown" };
 
 function head(parent) {
-  const facts = [...run.facts, ["Length", seconds(run.duration_s)], ["Operations", run.operations.toLocaleString("en")]];
+  const facts = [...run.facts, ["Duration", seconds(run.duration_s)], ["Operations", run.operations.toLocaleString("en")]];
   if (run.gap) facts.push(["Longest time without an acknowledged send", seconds(run.gap[0]) + ", from " + seconds(run.gap[1])]);
   parent.append(
     element("h1", {}, run.title),
     element("p", { class: "verdict " + run.valid }, VERDICTS[run.valid] + ": " + run.headline),
+    ...findings(),
     element("dl", { class: "summary" }, ...run.summary.flatMap(([label, text]) => [element("dt", {}, label), element("dd", {}, text)])),
     element("ul", { class: "facts" }, ...facts.map(([name, value]) => element("li", {}, name + " ", element("b", {}, value)))),
-    element("p", { class: "small" }, element("code", {}, run.again)),
+    element("p", { class: "small" }, element("code", {}, run.command)),
   );
 }
 
 function tables(parent) {
   const list = (title, heads, rows) => {
-    const cells = (kind, row) => row.map((cell, place) => element(kind, place === 0 ? {} : { class: typeof cell === "number" || kind === "th" ? "number" : "" }, typeof cell === "number" ? cell.toLocaleString("en") : cell));
+    const cells = (kind, row) => row.map((cell, index) => element(kind, index === 0 ? {} : { class: typeof cell === "number" || kind === "th" ? "number" : "" }, typeof cell === "number" ? cell.toLocaleString("en") : cell));
     return element("div", {}, element("h3", {}, title), element("table", { class: "list" }, element("thead", {}, element("tr", {}, ...cells("th", heads))), element("tbody", {}, ...rows.map((row) => element("tr", {}, ...cells("td", row))))));
   };
   const columns = element("div", { class: "columns" });
   if (run.faults.length > 0) {
-    columns.append(list("Faults", ["fault", "from, s", "to, s"], run.faults.map((fault) => [fault.name + " " + (fault.target || ""), fault.from, fault.to])));
+    columns.append(list("Faults", ["fault", "start (s)", "end (s)"], run.faults.map((fault) => [fault.name + " " + (fault.target || ""), fault.from, fault.to])));
   }
   if (run.errors.length > 0) {
     const errors = [...run.errors].sort((one, other) => other[1] - one[1]);
-    columns.append(list("Errors that clients saw", ["operation and code", "times"], errors));
+    columns.append(list("Client errors", ["operation and code", "count"], errors));
   }
   parent.append(columns);
   const order = ["failed", "inconclusive", "skipped", "passed"];
@@ -459,13 +519,14 @@ function show(data) {
   run = data;
   range = [0, Math.max(run.duration_s, 0.1)];
   head(document.getElementById("head"));
-  anomalies(document.getElementById("found"));
+  verdictDetails(document.getElementById("found"));
   drawAll();
   tables(document.getElementById("tables"));
-  // An anomaly has an address: report.html#lost-write.
-  const asked = decodeURIComponent(location.hash.slice(1));
-  const button = [...document.querySelectorAll(".anomaly")].find((one) => one.dataset.anomaly === asked);
-  if (button) button.click();
+  // A URL fragment such as #lost-write opens that anomaly.
+  const fragment = decodeURIComponent(location.hash.slice(1));
+  const button = [...document.querySelectorAll(".anomaly")].find((one) => one.dataset.anomaly === fragment);
+  button?.closest("details")?.setAttribute("open", "");
+  button?.click();
   for (const button of document.querySelectorAll("[data-zoom]")) button.addEventListener("click", () => zoom(button.dataset.zoom));
   const keys = { "+": "in", "=": "in", "-": "out", ArrowLeft: "left", ArrowRight: "right", 0: "all" };
   document.addEventListener("keydown", (event) => {
@@ -475,10 +536,10 @@ function show(data) {
       zoom(keys[event.key]);
     }
   });
-  let later = null;
+  let resizeTimer = null;
   addEventListener("resize", () => {
-    clearTimeout(later);
-    later = setTimeout(() => plots.forEach((one) => one.setSize({ width: Math.max(one.root.parentElement.clientWidth, 280), height: one.height })), 150);
+    clearTimeout(resizeTimer);
+    resizeTimer = setTimeout(() => plots.forEach((one) => one.setSize({ width: Math.max(one.root.parentElement.clientWidth, 280), height: one.height })), 150);
   });
   matchMedia("(prefers-color-scheme: dark)").addEventListener("change", drawAll);
 }

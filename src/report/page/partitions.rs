@@ -2,27 +2,41 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::{History, NameId, Probe};
+use history::broker::BrokerChange;
+use history::{Effect, History, NameId, Probe};
 use serde::Serialize;
 
 use super::rates::rounded;
+use crate::report::diagnosis::{Fault, events_of, faults};
 
 /// Maximum number of probes shown over all partitions. Each adds about 30 bytes to the page.
-const MOST_LOOKS: usize = 60_000;
+const MAX_PROBES: usize = 60_000;
 /// Maximum number of probes shown per replica, chosen for screen resolution.
-const MOST_LOOKS_EACH: usize = 800;
+const MAX_PROBES_PER_REPLICA: usize = 800;
 /// Maximum number of leader, ISR or consumer changes shown per partition.
-const MOST_CHANGES: usize = 2_000;
+const MAX_CHANGES: usize = 2_000;
+
+/// Samples further apart than this many median intervals, and than [`MIN_GAP_NS`], are not joined.
+const GAP_INTERVALS: u64 = 4;
+const MIN_GAP_NS: u64 = 1_000_000_000;
+
+/// A state that was observed from one time to another, in seconds.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub(super) struct Span<T> {
+    from: f64,
+    to: f64,
+    state: T,
+}
 
 /// The time series of one partition. Times are in seconds.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub(super) struct Partition {
     pub(super) key: String,
     pub(super) replicas: Vec<Replica>,
-    /// Start time, node and epoch of each leader.
-    pub(super) leaders: Vec<(f64, String, i32)>,
-    /// Start time and members of each ISR, as reported by the leader.
-    pub(super) isrs: Vec<(f64, Vec<i32>)>,
+    /// The node and epoch of each leader.
+    pub(super) leaders: Vec<Span<(String, i32)>>,
+    /// The members of each ISR, as reported by the leader.
+    pub(super) isrs: Vec<Span<Vec<i32>>>,
     /// Process, start time and end time of each period of consumption.
     pub(super) readers: Vec<(u64, f64, f64)>,
 }
@@ -37,36 +51,55 @@ pub(super) struct Replica {
     pub(super) end: Vec<i64>,
     /// High watermarks.
     pub(super) hw: Vec<i64>,
+    /// Positions of the samples that must not be joined to their predecessor.
+    pub(super) gaps: Vec<usize>,
 }
 
 /// Builds the series of all partitions. Those in `first` are listed first and downsampled least.
 pub(super) fn partitions(history: &History, first: &BTreeSet<String>) -> Vec<Partition> {
-    let mut looks: BTreeMap<NameId, BTreeMap<NameId, Vec<&Probe>>> = BTreeMap::new();
+    let mut probes: BTreeMap<NameId, BTreeMap<NameId, Vec<&Probe>>> = BTreeMap::new();
     for probe in &history.probes {
-        looks.entry(probe.key).or_default().entry(probe.node).or_default().push(probe);
+        probes.entry(probe.key).or_default().entry(probe.node).or_default().push(probe);
     }
-    let mut names: BTreeSet<&str> = looks.keys().map(|key| history.probed.get(*key)).collect();
+    let mut names: BTreeSet<&str> = probes.keys().map(|key| history.probed.get(*key)).collect();
     let used = history.logs.iter().enumerate().filter(|(_, log)| !log.is_empty());
     names.extend(used.filter_map(|(key, _)| Some(history.key(NameId::try_from(key).ok()?))));
+    names.extend(history.broker_events.iter().filter_map(|it| it.value.partition.as_deref()));
+    let mut outages = faults(history);
+    outages.retain(|fault| fault.has_any(&[Effect::Crash, Effect::Shutdown, Effect::Pause]));
     let mut names: Vec<&str> = names.into_iter().collect();
-    names.sort_by_key(|name| (!first.contains(*name), natural(name)));
-    let mut left = MOST_LOOKS;
+    names.sort_by_key(|name| (!first.contains(*name), name.starts_with("__"), natural(name)));
+    let mut left = MAX_PROBES;
     let mut partitions = Vec::new();
     for name in names {
         let none = BTreeMap::new();
         let key = history.probed.find(name);
-        let nodes = key.and_then(|key| looks.get(&key)).unwrap_or(&none);
+        let nodes = key.and_then(|key| probes.get(&key)).unwrap_or(&none);
         let mut partition = Partition { key: name.to_owned(), ..Partition::default() };
-        for (node, looks) in nodes {
-            let replica = replica(history.probed.get(*node), looks, left / nodes.len().max(1));
+        for (node, probes) in nodes {
+            let gaps = gaps(history, probes, &outages);
+            let replica =
+                replica(history.probed.get(*node), probes, &gaps, left / nodes.len().max(1));
             partition.replicas.push(replica);
         }
-        let told = partition.replicas.iter().map(|replica| replica.t.len()).sum();
-        left = left.saturating_sub(told);
+        let shown = partition.replicas.iter().map(|replica| replica.t.len()).sum();
+        left = left.saturating_sub(shown);
         let mut leaders: Vec<&Probe> =
-            nodes.values().flatten().copied().filter(|look| look.leads).collect();
-        leaders.sort_by_key(|look| look.answered_ns);
-        changes(history, &leaders, &mut partition);
+            nodes.values().flatten().copied().filter(|probe| probe.leads).collect();
+        leaders.sort_by_key(|probe| probe.answered_ns);
+        // Ignore stale state from a deposed leader.
+        let mut newest = i32::MIN;
+        leaders.retain(|probe| {
+            newest = newest.max(probe.state.leader_epoch);
+            probe.state.leader_epoch == newest
+        });
+        for (probe, is_gap) in leaders.iter().zip(gaps(history, &leaders, &outages)) {
+            let leader = (history.probed.get(probe.node).to_owned(), probe.state.leader_epoch);
+            partition.observe(probe.answered_ns, leader, &probe.state.isr, is_gap);
+        }
+        if leaders.is_empty() {
+            partition.observe_logs(history);
+        }
         partition.readers = readers(history, name);
         partitions.push(partition);
     }
@@ -83,13 +116,29 @@ fn seconds(ns: u64) -> f64 {
     rounded(ns as f64 / 1e9)
 }
 
-/// Downsamples a replica's probes evenly to about `most` points.
-fn replica(node: &str, looks: &[&Probe], most: usize) -> Replica {
-    let most = most.clamp(2, MOST_LOOKS_EACH);
-    let step = looks.len().div_ceil(most).max(1);
+/// Returns, for each sample, whether the state since the previous sample is unknown.
+fn gaps(history: &History, probes: &[&Probe], outages: &[Fault]) -> Vec<bool> {
+    let interval = |pair: &[&Probe]| pair[1].answered_ns.saturating_sub(pair[0].answered_ns);
+    let mut intervals: Vec<u64> = probes.windows(2).map(interval).collect();
+    intervals.sort_unstable();
+    let median = intervals.get(intervals.len() / 2).copied().unwrap_or(0);
+    let gaps = probes.windows(2).map(|pair| {
+        let node = Some(history.probed.get(pair[0].node));
+        interval(pair) > median.saturating_mul(GAP_INTERVALS).max(MIN_GAP_NS)
+            || outages
+                .iter()
+                .any(|it| it.overlaps(pair[0].answered_ns, pair[1].answered_ns) && it.affects(node))
+    });
+    [false].into_iter().chain(gaps).collect()
+}
+
+/// Downsamples a replica's probes evenly to about `limit` points.
+fn replica(node: &str, probes: &[&Probe], gaps: &[bool], limit: usize) -> Replica {
+    let limit = limit.clamp(2, MAX_PROBES_PER_REPLICA);
+    let step = probes.len().div_ceil(limit).max(1);
     let mut replica = Replica { node: node.to_owned(), ..Replica::default() };
-    for (place, look) in looks.iter().enumerate() {
-        let state = &look.state;
+    for (position, probe) in probes.iter().enumerate() {
+        let state = &probe.state;
         // Always keep both sides of an offset decrease, so that truncations stay visible.
         let falls = |other: Option<&&Probe>, later: bool| {
             other.is_some_and(|other| {
@@ -97,11 +146,19 @@ fn replica(node: &str, looks: &[&Probe], most: usize) -> Replica {
                 new.log_end < old.log_end || new.high_watermark < old.high_watermark
             })
         };
-        let before = place.checked_sub(1).and_then(|before| looks.get(before));
-        let is_last = place + 1 == looks.len();
-        if place % step == 0 || is_last || falls(before, false) || falls(looks.get(place + 1), true)
+        let before = position.checked_sub(1).and_then(|before| probes.get(before));
+        let is_last = position + 1 == probes.len();
+        if gaps[position] {
+            replica.gaps.push(replica.t.len());
+        }
+        let borders_gap = gaps[position] || gaps.get(position + 1) == Some(&true);
+        if position % step == 0
+            || is_last
+            || borders_gap
+            || falls(before, false)
+            || falls(probes.get(position + 1), true)
         {
-            replica.t.push(seconds(look.answered_ns));
+            replica.t.push(seconds(probe.answered_ns));
             replica.end.push(state.log_end);
             replica.hw.push(state.high_watermark);
         }
@@ -109,28 +166,55 @@ fn replica(node: &str, looks: &[&Probe], most: usize) -> Replica {
     replica
 }
 
-fn changes(history: &History, leaders: &[&Probe], partition: &mut Partition) {
-    let mut newest = i32::MIN;
-    for look in leaders {
-        let epoch = look.state.leader_epoch;
-        // Ignore stale state from a deposed leader.
-        if epoch < newest {
-            continue;
-        }
-        let at = seconds(look.answered_ns);
-        if epoch > newest && partition.leaders.len() < MOST_CHANGES {
-            let node = history.probed.get(look.node).to_owned();
-            partition.leaders.push((at, node, epoch));
-        }
-        newest = epoch;
-        let mut isr = look.state.isr.clone();
+impl Partition {
+    fn observe(&mut self, time_ns: u64, leader: (String, i32), isr: &[i32], is_gap: bool) {
+        let mut isr = isr.to_vec();
         isr.sort_unstable();
-        if partition.isrs.last().is_none_or(|(_, last)| *last != isr)
-            && partition.isrs.len() < MOST_CHANGES
-        {
-            partition.isrs.push((at, isr));
+        extend(&mut self.leaders, seconds(time_ns), leader, is_gap);
+        extend(&mut self.isrs, seconds(time_ns), isr, is_gap);
+    }
+
+    /// Adds the leaders in imported logs. Each lasts until it is fenced, restarted or replaced.
+    fn observe_logs(&mut self, history: &History) {
+        let mut current: Option<((String, i32), &[i32])> = None;
+        for event in events_of(history, &self.key) {
+            let node = &event.value.node;
+            let leads =
+                |name: &str| current.as_ref().is_some_and(|((leader, _), _)| leader == name);
+            let next = match &event.value.change {
+                BrokerChange::Leader { epoch, isr, .. } => {
+                    Some(((node.clone(), *epoch), isr.as_deref().unwrap_or_default()))
+                }
+                BrokerChange::Isr { isr } if leads(node) => {
+                    current.clone().map(|(leader, _)| (leader, isr.as_slice()))
+                }
+                BrokerChange::Fenced { broker } if leads(&format!("n{broker}")) => None,
+                BrokerChange::Follower { .. } | BrokerChange::Started if leads(node) => None,
+                _ => continue,
+            };
+            if let Some((leader, isr)) = next.clone().or(current.clone()) {
+                self.observe(event.time_ns, leader, isr, current.is_none());
+            }
+            current = next;
+        }
+        if let Some((leader, isr)) = current {
+            self.observe(history.duration_ns, leader, isr, false);
         }
     }
+}
+
+/// Extends the last span to `time`, unless there is a gap, and starts a new one if necessary.
+fn extend<T: PartialEq>(spans: &mut Vec<Span<T>>, time: f64, state: T, is_gap: bool) {
+    if spans.len() >= MAX_CHANGES {
+        return;
+    }
+    if let Some(last) = spans.last_mut().filter(|_| !is_gap) {
+        last.to = time;
+        if last.state == state {
+            return;
+        }
+    }
+    spans.push(Span { from: time, to: time, state });
 }
 
 /// Merges consecutive polls by the same process into one interval.
@@ -145,7 +229,7 @@ fn readers(history: &History, name: &str) -> Vec<(u64, f64, f64)> {
         let (from, to) = (seconds(op.invoked_ns), seconds(op.completed_ns));
         if let Some((_, _, end)) = readers.last_mut().filter(|(last, ..)| *last == process) {
             *end = to;
-        } else if readers.len() < MOST_CHANGES {
+        } else if readers.len() < MAX_CHANGES {
             readers.push((process, from, to));
         }
     }
@@ -161,13 +245,13 @@ mod tests {
     #[test]
     fn downsampling_keeps_truncations_and_leader_and_isr_changes() {
         let mut text = String::new();
-        let looks = (0..9_000_i64).map(|at| {
+        let probes = (0..9_000_i64).map(|at| {
             // At probe 4001 the log is truncated and a new epoch starts.
             let (end, epoch) = if at >= 4_001 { (at - 500, 1) } else { (at, 0) };
             let isr = if at == 7_000 { "1" } else { "2,1" };
             (at, end, epoch, isr)
         });
-        for (at, end, epoch, isr) in looks {
+        for (at, end, epoch, isr) in probes {
             let _ = writeln!(
                 text,
                 r#"{{"index":{at},"time":{},"process":"observer","type":"info","f":"probe","value":{{"node":"n1","id":1,"key":"t-0","asked_ns":0,"leads":true,"leader_epoch":{epoch},"partition_epoch":1,"isr":[{isr}],"high_watermark":0,"log_end":{end},"log_start":0,"epochs":[]}}}}"#,
@@ -178,11 +262,26 @@ mod tests {
         let partitions = partitions(&history, &BTreeSet::new());
         let [partition] = partitions.as_slice() else { panic!("{}", partitions.len()) };
         let replica = &partition.replicas[0];
-        assert!(replica.t.len() <= MOST_LOOKS_EACH + 3);
-        assert!(replica.end.windows(2).any(|two| two == [4_000, 3_501]), "the cut is there");
+        assert!(replica.t.len() <= MAX_PROBES_PER_REPLICA + 3);
+        assert!(
+            replica.end.windows(2).any(|two| two == [4_000, 3_501]),
+            "the truncation is missing"
+        );
         assert_eq!(partition.leaders.len(), 2);
-        let isrs: Vec<&[i32]> = partition.isrs.iter().map(|(_, isr)| isr.as_slice()).collect();
+        let isrs: Vec<&[i32]> = partition.isrs.iter().map(|span| span.state.as_slice()).collect();
         assert_eq!(isrs, [&[1, 2][..], &[1], &[1, 2]]);
+    }
+
+    #[test]
+    fn outage_of_the_sampled_node_leaves_a_gap() {
+        for (killed, gaps, spans) in [("n1", vec![2], 2), ("n2", vec![], 1)] {
+            let mut fixture = crate::report::diagnosis::fixture::Fixture::default();
+            fixture.leader(1, 0, 5, &[1]).leader(1, 0, 6, &[1]).fault("kill", killed).heal();
+            let history = fixture.leader(1, 0, 7, &[1]).leader(1, 0, 8, &[1]).history();
+            let partition = &partitions(&history, &BTreeSet::new())[0];
+            assert_eq!(partition.replicas[0].gaps, gaps);
+            assert_eq!((partition.leaders.len(), partition.isrs.len()), (spans, spans));
+        }
     }
 
     #[test]

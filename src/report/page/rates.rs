@@ -3,12 +3,13 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
+use history::source::Origin;
 use history::{History, Outcome};
 use serde::Serialize;
 
 /// Maximum number of time buckets, chosen for the resolution of a wide screen.
-const MOST_BUCKETS: u64 = 1_000;
-const LEAST_BUCKET_NS: u64 = 100_000_000;
+const MAX_BUCKETS: u64 = 1_000;
+const MIN_BUCKET_NS: u64 = 100_000_000;
 
 /// Time series with one value per bucket.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
@@ -38,7 +39,7 @@ struct Buckets {
 
 impl Buckets {
     fn of(duration_ns: u64) -> Self {
-        let width_ns = (duration_ns / MOST_BUCKETS).max(LEAST_BUCKET_NS);
+        let width_ns = (duration_ns / MAX_BUCKETS).max(MIN_BUCKET_NS);
         let count = usize::try_from(duration_ns / width_ns).unwrap_or(0) + 1;
         Self { width_ns, count }
     }
@@ -66,7 +67,8 @@ pub(super) fn rates(history: &History) -> Rates {
             Outcome::Info | Outcome::Open => 2,
         };
         counts[at][ended] += 1;
-        if op.sends > 0 && op.outcome == Outcome::Ok {
+        let is_timed = !history.source.origin(op.invoked).has(Origin::UNTIMED);
+        if is_timed && op.sends > 0 && op.outcome == Outcome::Ok {
             latencies[at].push(op.completed_ns.saturating_sub(op.wanted_ns));
         }
     }
@@ -80,9 +82,9 @@ pub(super) fn rates(history: &History) -> Rates {
         rates.ok.push(rounded(f64::from(ok) / width_s));
         rates.fail.push(rounded(f64::from(fail) / width_s));
         rates.info.push(rounded(f64::from(info) / width_s));
-        let quantile = |hundredths: usize| {
-            let place = (latencies.len() * hundredths).div_ceil(100).saturating_sub(1);
-            latencies.get(place).map(|ns| rounded(*ns as f64 / 1e6))
+        let quantile = |percent: usize| {
+            let rank = (latencies.len() * percent).div_ceil(100).saturating_sub(1);
+            latencies.get(rank).map(|ns| rounded(*ns as f64 / 1e6))
         };
         rates.p50.push(quantile(50));
         rates.p99.push(quantile(99));

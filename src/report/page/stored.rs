@@ -1,4 +1,4 @@
-//! The HTML report of a stored run, with explanations of its violations.
+//! The HTML report of a stored run or of imported files.
 
 use std::fs::{self, File};
 
@@ -7,57 +7,52 @@ use history::History;
 use tracing::warn;
 use workloads::Acks;
 
-use super::{About, page};
+use super::{Header, page};
 use crate::campaign::is_one_of_many;
 use crate::process::exit::Failure;
-use crate::report::explain::{Story, story, subjects};
+use crate::report::explain::Context;
+use crate::report::plain_text::shell_path;
+use crate::run::input::Input;
 use crate::run::store::{RunDir, TestFile, near};
 
-/// Maximum number of explanations. Each one scans the node logs.
-const MOST_STORIES: usize = 6;
-
-/// Renders the report of `run`. Set `goes_on` for a run in progress, to make the page refresh
+/// Renders the report of `run`. Set `in_progress` for a run in progress, to make the page refresh
 /// itself.
 pub(crate) fn page_of_run(
     run: &RunDir,
     history: &History,
     verdict: &Verdict,
-    goes_on: bool,
+    in_progress: bool,
 ) -> Result<String, Failure> {
     let test = run.read_test().ok();
-    let begun_at = test.as_ref().map(|test| test.started_at.clone());
-    let begun_ns = begun_at.as_deref().and_then(|at| import::time_of(at).ok());
-    let path = near(run.path());
-    let path = path.display();
+    let started_at = test.as_ref().map(|test| test.started_at.clone());
+    let started_ns = started_at.as_deref().and_then(|at| import::time_of(at).ok());
+    let path = shell_path(&near(run.path()));
     let command = if verdict.valid == Validity::False { "explain" } else { "show" };
-    let about = About {
-        title: test.as_ref().map_or_else(|| path.to_string(), title),
+    let header = Header {
+        title: test.as_ref().map_or_else(|| path.clone(), title),
         facts: test.as_ref().map(facts).unwrap_or_default(),
-        begun_at,
-        goes_on,
-        again: format!("highwater {command} {path}"),
+        started_at,
+        in_progress,
+        command: format!("highwater {command} {path}"),
     };
-    let stories: Vec<Story> = if verdict.valid == Validity::False && !goes_on {
-        let found = subjects(history, verdict, None).unwrap_or_default().into_iter();
-        found.take(MOST_STORIES).map(|one| story(history, run.path(), begun_ns, one)).collect()
-    } else {
-        Vec::new()
-    };
-    written(page(history, verdict, &stories, &about))
+    let run_dir = Some(run.path());
+    render(
+        &Context { history, verdict, history_file: "history.jsonl", run_dir, started_ns },
+        &header,
+    )
 }
 
-/// Renders the report of a standalone history file.
-pub(crate) fn page_of_history(
-    history: &History,
-    verdict: &Verdict,
-    name: &str,
-) -> Result<String, Failure> {
-    let about = About {
-        title: name.to_owned(),
-        again: format!("highwater check {name}"),
-        ..About::default()
-    };
-    written(page(history, verdict, &[], &about))
+/// Renders the report of any input.
+pub(crate) fn page_of_input(input: &Input) -> Result<String, Failure> {
+    if let Some(run) = &input.run_dir {
+        return page_of_run(run, &input.history, &input.verdict, false);
+    }
+    let started_at =
+        input.started_ns().map(|ns| chrono::DateTime::from_timestamp_nanos(ns).to_rfc3339());
+    render(
+        &Context::of(input),
+        &Header { title: input.name.clone(), started_at, ..Header::default() },
+    )
 }
 
 /// Writes `report.html` into the run directory, except for the valid runs of a campaign.
@@ -71,22 +66,23 @@ pub(crate) fn leave_page(run: &RunDir, verdict: &Verdict) {
 }
 
 fn write_page(run: &RunDir, verdict: &Verdict) -> Result<(), Failure> {
-    let broken = |error: String| Failure::internal(format!("report.html: {error}"));
-    let file = File::open(run.history()).map_err(|error| broken(error.to_string()))?;
-    let history = History::read(file).map_err(|error| broken(error.to_string()))?;
+    let failure = |error: String| Failure::internal(format!("report.html: {error}"));
+    let file = File::open(run.history()).map_err(|error| failure(error.to_string()))?;
+    let history = History::read(file).map_err(|error| failure(error.to_string()))?;
     let page = page_of_run(run, &history, verdict, false)?;
-    fs::write(run.path().join("report.html"), page).map_err(|error| broken(error.to_string()))
+    fs::write(run.path().join("report.html"), page).map_err(|error| failure(error.to_string()))
 }
 
-fn written(page: serde_json::Result<String>) -> Result<String, Failure> {
-    page.map_err(|error| Failure::internal(format!("the page cannot be written: {error}")))
+fn render(context: &Context, header: &Header) -> Result<String, Failure> {
+    page(context, header)
+        .map_err(|error| Failure::internal(format!("cannot render the HTML report: {error}")))
 }
 
 fn title(test: &TestFile) -> String {
     let cluster = &test.plan.cluster;
-    let what = test.plan.scenario.as_ref().map(|scenario| format!("scenario {}", scenario.name));
-    let what = what.unwrap_or_else(|| format!("workload {}", test.plan.workload));
-    format!("{} {}, {what}", cluster.system, cluster.version)
+    let subject = test.plan.scenario.as_ref().map(|scenario| format!("scenario {}", scenario.name));
+    let subject = subject.unwrap_or_else(|| format!("workload {}", test.plan.workload));
+    format!("{} {}, {subject}", cluster.system, cluster.version)
 }
 
 /// Returns `min.insync.replicas` from the topic config, or else from any node's config.
@@ -100,8 +96,8 @@ fn min_isr(test: &TestFile) -> Option<String> {
 const fn acks(acks: Acks) -> &'static str {
     match acks {
         Acks::All => "all",
-        Acks::Leader => "1, which promises only what its leader keeps",
-        Acks::None => "0, which promises nothing",
+        Acks::Leader => "1 (leader only)",
+        Acks::None => "0 (no acknowledgement)",
     }
 }
 
@@ -112,7 +108,7 @@ fn facts(test: &TestFile) -> Vec<(String, String)> {
         ("acks", acks(plan.queue.producer.clone().settled().acks).to_owned()),
         ("Replicas", plan.replication_factor.to_string()),
         ("Seed", plan.seed.to_string()),
-        ("Begun", test.started_at.replace('T', " ")),
+        ("Started", test.started_at.replace('T', " ")),
     ];
     if let Some(min_isr) = min_isr(test) {
         facts.insert(3, ("min.insync.replicas", min_isr));
@@ -121,7 +117,7 @@ fn facts(test: &TestFile) -> Vec<(String, String)> {
         facts.insert(1, ("Controllers", plan.cluster.controllers.to_string()));
     }
     if !plan.drawn.is_empty() {
-        facts.push(("Drawn", plan.drawn.join(" ")));
+        facts.push(("Randomized options", plan.drawn.join(" ")));
     }
     facts.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }

@@ -6,34 +6,34 @@ use checkers::FaultWindow;
 const NEAR_NS: u64 = 10_000_000_000;
 
 /// Formats a time as in `28.8 s, 0.3 s before kill n1`. Without faults, returns only the time.
-pub(crate) fn moment(time_ns: u64, faults: &[FaultWindow]) -> String {
+pub(crate) fn time_with_fault(time_ns: u64, faults: &[FaultWindow]) -> String {
     let seconds = |ns: u64| ns as f64 / 1e9;
     let name = |fault: &FaultWindow| match &fault.target {
         Some(target) => format!("{} {target}", fault.fault),
         None => fault.fault.clone(),
     };
-    let held = faults.iter().filter(|fault| (fault.start_ns..=fault.end_ns).contains(&time_ns));
-    let held: Vec<String> = held.map(name).collect();
+    let active = faults.iter().filter(|fault| (fault.start_ns..=fault.end_ns).contains(&time_ns));
+    let active: Vec<String> = active.map(name).collect();
     let next = faults.iter().filter(|fault| fault.start_ns > time_ns);
     let next =
         next.min_by_key(|fault| fault.start_ns).map(|fault| (fault.start_ns - time_ns, fault));
     let last = faults.iter().filter(|fault| fault.end_ns < time_ns);
     let last = last.max_by_key(|fault| fault.end_ns).map(|fault| (time_ns - fault.end_ns, fault));
-    let near = |found: Option<(u64, _)>| found.filter(|(away_ns, _)| *away_ns <= NEAR_NS);
-    let what = match (near(next), near(last)) {
-        _ if !held.is_empty() => format!(", while {} held", held.join(" and ")),
+    let near = |found: Option<(u64, _)>| found.filter(|(distance_ns, _)| *distance_ns <= NEAR_NS);
+    let context = match (near(next), near(last)) {
+        _ if !active.is_empty() => format!(", during {}", active.join(" and ")),
         (Some((before_ns, next)), last)
             if last.is_none_or(|(after_ns, _)| before_ns <= after_ns) =>
         {
             format!(", {:.1} s before {}", seconds(before_ns), name(next))
         }
         (_, Some((after_ns, last))) => {
-            format!(", {:.1} s after {} was over", seconds(after_ns), name(last))
+            format!(", {:.1} s after {} ended", seconds(after_ns), name(last))
         }
         _ if faults.is_empty() => String::new(),
-        _ => ", while no fault held".to_owned(),
+        _ => ", no active fault".to_owned(),
     };
-    format!("{:.1} s{what}", seconds(time_ns))
+    format!("{:.1} s{context}", seconds(time_ns))
 }
 
 #[cfg(test)]
@@ -50,15 +50,15 @@ mod tests {
             ..FaultWindow::default()
         };
         let faults = [fault("kill", "n1", 10, 20), fault("pause", "n2", 24, 40)];
-        for (at_ms, told) in [
+        for (at_ms, expected) in [
             (9_500, "9.5 s, 0.5 s before kill n1"),
-            (12_000, "12.0 s, while kill n1 held"),
-            (21_000, "21.0 s, 1.0 s after kill n1 was over"),
+            (12_000, "12.0 s, during kill n1"),
+            (21_000, "21.0 s, 1.0 s after kill n1 ended"),
             (23_000, "23.0 s, 1.0 s before pause n2"),
-            (60_000, "60.0 s, while no fault held"),
+            (60_000, "60.0 s, no active fault"),
         ] {
-            assert_eq!(moment(at_ms * 1_000_000, &faults), told);
+            assert_eq!(time_with_fault(at_ms * 1_000_000, &faults), expected);
         }
-        assert_eq!(moment(1_000_000_000, &[]), "1.0 s");
+        assert_eq!(time_with_fault(1_000_000_000, &[]), "1.0 s");
     }
 }

@@ -1,0 +1,108 @@
+//! Recognizes the loss of records that were acknowledged before they were replicated.
+
+use history::Effect;
+use history::broker::{BrokerChange, Election};
+
+use super::case::{Acks, Case};
+use super::failover::Replication;
+use super::faults::{Fault, STOPPING};
+use super::finding::{Basis, Conclusion};
+
+/// Healthy followers fetch a record well within this time.
+const MAX_RACE_NS: u64 = 1_000_000_000;
+const NETWORK: &[Effect] =
+    &[Effect::NetworkPartition, Effect::DegradedNetwork, Effect::InterceptedRequests];
+
+pub(super) fn unreplicated(case: &Case) -> Option<Conclusion> {
+    let Case { loss, failover, .. } = case;
+    if case.was_committed() {
+        return None;
+    }
+    let mechanism = mechanism(case);
+    let has_fault = !mechanism.events.is_empty();
+    let (basis, opening, caveat) = match case.acks() {
+        Acks::One if failover.epoch.is_some() || loss.reused_by.is_some() || has_fault => {
+            (case.basis(), "The producer used acks=1", String::new())
+        }
+        Acks::Unknown => {
+            let reason = reason_to_infer(case, has_fault)?;
+            let caveat = format!(" The input does not state acks; acks=1 is inferred {reason}.");
+            (Basis::Inferred, "The producer appears to have used acks=1", caveat)
+        }
+        _ => return None,
+    };
+    let leader = failover
+        .old_leader
+        .as_ref()
+        .map_or("the leader".to_owned(), |node| format!("leader {node}"));
+    let (records, outcome) = (case.records(), case.outcome());
+    let text =
+        format!("{opening}: {leader} acknowledged {records} {}. {outcome}{caveat}", mechanism.text);
+    Some(Conclusion { basis, text, ..mechanism })
+}
+
+/// Returns the grounds for assuming acks=1, or `None` if acks=all fits the evidence equally well.
+fn reason_to_infer(case: &Case, has_fault: bool) -> Option<String> {
+    let failover = &case.failover;
+    if let Replication::StalledAt(offset) = failover.replication {
+        return Some(format!("because the leader's high watermark stayed at {offset}"));
+    }
+    let disk_effects = [Effect::UnsyncedDataLoss, Effect::DiskLoss, Effect::ReplicaCorruption];
+    if failover.was_ineligible()
+        || failover.election == Some(Election::LastKnownLeader)
+        || case.logged_by_new_leader(&BrokerChange::UncleanStart).is_some()
+        || case.faults_on(failover.new_leader.as_deref(), &disk_effects).next().is_some()
+    {
+        None
+    } else if failover.was_in_isr() == Some(true) {
+        Some(format!("because {} was in the ISR without the records", case.new_leader()))
+    } else {
+        (has_fault && case.loss.reused_by.is_some()).then(|| {
+            "from the timing of the fault, and because no consumer received the records. \
+             Broker logs are needed to rule out other causes"
+                .to_owned()
+        })
+    }
+}
+
+/// Determines why the followers did not have the records.
+fn mechanism(case: &Case) -> Conclusion {
+    let Case { loss, failover, .. } = case;
+    let (old, new) = (failover.old_leader.as_deref(), failover.new_leader.as_deref());
+    let conclude = |cause, text: String, fault: Option<&Fault>| {
+        Conclusion::new(cause, Basis::Observed, text).citing(fault.map(|fault| fault.event.index))
+    };
+    let isolated = |text, fault| conclude("acks-1.isolated-leader", text, fault);
+    let during_writes = |fault: &&Fault| fault.overlaps(loss.first_acked_ns, loss.last_acked_ns);
+    if let Some(fault) = case.faults_on(old, NETWORK).find(during_writes) {
+        let text = if fault.event.has_effect(Effect::NetworkPartition) {
+            "while a network partition cut it off from its followers".to_owned()
+        } else {
+            format!("while the `{}` fault obstructed replication", fault.event.function)
+        };
+        return isolated(text, Some(fault));
+    }
+    let unavailable = [Effect::Crash, Effect::Shutdown, Effect::Pause];
+    let follower_fault =
+        case.faults_on(new, &unavailable).filter(during_writes).find(|it| !it.affects(old));
+    if let Some(fault) = follower_fault.filter(|_| new.is_some()) {
+        let text =
+            format!("while {} was not fetching (`{}`)", case.new_leader(), fault.event.function);
+        return isolated(text, Some(fault));
+    }
+    if let Some(fault) = case.faults_on(old, &[Effect::Pause]).next() {
+        let text = "without replicating them, just before or after it was paused".to_owned();
+        return conclude("acks-1.paused-leader", text, Some(fault));
+    }
+    let span_ns = loss.last_acked_ns - loss.first_acked_ns;
+    if span_ns > MAX_RACE_NS {
+        let seconds = span_ns as f64 / 1e9;
+        let text = format!(
+            "over {seconds:.1} s, during which {} replicated none of them",
+            case.new_leader()
+        );
+        return isolated(text, None);
+    }
+    let text = "and lost leadership before replication caught up".to_owned();
+    conclude("acks-1.failover-race", text, case.faults_on(old, STOPPING).next())
+}

@@ -1,0 +1,145 @@
+//! The evidence about one loss, gathered for the rules that determine its cause.
+
+use history::broker::BrokerChange;
+use history::{Effect, History, Probe};
+
+use super::broker_logs::{self, Event};
+use super::failover::{Failover, Replication};
+use super::faults::Fault;
+use super::finding::{Basis, offset_range};
+use super::losses::Loss;
+use super::probes;
+
+const UNCLEAN_CONFIG: &str = "unclean.leader.election.enable";
+
+/// The producer's `acks`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Acks {
+    Zero,
+    One,
+    All,
+    Unknown,
+}
+
+pub(super) struct Case<'a> {
+    pub(super) history: &'a History,
+    pub(super) faults: &'a [Fault<'a>],
+    pub(super) loss: &'a Loss<'a>,
+    pub(super) probes: Vec<&'a Probe>,
+    pub(super) logged: Vec<&'a Event>,
+    pub(super) failover: Failover,
+}
+
+impl<'a> Case<'a> {
+    pub(super) fn new(history: &'a History, faults: &'a [Fault<'a>], loss: &'a Loss<'a>) -> Self {
+        let probes = probes::probes_of(history, loss.partition);
+        let logged = broker_logs::events_of(history, loss.partition);
+        let failover = broker_logs::failover(&logged, loss)
+            .or_else(|| probes::failover(history, &probes, loss))
+            .unwrap_or_default();
+        Self { history, faults, loss, probes, logged, failover }
+    }
+
+    pub(super) fn acks(&self) -> Acks {
+        let Self { history, loss, .. } = self;
+        let mut exempt = history.exempt.iter().filter(|range| range.key == loss.partition);
+        let stated = history.run_config.as_ref().map(|config| config.acks.as_str());
+        match stated.or_else(|| history.source.config("acks")) {
+            Some("0") => Acks::Zero,
+            _ if exempt.any(|range| (range.first..=range.last).contains(&loss.values.0)) => {
+                Acks::One
+            }
+            Some("1") => Acks::One,
+            Some("all" | "-1") => Acks::All,
+            // Transactions require acks=all.
+            _ if !history.promises.is_empty() || history.functions.find("txn").is_some() => {
+                Acks::All
+            }
+            _ => Acks::Unknown,
+        }
+    }
+
+    /// Returns true if the high watermark had passed the first lost record.
+    pub(super) fn was_committed(&self) -> bool {
+        self.loss.was_read || self.failover.replication == Replication::Committed
+    }
+
+    /// Returns `unclean.leader.election.enable` at the time of the election, if it is known.
+    pub(super) fn allows_unclean_election(&self) -> Option<bool> {
+        let (partition, until_ns) = (self.loss.partition, self.lost_by_ns());
+        let recorded = self.history.promises.iter().rev().filter(|it| it.time_ns <= until_ns);
+        let recorded =
+            recorded.filter_map(|it| Some((it.time_ns, it.value.of(partition)?.unclean)));
+        // The election happened at some time between the write and `until_ns`.
+        let mut allowed = None;
+        for (time_ns, unclean) in recorded {
+            allowed = Some(unclean);
+            if unclean || time_ns <= self.loss.first_acked_ns {
+                break;
+            }
+        }
+        let logged = self.logged.iter().filter(|event| event.time_ns <= until_ns);
+        let logged = logged.filter_map(|event| match &event.value.change {
+            BrokerChange::Config { topic, name, value } if name == UNCLEAN_CONFIG => {
+                Some((topic.is_some(), event.index, value.as_str()))
+            }
+            _ => None,
+        });
+        let topic = partition.rsplit_once('-').map_or(partition, |(topic, _)| topic);
+        let stated = self.history.source.topic_config(topic, UNCLEAN_CONFIG);
+        allowed.or_else(|| stated.or(logged.max().map(|(.., value)| value))?.parse().ok())
+    }
+
+    /// Returns the time by which the records are known to have been dropped.
+    pub(super) fn lost_by_ns(&self) -> u64 {
+        let reused_ns = self.loss.reused_by.map(|send| send.completed_ns);
+        self.failover.seen_ns.or(reused_ns).unwrap_or(u64::MAX)
+    }
+
+    /// Returns the faults with one of `effects` on `node` between the write and the loss.
+    pub(super) fn faults_on(
+        &self,
+        node: Option<&'a str>,
+        effects: &'a [Effect],
+    ) -> impl Iterator<Item = &Fault<'a>> {
+        self.faults.iter().filter(move |fault| {
+            fault.overlaps(self.loss.first_sent_ns, self.lost_by_ns().max(self.loss.last_acked_ns))
+                && fault.has_any(effects)
+                && fault.affects(node)
+        })
+    }
+
+    /// Returns the index of `change` if the new leader logged it between the write and its election.
+    pub(super) fn logged_by_new_leader(&self, change: &BrokerChange) -> Option<u64> {
+        let found = self.logged.iter().find(|event| {
+            event.value.change == *change
+                && Some(&event.value.node) == self.failover.new_leader.as_ref()
+                && (self.loss.first_acked_ns..=self.lost_by_ns()).contains(&event.time_ns)
+        });
+        found.map(|event| event.index)
+    }
+
+    /// Returns [`Basis::Observed`] if the leader change was recorded.
+    pub(super) const fn basis(&self) -> Basis {
+        if self.failover.epoch.is_some() { Basis::Observed } else { Basis::Inferred }
+    }
+
+    pub(super) fn records(&self) -> String {
+        self.loss.offsets.map_or_else(|| "the records".to_owned(), offset_range)
+    }
+
+    pub(super) fn new_leader(&self) -> &str {
+        self.failover.new_leader.as_deref().unwrap_or("the new leader")
+    }
+
+    /// Describes the leader change, or else its visible effect.
+    pub(super) fn outcome(&self) -> String {
+        self.failover.describe().unwrap_or_else(|| {
+            match self.loss.reused_by {
+                Some(_) => "The same offsets were later assigned to other records, which implies a leader with a shorter log.",
+                None => "The input shows no leader change that dropped them.",
+            }
+            .to_owned()
+        })
+    }
+}

@@ -1,0 +1,101 @@
+//! Finds the offset at which replicas differ.
+
+use std::collections::BTreeMap;
+
+use history::broker::BrokerChange;
+use history::{BatchMark, History, Probe};
+
+use super::broker_logs::Event;
+use super::finding::{Basis, Conclusion, Diagnosis};
+use super::probes::epoch_at;
+
+/// Finds the first ISR member whose epoch at `offset` differs from the leader's.
+///
+/// Only offsets below the leader's high watermark count. Above it, a follower that has just learned
+/// of the new leader may not have truncated yet.
+pub(super) fn untruncated_follower(
+    history: &History,
+    probes: &[&Probe],
+    offset: i64,
+) -> Option<Conclusion> {
+    let mut leader: Option<&Probe> = None;
+    probes.iter().find_map(|probe| {
+        if probe.leads {
+            leader = Some(*probe).filter(|it| it.state.high_watermark > offset).or(leader);
+            return None;
+        }
+        let leader = leader.filter(|leader| {
+            probe.asked_ns >= leader.answered_ns
+                && probe.state.leader_epoch == leader.state.leader_epoch
+                && leader.state.isr.contains(&probe.id)
+        })?;
+        let expected = epoch_at(leader, offset)?;
+        let actual = epoch_at(probe, offset).filter(|epoch| *epoch != expected)?;
+        let text = format!(
+            "{} did not truncate its log: it was in the ISR with offset {offset} from epoch \
+             {actual}, where leader {} had committed a record from epoch {expected}.",
+            history.probed.get(probe.node),
+            history.probed.get(leader.node),
+        );
+        Some(
+            Conclusion::new("follower.not-truncated", Basis::Observed, text)
+                .citing([leader.index, probe.index]),
+        )
+    })
+}
+
+/// A batch and the index of the event that lists it.
+type Listed = (BatchMark, u64);
+
+/// Compares the imported segments of one partition.
+pub(super) fn diverged_segments(partition: &str, events: &[&Event]) -> Option<Diagnosis> {
+    let mut replicas: BTreeMap<&str, Vec<Listed>> = BTreeMap::new();
+    for event in events {
+        if let BrokerChange::Contents { batches, .. } = &event.value.change {
+            let listed = batches.iter().map(|batch| (*batch, event.index));
+            replicas.entry(&event.value.node).or_default().extend(listed);
+        }
+    }
+    replicas.values_mut().for_each(|batches| batches.sort_unstable());
+    let pairs = replicas
+        .values()
+        .enumerate()
+        .flat_map(|(position, a)| replicas.values().skip(position + 1).map(move |b| (a, b)));
+    let conflicts: Vec<_> = pairs.flat_map(|(a, b)| conflicts(a, b)).collect();
+    // Compaction changes checksums but never epochs, so differing epochs are the stronger evidence.
+    let by_epoch = conflicts.iter().any(|(a, b)| a.epoch != b.epoch);
+    let conflicts = conflicts.iter().filter(|(a, b)| !by_epoch || a.epoch != b.epoch);
+    let first = conflicts.clone().map(|(a, b)| a.first.max(b.first)).min()?;
+    let last = conflicts.map(|(a, b)| a.last.min(b.last)).max()?;
+    let (versions, cited): (Vec<String>, Vec<u64>) = replicas
+        .iter()
+        .filter_map(|(node, batches)| {
+            let (batch, index) = batch_at(batches, first)?;
+            let checksum = if by_epoch { String::new() } else { format!(" and CRC {}", batch.crc) };
+            Some((format!("{node} has leader epoch {}{checksum}", batch.epoch), *index))
+        })
+        .unzip();
+    let caveat = if by_epoch {
+        "Segments do not show which records were committed."
+    } else {
+        "Compaction also changes checksums, so this is expected in a compacted topic."
+    };
+    let text =
+        format!("The replicas differ from offset {first}: {}. {caveat}", versions.join(", "));
+    let conclusion = Conclusion::new("replicas.diverged", Basis::Observed, text).citing(cited);
+    let diagnosis = conclusion.into_diagnosis("replica-divergence", Some(partition));
+    Some(Diagnosis { offsets: Some((first, last)), ..diagnosis })
+}
+
+fn batch_at(batches: &[Listed], offset: i64) -> Option<&Listed> {
+    let position = batches.partition_point(|(batch, _)| batch.last < offset);
+    batches.get(position).filter(|(batch, _)| batch.first <= offset)
+}
+
+/// Returns the pairs of different batches that share an offset.
+fn conflicts<'a>(a: &'a [Listed], b: &'a [Listed]) -> impl Iterator<Item = (BatchMark, BatchMark)> {
+    [(a, b), (b, a)].into_iter().flat_map(|(own, other)| {
+        let pairs = own.iter().filter_map(move |(it, _)| Some((*it, batch_at(other, it.first)?.0)));
+        pairs.filter(|(own, other)| own != other)
+    })
+}

@@ -1,0 +1,75 @@
+//! The leader change that dropped a range of records.
+
+use std::fmt::Write as _;
+
+use history::broker::Election;
+
+use super::faults::broker_id;
+
+/// The position of the high watermark relative to the lost records.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Replication {
+    #[default]
+    Unknown,
+    /// The old leader's high watermark was still at this offset after it acknowledged them.
+    StalledAt(i64),
+    Committed,
+}
+
+/// The facts that replica samples or broker logs give about a leader change. Each may be missing.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Failover {
+    pub(super) old_leader: Option<String>,
+    pub(super) new_leader: Option<String>,
+    /// The new leader epoch and its start offset. `None` if no leader change was found.
+    pub(super) epoch: Option<(i32, i64)>,
+    /// The time at which the new epoch was first seen.
+    pub(super) seen_ns: Option<u64>,
+    /// The last known ISR and ELR before the election.
+    pub(super) isr: Option<Vec<i32>>,
+    pub(super) elr: Vec<i32>,
+    /// The kind of election, if it was logged.
+    pub(super) election: Option<Election>,
+    pub(super) replication: Replication,
+    /// True if the new leader had the first lost record at some point.
+    pub(super) had_records: bool,
+    /// A node that logged the truncation of the records.
+    pub(super) truncated_by: Option<String>,
+    pub(super) events: Vec<u64>,
+}
+
+impl Failover {
+    fn new_leader_id(&self) -> Option<i32> {
+        broker_id(self.new_leader.as_ref()?)
+    }
+
+    /// Returns whether the new leader was in the last known ISR. `None` if that was empty.
+    pub(super) fn was_in_isr(&self) -> Option<bool> {
+        let isr = self.isr.as_ref().filter(|isr| !isr.is_empty())?;
+        Some(isr.contains(&self.new_leader_id()?))
+    }
+
+    pub(super) fn was_in_elr(&self) -> bool {
+        self.election == Some(Election::Elr)
+            || self.new_leader_id().is_some_and(|id| self.elr.contains(&id))
+    }
+
+    /// Returns true if the ISR or ELR had members, and the new leader was not one of them.
+    pub(super) fn was_ineligible(&self) -> bool {
+        let elr_excludes = !self.elr.is_empty() && self.new_leader.is_some();
+        !self.was_in_elr() && self.was_in_isr().map_or(elr_excludes, |was_in| !was_in)
+    }
+
+    /// Describes the leader change in one sentence.
+    pub(super) fn describe(&self) -> Option<String> {
+        let (epoch, start) = self.epoch?;
+        let mut text = match &self.new_leader {
+            Some(node) => format!("{node} became leader in epoch {epoch} at offset {start}"),
+            None => format!("An unidentified leader started epoch {epoch} at offset {start}"),
+        };
+        if let Some(node) = &self.truncated_by {
+            let _ = write!(text, ", and {node} truncated its log to offset {start}");
+        }
+        Some(text + ".")
+    }
+}

@@ -1,0 +1,117 @@
+//! The result of a diagnosis.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+
+/// The strength of the evidence for a cause.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Basis {
+    /// Replica samples or broker logs show the cause.
+    Observed,
+    /// The cause fits the evidence, but part of it was not recorded.
+    Inferred,
+    /// The cause id only names the symptom.
+    #[default]
+    Unknown,
+}
+
+/// One lost range of a partition, or one cause of other anomalies.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub(crate) struct Diagnosis {
+    pub(crate) anomaly: String,
+    /// A stable id, listed in `docs/explain.md`.
+    pub(crate) cause: String,
+    pub(crate) basis: Basis,
+    pub(crate) partition: Option<String>,
+    /// The first and last affected offsets.
+    pub(crate) offsets: Option<(i64, i64)>,
+    pub(crate) lost_writes: u64,
+    /// The user's ids of the first and last affected records.
+    pub(crate) ids: Option<(String, String)>,
+    /// The times of the first and last affected acknowledgements, since the start of the history.
+    pub(crate) acknowledged_ns: Option<(u64, u64)>,
+    pub(crate) old_leader: Option<String>,
+    pub(crate) new_leader: Option<String>,
+    /// Complete sentences, which state what was inferred.
+    pub(crate) summary: String,
+    /// Other anomalies that this finding explains, with their counts in the whole history.
+    pub(crate) consequences: BTreeMap<String, u64>,
+    /// Indices of the supporting events.
+    pub(crate) events: Vec<u64>,
+    /// The locations of `events` in the user's files.
+    pub(crate) sources: Vec<String>,
+}
+
+impl Diagnosis {
+    pub(crate) fn covers(&self, partition: &str, offset: i64) -> bool {
+        self.partition.as_deref() == Some(partition)
+            && self.offsets.is_some_and(|(first, last)| (first..=last).contains(&offset))
+    }
+
+    /// Returns true if the finding says more than the verdict's examples do.
+    pub(crate) fn is_informative(&self) -> bool {
+        self.basis != Basis::Unknown || self.offsets.is_some() || self.ids.is_some()
+    }
+
+    /// Describes the affected records, as in `orders-0, offsets 5-9: 5 writes lost (ids 7 to 11)`.
+    pub(crate) fn extent(&self) -> String {
+        let range = self.partition.iter().cloned().chain(self.offsets.map(offset_range));
+        let range = range.collect::<Vec<_>>().join(", ");
+        let effect = match self.lost_writes {
+            0 => self.anomaly.clone(),
+            1 => "1 write lost".to_owned(),
+            count => format!("{count} writes lost"),
+        };
+        let ids = match &self.ids {
+            Some((first, last)) if first == last => format!(" (id {first})"),
+            Some((first, last)) => format!(" (ids {first} to {last})"),
+            None => String::new(),
+        };
+        let separator = if range.is_empty() { "" } else { ": " };
+        format!("{range}{separator}{effect}{ids}")
+    }
+}
+
+/// The conclusion of one rule.
+pub(super) struct Conclusion {
+    pub(super) cause: &'static str,
+    pub(super) basis: Basis,
+    pub(super) text: String,
+    pub(super) events: Vec<u64>,
+}
+
+impl Conclusion {
+    pub(super) fn new(cause: &'static str, basis: Basis, text: impl Into<String>) -> Self {
+        Self { cause, basis, text: text.into(), events: Vec::new() }
+    }
+
+    pub(super) fn citing(mut self, events: impl IntoIterator<Item = u64>) -> Self {
+        self.events.extend(events);
+        self
+    }
+
+    pub(super) fn into_diagnosis(self, anomaly: &str, partition: Option<&str>) -> Diagnosis {
+        Diagnosis {
+            anomaly: anomaly.to_owned(),
+            cause: self.cause.to_owned(),
+            basis: self.basis,
+            partition: partition.map(str::to_owned),
+            summary: self.text,
+            events: self.events,
+            ..Diagnosis::default()
+        }
+    }
+}
+
+pub(crate) fn offset_range((first, last): (i64, i64)) -> String {
+    if first == last { format!("offset {first}") } else { format!("offsets {first}-{last}") }
+}
+
+/// Formats broker ids as in `[n1, n2]`.
+pub(crate) fn node_list(ids: &[i32]) -> String {
+    let mut ids = ids.to_vec();
+    ids.sort_unstable();
+    format!("[{}]", ids.iter().map(|id| format!("n{id}")).collect::<Vec<_>>().join(", "))
+}

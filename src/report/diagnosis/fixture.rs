@@ -1,0 +1,87 @@
+//! Builds small histories of partition `t-0` for tests.
+
+use history::History;
+use serde_json::{Value, json};
+
+#[derive(Default)]
+pub(crate) struct Fixture {
+    events: Vec<Value>,
+    time_ns: u64,
+    faults: u64,
+}
+
+impl Fixture {
+    fn push(&mut self, process: impl Into<Value>, kind: &str, f: &str, value: Value) -> &mut Self {
+        self.wait_ms(1);
+        let mut event =
+            json!({ "index": self.events.len(), "time": self.time_ns, "type": kind, "f": f });
+        (event["process"], event["value"]) = (process.into(), value);
+        self.events.push(event);
+        self
+    }
+
+    pub(crate) const fn wait_ms(&mut self, ms: u64) -> &mut Self {
+        self.time_ns += ms * 1_000_000;
+        self
+    }
+
+    pub(crate) fn observe(&mut self, f: &str, value: Value) -> &mut Self {
+        self.push("observer", "info", f, value)
+    }
+
+    pub(crate) fn nemesis(&mut self, f: &str, value: Value) -> &mut Self {
+        self.push("nemesis", "info", f, value)
+    }
+
+    /// Sets a field in the value of the last event.
+    pub(crate) fn with(&mut self, field: &str, value: Value) -> &mut Self {
+        self.events.last_mut().unwrap()["value"][field] = value;
+        self
+    }
+
+    /// Installs a fault on a node or on a link such as `n1->n2`.
+    pub(crate) fn fault(&mut self, f: &str, target: &str) -> &mut Self {
+        self.faults += 1;
+        self.nemesis(f, json!({ "id": self.faults, "phase": "done", "outcome": "installed" }))
+            .with(if target.contains("->") { "links" } else { "nodes" }, json!([target]))
+    }
+
+    pub(crate) fn heal(&mut self) -> &mut Self {
+        self.nemesis("heal", json!({ "id": self.faults, "phase": "done", "outcome": "healed" }))
+    }
+
+    pub(crate) fn send(&mut self, offset: i64, value: i64) -> &mut Self {
+        self.push(value, "invoke", "send", json!([["send", "t-0", value]]));
+        self.push(value, "ok", "send", json!([["send", "t-0", [offset, value]]]))
+    }
+
+    /// Reads `values` from offset 0.
+    pub(crate) fn read(&mut self, values: &[i64]) -> &mut Self {
+        let (process, records) =
+            (1000 + self.events.len(), (0..).zip(values).collect::<Vec<(i64, _)>>());
+        self.push(process, "invoke", "poll", json!([["poll"]]));
+        self.push(process, "ok", "poll", json!([["poll", { "t-0": records }]]))
+    }
+
+    /// Samples a leader with high watermark 1. Every epoch but 0 starts at offset 1.
+    pub(crate) fn leader(&mut self, id: i32, epoch: i32, log_end: i64, isr: &[i32]) -> &mut Self {
+        let epochs = if epoch == 0 { json!([[0, 0]]) } else { json!([[0, 0], [epoch, 1]]) };
+        let probe = json!({
+            "node": format!("n{id}"), "id": id, "key": "t-0", "asked_ns": self.time_ns,
+            "leads": true, "leader_epoch": epoch, "partition_epoch": self.events.len(), "isr": isr,
+            "high_watermark": 1, "log_end": log_end, "log_start": 0, "epochs": epochs,
+        });
+        self.observe("probe", probe)
+    }
+
+    pub(crate) fn follower(&mut self, id: i32, epoch: i32, log_end: i64, isr: &[i32]) -> &mut Self {
+        self.leader(id, epoch, log_end, isr)
+            .with("leads", json!(false))
+            .with("epochs", json!([[0, 0]]))
+    }
+
+    pub(crate) fn history(&self) -> History {
+        let text: String = self.events.iter().map(|event| event.to_string() + "\n").collect();
+        History::read(text.as_bytes()).unwrap()
+    }
+}

@@ -1,0 +1,255 @@
+//! The rules that determine the cause of a loss.
+
+use history::Effect;
+use history::broker::{BrokerChange, Election};
+
+use super::acks_one::unreplicated;
+use super::case::{Acks, Case};
+use super::faults::{STOPPING, reassignments, steps};
+use super::finding::{Basis, Conclusion, node_list};
+use super::probes::recreated_name;
+
+/// The first rule that applies determines the cause.
+const RULES: &[fn(&Case) -> Option<Conclusion>] = &[
+    log_start_advanced,
+    unclean_election,
+    disk_lost_records,
+    truncated_by_recovery,
+    unreplicated,
+    elected_from_elr,
+    elected_outside_isr,
+    elected_from_isr,
+];
+
+pub(super) fn conclude(case: &Case) -> Conclusion {
+    let conclusion = RULES.iter().find_map(|rule| rule(case)).unwrap_or_else(|| unexplained(case));
+    conclusion.citing(case.loss.events.iter().chain(&case.failover.events).copied())
+}
+
+fn log_start_advanced(case: &Case) -> Option<Conclusion> {
+    let Case { history, loss, .. } = case;
+    let (_, last) =
+        loss.offsets.filter(|_| case.failover.epoch.is_none() && loss.reused_by.is_none())?;
+    let sampled = case.probes.iter().map(|probe| (probe.index, probe.state.log_start));
+    let bounds = history.log_bounds.iter().filter(|it| it.value.partition == loss.partition);
+    let logged = case.logged.iter().filter_map(|event| match event.value.change {
+        BrokerChange::LogStart { offset, .. } => Some((event.index, offset)),
+        _ => None,
+    });
+    let mut starts = sampled.chain(bounds.map(|it| (it.index, it.value.log_start))).chain(logged);
+    let (index, start) = starts.find(|(_, start)| *start > last)?;
+    let text = format!("The log start offset advanced to {start}, past {}.", case.records());
+    let had_retention = recreated_name(history, loss.partition).is_some()
+        && steps(history, "configure ").any(|step| {
+            step.time_ns < loss.first_sent_ns
+                && step.value["step"].to_string().contains("retention.")
+        });
+    let restart = case.faults.iter().rfind(|it| it.has_any(STOPPING) && it.event.index < index);
+    Some(if let Some(restart) = restart.filter(|_| had_retention) {
+        let text = format!(
+            "{text} A deleted topic with the same name had a retention override, which the brokers \
+             appear to have applied to the new topic after they restarted."
+        );
+        Conclusion::new("topic.inherited-configs", Basis::Inferred, text)
+            .citing([restart.event.index, index])
+    } else {
+        Conclusion::new("log.start-offset-advanced", Basis::Observed, text).citing([index])
+    })
+}
+
+/// Requires a log message, or else the config together with a leader that was out of sync.
+pub(super) fn unclean_election(case: &Case) -> Option<Conclusion> {
+    let failover = &case.failover;
+    let is_possible = failover.election.is_none()
+        && case.allows_unclean_election() == Some(true)
+        && (case.was_committed() || case.acks() != Acks::One);
+    // Sampling can miss a short-lived ISR, but acks=all succeeds only without the stopped replica.
+    let was_down = case.acks() == Acks::All
+        && failover.new_leader.is_some()
+        && !failover.was_in_elr()
+        && case
+            .faults_on(
+                failover.new_leader.as_deref(),
+                &[Effect::Crash, Effect::Shutdown, Effect::Pause],
+            )
+            .any(|it| {
+                it.event.time_ns < case.loss.last_acked_ns
+                    && !it.affects(failover.old_leader.as_deref())
+            });
+    let (basis, evidence) = if failover.election == Some(Election::Unclean) {
+        (Basis::Observed, "The broker logs record an unclean election")
+    } else if is_possible && failover.was_ineligible() {
+        (Basis::Observed, "unclean.leader.election.enable=true permitted an unclean election")
+    } else if is_possible && was_down {
+        (
+            Basis::Inferred,
+            "From unclean.leader.election.enable=true and the faults, an unclean election is inferred",
+        )
+    } else {
+        return None;
+    };
+    let isr = failover.isr.as_ref().filter(|_| failover.was_in_isr() == Some(false));
+    let text = format!(
+        "{evidence}: {} was outside the ISR{} and lacked {}{}. {}",
+        case.new_leader(),
+        isr.map_or_else(String::new, |isr| format!(" {}", node_list(isr))),
+        case.records(),
+        if case.acks() == Acks::One { ", written with acks=1" } else { "" },
+        case.outcome()
+    );
+    Some(Conclusion::new("unclean-election", basis, text))
+}
+
+/// Returns true if the new leader had the records, or was required to have them.
+fn must_have_had_records(case: &Case) -> bool {
+    let failover = &case.failover;
+    let was_reelected = failover.new_leader.is_some() && failover.new_leader == failover.old_leader;
+    failover.had_records || was_reelected || case.was_committed() || case.acks() == Acks::All
+}
+
+fn disk_lost_records(case: &Case) -> Option<Conclusion> {
+    let node = case.failover.new_leader.as_deref();
+    let effects = [Effect::UnsyncedDataLoss, Effect::DiskLoss, Effect::ReplicaCorruption];
+    let fault = case.faults_on(node, &effects).last().filter(|_| must_have_had_records(case))?;
+    let cause = if fault.event.has_effect(Effect::UnsyncedDataLoss) {
+        "disk.unsynced-data-lost"
+    } else {
+        "disk.replaced-or-corrupted"
+    };
+    let (basis, verb) = if case.failover.had_records {
+        (Basis::Observed, "removed")
+    } else {
+        (Basis::Inferred, "appears to have removed")
+    };
+    let text = format!(
+        "The `{}` fault {verb} {} from the disk of {}{}. {}",
+        fault.event.function,
+        case.records(),
+        case.new_leader(),
+        if case.failover.was_in_isr() == Some(true) {
+            ", which was in the last known ISR"
+        } else {
+            ""
+        },
+        case.outcome()
+    );
+    Some(Conclusion::new(cause, basis, text).citing([fault.event.index]))
+}
+
+fn truncated_by_recovery(case: &Case) -> Option<Conclusion> {
+    let (records, outcome) = (case.records(), case.outcome());
+    let node = case.failover.new_leader.as_deref().filter(|_| must_have_had_records(case))?;
+    if let Some(index) = case.logged_by_new_leader(&BrokerChange::RecoveryTruncated) {
+        let text = format!("Log recovery on {node} discarded {records}. {outcome}");
+        return Some(
+            Conclusion::new("recovery.truncated-log", Basis::Observed, text).citing([index]),
+        );
+    }
+    let fault =
+        case.faults_on(Some(node), &[Effect::DiskFull, Effect::DiskError]).find(|disk| {
+            case.faults_on(Some(node), &[Effect::Crash])
+                .any(|it| it.overlaps(disk.start_ns, disk.end_ns))
+        })?;
+    let text = format!(
+        "{node} had crashed and its disk was failing (`{}`), so log recovery appears to have \
+         discarded {records}. {outcome}",
+        fault.event.function
+    );
+    Some(
+        Conclusion::new("recovery.truncated-after-io-error", Basis::Inferred, text)
+            .citing([fault.event.index]),
+    )
+}
+
+fn elected_from_elr(case: &Case) -> Option<Conclusion> {
+    let (_, start) = case.failover.epoch.filter(|_| case.failover.was_in_elr())?;
+    let node = case.new_leader();
+    let removal = reassignments(case.history, case.loss.partition).into_iter().rfind(|event| {
+        let mut replicas = event.value["to"].as_array().into_iter().flatten();
+        event.time_ns < case.lost_by_ns() && replicas.all(|replica| replica != node)
+    });
+    let removal =
+        removal.map(|it| it.index).or_else(|| case.logged_by_new_leader(&BrokerChange::Deleted));
+    let log = if start == 0 {
+        "with an empty log".to_owned()
+    } else {
+        format!("without {}", case.records())
+    };
+    let (cause, reason) = match removal {
+        Some(_) => {
+            ("elr.reassigned-replica-elected", ", after a reassignment had deleted its replica")
+        }
+        None => ("elr.member-lacked-records", ""),
+    };
+    let text = format!("{node} was elected from the ELR {log}{reason}. {}", case.outcome());
+    Some(Conclusion::new(cause, Basis::Observed, text).citing(removal))
+}
+
+fn elected_outside_isr(case: &Case) -> Option<Conclusion> {
+    let failover = &case.failover;
+    let (node, records, outcome) = (case.new_leader(), case.records(), case.outcome());
+    let had_no_candidate =
+        failover.isr.as_ref().is_some_and(Vec::is_empty) && failover.elr.is_empty();
+    if had_no_candidate || failover.election == Some(Election::LastKnownLeader) {
+        let text = format!(
+            "The ISR and ELR were empty, and {node} was elected without {records}. {outcome}"
+        );
+        return Some(Conclusion::new("election.no-eligible-replica", Basis::Observed, text));
+    }
+    let isr = node_list(failover.isr.as_ref().filter(|_| failover.was_ineligible())?);
+    let config = match case.allows_unclean_election() {
+        Some(enabled) => format!("unclean.leader.election.enable was {enabled}."),
+        None => {
+            "The input does not show why it was eligible; check the controller's log.".to_owned()
+        }
+    };
+    let text = format!(
+        "{node} was not in the last known ISR {isr} and lacked {records}. {outcome} {config}"
+    );
+    Some(Conclusion::new("election.outside-isr", Basis::Observed, text))
+}
+
+fn elected_from_isr(case: &Case) -> Option<Conclusion> {
+    let failover = &case.failover;
+    let isr = failover.isr.as_ref().filter(|_| failover.was_in_isr() == Some(true))?;
+    let spoof = case.faults.iter().find(|fault| {
+        fault.has_any(&[Effect::ForgedFetches])
+            && fault.overlaps(case.loss.first_sent_ns, case.loss.last_acked_ns)
+    });
+    let (cause, reason) = if spoof.is_some() {
+        (
+            "isr.spoofed-fetch",
+            "Fetch requests forged in its name had advanced the high watermark past",
+        )
+    } else if failover.had_records {
+        ("isr.member-lost-records", "it no longer had")
+    } else if must_have_had_records(case) {
+        ("isr.member-lacked-records", "it lacked the committed")
+    } else {
+        return None;
+    };
+    let (node, records, outcome) = (case.new_leader(), case.records(), case.outcome());
+    let text = format!(
+        "{node} was in the last known ISR {}, but {reason} {records}. {outcome}",
+        node_list(isr)
+    );
+    Some(Conclusion::new(cause, Basis::Observed, text).citing(spoof.map(|fault| fault.event.index)))
+}
+
+fn unexplained(case: &Case) -> Conclusion {
+    let missing = if case.probes.is_empty() && case.logged.is_empty() {
+        "the input has no broker logs or replica samples for this partition"
+    } else {
+        "the recorded replica state does not show why the records are missing"
+    };
+    if case.failover.epoch.is_some() || case.loss.reused_by.is_some() {
+        let text = format!("{} Root cause unknown: {missing}.", case.outcome());
+        Conclusion::new("failover.offsets-reused", Basis::Unknown, text)
+    } else {
+        let cause = match case.loss.anomaly {
+            "read-uncommitted-hw" => "read-uncommitted-hw.unexplained",
+            _ => "lost-write.unexplained",
+        };
+        Conclusion::new(cause, Basis::Unknown, format!("Root cause unknown: {missing}."))
+    }
+}

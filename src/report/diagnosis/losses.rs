@@ -1,0 +1,150 @@
+//! Groups lost records into ranges that share a cause.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use checkers::{LostRecord, Verdict};
+use history::{History, NEVER, NameId, Operation, Outcome};
+
+/// Lost records at non-adjacent offsets belong together if acknowledged within this time.
+const MAX_GAP_NS: u64 = 2_000_000_000;
+
+/// Records of one partition that disappeared together.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Loss<'a> {
+    pub(super) anomaly: &'static str,
+    pub(super) partition: &'a str,
+    pub(super) count: u64,
+    /// The lowest and highest offsets, if any is known.
+    pub(super) offsets: Option<(i64, i64)>,
+    /// The values of the first and last records to be acknowledged.
+    pub(super) values: (i64, i64),
+    pub(super) first_sent_ns: u64,
+    pub(super) first_acked_ns: u64,
+    pub(super) last_acked_ns: u64,
+    /// True if a consumer received any of the records.
+    pub(super) was_read: bool,
+    /// The first send of another record that got one of the offsets.
+    pub(super) reused_by: Option<&'a Operation>,
+    pub(super) events: Vec<u64>,
+}
+
+/// Returns the losses behind the violations in `verdict`.
+pub(super) fn losses<'a>(history: &'a History, verdict: &Verdict) -> Vec<Loss<'a>> {
+    let mut explained = BTreeSet::new();
+    let mut losses = Vec::new();
+    for anomaly in ["lost-write", "inconsistent-offsets", "read-uncommitted-hw"] {
+        let mut records = match anomaly {
+            _ if !verdict.broken().any(|name| name == anomaly) => continue,
+            "lost-write" => checkers::lost_records(history),
+            "inconsistent-offsets" => overwritten(history),
+            _ => vanished(history, verdict, anomaly),
+        };
+        records.retain(|record| !explained.contains(&record.partition));
+        explained.extend(records.iter().map(|record| record.partition));
+        losses.extend(group(history, anomaly, records));
+    }
+    losses
+}
+
+/// Returns the records whose offset was later acknowledged for another record. This needs no reads.
+fn overwritten(history: &History) -> Vec<LostRecord> {
+    let mut records = Vec::new();
+    for (partition, log) in (0..).zip(&history.logs) {
+        let read: BTreeSet<i64> = log.records.iter().map(|(_, value)| *value).collect();
+        let mut latest = HashMap::new();
+        for sent in log.sends.iter().filter(|sent| history.op(sent.op).outcome == Outcome::Ok) {
+            let earlier = sent.offset().and_then(|offset| latest.insert(offset, sent));
+            records.extend(earlier.filter(|it| it.value != sent.value).map(|earlier| LostRecord {
+                partition,
+                offset: earlier.offset(),
+                value: earlier.value,
+                send: earlier.op,
+                was_read: read.contains(&earlier.value),
+            }));
+        }
+    }
+    records
+}
+
+/// Returns the records in the examples of `anomaly`, which were read and then disappeared.
+fn vanished(history: &History, verdict: &Verdict, anomaly: &str) -> Vec<LostRecord> {
+    let examples = verdict.anomalies[anomaly].examples.iter();
+    let records = examples.filter_map(|example| {
+        let partition = history.names.find(example.key.as_ref()?)?;
+        let (offset, value) = (example.offsets.first().copied(), *example.values.first()?);
+        let sent =
+            history.logs.get(partition as usize)?.sends.iter().find(|it| it.value == value)?;
+        Some(LostRecord { partition, offset, value, send: sent.op, was_read: true })
+    });
+    records.collect()
+}
+
+pub(super) fn group<'a>(
+    history: &'a History,
+    anomaly: &'static str,
+    mut records: Vec<LostRecord>,
+) -> Vec<Loss<'a>> {
+    let acked_ns = |record: &LostRecord| history.op(record.send).completed_ns;
+    records.sort_by_key(|record| (record.partition, acked_ns(record), record.offset));
+    let mut losses = Vec::new();
+    for records in records.chunk_by(|a, b| a.partition == b.partition) {
+        let writers = writers(history, records[0].partition);
+        let (mut start, mut offsets) = (0, BTreeSet::new());
+        for (position, record) in records.iter().enumerate() {
+            offsets.extend(record.offset);
+            let continues = records.get(position + 1).is_some_and(|next| match next.offset {
+                Some(offset) if offsets.contains(&offset) => false,
+                Some(offset) if offsets.contains(&(offset - 1)) => true,
+                _ => acked_ns(next) - acked_ns(record) <= MAX_GAP_NS,
+            });
+            if !continues {
+                losses.push(Loss {
+                    anomaly,
+                    ..summarize(history, &records[start..=position], &writers)
+                });
+                (start, offsets) = (position + 1, BTreeSet::new());
+            }
+        }
+    }
+    losses
+}
+
+/// The send of each (offset, value) pair that was acknowledged or read.
+type Writers<'a> = BTreeMap<(i64, i64), &'a Operation>;
+
+fn writers(history: &History, partition: NameId) -> Writers<'_> {
+    let log = &history.logs[partition as usize];
+    let read: HashMap<i64, i64> =
+        log.records.iter().map(|(offset, value)| (*value, *offset)).collect();
+    let located = log.sends.iter().filter_map(|sent| {
+        let offset = sent.offset().or_else(|| read.get(&sent.value).copied())?;
+        Some(((offset, sent.value), history.op(sent.op)))
+    });
+    located.collect()
+}
+
+fn summarize<'a>(history: &'a History, records: &[LostRecord], writers: &Writers<'a>) -> Loss<'a> {
+    let (first, last) = (records[0], records[records.len() - 1]);
+    let (first_send, last_send) = (history.op(first.send), history.op(last.send));
+    let offsets = records.iter().filter_map(|record| record.offset);
+    let others = records.iter().flat_map(|record| {
+        let same_offset = record.offset.map(|at| writers.range((at, i64::MIN)..=(at, i64::MAX)));
+        same_offset.into_iter().flatten().filter(move |((_, value), _)| *value != record.value)
+    });
+    let later = others.map(|(_, send)| *send).filter(|send| send.completed > first_send.completed);
+    let reused_by = later.min_by_key(|send| send.completed);
+    let events = [first_send, last_send].into_iter().chain(reused_by).map(|send| send.completed);
+    Loss {
+        anomaly: "",
+        partition: history.names.get(first.partition),
+        count: records.len() as u64,
+        offsets: offsets.clone().min().zip(offsets.max()),
+        values: (first.value, last.value),
+        first_sent_ns: first_send.invoked_ns,
+        first_acked_ns: first_send.completed_ns,
+        last_acked_ns: last_send.completed_ns,
+        was_read: records.iter().any(|record| record.was_read),
+        reused_by,
+        events: events.filter(|index| *index != NEVER).map(u64::from).collect(),
+    }
+}

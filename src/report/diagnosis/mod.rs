@@ -1,0 +1,225 @@
+//! Determines the causes of a verdict's violations from the history. A diagnosis never changes the
+//! verdict.
+//!
+//! | purpose | file |
+//! |---|---|
+//! | lost records to ranges | `losses.rs` |
+//! | evidence about one loss | `case.rs`, `failover.rs`, `probes.rs`, `broker_logs.rs`, `faults.rs` |
+//! | causes of a loss | `loss_causes.rs`, `acks_one.rs` |
+//! | causes of other anomalies | `patterns.rs`, `divergence.rs` |
+
+mod acks_one;
+mod broker_logs;
+mod case;
+mod divergence;
+mod failover;
+mod faults;
+mod finding;
+#[cfg(test)]
+pub(crate) mod fixture;
+mod loss_causes;
+mod losses;
+mod patterns;
+mod probes;
+mod record;
+#[cfg(test)]
+mod tests;
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use checkers::{Example, Validity, Verdict};
+use history::History;
+
+use crate::report::anomaly_order::rank;
+use crate::report::history_lines::{by_line, source_of};
+pub(crate) use broker_logs::events_of;
+use case::Case;
+use failover::Replication;
+pub(crate) use faults::{Fault, faults};
+use finding::Conclusion;
+pub(crate) use finding::{Basis, Diagnosis, node_list, offset_range};
+use losses::Loss;
+use patterns::Symptom;
+pub(crate) use probes::probes_of;
+pub(crate) use record::record_fate;
+
+/// Anomalies that follow from a loss if they involve its offsets.
+const CONSEQUENCES: &[&str] = &[
+    "ack-under-replicated",
+    "hw-violation",
+    "inconsistent-offsets",
+    "int-nonmonotonic-poll",
+    "int-nonmonotonic-send",
+    "int-poll-skip",
+    "isr-invalid",
+    "nonmonotonic-poll",
+    "nonmonotonic-send",
+    "poll-skip",
+    "read-uncommitted-hw",
+    "realtime-order",
+];
+
+/// Returns one diagnosis for each lost range and for each other cause. Losses come first, starting
+/// with the cause that lost the most writes.
+pub(crate) fn diagnose(history: &History, verdict: &Verdict) -> Vec<Diagnosis> {
+    let faults = faults(history);
+    let losses = losses::losses(history, verdict);
+    let cases = losses.iter().map(|loss| Case::new(history, &faults, loss));
+    let mut found: Vec<_> = cases.map(|case| of_loss(&case)).collect();
+    let mut totals: BTreeMap<String, u64> = BTreeMap::new();
+    for diagnosis in &found {
+        *totals.entry(diagnosis.cause.clone()).or_default() += diagnosis.lost_writes;
+    }
+    found.sort_by_cached_key(|it| {
+        (Reverse(totals[&it.cause]), it.cause.clone(), Reverse(it.lost_writes))
+    });
+    add_other_anomalies(history, verdict, &faults, &mut found);
+    add_broker_findings(history, verdict, &mut found);
+    for diagnosis in &mut found {
+        diagnosis.events.sort_unstable();
+        diagnosis.events.dedup();
+        let source = |index: &u64| {
+            source_of(history, *index).unwrap_or_else(|| format!("line {}", index + 1))
+        };
+        diagnosis.sources = diagnosis.events.iter().map(source).collect();
+    }
+    found
+}
+
+fn of_loss(case: &Case) -> Diagnosis {
+    let Case { history, loss, failover, .. } = case;
+    let id = |value| history.source.id(value).into_owned();
+    Diagnosis {
+        offsets: loss.offsets,
+        lost_writes: if loss.anomaly == "lost-write" { loss.count } else { 0 },
+        ids: Some((id(loss.values.0), id(loss.values.1))),
+        acknowledged_ns: Some((loss.first_acked_ns, loss.last_acked_ns)),
+        old_leader: failover.old_leader.clone(),
+        new_leader: failover.new_leader.clone(),
+        ..loss_causes::conclude(case).into_diagnosis(loss.anomaly, Some(loss.partition))
+    }
+}
+
+/// Returns true if `example` of `anomaly` is explained by the loss in `diagnosis`.
+fn explains(diagnosis: &Diagnosis, anomaly: &str, example: &Example) -> bool {
+    if diagnosis.ids.is_none() || diagnosis.partition != example.key {
+        return false;
+    }
+    let involved = example.offsets.iter().min().zip(example.offsets.iter().max());
+    let overlaps = involved
+        .zip(diagnosis.offsets)
+        .is_some_and(|((low, high), (first, last))| *low <= last && first <= *high);
+    let is_bad_election =
+        diagnosis.cause.starts_with("elr.") || diagnosis.cause.contains("election");
+    match anomaly {
+        "lost-write" => diagnosis.lost_writes > 0,
+        "wrong-leader" => is_bad_election,
+        // With acks=1 the loss is permitted, but a violated replication invariant is not.
+        "ack-under-replicated" | "hw-violation" | "isr-invalid"
+            if diagnosis.cause.starts_with("acks-1") =>
+        {
+            false
+        }
+        _ => overlaps && CONSEQUENCES.contains(&anomaly),
+    }
+}
+
+fn add_other_anomalies(
+    history: &History,
+    verdict: &Verdict,
+    faults: &[Fault],
+    found: &mut Vec<Diagnosis>,
+) {
+    let mut violations: Vec<_> =
+        verdict.anomalies.iter().filter(|(_, it)| it.valid == Validity::False).collect();
+    violations.sort_by_key(|(name, anomaly)| rank(name, anomaly));
+    for (name, anomaly) in violations {
+        let mut causes = BTreeSet::new();
+        for example in &anomaly.examples {
+            if let Some(loss) = found.iter_mut().find(|it| explains(it, name, example)) {
+                if loss.anomaly != *name {
+                    loss.consequences.insert(name.clone(), anomaly.count);
+                }
+                continue;
+            }
+            let conclusion = Symptom { history, faults, example }.conclude(name);
+            let conclusion = conclusion.unwrap_or_else(|| Conclusion::new("", Basis::Unknown, ""));
+            let partition = example.key.as_deref().filter(|name| !name.is_empty());
+            let mut diagnosis =
+                conclusion.citing(example.ops.iter().copied()).into_diagnosis(name, partition);
+            diagnosis.summary =
+                format!("{} {}", by_line(&example.text), diagnosis.summary).trim_end().into();
+            if diagnosis.cause.is_empty() {
+                diagnosis.cause =
+                    example.check.clone().unwrap_or_else(|| format!("{name}.unexplained"));
+            }
+            if causes.insert(diagnosis.cause.clone()) {
+                found.push(diagnosis);
+            }
+        }
+    }
+}
+
+/// Adds what broker files show by themselves. Truncations are routine, so they are reported only if
+/// client records do not settle the verdict.
+fn add_broker_findings(history: &History, verdict: &Verdict, found: &mut Vec<Diagnosis>) {
+    use history::broker::BrokerChange::{Contents, Truncated};
+    let notable = history
+        .broker_events
+        .iter()
+        .filter(|it| matches!(it.value.change, Contents { .. } | Truncated { .. }));
+    let partitions: BTreeSet<&str> =
+        notable.filter_map(|it| it.value.partition.as_deref()).collect();
+    let mut added: Vec<Diagnosis> = Vec::new();
+    for partition in partitions {
+        let events = events_of(history, partition);
+        added.extend(divergence::diverged_segments(partition, &events));
+        if verdict.valid == Validity::Unknown {
+            let truncations = broker_logs::truncations(&events);
+            added.extend(
+                truncations.iter().map(|it| of_truncation(history, partition, &events, it)),
+            );
+        }
+    }
+    added.sort_by_cached_key(|it| (it.cause == "log.truncated", it.cause.clone()));
+    found.append(&mut added);
+}
+
+fn of_truncation(
+    history: &History,
+    partition: &str,
+    events: &[&broker_logs::Event],
+    truncation: &broker_logs::Truncation,
+) -> Diagnosis {
+    let broker_logs::Truncation { event, offset, log_end, .. } = *truncation;
+    let offsets = log_end.filter(|end| *end > offset).map(|end| (offset, end - 1));
+    let loss = Loss { partition, offsets, ..Loss::default() };
+    let failover = broker_logs::before_truncation(events, truncation).unwrap_or_default();
+    let case = Case {
+        history,
+        faults: &[],
+        loss: &loss,
+        probes: Vec::new(),
+        logged: events.to_vec(),
+        failover,
+    };
+    let conclusion = loss_causes::unclean_election(&case).unwrap_or_else(|| {
+        let action = case.failover.describe().unwrap_or_else(|| {
+            format!("{} truncated its log to offset {offset}.", event.value.node)
+        });
+        let meaning = if case.failover.replication == Replication::Committed {
+            "That is below its high watermark, so it discarded committed records."
+        } else {
+            "Any of the discarded records that were acknowledged, as with acks=1, are lost."
+        };
+        Conclusion::new("log.truncated", Basis::Observed, format!("{action} {meaning}"))
+    });
+    let conclusion = conclusion.citing(case.failover.events).citing([event.index]);
+    Diagnosis {
+        offsets,
+        old_leader: case.failover.old_leader,
+        new_leader: case.failover.new_leader,
+        ..conclusion.into_diagnosis("truncation", Some(partition))
+    }
+}

@@ -1,0 +1,144 @@
+//! Recognizes the causes of anomalies other than data loss.
+//!
+//! Each rule requires both the symptom and the trigger of a defect in `docs/findings.md`, so that a
+//! known issue cannot hide a different failure with the same anomaly name.
+
+use std::collections::BTreeSet;
+
+use checkers::Example;
+use history::observation::{Check, Metadata, Observed};
+use history::wait::{PartitionState, Response, WaitValue};
+use history::{Effect, History, Note};
+
+use super::divergence::untruncated_follower;
+use super::faults::{Fault, STOPPING, reassignments, steps};
+use super::finding::{Basis, Conclusion};
+use super::probes::probes_of;
+
+/// One occurrence of an anomaly.
+pub(super) struct Symptom<'a> {
+    pub(super) history: &'a History,
+    pub(super) faults: &'a [Fault<'a>],
+    pub(super) example: &'a Example,
+}
+
+fn inferred(cause: &'static str, text: &str) -> Conclusion {
+    Conclusion::new(cause, Basis::Inferred, format!("Likely cause: {text}."))
+}
+
+fn never_completes() -> Conclusion {
+    inferred(
+        "reassignment.replaced-never-completes",
+        "a second reassignment removed a replica that the first was still adding",
+    )
+}
+
+fn empty_lookup() -> Conclusion {
+    inferred(
+        "list-offsets.empty-after-delete-records",
+        "ListOffsets searched only a segment whose matching records had been deleted",
+    )
+}
+
+impl Symptom<'_> {
+    pub(super) fn conclude(&self, anomaly: &str) -> Option<Conclusion> {
+        match anomaly {
+            "contradictory-reassignment" => Some(never_completes()),
+            "lookup-at-deleted" => Some(empty_lookup()),
+            "wrong-lookup" => self.lookup_after_deletion(),
+            "wrong-user" => self.lost_user(),
+            "stuck-replica" => self.replaced_reassignment().or_else(|| self.failed_follower()),
+            "leftover-settings" => self.after_restart(inferred(
+                "topic.inherited-configs",
+                "a restarted broker applied a deleted topic's configs to its successor",
+            )),
+            "sequence-refused" => self.after_restart(inferred(
+                "producer.retry-rejected-after-restart",
+                "a restarted broker remembered only the producer's last batch",
+            )),
+            "replica-divergence" | "inconsistent-offsets" | "isr-invalid" => {
+                let probes = probes_of(self.history, self.example.key.as_ref()?);
+                untruncated_follower(self.history, &probes, *self.example.offsets.first()?)
+            }
+            _ => None,
+        }
+    }
+
+    fn follows(&self, index: u64) -> bool {
+        self.example.ops.last().is_some_and(|last| index < *last)
+    }
+
+    fn after_restart(&self, conclusion: Conclusion) -> Option<Conclusion> {
+        let restart =
+            self.faults.iter().rfind(|it| it.has_any(STOPPING) && self.follows(it.event.index))?;
+        Some(conclusion.citing([restart.event.index]))
+    }
+
+    fn wait(&self) -> Option<&WaitValue> {
+        let wait =
+            self.history.waits.iter().rfind(|wait| self.example.ops.contains(&wait.index))?;
+        Some(&wait.value)
+    }
+
+    fn partition_state(&self) -> Option<&PartitionState> {
+        self.wait()?.observed.partitions.get(self.example.key.as_ref()?)
+    }
+
+    fn lookup_after_deletion(&self) -> Option<Conclusion> {
+        let prefix = format!("delete-records {} ", self.example.key.as_ref()?);
+        let deletion = steps(self.history, &prefix).find(|step| self.follows(step.index))?;
+        matches!(self.wait()?.observed.response, Some(Response::Offset(..0)))
+            .then(|| empty_lookup().citing([deletion.index]))
+    }
+
+    fn lost_user(&self) -> Option<Conclusion> {
+        let mut events =
+            self.history.observations.iter().filter(|it| it.value.check == Check::Credential);
+        let deletion = events.find(|event| {
+            matches!(event.value.observed, Observed::Write { value: Metadata::Absent, .. })
+        })?;
+        events.find(|event| {
+            self.example.ops.contains(&event.index)
+                && matches!(event.value.observed, Observed::Read { value: Metadata::Absent, .. })
+        })?;
+        let text = "a restarted broker dropped this user while replaying another user's deletion";
+        self.after_restart(inferred("scram.user-lost-after-restart", text).citing([deletion.index]))
+    }
+
+    fn replaced_reassignment(&self) -> Option<Conclusion> {
+        let mut requests = reassignments(self.history, self.example.key.as_ref()?);
+        requests.retain(|request| self.follows(request.index));
+        let [first, second] = *requests.last_chunk()?;
+        let replicas = |request: &Note| -> BTreeSet<String> {
+            let nodes = request.value["to"].as_array().into_iter().flatten();
+            nodes.filter_map(|node| node.as_str().map(str::to_owned)).collect()
+        };
+        let (replaced, requested) = (replicas(first), replicas(second));
+        let actual = Some(&self.partition_state()?.replicas).filter(|it| **it != requested)?;
+        let conclusion = if replaced.is_subset(&requested) {
+            let text = "a second reassignment kept the first one's list of replicas to remove";
+            (*actual == replaced).then(|| inferred("reassignment.replaced-drops-replica", text))
+        } else {
+            actual.is_superset(&(&replaced | &requested)).then(never_completes)
+        };
+        Some(conclusion?.citing([first.index, second.index]))
+    }
+
+    fn failed_follower(&self) -> Option<Conclusion> {
+        let state = self.partition_state()?;
+        // A restart resumes a failed partition, so the full disk must be the node's later fault.
+        let full_disk = |node: &String| {
+            let last = self.faults.iter().rfind(|fault| {
+                (fault.has_any(STOPPING) || fault.has_any(&[Effect::DiskFull]))
+                    && fault.affects(Some(node))
+                    && self.follows(fault.event.index)
+            })?;
+            last.has_any(&[Effect::DiskFull]).then_some(last.event.index)
+        };
+        let faults: Vec<u64> =
+            state.replicas.difference(&state.isr).map(full_disk).collect::<Option<_>>()?;
+        let text = "the follower stopped fetching while its disk was full and did not resume";
+        (!faults.is_empty())
+            .then(|| inferred("follower.stopped-after-disk-full", text).citing(faults))
+    }
+}

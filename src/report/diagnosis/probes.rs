@@ -1,0 +1,89 @@
+//! Reconstructs a leader change from samples of replica state.
+
+use history::{History, Probe};
+
+use super::failover::{Failover, Replication};
+use super::losses::Loss;
+
+/// Returns the brokers' name for a partition of a recreated topic, which clients call `t.2-0`.
+pub(super) fn recreated_name(history: &History, partition: &str) -> Option<String> {
+    let (topic, index) = partition.rsplit_once('-')?;
+    let name = format!("{}-{index}", topic.rsplit_once('.')?.0);
+    history.deleted.contains(&name).then_some(name)
+}
+
+/// Returns the samples of `partition`, without those of a deleted topic with the same name.
+pub(crate) fn probes_of<'a>(history: &'a History, partition: &str) -> Vec<&'a Probe> {
+    let recreated = recreated_name(history, partition);
+    let name = history.probed.find(recreated.as_deref().unwrap_or(partition));
+    let mut probes: Vec<_> = history.probes.iter().filter(|it| Some(it.key) == name).collect();
+    if let Some(topic_id) = recreated.and(probes.last()).map(|last| last.topic_id) {
+        probes.retain(|probe| probe.topic_id == topic_id);
+    }
+    probes
+}
+
+pub(super) fn contains(probe: &Probe, offset: i64) -> bool {
+    (probe.state.log_start..probe.state.log_end).contains(&offset)
+}
+
+/// Looks up the leader epoch of `offset` in the sampled replica's epoch cache.
+pub(super) fn epoch_at(probe: &Probe, offset: i64) -> Option<i32> {
+    let started = probe.epochs.iter().take_while(|(_, start)| *start <= offset);
+    started.last().map(|(epoch, _)| *epoch).filter(|_| contains(probe, offset))
+}
+
+/// Returns the leader epoch in which the lost record at `offset` was written.
+fn written_epoch(probes: &[&Probe], loss: &Loss, offset: i64) -> Option<i32> {
+    let until_ns = loss.reused_by.map_or(u64::MAX, |send| send.invoked_ns);
+    let earlier = probes.iter().filter(|probe| probe.answered_ns < loss.first_acked_ns);
+    let current = earlier.map(|probe| probe.state.leader_epoch).max();
+    let holders = probes.iter().filter(|probe| {
+        (loss.first_sent_ns..until_ns).contains(&probe.answered_ns) && contains(probe, offset)
+    });
+    let holder = holders.min_by_key(|probe| (!probe.leads, probe.index));
+    holder.and_then(|probe| epoch_at(probe, offset)).or(current)
+}
+
+/// Finds the leader epoch that started without the lost records.
+pub(super) fn failover(history: &History, probes: &[&Probe], loss: &Loss) -> Option<Failover> {
+    let (offset, _) = loss.offsets?;
+    let written = written_epoch(probes, loss, offset)?;
+    let epochs = probes.iter().flat_map(|probe| probe.epochs.iter().copied());
+    let successors = epochs.filter(|(epoch, start)| *epoch > written && *start <= offset);
+    let (epoch, start) =
+        successors.min_by_key(|(epoch, start)| (offset.abs_diff(*start), *epoch))?;
+    let all = probes.iter().copied();
+    let leader_of =
+        |epoch| all.clone().filter(move |it| it.leads && it.state.leader_epoch == epoch);
+    let (old, new) = (leader_of(written).next_back(), leader_of(epoch).next());
+    let before = all.clone().filter(|probe| probe.state.leader_epoch < epoch);
+    // The previous leader may never have been sampled, but followers get the ISR from the controller.
+    let latest = before
+        .clone()
+        .filter(|probe| new.is_none_or(|new| probe.index < new.index))
+        .max_by_key(|probe| {
+            (probe.state.leader_epoch, probe.state.partition_epoch, probe.leads, probe.index)
+        });
+    let mut holders = before.filter(|probe| epoch_at(probe, offset) == Some(written));
+    let committed = holders.clone().find(|probe| probe.state.high_watermark > offset);
+    let stalled =
+        old.filter(|old| old.asked_ns >= loss.first_acked_ns && old.state.high_watermark <= offset);
+    let name = |probe: &Probe| history.probed.get(probe.node).to_owned();
+    Some(Failover {
+        old_leader: old.map(name),
+        new_leader: new.map(name),
+        epoch: Some((epoch, start)),
+        seen_ns: all.clone().find(|it| it.state.leader_epoch >= epoch).map(|it| it.answered_ns),
+        isr: latest.map(|probe| probe.state.isr.clone()),
+        elr: latest.and_then(|probe| probe.state.elr.clone()).unwrap_or_default(),
+        replication: match (committed, stalled) {
+            (Some(_), _) => Replication::Committed,
+            (None, Some(old)) => Replication::StalledAt(old.state.high_watermark),
+            (None, None) => Replication::Unknown,
+        },
+        had_records: new.is_some_and(|new| holders.any(|probe| probe.node == new.node)),
+        events: [committed.or(old), latest, new].into_iter().flatten().map(|it| it.index).collect(),
+        ..Failover::default()
+    })
+}

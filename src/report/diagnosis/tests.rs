@@ -1,0 +1,269 @@
+use checkers::Anomaly;
+use serde_json::{Value, json};
+
+use super::fixture::Fixture;
+use super::*;
+use crate::report::explain::subjects;
+
+/// Starts a history in which n1 leads and offset 0 is committed.
+fn start(acks: &str, unclean: bool) -> Fixture {
+    let mut fixture = Fixture::default();
+    if acks == "all" {
+        let topic = json!({ "replicas": 2, "min_isr": 1, "unclean": unclean });
+        fixture.observe("promise", json!({ "topics": { "t": topic } }));
+    } else if acks == "1" {
+        fixture.observe("exempt", json!({ "key": "t-0", "first": 0, "last": 99 }));
+    }
+    fixture.send(0, 10).leader(1, 0, 1, &[1, 2]);
+    fixture
+}
+
+impl Fixture {
+    /// Writes offsets 1 and 2, and samples n1 with `isr`.
+    fn write(&mut self, isr: &[i32]) -> &mut Self {
+        self.send(1, 11).send(2, 12).leader(1, 0, 3, isr)
+    }
+
+    fn commit(&mut self, isr: &[i32]) -> &mut Self {
+        self.write(isr).with("high_watermark", json!(3))
+    }
+
+    fn overwrite(&mut self) -> &mut Self {
+        self.send(1, 21).send(2, 22).send(3, 23).read(&[10, 21, 22, 23])
+    }
+
+    /// Elects n2 at offset 1, and returns the primary diagnosis.
+    fn fail_over(&mut self) -> Diagnosis {
+        self.leader(2, 2, 1, &[2]).overwrite().diagnoses().remove(0)
+    }
+
+    fn diagnoses(&self) -> Vec<Diagnosis> {
+        let history = self.history();
+        diagnose(&history, &checkers::judge(&history))
+    }
+
+    /// Returns the cause of `anomaly`, assuming that the last event proves it.
+    fn cause_of(&self, anomaly: &str) -> String {
+        let history = self.history();
+        let example = Example {
+            key: Some("t-0".into()),
+            ops: vec![history.events - 1],
+            ..Example::default()
+        };
+        let found =
+            Anomaly { valid: Validity::False, examples: vec![example], ..Anomaly::default() };
+        let verdict =
+            Verdict { anomalies: [(anomaly.to_owned(), found)].into(), ..Verdict::default() };
+        diagnose(&history, &verdict).remove(0).cause
+    }
+
+    fn wait(&mut self, observed: &Value) -> &mut Self {
+        self.observe(
+            "wait",
+            json!({ "check": "c", "expectation": "recovered", "observed": observed }),
+        )
+    }
+
+    fn reassign(&mut self, to: &[&str]) -> &mut Self {
+        self.nemesis("reassign", json!({ "key": "t-0", "to": to }))
+    }
+}
+
+#[test]
+fn isolated_leader_is_one_finding_with_its_range_and_consequences() {
+    let mut fixture = start("1", false);
+    let found = fixture.fault("partition", "n1->n2").write(&[1, 2]).heal().fail_over();
+    assert_eq!((&*found.cause, found.basis), ("acks-1.isolated-leader", Basis::Observed));
+    assert_eq!(found.extent(), "t-0, offsets 1-2: 2 writes lost (ids 11 to 12)");
+    assert!(found.summary.starts_with("The producer used acks=1: leader n1"), "{found:?}");
+    assert!(found.summary.contains("n2 became leader in epoch 2 at offset 1"), "{found:?}");
+    assert_eq!(found.consequences["inconsistent-offsets"], 2);
+    assert_eq!(fixture.diagnoses().len(), 1);
+}
+
+#[test]
+fn acks_1_mechanism_depends_on_the_fault_and_its_target() {
+    for (fault, target, cause) in [
+        ("kill", "n1", "acks-1.failover-race"),
+        ("partition", "n1->clients", "acks-1.failover-race"),
+        ("partition", "n2->n3", "acks-1.failover-race"),
+        ("pause", "n1", "acks-1.paused-leader"),
+        ("pause", "n2", "acks-1.isolated-leader"),
+    ] {
+        let found = start("1", false).fault(fault, target).write(&[1, 2]).heal().fail_over();
+        assert_eq!(found.cause, cause, "{fault} {target}");
+    }
+}
+
+#[test]
+fn empty_isr_is_not_an_unclean_election() {
+    for acks in ["1", "unknown"] {
+        let found = start(acks, false).write(&[1, 2]).follower(2, 1, 1, &[]).fail_over();
+        assert!(
+            found.summary.contains("acks=1") && !found.summary.contains("unclean"),
+            "{found:?}"
+        );
+        assert_eq!(found.basis == Basis::Inferred, acks == "unknown");
+    }
+    let found = start("all", false).commit(&[1]).follower(2, 1, 1, &[]).fail_over();
+    assert_eq!(found.cause, "election.no-eligible-replica");
+}
+
+#[test]
+fn unclean_election_needs_the_config_and_a_leader_outside_the_isr() {
+    assert_eq!(start("all", true).commit(&[1]).fail_over().cause, "unclean-election");
+    assert_eq!(start("all", false).commit(&[1]).fail_over().cause, "election.outside-isr");
+    assert_eq!(start("all", true).commit(&[1, 2]).fail_over().cause, "isr.member-lacked-records");
+}
+
+#[test]
+fn acks_1_does_not_explain_the_loss_of_committed_records() {
+    assert_eq!(start("1", false).commit(&[1, 2]).fail_over().cause, "isr.member-lacked-records");
+}
+
+#[test]
+fn follower_sample_supplies_the_elr_of_an_unsampled_leader() {
+    for (to, cause) in
+        [("n1", "elr.reassigned-replica-elected"), ("n2", "elr.member-lacked-records")]
+    {
+        let mut fixture = start("all", false);
+        fixture.commit(&[1, 2]).reassign(&[to]).follower(2, 1, 1, &[3]).with("elr", json!([2]));
+        assert_eq!(fixture.fail_over().cause, cause);
+    }
+}
+
+#[test]
+fn disk_faults_count_only_on_the_new_leader() {
+    for (fault, node, cause) in [
+        ("power-off", "n2", "disk.unsynced-data-lost"),
+        ("replace-disk", "n2", "disk.replaced-or-corrupted"),
+        ("disk-full", "n2", "recovery.truncated-after-io-error"),
+        ("power-off", "n1", "isr.member-lost-records"),
+        ("disk-full", "n1", "isr.member-lost-records"),
+    ] {
+        let mut fixture = start("all", false);
+        fixture.commit(&[1, 2]).follower(2, 0, 3, &[1, 2]).fault("kill", node).fault(fault, node);
+        assert_eq!(fixture.fail_over().cause, cause, "{fault} {node}");
+    }
+}
+
+#[test]
+fn client_records_alone_support_an_inference_only_with_a_fault() {
+    let diagnose = |fixture: &mut Fixture| {
+        fixture.send(0, 10).send(1, 11).heal().overwrite().diagnoses().remove(0)
+    };
+    let found = diagnose(Fixture::default().fault("partition", "n1->n2"));
+    assert_eq!((&*found.cause, found.basis), ("acks-1.isolated-leader", Basis::Inferred));
+    let found = diagnose(&mut Fixture::default());
+    assert_eq!((&*found.cause, found.basis), ("failover.offsets-reused", Basis::Unknown));
+    assert!(found.summary.contains("no broker logs or replica samples"), "{found:?}");
+}
+
+#[test]
+fn separate_losses_are_separate_findings_with_the_largest_first() {
+    let mut fixture = Fixture::default();
+    fixture.send(0, 10).send(1, 11).send(1, 21).send(2, 22).wait_ms(9_000);
+    fixture.send(3, 23).send(4, 24).send(3, 33).send(4, 34).read(&[10, 21, 22, 33, 34]);
+    let ranges: Vec<_> = fixture.diagnoses().iter().map(|it| it.offsets).collect();
+    assert_eq!(ranges, [Some((3, 4)), Some((1, 1))]);
+}
+
+#[test]
+fn record_fate_reports_survival_divergence_and_missing_samples() {
+    let fate = |fixture: &Fixture| {
+        record_fate(&fixture.history(), "t-0", 1, Some(11)).map(|it| it.summary)
+    };
+    assert_eq!(fate(Fixture::default().send(1, 11)), None);
+    assert!(
+        fate(start("1", false).write(&[1])).unwrap().contains("n1, the last leader, still had")
+    );
+    for (high_watermark, expected) in [(3, "n1 did not truncate"), (1, "n2 became leader")] {
+        let mut fixture = start("1", false);
+        fixture.write(&[1, 2]).send(1, 21).leader(2, 2, 3, &[1, 2]);
+        fixture.with("high_watermark", json!(high_watermark)).follower(1, 2, 3, &[1, 2]);
+        assert!(fate(&fixture).unwrap().starts_with(expected), "{:?}", fate(&fixture));
+    }
+    let mut fixture = start("1", false);
+    fixture.write(&[1]).send(1, 21).leader(3, 4, 3, &[3]).with("epochs", json!([[2, 1], [4, 2]]));
+    assert!(fate(&fixture).unwrap().starts_with("An unidentified leader started epoch 2"));
+}
+
+#[test]
+fn stuck_replica_causes_need_their_trigger_and_their_symptom() {
+    let cause = |fixture: &mut Fixture, replicas: &[&str]| {
+        let state = json!({ "partitions": { "t-0": { "replicas": replicas, "isr": ["n1"] } } });
+        fixture.wait(&state).cause_of("stuck-replica")
+    };
+    let (new, both, unexplained) = (Fixture::default, &["n1", "n2"], "stuck-replica.unexplained");
+    assert_eq!(
+        cause(new().reassign(&["n2"]).reassign(&["n1"]), both),
+        "reassignment.replaced-never-completes"
+    );
+    assert_eq!(
+        cause(new().reassign(&["n1"]).reassign(both), &["n1"]),
+        "reassignment.replaced-drops-replica"
+    );
+    assert_eq!(cause(new().reassign(&["n1"]).reassign(both), both), unexplained);
+    assert_eq!(cause(new().fault("disk-full", "n2"), both), "follower.stopped-after-disk-full");
+    assert_eq!(cause(new().fault("disk-full", "n1"), both), unexplained);
+    assert_eq!(cause(new().fault("disk-full", "n2").fault("kill", "n2"), both), unexplained);
+}
+
+#[test]
+fn defects_of_restarts_and_deletions_need_their_trigger() {
+    let after = |fault| Fixture::default().fault(fault, "n1").heal().cause_of("sequence-refused");
+    assert_eq!(after("kill"), "producer.retry-rejected-after-restart");
+    assert_eq!(after("pause"), "sequence-refused.unexplained");
+    for (offset, cause) in
+        [(-1, "list-offsets.empty-after-delete-records"), (3, "wrong-lookup.unexplained")]
+    {
+        let mut fixture = Fixture::default();
+        fixture.nemesis("step", json!({ "phase": "done", "step": "delete-records t-0 before 9" }));
+        assert_eq!(
+            fixture.wait(&json!({ "response": { "offset": offset } })).cause_of("wrong-lookup"),
+            cause
+        );
+    }
+}
+
+#[test]
+fn segments_diverge_at_the_first_differing_batch_but_not_by_lagging() {
+    let compare = |other: Value| {
+        let mut fixture = Fixture::default();
+        for (node, batches) in [("a", json!([[0, 2, 0, 7], [3, 4, 1, 8]])), ("b", other)] {
+            let change = json!({ "kind": "contents", "batches": batches, "damaged": [] });
+            fixture.observe(
+                "broker-event",
+                json!({ "node": node, "file": node, "partition": "t-0", "change": change }),
+            );
+        }
+        fixture.diagnoses().pop().map(|found| found.summary)
+    };
+    let summary = compare(json!([[0, 2, 0, 7], [3, 5, 0, 9]])).unwrap();
+    assert!(
+        summary.contains("from offset 3: a has leader epoch 1, b has leader epoch 0"),
+        "{summary}"
+    );
+    assert!(compare(json!([[0, 2, 0, 6]])).unwrap().contains("Compaction"));
+    assert_eq!(compare(json!([[0, 2, 0, 7]])), None);
+    assert_eq!(compare(json!([[3, 4, 1, 8]])), None);
+}
+
+#[test]
+fn selector_names_an_offset_id_anomaly_or_cause() {
+    let mut fixture = start("1", false);
+    let diagnoses = [fixture.write(&[1, 2]).fail_over()];
+    let history = fixture.history();
+    let select = |text| subjects(&history, &checkers::judge(&history), &diagnoses, Some(text));
+    for text in ["t-0@1", " t-0:11 ", "11", "Lost-Write", "acks-1.failover-race"] {
+        let subject = select(text).unwrap().remove(0);
+        assert_eq!(
+            (subject.record.unwrap().value, &subject.diagnoses[..]),
+            (Some(11), &diagnoses[..]),
+            "{text}"
+        );
+    }
+    for text in ["t-0@9", "t-0:99", "t-1", "duplicate"] {
+        assert!(select(text).is_err(), "{text}");
+    }
+}

@@ -1,0 +1,216 @@
+//! Merges client operations, faults, replica samples and broker logs into one timeline.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+use std::path::Path;
+
+use checkers::{FaultWindow, Verdict, times_of};
+use history::source::Origin;
+use history::{History};
+use serde::Serialize;
+
+use super::subject::Subject;
+use super::{broker_events, node_logs};
+use crate::report::diagnosis::{events_of, probes_of};
+use crate::report::history_lines::source_of;
+use crate::report::offset_events::{
+    OffsetEvent, PartitionOffset, events_at, fault_event, log, sample_event, send_events,
+};
+use crate::run::input::Input;
+use crate::run::store::RunDir;
+
+/// Maximum gap between two faults of the same timeline.
+const GAP_NS: u64 = 5_000_000_000;
+/// Time included after the last cited event.
+const AFTER_NS: u64 = 1_000_000_000;
+/// Extra time included for imported logs, which covers Kafka's default session and lag timeouts.
+const LOG_MARGIN_NS: u64 = 60_000_000_000;
+
+/// A history, and the files and clock that its timelines refer to.
+pub(crate) struct Context<'a> {
+    pub(crate) history: &'a History,
+    pub(crate) verdict: &'a Verdict,
+    pub(crate) history_file: &'a str,
+    pub(crate) run_dir: Option<&'a Path>,
+    /// The Unix time of the history's start. Node logs are omitted without it.
+    pub(crate) started_ns: Option<i64>,
+}
+
+impl<'a> Context<'a> {
+    pub(crate) fn of(input: &'a Input) -> Self {
+        let run_dir = input.run_dir.as_ref().map(RunDir::path);
+        let name = input.path.file_name().and_then(|name| name.to_str());
+        Self {
+            history: &input.history,
+            verdict: &input.verdict,
+            history_file: name.filter(|_| run_dir.is_none()).unwrap_or("history.jsonl"),
+            run_dir,
+            started_ns: input.started_ns(),
+        }
+    }
+}
+
+/// One line of a timeline.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct Entry {
+    /// Nanoseconds since the start of the history. Meaningless unless `timed`.
+    pub(crate) time_ns: i64,
+    pub(crate) timed: bool,
+    /// File and line, such as `history.jsonl:12`.
+    #[serde(rename = "place")]
+    pub(crate) location: String,
+    /// For example `process 17`, `n2` or `nemesis`.
+    #[serde(rename = "who")]
+    pub(crate) actor: String,
+    #[serde(rename = "what")]
+    pub(crate) description: String,
+    /// True if the finding rests on this event.
+    pub(crate) cited: bool,
+}
+
+/// Returns the events that concern `subject`, in chronological order.
+pub(super) fn timeline(context: &Context, subject: &Subject) -> Vec<Entry> {
+    let history = context.history;
+    let Some(partition) = &subject.partition else { return Vec::new() };
+    let diagnosis = subject.diagnoses.first().filter(|it| it.partition == subject.partition);
+    let decisive = diagnosis.map_or(&subject.cited, |it| &it.events);
+    let cited: BTreeSet<u64> = decisive.iter().chain(&subject.cited).copied().collect();
+    let window = subject
+        .anomaly
+        .as_ref()
+        .and_then(|_| window(history, decisive, &context.verdict.stats.fault_windows));
+    let window = window.unwrap_or(0..=u64::MAX);
+
+    let mut events = leader_changes(history, partition, &window, &cited);
+    events.extend(
+        history.nemesis.iter().filter(|it| window.contains(&it.time_ns)).filter_map(fault_event),
+    );
+    let sends = log(history, partition).into_iter().flat_map(|log| &log.sends);
+    let sends = sends.filter(|sent| cited.contains(&history.op(sent.op).completed.into()));
+    events.extend(sends.filter_map(|sent| send_events(history, sent).pop()));
+    if let Some(record) = &subject.record {
+        events.extend(
+            events_at(history, &PartitionOffset::new(partition, record.offset)).unwrap_or_default(),
+        );
+    }
+    let log_window =
+        window.start().saturating_sub(LOG_MARGIN_NS)..=window.end().saturating_add(LOG_MARGIN_NS);
+    let mut untimed = BTreeSet::new();
+    for event in events_of(history, partition) {
+        let is_untimed = event.value.wall_ns.is_none() && untimed.insert(event.index);
+        if is_untimed || log_window.contains(&event.time_ns) {
+            let text = broker_events::describe(&event.value.change);
+            events.extend(
+                text.map(|text| {
+                    OffsetEvent::new(event.index, event.time_ns, &event.value.node, text)
+                }),
+            );
+        }
+    }
+
+    let by_index: BTreeMap<u64, OffsetEvent> =
+        events.into_iter().map(|it| (it.line - 1, it)).collect();
+    let entries = by_index.into_iter().map(|(index, event)| Entry {
+        time_ns: i64::try_from(event.time_ns).unwrap_or(i64::MAX),
+        timed: !untimed.contains(&index) && !history.source.origin(index).has(Origin::UNTIMED),
+        location: source_of(history, index)
+            .unwrap_or_else(|| format!("{}:{}", context.history_file, event.line)),
+        actor: event.actor,
+        description: event.description,
+        cited: cited.contains(&index),
+    });
+    let node_window = if subject.record.is_some() { &log_window } else { &window };
+    let mut entries: Vec<_> =
+        entries.chain(node_log_entries(context, partition, node_window)).collect();
+    entries.sort_by_key(|entry| entry.time_ns);
+    entries
+}
+
+/// Returns the time from the first of the closely spaced faults before `events` until just after the
+/// last event.
+fn window(
+    history: &History,
+    events: &[u64],
+    faults: &[FaultWindow],
+) -> Option<RangeInclusive<u64>> {
+    let times = times_of(history, events.iter().copied());
+    let (mut from, last) = (*times.values().min()?, *times.values().max()?);
+    while let Some(earlier) = faults
+        .iter()
+        .filter(|fault| fault.start_ns < from && fault.end_ns.saturating_add(GAP_NS) >= from)
+        .map(|fault| fault.start_ns)
+        .min()
+    {
+        from = earlier;
+    }
+    Some(from..=last.saturating_add(AFTER_NS))
+}
+
+/// Returns the samples within `window` that show a new leader or ISR, and those in `cited`.
+fn leader_changes(
+    history: &History,
+    partition: &str,
+    window: &RangeInclusive<u64>,
+    cited: &BTreeSet<u64>,
+) -> Vec<OffsetEvent> {
+    let mut last: Option<(i32, BTreeSet<i32>)> = None;
+    let mut events = Vec::new();
+    for probe in
+        probes_of(history, partition).into_iter().filter(|it| window.contains(&it.answered_ns))
+    {
+        let state = (probe.state.leader_epoch, probe.state.isr.iter().copied().collect());
+        // Ignore stale state from a deposed leader.
+        let is_change =
+            probe.leads && last.as_ref().is_none_or(|last| state.0 >= last.0 && state != *last);
+        if is_change || cited.contains(&probe.index) {
+            events.push(sample_event(history, probe));
+        }
+        if is_change {
+            last = Some(state);
+        }
+    }
+    events
+}
+
+fn node_log_entries(
+    context: &Context,
+    partition: &str,
+    window: &RangeInclusive<u64>,
+) -> Vec<Entry> {
+    let Some((run_dir, started_ns)) = context.run_dir.zip(context.started_ns) else {
+        return Vec::new();
+    };
+    let mut entries = Vec::new();
+    for node_logs::Matches { node, file, lines } in node_logs::search(run_dir, partition) {
+        entries.extend(lines.into_iter().map(|line| Entry {
+            time_ns: line.time_ns - started_ns,
+            timed: true,
+            location: format!("{file}:{}", line.line),
+            actor: node.clone(),
+            description: line.text,
+            cited: false,
+        }));
+    }
+    entries.retain(|entry| window.contains(&u64::try_from(entry.time_ns).unwrap_or(0)));
+    entries
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn timeline_starts_at_the_first_of_closely_spaced_faults() {
+        let line = r#"{"index":0,"time":30000000000,"process":"observer","type":"info","f":"recovery","value":{}}"#;
+        let history = History::read(format!("{line}\n").as_bytes()).unwrap();
+        let fault = |start_s: u64, end_s: u64| FaultWindow {
+            start_ns: start_s * 1_000_000_000,
+            end_ns: end_s * 1_000_000_000,
+            ..FaultWindow::default()
+        };
+        let of = |faults: &[FaultWindow]| window(&history, &[0], faults).unwrap();
+        assert_eq!(of(&[]), 30_000_000_000..=31_000_000_000);
+        let faults = [fault(1, 2), fault(10, 15), fault(18, 29), fault(40, 50)];
+        assert_eq!(of(&faults), 10_000_000_000..=31_000_000_000);
+    }
+}
