@@ -297,12 +297,14 @@ function drawPartition(key) {
     parent.append(element("p", { class: "hint" }, "No replica samples for this partition."));
     return;
   }
-  const data = uPlot.join(replicas.map(withGaps));
+  // By default a gap would end at the next sample of any other replica.
+  const NULL_EXPAND = 2;
+  const data = uPlot.join(replicas.map(withGaps), replicas.map(() => Array(3).fill(NULL_EXPAND)));
   const series = replicas.flatMap((replica) => [
     { ...line(replica.node + " log end", nodeColor(replica.node)), points: { show: true, size: 3 } },
-    line(replica.node + " rowHeight watermark", nodeColor(replica.node), [5, 4]),
+    line(replica.node + " high watermark", nodeColor(replica.node), [5, 4]),
   ]);
-  const title = "Log end offsets and rowHeight watermarks (dashed); gaps have no samples";
+  const title = "Log end offsets and high watermarks (dashed); gaps have no samples";
   plot(parent, title, data, series, { unit: "offset", height: 260, draw: (self) => drawLosses(self, losses) });
 }
 
