@@ -3,11 +3,11 @@
 //!
 //! | module | subject |
 //! |---|---|
-//! | [`node`] | a node: starts and stops all parts |
+//! | [`node`] | startup and shutdown |
 //! | [`config`] | a node's configuration |
 //! | [`clock`] | the wall clock and the monotonic clock |
-//! | [`server`] | the wire: connections, dispatch, one file an API |
-//! | [`wire`] | frames, and whether they have the shape of what they claim to be |
+//! | [`server`] | connections, request dispatch and API handlers |
+//! | [`wire`] | framing and request validation |
 //! | [`replica`] | replicas: appending, fetching, following |
 //! | [`log`] | a partition's log on disk |
 //! | [`producers`] | idempotent producers |
@@ -17,7 +17,7 @@
 //! | [`lifecycle`] | registration, heartbeats, fencing and controlled shutdown of this broker |
 //! | [`net`] | requests to other nodes |
 //! | [`admin`] | the admin listener: health, metrics, state |
-//! | [`open_files`] | the limit of open files |
+//! | [`open_files`] | the open file limit |
 //! | [`fatal`] | fatal errors |
 
 // With `seeded-bugs`, the modules come from a patched copy that build.rs generates.

@@ -171,7 +171,7 @@ impl Lifecycle {
                 return Err(End::Unknown);
             }
             Some(error) => {
-                debug!(?error, "heartbeat refused by the controller");
+                debug!(?error, "heartbeat rejected by the controller");
                 return Ok(RETRY_BACKOFF);
             }
         }

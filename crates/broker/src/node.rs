@@ -61,12 +61,12 @@ async fn run_until(config: Config, stop: BoxFuture<'static, ()>) -> Result<(), N
     #[cfg(feature = "seeded-bugs")]
     for bug in &config.seeded_bugs {
         bug.switch_on();
-        warn!(bug = bug.name(), "seeded bug is on");
+        warn!(bug = bug.name(), "seeded bug enabled");
     }
     if !config.without_effect.is_empty() {
         warn!(
             settings = config.without_effect.join(", "),
-            "settings without effect in this broker"
+            "ignoring configs that have no effect in this broker"
         );
     }
     let files = OpenFiles::raise(config.limits.connections);
@@ -86,7 +86,7 @@ async fn run_until(config: Config, stop: BoxFuture<'static, ()>) -> Result<(), N
         }
         // Otherwise the node would keep serving with permanently stale metadata.
         reason = node.services.quorum.broken() => {
-            return Err(NodeError::Broken(format!("the metadata log: {reason}")));
+            return Err(NodeError::Broken(format!("metadata log failed: {reason}")));
         }
         () = stop => {}
     }

@@ -31,18 +31,18 @@ impl OpenFiles {
         let limit = match raise_limit() {
             Ok(limit) => limit,
             Err(error) => {
-                warn!(%error, "cannot read the limit of open files; keeping to none");
+                warn!(%error, "cannot read the open file limit; assuming that there is none");
                 return Self { connections, replicas: usize::MAX };
             }
         };
         let files = Self::share(limit, connections);
         let OpenFiles { connections: clients, replicas } = files;
-        info!(limit, clients, replicas, "limit of open files");
+        info!(limit, clients, replicas, "open file limit");
         if clients < connections || limit < FEW {
             warn!(
                 limit,
-                "low limit of open files: fewer clients than max.connections are served; raise the hard \
-                 limit (ulimit -Hn)"
+                "the open file limit is too low for max.connections; raise the hard limit \
+                 (ulimit -Hn)"
             );
         }
         files

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::{LeaderEpoch, Offset};
 
-/// Where an epoch begins in a log.
+/// A leader epoch and its start offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EpochStart {
     pub epoch: LeaderEpoch,
@@ -145,13 +145,13 @@ mod tests {
     #[test]
     fn r22_lookup_returns_epoch_and_end_offset() {
         let log = epochs(&[(2, 10), (4, 20), (7, 30)]);
-        assert_eq!(end(&log, 7, 42), Some((7, 42)), "the latest ends at the log's end");
-        assert_eq!(end(&log, 4, 42), Some((4, 30)), "known: the start of the next");
-        assert_eq!(end(&log, 5, 42), Some((4, 30)), "unknown: of the largest below it");
-        assert_eq!(end(&log, 1, 42), Some((1, 10)), "older than all: the first start");
-        assert_eq!(end(&log, 8, 42), None, "newer than all");
+        assert_eq!(end(&log, 7, 42), Some((7, 42)), "the latest epoch ends at the LEO");
+        assert_eq!(end(&log, 4, 42), Some((4, 30)), "an epoch ends where the next starts");
+        assert_eq!(end(&log, 5, 42), Some((4, 30)), "a missing epoch maps to the previous one");
+        assert_eq!(end(&log, 1, 42), Some((1, 10)), "epoch before the first entry");
+        assert_eq!(end(&log, 8, 42), None, "epoch after the last entry");
         assert_eq!(end(&log, -1, 42), None, "undefined");
-        assert_eq!(end(&epochs(&[]), 0, 42), None, "no epoch is known");
+        assert_eq!(end(&epochs(&[]), 0, 42), None, "empty cache");
     }
 
     #[test]
@@ -171,7 +171,7 @@ mod tests {
         assert!(!log.assign(LeaderEpoch(-1), Offset(0)));
         assert!(!log.assign(LeaderEpoch(0), Offset(-1)));
         assert!(log.assign(LeaderEpoch(0), Offset(0)));
-        assert!(!log.assign(LeaderEpoch(0), Offset(5)), "it is known");
+        assert!(!log.assign(LeaderEpoch(0), Offset(5)), "the epoch is already cached");
         assert_eq!(log.entries(), [EpochStart { epoch: LeaderEpoch(0), start: Offset(0) }]);
         assert_eq!(end(&log, 0, 5), Some((0, 5)));
         log.clear();

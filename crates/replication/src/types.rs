@@ -32,11 +32,11 @@ number! {
     Offset(i64)
 }
 number! {
-    /// How often a partition has had a new leader. Every batch carries it (R21).
+    /// A counter of a partition's leader changes. Every batch carries it (R21).
     LeaderEpoch(i32)
 }
 number! {
-    /// How often a partition's record in the metadata has changed; AlterPartition compares and
+    /// The version of a partition's metadata; AlterPartition compares and
     /// sets it (R35).
     PartitionEpoch(i32)
 }
@@ -50,7 +50,7 @@ number! {
 }
 
 impl Offset {
-    /// Where every log begins.
+    /// The first offset of a new log.
     pub const ZERO: Self = Self(0);
     /// "No such offset" on the wire.
     pub const UNDEFINED: Self = Self(-1);

@@ -1,4 +1,4 @@
-//! One run of a proof, with a bug or without.
+//! A single run, with a seeded bug or as its control.
 
 use std::path::PathBuf;
 
@@ -72,7 +72,7 @@ pub(super) fn describe(record: &RunRecord, black_box_only: bool) -> String {
         Outcome::Passed => "nothing".to_owned(),
         Outcome::Failed if !found.is_empty() => found.join(", "),
         Outcome::Failed if record.has_findings() => {
-            "no verdict: only the observer saw anything".to_owned()
+            "no verdict: only gray-box anomalies were found".to_owned()
         }
         Outcome::Failed => format!("no verdict: {}", record.last_line),
         Outcome::Unknown | Outcome::Unavailable => {

@@ -28,7 +28,7 @@ mod tests {
         for case in catalog() {
             for name in case.scenarios {
                 let stem = name.split('/').next().unwrap();
-                assert!(names.contains(stem), "{}: there is no scenario {name}", case.bug);
+                assert!(names.contains(stem), "{}: unknown scenario {name}", case.bug);
             }
         }
     }

@@ -3,12 +3,12 @@
 //!
 //! | part | file | pure |
 //! |---|---|---|
-//! | a bug, and what should expose it | `case.rs` | yes |
+//! | a bug and the runs that should expose it | `case.rs` | yes |
 //! | all bugs | `catalog.rs` | yes |
 //! | one run, with the bug or without | `attempt.rs` | no |
-//! | all runs of one bug, and of all | `trial.rs` | no |
-//! | what came out, as text and JSON | `table.rs` | yes |
-//! | the same as a section of a page | `page.rs` | yes |
+//! | scheduling attempts and control runs | `trial.rs` | no |
+//! | results as text and JSON | `table.rs` | yes |
+//! | results as Markdown | `page.rs` | yes |
 
 mod attempt;
 mod case;

@@ -130,20 +130,20 @@ impl Proof {
         let hidden = count(|line| line.unobservable.is_some());
         let cut = match count(|line| line.cut_short) {
             0 => String::new(),
-            cut => format!("; interrupted before {cut} were through"),
+            cut => format!("; {cut} interrupted"),
         };
-        let median = self.median_ms().map_or_else(String::new, |ms| {
-            format!(", half of them within {:.1} s", ms as f64 / 1000.0)
-        });
+        let median = self
+            .median_ms()
+            .map_or_else(String::new, |ms| format!(", median time {:.1} s", ms as f64 / 1000.0));
         format!(
-            "{caught} of {} bugs caught{median}; {hidden} cannot be seen from outside; {dirty} controls not \
-             clean{cut}",
+            "{caught} of {} bugs caught{median}; {hidden} unobservable; {dirty} control runs \
+             failed{cut}",
             self.lines.len()
         )
     }
 }
 
-/// The cells of a line: bug, rule, caught by, seen by, after, tries, course, seed, control.
+/// Returns a table row in the order of [`HEADS`].
 pub(super) fn cells(line: &Line) -> [String; 9] {
     let last = line.tries.last();
     let tries = line.tries.len().to_string();
@@ -161,7 +161,7 @@ pub(super) fn cells(line: &Line) -> [String; 9] {
             catch.seed.to_string(),
         ],
         None if line.unobservable.is_some() => {
-            ["cannot be seen".to_owned(), "-".to_owned(), "-".to_owned(), "-".to_owned()]
+            ["unobservable".to_owned(), "-".to_owned(), "-".to_owned(), "-".to_owned()]
         }
         None if line.cut_short => {
             ["interrupted".to_owned(), "-".to_owned(), "-".to_owned(), "-".to_owned()]
@@ -172,7 +172,7 @@ pub(super) fn cells(line: &Line) -> [String; 9] {
 }
 
 pub(super) const HEADS: [&str; 9] =
-    ["bug", "rule", "caught by", "seen by", "after", "tries", "by", "seed", "control"];
+    ["bug", "rule", "caught by", "visibility", "time", "attempts", "test", "seed", "control"];
 
 /// Formats the results for the terminal.
 pub(crate) fn text(proof: &Proof) -> String {
@@ -192,7 +192,7 @@ pub(crate) fn text(proof: &Proof) -> String {
     }
     for line in &proof.lines {
         if let Some(why) = &line.unobservable {
-            let _ = writeln!(text, "{} cannot be seen from outside: {why}", line.bug);
+            let _ = writeln!(text, "{} is unobservable: {why}", line.bug);
         }
     }
     let _ = writeln!(text, "\n{}", proof.summary());
@@ -262,6 +262,6 @@ mod tests {
     fn table_highlights_missed_bugs_and_failed_controls() {
         let told = text(&proof(vec![line(Some(9_000), false), line(None, true)]));
         assert!(told.contains("NOT CLEAN: x") && told.contains("NOT CAUGHT"), "{told}");
-        assert!(told.contains("1 of 2 bugs caught, half of them within 9.0 s"), "{told}");
+        assert!(told.contains("1 of 2 bugs caught, median time 9.0 s"), "{told}");
     }
 }

@@ -25,15 +25,15 @@ pub(super) fn prove(args: &ProveArgs) -> Result<Exit, Failure> {
     let cases = chosen(earlier.as_ref().map_or(&args.bugs, |proof| &proof.settings.bugs))?;
     if !cfg!(feature = "seeded-bugs") {
         return Err(Failure::usage(
-            "this build has no seeded bugs, as no release has; build one with \
-             `cargo build --release --features seeded-bugs`",
+            "this build has no seeded bugs; rebuild with `cargo build --release --features \
+             seeded-bugs`",
         ));
     }
     can_store_in(&args.results)?;
     crate::plan::preflight::namespaces()?;
     let dir = RunDir::create_beside(&args.results, "proof")?;
     let console = Console::begin(&args.output, Some(dir.path()))
-        .map_err(|error| Failure::internal(format!("driver.log cannot be written: {error}")))?;
+        .map_err(|error| Failure::internal(format!("cannot write driver.log: {error}")))?;
     let results = dir.path().to_owned();
     let (settings, done) = if let Some(proof) = earlier {
         (Settings { results, ..proof.settings }, proof.lines)
@@ -49,7 +49,7 @@ pub(super) fn prove(args: &ProveArgs) -> Result<Exit, Failure> {
         };
         (settings, Vec::new())
     };
-    info!("seed {}; the proof is stored in {}", settings.seed, dir.path().display());
+    info!("seed {}; results are stored in {}", settings.seed, dir.path().display());
     let stored = dir.path().join("proof.json");
     let summary = |line: &crate::campaign::prove::Line, proof: &Proof| {
         let how = line.caught.as_ref().map(|catch| catch.anomalies.join(", "));
@@ -80,7 +80,7 @@ pub(super) fn prove(args: &ProveArgs) -> Result<Exit, Failure> {
 fn read(path: &Path) -> Result<Proof, Failure> {
     let wrong = |why: String| Failure::bad_data(format!("{}: {why}", path.display()));
     let text = fs::read_to_string(path).map_err(|error| wrong(error.to_string()))?;
-    serde_json::from_str(&text).map_err(|error| wrong(format!("no proof: {error}")))
+    serde_json::from_str(&text).map_err(|error| wrong(format!("invalid proof file: {error}")))
 }
 
 fn chosen(names: &[String]) -> Result<Vec<Case>, Failure> {

@@ -44,14 +44,14 @@ impl Default for Metrics {
         let fetched_bytes = Counter::default();
         registry.register_with_unit(
             "appended",
-            "Batches that producers had appended here",
+            "Size of the batches appended by producers",
             Unit::Bytes,
             appended_bytes.clone(),
         );
-        registry.register("appends", "Appends by producers, one a partition", appends.clone());
+        registry.register("appends", "Producer appends, counted per partition", appends.clone());
         registry.register_with_unit(
             "fetched",
-            "Batches that consumers and followers were given",
+            "Size of the batches returned to consumers and followers",
             Unit::Bytes,
             fetched_bytes.clone(),
         );
@@ -63,9 +63,11 @@ impl Default for Metrics {
         let replicas = gauge("replicas", "Replicas on this node");
         let leading = gauge("leading", "Partitions led by this node");
         let under_replicated =
-            gauge("under_replicated", "Partitions led here whose ISR lacks a replica");
-        let under_min_isr =
-            gauge("under_min_isr", "Partitions led here whose ISR is below min.insync.replicas");
+            gauge("under_replicated", "Under-replicated partitions led by this node");
+        let under_min_isr = gauge(
+            "under_min_isr",
+            "Partitions led by this node with an ISR below min.insync.replicas",
+        );
         let metadata_index = gauge("metadata_index", "Last applied entry of the metadata log");
         let log_bytes = gauge("log_bytes", "Bytes of all logs on this node");
         Self {

@@ -1,11 +1,11 @@
 //! The admin listener: health, metrics and state of a node over HTTP.
 //!
-//! | path | answer |
+//! | path | response |
 //! |---|---|
-//! | `/healthz` | 200 while the broker serves (or the node is a pure controller), else 503; in words |
-//! | `/metrics` | numbers, as Prometheus reads them |
-//! | `/v1/partitions` | every replica of this node, as it sees itself |
-//! | `/v1/clock` | what time it is here, milliseconds since 1970 |
+//! | `/healthz` | 200 while the broker serves (or the node is a pure controller), otherwise 503 |
+//! | `/metrics` | Prometheus metrics |
+//! | `/v1/partitions` | the state of each local replica |
+//! | `/v1/clock` | this node's wall clock, in epoch milliseconds |
 //! | `/v1/metadata` | the metadata as this node has applied it |
 
 pub mod metrics;
@@ -49,7 +49,7 @@ pub async fn serve(listener: TcpListener, admin: Admin, mut stop: watch::Receive
         let _ = stop.wait_for(|stop| *stop).await;
     };
     if let Err(error) = axum::serve(listener, router).with_graceful_shutdown(until).await {
-        warn!(%error, "admin listener failed; it serves no more requests");
+        warn!(%error, "admin listener failed and has stopped");
     }
 }
 

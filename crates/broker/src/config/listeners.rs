@@ -38,8 +38,8 @@ pub struct Listener {
     pub address: HostPort,
 }
 
-const LISTENERS: &str = "NAME://host:port, several separated by commas, each name once";
-const VOTERS: &str = "id@host:port, several separated by commas, each id once";
+const LISTENERS: &str = "a comma-separated list of NAME://host:port with unique names";
+const VOTERS: &str = "a comma-separated list of id@host:port with unique IDs";
 
 /// Parses a list such as `CLIENT://10.0.0.12:9092,BROKER://10.0.0.12:9091`.
 pub(super) fn listeners(text: &str) -> Result<Vec<Listener>, &'static str> {

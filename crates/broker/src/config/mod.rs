@@ -3,11 +3,11 @@
 //!
 //! | subject | module |
 //! |---|---|
-//! | every setting, an entry each | [`settings`] |
-//! | what an entry says | [`entry`] |
-//! | reading a file, all errors at once | `reader` |
+//! | config definitions | [`settings`] |
+//! | the macro that defines configs | [`entry`] |
+//! | parsing values and collecting errors | `reader` |
 //! | listeners and voters | [`listeners`] |
-//! | other names, and settings without effect | `synonyms` |
+//! | synonyms and ignored configs | `synonyms` |
 
 pub mod entry;
 pub mod listeners;
@@ -33,7 +33,7 @@ pub enum ConfigError {
     #[error("{}: {reason}", path.display())]
     Read { path: PathBuf, reason: String },
     /// One message for each invalid config.
-    #[error("the configuration cannot be used:\n  {}", .0.join("\n  "))]
+    #[error("invalid configuration:\n  {}", .0.join("\n  "))]
     Wrong(Vec<String>),
 }
 
@@ -87,19 +87,19 @@ impl Config {
         let names: BTreeSet<&str> = self.listeners.iter().map(|l| l.name.as_str()).collect();
         if self.roles.broker && !names.contains(self.inter_broker_listener.as_str()) {
             reader.problem(format!(
-                "inter.broker.listener.name is {}, and listeners has no such name",
+                "inter.broker.listener.name is {}, which is not defined in listeners",
                 self.inter_broker_listener
             ));
         }
         if self.roles.controller && !names.contains(self.controller_listener.as_str()) {
             reader.problem(format!(
-                "controller.listener.names is {}, and listeners has no such name",
+                "controller.listener.names is {}, which is not defined in listeners",
                 self.controller_listener
             ));
         }
         if self.roles.controller != self.voters.contains_key(&self.node) {
             reader.problem(format!(
-                "node {} {} in controller.quorum.voters, and process.roles says otherwise",
+                "node {} {} in controller.quorum.voters, which conflicts with process.roles",
                 self.node,
                 if self.roles.controller { "is not" } else { "is" }
             ));

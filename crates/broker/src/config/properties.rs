@@ -41,11 +41,11 @@ fn decode(file: &[u8]) -> Result<String, String> {
     let utf_16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
         let (pairs, rest) = bytes.as_chunks::<2>();
         let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
-        text.ok().filter(|_| rest.is_empty()).ok_or_else(|| "it is not valid UTF-16".to_owned())
+        text.ok().filter(|_| rest.is_empty()).ok_or_else(|| "invalid UTF-16".to_owned())
     };
     match file {
         [0xef, 0xbb, 0xbf, rest @ ..] => {
-            String::from_utf8(rest.to_vec()).map_err(|error| format!("it is not UTF-8: {error}"))
+            String::from_utf8(rest.to_vec()).map_err(|error| format!("invalid UTF-8: {error}"))
         }
         [0xff, 0xfe, rest @ ..] => utf_16(rest, u16::from_le_bytes),
         [0xfe, 0xff, rest @ ..] => utf_16(rest, u16::from_be_bytes),
@@ -96,7 +96,7 @@ fn unescape(text: &mut Peekable<Chars>, end: impl Fn(char) -> bool) -> Result<St
                         .and_then(|digits| u32::from_str_radix(digits, 16).ok())
                         .and_then(char::from_u32)
                         .ok_or_else(|| {
-                            format!("\\u{digits} is no character: four hex digits are")
+                            format!("invalid Unicode escape \\u{digits}: expected four hex digits")
                         })?
                 }
                 Some(other) => other,
@@ -140,7 +140,7 @@ mod tests {
         assert_eq!(parsed(r"a\=\:\ b=c\td\u00e9\z"), pair("a=: b", "c\tdéz"));
         assert_eq!(
             parse(b"a=b\nc=\\u12"),
-            Err("line 2: \\u12 is no character: four hex digits are".to_owned())
+            Err("line 2: invalid Unicode escape \\u12: expected four hex digits".to_owned())
         );
     }
 

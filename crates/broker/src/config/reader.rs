@@ -121,7 +121,7 @@ impl Reader {
         if let Some(number) = value.trim().parse().ok().filter(|number| *number >= least) {
             number
         } else {
-            self.problem(format!("{name} is `{value}`; it must be a number from {least} on"));
+            self.problem(format!("{name} is `{value}`; it must be a number of at least {least}"));
             default
         }
     }
@@ -156,7 +156,7 @@ impl Reader {
     /// Reports every remaining config as unknown.
     pub(super) fn refuse_the_rest(&mut self) {
         for name in std::mem::take(&mut self.left).into_keys() {
-            self.problem(format!("{name} is not a setting of this broker"));
+            self.problem(format!("{name} is not a supported broker config"));
         }
     }
 }

@@ -34,55 +34,55 @@ pub enum Durability {
 settings! {
     /// A node's configuration.
     Config {
-        /// the node's id in the cluster
+        /// unique ID of this node
         node: NodeId = "node.id", required(node_id);
-        /// what the node does: `broker`, `controller` or both
+        /// `broker`, `controller` or both
         roles: Roles = "process.roles", parsed("broker,controller", Roles { broker: true, controller: true }, roles);
-        /// the same on all nodes of a cluster; a folder of another cluster is refused
+        /// must be the same on all nodes and match the log directory
         cluster_id: String = "cluster.id", text("highwater");
-        /// who votes on the metadata, all from the start: `ID@HOST:PORT`, with commas
+        /// static voter set of the metadata quorum: comma-separated `ID@HOST:PORT`
         voters: BTreeMap<NodeId, HostPort> = "controller.quorum.voters", required(listeners::voters);
-        /// where the node listens: `NAME://HOST:PORT`, with commas
+        /// addresses to bind: comma-separated `NAME://HOST:PORT`
         listeners: Vec<Listener> = "listeners", required(listeners::listeners);
-        /// where others reach those listeners; by default there
+        /// addresses advertised to clients and other nodes; defaults to `listeners`
         advertised: Vec<Listener> = "advertised.listeners", or_none(listeners::listeners);
-        /// `NAME:PLAINTEXT` for each listener; nothing else is spoken
+        /// `NAME:PLAINTEXT` for each listener; other protocols are not supported
         security_protocols: () = "listener.security.protocol.map", or_none(plaintext_only);
-        /// the listener for other brokers
+        /// listener for replication between brokers
         inter_broker_listener: String = "inter.broker.listener.name", text("BROKER");
-        /// the listener for the metadata log
+        /// listener for controller and metadata quorum traffic
         controller_listener: String = "controller.listener.names", text("CONTROLLER");
-        /// one folder for all that the node stores
+        /// data directory; only one is supported
         log_dir: PathBuf = "log.dirs", required(one_folder);
-        /// when a record counts as held: `page-cache` or `fsync`, see Durability
+        /// when a write counts as stored: `page-cache` or `fsync`
         durability: Durability = "log.durability", parsed("page-cache", Durability::PageCache, durability);
-        /// `HOST:PORT` for HTTP; give it a loopback or cluster address
+        /// `HOST:PORT` of the HTTP admin endpoint; use a loopback or cluster-internal address
         admin: Option<SocketAddr> = "admin.listener", or_none(address);
-        /// a file that says by how many seconds the wall clock is off (`+12.5`), for tests; seen within 50 ms
+        /// for tests: file with a wall clock offset in seconds (`+12.5`), polled every 50 ms
         clock_offset_file: Option<PathBuf> = "clock.offset.file", or_none(file);
-        /// after so many entries of the metadata log a snapshot is written, and most of those before it are dropped
+        /// metadata log entries between snapshots; most older entries are then purged
         snapshot_after_entries: u64 = "metadata.log.entries.between.snapshots", number(10_000, 10);
-        /// threads that serve requests
+        /// number of request handler threads
         threads: usize = "num.io.threads", number(4, 1);
-        /// partitions of the topic in which groups' offsets are kept
+        /// partition count of `__consumer_offsets`
         offsets_topic_partitions: i32 = "offsets.topic.num.partitions", number(50, 1);
-        /// replicas of each of them
+        /// replication factor of `__consumer_offsets`
         offsets_topic_replication_factor: i16 = "offsets.topic.replication.factor", number(3, 1);
-        /// longest wait until a commit of offsets is replicated
+        /// timeout for replicating an offset commit
         offsets_commit_limit: Duration = "offsets.commit.timeout.ms", millis(5_000, 1);
-        /// replicas of a topic that does not say
+        /// default replication factor of new topics
         default_replication_factor: i16 = "default.replication.factor", number(1, 1);
-        /// partitions of a topic that does not say
+        /// default partition count of new topics
         default_partitions: i32 = "num.partitions", number(1, 1);
-        /// a topic is made when a client asks for it
+        /// create unknown topics named in Metadata requests
         auto_create_topics: bool = "auto.create.topics.enable", flag(true);
-        /// preferred leaders are elected again after a while
+        /// run preferred leader elections periodically
         auto_leader_rebalance: bool = "auto.leader.rebalance.enable", flag(true);
-        /// a new cluster keeps eligible leader replicas (KIP-966)
+        /// enable eligible leader replicas (KIP-966) in a new cluster
         eligible_leader_replicas: bool = "eligible.leader.replicas.enable", flag(true);
     }
     besides {
-        /// Time-outs and intervals.
+        /// Timeouts and intervals.
         times: Times = Times::take;
         /// Limits that protect memory.
         limits: Limits = Limits::take;
@@ -104,43 +104,43 @@ settings! {
 }
 
 settings! {
-    /// Time-outs and intervals.
+    /// Timeouts and intervals.
     Times {
-        /// a broker that is silent for so long is fenced
+        /// time without a heartbeat after which a broker is fenced
         session: Duration = "broker.session.timeout.ms", millis(9_000, 1);
-        /// how often a broker says that it lives; at most half of its session
+        /// interval between broker heartbeats; at most half the session timeout
         heartbeat: Duration = "broker.heartbeat.interval.ms", millis(2_000, 1);
-        /// a follower that has not caught up for so long leaves the ISR
+        /// time without catching up after which a follower is removed from the ISR
         replica_lag_max: Duration = "replica.lag.time.max.ms", millis(30_000, 1);
-        /// the least time without a leader before a voter stands for election
+        /// minimum time without a leader before a voter starts an election
         election: Duration = "controller.quorum.election.timeout.ms", millis(1_000, 1);
-        /// longest wait for an answer between voters
+        /// timeout for requests between voters
         quorum_request: Duration = "controller.quorum.request.timeout.ms", millis(2_000, 1);
-        /// longest wait for a controller's answer
+        /// timeout for requests to the controller
         controller_request: Duration = "controller.socket.timeout.ms", millis(30_000, 1);
-        /// longest wait for an answer between brokers
+        /// timeout for requests between brokers
         request: Duration = "request.timeout.ms", millis(30_000, 1);
-        /// how often high watermarks are written down
+        /// interval between high watermark checkpoints
         high_watermark_checkpoint: Duration =
             "replica.high.watermark.checkpoint.interval.ms", millis(5_000, 1);
-        /// how often logs are synced, and how far is written down
+        /// interval at which logs are fsynced and recovery points checkpointed
         recovery_point_checkpoint: Duration =
             "log.flush.offset.checkpoint.interval.ms", millis(60_000, 1);
-        /// how often compacted logs are looked at
+        /// interval between checks for logs to compact
         compaction_check: Duration = "log.cleaner.backoff.ms", millis(15_000, 1);
-        /// how often segments are looked at that may be too old or too many
+        /// interval between retention checks
         retention_check: Duration = "log.retention.check.interval.ms", millis(300_000, 1);
-        /// how often leaders that are not the preferred ones are looked at
+        /// interval between automatic preferred leader elections
         imbalance_check: Duration = "leader.imbalance.check.interval.seconds", seconds(300);
-        /// how soon leaderless partitions get a leader once their topic allows an unclean one (Kafka: 300000)
+        /// interval between checks for partitions that need an unclean election (Kafka: 300000)
         leaderless_check: Duration = "unclean.leader.election.interval.ms", millis(1_000, 1);
-        /// longest wait for the controller to let a broker go
+        /// maximum wait for the controller to grant a controlled shutdown
         controlled_shutdown: Duration = "controlled.shutdown.timeout.ms", millis(30_000, 1);
-        /// a connection on which nothing is asked for so long is closed
+        /// time without a request after which a connection is closed
         connection_idle: Duration = "connections.max.idle.ms", millis(600_000, 1);
-        /// a reader that takes nothing for so long is cut off
+        /// time without write progress after which a connection is closed
         connection_write: Duration = "connection.write.timeout.ms", millis(30_000, 1);
-        /// an idempotent producer that writes nothing for so long is forgotten
+        /// time without a write after which an idempotent producer's state expires
         producer_id_expiration: Duration = "producer.id.expiration.ms", millis(86_400_000, 1);
     }
 }
@@ -150,17 +150,17 @@ const MIB: u32 = 1024 * 1024;
 settings! {
     /// Limits that protect memory.
     Limits {
-        /// the longest request, in bytes
+        /// maximum size of a request
         request_bytes: u32 = "socket.request.max.bytes", number(100 * MIB, 1024);
-        /// requests that all connections together may hold, in bytes
+        /// memory limit for buffered requests, across all connections
         all_requests_bytes: usize = "queued.max.request.bytes", number(256 * MIB as usize, MIB as usize);
-        /// records read for responses that are not sent yet, of all connections together, in bytes
+        /// memory limit for records in unsent responses, across all connections
         all_responses_bytes: usize = "response.memory.bytes", number(256 * MIB as usize, MIB as usize);
-        /// connections of clients, on all listeners together; other nodes are not counted
+        /// maximum number of client connections across all listeners; other nodes are exempt
         connections: usize = "max.connections", number(10_000, 1);
-        /// the most that one fetch gets, in bytes
+        /// maximum size of the records in a Fetch response
         fetch_bytes: usize = "fetch.max.bytes", number(55 * MIB as usize, 1024);
-        /// leaders that one pass over all partitions elects at most; the next pass follows at once (Kafka's number is fixed)
+        /// maximum elections per pass (fixed in Kafka); a full pass is repeated immediately
         elections: usize = "leader.elections.per.pass", number(1_000, 1);
     }
 }
@@ -168,17 +168,17 @@ settings! {
 settings! {
     /// Replication between brokers.
     Fetching {
-        /// how long a leader may wait for records before it answers a follower
+        /// maximum time that a follower fetch waits for records
         wait_max: Duration = "replica.fetch.wait.max.ms", millis(500, 1);
-        /// how much it waits for, in bytes
+        /// minimum bytes that a follower fetch waits for
         min_bytes: i32 = "replica.fetch.min.bytes", number(1, 1);
-        /// the most of a partition in one fetch of a follower, in bytes
+        /// maximum bytes per partition in a follower fetch
         partition_bytes: i32 = "replica.fetch.max.bytes", number(1024 * 1024, 1);
-        /// the most of all partitions in one fetch of a follower, in bytes
+        /// maximum total bytes in a follower fetch
         response_bytes: i32 = "replica.fetch.response.max.bytes", number(10 * 1024 * 1024, 1);
-        /// between two fetches of which the first failed
+        /// delay before retrying a failed follower fetch
         backoff: Duration = "replica.fetch.backoff.ms", millis(1_000, 1);
-        /// longest wait of a follower for a leader's answer
+        /// timeout for a follower's requests to the leader
         socket_timeout: Duration = "replica.socket.timeout.ms", millis(30_000, 1);
     }
 }
@@ -186,19 +186,19 @@ settings! {
 settings! {
     /// Settings of the group coordinator.
     GroupSettings {
-        /// how long the first rebalance of a group waits for more members
+        /// time that a group's first rebalance waits for more members
         initial_rebalance_delay: Duration = "group.initial.rebalance.delay.ms", millis(3_000, 0);
-        /// the shortest session that a member may ask for
+        /// minimum session timeout of a group member
         min_session: Duration = "group.min.session.timeout.ms", millis(6_000, 1);
-        /// the longest session that a member may ask for
+        /// maximum session timeout of a group member
         max_session: Duration = "group.max.session.timeout.ms", millis(1_800_000, 1);
-        /// members of a group
+        /// maximum number of members in a group
         max_size: usize = "group.max.size", number(i32::MAX as usize, 1);
-        /// the longest text that a member may commit beside an offset, in bytes
+        /// maximum size of the metadata in an offset commit
         metadata_max_bytes: usize = "offset.metadata.max.bytes", number(4096, 0);
-        /// offsets of a group without members are kept for so long
+        /// retention time of an empty group's committed offsets
         offsets_retention: Duration = "offsets.retention.minutes", minutes(7 * 24 * 60);
-        /// how often offsets are looked at that may be too old
+        /// interval between checks for expired offsets
         retention_check: Duration = "offsets.retention.check.interval.ms", millis(600_000, 1);
     }
 }
@@ -238,14 +238,14 @@ impl Config {
 }
 
 fn node_id(text: &str) -> Result<NodeId, &'static str> {
-    text.parse().ok().filter(|id| *id >= 0).map(NodeId).ok_or("a number from 0 on")
+    text.parse().ok().filter(|id| *id >= 0).map(NodeId).ok_or("a non-negative integer")
 }
 
 fn address(text: &str) -> Result<Option<SocketAddr>, &'static str> {
-    text.parse().map(Some).map_err(|_| "an address and a port, as 127.0.0.1:9644")
+    text.parse().map(Some).map_err(|_| "an IP address and port, such as 127.0.0.1:9644")
 }
 
-#[allow(clippy::unnecessary_wraps, reason = "every value is read alike")]
+#[allow(clippy::unnecessary_wraps, reason = "all config parsers share one signature")]
 fn file(text: &str) -> Result<Option<PathBuf>, &'static str> {
     Ok(Some(PathBuf::from(text)))
 }
@@ -257,7 +257,9 @@ fn seeded_bugs(reader: &mut Reader) -> Vec<replication::seeded::Bug> {
     }
     let named = |name: &str| replication::seeded::Bug::named(name.trim());
     reader.or_none("seeded.bugs", |text| {
-        text.split(',').map(|name| named(name).ok_or("names of seeded bugs, with commas")).collect()
+        text.split(',')
+            .map(|name| named(name).ok_or("a comma-separated list of seeded bug names"))
+            .collect()
     })
 }
 
@@ -279,12 +281,16 @@ fn durability(text: &str) -> Result<Durability, &'static str> {
 
 fn plaintext_only(text: &str) -> Result<(), &'static str> {
     let plain = text.split(',').all(|pair| pair.trim().ends_with(":PLAINTEXT"));
-    if plain { Ok(()) } else { Err("NAME:PLAINTEXT for each listener; nothing else is spoken") }
+    if plain {
+        Ok(())
+    } else {
+        Err("NAME:PLAINTEXT for each listener (other protocols are not supported)")
+    }
 }
 
 fn one_folder(text: &str) -> Result<PathBuf, &'static str> {
     if text.contains(',') {
-        return Err("one folder; several are not supported");
+        return Err("a single directory");
     }
     let path = PathBuf::from(text);
     if path.is_absolute() { Ok(path) } else { Err("an absolute path") }

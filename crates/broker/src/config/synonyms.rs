@@ -31,7 +31,7 @@ pub(super) fn settle(settings: &mut BTreeMap<String, String>) -> Result<(), Vec<
             (Some(_), Ok(negative @ ..0)) => negative.to_string(),
             (Some(factor), Ok(number)) => number.saturating_mul(*factor).to_string(),
             (Some(_), Err(_)) => {
-                problems.push(format!("{other} is `{value}`; it must be a whole number"));
+                problems.push(format!("{other} is `{value}`; it must be an integer"));
                 continue;
             }
         };

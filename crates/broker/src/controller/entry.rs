@@ -21,7 +21,7 @@ impl Metadata {
         for record in &change.records {
             if let Err(refused) = self.0.apply(index, record) {
                 // This is a bug, but all nodes skip the same record, so their images stay equal.
-                error!(index, %refused, "record of the metadata log does not apply to the image");
+                error!(index, %refused, "committed metadata record does not apply to the image");
             }
         }
     }

@@ -3,8 +3,8 @@
 //!
 //! | subject | module |
 //! |---|---|
-//! | the metadata log's state: the image, and a batch of records as one change | [`entry`] |
-//! | asking for a decision | [`Controller`] |
+//! | metadata log entries and the resulting image | [`entry`] |
+//! | submitting operations | [`Controller`] |
 //! | the active controller's event loop: decisions, sessions (R27), elections (R29) | `active` |
 
 mod active;
@@ -69,7 +69,7 @@ pub enum DecisionError {
     #[error("this node is not the active controller")]
     NotActive,
     /// The records may or may not have been committed.
-    #[error("whether the decision is in the metadata log is not known")]
+    #[error("the metadata change may or may not have been committed")]
     Unknown,
 }
 

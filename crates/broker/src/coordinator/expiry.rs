@@ -127,7 +127,11 @@ mod tests {
     async fn standalone_offset_expires_relative_to_commit_time() {
         let shard = shard(1_000);
         assert_eq!(count(&shard, Instant::now(), 100_999), 0);
-        assert_eq!(count(&shard, Instant::now(), 101_000), 2, "the offset, and then the group");
+        assert_eq!(
+            count(&shard, Instant::now(), 101_000),
+            2,
+            "one tombstone for the offset and one for the group"
+        );
     }
 
     #[tokio::test(start_paused = true)]

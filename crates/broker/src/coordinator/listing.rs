@@ -36,7 +36,10 @@ impl Coordinator {
                 Ok(None) => answer
                     .with_group_state(text("Dead"))
                     .with_error_code(ResponseError::GroupIdNotFound.code())
-                    .with_error_message(Some(text(format!("there is no group {}", name.as_str())))),
+                    .with_error_message(Some(text(format!(
+                        "group {} does not exist",
+                        name.as_str()
+                    )))),
                 Err(error) => answer.with_error_code(error.code()),
             }
         });

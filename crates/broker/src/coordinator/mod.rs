@@ -4,16 +4,16 @@
 //! |---|---|
 //! | a group: members, generations, rebalances | [`group`] |
 //! | the records of `__consumer_offsets`, in Kafka's formats | [`records`] |
-//! | the groups of one partition of it: committed, and on its way there | `shard` |
+//! | committed and pending group state of one partition | `shard` |
 //! | JoinGroup, SyncGroup, Heartbeat, LeaveGroup | `membership` |
 //! | OffsetCommit, OffsetFetch, OffsetDelete | `offsets` |
 //! | expiration of committed offsets | `expiry` |
-//! | their deletion with their topic | `deleted_topics` |
+//! | removing the offsets of deleted topics | `deleted_topics` |
 //! | static members, and empty groups | `static_members` |
 //! | the topics in a subscription | `subscription` |
 //! | DescribeGroups, ListGroups, DeleteGroups | `listing` |
 //! | loading and unloading group metadata | `loading` |
-#![allow(clippy::unused_async, reason = "every handler has the same shape")]
+#![allow(clippy::unused_async, reason = "all handlers share one signature")]
 
 mod deleted_topics;
 mod expiry;

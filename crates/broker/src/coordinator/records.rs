@@ -80,7 +80,7 @@ pub(super) fn text(bytes: &mut Bytes) -> Option<String> {
     nullable(bytes)?
 }
 
-#[expect(clippy::option_option, reason = "cut, and null")]
+#[expect(clippy::option_option, reason = "distinguishes truncated input from null")]
 fn nullable(bytes: &mut Bytes) -> Option<Option<String>> {
     let length = bytes.try_get_i16().ok()?;
     let Ok(length) = usize::try_from(length) else { return Some(None) };
@@ -229,7 +229,7 @@ pub fn read_offset(mut value: Bytes) -> Option<Committed> {
 }
 
 /// The topic's id among tagged fields; a nil one is none.
-#[expect(clippy::option_option, reason = "cut, and not there")]
+#[expect(clippy::option_option, reason = "distinguishes truncated input from an absent tag")]
 fn tagged_topic(value: &mut Bytes) -> Option<Option<TopicId>> {
     let mut topic = None;
     for _ in 0..varint(value)? {

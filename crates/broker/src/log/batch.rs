@@ -19,14 +19,14 @@ const CODEC: i16 = 0x07;
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum BatchError {
     /// The input is truncated.
-    #[error("a batch of {needed} bytes is cut at {found}")]
+    #[error("truncated batch: expected {needed} bytes, found {found}")]
     Cut { needed: usize, found: usize },
     /// The format is not v2.
-    #[error("format {0} is not supported, only 2 is")]
+    #[error("unsupported record batch magic {0}, expected 2")]
     Magic(i8),
-    #[error("a batch cannot be {0} bytes long")]
+    #[error("invalid batch length {0}")]
     Length(i32),
-    #[error("the checksum is {found:08x}; the bytes have {computed:08x}")]
+    #[error("CRC mismatch: stored {found:08x}, computed {computed:08x}")]
     Checksum {
         /// CRC stored in the header.
         found: u32,
@@ -98,7 +98,7 @@ impl Batch {
         };
         if batch.last_offset_delta < 0 || batch.base_offset < Offset::ZERO {
             return Some(Err(BatchError::Inconsistent(format!(
-                "offsets from {} to {} past it",
+                "invalid base offset {} or last offset delta {}",
                 batch.base_offset, batch.last_offset_delta
             ))));
         }

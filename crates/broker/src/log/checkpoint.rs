@@ -54,15 +54,15 @@ fn read(path: &Path) -> Result<Vec<String>, LogError> {
     let damaged = |reason: String| LogError::Damaged { path: path.to_owned(), position: 0, reason };
     let mut lines = text.lines();
     if lines.next() != Some(VERSION) {
-        return Err(damaged(format!("it does not begin with version {VERSION}")));
+        return Err(damaged(format!("expected version {VERSION} on line 1")));
     }
     let count: usize = lines
         .next()
         .and_then(|line| line.trim().parse().ok())
-        .ok_or_else(|| damaged("its second line is not a number of entries".to_owned()))?;
+        .ok_or_else(|| damaged("expected the entry count on line 2".to_owned()))?;
     let entries: Vec<String> = lines.map(str::to_owned).filter(|line| !line.is_empty()).collect();
     if entries.len() != count {
-        return Err(damaged(format!("{} of {count} entries", entries.len())));
+        return Err(damaged(format!("found {} entries, expected {count}", entries.len())));
     }
     Ok(entries)
 }

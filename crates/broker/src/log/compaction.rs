@@ -181,7 +181,7 @@ fn each_batch(
         old.file.read_exact_at(&mut bytes, position).map_err(LogError::disk(path()))?;
         let batch = Batch::header(&bytes).map_err(|error| damaged(position, error.to_string()))?;
         if position + batch.bytes as u64 > old.size {
-            return Err(damaged(position, "a torn batch".to_owned()));
+            return Err(damaged(position, "truncated batch".to_owned()));
         }
         bytes.resize(batch.bytes, 0);
         old.file.read_exact_at(&mut bytes, position).map_err(LogError::disk(path()))?;
@@ -206,7 +206,7 @@ impl Compaction {
         LogError::Damaged {
             path: super::segment::path(&self.dir, old.base, "log"),
             position: 0,
-            reason: format!("the batch at offset {}: {error}", batch.base_offset),
+            reason: format!("invalid batch at offset {}: {error}", batch.base_offset),
         }
     }
 
@@ -347,7 +347,7 @@ impl Log {
         let all: u64 = segments.iter().map(|old| old.size).sum();
         let dirty = segments.iter().filter(|old| old.next > self.cleaned_to).map(|old| old.size);
         let dirty: u64 = dirty.sum();
-        #[expect(clippy::cast_precision_loss, reason = "a share of the bytes, about")]
+        #[expect(clippy::cast_precision_loss, reason = "the dirty ratio is approximate")]
         let is_enough = dirty as f64 >= self.settings.min_dirty_ratio * all as f64;
         let is_due = || {
             let first = segments.iter().find(|old| old.next > self.cleaned_to);
@@ -413,7 +413,7 @@ mod tests {
             let batch = Batch::header(&bytes).unwrap();
             let odd = |record: &Record<'_>| record.offset_delta % 2 == 1;
             let Left::Some(left) = left_of(&bytes, &batch, false, 0, odd).unwrap() else {
-                panic!("some of it")
+                panic!("expected a rewritten batch")
             };
             check(&left).unwrap();
             let now = Batch::header(&left).unwrap();
@@ -436,7 +436,7 @@ mod tests {
         let bytes = from_producer(10, 2, 3, 77, 1, 40);
         let batch = Batch::header(&bytes).unwrap();
         let Left::Some(left) = left_of(&bytes, &batch, true, 0, |_| false).unwrap() else {
-            panic!("its header")
+            panic!("expected an empty batch")
         };
         check(&left).unwrap();
         let now = Batch::header(&left).unwrap();
@@ -453,7 +453,7 @@ mod tests {
             let batch = Batch::header(&bytes).unwrap();
             assert_eq!(batch.delete_horizon_ms(), None);
             let Left::Some(left) = left_of(&bytes, &batch, false, 90_000, |_| true).unwrap() else {
-                panic!("it says until when")
+                panic!("expected a batch with a delete horizon")
             };
             check(&left).unwrap();
             let now = Batch::header(&left).unwrap();

@@ -60,7 +60,7 @@ pub(super) fn compress(compressor: Compressor, records: &[u8]) -> Result<Vec<u8>
         SNAPPY => snappy(records),
         LZ4 => lz4(records),
         ZSTD => zstd::stream::encode_all(records, compressor.level.unwrap_or(ZSTD_USUAL)),
-        other => Err(io::Error::other(format!("codec {other} is not known"))),
+        other => Err(io::Error::other(format!("unknown compression codec {other}"))),
     };
     compressed.map_err(|error| RecordsError::BadCompression(error.to_string()))
 }

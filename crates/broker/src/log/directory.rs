@@ -66,7 +66,7 @@ impl LogDirectory {
             .map_err(LogError::disk(&lock_path))?;
         let lock = Flock::lock(file, FlockArg::LockExclusiveNonblock).map_err(|(_, errno)| {
             LogError::disk(&lock_path)(io::Error::other(format!(
-                "another process uses this folder ({errno})"
+                "the directory is locked by another process ({errno})"
             )))
         })?;
         check_meta(path, node, cluster_id)?;
@@ -140,7 +140,7 @@ impl LogDirectory {
             let aside = path.join(format!("{short}.{}{STRAY_SUFFIX}", Uuid::new_v4()));
             warn!(
                 log = %entry.path().display(), renamed = %aside.display(),
-                "log is no part of the cluster any more; it can be deleted"
+                "renamed stray log; it can be deleted"
             );
             fs::rename(entry.path(), &aside).map_err(LogError::disk(entry.path()))?;
             durable_dir::sync(path).map_err(LogError::disk(path))?;
@@ -317,8 +317,8 @@ fn check_meta(path: &Path, node: NodeId, cluster_id: &str) -> Result<(), LogErro
                         path: file,
                         position: 0,
                         reason: format!(
-                            "this folder has {name} `{found}`, and the node is configured with \
-                             `{value}`; give it another log.dirs, or put the setting right"
+                            "stored {name} `{found}` does not match the configured `{value}`; \
+                             fix the config or use a different log.dirs"
                         ),
                     });
                 }

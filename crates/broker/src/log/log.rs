@@ -122,7 +122,7 @@ impl Log {
             Some(segment) => Ok(segment),
             None => Err(LogError::Disk {
                 path: self.dir.clone(),
-                reason: io::Error::other("no segment"),
+                reason: io::Error::other("the log has no segments"),
             }),
         }
     }
@@ -475,6 +475,10 @@ mod tests {
         let settings = LogSettings { segment_jitter_ms: 0, ..settings };
         assert_eq!(longest_age_ms(&settings, &1), 1_000);
         let settings = LogSettings { compacts: true, max_compaction_lag_ms: 300, ..settings };
-        assert_eq!(longest_age_ms(&settings, &1), 300, "it is cleaned only once it is closed");
+        assert_eq!(
+            longest_age_ms(&settings, &1),
+            300,
+            "a segment must roll before it can be compacted"
+        );
     }
 }

@@ -8,12 +8,12 @@
 //! | one segment: records, offset index, time index | [`segment`] |
 //! | all segments: append, roll, truncate, retention | [`log`] |
 //! | reading | `read` |
-//! | a part of a file that is sent as it is | `slice` |
+//! | file ranges for sendfile | `slice` |
 //! | scanning a segment, rebuilding its indexes | `scan` |
 //! | log recovery | `recover` |
 //! | compaction: which records are retained | [`compaction`] |
-//! | its cleaned segments while they are written | `cleaned` |
-//! | swapping them in | `swap` |
+//! | writing compacted segments | `cleaned` |
+//! | swapping in compacted segments | `swap` |
 //! | compression, also by `compression.type` | `compression` |
 //! | checkpoint files, written atomically | [`checkpoint`] |
 //! | the offset checkpoints | [`offset_checkpoints`] |
@@ -27,7 +27,7 @@ pub mod compaction;
 mod compression;
 pub mod directory;
 pub(crate) mod durable_dir;
-#[expect(clippy::module_inception, reason = "the log itself, among what belongs to it")]
+#[expect(clippy::module_inception, reason = "the module defines the `Log` type")]
 pub mod log;
 pub mod offset_checkpoints;
 mod read;
@@ -57,7 +57,7 @@ pub use validate::{RejectedRecord, ValidationError, validate_from_producer};
 
 /// The configuration of a log.
 #[derive(Clone, Debug, PartialEq)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a setting of its own")]
+#[expect(clippy::struct_excessive_bools, reason = "each bool is an independent config")]
 pub struct LogSettings {
     /// `segment.bytes`.
     pub segment_bytes: u64,
@@ -144,7 +144,7 @@ pub enum LogError {
     #[error("{} at byte {position}: {reason}", path.display())]
     Damaged { path: PathBuf, position: u64, reason: String },
     /// A batch starts below the log end offset.
-    #[error("records from {found} on do not continue a log that ends at {expected}")]
+    #[error("cannot append at offset {found}: the log end offset is {expected}")]
     Gap {
         /// The log's end.
         expected: Offset,
@@ -155,7 +155,7 @@ pub enum LogError {
     #[error(transparent)]
     Batch(#[from] BatchError),
     /// The requested offset is outside the log.
-    #[error("offset {asked} is outside of {start} to {end}")]
+    #[error("offset {asked} is out of range ({start} to {end})")]
     OutOfRange { asked: Offset, start: Offset, end: Offset },
 }
 

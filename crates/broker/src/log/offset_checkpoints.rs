@@ -217,12 +217,12 @@ mod tests {
         files.opened(place(), id(1).topic);
         note(&mut files, 1, 100);
         files.gone(&place(), id(1).topic);
-        assert_eq!(told(dir.path()), Offset(100), "nobody has written since");
+        assert_eq!(told(dir.path()), Offset(100), "the checkpoint has not been rewritten yet");
         files.make_room(&place()).unwrap();
         assert_eq!(told(dir.path()), Offset(0));
         files.opened(place(), id(2).topic);
         note(&mut files, 1, 100);
-        assert_eq!(told(dir.path()), Offset(0), "that is about the one before");
+        assert_eq!(told(dir.path()), Offset(0), "the offset belongs to the deleted topic");
         note(&mut files, 2, 7);
         assert_eq!(told(dir.path()), Offset(7));
     }

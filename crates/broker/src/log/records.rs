@@ -21,11 +21,11 @@ pub(super) enum RecordsError {
     /// The record at this index does not match its length.
     #[error("record {0} of the batch is malformed")]
     Malformed(i32),
-    #[error("bytes follow the last record")]
+    #[error("trailing bytes after the last record")]
     Trailing,
-    #[error("they cannot be decompressed: {0}")]
+    #[error("decompression failed: {0}")]
     BadCompression(String),
-    #[error("they are more than {MOST_DECOMPRESSED_BYTES} bytes when decompressed")]
+    #[error("decompressed size exceeds {MOST_DECOMPRESSED_BYTES} bytes")]
     TooLarge,
 }
 
@@ -216,14 +216,17 @@ fn decompressed(codec: i16, compressed: &[u8]) -> io::Result<Box<dyn BufRead + '
         },
         3 => Box::new(BufReader::new(lz4_flex::frame::FrameDecoder::new(compressed))),
         4 => Box::new(BufReader::new(zstd::stream::read::Decoder::with_buffer(compressed)?)),
-        other => return Err(io::Error::other(format!("codec {other} is not known"))),
+        other => return Err(io::Error::other(format!("unknown compression codec {other}"))),
     })
 }
 
 fn snappy_block(compressed: &[u8]) -> io::Result<Vec<u8>> {
     let claimed = snap::raw::decompress_len(compressed).map_err(io::Error::other)?;
     if claimed > compressed.len().saturating_mul(SNAPPY_MOST_RATIO) {
-        return Err(io::Error::other(format!("{claimed} bytes cannot be in {}", compressed.len())));
+        return Err(io::Error::other(format!(
+            "Snappy length {claimed} is impossible for {} compressed bytes",
+            compressed.len()
+        )));
     }
     snap::raw::Decoder::new().decompress_vec(compressed).map_err(io::Error::other)
 }
@@ -244,11 +247,11 @@ impl Read for XerialBlocks<'_> {
             let (length, behind) = self
                 .rest
                 .split_first_chunk::<4>()
-                .ok_or_else(|| io::Error::other("a block without a length"))?;
+                .ok_or_else(|| io::Error::other("truncated Snappy block length"))?;
             let length = usize::try_from(u32::from_be_bytes(*length)).map_err(io::Error::other)?;
             let (block, behind) = behind
                 .split_at_checked(length)
-                .ok_or_else(|| io::Error::other("a block that is cut"))?;
+                .ok_or_else(|| io::Error::other("truncated Snappy block"))?;
             self.rest = behind;
             self.block = io::Cursor::new(snappy_block(block)?);
         }

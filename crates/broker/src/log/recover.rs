@@ -166,7 +166,7 @@ impl Log {
     /// caught up.
     fn forget_beyond(&mut self, end: Offset) -> Result<Cut, LogError> {
         let bytes = self.remove_from(end + 1)?;
-        let reason = "the records before the next segment are gone".to_owned();
+        let reason = "records are missing before the next segment".to_owned();
         Ok(self.told(Cut { bytes, at: end, reason }))
     }
 

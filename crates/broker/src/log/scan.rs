@@ -102,7 +102,7 @@ pub(super) fn scan(
                 return Ok(Scanned { end, bad: None });
             }
             Ok(None) => {
-                return Ok(Scanned { end, bad: Some((position, "a torn batch".to_owned())) });
+                return Ok(Scanned { end, bad: Some((position, "truncated batch".to_owned())) });
             }
             Err(LogError::Damaged { reason, .. }) => {
                 return Ok(Scanned { end, bad: Some((position, reason)) });
@@ -110,7 +110,7 @@ pub(super) fn scan(
             Err(error) => return Err(error),
         };
         if batch.base_offset < end.unwrap_or(segment.base) {
-            let reason = format!("offset {} again", batch.base_offset);
+            let reason = format!("non-monotonic offset {}", batch.base_offset);
             return Ok(Scanned { end, bad: Some((position, reason)) });
         }
         segment.note(&batch, position, interval);

@@ -151,7 +151,7 @@ mod tests {
         let mut next = log.start();
         while next < log.end() {
             let bytes = log.read(next, log.end(), 150, true).unwrap();
-            assert!(!bytes.is_empty(), "nothing at {next} of {}", log.end());
+            assert!(!bytes.is_empty(), "empty read at offset {next} of {}", log.end());
             for batch in batches(&bytes) {
                 let (at, batch) = batch.unwrap();
                 each_record(&bytes[at..at + batch.bytes], &batch, |record| {
@@ -206,7 +206,7 @@ mod tests {
         expected.sort_unstable();
         assert_eq!(after, expected);
         assert_eq!(log.cleaned_to(), Offset(active));
-        assert_eq!(compact_all(&mut log), 0, "there is nothing new");
+        assert_eq!(compact_all(&mut log), 0, "the log has no dirty records");
         drop(log);
         let log = open(dir.path());
         assert_eq!((contents(&log), log.start()), (after, Offset(0)));
@@ -223,7 +223,7 @@ mod tests {
         }
         let dirty = log.segments.len() - before;
         compact_all(&mut log);
-        assert!(log.segments.len() <= dirty + 2, "{} and {dirty}", log.segments.len());
+        assert!(log.segments.len() <= dirty + 2, "{} segments, {dirty} dirty", log.segments.len());
     }
 
     #[test]
@@ -351,7 +351,7 @@ mod tests {
                 let clean: Vec<u8> =
                     left.iter().filter(|it| it.0 < cleaned_to).map(|it| it.1).collect();
                 let keys: std::collections::BTreeSet<u8> = clean.iter().copied().collect();
-                prop_assert_eq!(clean.len(), keys.len(), "a key twice in the clean part");
+                prop_assert_eq!(clean.len(), keys.len(), "duplicate key in the compacted range");
             }
         }
     }

@@ -37,7 +37,7 @@ fn contents(log: &Log, from: Offset) -> Vec<(i64, i32)> {
     let mut next = from;
     while next < log.end() {
         let bytes = log.read(next, log.end(), 150, true).unwrap();
-        assert!(!bytes.is_empty(), "nothing at {next} of {}", log.end());
+        assert!(!bytes.is_empty(), "empty read at offset {next} of {}", log.end());
         for batch in batches(&bytes) {
             let (_, batch) = batch.unwrap();
             for delta in 0..batch.count {
@@ -64,7 +64,7 @@ fn last_file(dir: &Path) -> std::path::PathBuf {
 fn segments_roll_and_every_offset_is_found() {
     let dir = tempfile::tempdir().unwrap();
     let log = filled(dir.path());
-    assert!(fs::read_dir(dir.path()).unwrap().count() > 10, "it has not rolled");
+    assert!(fs::read_dir(dir.path()).unwrap().count() > 10, "the log did not roll");
     for offset in 0..120 {
         let bytes = log.read(Offset(offset), Offset(120), 1, true).unwrap();
         let first = batches(&bytes).next().unwrap().unwrap().1;
@@ -202,7 +202,7 @@ fn first_sync_after_crash_covers_all_segments_above_recovery_point() {
     let inode = |file: &fs::File| file.metadata().unwrap().ino();
     let synced: Vec<u64> = log.begin_sync().unwrap().files.iter().map(|file| inode(file)).collect();
     for base in &bases[2..] {
-        assert!(synced.contains(&inode(&log.segments[base].file)), "the segment at {base}");
+        assert!(synced.contains(&inode(&log.segments[base].file)), "segment {base} was not synced");
     }
     assert!(!synced.contains(&inode(&log.segments[&bases[1]].file)));
 }
@@ -241,8 +241,16 @@ fn retention_expires_idle_log() {
     let mut log = open(dir.path(), true, 0);
     log.append(&batch(0, 1, 3)).unwrap();
     log.set_settings(LogSettings { retention_ms: Some(500), ..settings() });
-    assert_eq!(log.apply_retention(Offset(3), 1_500).unwrap(), 0, "its records carry 1000");
-    assert_eq!(log.apply_retention(Offset(2), 1_501).unwrap(), 0, "not all is committed");
+    assert_eq!(
+        log.apply_retention(Offset(3), 1_500).unwrap(),
+        0,
+        "records with timestamp 1000 have not expired"
+    );
+    assert_eq!(
+        log.apply_retention(Offset(2), 1_501).unwrap(),
+        0,
+        "the segment has uncommitted records"
+    );
     assert!(log.apply_retention(Offset(3), 1_501).unwrap() > 0);
     assert_eq!((log.start(), log.end(), log.size()), (Offset(3), Offset(3), 0));
     assert_eq!(log.apply_retention(Offset(3), 9_999).unwrap(), 0);
@@ -266,7 +274,7 @@ fn recovery_truncates_at_crc_mismatch() {
     fs::write(&path, bytes).unwrap();
     let (log, report) = Log::open(dir.path(), settings(), false, Offset(0), Offset(0)).unwrap();
     assert_eq!(log.end(), Offset(3));
-    let cut = report.cut.expect("it says so");
+    let cut = report.cut.expect("recovery should report the truncation");
     assert!(cut.at == Offset(3) && cut.reason.contains("checksum"), "{cut:?}");
 }
 

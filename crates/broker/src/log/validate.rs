@@ -20,19 +20,19 @@ pub enum ValidationError {
     #[error("no records")]
     Empty,
     /// A batch is too large.
-    #[error("a batch of {bytes} bytes; max.message.bytes is {most}")]
+    #[error("batch size {bytes} exceeds max.message.bytes ({most})")]
     TooLarge { bytes: usize, most: usize },
     /// A control batch, a transactional batch, or more than one batch for a partition.
     #[error("{0}")]
     NotAllowed(&'static str),
     /// The header contradicts itself.
-    #[error("{records} records, and a last offset of {last_offset_delta}")]
+    #[error("record count {records} is inconsistent with last offset delta {last_offset_delta}")]
     Counts { records: i32, last_offset_delta: i32 },
     /// The records contradict the header or cannot be decompressed.
-    #[error("records that cannot be read: {0}")]
+    #[error("malformed records: {0}")]
     Records(String),
     /// Individual records are invalid, which fails the whole batch (KIP-467).
-    #[error("{} records are refused; of the first: {}", records.len(), first_reason(records))]
+    #[error("{} records were rejected; first error: {}", records.len(), first_reason(records))]
     Rejected {
         /// True if any record has an invalid timestamp.
         for_time: bool,
@@ -101,10 +101,10 @@ fn checked(records: &Bytes, settings: &LogSettings, now_ms: i64) -> Result<Batch
     fits(&batch, settings)?;
     if found.next().transpose()?.is_some() {
         // Batches could have different outcomes, but the response has only one per partition.
-        return Err(ValidationError::NotAllowed("more than one batch of a partition"));
+        return Err(ValidationError::NotAllowed("only one batch per partition is allowed"));
     }
     if batch.is_control() {
-        return Err(ValidationError::NotAllowed("a control batch from a producer"));
+        return Err(ValidationError::NotAllowed("producers may not write control batches"));
     }
     if batch.is_transactional() {
         return Err(ValidationError::NotAllowed("transactions are not supported"));
@@ -132,10 +132,10 @@ fn inside(
         are_numbered &= record.offset_delta == i64::from(expected);
         let time = batch.base_timestamp.saturating_add(record.timestamp_delta);
         let reason = if settings.compacts && record.key.is_none() {
-            Some("a record of a compacted topic needs a key".to_owned())
+            Some("a compacted topic requires a record key".to_owned())
         } else if batch.codec() != 0 && record.body.len() > settings.max_unpacked_bytes {
             let (bytes, most) = (record.body.len(), settings.max_unpacked_bytes);
-            Some(format!("{bytes} bytes when decompressed; the topic takes {most}"))
+            Some(format!("record size {bytes} exceeds max.decompressed.message.bytes ({most})"))
         } else {
             let reason = wrong_time(time, batch, settings, now_ms);
             for_time |= reason.is_some();
@@ -146,7 +146,7 @@ fn inside(
     })
     .map_err(|error| ValidationError::Records(error.to_string()))?;
     if !are_numbered {
-        return Err(ValidationError::Records("they are not numbered one after the other".into()));
+        return Err(ValidationError::Records("offset deltas are not consecutive".into()));
     }
     if rejected.is_empty() {
         return Ok(());
@@ -160,12 +160,15 @@ fn wrong_time(time: i64, batch: &Batch, settings: &LogSettings, now_ms: i64) -> 
         return None;
     }
     if batch.has_log_append_time() {
-        return Some("only a broker says that a time is its own".to_owned());
+        return Some("producers may not set the timestamp type to LogAppendTime".to_owned());
     }
     let (before, after) = (settings.timestamp_before_max_ms, settings.timestamp_after_max_ms);
     let is_off = now_ms.saturating_sub(time) > before || time.saturating_sub(now_ms) > after;
     (time != NO_TIME && is_off).then(|| {
-        format!("its time is {time}; at {now_ms} it may be {before} ms earlier or {after} ms later")
+        format!(
+            "timestamp {time} is out of range: it must be at most {before} ms before or {after} ms \
+         after {now_ms}"
+        )
     })
 }
 
@@ -256,7 +259,10 @@ mod tests {
         assert_eq!(refused(&records, &settings, 952).1, [3]);
         assert!(validate_from_producer(&records, &settings, 1_100).is_ok());
         let own = LogSettings { log_append_time: true, ..settings };
-        assert!(validate_from_producer(&records, &own, 952).is_ok(), "it is not kept");
+        assert!(
+            validate_from_producer(&records, &own, 952).is_ok(),
+            "LogAppendTime ignores the producer's timestamp"
+        );
     }
 
     proptest! {

@@ -50,7 +50,7 @@ impl Connection {
             |reason: String| AskError::Unreachable { address: address.to_owned(), reason };
         let stream = tokio::time::timeout(limit, TcpStream::connect(address))
             .await
-            .map_err(|_| unreachable(format!("no connection within {} ms", limit.as_millis())))?
+            .map_err(|_| unreachable(format!("timed out after {} ms", limit.as_millis())))?
             .map_err(|error| unreachable(error.to_string()))?;
         stream.set_nodelay(true).map_err(|error| unreachable(error.to_string()))?;
         Ok(Self { stream, address: address.to_owned(), questions: 0 })
@@ -132,7 +132,9 @@ impl Connection {
         head.put_i16(0);
         head.put_i32(self.questions);
         let mut answer = self.exchange(head, payload, limit).await?;
-        let question = answer.try_get_i32().map_err(|_| self.broken("an answer without an id"))?;
+        let question = answer
+            .try_get_i32()
+            .map_err(|_| self.broken("response is too short to contain a correlation ID"))?;
         self.is_answer(question)?;
         Ok(answer)
     }
@@ -143,7 +145,7 @@ impl Connection {
         }
         Err(AskError::Garbled {
             address: self.address.clone(),
-            reason: format!("it answers question {question}, not {}", self.questions),
+            reason: format!("response has correlation ID {question}, expected {}", self.questions),
         })
     }
 
@@ -156,7 +158,7 @@ impl Connection {
     ) -> Result<Bytes, AskError> {
         let until = Instant::now() + limit;
         let length = u32::try_from(head.len() - 4 + body.len())
-            .map_err(|_| self.broken("a question of more than 4 GiB"))?;
+            .map_err(|_| self.broken("request exceeds 4 GiB"))?;
         head[..4].copy_from_slice(&length.to_be_bytes());
         let stream = &mut self.stream;
         let mut question = head.chain(body);
@@ -168,9 +170,9 @@ impl Connection {
         };
         match timeout_at(until, dialogue).await {
             Ok(Ok(Some(answer))) => Ok(answer),
-            Ok(Ok(None)) => Err(self.broken("it closed the connection")),
+            Ok(Ok(None)) => Err(self.broken("connection closed by peer")),
             Ok(Err(reason)) => Err(self.broken(&reason)),
-            Err(_) => Err(self.broken(&format!("no answer within {} ms", limit.as_millis()))),
+            Err(_) => Err(self.broken(&format!("no response within {} ms", limit.as_millis()))),
         }
     }
 

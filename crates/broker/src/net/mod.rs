@@ -3,8 +3,8 @@
 //! | subject | module |
 //! |---|---|
 //! | one connection, one request at a time, each with a deadline | [`connection`] |
-//! | finding and asking the active controller | [`controllers`] |
-//! | idle connections kept for the next request | [`peers`] |
+//! | requests to the active controller | [`controllers`] |
+//! | the connection pool | [`peers`] |
 //! | the metadata log's messages between nodes | [`quorum_link`] |
 
 pub mod connection;

@@ -50,7 +50,7 @@ impl Peers {
             Ok(Ok(opened)) => opened,
             Ok(Err(_)) | Err(_) => Err(AskError::Unreachable {
                 address: address.to_owned(),
-                reason: format!("no connection within {} ms", limit.as_millis()),
+                reason: format!("timed out after {} ms", limit.as_millis()),
             }),
         }
     }
@@ -104,13 +104,13 @@ mod tests {
         }
         let peers = Peers::default();
         let refused = peers.connection(&address, limit).await.unwrap_err();
-        assert!(refused.to_string().contains("no connection within 100 ms"), "{refused}");
+        assert!(refused.to_string().contains("timed out after 100 ms"), "{refused}");
         for _ in &waiting {
             listener.accept().await.unwrap();
         }
         let begun = Instant::now();
         while peers.take(&address).is_none() {
-            assert!(begun.elapsed() < CONNECT_LIMIT * 2, "no connection was kept");
+            assert!(begun.elapsed() < CONNECT_LIMIT * 2, "the late connection was not pooled");
             sleep(Duration::from_millis(20)).await;
         }
     }

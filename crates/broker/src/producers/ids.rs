@@ -15,7 +15,7 @@ pub trait Blocks: Send + Sync + 'static {
 
 /// No block is currently available.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-#[error("no block of producer ids: {0}")]
+#[error("cannot allocate a producer ID block: {0}")]
 pub struct NoBlock(pub String);
 
 /// An allocator of unique producer IDs.
@@ -63,7 +63,7 @@ pub(crate) mod tests {
     impl Blocks for TwoEach {
         async fn next(&self) -> Result<(i64, i64), NoBlock> {
             match self.0.fetch_add(1, Ordering::Relaxed) {
-                2 => Err(NoBlock("the controller is away".to_owned())),
+                2 => Err(NoBlock("the controller is unavailable".to_owned())),
                 block => Ok((block * 10, 2)),
             }
         }

@@ -3,8 +3,8 @@
 //! | subject | module |
 //! |---|---|
 //! | epochs, sequences, the last five batches | [`states`] |
-//! | the same on disk, for the next start | `snapshot` |
-//! | ids, block by block | [`ids`] |
+//! | producer state snapshots | `snapshot` |
+//! | producer ID allocation | [`ids`] |
 
 pub mod ids;
 mod snapshot;

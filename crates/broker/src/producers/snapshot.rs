@@ -110,8 +110,12 @@ mod tests {
         Snapshot::new(Offset(13), &then, producers.clone()).write(dir.path()).unwrap();
         assert_eq!(read(13, &then), Some((producers.clone(), Offset(13))));
         assert_eq!(read(40, &epochs(&[(1, 0), (2, 10), (5, 13)])), Some((producers, Offset(13))));
-        assert_eq!(read(12, &then), None, "its end was cut off");
-        assert_eq!(read(40, &epochs(&[(1, 0), (2, 10), (5, 12)])), None, "and written anew");
+        assert_eq!(read(12, &then), None, "the log was truncated");
+        assert_eq!(
+            read(40, &epochs(&[(1, 0), (2, 10), (5, 12)])),
+            None,
+            "the log was truncated and rewritten"
+        );
         let path = dir.path().join(FILE);
         let text = fs::read_to_string(&path).unwrap().replace("77", "78");
         fs::write(&path, text).unwrap();

@@ -36,7 +36,7 @@ impl ElectionTiming {
         self.timeout * 3 / 4
     }
 
-    /// How long a pre-vote may take.
+    /// Returns the pre-vote timeout.
     pub(super) fn pre_vote_limit(&self) -> Duration {
         self.timeout / 2
     }
@@ -158,7 +158,7 @@ mod tests {
         let silent = speaks.iter().skip_while(|speaks| **speaks).take_while(|speaks| !**speaks);
         let silent = TIMEOUT / 10 * u32::try_from(silent.count()).unwrap();
         assert!(silent > voter(2).election_timeout() * 2, "{silent:?}");
-        assert!(speaks[0] && speaks[81], "speaks at first, and again");
+        assert!(speaks[0] && speaks[81], "heartbeats must be sent before and after the pause");
     }
 
     #[test]

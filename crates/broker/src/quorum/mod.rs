@@ -3,12 +3,12 @@
 //! | subject | module |
 //! |---|---|
 //! | type parameters for openraft | `types` |
-//! | the log on disk: entries, vote | [`store`], its lines `log_format` |
+//! | the log on disk: entries, vote | [`store`], `log_format` |
 //! | the state machine, and snapshots of it | `state_machine` |
 //! | messages between nodes | `network` |
-//! | elections, pre-votes and time-outs, decided | `elections` |
-//! | and carried out; heartbeats | `raft_timer` |
-//! | when each node was last heard | `contacts` |
+//! | rules for elections, pre-votes and timeouts | `elections` |
+//! | the election and heartbeat timer | `raft_timer` |
+//! | time of the last contact with each node | `contacts` |
 //! | one node's part of the quorum | [`Quorum`] |
 
 mod contacts;
@@ -82,16 +82,16 @@ pub struct Leadership {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum WriteError {
     /// The entry did not take effect because this node is not the leader.
-    #[error("another node leads the quorum: {leader:?}")]
+    #[error("not the quorum leader; the current leader is {leader:?}")]
     NotLeader {
         /// The current leader, if known.
         leader: Option<NodeId>,
     },
     /// The entry may or may not be committed.
-    #[error("the quorum did not take the entry in time")]
+    #[error("timed out waiting for the quorum to commit the entry")]
     Unknown,
     /// Raft has stopped on this node.
-    #[error("the metadata log does not work any more: {0}")]
+    #[error("the metadata log has stopped: {0}")]
     Fatal(String),
 }
 
@@ -102,7 +102,7 @@ pub enum QuorumError {
     #[error("{}: {reason}", path.display())]
     Disk { path: PathBuf, reason: String },
     /// Openraft failed to start or has stopped.
-    #[error("the metadata log does not work: {0}")]
+    #[error("metadata log failure: {0}")]
     Raft(String),
 }
 

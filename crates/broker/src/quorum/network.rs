@@ -61,7 +61,8 @@ pub(super) fn open(cluster: &str, bytes: &[u8]) -> Result<Message, Bytes> {
     match serde_json::from_slice::<Envelope<Message>>(bytes) {
         Ok(envelope) if envelope.cluster == cluster => Ok(envelope.message),
         Ok(envelope) => {
-            let reason = format!("this is cluster {cluster}, not {}", envelope.cluster);
+            let reason =
+                format!("cluster ID mismatch: expected {cluster}, got {}", envelope.cluster);
             Err(seal(&Answer::Nonsense(reason)))
         }
         Err(error) => Err(seal(&Answer::Nonsense(error.to_string()))),
@@ -166,14 +167,16 @@ impl Link {
         option: &RPCOption,
     ) -> Result<Answer, TransportError> {
         if self.network.contacts.is_silent() {
-            let reason = "nobody answers this leader; it lets others elect another".to_owned();
+            let reason =
+                "this leader lost its majority and is pausing heartbeats to allow an election"
+                    .to_owned();
             return Err(TransportError::new(reason));
         }
         self.ask(message, option.hard_ttl()).await
     }
 
     /// Extracts the expected response variant and converts errors for openraft.
-    #[expect(clippy::result_large_err, reason = "the error is openraft's")]
+    #[expect(clippy::result_large_err, reason = "openraft defines the error type")]
     fn take<T, E: std::error::Error + 'static>(
         &self,
         answer: Result<Answer, TransportError>,
@@ -188,7 +191,7 @@ impl Link {
             Some(Ok(answer)) => Ok(answer),
             Some(Err(error)) => Err(RemoteError::new(self.to, error).into()),
             None => {
-                let reason = "an answer to another message".to_owned();
+                let reason = "unexpected response type".to_owned();
                 Err(NetworkError::new(&TransportError::new(reason)).into())
             }
         }

@@ -266,7 +266,7 @@ impl Quorum {
                 return error.to_string();
             }
             if metrics.changed().await.is_err() {
-                return "it ended by itself".to_owned();
+                return "the Raft task exited unexpectedly".to_owned();
             }
         }
     }

@@ -62,7 +62,7 @@ impl RaftTimer {
     async fn lead(&self, role: &Role) -> bool {
         let is_silent = !self.timing.may_send_heartbeats(role.since_answered);
         if is_silent && !self.contacts.is_silent() {
-            info!("no answer from a majority of voters; stepping back as quorum leader");
+            info!("no response from a majority of voters; stepping down as quorum leader");
         }
         self.contacts.set_silent(is_silent);
         // For a leader, a majority's acknowledgement counts as leader contact.
@@ -81,7 +81,7 @@ impl RaftTimer {
         let stands = self.pre_vote(role.id).await;
         self.contacts.heard(Duration::ZERO);
         if !stands {
-            debug!("pre-vote refused by a majority of voters");
+            debug!("pre-vote rejected by a majority of voters");
             return true;
         }
         info!("election timeout and pre-vote granted; becoming a candidate");

@@ -115,7 +115,7 @@ impl LogStore {
             let snapshot = last.map_or(-1, |id| i128::from(id.index));
             return Err(unusable(
                 &path,
-                &format!("it begins at entry {first}, and the snapshot ends with {snapshot}"),
+                &format!("the log starts at entry {first}, but the snapshot ends at {snapshot}"),
             ));
         }
         let inner = Inner { dir: dir.to_owned(), file, entries, end, purged, vote };
@@ -149,8 +149,8 @@ fn unusable(path: &Path, reason: &str) -> QuorumError {
     QuorumError::Disk {
         path: path.to_owned(),
         reason: format!(
-            "{reason}. If the other voters are well, remove this node's metadata folder and let it \
-             follow them anew"
+            "{reason}. If the other voters are healthy, delete this node's metadata directory to \
+             replicate it from them"
         ),
     }
 }
@@ -222,8 +222,8 @@ impl LogStore {
             |stored: &InSnapshot| stored.as_ref().map_or(true, |last| *last >= Some(log_id));
         match timeout(SNAPSHOT_LIMIT, in_snapshot.wait_for(is_decided)).await {
             Ok(Ok(stored)) => stored.as_ref().map(|_| ()).map_err(Clone::clone),
-            Ok(Err(_)) => Err("the state machine is gone".to_owned()),
-            Err(_) => Err(format!("not on disk in {SNAPSHOT_LIMIT:?}")),
+            Ok(Err(_)) => Err("the state machine has stopped".to_owned()),
+            Err(_) => Err(format!("not persisted within {SNAPSHOT_LIMIT:?}")),
         }
     }
 }

@@ -170,7 +170,7 @@ async fn eventually<T>(what: &str, mut seen: impl FnMut() -> Option<T>) -> T {
         if let Some(seen) = seen() {
             return seen;
         }
-        assert!(Instant::now() < until, "{what} did not come");
+        assert!(Instant::now() < until, "timed out waiting for {what}");
         sleep(Duration::from_millis(10)).await;
     }
 }
@@ -234,7 +234,7 @@ async fn rejoining_voter_does_not_depose_leader() {
     assert_eq!(cluster.leader(None).await, (leader, term));
 }
 
-/// Its heartbeats would keep the others from electing one that can write.
+/// The leader's heartbeats would otherwise prevent the election of a working leader.
 #[tokio::test(start_paused = true)]
 async fn leader_that_cannot_receive_is_replaced() {
     let cluster = Cluster::start().await;
@@ -254,7 +254,7 @@ async fn ready_leader_has_applied_timed_out_write() {
     let node = cluster.node(leader);
     cluster.links.isolate(leader, true, false);
     let written = timeout(Duration::from_millis(300), node.write(ids_to(4000), term)).await;
-    assert!(written.is_err(), "nobody could take it");
+    assert!(written.is_err(), "the write cannot commit without a majority");
     cluster.links.heal();
     assert_eq!(node.await_ready_to_lead().await, Ok(term));
     assert_eq!(node.state().borrow().state.0.next_producer_id(), 4000);
@@ -268,7 +268,7 @@ async fn restarted_leader_applies_log_before_it_is_ready() {
     cluster.links.isolate(leader, true, true);
     let node = cluster.node(leader);
     let written = timeout(Duration::from_millis(300), node.write(ids_to(4000), term)).await;
-    assert!(written.is_err(), "nobody could take it");
+    assert!(written.is_err(), "the write cannot commit without a majority");
     cluster.close(leader).await;
     cluster.links.heal();
     cluster.open(leader, "abc").await.unwrap();
@@ -276,7 +276,7 @@ async fn restarted_leader_applies_log_before_it_is_ready() {
     let node = cluster.node(now);
     node.await_ready_to_lead().await.unwrap();
     let has = node.state().borrow().state.0.next_producer_id();
-    assert_eq!(has == 4000, now == leader, "the log of whoever leads decides");
+    assert_eq!(has == 4000, now == leader, "the current leader's log must prevail");
 }
 
 #[tokio::test(start_paused = true)]
@@ -285,11 +285,11 @@ async fn vote_write_failure_is_fatal() {
     let (leader, _) = cluster.leader(None).await;
     let voter = (1..=3).map(NodeId).find(|id| *id != leader).unwrap();
     let node = cluster.node(voter);
-    assert!(timeout(ELECTION, node.broken()).await.is_err(), "nothing is wrong yet");
+    assert!(timeout(ELECTION, node.broken()).await.is_err(), "the node must not fail yet");
 
     std::fs::remove_dir_all(cluster.dirs[&voter].path()).unwrap();
     cluster.links.isolate(leader, true, true);
-    let told = timeout(ELECTION * 30, node.broken()).await.expect("a reason");
+    let told = timeout(ELECTION * 30, node.broken()).await.expect("the node should fail");
     assert!(told.contains("vote"), "{told}");
 }
 
@@ -307,7 +307,8 @@ async fn snapshot_write_failure_is_immediately_fatal() {
     cluster.open(away, "abc").await.unwrap();
     std::fs::remove_dir_all(cluster.dirs[&away].path()).unwrap();
     cluster.links.heal();
-    let told = timeout(ELECTION * 10, cluster.node(away).broken()).await.expect("a reason");
+    let told =
+        timeout(ELECTION * 10, cluster.node(away).broken()).await.expect("the node should fail");
     assert!(told.contains("snapshot"), "{told}");
 }
 
@@ -352,7 +353,7 @@ async fn lagging_voter_installs_snapshot_and_needs_it_to_restart() {
         std::fs::write(&snapshot, bytes).unwrap();
     }
     let refused = cluster.open(away, "abc").await.unwrap_err();
-    assert!(refused.to_string().contains("let it follow them anew"), "{refused}");
+    assert!(refused.to_string().contains("replicate it from them"), "{refused}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -72,16 +72,13 @@ impl Partition {
         if epoch.is_some_and(|epoch| epoch != leader_epoch) {
             return Err(Refused::new(
                 ResponseError::NotLeaderOrFollower,
-                format!("the leader epoch is {leader_epoch} now"),
+                format!("the leader epoch changed to {leader_epoch}"),
             ));
         }
         if acks_all && let Some(few) = leader.refuse_acks_all() {
             return Err(Refused::new(
                 ResponseError::NotEnoughReplicas,
-                format!(
-                    "the ISR has {} replicas, and min.insync.replicas is {}",
-                    few.in_sync, few.min
-                ),
+                format!("ISR size {} is below min.insync.replicas ({})", few.in_sync, few.min),
             ));
         }
         let written = state

@@ -303,7 +303,7 @@ async fn take(
     response: FetchResponse,
 ) -> Result<(), String> {
     if let Some(error) = response.error_code.err() {
-        debug!(source = source.id.0, ?error, "fetch refused by leader");
+        debug!(source = source.id.0, ?error, "fetch rejected by leader");
         sleep(context.settings.backoff).await;
         return Ok(());
     }
@@ -413,7 +413,7 @@ fn refused(
             leader_epoch = asked.epoch.0,
             source = source.id.0,
             ?error,
-            "fetch refused for this partition"
+            "fetch rejected for this partition"
         );
     }
     back_off(source, context, id);
@@ -477,7 +477,7 @@ async fn leader_offset(
         .topics
         .first()
         .and_then(|topic| topic.partitions.first())
-        .ok_or("an answer without the partition")?;
+        .ok_or("the ListOffsets response omits the partition")?;
     match answer.error_code.err() {
         None => Ok(Offset(answer.offset)),
         Some(error) => Err(format!("{error:?}")),

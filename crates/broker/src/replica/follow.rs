@@ -56,7 +56,7 @@ impl Partition {
         self.truncate(
             &mut state,
             truncation,
-            "the leader epoch cache is empty, so only what is below the high watermark stays",
+            "the leader epoch cache is empty; truncating to the high watermark",
         )
     }
 

@@ -64,7 +64,7 @@ pub async fn run(
             }
             Ok(response) => {
                 let error = response.error_code.err();
-                debug!(?error, "AlterPartition refused by the controller; retrying");
+                debug!(?error, "AlterPartition rejected by the controller; retrying");
             }
             Err(error) => warn!(%error, "AlterPartition failed; retrying"),
         }

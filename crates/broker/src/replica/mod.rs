@@ -3,12 +3,12 @@
 //! | subject | module |
 //! |---|---|
 //! | all replicas of this node, following the metadata | [`replicas`] |
-//! | one replica: its log, its role, who waits for it | [`partition`] |
+//! | one replica's log, role and waiters | [`partition`] |
 //! | a log and its producer state | [`store`] |
 //! | appending to a leader (R19, R21), and waiting for acks | `append` |
 //! | reading a replica (R7, R23, R31, R34) | `read` |
 //! | a follower: append, truncate, high watermark (R20, R23, R26, R33) | `follow` |
-//! | the replica fetcher, one task a source broker (R32) | [`fetcher`] |
+//! | the replica fetcher, one task per source broker (R32) | [`fetcher`] |
 //! | AlterPartition, one request at a time (R16) | [`isr_requests`] |
 //! | group commit under `log.durability=fsync` | [`sync`] |
 //! | `__consumer_offsets` | [`offsets_topic`] |

@@ -278,7 +278,7 @@ impl Partition {
                 partition = self.key(),
                 ?error,
                 retry = effects.retry,
-                "AlterPartition refused for this partition"
+                "AlterPartition rejected for this partition"
             );
         } else if *leader.isr() != before {
             info!(

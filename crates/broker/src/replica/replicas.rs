@@ -353,7 +353,7 @@ impl Replicas {
             topic == METADATA_LOG || partition.is_some_and(|state| state.replicas.contains(&me))
         };
         if let Err(reason) = self.context.directory.set_strays_aside(is_part) {
-            warn!(%reason, "logs that are no part of the cluster stay where they are");
+            warn!(%reason, "cannot rename stray logs");
         }
     }
 

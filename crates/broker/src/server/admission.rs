@@ -25,7 +25,7 @@ const LIMIT: Duration = Duration::from_secs(5);
 const MOST_HEARD: usize = 64;
 /// Maximum size of the first request.
 const MOST_BYTES: u32 = 4096;
-/// Length, key, version, correlation id, and the length of the client's name.
+/// Size of the frame length, API key, version, correlation ID and client ID length.
 const BEFORE_CLIENT_ID: usize = 14;
 
 /// A client connection slot. `None` for other nodes.
@@ -57,7 +57,7 @@ impl Admission {
     ) -> Option<Place> {
         let is_node = match listener_kind {
             ListenerKind::Clients => false,
-            // Clients may come in here as well.
+            // Clients may also connect to the inter-broker listener.
             ListenerKind::Brokers => timeout(LIMIT, says_node(stream)).await == Ok(true),
             ListenerKind::Controllers => true,
         };
@@ -69,7 +69,7 @@ impl Admission {
         }
         let refused = self.refused.fetch_add(1, Ordering::Relaxed) + 1;
         if refused.is_power_of_two() {
-            warn!(peer = ?stream.peer_addr(), refused, "max.connections is reached");
+            warn!(peer = ?stream.peer_addr(), refused, "rejected connection: max.connections reached");
         }
         if let Ok(_heard) = self.heard.try_acquire() {
             // The rejection response is best effort.

@@ -1,4 +1,4 @@
-//! Which APIs are served, and ApiVersions, which announces them.
+//! The registry of supported APIs and the ApiVersions handler.
 
 use std::sync::Arc;
 
@@ -14,7 +14,8 @@ use crate::server::services::Services;
 use crate::wire::field::{Request, string};
 use crate::wire::header::Header;
 
-/// Every API that is served, in the order of their keys. Those of transactions are not, so that their clients fail clearly.
+/// All supported APIs, ordered by key. Transaction APIs are omitted so that transactional clients
+/// fail with a clear error.
 pub static SERVED_APIS: &[&ServedApi] = &[
     &api::produce::PRODUCE,
     &api::fetch::FETCH,
@@ -60,7 +61,6 @@ pub static SERVED_APIS: &[&ServedApi] = &[
     &api::topic_partitions::DESCRIBE_TOPIC_PARTITIONS,
 ];
 
-/// `ApiVersions`.
 static API_VERSIONS: ServedApi = ServedApi::by_all(
     (0, 4),
     Request::of::<ApiVersionsRequest>(&[
@@ -75,7 +75,7 @@ fn served(listener_kind: ListenerKind) -> impl Iterator<Item = &'static ServedAp
     SERVED_APIS.iter().copied().filter(move |api| api.is_served_on(listener_kind))
 }
 
-/// `key` as served on listeners of that kind.
+/// Looks up an API among those served on this kind of listener.
 pub(super) fn find(listener_kind: ListenerKind, key: ApiKey) -> Option<&'static ServedApi> {
     served(listener_kind).find(|api| api.request.key == key as i16)
 }
@@ -90,8 +90,8 @@ async fn handle(
 
 fn announcement(listener_kind: ListenerKind) -> ApiVersionsResponse {
     let keys = served(listener_kind).map(|api| {
-        // Clients that do not find version 0 believe that nothing may be compressed. Versions below the
-        // oldest are refused, as Kafka does since 4.0.
+        // Clients disable compression unless Produce version 0 is advertised. Like Kafka 4.0,
+        // advertise it but reject requests that use it.
         let is_produce = api.request.key == ApiKey::Produce as i16;
         ApiVersion::default()
             .with_api_key(api.request.key)
@@ -164,7 +164,7 @@ mod tests {
         assert_eq!(bytes[10..14], 1_i32.to_be_bytes());
     }
 
-    /// Clients that do not find version 0 of Produce refuse to compress.
+    /// Clients disable compression unless Produce version 0 is advertised.
     #[test]
     fn produce_is_advertised_from_version_zero() {
         let announced = announcement(ListenerKind::Clients).api_keys;

@@ -11,7 +11,7 @@ pub struct Budget {
     all: u32,
 }
 
-/// A share of a [`Budget`], given back when dropped.
+/// A reservation from a [`Budget`], released on drop.
 #[derive(Debug)]
 pub struct Share {
     _permit: Option<OwnedSemaphorePermit>,
@@ -24,11 +24,11 @@ impl Share {
     }
 }
 
-/// Semaphores count in `u32` and below; kilobytes are fine enough.
+/// Bytes per permit. Permits are acquired as `u32`, which is too small to count bytes.
 const UNIT: usize = 1024;
 
 impl Budget {
-    /// A budget of `bytes`.
+    /// Creates a budget of `bytes`.
     pub fn new(bytes: usize) -> Self {
         let all = u32::try_from(bytes / UNIT).unwrap_or(u32::MAX >> 3).clamp(1, u32::MAX >> 3);
         Self { kilobytes: Arc::new(Semaphore::new(all as usize)), all }
@@ -37,7 +37,7 @@ impl Budget {
     /// Waits to reserve `bytes`, capped at the whole budget.
     pub async fn take(&self, bytes: usize) -> Share {
         let wanted = self.units(bytes);
-        // The semaphore is never closed; without it nothing would be limited, but all would go on.
+        // Acquiring fails only if the semaphore is closed, which never happens.
         let permit = Arc::clone(&self.kilobytes).acquire_many_owned(wanted).await.ok();
         Share { _permit: permit, bytes }
     }

@@ -43,7 +43,7 @@ pub(super) async fn run(
     mut stop: watch::Receiver<bool>,
 ) {
     if let Err(error) = stream.set_nodelay(true) {
-        debug!(peer = %origin.peer, %error, "TCP_NODELAY cannot be set");
+        debug!(peer = %origin.peer, %error, "cannot set TCP_NODELAY");
     }
     let heartbeats_of = Arc::clone(&origin.heartbeats_of);
     let (read, write) = stream.into_split();
@@ -71,7 +71,7 @@ pub(super) async fn run(
         // Finish responding to the requests already read. The writer does not panic.
         Ok(()) => drop(writer.await),
         Err(End::Idle) => {
-            debug!(%peer, "idle for too long");
+            debug!(%peer, "closing idle connection");
             writer.abort();
         }
         Err(End::Deaf) => writer.abort(),
@@ -83,7 +83,7 @@ pub(super) async fn run(
 }
 
 async fn stopped(stop: &mut watch::Receiver<bool>) {
-    // An error means that the node is gone.
+    // An error means that the node has shut down.
     drop(stop.wait_for(|stop| *stop).await);
 }
 
@@ -155,15 +155,15 @@ async fn write_answers(
         match sent {
             Ok(()) => {}
             Err(NotSent::Broken(error)) => {
-                debug!(%peer, %error, "the answer was not taken");
+                debug!(%peer, %error, "cannot send response");
                 return;
             }
             Err(NotSent::TakesNothing) => {
-                warn!(%peer, "it takes no answers; connection closed");
+                warn!(%peer, "timed out sending response; connection closed");
                 return;
             }
             Err(NotSent::Cut) => {
-                warn!(%peer, "the log was truncated while records were sent from it; connection closed");
+                warn!(%peer, "log truncated during sendfile; connection closed");
                 return;
             }
         }

@@ -42,9 +42,11 @@ pub(super) fn begin(
                 Answer::or_close(api_versions::unsupported(&header), &header)
             }));
         }
-        return Err(format!("{key:?} version {version} is not served; {oldest} to {newest} are"));
+        return Err(format!(
+            "unsupported {key:?} version {version}, expected {oldest} to {newest}"
+        ));
     }
-    // The library reserves memory for as many elements as a body claims to have.
+    // Validate lengths first, because the decoder preallocates for the declared counts.
     shape::check(&api.request, version, &frame).map_err(|error| error.to_string())?;
     let arrived = Arrived { header, body: frame, origin: origin.clone() };
     let is_controller =
@@ -60,14 +62,14 @@ pub(super) fn begin(
 
 /// Handles a metadata quorum message: API key, version, correlation ID and payload.
 fn quorum(mut frame: Bytes, services: Arc<Services>) -> Result<Pending, String> {
-    let cut = |_| "a message of the metadata log is cut".to_owned();
+    let cut = |_| "truncated metadata quorum message".to_owned();
     frame.try_get_i32().map_err(cut)?;
     let question = frame.try_get_i32().map_err(cut)?;
     Ok(Box::pin(async move {
         let payload = services.quorum.handle(frame).await;
         let mut bytes = BytesMut::with_capacity(payload.len() + 8);
         let Ok(length) = u32::try_from(payload.len() + 4) else {
-            return Answer::Close("an answer of more than 4 GiB".to_owned());
+            return Answer::Close("response exceeds 4 GiB".to_owned());
         };
         bytes.put_u32(length);
         bytes.put_i32(question);

@@ -9,7 +9,7 @@ use crate::server::budget::Budget;
 #[derive(Debug)]
 pub struct ConnectionLimits {
     pub(super) admission: Admission,
-    /// Requests in memory.
+    /// Memory budget for buffered requests.
     pub(super) requests: Budget,
     /// `socket.request.max.bytes`.
     pub(super) most_request_bytes: u32,

@@ -1,4 +1,4 @@
-//! Accepting connections.
+//! The accept loop.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicI32;
@@ -34,8 +34,8 @@ pub async fn serve(
         let (stream, peer) = match accepted {
             Ok(accepted) => accepted,
             Err(error) => {
-                // Out of file descriptors, most likely: connections that end give some back.
-                warn!(listener = name, %error, "a connection cannot be accepted");
+                // Probably out of file descriptors. Back off until some connections close.
+                warn!(listener = name, %error, "cannot accept connection");
                 tokio::time::sleep(Duration::from_millis(100)).await;
                 continue;
             }

@@ -1,21 +1,21 @@
-//! The wire: connections, dispatch, one file an API.
+//! Connections, request dispatch and API handlers.
 //!
 //! | subject | module |
 //! |---|---|
-//! | accepting, and how many connections there may be | [`listener`] |
-//! | who may connect, and who counts | `admission` |
-//! | one connection: frames in, answers out in order | `connection` |
-//! | what connections share | [`limits`] |
-//! | a request on its way, and its answer | `request` |
-//! | sending an answer, also straight from a log's file | `sender` |
-//! | what all connections together may hold | [`budget`] |
-//! | who comes in by a listener | [`listener_kind`] |
-//! | which APIs are served, and how they are announced | [`api_versions`] |
-//! | what an API is: request, versions, who decides, handler | [`served_api`] |
-//! | from a frame to its handler | `dispatch` |
+//! | the accept loop | [`listener`] |
+//! | `max.connections` | `admission` |
+//! | request pipelining on one connection | `connection` |
+//! | limits shared by all connections | [`limits`] |
+//! | request and response types | `request` |
+//! | sending responses, including sendfile | `sender` |
+//! | memory budgets | [`budget`] |
+//! | listener roles | [`listener_kind`] |
+//! | the API registry and ApiVersions | [`api_versions`] |
+//! | API declarations | [`served_api`] |
+//! | request dispatch | `dispatch` |
 //! | the handlers | [`api`] |
-//! | topics that a broker asks for by itself | `topic_creation` |
-//! | what handlers work with | [`services`] |
+//! | automatic topic creation | `topic_creation` |
+//! | components shared by the handlers | [`services`] |
 
 mod admission;
 pub mod api;

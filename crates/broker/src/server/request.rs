@@ -43,7 +43,7 @@ pub(super) enum Answer {
 #[derive(Debug)]
 pub(super) enum Part {
     Memory(Bytes),
-    /// Records that go from their file to the connection.
+    /// Records that are sent with sendfile.
     Log(LogSlice),
 }
 
@@ -58,12 +58,10 @@ impl Answer {
 /// The future response to a request.
 pub(super) type Pending = Pin<Box<dyn Future<Output = Answer> + Send>>;
 
-/// A request on its way to its handler.
+/// A request with a parsed header and an undecoded body.
 #[derive(Debug)]
 pub(super) struct Arrived {
-    /// Key, version, correlation id, client id.
     pub(super) header: Header,
-    /// What follows the header.
     pub(super) body: Bytes,
     pub(super) origin: Origin,
 }

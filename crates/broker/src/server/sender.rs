@@ -23,7 +23,7 @@ pub(super) enum NotSent {
     #[error(transparent)]
     Broken(#[from] io::Error),
     /// The peer stopped reading.
-    #[error("nothing was taken in time")]
+    #[error("write timed out")]
     TakesNothing,
     /// The log was truncated, so the file range may now hold different records.
     #[error("the log was truncated")]
@@ -74,7 +74,7 @@ impl Sender {
                 sendfile64(stream, file, Some(&mut position), most).map_err(io::Error::from)
             });
             match written {
-                // The file ends before the records do.
+                // The file was truncated.
                 Ok(0) => return Err(NotSent::Cut),
                 Ok(written) => {
                     sent += written;
@@ -120,7 +120,7 @@ mod tests {
         let log = log_with_records(dir.path(), 8_000);
         let slice = log.slice(Offset(300), log.end(), 1 << 20, false).unwrap().unwrap();
         let expected = slice.read().unwrap();
-        assert!(expected.len() > 2 * STEP, "more than one step");
+        assert!(expected.len() > 2 * STEP, "the records must span several chunks");
         let (mut sender, mut reader) = pair(Duration::from_secs(20)).await;
         let parts = [Part::Memory("before".into()), Part::Log(slice), Part::Memory("after".into())];
         let sending = tokio::spawn(async move { sender.send_parts(&parts).await });

@@ -1,4 +1,4 @@
-//! One API as the broker serves it: its request, its versions, who decides, and its handler.
+//! API declarations: request schema, versions, routing and handler.
 
 use std::sync::Arc;
 
@@ -27,10 +27,10 @@ enum AnsweredBy {
     ActiveController(ErrorCodes),
 }
 
-/// An API that is served.
+/// A supported API.
 #[derive(Debug)]
 pub struct ServedApi {
-    /// The oldest and the newest version.
+    /// Minimum and maximum supported versions.
     pub versions: (i16, i16),
     /// The request schema for every version that the library decodes.
     pub request: Request,
@@ -81,7 +81,7 @@ impl ServedApi {
         Self::new(versions, request, handler, AnsweredBy::ActiveController(error_codes))
     }
 
-    /// Whether it is served on such a listener.
+    /// Returns true if the API is served on this kind of listener.
     pub(super) const fn is_served_on(&self, listener_kind: ListenerKind) -> bool {
         match (self.answered_by, listener_kind) {
             (AnsweredBy::All | AnsweredBy::ActiveController(_), _)

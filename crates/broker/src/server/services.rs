@@ -27,12 +27,12 @@ use crate::server::budget::Budget;
 
 pub use crate::replica::offsets_topic::OFFSETS_TOPIC;
 
-/// A topic as a request names it: by name, or, where that is empty, by id.
+/// A topic identified by name or, if the name is empty, by ID.
 #[derive(Clone, Copy, Debug)]
 pub struct TopicRef<'a> {
-    /// Its name; empty where it is named by id.
+    /// Empty if the request identifies the topic by ID.
     pub name: &'a TopicName,
-    /// Its id; nil where it is named by name.
+    /// Nil if the request identifies the topic by name.
     pub id: Uuid,
 }
 
@@ -49,7 +49,7 @@ pub struct Services {
     pub config: Arc<Config>,
     /// The metadata log.
     pub quorum: Quorum,
-    /// Its state, as far as this node has applied it.
+    /// The metadata that this node has applied.
     pub state: watch::Receiver<Applied>,
     /// This node's controller, if it has that role.
     pub controller: Option<Controller>,
@@ -64,7 +64,7 @@ pub struct Services {
     pub metrics: Arc<Metrics>,
 }
 
-/// Blocks of producer ids, from the active controller.
+/// Allocates producer ID blocks from the active controller.
 #[derive(Debug)]
 struct ControllerBlocks {
     node: NodeId,
@@ -140,7 +140,7 @@ impl Services {
                 let work = move || replicas.apply(&metadata);
                 match tokio::task::spawn_blocking(work).await {
                     Ok(changes) => self.tell_coordinator(&changes),
-                    Err(error) => tracing::error!(%error, "metadata was not applied"),
+                    Err(error) => tracing::error!(%error, "cannot apply metadata"),
                 }
                 told.send_replace(applied.index);
             }
@@ -182,7 +182,7 @@ impl Services {
         self.coordinator.topics_deleted(&changes.topics_deleted);
     }
 
-    /// The metadata as this node knows it.
+    /// Returns this node's current metadata image.
     pub fn image(&self) -> Arc<Metadata> {
         Arc::clone(&self.state.borrow().state)
     }
@@ -198,10 +198,10 @@ impl Services {
         }
     }
 
-    /// The id of `topic`.
+    /// Resolves `topic` to its ID.
     ///
     /// # Errors
-    /// `UNKNOWN_TOPIC_ID` or `UNKNOWN_TOPIC_OR_PARTITION`, by how it was named.
+    /// `UNKNOWN_TOPIC_ID` for an unknown ID, `UNKNOWN_TOPIC_OR_PARTITION` for an unknown name.
     pub fn topic_id(&self, image: &Image, topic: TopicRef<'_>) -> Result<TopicId, ResponseError> {
         if topic.id.is_nil() {
             return image

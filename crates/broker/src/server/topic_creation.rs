@@ -42,7 +42,7 @@ pub(super) async fn create(
         .ask(VERSION, &request, LIMIT)
         .await
         .map_err(|error| error.to_string())?;
-    let result = response.topics.first().ok_or("an answer without the topic")?;
+    let result = response.topics.first().ok_or("the CreateTopics response omits the topic")?;
     match result.error_code.err() {
         None | Some(ResponseError::TopicAlreadyExists) => Ok(()),
         Some(error) => Err(match &result.error_message {
@@ -64,7 +64,7 @@ pub(super) fn add_own_settings(
     for (name, value) in OFFSETS_SETTINGS {
         let asked = settings.entry(name.to_owned()).or_insert_with(|| value.to_owned());
         if name == "cleanup.policy" && asked != value {
-            return Err(format!("{topic} has the {name} `{value}`, and no other"));
+            return Err(format!("{topic} requires {name} `{value}`"));
         }
     }
     Ok(())
@@ -76,7 +76,7 @@ pub(super) async fn create_offsets_topic(services: &Arc<Services>) -> Result<(),
     let possible = i16::try_from(brokers).unwrap_or(i16::MAX);
     if possible < wanted {
         return Err(format!(
-            "offsets.topic.replication.factor is {wanted}, and {possible} brokers serve"
+            "offsets.topic.replication.factor is {wanted}, but only {possible} brokers are active"
         ));
     }
     create(services, OFFSETS_TOPIC, services.config.offsets_topic_partitions, wanted).await

@@ -30,7 +30,7 @@ pub struct Request {
 /// A field of a struct.
 #[derive(Clone, Copy, Debug)]
 pub struct Field {
-    /// Its name, for errors.
+    /// The name used in error messages.
     pub name: &'static str,
     /// The field's type, or the element type of an array.
     pub value: Value,

@@ -15,10 +15,10 @@ const STEP: usize = 1024 * 1024;
 #[derive(Debug, Error)]
 pub enum FrameError {
     /// The declared length exceeds the limit.
-    #[error("a frame of {length} bytes; at most {most} are taken")]
+    #[error("frame size {length} exceeds the limit of {most} bytes")]
     TooLong { length: u32, most: u32 },
     /// The connection ended inside a frame, or broke.
-    #[error("the connection broke: {0}")]
+    #[error("connection failed: {0}")]
     Broken(#[from] io::Error),
 }
 

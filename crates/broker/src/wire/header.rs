@@ -52,7 +52,7 @@ pub enum HeaderError {
         correlation_id: Option<i32>,
         /// The field that is broken.
         field: &'static str,
-        /// Where it begins in the frame, in bytes.
+        /// Byte position in the frame.
         position: usize,
         what: What,
     },

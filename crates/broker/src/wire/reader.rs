@@ -10,35 +10,35 @@ pub enum What {
     /// The frame ends before the value does.
     #[error("needs {needs} bytes, {left} are left")]
     Cut {
-        /// What the value takes, in bytes.
+        /// Size of the value in bytes.
         needs: usize,
-        /// What is left of the frame, in bytes.
+        /// Bytes remaining in the frame.
         left: usize,
     },
     /// A length below zero that does not say "null".
     #[error("has the negative length {0}")]
     Negative(i32),
     /// A null in a non-nullable field.
-    #[error("is null and may not be")]
+    #[error("is null but not nullable")]
     Null,
     /// A number of variable length that does not end, or is beyond 32 bits.
     #[error("has a varint beyond 32 bits")]
     Varint,
     /// A string longer than Kafka's limit.
-    #[error("is a text of {0} bytes, the most is 32767")]
+    #[error("is a string of {0} bytes, the maximum is 32767")]
     LongString(usize),
     /// An array whose elements cannot all be in what is left of the frame.
     #[error("claims {claimed} elements of at least {least_bytes} bytes, {left} bytes are left")]
     Elements {
-        /// How many elements the array claims.
+        /// The declared element count.
         claimed: usize,
         /// The fewest bytes of an element.
         least_bytes: usize,
-        /// What is left of the frame, in bytes.
+        /// Bytes remaining in the frame.
         left: usize,
     },
     /// More elements in the whole request than the broker decodes.
-    #[error("brings the request to {elements} elements, the most is {most}")]
+    #[error("brings the request to {elements} elements, the maximum is {most}")]
     TooManyElements {
         /// Elements of all arrays up to here.
         elements: usize,
@@ -46,15 +46,15 @@ pub enum What {
         most: usize,
     },
     /// The decoded request would exceed the memory limit.
-    #[error("brings the request to {decoded_bytes} bytes in memory, the most is {most}")]
+    #[error("brings the request to {decoded_bytes} bytes in memory, the maximum is {most}")]
     TooMuchMemory {
-        /// What the library would take up to here, in bytes.
+        /// Estimated memory needed to decode the request up to this field.
         decoded_bytes: usize,
         /// The limit for a frame of this length, in bytes.
         most: usize,
     },
     /// A tagged field that is longer or shorter than it says.
-    #[error("is a tagged field of {said} bytes that takes {takes}")]
+    #[error("is a tagged field that declares {said} bytes but has {takes}")]
     TagLength {
         /// The length in front of it, in bytes.
         said: usize,
@@ -62,10 +62,10 @@ pub enum What {
         takes: usize,
     },
     /// A known tag that is not valid in this version.
-    #[error("is a tagged field of another version")]
+    #[error("is a tagged field that this version does not support")]
     TagOfOtherVersion,
     /// An invalid presence marker before a nullable struct.
-    #[error("has the mark {0}, neither 1 nor -1")]
+    #[error("has the presence marker {0}, expected 1 or -1")]
     Mark(i8),
 }
 

@@ -29,16 +29,16 @@ pub const DECODED_BYTES_FOR_ANY: usize = 64 << 10;
 
 /// Overhead per allocation, in bytes.
 const ALLOCATION_BYTES: usize = 32;
-/// What the library's first unknown tagged field of a struct costs: a node of the map, in bytes.
+/// Memory for a struct's first unknown tagged field, which allocates a map node.
 const FIRST_TAG_BYTES: usize = 416;
-/// What each further one costs at most, in a map whose nodes are half full, in bytes.
+/// Maximum memory per additional unknown tagged field, assuming half-full map nodes.
 const MORE_TAG_BYTES: usize = 104;
 
 /// The reason a request body is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ShapeError {
     /// The API version is unsupported. `ApiVersions` still gets a version 0 response (KIP-511).
-    #[error("{api} v{api_version} is not served: versions {oldest} to {newest} are")]
+    #[error("unsupported {api} version {api_version}, expected {oldest} to {newest}")]
     UnsupportedVersion {
         /// The API's name.
         api: String,
@@ -54,7 +54,7 @@ pub enum ShapeError {
     Malformed(#[from] Box<Malformed>),
 }
 
-/// Where a body is broken, and how.
+/// The location and kind of an error in a request body.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{api} v{api_version}: {path} at byte {position} {what}")]
 pub struct Malformed {
@@ -63,7 +63,7 @@ pub struct Malformed {
     pub api_version: i16,
     /// The field, as in `topics[3].partitions[0].records`.
     pub path: String,
-    /// Where the value begins in the body, in bytes.
+    /// Byte position of the value in the body.
     pub position: usize,
     pub what: What,
 }
@@ -71,7 +71,7 @@ pub struct Malformed {
 /// The measured size of a request body.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Measure {
-    /// How much of the frame it uses, in bytes.
+    /// Number of frame bytes consumed.
     pub used_bytes: usize,
     /// Elements of all arrays, and unknown tagged fields.
     pub elements: usize,

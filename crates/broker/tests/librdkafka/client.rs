@@ -74,7 +74,7 @@ impl Client {
 
     /// Creates a topic, retrying until enough brokers are unfenced.
     pub(crate) fn create_at_last(&self, name: &str, replicas: i32, settings: &[(&str, &str)]) {
-        eventually("a topic is made", || self.create(name, replicas, settings).ok());
+        eventually("topic creation", || self.create(name, replicas, settings).ok());
     }
 
     /// Deletes a topic.
@@ -151,7 +151,7 @@ impl Client {
     /// Returns the topic's start and end offsets.
     pub(crate) fn ends(&self, topic: &str) -> (i64, i64) {
         let consumer = self.consumer("looks", &[]);
-        eventually("the ends of a topic", || {
+        eventually("the topic's watermarks", || {
             consumer.fetch_watermarks(topic, 0, Duration::from_secs(5)).ok()
         })
     }

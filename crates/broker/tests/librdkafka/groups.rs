@@ -16,7 +16,7 @@ use crate::topics::committed;
 fn member(client: &Client, settings: &[(&str, &str)]) -> BaseConsumer {
     let consumer = client.consumer("g", settings);
     consumer.subscribe(&["t"]).unwrap();
-    eventually("a share", || {
+    eventually("an assignment", || {
         let _ = consumer.poll(Duration::from_millis(100));
         (consumer.assignment().ok()?.count() > 0).then_some(())
     });
@@ -34,7 +34,7 @@ pub(crate) fn a_static_member_that_is_back_stays_when_its_coordinator_is_killed(
     let back = member(&client, &named);
     // Do not kill the coordinator during OffsetFetch: librdkafka does not retry if the next
     // coordinator is not ready.
-    eventually("the record is read", || {
+    eventually("the record", || {
         let _ = back.poll(Duration::from_millis(100));
         let position = back.position().ok()?;
         (position.elements().first()?.offset() == Offset::Offset(1)).then_some(())
@@ -53,7 +53,7 @@ pub(crate) fn a_static_member_that_is_back_stays_when_its_coordinator_is_killed(
 
 /// Polls the members until each has the expected number of partitions of `t`.
 fn shares(members: &[&BaseConsumer], wanted: &[usize]) {
-    eventually("a share for each", || {
+    eventually("the expected assignments", || {
         let count = |member: &&BaseConsumer| {
             let _ = member.poll(Duration::from_millis(50));
             assert_eq!(member.client().fatal_error(), None);
@@ -68,14 +68,14 @@ fn shares(members: &[&BaseConsumer], wanted: &[usize]) {
 pub(crate) fn a_static_member_that_is_back_during_a_rebalance_keeps_its_place() {
     let cluster = Cluster::start(1, &[("group.initial.rebalance.delay.ms", "0")]);
     let client = Client::of(&cluster);
-    eventually("a topic is made", || client.create_wide("t", 3).ok());
+    eventually("topic creation", || client.create_wide("t", 3).ok());
     let named = |name: &str| {
         let consumer = client.consumer("g", &[("group.instance.id", name)]);
         consumer.subscribe(&["t"]).unwrap();
         consumer
     };
     let (first, second) = (named("a"), named("b"));
-    eventually("both have a share", || {
+    eventually("both assignments", || {
         let count = |member: &BaseConsumer| {
             let _ = member.poll(Duration::from_millis(50));
             member.assignment().map_or(0, |assignment| assignment.count())
@@ -98,7 +98,7 @@ pub(crate) fn a_static_member_that_is_back_during_a_rebalance_keeps_its_place() 
 pub(crate) fn the_first_rebalance_waits_for_late_members() {
     let cluster = Cluster::start(1, &[("group.initial.rebalance.delay.ms", "4000")]);
     let client = Client::of(&cluster);
-    eventually("a topic is made", || client.create_wide("t", 2).ok());
+    eventually("topic creation", || client.create_wide("t", 2).ok());
     let early = client.consumer("g", &[]);
     early.subscribe(&["t"]).unwrap();
     let begun = Instant::now();
@@ -107,12 +107,12 @@ pub(crate) fn the_first_rebalance_waits_for_late_members() {
     }
     let late = client.consumer("g", &[]);
     late.subscribe(&["t"]).unwrap();
-    let first = eventually("a share", || {
+    let first = eventually("an assignment", || {
         let _ = late.poll(Duration::from_millis(20));
         let _ = early.poll(Duration::from_millis(20));
         early.assignment().ok().map(|assignment| assignment.count()).filter(|count| *count > 0)
     });
-    assert_eq!(first, 1, "the first share is already one of two");
+    assert_eq!(first, 1, "the first rebalance must include both members");
 }
 
 /// Regression: the group could not be deleted for a session timeout.
@@ -129,7 +129,7 @@ pub(crate) fn a_group_that_was_left_can_be_deleted_after_a_restart() {
     drop(last);
     cluster.kill(1);
     cluster.begin(1);
-    eventually("it is deleted", || {
+    eventually("group deletion", || {
         let told = client.wait(client.admin.delete_groups(&["g"], &AdminOptions::new())).ok()?;
         match &told[0] {
             Ok(_) => Some(()),

@@ -1,6 +1,6 @@
 //! Tests librdkafka clients against broker processes that are killed and restarted.
-#![allow(clippy::print_stdout, reason = "what a failed case's nodes said is shown")]
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail loudly")]
+#![allow(clippy::print_stdout, reason = "prints the node logs of a failed test")]
+#![allow(clippy::unwrap_used, clippy::panic, reason = "tests fail by panicking")]
 
 mod client;
 mod groups;

@@ -51,7 +51,7 @@ pub(crate) fn eventually<T>(what: &str, mut is_so: impl FnMut() -> Option<T>) ->
         if let Some(found) = is_so() {
             return found;
         }
-        assert!(begun.elapsed() < LIMIT, "{what}: not within {LIMIT:?}");
+        assert!(begun.elapsed() < LIMIT, "timed out after {LIMIT:?} waiting for {what}");
         std::thread::sleep(Duration::from_millis(20));
     }
 }

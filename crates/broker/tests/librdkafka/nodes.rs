@@ -49,7 +49,7 @@ pub(crate) fn a_crowd_of_clients_keeps_no_replica_out() {
     let settings = [("max.connections", "20"), ("min.insync.replicas", "3")];
     let mut cluster = Cluster::start(3, &settings);
     let client = Client::of(&cluster);
-    eventually("all three serve", || (client.serving() == 3).then_some(()));
+    eventually("three active brokers", || (client.serving() == 3).then_some(()));
     // Node 1 leads from the beginning, so the producer is connected to it before the crowd is.
     client.create_on("t", &[1, 2, 3]).unwrap();
     client.write_many("t", 1);
@@ -81,7 +81,7 @@ pub(crate) fn a_client_too_many_is_told_so() {
     config.set_log_level(RDKafkaLogLevel::Warning);
     let one: BaseConsumer<LogLines> =
         config.set("group.id", "g").create_with_context(LogLines(tell)).unwrap();
-    eventually("a reason", || {
+    eventually("the node should fail", || {
         let _ = one.fetch_metadata(None, Duration::from_millis(100));
         let _ = one.poll(Duration::ZERO);
         told.try_iter().find(|message| message.contains("quota has been exceeded"))
@@ -103,5 +103,5 @@ pub(crate) fn the_limit_of_open_files_is_raised() {
     let client = Client::of(&cluster);
     client.create_at_last("t", 1, &[]);
     assert_eq!(client.create_wide("wide", 250), Ok(()));
-    eventually("it is written to", || client.write("wide", "k", Some("v"), 1).ok());
+    eventually("a successful write", || client.write("wide", "k", Some("v"), 1).ok());
 }

@@ -56,7 +56,7 @@ pub(crate) fn that_a_key_is_gone_is_said_from_its_first_cleaning_on() {
     let write = |key, value, ms| client.write("t", key, value, ms).unwrap();
     let is_gone = |value: &str| {
         let value = Some(value.to_owned());
-        eventually("a value is cleaned away", || {
+        eventually("compaction", || {
             client.contents("t").iter().all(|(_, left)| *left != value).then_some(())
         });
     };
@@ -77,7 +77,7 @@ pub(crate) fn old_records_leave_a_topic_that_nobody_writes_to() {
     let client = Client::of(&cluster);
     client.create_at_last("t", 1, &[("retention.ms", "1000")]);
     client.write_many("t", 3);
-    eventually("they are gone", || (client.ends("t") == (3, 3)).then_some(()));
+    eventually("retention", || (client.ends("t") == (3, 3)).then_some(()));
 }
 
 /// Regression: one future timestamp blocked the deletion of all later records.

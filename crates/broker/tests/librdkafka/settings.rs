@@ -42,7 +42,7 @@ pub(crate) fn settings_are_replaced_as_a_whole() {
         let entry = told[0].as_ref().unwrap().get(name).unwrap();
         (entry.value.clone().unwrap(), format!("{:?}", entry.source))
     };
-    eventually("it holds", || (now("flush.ms").0 == "7").then_some(()));
+    eventually("the config change", || (now("flush.ms").0 == "7").then_some(()));
     assert_eq!(now("flush.ms").1, "DynamicTopic");
     assert_eq!(now("segment.ms"), ("604800000".to_owned(), "Default".to_owned()));
     assert_eq!(now("retention.ms"), ("7200000".to_owned(), "StaticBroker".to_owned()));
@@ -58,7 +58,7 @@ pub(crate) fn a_broker_keeps_a_setting_without_effect() {
     let options = AdminOptions::new();
     let told = client.wait(client.admin.alter_configs([&wanted], &options)).unwrap();
     assert!(told[0].is_ok(), "{told:?}");
-    eventually("the setting is described", || {
+    eventually("the config in DescribeConfigs", || {
         let told = client.wait(client.admin.describe_configs([&broker], &options)).unwrap();
         let entry = told[0].as_ref().unwrap().get(name)?;
         (entry.value.as_deref() == Some("58000")).then_some(())

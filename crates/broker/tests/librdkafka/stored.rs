@@ -13,7 +13,7 @@ use crate::client::Client;
 use crate::node::{Cluster, eventually};
 use crate::topics::committed;
 
-/// Of a node that was stopped, and of one that was killed after some more records.
+/// Loads data directories left by a clean shutdown and by a crash.
 pub(crate) fn what_b35f487_stored_is_there() {
     for (name, was_killed) in [("stopped", false), ("killed", true)] {
         let archive = format!("tests/stored/b35f487/{name}.tar.gz");

@@ -27,11 +27,11 @@ pub(crate) fn a_topic_of_an_old_name_begins_anew() {
     eventually("a commit", || group.commit(&committed("r", 100), CommitMode::Sync).ok());
     cluster.stop(1);
     cluster.begin(1);
-    eventually("the topic is deleted", || client.delete("r").ok());
+    eventually("topic deletion", || client.delete("r").ok());
     client.create_at_last("r", 1, &[]);
     client.write_many("r", 50);
     assert_eq!(client.ends("r"), (0, 50));
-    eventually("no offset is committed", || {
+    eventually("the committed offset to be deleted", || {
         let found = group.committed_offsets(committed("r", 0), Duration::from_secs(5)).ok()?;
         (found.elements()[0].offset() == Offset::Invalid).then_some(())
     });
@@ -41,7 +41,7 @@ pub(crate) fn a_topic_of_an_old_name_begins_anew() {
 pub(crate) fn a_replica_that_was_away_begins_anew() {
     let mut cluster = Cluster::start(3, &[]);
     let client = Client::of(&cluster);
-    eventually("a topic is made", || client.create_on("r", &[1, 3]).ok());
+    eventually("topic creation", || client.create_on("r", &[1, 3]).ok());
     client.write_many("r", 200);
     assert_eq!(client.delete_records("r", Offset::Offset(100)), Ok(Offset::Offset(100)));
     cluster.stop(3);
@@ -51,7 +51,7 @@ pub(crate) fn a_replica_that_was_away_begins_anew() {
     client.create_on("r", &[1, 3]).unwrap();
     client.write_many("r", 50);
     cluster.begin(3);
-    eventually("both are in sync", || (client.in_sync("r") == 2).then_some(()));
+    eventually("a full ISR", || (client.in_sync("r") == 2).then_some(()));
     cluster.stop(1);
     assert_eq!(client.ends("r"), (0, 50));
 }
@@ -74,7 +74,7 @@ pub(crate) fn internal_topics_have_their_own_settings() {
     const NAME: &str = "__consumer_offsets";
     let cluster = Cluster::start(1, &[]);
     let client = Client::of(&cluster);
-    eventually("the topic is there", || {
+    eventually("the topic", || {
         client.write(NAME, "k", Some("v"), 0).unwrap_err();
         (client.in_sync(NAME) == 1).then_some(())
     });

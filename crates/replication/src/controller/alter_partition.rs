@@ -39,7 +39,9 @@ pub fn alter(
     if known != Some(epoch) {
         return Err(ControllerError::new(
             ErrorKind::StaleBrokerEpoch,
-            format!("broker {broker} asks in epoch {epoch}, and is registered in {known:?}"),
+            format!(
+                "broker {broker} sent broker epoch {epoch}, but its registered epoch is {known:?}"
+            ),
         ));
     }
     let mut image = cluster.image.clone();
@@ -73,30 +75,36 @@ pub fn validate<'a>(
 ) -> Result<&'a PartitionState, ControllerError> {
     let refuse = |kind, reason: String| Err(ControllerError::new(kind, reason));
     if cluster.image.topic(asked.id.topic).is_none() {
-        return refuse(ErrorKind::UnknownTopicId, format!("no topic {}", asked.id.topic));
+        return refuse(
+            ErrorKind::UnknownTopicId,
+            format!("topic {} does not exist", asked.id.topic),
+        );
     }
     let Some(state) = cluster.image.partition(asked.id) else {
-        return refuse(ErrorKind::UnknownTopicOrPartition, format!("no {}", asked.id));
+        return refuse(
+            ErrorKind::UnknownTopicOrPartition,
+            format!("partition {} does not exist", asked.id),
+        );
     };
     if asked.leader_epoch > state.leader_epoch || asked.partition_epoch > state.partition_epoch {
         return refuse(
             ErrorKind::NotController,
-            format!("{broker} knows more than this controller"),
+            format!("broker {broker} has newer metadata than this controller"),
         );
     }
     if asked.leader_epoch < state.leader_epoch {
         return refuse(
             ErrorKind::FencedLeaderEpoch,
-            format!("the leader epoch is {}", state.leader_epoch),
+            format!("the current leader epoch is {}", state.leader_epoch),
         );
     }
     if state.leader != Some(broker) {
-        return refuse(ErrorKind::InvalidRequest, format!("{broker} does not lead"));
+        return refuse(ErrorKind::InvalidRequest, format!("broker {broker} is not the leader"));
     }
     if asked.partition_epoch < state.partition_epoch {
         return refuse(
             ErrorKind::InvalidUpdateVersion,
-            format!("the partition epoch is {}", state.partition_epoch),
+            format!("the current partition epoch is {}", state.partition_epoch),
         );
     }
     let ids: Vec<NodeId> = asked.isr.iter().map(|(id, _)| *id).collect();
@@ -105,19 +113,22 @@ pub fn validate<'a>(
     if malformed {
         return refuse(
             ErrorKind::InvalidRequest,
-            format!("{ids:?} is no ISR of {:?}", state.replicas),
+            format!("invalid ISR {ids:?} for replicas {:?}", state.replicas),
         );
     }
     if !ids.contains(&broker) {
-        return refuse(ErrorKind::InvalidRequest, "the leader is not in its ISR".to_owned());
+        return refuse(ErrorKind::InvalidRequest, "the ISR must include the leader".to_owned());
     }
     if asked.recovery == Recovery::Recovering && state.recovery == Recovery::Recovered {
-        return refuse(ErrorKind::InvalidRequest, "it has recovered already".to_owned());
+        return refuse(
+            ErrorKind::InvalidRequest,
+            "the leader recovery state cannot change from RECOVERED to RECOVERING".to_owned(),
+        );
     }
     if asked.recovery == Recovery::Recovering && ids.len() > 1 {
         return refuse(
             ErrorKind::InvalidRequest,
-            "it recovers, and is alone until then".to_owned(),
+            "the ISR must contain only the leader while it is RECOVERING".to_owned(),
         );
     }
     if let Some((id, why)) = asked.isr.iter().find_map(|member| ineligible(cluster, *member)) {
@@ -138,10 +149,10 @@ pub fn ineligible(
 ) -> Option<(NodeId, &'static str)> {
     let why = match cluster.image.broker(id) {
         None => "not registered",
-        Some(broker) if broker.in_controlled_shutdown => "on its way out",
+        Some(broker) if broker.in_controlled_shutdown => "in controlled shutdown",
         Some(broker) if broker.fenced => "fenced",
         Some(broker) if epoch != BrokerEpoch::BYPASS && epoch != broker.epoch => {
-            "registered with another broker epoch than the leader knows"
+            "registered with a different broker epoch"
         }
         Some(_) => return None,
     };
@@ -295,7 +306,7 @@ mod tests {
         };
         assert_eq!(expand(&cluster, epoch), None);
         assert_eq!(expand(&cluster, epoch - 1), Some(ErrorKind::IneligibleReplica));
-        assert_eq!(expand(&cluster, -1), None, "the bypass of R3");
+        assert_eq!(expand(&cluster, -1), None, "broker epoch -1 bypasses R3");
         cluster.fence(3);
         assert_eq!(expand(&cluster, -1), Some(ErrorKind::IneligibleReplica));
         cluster.unfence(3);

@@ -39,9 +39,12 @@ pub fn alter(
         })
         .collect::<Result<_, _>>()?;
     match resource {
-        Resource::Topic(name) if cluster.image.topic_by_name(name).is_none() => Err(
-            ControllerError::new(ErrorKind::UnknownTopicOrPartition, format!("no topic {name}")),
-        ),
+        Resource::Topic(name) if cluster.image.topic_by_name(name).is_none() => {
+            Err(ControllerError::new(
+                ErrorKind::UnknownTopicOrPartition,
+                format!("topic {name} does not exist"),
+            ))
+        }
         Resource::Broker(id) if cluster.image.broker(*id).is_none() => Err(ControllerError::new(
             ErrorKind::BrokerIdNotRegistered,
             format!("broker {id} is not registered"),
@@ -79,7 +82,7 @@ fn setting_of(
     found.map(Some).ok_or_else(|| {
         ControllerError::new(
             ErrorKind::InvalidConfig,
-            format!("{name} is not a setting that can be changed here"),
+            format!("{name} is not a dynamic config of this resource"),
         )
     })
 }
@@ -193,7 +196,7 @@ mod tests {
         );
     }
 
-    /// As in Kafka, where the group need not be there yet.
+    /// As in Kafka, the group does not have to exist.
     #[test]
     fn a_group_has_settings_of_its_own() {
         let mut cluster = Cluster::of(1);

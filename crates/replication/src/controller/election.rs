@@ -263,15 +263,21 @@ pub fn elect(
     unclean: bool,
 ) -> Result<Record, ControllerError> {
     let state = cluster.image.partition(id).ok_or_else(|| {
-        ControllerError::new(ErrorKind::UnknownTopicOrPartition, format!("there is no {id}"))
+        ControllerError::new(
+            ErrorKind::UnknownTopicOrPartition,
+            format!("partition {id} does not exist"),
+        )
     })?;
     let refused = |kind, reason: &str| Err(ControllerError::new(kind, reason));
     let leader = state.leader;
     if unclean && leader.is_some() {
-        return refused(ErrorKind::ElectionNotNeeded, "it has a leader");
+        return refused(ErrorKind::ElectionNotNeeded, "the partition already has a leader");
     }
     if !unclean && leader.is_some() && leader == state.replicas.first().copied() {
-        return refused(ErrorKind::ElectionNotNeeded, "the preferred replica leads");
+        return refused(
+            ErrorKind::ElectionNotNeeded,
+            "the preferred replica is already the leader",
+        );
     }
     let election = if unclean { Election::Unclean } else { Election::Preferred };
     let record = PartitionChangeBuilder { election, ..PartitionChangeBuilder::as_is(id, state) }
@@ -352,7 +358,7 @@ mod tests {
         assert_eq!((state.isr.clone(), state.leader), (Vec::new(), None));
         assert_eq!(state.elr, [NodeId(1), NodeId(2)]);
         cluster.unfence(3);
-        assert_eq!(cluster.partition("t", 0).leader, None, "it missed writes");
+        assert_eq!(cluster.partition("t", 0).leader, None, "the replica missed writes");
         cluster.unfence(2);
         let state = cluster.partition("t", 0);
         assert_eq!((state.leader, state.isr.clone()), (Some(NodeId(2)), vec![NodeId(2)]));
@@ -370,7 +376,7 @@ mod tests {
         assert_eq!((state.isr.clone(), state.elr.clone()), (Vec::new(), Vec::new()));
         assert_eq!((state.leader, state.last_known_elr.clone()), (None, vec![NodeId(1)]));
         cluster.unfence(3);
-        assert_eq!(cluster.partition("t", 0).leader, None, "it may lack records");
+        assert_eq!(cluster.partition("t", 0).leader, None, "the replica may lack records");
         cluster.unfence(1);
         let state = cluster.partition("t", 0);
         assert_eq!((state.leader, state.recovery), (Some(NodeId(1)), Recovery::Recovering));
@@ -451,7 +457,7 @@ mod tests {
         for index in 0..4 {
             cluster.grow("t", index, &[1, 2]);
         }
-        // Of the last partition 1 is not in sync yet, and `alone` never had another leader.
+        // Broker 1 is not in the last partition's ISR yet, and `alone` never changed leader.
         let (records, again) = preferred_sweep(cluster.state(), 2);
         assert_eq!((records.len(), again), (2, true));
         cluster.apply(&records);
@@ -474,7 +480,7 @@ mod tests {
         cluster.fence(3);
         let state = cluster.partition("t", 0);
         assert_eq!((state.leader, state.isr.clone()), (before.leader, vec![NodeId(1), NodeId(2)]));
-        assert_eq!(state.leader_epoch, before.leader_epoch, "nobody was elected");
+        assert_eq!(state.leader_epoch, before.leader_epoch, "no election took place");
     }
 
     /// KIP-966.
@@ -493,9 +499,9 @@ mod tests {
         cluster.restart_uncleanly(2);
         let state = cluster.partition("t", 0);
         assert_eq!((state.isr.clone(), state.elr.clone()), (vec![NodeId(1)], vec![NodeId(3)]));
-        assert_eq!(state.last_known_elr, [], "it has a leader");
+        assert_eq!(state.last_known_elr, [], "the partition already has a leader");
         cluster.restart_uncleanly(3);
-        assert_eq!(cluster.partition("t", 0).elr, [], "it may have lost records since");
+        assert_eq!(cluster.partition("t", 0).elr, [], "the replica may have lost records");
         cluster.unfence(2);
         cluster.unfence(3);
         cluster.grow("t", 0, &[1, 2, 3]);

@@ -44,7 +44,7 @@ pub fn decide(
     if broker.epoch != beat.epoch {
         return Err(ControllerError::new(
             ErrorKind::StaleBrokerEpoch,
-            format!("broker {} is registered in epoch {}", beat.broker, broker.epoch),
+            format!("broker {} is registered with epoch {}", beat.broker, broker.epoch),
         ));
     }
     sessions.contact(beat.broker, now);
@@ -135,7 +135,11 @@ mod tests {
         assert_eq!(cluster.partition("t", 0).isr, [NodeId(2)]);
         assert_eq!(say(&mut cluster, &fenced), (0, true, false));
         let goes = Heartbeat { want_shut_down: true, ..serves };
-        assert_eq!(say(&mut cluster, &goes), (0, true, true), "nobody counts on it");
+        assert_eq!(
+            say(&mut cluster, &goes),
+            (0, true, true),
+            "the broker may shut down immediately"
+        );
         assert_eq!(say(&mut cluster, &serves), (1, false, false));
         assert!(cluster.image().is_active(NodeId(1)));
     }
@@ -154,7 +158,11 @@ mod tests {
         assert_eq!(say(&mut cluster, &Heartbeat { metadata_offset: 0, ..other }), (false, false));
         assert_eq!(say(&mut cluster, &goes), (false, false));
         assert_eq!(cluster.partition("t", 0).leader, Some(NodeId(2)));
-        assert_eq!(say(&mut cluster, &goes), (false, false), "2 has not read it");
+        assert_eq!(
+            say(&mut cluster, &goes),
+            (false, false),
+            "broker 2 has not seen the shutdown record"
+        );
         assert_eq!(say(&mut cluster, &other), (false, false));
         // Controlled shutdown continues even if later heartbeats omit the flag.
         let on = Heartbeat { want_shut_down: false, ..goes };

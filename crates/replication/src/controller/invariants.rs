@@ -71,7 +71,7 @@ fn take(cluster: &mut Cluster, step: &Step) -> Vec<Record> {
             }
             let epoch = cluster.epoch(leader.0);
             let (records, outcomes) = alter(cluster.state(), leader, epoch, &[asked], 3)
-                .expect("its broker epoch is current");
+                .expect("the broker epoch should be current");
             assert!(!stale || outcomes[0].1.is_err(), "compare-and-set");
             records
         }
@@ -92,22 +92,22 @@ fn take(cluster: &mut Cluster, step: &Step) -> Vec<Record> {
 
 fn holds(image: &Image, state: &PartitionState, with_elr: bool) {
     for member in &state.isr {
-        assert!(state.replicas.contains(member), "the ISR is among the replicas: {state:?}");
+        assert!(state.replicas.contains(member), "an ISR member is not a replica: {state:?}");
         let alone = !with_elr && state.leader.is_none() && state.isr.len() == 1;
         assert!(
             alone || image.is_active(*member),
             "{member} is in the ISR and not active: {state:?}"
         );
-        assert!(!state.elr.contains(member), "ISR and ELR are apart: {state:?}");
+        assert!(!state.elr.contains(member), "ISR and ELR overlap: {state:?}");
     }
     for waited_for in state.elr.iter().chain(&state.last_known_elr) {
-        assert!(state.replicas.contains(waited_for), "{waited_for} has a replica: {state:?}");
+        assert!(state.replicas.contains(waited_for), "{waited_for} is not a replica: {state:?}");
     }
     if let Some(leader) = state.leader {
-        assert!(state.isr.contains(&leader), "the leader is in the ISR: {state:?}");
-        assert!(image.is_active(leader), "the leader is active: {state:?}");
+        assert!(state.isr.contains(&leader), "the leader is not in the ISR: {state:?}");
+        assert!(image.is_active(leader), "the leader is not active: {state:?}");
     }
-    assert!(with_elr || !state.isr.is_empty(), "without ELR someone stays: {state:?}");
+    assert!(with_elr || !state.isr.is_empty(), "the ISR is empty with ELR disabled: {state:?}");
 }
 
 proptest! {
@@ -129,21 +129,21 @@ proptest! {
             cluster.apply(&records);
             for (id, state) in cluster.image().partitions() {
                 holds(cluster.image(), state, with_elr);
-                let was = before.image().partition(id).expect("it is not deleted");
+                let was = before.image().partition(id).expect("the partition should exist");
                 prop_assert!(state.leader_epoch >= was.leader_epoch);
                 prop_assert!(state.partition_epoch >= was.partition_epoch);
                 prop_assert!(
                     state.leader == was.leader || state.leader_epoch > was.leader_epoch,
-                    "another leader has another epoch"
+                    "a leader change must bump the leader epoch"
                 );
                 prop_assert!(
                     state == was || state.partition_epoch > was.partition_epoch,
-                    "another state has another epoch"
+                    "a state change must bump the partition epoch"
                 );
             }
         }
         let json = serde_json::to_string(cluster.image()).expect("JSON");
-        let read: Image = serde_json::from_str(&json).expect("the same");
+        let read: Image = serde_json::from_str(&json).expect("the image should deserialize");
         prop_assert_eq!(&read, cluster.image());
     }
 }

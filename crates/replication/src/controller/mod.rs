@@ -2,12 +2,12 @@
 //!
 //! | rule or subject | module |
 //! |---|---|
-//! | R27 fencing, and its reverse | [`fencing`] |
+//! | R27 fencing and unfencing | [`fencing`] |
 //! | R28 controlled shutdown | [`shutdown`] |
 //! | R29, R30 elections | [`election`] |
 //! | R35, R36 AlterPartition | [`alter_partition`] |
 //! | registration, heartbeats, sessions | [`registration`], [`heartbeat`], [`sessions`] |
-//! | topics and where their replicas go | [`topics`], [`placement`] |
+//! | topics and replica placement | [`topics`], [`placement`] |
 //! | reassignment | [`reassignment`] |
 //! | settings | [`configs`] |
 //! | producer ids, features | [`producer_ids`], [`features`] |
@@ -58,7 +58,7 @@ pub struct ControllerError {
 /// The Kafka error codes that the controller returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(i16)]
-#[expect(missing_docs, reason = "they are Kafka's, under Kafka's names and numbers")]
+#[expect(missing_docs, reason = "the variants are Kafka's error codes")]
 pub enum ErrorKind {
     UnknownTopicOrPartition = 3,
     InvalidTopicException = 17,

@@ -23,10 +23,10 @@ pub fn place(
     let others: Vec<NodeId> = others.iter().map(|broker| broker.id).collect();
     let known = serving.len() + others.len();
     if factor == 0 || factor > known {
-        return refuse(format!("{factor} replicas on {known} brokers"));
+        return refuse(format!("invalid replication factor {factor} for {known} brokers"));
     }
     if serving.is_empty() {
-        return refuse("no broker serves".to_owned());
+        return refuse("no broker is active".to_owned());
     }
     let begin = usize::try_from(seed % serving.len() as u64).unwrap_or(0);
     serving.rotate_left(begin);
@@ -69,7 +69,7 @@ mod tests {
         }
         assert!(leaders.values().all(|count| *count == 4), "{leaders:?}");
         assert!(replicas.values().all(|count| *count == 12), "{replicas:?}");
-        assert_eq!(pairs.len(), 20, "followers of one leader are spread as well");
+        assert_eq!(pairs.len(), 20, "each leader's followers must be spread evenly");
         // Few partitions are spread as evenly.
         for broker in replicas.keys() {
             let held = placed[..5].iter().filter(|partition| partition.contains(broker)).count();

@@ -26,7 +26,7 @@ pub fn allocate(
     if cluster.image.broker(broker).map(|broker| broker.epoch) != Some(epoch) {
         return Err(ControllerError::new(
             ErrorKind::StaleBrokerEpoch,
-            format!("broker {broker} is not registered in epoch {epoch}"),
+            format!("broker {broker} is not registered with epoch {epoch}"),
         ));
     }
     let first = cluster.image.next_producer_id();

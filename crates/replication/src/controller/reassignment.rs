@@ -13,7 +13,10 @@ pub fn reassign(
     target: Option<&[NodeId]>,
 ) -> Result<Option<Record>, ControllerError> {
     let state = cluster.image.partition(id).ok_or_else(|| {
-        ControllerError::new(ErrorKind::UnknownTopicOrPartition, format!("there is no {id}"))
+        ControllerError::new(
+            ErrorKind::UnknownTopicOrPartition,
+            format!("partition {id} does not exist"),
+        )
     })?;
     // The assignment before any ongoing reassignment.
     let original: Vec<NodeId> =
@@ -22,7 +25,7 @@ pub fn reassign(
         if !state.is_reassigning() {
             return Err(ControllerError::new(
                 ErrorKind::NoReassignmentInProgress,
-                "no reassignment is under way",
+                "no reassignment is in progress",
             ));
         }
         keeps_a_member(state, &original)?;
@@ -66,7 +69,10 @@ fn keeps_a_member(state: &PartitionState, replicas: &[NodeId]) -> Result<(), Con
     }
     Err(ControllerError::new(
         ErrorKind::InvalidReplicaAssignment,
-        format!("{replicas:?}: none of them surely holds what is committed, as {trusted:?} do"),
+        format!(
+            "assignment {replicas:?} removes every replica known to have all committed records \
+         ({trusted:?})"
+        ),
     ))
 }
 
@@ -215,7 +221,7 @@ mod tests {
         assert!(state.leader_epoch > before);
     }
 
-    /// It moves to a replica that it has already, and that is behind.
+    /// The target is an existing replica that is out of sync.
     #[test]
     fn replicas_are_removed_only_once_target_is_in_sync() {
         let mut cluster = Cluster::of(3).with_topic("t", &[&[1, 2, 3]]);
@@ -293,7 +299,7 @@ mod tests {
         assert_eq!(cluster.partition("t", 0).replicas.clone(), ids(&[3, 1]));
     }
 
-    /// That is how another replica becomes the preferred leader.
+    /// Reordering the replicas changes the preferred leader.
     #[test]
     fn replicas_are_put_into_another_order() {
         let mut cluster = Cluster::of(2).with_topic("t", &[&[1, 2]]);

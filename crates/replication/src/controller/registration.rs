@@ -35,7 +35,7 @@ pub fn register(
         if !known.fenced && !known.in_controlled_shutdown && is_live {
             return Err(ControllerError::new(
                 ErrorKind::DuplicateBrokerRegistration,
-                format!("another process is registered as broker {} and alive", wanted.id),
+                format!("another live process is already registered as broker {}", wanted.id),
             ));
         }
         let unclean = previous != known.epoch;
@@ -179,7 +179,7 @@ mod tests {
         assert!(cluster.image().is_active(NodeId(1)));
     }
 
-    /// It had not synced its last records, which are acknowledged.
+    /// The last records were acknowledged but not fsynced.
     #[test]
     fn uncleanly_restarted_leader_loses_leadership() {
         let mut cluster = Cluster::of(2).with_topic("t", &[&[1, 2]]);

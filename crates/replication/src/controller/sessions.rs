@@ -117,7 +117,7 @@ mod tests {
         assert_eq!(sessions.stale(cluster.image(), Millis(1_071)), Some(NodeId(1)));
         sessions.contact(NodeId(1), Millis(1_060));
         assert_eq!(sessions.stale(cluster.image(), Millis(1_100)), None);
-        // It never makes a session longer.
+        // A disconnect never extends a session.
         sessions.lost(NodeId(2), Millis(1_099), 90);
         assert_eq!(sessions.stale(cluster.image(), Millis(1_101)), Some(NodeId(2)));
     }
@@ -160,7 +160,7 @@ mod tests {
         assert_eq!(sessions.stale(cluster.image(), Millis(101)), Some(NodeId(1)));
     }
 
-    /// Its next heartbeat comes on another connection.
+    /// The broker's next heartbeat arrives on a new connection.
     #[test]
     fn disconnected_broker_gets_grace_period() {
         let cluster = Cluster::of(1);

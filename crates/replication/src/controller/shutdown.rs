@@ -66,7 +66,10 @@ mod tests {
         assert!(!may_go(cluster.image(), &sessions, NodeId(1)));
         sessions.has_read(NodeId(2), index);
         sessions.has_read(NodeId(3), index - 1);
-        assert!(!may_go(cluster.image(), &sessions, NodeId(1)), "3 may take it back into an ISR");
+        assert!(
+            !may_go(cluster.image(), &sessions, NodeId(1)),
+            "broker 3 could still add it to an ISR"
+        );
         sessions.has_read(NodeId(3), index);
         assert!(may_go(cluster.image(), &sessions, NodeId(1)));
     }
@@ -92,7 +95,10 @@ mod tests {
         assert!(!may_go(cluster.image(), &sessions, NodeId(1)));
         cluster.apply(&records[1..]);
         assert!(may_go(cluster.image(), &sessions, NodeId(1)));
-        assert!(!may_go(cluster.image(), &sessions, NodeId(2)), "it never said that it goes");
+        assert!(
+            !may_go(cluster.image(), &sessions, NodeId(2)),
+            "broker 2 did not request a shutdown"
+        );
     }
 
     #[test]

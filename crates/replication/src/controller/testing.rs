@@ -159,7 +159,7 @@ impl Cluster {
         self.apply(&[Record::ChangePartition { id, change }]);
     }
 
-    /// As [`Self::shrink`], the other way.
+    /// Expands the ISR; the inverse of [`Self::shrink`].
     pub(super) fn grow(&mut self, topic: &str, index: i32, isr: &[i32]) {
         self.shrink(topic, index, isr);
     }

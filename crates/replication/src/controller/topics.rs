@@ -6,7 +6,7 @@ use crate::controller::{ClusterState, ControllerError, ErrorKind, placement};
 use crate::metadata::{PartitionState, Record, Resource, settings};
 use crate::types::{LeaderEpoch, NodeId, PartitionEpoch, PartitionId, Recovery, TopicId};
 
-/// Partitions that one request may make.
+/// Maximum number of partitions created at once.
 const MOST_PARTITIONS: usize = 10_000;
 /// Kafka's limit, which lets the name and partition index fit in a directory name.
 const LONGEST_NAME: usize = 249;
@@ -51,17 +51,20 @@ pub fn create(
     check_name(&wanted.name)?;
     let refuse = |kind, reason: String| Err(ControllerError::new(kind, reason));
     if wanted.name == METADATA_LOG {
-        let reason = format!("{METADATA_LOG} is the metadata log, and no topic");
+        let reason = format!("the name {METADATA_LOG} is reserved for the metadata log");
         return refuse(ErrorKind::InvalidRequest, reason);
     }
     if cluster.image.topic_by_name(&wanted.name).is_some() {
-        return refuse(ErrorKind::TopicAlreadyExists, format!("topic {} exists", wanted.name));
+        return refuse(
+            ErrorKind::TopicAlreadyExists,
+            format!("topic {} already exists", wanted.name),
+        );
     }
     if let Some(other) = collides(cluster, &wanted.name) {
         return refuse(
             ErrorKind::InvalidTopicException,
             format!(
-                "{} and {other} would be the same to metrics: `.` and `_` are one",
+                "topic {} collides with {other}: metric names do not distinguish `.` from `_`",
                 wanted.name
             ),
         );
@@ -69,7 +72,7 @@ pub fn create(
     let mut set = Vec::new();
     for (name, value) in &wanted.settings {
         let setting = settings::find(name).ok_or_else(|| {
-            ControllerError::new(ErrorKind::InvalidConfig, format!("there is no setting {name}"))
+            ControllerError::new(ErrorKind::InvalidConfig, format!("unknown topic config {name}"))
         })?;
         let value = setting
             .accept(value)
@@ -112,8 +115,8 @@ fn check_room(cluster: ClusterState<'_>, records: &[Record]) -> Result<(), Contr
         Some((broker, count)) => Err(ControllerError::new(
             ErrorKind::PolicyViolation,
             format!(
-                "broker {broker} would hold {count} replicas, and the limit of open files allows {}; \
-                 raise it (ulimit -n), or delete topics",
+                "broker {broker} would host {count} replicas, but the open file limit allows {}; \
+                 raise it (ulimit -n) or delete topics",
                 cluster.most_replicas
             ),
         )),
@@ -131,7 +134,7 @@ fn new_partition(
     let Some(leader) = isr.first().copied() else {
         return Err(ControllerError::new(
             ErrorKind::InvalidReplicaAssignment,
-            format!("partition {}: none of {replicas:?} serves", id.index),
+            format!("partition {}: none of the brokers {replicas:?} is active", id.index),
         ));
     };
     let state = PartitionState {
@@ -157,14 +160,14 @@ fn lay_out(
     match layout {
         Layout::Spread { factor, .. } if *factor < 1 => Err(ControllerError::new(
             ErrorKind::InvalidReplicationFactor,
-            format!("{factor} replicas; there must be at least 1"),
+            format!("the replication factor must be at least 1, got {factor}"),
         )),
         Layout::Spread { partitions, factor } => {
             let count = usize::try_from(*partitions).ok().filter(|count| *count > 0);
             let count = count.ok_or_else(|| {
                 ControllerError::new(
                     ErrorKind::InvalidPartitions,
-                    format!("{partitions} partitions; there must be at least 1"),
+                    format!("the partition count must be at least 1, got {partitions}"),
                 )
             })?;
             check_count(count)?;
@@ -195,7 +198,7 @@ fn check_count(count: usize) -> Result<(), ControllerError> {
     }
     Err(ControllerError::new(
         ErrorKind::InvalidPartitions,
-        format!("{count} partitions; at most {MOST_PARTITIONS} are made at once"),
+        format!("cannot create {count} partitions at once; the maximum is {MOST_PARTITIONS}"),
     ))
 }
 
@@ -212,10 +215,10 @@ pub(super) fn check_replicas(
         |reason: String| Err(ControllerError::new(ErrorKind::InvalidReplicaAssignment, reason));
     let distinct: BTreeSet<&NodeId> = replicas.iter().collect();
     if replicas.is_empty() || distinct.len() != replicas.len() {
-        return refuse(format!("{replicas:?}: at least one, and each once"));
+        return refuse(format!("assignment {replicas:?} is empty or has duplicates"));
     }
     if replicas.len() != factor {
-        return refuse(format!("{replicas:?}: {factor} replicas are wanted"));
+        return refuse(format!("assignment {replicas:?} must have {factor} replicas"));
     }
     match replicas.iter().find(|id| cluster.image.broker(**id).is_none()) {
         Some(unknown) => refuse(format!("broker {unknown} is not registered")),
@@ -230,7 +233,10 @@ pub(super) fn check_replicas(
 pub fn delete(cluster: ClusterState<'_>, id: TopicId) -> Result<Record, ControllerError> {
     match cluster.image.topic(id) {
         Some(_) => Ok(Record::RemoveTopic { id }),
-        None => Err(ControllerError::new(ErrorKind::UnknownTopicId, format!("no topic {id}"))),
+        None => Err(ControllerError::new(
+            ErrorKind::UnknownTopicId,
+            format!("topic {id} does not exist"),
+        )),
     }
 }
 
@@ -243,14 +249,19 @@ pub fn grow(
     seed: u64,
 ) -> Result<Vec<Record>, ControllerError> {
     let topic = cluster.image.topic_by_name(name).ok_or_else(|| {
-        ControllerError::new(ErrorKind::UnknownTopicOrPartition, format!("no topic {name}"))
+        ControllerError::new(
+            ErrorKind::UnknownTopicOrPartition,
+            format!("topic {name} does not exist"),
+        )
     })?;
     let now = topic.partitions.len();
     let wanted = usize::try_from(count).unwrap_or(0);
     if wanted <= now {
         return Err(ControllerError::new(
             ErrorKind::InvalidPartitions,
-            format!("{name} has {now} partitions; {count} is not more"),
+            format!(
+                "{name} already has {now} partitions; the new count must be higher, got {count}"
+            ),
         ));
     }
     let factor = topic.partitions.values().next().map_or(1, |state| state.replicas.len());
@@ -289,13 +300,15 @@ pub fn grow(
 pub fn check_name(name: &str) -> Result<(), ControllerError> {
     let legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
     let reason = if name.is_empty() {
-        "a topic needs a name".to_owned()
+        "the topic name must not be empty".to_owned()
     } else if name == "." || name == ".." {
-        format!("`{name}` is no name")
+        format!("the topic name must not be `{name}`")
     } else if name.len() > LONGEST_NAME {
-        format!("a name has at most {LONGEST_NAME} characters")
+        format!("the topic name is longer than {LONGEST_NAME} characters")
     } else if !name.chars().all(legal) {
-        format!("`{name}`: letters, digits, `.`, `_` and `-` make a name")
+        format!(
+            "invalid topic name `{name}`: only ASCII letters, digits, `.`, `_` and `-` are allowed"
+        )
     } else {
         return Ok(());
     };
@@ -498,7 +511,7 @@ mod tests {
         assert_eq!(grow(cluster.state(), "t", 3, None, 0).unwrap().len(), 2);
     }
 
-    /// Nothing would be committed before it is back, or has left the ISR.
+    /// An inactive ISR member would block the high watermark.
     #[test]
     fn a_broker_that_does_not_serve_is_in_no_new_isr() {
         let mut cluster = Cluster::of(2);

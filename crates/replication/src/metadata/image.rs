@@ -16,7 +16,7 @@ use crate::types::{
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Broker {
     pub id: NodeId,
-    /// Its broker epoch: the index of its registration.
+    /// The broker epoch: the log index of the registration.
     pub epoch: BrokerEpoch,
     /// Incarnation id of the broker process.
     pub incarnation: Uuid,
@@ -111,11 +111,11 @@ pub struct Topic {
 pub enum Refused {
     #[error("broker {0} is not registered with that broker epoch")]
     UnknownBroker(NodeId),
-    #[error("there is no topic {0}")]
+    #[error("topic {0} does not exist")]
     UnknownTopic(TopicId),
-    #[error("there is no partition {0}")]
+    #[error("partition {0} does not exist")]
     UnknownPartition(PartitionId),
-    #[error("topic {0} is there already")]
+    #[error("topic {0} already exists")]
     TopicExists(String),
 }
 
@@ -446,7 +446,7 @@ mod tests {
             (after.leader_epoch.0, after.partition_epoch.0)
         };
         assert_eq!(epochs(None), (5, 9));
-        assert_eq!(epochs(Some(Some(NodeId(1)))), (6, 9), "the same again");
+        assert_eq!(epochs(Some(Some(NodeId(1)))), (6, 9), "re-election of the same leader");
         assert_eq!(epochs(Some(None)), (6, 9));
     }
 

@@ -5,7 +5,7 @@
 //! | its records | [`record`] |
 //! | the image | [`image`] |
 //! | settings that topics and brokers may override | [`settings`] |
-//! | settings of brokers that change nothing here | [`without_effect`] |
+//! | ignored broker configs | [`without_effect`] |
 
 pub mod image;
 pub mod record;

@@ -81,7 +81,7 @@ mod named_leader {
         clippy::ref_option,
         clippy::option_option,
         clippy::trivially_copy_pass_by_ref,
-        reason = "serde's signature, and two questions"
+        reason = "serde dictates the signature"
     )]
     pub(super) fn serialize<S: Serializer>(
         leader: &Option<Option<NodeId>>,
@@ -90,7 +90,7 @@ mod named_leader {
         leader.as_ref().map(|leader| leader.map_or(-1, |id| id.0)).serialize(serializer)
     }
 
-    #[expect(clippy::option_option, reason = "whether it is named, and whether there is one")]
+    #[expect(clippy::option_option, reason = "distinguishes an unchanged leader from no leader")]
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(
         deserializer: D,
     ) -> Result<Option<Option<NodeId>>, D::Error> {

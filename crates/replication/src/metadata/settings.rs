@@ -1,4 +1,4 @@
-//! Settings that topics may override, and brokers for all their topics.
+//! Topic configs and their broker-level defaults.
 
 use std::collections::BTreeMap;
 
@@ -68,47 +68,52 @@ const fn only(
 
 /// Marks a config without a broker-level name.
 pub const NO_NAME: &str = "";
-const NOT_TIERED: &str = "there is no tiered storage here";
-const NOT_SHARED: &str = "there are no share groups here";
-const NOT_THROTTLED: &str = "replication is not throttled here";
+const NOT_TIERED: &str = "tiered storage is not supported";
+const NOT_SHARED: &str = "share groups are not supported";
+const NOT_THROTTLED: &str = "replication throttling is not supported";
 
-/// Every setting there is, with Kafka's defaults.
+/// All topic configs, with Kafka's defaults.
 pub const SETTINGS: &[Setting] = &[
     Setting {
         name: "cleanup.policy",
         broker_name: "log.cleanup.policy",
         default: "delete",
         kind: Kind::SomeOf(&["compact", "delete"]),
-        doc: "delete: old segments go; compact: the last record of each key stays",
+        doc: "delete removes old segments; compact retains the latest record of each key",
     },
     Setting {
         name: "compression.gzip.level",
         broker_name: "compression.gzip.level",
         default: "-1",
         kind: Kind::Number { least: -1, most: 9 },
-        doc: "how hard gzip tries; -1: as it usually does",
+        doc: "gzip compression level; -1 selects the default",
     },
-    only("compression.lz4.level", "compression.lz4.level", "9", "LZ4 has one level here"),
+    only(
+        "compression.lz4.level",
+        "compression.lz4.level",
+        "9",
+        "LZ4 compression levels are not supported",
+    ),
     Setting {
         name: "compression.type",
         broker_name: "compression.type",
         default: "producer",
         kind: Kind::OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]),
-        doc: "how the broker compresses batches; producer: they stay as they were sent",
+        doc: "compression codec of stored batches; producer retains the original codec",
     },
     Setting {
         name: "compression.zstd.level",
         broker_name: "compression.zstd.level",
         default: "3",
         kind: Kind::Number { least: -131_072, most: 22 },
-        doc: "how hard Zstandard tries",
+        doc: "Zstandard compression level",
     },
     number(
         "delete.retention.ms",
         "log.cleaner.delete.retention.ms",
         "86400000",
         0,
-        "how long a compacted log keeps the word that a key is gone",
+        "retention time of tombstones in a compacted log",
     ),
     only("errors.deadletterqueue.group.enable", NO_NAME, "false", NOT_SHARED),
     number(
@@ -116,21 +121,21 @@ pub const SETTINGS: &[Setting] = &[
         "log.segment.delete.delay.ms",
         "60000",
         0,
-        "how long a segment that is deleted may still be read",
+        "time for which a deleted segment may still be read",
     ),
     number(
         "flush.messages",
         "log.flush.interval.messages",
         "9223372036854775807",
         1,
-        "records after which a log is brought to the disk",
+        "number of appended records that triggers an fsync",
     ),
     number(
         "flush.ms",
         "log.flush.interval.ms",
         "9223372036854775807",
         0,
-        "time after which a log is brought to the disk",
+        "time after which appended records are fsynced",
     ),
     only("follower.replication.throttled.replicas", NO_NAME, "", NOT_THROTTLED),
     int(
@@ -138,7 +143,7 @@ pub const SETTINGS: &[Setting] = &[
         "log.index.interval.bytes",
         "4096",
         0,
-        "bytes of a segment between two entries of its index",
+        "log bytes between offset index entries",
     ),
     only("leader.replication.throttled.replicas", NO_NAME, "", NOT_THROTTLED),
     only("local.retention.bytes", "log.local.retention.bytes", "-2", NOT_TIERED),
@@ -148,94 +153,112 @@ pub const SETTINGS: &[Setting] = &[
         "log.cleaner.max.compaction.lag.ms",
         "9223372036854775807",
         1,
-        "how long a record of a compacted log may wait to be cleaned",
+        "maximum time before a record becomes eligible for compaction",
     ),
     int(
         "max.decompressed.message.bytes",
         "max.decompressed.message.bytes",
         "2147483639",
         0,
-        "the largest record that is taken in a compressed batch",
+        "maximum size of a record after decompression",
     ),
-    int("max.message.bytes", "message.max.bytes", "1048588", 0, "the largest batch that is taken"),
+    int("max.message.bytes", "message.max.bytes", "1048588", 0, "maximum size of a record batch"),
     number(
         "message.timestamp.after.max.ms",
         "log.message.timestamp.after.max.ms",
         "3600000",
         0,
-        "how far ahead of the broker's clock a record's time may be",
+        "maximum time by which a record's timestamp may be ahead of the broker's clock",
     ),
     number(
         "message.timestamp.before.max.ms",
         "log.message.timestamp.before.max.ms",
         "9223372036854775807",
         0,
-        "how far behind the broker's clock a record's time may be",
+        "maximum time by which a record's timestamp may be behind the broker's clock",
     ),
     Setting {
         name: "message.timestamp.type",
         broker_name: "log.message.timestamp.type",
         default: "CreateTime",
         kind: Kind::OneOf(&["CreateTime", "LogAppendTime"]),
-        doc: "whose clock records carry",
+        doc: "whether the producer or the broker sets record timestamps",
     },
     Setting {
         name: "min.cleanable.dirty.ratio",
         broker_name: "log.cleaner.min.cleanable.ratio",
         default: "0.5",
         kind: Kind::Share,
-        doc: "a compacted log is cleaned when so much of it is new",
+        doc: "minimum fraction of the log that must be uncompacted before the cleaner runs",
     },
     number(
         "min.compaction.lag.ms",
         "log.cleaner.min.compaction.lag.ms",
         "0",
         0,
-        "how long a record of a compacted log stays at least",
+        "minimum age of a record before it can be compacted",
     ),
     int(
         "min.insync.replicas",
         "min.insync.replicas",
         "1",
         1,
-        "fewer in the ISR, and nothing is written under acks=all (R19)",
+        "minimum ISR size for acks=all writes (R19)",
     ),
     Setting {
         name: "preallocate",
         broker_name: "log.preallocate",
         default: "false",
         kind: Kind::Flag,
-        doc: "take a segment's room on the disk when it begins",
+        doc: "preallocate disk space for new segments",
     },
     only("remote.copy.lag.bytes", "log.remote.copy.lag.bytes", "-1", NOT_TIERED),
     only("remote.copy.lag.ms", "log.remote.copy.lag.ms", "0", NOT_TIERED),
     only("remote.log.copy.disable", NO_NAME, "false", NOT_TIERED),
     only("remote.log.delete.on.disable", NO_NAME, "false", NOT_TIERED),
     only("remote.storage.enable", NO_NAME, "false", NOT_TIERED),
-    number("retention.bytes", "log.retention.bytes", "-1", -1, "the size up to which records stay"),
-    number("retention.ms", "log.retention.ms", "604800000", -1, "the age up to which records stay"),
-    int("segment.bytes", "log.segment.bytes", "1073741824", 14, "the size of a segment"),
+    number(
+        "retention.bytes",
+        "log.retention.bytes",
+        "-1",
+        -1,
+        "log size above which old segments are deleted",
+    ),
+    number(
+        "retention.ms",
+        "log.retention.ms",
+        "604800000",
+        -1,
+        "age after which segments are deleted",
+    ),
+    int("segment.bytes", "log.segment.bytes", "1073741824", 14, "maximum size of a segment"),
     int(
         "segment.index.bytes",
         "log.index.size.max.bytes",
         "10485760",
         4,
-        "the size of a segment's index",
+        "maximum size of a segment's index",
     ),
     number(
         "segment.jitter.ms",
         "log.roll.jitter.ms",
         "0",
         0,
-        "how much earlier a segment may be closed, so that not all are at the same time",
+        "maximum jitter subtracted from segment.ms, so that logs do not all roll at once",
     ),
-    number("segment.ms", "log.roll.ms", "604800000", 1, "the age at which a segment is closed"),
+    number(
+        "segment.ms",
+        "log.roll.ms",
+        "604800000",
+        1,
+        "age at which the active segment is rolled",
+    ),
     Setting {
         name: "unclean.leader.election.enable",
         broker_name: "unclean.leader.election.enable",
         default: "false",
         kind: Kind::Flag,
-        doc: "elect a replica that may lack committed records rather than none (R29)",
+        doc: "as a last resort, elect a replica that may lack committed records (R29)",
     },
 ];
 
@@ -246,18 +269,18 @@ pub const GROUP_SETTINGS: &[Setting] = &[
         NO_NAME,
         "5000",
         1,
-        "how often a member of the newer protocol tells that it is there; without effect here",
+        "heartbeat interval of KIP-848 group members; ignored by this broker",
     ),
     int(
         "consumer.session.timeout.ms",
         NO_NAME,
         "45000",
         1,
-        "how long a member of the newer protocol may be silent; without effect here",
+        "session timeout of KIP-848 group members; ignored by this broker",
     ),
 ];
 
-/// Where a value comes from.
+/// The source of a config value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Source {
     /// Set for the topic.
@@ -279,7 +302,7 @@ pub fn find(name: &str) -> Option<&'static Setting> {
     SETTINGS.iter().find(|setting| setting.name == name)
 }
 
-/// The setting of groups that has this name.
+/// Looks up a group config by name.
 pub fn find_of_group(name: &str) -> Option<&'static Setting> {
     GROUP_SETTINGS.iter().find(|setting| setting.name == name)
 }
@@ -340,12 +363,12 @@ impl Setting {
 impl std::fmt::Display for Setting {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self.kind {
-            Kind::Number { least, most: i64::MAX } => write!(f, "a whole number from {least} on"),
-            Kind::Number { least, most } => write!(f, "a whole number from {least} to {most}"),
+            Kind::Number { least, most: i64::MAX } => write!(f, "an integer of at least {least}"),
+            Kind::Number { least, most } => write!(f, "an integer from {least} to {most}"),
             Kind::Flag => write!(f, "true or false"),
             Kind::Share => write!(f, "a number from 0 to 1"),
             Kind::OneOf(values) => write!(f, "one of {}", values.join(", ")),
-            Kind::SomeOf(values) => write!(f, "some of {}", values.join(", ")),
+            Kind::SomeOf(values) => write!(f, "a comma-separated list of {}", values.join(", ")),
             Kind::Only(only, why) => write!(f, "`{only}`: {why}"),
         }
     }

@@ -1,4 +1,4 @@
-//! Settings of Kafka's brokers that change nothing in this one.
+//! Kafka broker configs that this broker ignores.
 
 /// Configs that tune Kafka's internals, match this broker's fixed behaviour, or belong to
 /// unsupported protocols. A trailing dot marks a prefix.

@@ -114,7 +114,11 @@ mod tests {
     fn r17_a_caught_up_eligible_replica_is_waited_for() {
         // The follower caught up to offset 90 at 900 ms. Only the leader is in the ISR.
         assert_eq!(of(&[1], &follower(90, 90, 900), &brokers(false)), 90);
-        assert_eq!(of(&[1], &follower(90, 90, 400), &brokers(false)), 100, "too long ago");
+        assert_eq!(
+            of(&[1], &follower(90, 90, 400), &brokers(false)),
+            100,
+            "the follower is no longer caught up"
+        );
     }
 
     #[test]

@@ -167,10 +167,10 @@ mod tests {
         };
         assert!(judge(Some(&pending), ok(3, 9)));
         assert!(judge(Some(&pending), ok(3, 8)));
-        assert!(!judge(Some(&pending), ok(2, 9)), "held past an election");
-        assert!(!judge(Some(&pending), ok(3, 7)), "older than what is known");
-        assert!(!judge(Some(&other), ok(3, 9)), "something else is pending");
-        assert!(!judge(None, ok(3, 9)), "nothing is pending");
+        assert!(!judge(Some(&pending), ok(2, 9)), "stale leader epoch");
+        assert!(!judge(Some(&pending), ok(3, 7)), "stale partition epoch");
+        assert!(!judge(Some(&other), ok(3, 9)), "a different proposal is pending");
+        assert!(!judge(None, ok(3, 9)), "no proposal is pending");
     }
 
     #[test]

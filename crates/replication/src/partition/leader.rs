@@ -116,7 +116,7 @@ pub struct FollowerSnapshot {
 }
 
 /// The leader of a partition.
-#[expect(clippy::struct_field_names, reason = "`leader_epoch` is the field's own name for it")]
+#[expect(clippy::struct_field_names, reason = "`leader_epoch` is Kafka's term")]
 #[derive(Clone, Debug)]
 pub struct Leader {
     me: NodeId,
@@ -504,7 +504,7 @@ mod tests {
         let mut leader = leader(&[1, 2]);
         let _ = leader.fetched(fetch(2, 10, 1), &brokers()).unwrap();
         let effects = leader.fetched(fetch(3, 10, 1), &brokers()).unwrap();
-        let proposal = effects.propose.expect("it is in sync");
+        let proposal = effects.propose.expect("an ISR expansion should be proposed");
         assert_eq!(
             proposal.isr,
             [
@@ -532,9 +532,12 @@ mod tests {
     fn r13_after_a_shrink_the_high_watermark_rises_at_once() {
         let mut leader = leader(&[1, 2]);
         let _ = leader.appended(Offset(11), Millis(1), &brokers());
-        let asked = leader.tick(Millis(2_000), &brokers()).propose.expect("2 is gone");
+        let asked = leader
+            .tick(Millis(2_000), &brokers())
+            .propose
+            .expect("an ISR shrink should be proposed");
         assert_eq!(asked.isr, [(NodeId(1), BrokerEpoch(11))]);
-        assert_eq!(leader.high_watermark(), Offset(10), "R10: not before it is confirmed");
+        assert_eq!(leader.high_watermark(), Offset(10), "R10: the shrink is not committed yet");
         let effects = leader.answered(&asked, Ok(ok(&[1], 8)), Millis(2_001), &brokers());
         assert_eq!(effects.high_watermark_rose, Some(Offset(11)));
         assert_eq!(leader.acked(Offset(11)), Acked::Yes);
@@ -571,7 +574,7 @@ mod tests {
         let _ = leader.assigned(assignment(&[1], 8), Millis(3), &brokers());
         assert_eq!(leader.acked(Offset(11)), Acked::NotEnoughAfterAppend);
         assert_eq!(leader.refuse_acks_all(), Some(NotEnoughReplicas { in_sync: 1, min: 2 }));
-        // And with acks=1 the high watermark stays.
+        // An acks=1 write does not advance the high watermark either.
         let effects = leader.appended(Offset(12), Millis(4), &brokers());
         assert_eq!(effects.high_watermark_rose, None);
     }
@@ -582,7 +585,10 @@ mod tests {
         let without = FollowerFetch { broker_epoch: BrokerEpoch::BYPASS, ..fetch(2, 10, 1) };
         assert!(leader.fetched(without, &brokers()).is_ok());
         assert!(leader.has_current_broker_epoch(NodeId(2), &brokers()));
-        assert!(!leader.has_current_broker_epoch(NodeId(3), &brokers()), "it has not fetched");
+        assert!(
+            !leader.has_current_broker_epoch(NodeId(3), &brokers()),
+            "the follower has not fetched"
+        );
     }
 
     #[test]

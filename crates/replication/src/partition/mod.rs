@@ -11,7 +11,7 @@
 //! | R23 to R26 | [`truncation`] |
 //! | R31, R32 | [`leader_epoch`] |
 //! | R34 | [`visibility`] |
-//! | all of a leader, put together | [`Leader`] |
+//! | the leader's state machine | [`Leader`] |
 
 pub mod eligibility;
 pub mod high_watermark;

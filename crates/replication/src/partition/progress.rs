@@ -91,7 +91,7 @@ mod tests {
         let mut progress = FollowerProgress::begin(Millis(0));
         fetch(&mut progress, 10, 10, 1_000);
         for step in 2..=40_u64 {
-            // It fetches all the time, and gets a tenth of what is written.
+            // The follower fetches continuously, at a tenth of the write rate.
             fetch(
                 &mut progress,
                 10 + i64::try_from(step).unwrap(),

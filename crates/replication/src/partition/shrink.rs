@@ -74,7 +74,7 @@ mod tests {
         let out = |in_flight| {
             out_of_sync(NodeId(1), &ids(&[1, 2]), &followers, in_flight, Offset(1), Millis(9), 5)
         };
-        assert_eq!(out(false), ids(&[2]), "the leader has no state for it");
+        assert_eq!(out(false), ids(&[2]), "the leader has no state for the follower");
         assert_eq!(out(true), ids(&[]));
     }
 

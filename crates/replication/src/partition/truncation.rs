@@ -86,7 +86,7 @@ mod tests {
     fn cut(own: &LeaderEpochCache, log_end: i64, leader: EpochEnd) -> (i64, bool) {
         match on_diverging(own, Offset(log_end), Offset(0), leader) {
             Truncation::To { offset, settled } => (offset.0, settled),
-            Truncation::Nothing => panic!("nothing is cut"),
+            Truncation::Nothing => panic!("expected a truncation"),
         }
     }
 
@@ -111,9 +111,9 @@ mod tests {
                 .map(|answer| (answer.epoch.0, answer.end.0))
         };
         assert_eq!(ask(2, 20), None, "same epoch, within the log");
-        assert_eq!(ask(1, 10), None, "an older epoch that ends there");
-        assert_eq!(ask(1, 12), Some((1, 10)), "a tail of epoch 1 that this log lacks");
-        assert_eq!(ask(2, 25), Some((2, 20)), "a tail of this epoch that this log lacks");
+        assert_eq!(ask(1, 10), None, "exactly at the end of an older epoch");
+        assert_eq!(ask(1, 12), Some((1, 10)), "beyond the end of epoch 1");
+        assert_eq!(ask(2, 25), Some((2, 20)), "beyond the end of the current epoch");
     }
 
     #[test]
@@ -137,7 +137,8 @@ mod tests {
         // KIP-101, case 2: both lost power in epoch 1; the other one leads in epoch 2 from 8 on.
         let leader = epochs(&[(1, 0), (2, 8)]);
         let own = epochs(&[(1, 0)]);
-        let answer = diverging(&leader, Offset(9), LeaderEpoch(1), Offset(10)).expect("they part");
+        let answer = diverging(&leader, Offset(9), LeaderEpoch(1), Offset(10))
+            .expect("the logs should diverge");
         assert_eq!(answer, end(1, 8));
         assert_eq!(cut(&own, 10, answer), (8, true));
     }

@@ -467,7 +467,11 @@ impl Cluster {
                 node.high_watermark = leader.high_watermark();
                 assert!(node.high_watermark <= Offset(i64::try_from(node.log.len()).unwrap()));
                 let top = self.tops.entry((node.id, leader.leader_epoch())).or_default();
-                assert!(node.high_watermark >= *top, "R18: {} fell", node.id);
+                assert!(
+                    node.high_watermark >= *top,
+                    "R18: the high watermark of {} decreased",
+                    node.id
+                );
                 *top = node.high_watermark;
                 for (id, epoch, offset, value) in &self.waiting {
                     let is_here = *id == node.id && *epoch == leader.leader_epoch();
@@ -516,7 +520,7 @@ impl Cluster {
                 return;
             }
         }
-        panic!("it did not heal: {:?}", self.image.partition(partition()));
+        panic!("the cluster did not recover: {:?}", self.image.partition(partition()));
     }
 }
 

@@ -3,7 +3,7 @@
 //!
 //! A failure prints the minimized steps and the state after each. Save that output in `saved/` to
 //! make it a regression test.
-#![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test may fail loudly")]
+#![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests fail by panicking")]
 
 mod cluster;
 mod steps;
@@ -72,7 +72,7 @@ fn random_steps_cover_elections_truncations_and_isr_expansions() {
         acked += cluster.acked.len();
     }
     assert!(elections > 100, "{elections} elections");
-    assert!(cuts > 20, "{cuts} cuts");
+    assert!(cuts > 20, "{cuts} truncations");
     assert!(expansions > 50, "{expansions} expansions");
     assert!(acked > 200, "{acked} acknowledged");
 }

@@ -105,12 +105,12 @@ impl TryFrom<&Command> for Step {
 
     fn try_from(command: &Command) -> Result<Self, Box<dyn Error>> {
         let mut arguments = command.consume_args();
-        let first = arguments.next_pos().ok_or("a number is missing")?;
+        let first = arguments.next_pos().ok_or("expected a number")?;
         let fate = match arguments.next_pos() {
             None | Some("now") => Fate::Now,
             Some("late") => Fate::Late,
             Some("lost") => Fate::Lost,
-            Some(other) => return Err(format!("`{other}`: there are now, late and lost").into()),
+            Some(other) => return Err(format!("expected now, late or lost, got `{other}`").into()),
         };
         arguments.reject_next()?;
         let id = || first.parse::<i32>();
@@ -126,7 +126,7 @@ impl TryFrom<&Command> for Step {
             "kill" => Self::Kill(id()?),
             "restart" => Self::Restart(id()?),
             "time" => Self::Time(first.parse()?),
-            other => return Err(format!("there is no step `{other}`").into()),
+            other => return Err(format!("unknown step `{other}`").into()),
         })
     }
 }

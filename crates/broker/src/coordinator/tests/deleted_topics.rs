@@ -20,14 +20,14 @@ async fn recreating_topic_resets_group_offsets() {
     let coordinator = coordinator(&memory).await;
     assert_eq!(commit(&coordinator, -1, "", 100).await, 0);
     let gone = memory.recreate();
-    assert_eq!(fetch(&coordinator).await, None, "whatever this node was told by then");
+    assert_eq!(fetch(&coordinator).await, None, "offsets of the deleted topic must be hidden");
     let before = memory.end();
     coordinator.topics_deleted(&gone);
-    assert_eq!(memory.end(), before + 1, "the log says so");
+    assert_eq!(memory.end(), before + 1, "a tombstone must be written");
     assert_eq!(memory.records.lock().unwrap().last().unwrap().1, None);
     assert_eq!(commit(&coordinator, -1, "", 7).await, 0);
     coordinator.topics_deleted(&gone);
-    assert_eq!(fetch(&coordinator).await, Some(7), "what is committed since stays");
+    assert_eq!(fetch(&coordinator).await, Some(7), "later commits must be retained");
     take_over(&coordinator, memory.elect(memory.end())).await;
     assert_eq!(fetch(&coordinator).await, Some(7));
 }
@@ -43,7 +43,7 @@ async fn recreating_topic_without_coordinator_resets_group_offsets() {
     assert_eq!(fetch(&coordinator).await, None);
     let before = memory.end();
     coordinator.delete_offsets_of_deleted_topics(Duration::from_secs(3600));
-    assert_eq!(memory.end(), before, "this node may be behind");
+    assert_eq!(memory.end(), before, "stale metadata must not delete offsets");
     coordinator.delete_offsets_of_deleted_topics(Duration::ZERO);
     assert_eq!(memory.end(), before + 1);
 }

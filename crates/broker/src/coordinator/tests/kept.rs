@@ -76,7 +76,7 @@ async fn deletion_covers_pending_commits() {
     assert_eq!((late.await.unwrap(), deleted.await.unwrap()), (0, 0));
     assert_eq!(fetch(&coordinator).await, None);
     take_over(&coordinator, memory.elect(memory.end())).await;
-    assert_eq!(fetch(&coordinator).await, None, "nor does it come back");
+    assert_eq!(fetch(&coordinator).await, None, "the offset must not reappear");
 }
 
 #[tokio::test(start_paused = true)]
@@ -216,7 +216,7 @@ async fn run(steps: Vec<Step>) {
     }
     let now = fetch_both(&coordinator).await;
     take_over(&coordinator, memory.elect(memory.end())).await;
-    assert_eq!(fetch_both(&coordinator).await, now, "as the log says");
+    assert_eq!(fetch_both(&coordinator).await, now, "offsets must match the log");
     // The state must come from the last acknowledged write or a later one.
     let mut may_be = [vec![None], vec![None]];
     for Write { of, leaves, outcome } in writes {
@@ -231,7 +231,7 @@ async fn run(steps: Vec<Step>) {
         }
     }
     for (now, may_be) in now.iter().zip(may_be) {
-        assert!(may_be.contains(now), "{now:?} is none of {may_be:?}");
+        assert!(may_be.contains(now), "{now:?} is not in {may_be:?}");
     }
 }
 

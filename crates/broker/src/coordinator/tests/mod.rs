@@ -358,7 +358,7 @@ async fn commit_survives_failover_and_stale_commit_is_rejected() {
 
     let second = coordinator(&memory).await;
     assert_eq!(fetch(&second).await, Some(42));
-    assert_eq!(beat(&second, &joined).await, 0, "the member goes on where it was");
+    assert_eq!(beat(&second, &joined).await, 0, "the member must survive the failover");
 }
 
 #[tokio::test(start_paused = true)]

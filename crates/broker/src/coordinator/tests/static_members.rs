@@ -53,7 +53,10 @@ async fn rejoined_static_member_is_not_fenced_after_failover() {
         let back = join_as(&coordinator, "", instance, 5).await;
         assert_eq!((back.error_code, back.generation_id), (0, before.generation_id), "{instance}");
         assert_ne!(back.member_id, before.member_id);
-        assert_ne!(back.leader, back.member_id, "it would assign once more");
+        assert_ne!(
+            back.leader, back.member_id,
+            "as leader, the member would recompute the assignment"
+        );
         assert_eq!(sync(&coordinator, &back, &[]).await.unwrap(), given);
         take_over(&coordinator, memory.elect(memory.end())).await;
         assert_eq!(beat(&coordinator, &back).await, 0);
@@ -107,7 +110,10 @@ async fn emptied_group_stays_empty_after_failover() {
     assert_eq!(delete(&coordinator).await, 0);
     tokio::time::sleep(Duration::from_secs(2)).await;
     take_over(&coordinator, memory.elect(memory.end())).await;
-    assert!(coordinator.lock().values().all(|shard| shard.groups.is_empty()), "it is back");
+    assert!(
+        coordinator.lock().values().all(|shard| shard.groups.is_empty()),
+        "the group reappeared"
+    );
 }
 
 /// Ten consumers that were started together went through ten rebalances.

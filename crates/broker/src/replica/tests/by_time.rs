@@ -13,7 +13,7 @@ fn timestamp_lookup_after_election_returns_offset_not_available() {
     follows(&new, 1, 1, &[1, 2]);
     append(&old, 3).unwrap();
     fetch(&old, &new, 1);
-    assert_eq!(ends(&new), (0, 3), "it does not know yet what is committed");
+    assert_eq!(ends(&new), (0, 3), "the new leader's high watermark must lag");
     new.partition.lead(assignment(2, &[1, 2])).unwrap();
     let asked = |time_ms| new.partition.offset_for_timestamp(&CONSUMER, time_ms, None);
     assert_eq!(asked(1_000), Err(ResponseError::OffsetNotAvailable));

@@ -8,12 +8,13 @@ fn high_watermark_waits_for_fsync() {
     leader.partition.lead(assignment(1, &[1])).unwrap();
     append(&leader, 2).unwrap();
     assert_eq!(ends(&leader), (0, 2));
-    let unsynced = leader.unsynced.as_mut().unwrap().try_recv().expect("it wants to be synced");
+    let unsynced =
+        leader.unsynced.as_mut().unwrap().try_recv().expect("an fsync should be requested");
     let ticket = unsynced.begin_sync().unwrap();
     append(&leader, 1).unwrap();
     ticket.run().unwrap();
     leader.partition.synced(&ticket);
-    assert_eq!(ends(&leader), (2, 3), "what came after the ticket does not count yet");
+    assert_eq!(ends(&leader), (2, 3), "records appended during the fsync are not durable");
 }
 
 #[test]

@@ -41,7 +41,7 @@ fn retry_of_truncated_batch_is_appended_again() {
     replica.partition.diverged(NodeId(2), LeaderEpoch(2), from, end).unwrap();
     assert_eq!(ends(&replica).1, 0);
     replica.partition.lead(assignment(3, &[1])).unwrap();
-    assert_eq!(send(), Offset(0), "it is acknowledged");
+    assert_eq!(send(), Offset(0), "the write must be acknowledged");
     assert_eq!(ends(&replica).1, 2);
 }
 

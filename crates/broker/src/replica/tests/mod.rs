@@ -115,7 +115,8 @@ fn follower_asker(node: i32) -> Asker {
 /// Runs one follower fetch. Returns true if records were appended.
 fn fetch(leader: &Replica, follower: &Replica, epoch: i32) -> bool {
     let (source, epoch) = (leader.partition.me, LeaderEpoch(epoch));
-    let from = follower.partition.fetch_from(source, epoch).expect("it follows");
+    let from =
+        follower.partition.fetch_from(source, epoch).expect("the replica should be a follower");
     let last = from.last_epoch.map(|epoch| epoch.0);
     let request = read_as(follower_asker(follower.partition.me.0), from.offset.0, last);
     let found = leader.partition.read(&request).unwrap();
@@ -139,7 +140,8 @@ fn deleted_replica_rejects_appends_without_disk_error() {
     follows(&follower, 1, 1, &[1, 2]);
     append(&leader, 2).unwrap();
     let (source, epoch) = (leader.partition.me, LeaderEpoch(1));
-    let from = follower.partition.fetch_from(source, epoch).expect("it follows");
+    let from =
+        follower.partition.fetch_from(source, epoch).expect("the replica should be a follower");
     let found = leader.partition.read(&read_as(follower_asker(2), 0, None)).unwrap();
     let answer = FromLeader {
         records: found.records,
@@ -172,7 +174,7 @@ fn record_is_visible_once_replicated_to_isr() {
     let consumer = read_as(Asker::Consumer { leader_only: true }, 0, None);
     assert!(leader.partition.read(&consumer).unwrap().records.is_empty());
     assert!(fetch(&leader, &follower, 1));
-    assert_eq!(ends(&leader), (0, 3), "its fetch was for offset 0");
+    assert_eq!(ends(&leader), (0, 3), "the follower fetched from offset 0");
     assert!(!fetch(&leader, &follower, 1));
     assert_eq!((ends(&leader), ends(&follower)), ((3, 3), (3, 3)));
     assert!(!leader.partition.read(&consumer).unwrap().records.is_empty());
@@ -191,7 +193,7 @@ fn r7_a_diverging_fetch_updates_nothing() {
     let found = leader.partition.read(&read_as(follower_asker(2), 5, Some(1))).unwrap();
     assert!(found.diverging.is_some());
     let known = leader.partition.describe().followers[0].clone();
-    assert_eq!(known.log_end, None, "an ex-leader's tail is no progress");
+    assert_eq!(known.log_end, None, "a diverging fetch must not count as progress");
     assert!(old.proposed.try_recv().is_err());
 }
 
@@ -254,9 +256,9 @@ fn a_follower_in_sync_is_proposed_for_the_isr() {
     follows(&follower, 1, 1, &[1]);
     append(&leader, 2).unwrap();
     fetch(&leader, &follower, 1);
-    assert!(leader.proposed.try_recv().is_err(), "it has nothing yet");
+    assert!(leader.proposed.try_recv().is_err(), "the follower has not caught up yet");
     fetch(&leader, &follower, 1);
-    let proposed = leader.proposed.try_recv().expect("it has everything");
+    let proposed = leader.proposed.try_recv().expect("an ISR expansion should be proposed");
     assert_eq!(proposed.proposal.isr.len(), 2);
 }
 
@@ -409,7 +411,11 @@ fn fetch_past_log_end_is_out_of_range_only_on_leader() {
     let read = |replica: &Replica, from| replica.partition.read(&consumer(from)).map(drop);
     assert_eq!(read(&follower, 3), Err(ResponseError::OffsetNotAvailable));
     assert_eq!(read(&follower, 0), Ok(()));
-    assert_eq!(read(&leader, 4), Err(ResponseError::OffsetOutOfRange), "the leader knows");
+    assert_eq!(
+        read(&leader, 4),
+        Err(ResponseError::OffsetOutOfRange),
+        "the offset is beyond the leader's log"
+    );
 }
 
 #[test]
@@ -419,12 +425,12 @@ fn r23_empty_epoch_does_not_block_replication() {
         replica.partition.lead(assignment(1, &[1, 2])).unwrap();
         append(replica, 1).unwrap();
     }
-    // It led in epoch 2 and appended nothing; then another one led in epoch 3.
+    // This replica led epoch 2 without appending. Another replica led epoch 3.
     old.partition.lead(assignment(2, &[2])).unwrap();
     leader.partition.lead(assignment(3, &[1, 2])).unwrap();
     append(&leader, 1).unwrap();
     follows(&old, 1, 3, &[1, 2]);
-    assert!(!fetch(&leader, &old, 3), "the logs seem to differ");
+    assert!(!fetch(&leader, &old, 3), "unexpected log divergence");
     assert!(fetch(&leader, &old, 3));
     assert_eq!(ends(&old).1, 2);
 }

@@ -89,7 +89,7 @@ impl Node {
     }
 
     fn partition(&self) -> Arc<Partition> {
-        self.replicas.by_name("t", 0).expect("it is here")
+        self.replicas.by_name("t", 0).expect("the replica should exist")
     }
 
     fn append(&self, count: i32) -> i64 {
@@ -108,7 +108,7 @@ async fn topic_recreated_in_one_image_gets_fresh_persistent_log() {
     node.create(1);
     let changes = node.apply();
     let leads: Vec<bool> = changes.leadership.iter().map(|change| change.leads).collect();
-    assert_eq!(leads, [false, true], "who hears of it goes by the name");
+    assert_eq!(leads, [false, true], "the old topic must resign before the new one is elected");
     assert_eq!(
         changes.topics_deleted,
         BTreeMap::from([(TopicId(Uuid::from_u128(9)), "t".to_owned())])

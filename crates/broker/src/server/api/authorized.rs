@@ -18,7 +18,7 @@ const fn bits(operations: &[i32]) -> i32 {
     bits
 }
 
-/// `operations`, if the client has asked.
+/// Returns `operations` if the client requested them, and the protocol's sentinel otherwise.
 pub(in crate::server) const fn told(is_asked: bool, operations: i32) -> i32 {
     if is_asked { operations } else { NOT_ASKED }
 }

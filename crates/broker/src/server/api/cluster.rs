@@ -22,14 +22,13 @@ use crate::server::served_api::{ServedApi, answered_by};
 use crate::server::services::{Endpoint, Services, endpoint};
 use crate::wire::field::{Request, array, boolean, int8, int32, string};
 
-/// The metadata log, as Kafka names it.
+/// Kafka's topic name for the metadata log.
 const METADATA_TOPIC: &str = "__cluster_metadata";
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
 /// First `DescribeQuorum` version that includes voter endpoints.
 const FIRST_WITH_NODES: i16 = 2;
 
-/// `DescribeCluster`.
 pub(in crate::server) static DESCRIBE_CLUSTER: ServedApi = ServedApi::by_all(
     (0, 2),
     Request::of::<DescribeClusterRequest>(&[
@@ -63,7 +62,7 @@ async fn handle(
         return response
             .with_error_code(ResponseError::MismatchedEndpointType.code())
             .with_error_message(Some(StrBytes::from_static_str(
-                "brokers tell of brokers, controllers of controllers",
+                "the requested endpoint type does not match this listener",
             )));
     }
     let metadata = services.image();
@@ -99,7 +98,6 @@ async fn handle(
         .with_brokers(brokers.collect())
 }
 
-/// `DescribeQuorum`.
 pub(in crate::server) static DESCRIBE_QUORUM: ServedApi = ServedApi::by_active_controller(
     (0, 2),
     Request::of::<DescribeQuorumRequest>(&[array("topics")

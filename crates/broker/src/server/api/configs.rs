@@ -68,7 +68,6 @@ fn kind_number(kind: Kind) -> i8 {
     }
 }
 
-/// `DescribeConfigs`.
 pub(in crate::server) static DESCRIBE_CONFIGS: ServedApi = ServedApi::by_all(
     (1, 4),
     Request::of::<DescribeConfigsRequest>(&[
@@ -119,16 +118,27 @@ fn describe_one(
     let name = resource.resource_name.as_str();
     let is_topic = match resource.resource_type {
         TOPIC if image.topic_by_name(name).is_some() => true,
-        TOPIC => return Err((ResponseError::UnknownTopicOrPartition, format!("no topic {name}"))),
+        TOPIC => {
+            return Err((
+                ResponseError::UnknownTopicOrPartition,
+                format!("topic {name} does not exist"),
+            ));
+        }
         BROKER if name.is_empty() || name == config.node.to_string() => false,
         BROKER => {
-            let reason = format!("broker {name} tells of itself; this is {}", config.node);
+            let reason =
+                format!("cannot describe the configs of broker {name} on broker {}", config.node);
             return Err((ResponseError::InvalidRequest, reason));
         }
         GROUP => return Ok(settings_of_group(image, &resource_of(GROUP, name)?, asked, wanted)),
-        other => return Err((ResponseError::InvalidRequest, format!("resource type {other}"))),
+        other => {
+            return Err((
+                ResponseError::InvalidRequest,
+                format!("unsupported resource type {other}"),
+            ));
+        }
     };
-    // A broker's own settings are what a topic that sets nothing would get.
+    // Broker-level values are those of a topic without overrides.
     let topic = if is_topic { name } else { "" };
     let of = |setting: &Setting| {
         let node = Some(config.node);
@@ -223,7 +233,6 @@ fn others_of_broker(
     described.collect()
 }
 
-/// `IncrementalAlterConfigs`.
 pub(in crate::server) static INCREMENTAL_ALTER_CONFIGS: ServedApi = ServedApi::by_active_controller(
     (0, 1),
     Request::of::<IncrementalAlterConfigsRequest>(&[
@@ -280,7 +289,7 @@ async fn alter_one(
     services: &Services,
 ) -> Result<(), (ResponseError, String)> {
     if let Some(setting) = named_twice(resource.configs.iter().map(|one| &one.name)).first() {
-        let reason = format!("{} is changed twice", setting.as_str());
+        let reason = format!("duplicate config key {}", setting.as_str());
         return Err((ResponseError::InvalidRequest, reason));
     }
     let of = resource_of(resource.resource_type, &resource.resource_name)?;
@@ -293,7 +302,10 @@ async fn alter_one(
             2 => Operation::Append(value),
             3 => Operation::Subtract(value),
             other => {
-                return Err((ResponseError::InvalidRequest, format!("operation {other}")));
+                return Err((
+                    ResponseError::InvalidRequest,
+                    format!("unknown config operation {other}"),
+                ));
             }
         };
         operations.push((config.name.to_string(), operation));
@@ -303,7 +315,7 @@ async fn alter_one(
 }
 
 fn resource_twice() -> (ResponseError, String) {
-    (ResponseError::InvalidRequest, "the request names this resource twice".to_owned())
+    (ResponseError::InvalidRequest, "duplicate resource in request".to_owned())
 }
 
 /// Parses a resource type and name.
@@ -311,15 +323,15 @@ fn resource_of(kind: i8, name: &str) -> Result<Resource, (ResponseError, String)
     match kind {
         TOPIC => Ok(Resource::Topic(name.to_owned())),
         GROUP if name.is_empty() => {
-            Err((ResponseError::InvalidRequest, "a group has a name".to_owned()))
+            Err((ResponseError::InvalidRequest, "the group name must not be empty".to_owned()))
         }
         GROUP => Ok(Resource::Group(name.to_owned())),
         BROKER if name.is_empty() => Ok(Resource::AllBrokers),
         BROKER => match name.parse() {
             Ok(id) => Ok(Resource::Broker(NodeId(id))),
-            Err(_) => Err((ResponseError::InvalidRequest, format!("`{name}` is no broker's id"))),
+            Err(_) => Err((ResponseError::InvalidRequest, format!("invalid broker ID `{name}`"))),
         },
-        other => Err((ResponseError::InvalidRequest, format!("resource type {other}"))),
+        other => Err((ResponseError::InvalidRequest, format!("unsupported resource type {other}"))),
     }
 }
 
@@ -331,7 +343,8 @@ async fn decide(
     validate_only: bool,
     services: &Services,
 ) -> Result<(), (ResponseError, String)> {
-    let unreached = |error: ResponseError| (error, "the controller does not decide".to_owned());
+    let unreached =
+        |error: ResponseError| (error, "the active controller is unavailable".to_owned());
     let controller =
         services.controller.as_ref().ok_or_else(|| unreached(ResponseError::NotController))?;
     let decided = controller
@@ -345,7 +358,6 @@ async fn decide(
     decided.0.map_err(|error| (super::controllers::code(error.code()), error.reason))
 }
 
-/// `AlterConfigs`.
 pub(in crate::server) static ALTER_CONFIGS: ServedApi = ServedApi::by_active_controller(
     (0, 2),
     Request::of::<AlterConfigsRequest>(&[
@@ -413,7 +425,6 @@ async fn replace_one(
     decide(Box::new(changes), validate_only, services).await
 }
 
-/// `ListConfigResources`.
 pub(in crate::server) static LIST_CONFIG_RESOURCES: ServedApi = ServedApi::by_brokers(
     (0, 1),
     Request::of::<ListConfigResourcesRequest>(&[int8s("resource_types").since(1)]),

@@ -31,7 +31,7 @@ use crate::wire::field::{
     Request, array, boolean, int8, int16, int32, int32s, int64, string, uint16, uuid, uuids,
 };
 
-/// A learner is added before its registration; it takes a round of the quorum.
+/// Timeout for adding a learner, which takes a quorum round trip and precedes registration.
 const LEARNER_LIMIT: Duration = Duration::from_secs(2);
 
 /// Returns this node's controller, or `NOT_CONTROLLER`.
@@ -47,7 +47,6 @@ pub(super) fn undecided(no: DecisionError) -> ResponseError {
     }
 }
 
-/// `BrokerRegistration`.
 pub(in crate::server) static BROKER_REGISTRATION: ServedApi = ServedApi::by_controllers(
     (0, 4),
     Request::of::<BrokerRegistrationRequest>(&[
@@ -73,7 +72,6 @@ pub(in crate::server) static BROKER_REGISTRATION: ServedApi = ServedApi::by_cont
     answered_by!(register),
 );
 
-/// BrokerRegistration.
 async fn register(
     request: BrokerRegistrationRequest,
     _arrived: &Arrived,
@@ -96,7 +94,7 @@ async fn try_register(
         warn!(
             broker = request.broker_id.0,
             cluster_id = request.cluster_id.as_str(),
-            "a broker of another cluster wants to register"
+            "rejected broker registration: cluster ID mismatch"
         );
         return Err(ResponseError::InconsistentClusterId);
     }
@@ -141,7 +139,7 @@ async fn try_register(
         .await
         .map_err(undecided)?;
     let known = decided.map_err(|error| {
-        debug!(broker = id.0, %error, "is not registered");
+        debug!(broker = id.0, %error, "rejected broker registration");
         code(error.code())
     })?;
     Ok(known.unwrap_or(BrokerEpoch(index)))
@@ -167,7 +165,7 @@ async fn follow_as_learner(
     match tokio::time::timeout(LEARNER_LIMIT, added).await {
         Ok(Ok(())) => Ok(()),
         Ok(Err(error)) => {
-            info!(broker = id.0, %error, "cannot follow the metadata log yet");
+            info!(broker = id.0, %error, "cannot add the broker as a quorum observer yet");
             Err(ResponseError::NotController)
         }
         Err(_) => Err(ResponseError::RequestTimedOut),
@@ -180,7 +178,6 @@ pub(super) fn code(code: i16) -> ResponseError {
         .unwrap_or(ResponseError::UnknownServerError)
 }
 
-/// `BrokerHeartbeat`.
 pub(in crate::server) static BROKER_HEARTBEAT: ServedApi = ServedApi::by_controllers(
     (0, 1),
     Request::of::<BrokerHeartbeatRequest>(&[
@@ -194,7 +191,6 @@ pub(in crate::server) static BROKER_HEARTBEAT: ServedApi = ServedApi::by_control
     answered_by!(heartbeat),
 );
 
-/// BrokerHeartbeat.
 async fn heartbeat(
     request: BrokerHeartbeatRequest,
     arrived: &Arrived,
@@ -237,7 +233,6 @@ async fn heartbeat(
     }
 }
 
-/// `UnregisterBroker`.
 pub(in crate::server) static UNREGISTER_BROKER: ServedApi = ServedApi::by_active_controller(
     (0, 0),
     Request::of::<UnregisterBrokerRequest>(&[int32("broker_id")]),
@@ -247,7 +242,6 @@ pub(in crate::server) static UNREGISTER_BROKER: ServedApi = ServedApi::by_active
     },
 );
 
-/// UnregisterBroker.
 async fn unregister(
     request: UnregisterBrokerRequest,
     _arrived: &Arrived,
@@ -275,7 +269,6 @@ async fn unregister(
     }
 }
 
-/// `AlterPartition`.
 pub(in crate::server) static ALTER_PARTITION: ServedApi = ServedApi::by_controllers(
     (2, 3),
     Request::of::<AlterPartitionRequest>(&[
@@ -298,7 +291,7 @@ pub(in crate::server) static ALTER_PARTITION: ServedApi = ServedApi::by_controll
     answered_by!(alter_partition),
 );
 
-/// AlterPartition (R35, R36).
+/// Validates and applies ISR changes (R35, R36).
 async fn alter_partition(
     request: AlterPartitionRequest,
     arrived: &Arrived,
@@ -377,14 +370,12 @@ fn asked(topic: TopicId, partition: &AskedPartition) -> Asked {
     }
 }
 
-/// `AllocateProducerIds`.
 pub(in crate::server) static ALLOCATE_PRODUCER_IDS: ServedApi = ServedApi::by_controllers(
     (0, 0),
     Request::of::<AllocateProducerIdsRequest>(&[int32("broker_id"), int64("broker_epoch")]),
     answered_by!(producer_ids),
 );
 
-/// AllocateProducerIds.
 async fn producer_ids(
     request: AllocateProducerIdsRequest,
     _arrived: &Arrived,

@@ -23,7 +23,6 @@ use crate::wire::field::{Request, array, int32, int64, string};
 /// Sentinel for the high watermark.
 const ALL_COMMITTED: i64 = -1;
 
-/// `DeleteRecords`.
 pub(in crate::server) static DELETE_RECORDS: ServedApi = ServedApi::by_brokers(
     (0, 2),
     Request::of::<DeleteRecordsRequest>(&[

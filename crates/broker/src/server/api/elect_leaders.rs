@@ -1,4 +1,4 @@
-//! ElectLeaders: decided by the active controller.
+//! ElectLeaders, handled by the active controller.
 
 use std::sync::Arc;
 
@@ -20,7 +20,6 @@ use crate::server::served_api::{ServedApi, answered_by, error_codes};
 use crate::server::services::Services;
 use crate::wire::field::{Request, array, int8, int32, int32s, string};
 
-/// `ElectLeaders`.
 pub(in crate::server) static ELECT_LEADERS: ServedApi = ServedApi::by_active_controller(
     (0, 2),
     Request::of::<ElectLeadersRequest>(&[
@@ -39,7 +38,7 @@ pub(in crate::server) static ELECT_LEADERS: ServedApi = ServedApi::by_active_con
 /// An election result. The outer `Err` means that the controller made no decision.
 type Elected = Result<Result<(), ControllerError>, ResponseError>;
 
-/// ElectLeaders: preferred ones (0), or unclean ones (1).
+/// Runs preferred (type 0) or unclean (type 1) elections.
 async fn elect_leaders(
     request: ElectLeadersRequest,
     arrived: &Arrived,
@@ -77,8 +76,8 @@ async fn elect(services: &Services, topic: String, index: i32, unclean: bool) ->
     .await
 }
 
-/// Elects in one partition after the other. If `all` partitions were asked for, the response leaves out
-/// those that need no election.
+/// Runs the elections sequentially. If `all` partitions were requested, the response omits those
+/// that need no election.
 async fn elect_each<F: Future<Output = Elected>>(
     asked: Vec<(String, i32)>,
     all: bool,
@@ -89,7 +88,8 @@ async fn elect_each<F: Future<Output = Elected>>(
     for (name, index) in asked {
         let result = PartitionResult::default().with_partition_id(index);
         let result = match elect(name.clone(), index).await {
-            // Version 0 has error codes of partitions only. Elections that succeeded before must be in the response, too.
+            // Version 0 has no top-level error code. Earlier successful elections must also be
+            // reported.
             Err(error) if api_version == 0 || !results.is_empty() => {
                 result.with_error_code(error.code())
             }
@@ -136,12 +136,14 @@ mod tests {
         let of_partitions = &response.replica_election_results[0].partition_result;
         let codes: Vec<i16> = of_partitions.iter().map(|it| it.error_code).collect();
         assert_eq!((response.error_code, codes), (0, vec![0, refused]));
-        assert_eq!(told(&[1]).await.error_code, refused, "nothing was decided");
+        assert_eq!(told(&[1]).await.error_code, refused, "no election took place");
     }
 
     /// Partition 0 needs no election, and partition 1 does.
     async fn elected_in_all() -> Vec<i32> {
-        let not_needed = || ControllerError::new(ErrorKind::ElectionNotNeeded, "it has a leader");
+        let not_needed = || {
+            ControllerError::new(ErrorKind::ElectionNotNeeded, "the partition already has a leader")
+        };
         let elect = |_, index| ready(Ok(if index == 0 { Err(not_needed()) } else { Ok(()) }));
         let asked = (0..2).map(|index| ("t".to_owned(), index)).collect();
         let response = elect_each(asked, true, 2, elect).await;

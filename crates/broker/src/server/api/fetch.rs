@@ -40,7 +40,6 @@ struct Wanted {
     read: ReadRequest,
 }
 
-/// `Fetch`.
 pub(in crate::server) static FETCH: ServedApi = ServedApi::by_brokers(
     (4, 17),
     Request::of::<FetchRequest>(&[
@@ -90,7 +89,7 @@ fn begin(arrived: Arrived, services: Arc<Services>) -> Pending {
     })
 }
 
-/// The frame holds its share of memory until it is sent.
+/// Builds the Fetch response, which holds its memory reservation until it is sent.
 async fn answer(
     request: FetchRequest,
     arrived: &Arrived,
@@ -129,7 +128,7 @@ async fn answer(
     Ok(Answer::Split { parts: parts(&arrived.header, response, slices)?, held: share })
 }
 
-/// Records of a response that are sent from their file.
+/// Records that are sent with sendfile, and their position in the response.
 struct SliceAt {
     /// Index of the topic in the response, and of the partition in the topic.
     place: (usize, usize),
@@ -254,7 +253,8 @@ fn readable(wanted: &[Wanted]) -> u64 {
     wanted.iter().map(Wanted::readable_bytes).sum()
 }
 
-/// Waits until `least` bytes can be read, something changes that ends the waiting, or `until`.
+/// Waits until `least` bytes are readable, a partition change requires a response, or the deadline
+/// `until` passes.
 async fn await_bytes(wanted: &[Wanted], least: u64, until: Instant) {
     let mut watches: Vec<_> = wanted
         .iter()
@@ -348,7 +348,7 @@ fn read_all(
     (response.with_responses(topics), slices)
 }
 
-/// How many bytes of records were found, in memory or in their file.
+/// Returns the size of the fetched records, whether buffered or sent with sendfile.
 fn bytes_of(found: &Found) -> usize {
     found.slice.as_ref().map_or(found.records.len(), LogSlice::bytes)
 }

@@ -21,7 +21,6 @@ const TRANSACTION: i8 = 1;
 /// First version that supports multiple keys.
 const FIRST_WITH_KEYS: i16 = 4;
 
-/// `FindCoordinator`.
 pub(in crate::server) static FIND_COORDINATOR: ServedApi = ServedApi::by_brokers(
     (0, 5),
     Request::of::<FindCoordinatorRequest>(&[
@@ -96,7 +95,7 @@ async fn find(
     let metadata = services.image();
     let Some(topic) = metadata.0.topic_by_name(OFFSETS_TOPIC) else {
         if let Err(refused) = topic_creation::create_offsets_topic(services).await {
-            debug!(refused, "the topic of groups was not created");
+            debug!(refused, "cannot create __consumer_offsets");
         }
         return Err(ResponseError::CoordinatorNotAvailable);
     };

@@ -43,14 +43,14 @@ pub(in crate::server) async fn forward(
         let answer = services.controllers.forward(&forwarded, left.max(BACK_OFF)).await;
         let is_open = match &answer {
             Ok(body) => is_undecided(&error_codes(body, version)),
-            // It was not sent.
+            // The request was never sent, so it is safe to retry.
             Err(AskError::Unreachable { .. }) => true,
             Err(_) => false,
         };
         if !is_open || left.is_zero() {
             break answer?;
         }
-        debug!(?key, "no controller has decided; it is asked again");
+        debug!(?key, "no active controller handled the request; retrying");
         sleep(BACK_OFF).await;
     };
     catch_up(services).await;
@@ -58,7 +58,7 @@ pub(in crate::server) async fn forward(
         .map(|bytes| Answer::Frame { bytes, held: None })
 }
 
-/// The controller has committed by now; this broker reads that within a heartbeat of the quorum.
+/// Waits for this broker to apply the committed change, normally within one quorum heartbeat.
 async fn catch_up(services: &Services) {
     let mut state = services.state.clone();
     state.borrow_and_update();

@@ -1,4 +1,4 @@
-//! Groups and their offsets: handed to the coordinator.
+//! Group and offset APIs, delegated to the coordinator.
 
 use std::sync::Arc;
 
@@ -33,7 +33,6 @@ fn caller(arrived: &Arrived) -> Caller {
     }
 }
 
-/// `OffsetCommit`.
 pub(in crate::server) static OFFSET_COMMIT: ServedApi = ServedApi::by_brokers(
     (2, 9),
     Request::of::<OffsetCommitRequest>(&[
@@ -55,7 +54,6 @@ pub(in crate::server) static OFFSET_COMMIT: ServedApi = ServedApi::by_brokers(
     answered_by!(offset_commit),
 );
 
-/// `OffsetFetch`.
 pub(in crate::server) static OFFSET_FETCH: ServedApi = ServedApi::by_brokers(
     (1, 9),
     Request::of::<OffsetFetchRequest>(&[
@@ -81,7 +79,6 @@ pub(in crate::server) static OFFSET_FETCH: ServedApi = ServedApi::by_brokers(
     answered_by!(offset_fetch),
 );
 
-/// `JoinGroup`.
 pub(in crate::server) static JOIN_GROUP: ServedApi = ServedApi::by_brokers(
     (0, 9),
     Request::of::<JoinGroupRequest>(&[
@@ -100,7 +97,6 @@ pub(in crate::server) static JOIN_GROUP: ServedApi = ServedApi::by_brokers(
     answered_by!(join),
 );
 
-/// `Heartbeat`.
 pub(in crate::server) static HEARTBEAT: ServedApi = ServedApi::by_brokers(
     (0, 4),
     Request::of::<HeartbeatRequest>(&[
@@ -112,7 +108,6 @@ pub(in crate::server) static HEARTBEAT: ServedApi = ServedApi::by_brokers(
     answered_by!(heartbeat),
 );
 
-/// `LeaveGroup`.
 pub(in crate::server) static LEAVE_GROUP: ServedApi = ServedApi::by_brokers(
     (0, 5),
     Request::of::<LeaveGroupRequest>(&[
@@ -127,7 +122,6 @@ pub(in crate::server) static LEAVE_GROUP: ServedApi = ServedApi::by_brokers(
     answered_by!(leave),
 );
 
-/// `SyncGroup`.
 pub(in crate::server) static SYNC_GROUP: ServedApi = ServedApi::by_brokers(
     (0, 5),
     Request::of::<SyncGroupRequest>(&[
@@ -145,7 +139,6 @@ pub(in crate::server) static SYNC_GROUP: ServedApi = ServedApi::by_brokers(
     answered_by!(sync),
 );
 
-/// `ListGroups`.
 pub(in crate::server) static LIST_GROUPS: ServedApi = ServedApi::by_brokers(
     (0, 5),
     Request::of::<ListGroupsRequest>(&[
@@ -155,14 +148,12 @@ pub(in crate::server) static LIST_GROUPS: ServedApi = ServedApi::by_brokers(
     answered_by!(list),
 );
 
-/// `DeleteGroups`.
 pub(in crate::server) static DELETE_GROUPS: ServedApi = ServedApi::by_brokers(
     (0, 2),
     Request::of::<DeleteGroupsRequest>(&[strings("groups_names")]),
     answered_by!(delete),
 );
 
-/// `OffsetDelete`.
 pub(in crate::server) static OFFSET_DELETE: ServedApi = ServedApi::by_brokers(
     (0, 0),
     Request::of::<OffsetDeleteRequest>(&[
@@ -191,7 +182,6 @@ macro_rules! handed_on {
     )*};
 }
 
-/// `DescribeGroups`.
 pub(in crate::server) static DESCRIBE_GROUPS: ServedApi = ServedApi::by_brokers(
     (0, 6),
     Request::of::<DescribeGroupsRequest>(&[
@@ -201,7 +191,6 @@ pub(in crate::server) static DESCRIBE_GROUPS: ServedApi = ServedApi::by_brokers(
     answered_by!(describe),
 );
 
-/// DescribeGroups.
 async fn describe(
     request: DescribeGroupsRequest,
     arrived: &Arrived,
@@ -215,7 +204,6 @@ async fn describe(
     response
 }
 
-/// `ConsumerGroupHeartbeat`.
 pub(in crate::server) static CONSUMER_GROUP_HEARTBEAT: ServedApi = ServedApi::by_brokers(
     (0, 1),
     Request::of::<ConsumerGroupHeartbeatRequest>(&[
@@ -245,29 +233,20 @@ async fn no_such_protocol(
     _arrived: &Arrived,
     _services: &Arc<Services>,
 ) -> ConsumerGroupHeartbeatResponse {
-    let reason = "this broker has no group.protocol=consumer yet; set group.protocol=classic";
+    let reason = "this broker does not support group.protocol=consumer; set group.protocol=classic";
     ConsumerGroupHeartbeatResponse::default()
         .with_error_code(ResponseError::UnsupportedVersion.code())
         .with_error_message(Some(StrBytes::from_static_str(reason)))
 }
 
 handed_on! {
-    /// JoinGroup.
     join(JoinGroupRequest) -> JoinGroupResponse = join_group;
-    /// SyncGroup.
     sync(SyncGroupRequest) -> SyncGroupResponse = sync_group;
-    /// Heartbeat.
     heartbeat(HeartbeatRequest) -> HeartbeatResponse = heartbeat;
-    /// LeaveGroup.
     leave(LeaveGroupRequest) -> LeaveGroupResponse = leave_group;
-    /// OffsetCommit.
     offset_commit(OffsetCommitRequest) -> OffsetCommitResponse = offset_commit;
-    /// OffsetFetch.
     offset_fetch(OffsetFetchRequest) -> OffsetFetchResponse = offset_fetch;
-    /// OffsetDelete.
     offset_delete(OffsetDeleteRequest) -> OffsetDeleteResponse = offset_delete;
-    /// ListGroups.
     list(ListGroupsRequest) -> ListGroupsResponse = list_groups;
-    /// DeleteGroups.
     delete(DeleteGroupsRequest) -> DeleteGroupsResponse = delete_groups;
 }

@@ -1,4 +1,4 @@
-//! InitProducerId: an id for an idempotent producer.
+//! InitProducerId: assigns IDs to idempotent producers.
 
 use std::sync::Arc;
 
@@ -12,7 +12,6 @@ use crate::server::served_api::{ServedApi, answered_by};
 use crate::server::services::Services;
 use crate::wire::field::{Request, int16, int32, int64, string};
 
-/// `InitProducerId`.
 pub(in crate::server) static INIT_PRODUCER_ID: ServedApi = ServedApi::by_brokers(
     (0, 4),
     Request::of::<InitProducerIdRequest>(&[
@@ -32,7 +31,7 @@ async fn handle(
     answer(&request, &services.producer_ids).await
 }
 
-/// A producer without transactions gets a new id whatever it had before (KIP-360).
+/// Assigns a new ID to a non-transactional producer, even if it already has one (KIP-360).
 async fn answer(request: &InitProducerIdRequest, ids: &ProducerIds) -> InitProducerIdResponse {
     let refused = |error: ResponseError| {
         InitProducerIdResponse::default()
@@ -48,7 +47,7 @@ async fn answer(request: &InitProducerIdRequest, ids: &ProducerIds) -> InitProdu
             .with_producer_id(ProducerId(id))
             .with_producer_epoch(0),
         Err(error) => {
-            debug!(%error, "no producer id to give");
+            debug!(%error, "cannot allocate a producer ID");
             refused(ResponseError::CoordinatorLoadInProgress)
         }
     }

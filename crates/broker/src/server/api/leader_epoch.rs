@@ -1,4 +1,4 @@
-//! OffsetsForLeaderEpoch: where an epoch ends in the leader's log (R22).
+//! OffsetsForLeaderEpoch: looks up an epoch's end offset in the leader's log (R22).
 
 use std::sync::Arc;
 
@@ -16,7 +16,6 @@ use crate::server::served_api::{ServedApi, answered_by};
 use crate::server::services::{Services, TopicRef};
 use crate::wire::field::{Request, array, int32, string};
 
-/// `OffsetForLeaderEpoch`.
 pub(in crate::server) static OFFSET_FOR_LEADER_EPOCH: ServedApi = ServedApi::by_brokers(
     (2, 4),
     Request::of::<OffsetForLeaderEpochRequest>(&[

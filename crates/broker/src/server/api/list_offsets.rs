@@ -28,7 +28,6 @@ const FIRST_WITH_EPOCHS: i16 = 4;
 /// Kafka's debugging replica ID, used to query a replica's own log end offset.
 const OBSERVER: i32 = -2;
 
-/// `ListOffsets`.
 pub(in crate::server) static LIST_OFFSETS: ServedApi = ServedApi::by_brokers(
     (1, 9),
     Request::of::<ListOffsetsRequest>(&[
@@ -118,7 +117,7 @@ mod tests {
     use super::*;
     use crate::replica::tests::edge_cases::leader_with;
 
-    /// Clients take -1 for "no such record", and any other offset for that of a record.
+    /// Clients interpret any offset other than -1 as a matching record.
     #[test]
     fn timestamp_after_last_record_finds_no_offset() {
         let leader = leader_with(3);

@@ -17,7 +17,6 @@ use crate::server::served_api::{ServedApi, answered_by};
 use crate::server::services::Services;
 use crate::wire::field::{Request, array, int32s, string};
 
-/// `DescribeLogDirs`.
 pub(in crate::server) static DESCRIBE_LOG_DIRS: ServedApi = ServedApi::by_brokers(
     (1, 4),
     Request::of::<DescribeLogDirsRequest>(&[array("topics")

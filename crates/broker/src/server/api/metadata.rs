@@ -27,7 +27,6 @@ use crate::wire::field::{Request, array, boolean, string, uuid};
 /// Maximum wait for the first unfenced broker.
 const START_LIMIT: Duration = Duration::from_secs(1);
 
-/// `Metadata`.
 pub(in crate::server) static METADATA: ServedApi = ServedApi::by_brokers(
     (0, 13),
     Request::of::<MetadataRequest>(&[
@@ -52,7 +51,7 @@ async fn handle(
     let listener = &arrived.origin.listener;
     let may = authorized::told(request.include_topic_authorized_operations, authorized::ON_TOPICS);
     let asked = request.topics.filter(|topics| {
-        // In version 0 an empty list means all.
+        // In version 0, an empty list requests all topics.
         arrived.header.api_version > 0 || !topics.is_empty()
     });
     let topics = match asked {
@@ -139,7 +138,7 @@ pub(super) fn ids<'a>(nodes: impl IntoIterator<Item = &'a NodeId>) -> Vec<Broker
     nodes.into_iter().map(|id| BrokerId(id.0)).collect()
 }
 
-/// Replicas on brokers that do not serve.
+/// Returns the replicas on unavailable brokers.
 pub(super) fn offline<'a>(
     image: &Image,
     replicas: impl IntoIterator<Item = &'a NodeId>,
@@ -177,7 +176,7 @@ async fn is_created(name: &str, services: &Arc<Services>) -> bool {
         name => topic_creation::create(services, name, partitions, factor).await,
     };
     if let Err(refused) = &made {
-        debug!(topic = name, refused, "was not created");
+        debug!(topic = name, refused, "cannot auto-create topic");
     }
     made.is_ok()
 }
@@ -192,7 +191,7 @@ pub(super) mod tests {
 
     use super::*;
 
-    /// One partition, without a leader.
+    /// Returns a topic with one leaderless partition.
     pub(in crate::server::api) fn topic() -> Topic {
         let state = PartitionState {
             replicas: vec![NodeId(1)],
@@ -215,7 +214,7 @@ pub(super) mod tests {
         assert_eq!(told(&Image::default(), &topic(), "CLIENT", 0).partitions.len(), 1);
     }
 
-    /// Clients name it when they fetch, and the leader does not know it.
+    /// Clients send this epoch in Fetch requests, and the leader rejects a wrong one.
     #[test]
     fn response_reports_leader_epoch() {
         assert_eq!(told(&Image::default(), &topic(), "CLIENT", 0).partitions[0].leader_epoch, 1);

@@ -1,6 +1,6 @@
 //! One module per API or API family, with its request schema, versions, routing and handler.
 //! [`SERVED_APIS`](super::api_versions::SERVED_APIS) lists them.
-#![allow(clippy::unused_async, reason = "every handler has the same shape")]
+#![allow(clippy::unused_async, reason = "all handlers share one signature")]
 
 pub(super) mod authorized;
 pub(super) mod cluster;

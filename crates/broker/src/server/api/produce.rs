@@ -36,7 +36,6 @@ struct BegunTopic {
     partitions: Vec<Begun>,
 }
 
-/// `Produce`.
 pub(in crate::server) static PRODUCE: ServedApi = ServedApi::by_brokers(
     (3, 12),
     Request::of::<ProduceRequest>(&[
@@ -81,7 +80,7 @@ fn begin(arrived: Arrived, services: Arc<Services>) -> Pending {
 /// Completes an acks=0 request. There is no response, so an error closes the connection.
 fn without_acks(failed: Option<String>) -> Answer {
     failed.map_or(Answer::Nothing, |reason| {
-        Answer::Close(format!("a produce with acks=0 failed: {reason}"))
+        Answer::Close(format!("Produce request with acks=0 failed: {reason}"))
     })
 }
 
@@ -132,10 +131,16 @@ fn append(
         ));
     }
     let partition = partition.map_err(|error| {
-        Refused::new(error, format!("{}-{} is not here", topic.name.as_str(), data.index))
+        Refused::new(
+            error,
+            format!("this broker does not host {}-{}", topic.name.as_str(), data.index),
+        )
     })?;
     if topics::is_internal(&partition.topic) {
-        return Err(Refused::new(ResponseError::InvalidTopicException, "an internal topic"));
+        return Err(Refused::new(
+            ResponseError::InvalidTopicException,
+            "cannot produce to an internal topic",
+        ));
     }
     let records: Bytes = data.records.unwrap_or_default();
     let appended = partition.append(&records, acks == -1, None)?;

@@ -1,4 +1,4 @@
-//! DescribeProducers: what a partition's leader knows of idempotent producers.
+//! DescribeProducers: the idempotent producer state of a partition's leader.
 
 use std::sync::Arc;
 
@@ -15,7 +15,6 @@ use crate::server::served_api::{ServedApi, answered_by};
 use crate::server::services::{Services, TopicRef};
 use crate::wire::field::{Request, array, int32s, string};
 
-/// `DescribeProducers`.
 pub(in crate::server) static DESCRIBE_PRODUCERS: ServedApi = ServedApi::by_brokers(
     (0, 0),
     Request::of::<DescribeProducersRequest>(&[array("topics")

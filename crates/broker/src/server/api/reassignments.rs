@@ -27,7 +27,6 @@ use crate::server::served_api::{ServedApi, answered_by, error_codes};
 use crate::server::services::Services;
 use crate::wire::field::{Request, array, boolean, int32, int32s, string};
 
-/// `AlterPartitionReassignments`.
 pub(in crate::server) static ALTER_PARTITION_REASSIGNMENTS: ServedApi =
     ServedApi::by_active_controller(
         (0, 1),
@@ -51,7 +50,6 @@ pub(in crate::server) static ALTER_PARTITION_REASSIGNMENTS: ServedApi =
         },
     );
 
-/// AlterPartitionReassignments.
 async fn reassign(
     request: AlterPartitionReassignmentsRequest,
     _arrived: &Arrived,
@@ -95,7 +93,6 @@ async fn reassign(
     AlterPartitionReassignmentsResponse::default().with_responses(topics)
 }
 
-/// `ListPartitionReassignments`.
 pub(in crate::server) static LIST_PARTITION_REASSIGNMENTS: ServedApi =
     ServedApi::by_active_controller(
         (0, 0),
@@ -116,7 +113,6 @@ pub(in crate::server) static LIST_PARTITION_REASSIGNMENTS: ServedApi =
         },
     );
 
-/// ListPartitionReassignments.
 async fn reassignments(
     request: ListPartitionReassignmentsRequest,
     _arrived: &Arrived,

@@ -46,11 +46,10 @@ fn text(text: impl Into<String>) -> StrBytes {
 
 fn mechanism(number: i8) -> Result<&'static str, Refused> {
     let found = MECHANISMS.iter().find(|(known, _)| *known == number);
-    let unknown = (ResponseError::UnsupportedSaslMechanism, "no such SCRAM mechanism");
+    let unknown = (ResponseError::UnsupportedSaslMechanism, "unknown SCRAM mechanism");
     found.map(|(_, name)| *name).ok_or(unknown)
 }
 
-/// `DescribeUserScramCredentials`.
 pub(in crate::server) static DESCRIBE_USER_SCRAM_CREDENTIALS: ServedApi = ServedApi::by_brokers(
     (0, 0),
     Request::of::<DescribeUserScramCredentialsRequest>(&[
@@ -61,7 +60,7 @@ pub(in crate::server) static DESCRIBE_USER_SCRAM_CREDENTIALS: ServedApi = Served
     answered_by!(describe),
 );
 
-/// The users named, or all who have credentials.
+/// Describes the requested users or, by default, all users with credentials.
 async fn describe(
     request: DescribeUserScramCredentialsRequest,
     _arrived: &Arrived,
@@ -85,7 +84,7 @@ async fn describe(
             told.clone().with_error_code(error.code()).with_error_message(Some(text(reason)))
         };
         if times > 1 {
-            return refused((ResponseError::DuplicateResource, "the user is named twice"));
+            return refused((ResponseError::DuplicateResource, "duplicate user in request"));
         }
         let infos = credentials(&metadata.0, &user);
         if infos.is_empty() {
@@ -105,7 +104,6 @@ fn credentials(image: &Image, user: &str) -> Vec<CredentialInfo> {
     told.collect()
 }
 
-/// `AlterUserScramCredentials`.
 pub(in crate::server) static ALTER_USER_SCRAM_CREDENTIALS: ServedApi =
     ServedApi::by_active_controller(
         (0, 0),
@@ -149,7 +147,7 @@ async fn alter(
             .map_err(undecided),
     };
     let answers = decided.unwrap_or_else(|error| {
-        let no = (error, "the controller does not decide");
+        let no = (error, "the active controller is unavailable");
         users.into_iter().map(|user| (user, Err(no))).collect()
     });
     let results = answers.into_iter().map(|(user, answer)| {
@@ -175,7 +173,7 @@ fn changes(request: &AlterUserScramCredentialsRequest) -> Vec<(String, Result<Ch
             .and_then(|name| Ok((name, Some(credential(name, upsertion)?))));
         (upsertion.name.to_string(), change)
     });
-    let nobody = (ResponseError::UnacceptableCredential, "a user has a name");
+    let nobody = (ResponseError::UnacceptableCredential, "the user name must not be empty");
     let all = deletions.chain(upsertions);
     all.map(|(user, change)| {
         let change = if user.is_empty() { Err(nobody) } else { change };
@@ -194,14 +192,15 @@ fn credential(name: &str, asked: &ScramCredentialUpsertion) -> Result<String, Re
         "SCRAM-SHA-256" => keys::<Sha256>(&asked.salted_password),
         _ => keys::<Sha512>(&asked.salted_password),
     };
-    let wrong = (ResponseError::UnacceptableCredential, "the password cannot be a key");
+    let wrong =
+        (ResponseError::UnacceptableCredential, "the salted password is not a valid HMAC key");
     let (stored, server) = keys.map_err(|_| wrong)?;
     let salt = &asked.salt;
     let iterations = asked.iterations;
     Ok(format!("salt={salt:x},stored_key={stored:x},server_key={server:x},iterations={iterations}"))
 }
 
-/// Stored key and server key.
+/// Derives the stored key and the server key.
 fn keys<D: Digest + BlockSizeUser>(
     salted_password: &[u8],
 ) -> Result<(Bytes, Bytes), InvalidLength> {
@@ -225,12 +224,13 @@ fn decide(
         let change = match of_users.get(&user) {
             None => change.and_then(|(name, value)| {
                 let is_there = image.setting(&Resource::User(user.clone()), name).is_some();
-                let missing = (ResponseError::ResourceNotFound, "there is no such credential");
+                let missing = (ResponseError::ResourceNotFound, "the credential does not exist");
                 if value.is_some() || is_there { Ok((name, value)) } else { Err(missing) }
             }),
-            Some(Ok(_)) => {
-                Err((ResponseError::DuplicateResource, "the user is changed twice in one request"))
-            }
+            Some(Ok(_)) => Err((
+                ResponseError::DuplicateResource,
+                "a user can be altered only once per request",
+            )),
             Some(Err(refused)) => Err(*refused),
         };
         of_users.insert(user, change);
@@ -343,7 +343,7 @@ mod tests {
         assert_eq!(credentials(&image, "a")[0].iterations, 8192);
     }
 
-    /// User `b` is refused for too few iterations.
+    /// User `b` is rejected for too few iterations.
     #[test]
     fn rejected_user_does_not_affect_other_users() {
         let (records, answers) = asked(vec![upsertion("a", 1, 4096), upsertion("b", 1, 100)], &[]);
@@ -356,7 +356,7 @@ mod tests {
         assert!(asked(vec![upsertion("a", 1, 4096)], &[]).1["a"].is_ok());
     }
 
-    /// As in Kafka, also where they are of different mechanisms.
+    /// As in Kafka, this applies even to changes of different mechanisms.
     #[test]
     fn two_upserts_for_one_user_are_both_rejected() {
         let (records, _) = asked([1, 2].map(|kind| upsertion("a", kind, 4096)).into(), &[]);

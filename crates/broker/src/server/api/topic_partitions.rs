@@ -1,4 +1,4 @@
-//! DescribeTopicPartitions: topics page by page, with what KIP-966 adds.
+//! DescribeTopicPartitions: paginated topic metadata, including the ELR (KIP-966).
 
 use std::sync::Arc;
 
@@ -25,7 +25,6 @@ use crate::wire::field::{Request, array, int32, string, structure};
 /// Maximum number of partitions per response.
 const MOST_PARTITIONS: usize = 2000;
 
-/// `DescribeTopicPartitions`.
 pub(in crate::server) static DESCRIBE_TOPIC_PARTITIONS: ServedApi = ServedApi::by_brokers(
     (0, 0),
     Request::of::<DescribeTopicPartitionsRequest>(&[

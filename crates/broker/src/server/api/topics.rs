@@ -34,9 +34,8 @@ use crate::server::services::{OFFSETS_TOPIC, Services};
 use crate::server::topic_creation;
 use crate::wire::field::{Request, array, boolean, int16, int32, int32s, string, strings, uuid};
 
-const TWICE: &str = "the request names this topic twice";
+const TWICE: &str = "duplicate topic in request";
 
-/// `CreateTopics`.
 pub(in crate::server) static CREATE_TOPICS: ServedApi = ServedApi::by_active_controller(
     (2, 7),
     Request::of::<CreateTopicsRequest>(&[
@@ -64,7 +63,6 @@ pub(in crate::server) static CREATE_TOPICS: ServedApi = ServedApi::by_active_con
     },
 );
 
-/// CreateTopics.
 async fn create_topics(
     request: CreateTopicsRequest,
     _arrived: &Arrived,
@@ -181,7 +179,6 @@ fn layout(topic: &CreatableTopic, config: &Config) -> Layout {
     }
 }
 
-/// `DeleteTopics`.
 pub(in crate::server) static DELETE_TOPICS: ServedApi = ServedApi::by_active_controller(
     (1, 6),
     Request::of::<DeleteTopicsRequest>(&[
@@ -200,7 +197,7 @@ pub(in crate::server) static DELETE_TOPICS: ServedApi = ServedApi::by_active_con
     },
 );
 
-/// DeleteTopics, by name or by id.
+/// Deletes topics by name or ID.
 async fn delete_topics(
     request: DeleteTopicsRequest,
     _arrived: &Arrived,
@@ -247,7 +244,6 @@ async fn delete_topics(
     DeleteTopicsResponse::default().with_responses(results)
 }
 
-/// `CreatePartitions`.
 pub(in crate::server) static CREATE_PARTITIONS: ServedApi = ServedApi::by_active_controller(
     (0, 3),
     Request::of::<CreatePartitionsRequest>(&[
@@ -271,7 +267,6 @@ pub(in crate::server) static CREATE_PARTITIONS: ServedApi = ServedApi::by_active
     },
 );
 
-/// CreatePartitions.
 async fn create_partitions(
     request: CreatePartitionsRequest,
     _arrived: &Arrived,

@@ -58,7 +58,7 @@ fn produce() -> ProduceRequest {
     let partition =
         |index, records| PartitionProduceData::default().with_index(index).with_records(records);
     let topic = TopicProduceData::default().with_name(topic_name(1)).with_partition_data(vec![
-        partition(0, Some(Bytes::from_static(b"not looked at"))),
+        partition(0, Some(Bytes::from_static(b"opaque record"))),
         partition(1, None),
     ]);
     ProduceRequest::default().with_acks(-1).with_topic_data(vec![topic])
@@ -96,7 +96,7 @@ fn error_reports_field_path_and_position() {
 #[test]
 fn unsupported_version_is_distinct_from_malformed_body() {
     let error = check(FETCH, 3, &[]).unwrap_err();
-    assert_eq!(error.to_string(), "Fetch v3 is not served: versions 4 to 18 are");
+    assert_eq!(error.to_string(), "unsupported Fetch version 3, expected 4 to 18");
     assert!(matches!(check(18, 99, &[]), Err(ShapeError::UnsupportedVersion { .. })));
     assert!(matches!(check(18, -1, &[]), Err(ShapeError::UnsupportedVersion { .. })));
 }
@@ -161,8 +161,8 @@ fn elements_are_limited_however_long_the_frame_is() {
 
 #[test]
 fn memory_is_limited_in_proportion_to_the_frame() {
-    // an empty name, no partitions, an unknown tagged field without content: the library
-    // takes a hundred bytes for each byte of these
+    // Each topic has an empty name, no partitions and an empty unknown tagged field, so it expands
+    // about 100-fold when decoded.
     const TOPICS: usize = 1 << 14;
     let mut body = vec![0x81, 0x80, 0x01];
     body.extend([1, 1, 1, 0x64, 0].repeat(TOPICS));

@@ -1,9 +1,4 @@
 //! Differential tests of each API's declared schema against the protocol library.
-//!
-//! | subject | module |
-//! |---|---|
-//! | bodies that follow the fields, and ones that lie | `writer` |
-//! | single bodies, and what is said of them | `bodies` |
 
 mod bodies;
 mod writer;
@@ -29,7 +24,7 @@ fn every_version() -> impl Iterator<Item = (&'static Request, i16)> {
     })
 }
 
-/// A request in one version. What proptest prints of a failure is its name, not all its fields.
+/// A request version with a short `Debug` output for proptest failures.
 #[derive(Clone, Copy)]
 struct AnyVersion(&'static Request, i16);
 
@@ -59,7 +54,7 @@ fn what_passes_is_decoded(request: &Request, version: i16, body: Vec<u8>) {
 fn apis_are_listed_by_key() {
     for (before, after) in requests().zip(requests().skip(1)) {
         let (a, b) = (before.key, after.key);
-        assert!(a < b, "{} ({b}) stands behind {} ({a})", after.name(), before.name());
+        assert!(a < b, "{} ({b}) must be listed before {} ({a})", after.name(), before.name());
     }
 }
 
@@ -69,11 +64,12 @@ fn default_requests_pass_and_are_fully_consumed() {
         let body = (request.library.default)(version).unwrap();
         let name = format!("{} v{version}", request.name());
         let measured = measure(request, version, &body)
-            .unwrap_or_else(|error| panic!("its fields are not the library's: {error}"));
+            .unwrap_or_else(|error| panic!("the schema differs from the library's: {error}"));
         let (declared, library) = (measured.used_bytes, body.len());
         assert!(
             declared == library,
-            "{name}: with the library's defaults its fields take {declared} bytes, and should take {library}"
+            "{name}: the default request has {declared} bytes by the schema, but {library} by \
+             the library"
         );
     }
 }
@@ -85,8 +81,9 @@ fn schema_and_library_agree_on_every_version() {
             let body = Bytes::from(Writer::write(request, version, seed, None).body);
             let name = format!("{} v{version}, seed {seed}", request.name());
             let measured = measure(request, version, &body).unwrap();
-            let decoded = (request.library.decode)(&body, version)
-                .unwrap_or_else(|error| panic!("{name}, written as its fields say: {error}"));
+            let decoded = (request.library.decode)(&body, version).unwrap_or_else(|error| {
+                panic!("{name}: cannot decode a body generated from the schema: {error}")
+            });
             assert_eq!(
                 (measured.used_bytes, decoded.used_bytes),
                 (body.len(), body.len()),
@@ -106,7 +103,7 @@ fn truncated_body_is_rejected() {
             let cut = &body[..length];
             assert!(
                 matches!(check(request, version, cut), Err(ShapeError::Malformed(_))),
-                "{} v{version} cut at {length} of {}",
+                "{} v{version} truncated to {length} of {} bytes",
                 request.name(),
                 body.len()
             );

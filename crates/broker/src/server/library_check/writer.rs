@@ -11,7 +11,7 @@ pub(super) struct Writer {
     version: i16,
     flexible: bool,
     pub(super) body: Vec<u8>,
-    /// How many lengths and counts were written.
+    /// Number of lengths and counts written.
     pub(super) lengths: usize,
     /// Index of the length to corrupt, and the kind of corruption.
     lie: Option<(usize, Lie)>,
@@ -19,9 +19,9 @@ pub(super) struct Writer {
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Lie {
-    /// The largest length there is.
+    /// The maximum encodable length.
     Huge,
-    /// A length below null, or a varint that does not end.
+    /// A length below -1, or an unterminated varint.
     Nonsense,
 }
 

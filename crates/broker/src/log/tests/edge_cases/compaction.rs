@@ -260,7 +260,7 @@ fn empty_batch_is_removed_once_producer_has_newer_batch() {
     let whole = from_producer(0, 1, 1, 7, 0, 0);
     let header = Batch::header(&whole).unwrap();
     let Left::Some(emptied) = left_of(&whole, &header, true, 0, |_| false).unwrap() else {
-        panic!("its header")
+        panic!("expected an empty batch")
     };
     let header = Batch::header(&emptied).unwrap();
     let left = |is_needed| left_of(&emptied, &header, is_needed, 0, |_| true).unwrap();
@@ -283,7 +283,7 @@ fn record_keeps_offset_when_predecessor_is_removed() {
     let header = Batch::header(&whole).unwrap();
     let is_second = |record: &Record<'_>| record.offset_delta == 1;
     let Left::Some(left) = left_of(&whole, &header, false, 0, is_second).unwrap() else {
-        panic!("one of two")
+        panic!("expected a rewritten batch")
     };
     let mut offset = None;
     let header = Batch::header(&left).unwrap();

@@ -95,7 +95,7 @@ fn timestamp_lookup_skips_empty_batch() {
     let whole = from_producer(0, 1, 1, 7, 0, 0);
     let header = Batch::header(&whole).unwrap();
     let Left::Some(emptied) = left_of(&whole, &header, true, 0, |_| false).unwrap() else {
-        panic!("its header")
+        panic!("expected an empty batch")
     };
     log.append(&emptied).unwrap();
     log.append(&batch(1, 1, 1)).unwrap();
