@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use tracing::info;
 
 /// Poll interval for the offset file.
-const BETWEEN_LOOKS: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 static OFFSET_MS: AtomicI64 = AtomicI64::new(0);
 
@@ -40,17 +40,17 @@ pub fn wall_ms() -> i64 {
 ///
 /// Fails if the thread cannot be spawned.
 pub fn follow_offset(path: PathBuf) -> std::io::Result<()> {
-    look_at(&path);
+    reload_offset(&path);
     let follow = move || {
         loop {
-            thread::sleep(BETWEEN_LOOKS);
-            look_at(&path);
+            thread::sleep(POLL_INTERVAL);
+            reload_offset(&path);
         }
     };
     thread::Builder::new().name("clock".to_owned()).spawn(follow).map(drop)
 }
 
-fn look_at(path: &Path) {
+fn reload_offset(path: &Path) {
     let Ok(text) = fs::read_to_string(path) else { return };
     // A file that is being written is empty for a moment.
     let Some(offset_ms) = offset_ms(&text) else { return };
@@ -81,14 +81,14 @@ mod tests {
     }
 
     /// Returns true if a one-hour wait has elapsed after only tokio's clock advances by a day.
-    async fn a_wait_ends() -> bool {
-        let begun = now();
+    async fn wait_expires() -> bool {
+        let started = now();
         tokio::time::advance(Duration::from_secs(24 * 3_600)).await;
-        now().since(begun) >= 3_600_000
+        now().since(started) >= 3_600_000
     }
 
     #[tokio::test(start_paused = true)]
     async fn monotonic_clock_is_independent_of_wall_clock() {
-        assert!(a_wait_ends().await);
+        assert!(wait_expires().await);
     }
 }

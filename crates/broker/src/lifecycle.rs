@@ -86,7 +86,7 @@ impl Lifecycle {
         let limit = self.config.times.controller_request.min(Duration::from_secs(2));
         let mut last_error = String::new();
         loop {
-            let problem = match self.controllers.ask(REGISTRATION_VERSION, &request, limit).await {
+            let problem = match self.controllers.call(REGISTRATION_VERSION, &request, limit).await {
                 Ok(response) => match response.error_code.err() {
                     None => return BrokerEpoch(response.broker_epoch),
                     Some(error) => format!("{error:?}"),
@@ -121,7 +121,7 @@ impl Lifecycle {
         let interval = self.config.times.heartbeat;
         let mut heard_at = Instant::now();
         loop {
-            let begun = Instant::now();
+            let started = Instant::now();
             let leaving = *self.leave.borrow();
             let request = BrokerHeartbeatRequest::default()
                 .with_broker_id(BrokerId(self.config.node.0))
@@ -129,8 +129,8 @@ impl Lifecycle {
                 .with_current_metadata_offset(*self.applied.borrow())
                 .with_want_fence(false)
                 .with_want_shut_down(leaving);
-            let limit = answer_limit(interval, self.config.times.session);
-            let next = match self.controllers.ask(HEARTBEAT_VERSION, &request, limit).await {
+            let limit = response_timeout(interval, self.config.times.session);
+            let next = match self.controllers.call(HEARTBEAT_VERSION, &request, limit).await {
                 Ok(response) => {
                     heard_at = Instant::now();
                     match self.heard(&response, leaving) {
@@ -151,7 +151,7 @@ impl Lifecycle {
                 }
             };
             let leave = &mut self.leave;
-            let wait = next.saturating_sub(begun.elapsed()).max(RETRY_BACKOFF / 5);
+            let wait = next.saturating_sub(started.elapsed()).max(RETRY_BACKOFF / 5);
             let woken = async {
                 if leaving || leave.wait_for(|leave| *leave).await.is_err() {
                     std::future::pending::<()>().await;
@@ -198,7 +198,7 @@ impl Lifecycle {
 
 /// Returns the heartbeat timeout: long enough for a distant controller, but short enough for two
 /// retries within the session.
-fn answer_limit(interval: Duration, session: Duration) -> Duration {
+fn response_timeout(interval: Duration, session: Duration) -> Duration {
     interval.max(session / 3)
 }
 
@@ -220,7 +220,7 @@ mod tests {
     #[test]
     fn heartbeat_timeout_can_exceed_heartbeat_interval() {
         let ms = Duration::from_millis;
-        assert!(answer_limit(ms(150), ms(900)) > ms(250));
-        assert_eq!(answer_limit(ms(2_000), ms(9_000)), ms(3_000));
+        assert!(response_timeout(ms(150), ms(900)) > ms(250));
+        assert_eq!(response_timeout(ms(2_000), ms(9_000)), ms(3_000));
     }
 }

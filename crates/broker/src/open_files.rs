@@ -4,9 +4,9 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use tracing::{info, warn};
 
 /// Maximum number of descriptors reserved for other uses.
-const MOST_RESERVED: usize = 256;
+const MAX_RESERVED: usize = 256;
 /// Limits below this are too low for practical use.
-const FEW: usize = 4096;
+const LOW_FILE_LIMIT: usize = 4096;
 
 /// Capacities derived from the file descriptor limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,7 +22,7 @@ impl OpenFiles {
     /// unreserved rest evenly between active and older segments.
     fn share(limit: usize, connections: usize) -> Self {
         let connections = connections.min(limit / 4);
-        let reserved = MOST_RESERVED.min(limit / 4);
+        let reserved = MAX_RESERVED.min(limit / 4);
         Self { connections, replicas: ((limit - connections - reserved) / 2).max(1) }
     }
 
@@ -38,7 +38,7 @@ impl OpenFiles {
         let files = Self::share(limit, connections);
         let OpenFiles { connections: clients, replicas } = files;
         info!(limit, clients, replicas, "open file limit");
-        if clients < connections || limit < FEW {
+        if clients < connections || limit < LOW_FILE_LIMIT {
             warn!(
                 limit,
                 "the open file limit is too low for max.connections; raise the hard limit \

@@ -130,7 +130,7 @@ mod tests {
     fn end(epochs: &LeaderEpochCache, epoch: i32, log_end: i64) -> Option<(i32, i64)> {
         epochs
             .end_of(LeaderEpoch(epoch), Offset(log_end))
-            .map(|answer| (answer.epoch.0, answer.end.0))
+            .map(|response| (response.epoch.0, response.end.0))
     }
 
     #[test]
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_that_begins_where_an_epoch_does_has_none_before() {
+    fn log_start_at_epoch_boundary_drops_earlier_epochs() {
         let mut log = epochs(&[(2, 10), (4, 20), (7, 30)]);
         log.truncate_from_start(Offset(9));
         assert_eq!(log, epochs(&[(2, 10), (4, 20), (7, 30)]));

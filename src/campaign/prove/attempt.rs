@@ -12,13 +12,13 @@ use crate::process::interrupt::Interrupts;
 /// The test to run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Course {
+pub(crate) enum TestKind {
     Scenario(String),
     /// `highwater test` with these flags.
     Random(String),
 }
 
-impl Course {
+impl TestKind {
     /// Returns a short label.
     pub(crate) fn words(&self) -> &str {
         match self {
@@ -29,7 +29,7 @@ impl Course {
 }
 
 /// Context shared by all runs of a proof.
-pub(super) struct Place {
+pub(super) struct Context {
     /// Where runs are stored.
     pub(super) results: PathBuf,
     /// Anomalies that only the observer sees do not count.
@@ -40,18 +40,18 @@ pub(super) struct Place {
 
 /// Builds the job that runs `course` with `bug` enabled, or without a bug as the control.
 pub(super) fn job(
-    place: &Place,
+    context: &Context,
     case: &Case,
     bug: Option<&str>,
-    course: &Course,
+    course: &TestKind,
     seed: u64,
     timeout: Timeout,
 ) -> Job {
     let kind = if bug.is_some() { "bug" } else { "control" };
-    let run = place.results.join(format!("{}-{kind}-{seed}-{}", case.bug, slug(course)));
+    let run = context.results.join(format!("{}-{kind}-{seed}-{}", case.bug, slug(course)));
     let mut words = match course {
-        Course::Scenario(name) => ["scenario", "run", name].map(str::to_owned).to_vec(),
-        Course::Random(flags) => {
+        TestKind::Scenario(name) => ["scenario", "run", name].map(str::to_owned).to_vec(),
+        TestKind::Random(flags) => {
             std::iter::once("test").chain(flags.split_whitespace()).map(str::to_owned).collect()
         }
     };
@@ -89,7 +89,7 @@ pub(super) fn anomalies(record: &RunRecord, black_box_only: bool) -> Vec<String>
     names
 }
 
-fn slug(course: &Course) -> String {
+fn slug(course: &TestKind) -> String {
     course.words().replace(['/', ' ', '.'], "-")
 }
 

@@ -20,5 +20,5 @@ mod trial;
 pub(crate) use case::Case;
 pub(crate) use catalog::catalog;
 pub(crate) use page::page;
-pub(crate) use table::{Line, Proof, text};
+pub(crate) use table::{BugResult, Proof, text};
 pub(crate) use trial::{Settings, prove};

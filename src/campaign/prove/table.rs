@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use checkers::Validity;
 use serde::{Deserialize, Serialize};
 
-use super::attempt::Course;
+use super::attempt::TestKind;
 use super::case::Case;
 use super::trial::Settings;
 
@@ -15,12 +15,12 @@ use super::trial::Settings;
 pub(crate) struct Proof {
     pub(crate) settings: Settings,
     /// One for each bug.
-    pub(crate) lines: Vec<Line>,
+    pub(crate) lines: Vec<BugResult>,
 }
 
 /// The result for one bug.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Line {
+pub(crate) struct BugResult {
     pub(crate) bug: String,
     /// The rule that it breaks.
     pub(crate) rule: String,
@@ -29,9 +29,9 @@ pub(crate) struct Line {
     /// The reason why the bug has no externally visible effect, if it has none.
     pub(crate) unobservable: Option<String>,
     /// Every run with the bug.
-    pub(crate) tries: Vec<Try>,
+    pub(crate) tries: Vec<Attempt>,
     /// How it was caught.
-    pub(crate) caught: Option<Catch>,
+    pub(crate) caught: Option<Detection>,
     /// The run without the bug that followed.
     pub(crate) control: Option<Control>,
     /// True if this bug's runs were interrupted.
@@ -40,8 +40,8 @@ pub(crate) struct Line {
 
 /// A run with the bug.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Try {
-    pub(crate) course: Course,
+pub(crate) struct Attempt {
+    pub(crate) course: TestKind,
     pub(crate) seed: u64,
     pub(crate) took_ms: u64,
     /// Summary of the findings.
@@ -52,7 +52,7 @@ pub(crate) struct Try {
 
 /// How a bug was caught.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Catch {
+pub(crate) struct Detection {
     /// The anomalies found, client-visible ones first.
     pub(crate) anomalies: Vec<String>,
     /// Only the observer saw it.
@@ -74,7 +74,7 @@ pub(crate) struct Control {
     pub(crate) run: PathBuf,
 }
 
-impl Line {
+impl BugResult {
     /// Creates a result with no runs.
     pub(super) fn begin(case: &Case) -> Self {
         Self {
@@ -105,8 +105,8 @@ impl Proof {
     /// Returns `True` if all bugs are proven, `Unknown` if the rest were interrupted, and `False`
     /// otherwise.
     pub(crate) fn validity(&self) -> Validity {
-        let all = |is: fn(&Line) -> bool| self.lines.iter().all(is);
-        if all(Line::is_proven) {
+        let all = |is: fn(&BugResult) -> bool| self.lines.iter().all(is);
+        if all(BugResult::is_proven) {
             Validity::True
         } else if all(|line| line.is_proven() || line.cut_short) {
             Validity::Unknown
@@ -124,7 +124,7 @@ impl Proof {
     }
 
     pub(super) fn summary(&self) -> String {
-        let count = |is: fn(&Line) -> bool| self.lines.iter().filter(|line| is(line)).count();
+        let count = |is: fn(&BugResult) -> bool| self.lines.iter().filter(|line| is(line)).count();
         let caught = count(|line| line.caught.is_some());
         let dirty = count(|line| line.control.as_ref().is_some_and(|control| !control.clean));
         let hidden = count(|line| line.unobservable.is_some());
@@ -143,8 +143,8 @@ impl Proof {
     }
 }
 
-/// Returns a table row in the order of [`HEADS`].
-pub(super) fn cells(line: &Line) -> [String; 9] {
+/// Returns a table row in the order of [`COLUMNS`].
+pub(super) fn cells(line: &BugResult) -> [String; 9] {
     let last = line.tries.last();
     let tries = line.tries.len().to_string();
     let course = last.map_or_else(String::new, |last| last.course.words().to_owned());
@@ -153,7 +153,7 @@ pub(super) fn cells(line: &Line) -> [String; 9] {
         Some(control) => format!("NOT CLEAN: {}", control.found),
         None => "-".to_owned(),
     };
-    let [by, sight, after, seed] = match &line.caught {
+    let [by, visibility, after, seed] = match &line.caught {
         Some(catch) => [
             catch.anomalies.join(", "),
             if catch.gray_box { "gray-box" } else { "black-box" }.to_owned(),
@@ -168,16 +168,16 @@ pub(super) fn cells(line: &Line) -> [String; 9] {
         }
         None => ["NOT CAUGHT".to_owned(), "-".to_owned(), "-".to_owned(), "-".to_owned()],
     };
-    [line.bug.clone(), line.rule.clone(), by, sight, after, tries, course, seed, control]
+    [line.bug.clone(), line.rule.clone(), by, visibility, after, tries, course, seed, control]
 }
 
-pub(super) const HEADS: [&str; 9] =
+pub(super) const COLUMNS: [&str; 9] =
     ["bug", "rule", "caught by", "visibility", "time", "attempts", "test", "seed", "control"];
 
 /// Formats the results for the terminal.
 pub(crate) fn text(proof: &Proof) -> String {
     let rows: Vec<[String; 9]> =
-        std::iter::once(HEADS.map(str::to_owned)).chain(proof.lines.iter().map(cells)).collect();
+        std::iter::once(COLUMNS.map(str::to_owned)).chain(proof.lines.iter().map(cells)).collect();
     let mut widths = [0; 9];
     for row in &rows {
         for (width, cell) in widths.iter_mut().zip(row) {
@@ -191,8 +191,8 @@ pub(crate) fn text(proof: &Proof) -> String {
         let _ = writeln!(text, "{}", padded.join("  ").trim_end());
     }
     for line in &proof.lines {
-        if let Some(why) = &line.unobservable {
-            let _ = writeln!(text, "{} is unobservable: {why}", line.bug);
+        if let Some(reason) = &line.unobservable {
+            let _ = writeln!(text, "{} is unobservable: {reason}", line.bug);
         }
     }
     let _ = writeln!(text, "\n{}", proof.summary());
@@ -203,14 +203,14 @@ pub(crate) fn text(proof: &Proof) -> String {
 mod tests {
     use super::*;
 
-    fn line(after_ms: Option<u64>, clean: bool) -> Line {
-        Line {
+    fn line(after_ms: Option<u64>, clean: bool) -> BugResult {
+        BugResult {
             bug: "r1-x".into(),
             rule: "R1".into(),
             mistake: "m".into(),
             unobservable: None,
             tries: Vec::new(),
-            caught: after_ms.map(|after_ms| Catch {
+            caught: after_ms.map(|after_ms| Detection {
                 anomalies: vec!["lost-write".into()],
                 gray_box: false,
                 after_ms,
@@ -221,7 +221,7 @@ mod tests {
         }
     }
 
-    fn proof(lines: Vec<Line>) -> Proof {
+    fn proof(lines: Vec<BugResult>) -> Proof {
         let settings = Settings {
             bugs: Vec::new(),
             seed: 7,
@@ -237,8 +237,9 @@ mod tests {
     #[test]
     fn proof_is_valid_if_all_bugs_are_caught_with_clean_controls() {
         let good = || line(Some(1), true);
-        let hidden = Line { unobservable: Some("so".into()), caught: None, ..line(None, false) };
-        let cut = || Line { control: None, cut_short: true, ..line(None, true) };
+        let hidden =
+            BugResult { unobservable: Some("so".into()), caught: None, ..line(None, false) };
+        let cut = || BugResult { control: None, cut_short: true, ..line(None, true) };
         for (lines, validity) in [
             (vec![good()], Validity::True),
             (vec![good(), line(None, true)], Validity::False),
@@ -255,13 +256,13 @@ mod tests {
     fn interrupted_bugs_and_failed_controls_are_retried() {
         assert!(line(Some(1), true).is_settled() && line(None, true).is_settled());
         assert!(!line(Some(1), false).is_settled());
-        assert!(!Line { control: None, cut_short: true, ..line(None, true) }.is_settled());
+        assert!(!BugResult { control: None, cut_short: true, ..line(None, true) }.is_settled());
     }
 
     #[test]
     fn table_highlights_missed_bugs_and_failed_controls() {
-        let told = text(&proof(vec![line(Some(9_000), false), line(None, true)]));
-        assert!(told.contains("NOT CLEAN: x") && told.contains("NOT CAUGHT"), "{told}");
-        assert!(told.contains("1 of 2 bugs caught, median time 9.0 s"), "{told}");
+        let output = text(&proof(vec![line(Some(9_000), false), line(None, true)]));
+        assert!(output.contains("NOT CLEAN: x") && output.contains("NOT CAUGHT"), "{output}");
+        assert!(output.contains("1 of 2 bugs caught, median time 9.0 s"), "{output}");
     }
 }

@@ -11,9 +11,9 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 use tracing::info;
 
-use super::attempt::{Course, Place, anomalies, describe, job};
+use super::attempt::{Context, TestKind, anomalies, describe, job};
 use super::case::Case;
-use super::table::{Catch, Control, Line, Proof, Try};
+use super::table::{Attempt, BugResult, Control, Detection, Proof};
 use crate::campaign::{Outcome, Runner, Timeout, run_flags, run_one};
 use crate::plan::durations::as_millis;
 use crate::plan::system::SystemKind;
@@ -21,7 +21,7 @@ use crate::process::exit::Failure;
 use crate::process::interrupt::Interrupts;
 
 /// Timeout for a control run, to which the budget does not apply.
-const CONTROL_LIMIT: Duration = Duration::from_secs(180);
+const CONTROL_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Options of `highwater prove`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,25 +42,25 @@ pub(crate) struct Settings {
 }
 
 /// Tests each bug and returns the results in the order of `cases`, reusing settled results from
-/// `done`. Calls `told` with each new result and the proof so far. Starts no runs after an
+/// `done`. Calls `on_result` with each new result and the proof so far. Starts no runs after an
 /// interrupt.
 ///
 /// Fails only if the rig itself fails.
 pub(crate) async fn prove(
     cases: &[Case],
     settings: &Settings,
-    done: &[Line],
+    done: &[BugResult],
     interrupts: &Interrupts,
-    mut told: impl FnMut(&Line, &Proof) -> Result<(), Failure>,
+    mut on_result: impl FnMut(&BugResult, &Proof) -> Result<(), Failure>,
 ) -> Result<Proof, Failure> {
-    let place = Arc::new(Place {
+    let context = Arc::new(Context {
         results: settings.results.clone(),
         black_box_only: settings.black_box_only,
         interrupts: interrupts.clone(),
     });
     // In random mode, one bug at a time uses all job slots.
-    let at_once = if settings.random { 1 } else { settings.jobs.max(1) };
-    let turns = Arc::new(Semaphore::new(at_once));
+    let concurrent = if settings.random { 1 } else { settings.jobs.max(1) };
+    let permits = Arc::new(Semaphore::new(concurrent));
     let mut running = JoinSet::new();
     let mut lines = BTreeMap::new();
     for (number, case) in cases.iter().copied().enumerate() {
@@ -68,17 +68,18 @@ pub(crate) async fn prove(
             lines.insert(number, line.clone());
             continue;
         }
-        let (place, turns, settings) = (Arc::clone(&place), Arc::clone(&turns), settings.clone());
+        let (context, permits, settings) =
+            (Arc::clone(&context), Arc::clone(&permits), settings.clone());
         running.spawn(async move {
-            let turn = turns.acquire_owned().await.ok();
+            let permit = permits.acquire_owned().await.ok();
             // In random mode, give each bug its own seeds so that results do not all depend on the
             // same few plans.
             let first =
                 if settings.random { settings.seed + 1000 * number as u64 } else { settings.seed };
-            (number, trial(&place, &case, &settings, (first, turn)).await)
+            (number, trial(&context, &case, &settings, (first, permit)).await)
         });
     }
-    let whole = |lines: &BTreeMap<usize, Line>| Proof {
+    let whole = |lines: &BTreeMap<usize, BugResult>| Proof {
         settings: settings.clone(),
         lines: lines.values().cloned().collect(),
     };
@@ -86,25 +87,25 @@ pub(crate) async fn prove(
         let (number, line) = joined.map_err(|error| Failure::internal(error.to_string()))?;
         let line = line?;
         lines.insert(number, line.clone());
-        told(&line, &whole(&lines))?;
+        on_result(&line, &whole(&lines))?;
     }
     Ok(whole(&lines))
 }
 
 async fn trial(
-    place: &Place,
+    context: &Context,
     case: &Case,
     settings: &Settings,
-    (first_seed, turn): (u64, Option<OwnedSemaphorePermit>),
-) -> Result<Line, Failure> {
-    let mut line = Line::begin(case);
+    (first_seed, permit): (u64, Option<OwnedSemaphorePermit>),
+) -> Result<BugResult, Failure> {
+    let mut line = BugResult::begin(case);
     if case.unobservable.is_some() {
         return Ok(line);
     }
-    let begun = Instant::now();
+    let started = Instant::now();
     let budget = Duration::from_millis(settings.budget_ms);
     // Random mode runs attempts concurrently. Scenarios run in order, most effective first.
-    let (scenarios, random, side_by_side) = if settings.random {
+    let (scenarios, random, concurrency) = if settings.random {
         let flags = run_flags(SystemKind::Highwater)
             .into_iter()
             .map(|(name, value)| format!(" --{name}={value}"));
@@ -112,52 +113,57 @@ async fn trial(
     } else {
         (case.scenarios, case.random.to_owned(), 1)
     };
-    let written = scenarios.iter().cloned().map(Course::Scenario);
-    let mut courses = (first_seed..).zip(written.chain(std::iter::repeat(Course::Random(random))));
-    let mut runner = Runner::fixed(side_by_side, &place.interrupts);
+    let written = scenarios.iter().cloned().map(TestKind::Scenario);
+    let mut courses =
+        (first_seed..).zip(written.chain(std::iter::repeat(TestKind::Random(random))));
+    let mut runner = Runner::fixed(concurrency, &context.interrupts);
     let mut source = || {
-        let left = budget.checked_sub(begun.elapsed())?;
+        let left = budget.checked_sub(started.elapsed())?;
         let (seed, course) = courses.next()?;
-        let job = job(place, case, Some(case.bug), &course, seed, Timeout::Budget(left));
+        let job = job(context, case, Some(case.bug), &course, seed, Timeout::Budget(left));
         Some(((seed, course), job))
     };
     while let Some(((seed, course), record)) = runner.next(&mut source).await? {
-        let found = describe(&record, place.black_box_only);
-        let anomalies = anomalies(&record, place.black_box_only);
+        let found = describe(&record, context.black_box_only);
+        let anomalies = anomalies(&record, context.black_box_only);
         info!("{}: {} with seed {seed}: {found}", case.bug, course.words());
         let took_ms = as_millis(record.took);
-        line.tries.push(Try { course: course.clone(), seed, took_ms, found, run: record.dir });
+        line.tries.push(Attempt { course: course.clone(), seed, took_ms, found, run: record.dir });
         if !anomalies.is_empty() {
             runner.shutdown().await;
             let gray_box = anomalies.iter().all(|name| is_gray_box(name));
-            line.caught =
-                Some(Catch { anomalies, gray_box, after_ms: as_millis(begun.elapsed()), seed });
+            line.caught = Some(Detection {
+                anomalies,
+                gray_box,
+                after_ms: as_millis(started.elapsed()),
+                seed,
+            });
             // In random mode, release the permit so that the next bug starts during the control
             // run.
-            let _turn = turn.filter(|_| !settings.random);
-            if !place.interrupts.is_stopped() {
-                line.control = control(place, case, &course, seed).await?;
+            let _permit = permit.filter(|_| !settings.random);
+            if !context.interrupts.is_stopped() {
+                line.control = control(context, case, &course, seed).await?;
             }
             line.cut_short = line.control.is_none();
             return Ok(line);
         }
     }
-    line.cut_short = place.interrupts.is_stopped();
+    line.cut_short = context.interrupts.is_stopped();
     Ok(line)
 }
 
 /// Repeats a run without the bug. Returns `None` if it was interrupted without finding anomalies.
 async fn control(
-    place: &Place,
+    context: &Context,
     case: &Case,
-    course: &Course,
+    course: &TestKind,
     seed: u64,
 ) -> Result<Option<Control>, Failure> {
-    let job = job(place, case, None, course, seed, Timeout::Hang(CONTROL_LIMIT));
-    let record = run_one(&job, &place.interrupts).await?;
-    let found = describe(&record, place.black_box_only);
+    let job = job(context, case, None, course, seed, Timeout::Hang(CONTROL_TIMEOUT));
+    let record = run_one(&job, &context.interrupts).await?;
+    let found = describe(&record, context.black_box_only);
     info!("{}: control, {} with seed {seed}: {found}", case.bug, course.words());
-    if record.interrupted && anomalies(&record, place.black_box_only).is_empty() {
+    if record.interrupted && anomalies(&record, context.black_box_only).is_empty() {
         return Ok(None);
     }
     Ok(Some(Control { clean: record.outcome == Outcome::Passed, found, run: record.dir }))

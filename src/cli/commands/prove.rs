@@ -6,9 +6,7 @@ use std::path::Path;
 use cluster::no_such;
 use tracing::info;
 
-use crate::campaign::prove::{
-    Case, Proof, Settings, catalog, page, prove as put_to_the_proof, text,
-};
+use crate::campaign::prove::{Case, Proof, Settings, catalog, page, prove as run_proof, text};
 use crate::cli::{Format, ProveArgs};
 use crate::plan::durations::millis;
 use crate::plan::fresh_seed;
@@ -22,7 +20,7 @@ use crate::run::store::{RunDir, can_store_in, write_json};
 /// Fails if the build has no seeded bugs, a bug name is unknown, or the rig itself fails.
 pub(super) fn prove(args: &ProveArgs) -> Result<Exit, Failure> {
     let earlier = args.go_on.as_deref().map(read).transpose()?;
-    let cases = chosen(earlier.as_ref().map_or(&args.bugs, |proof| &proof.settings.bugs))?;
+    let cases = select_cases(earlier.as_ref().map_or(&args.bugs, |proof| &proof.settings.bugs))?;
     if !cfg!(feature = "seeded-bugs") {
         return Err(Failure::usage(
             "this build has no seeded bugs; rebuild with `cargo build --release --features \
@@ -51,7 +49,7 @@ pub(super) fn prove(args: &ProveArgs) -> Result<Exit, Failure> {
     };
     info!("seed {}; results are stored in {}", settings.seed, dir.path().display());
     let stored = dir.path().join("proof.json");
-    let summary = |line: &crate::campaign::prove::Line, proof: &Proof| {
+    let summary = |line: &crate::campaign::prove::BugResult, proof: &Proof| {
         let how = line.caught.as_ref().map(|catch| catch.anomalies.join(", "));
         let otherwise = if line.cut_short { "interrupted" } else { "not caught" };
         info!("{}: {}", line.bug, how.unwrap_or_else(|| otherwise.to_owned()));
@@ -60,14 +58,14 @@ pub(super) fn prove(args: &ProveArgs) -> Result<Exit, Failure> {
     };
     let proof = super::runtime()?.block_on(async {
         let interrupts = Interrupts::watch()?;
-        put_to_the_proof(&cases, &settings, &done, &interrupts, summary).await
+        run_proof(&cases, &settings, &done, &interrupts, summary).await
     })?;
     write_json(&stored, &proof)?;
-    for place in [Some(&dir.path().join("proof.md")), args.page.as_ref()].into_iter().flatten() {
+    for path in [Some(&dir.path().join("proof.md")), args.page.as_ref()].into_iter().flatten() {
         // Keep the other mode's section.
-        let before = fs::read_to_string(place).unwrap_or_default();
-        fs::write(place, page(&before, &proof))
-            .map_err(|error| Failure::internal(format!("{}: {error}", place.display())))?;
+        let before = fs::read_to_string(path).unwrap_or_default();
+        fs::write(path, page(&before, &proof))
+            .map_err(|error| Failure::internal(format!("{}: {error}", path.display())))?;
     }
     match args.output.format {
         Format::Json => super::stored::print_json(&proof)?,
@@ -78,12 +76,12 @@ pub(super) fn prove(args: &ProveArgs) -> Result<Exit, Failure> {
 
 /// Loads a stored proof.
 fn read(path: &Path) -> Result<Proof, Failure> {
-    let wrong = |why: String| Failure::bad_data(format!("{}: {why}", path.display()));
-    let text = fs::read_to_string(path).map_err(|error| wrong(error.to_string()))?;
-    serde_json::from_str(&text).map_err(|error| wrong(format!("invalid proof file: {error}")))
+    let invalid = |reason: String| Failure::bad_data(format!("{}: {reason}", path.display()));
+    let text = fs::read_to_string(path).map_err(|error| invalid(error.to_string()))?;
+    serde_json::from_str(&text).map_err(|error| invalid(format!("invalid proof file: {error}")))
 }
 
-fn chosen(names: &[String]) -> Result<Vec<Case>, Failure> {
+fn select_cases(names: &[String]) -> Result<Vec<Case>, Failure> {
     if names.is_empty() {
         return Ok(catalog().collect());
     }

@@ -70,15 +70,15 @@ impl Config {
         for (name, value) in &config.topic_defaults {
             let setting = replication::metadata::settings::find_by_broker_name(name);
             if let Some(Err(_)) = setting.map(|setting| setting.check(value)) {
-                let wanted = setting.map(ToString::to_string).unwrap_or_default();
-                reader.problem(format!("{name} is `{value}`; it must be {wanted}"));
+                let expected = setting.map(ToString::to_string).unwrap_or_default();
+                reader.problem(format!("{name} is `{value}`; it must be {expected}"));
             }
         }
         config.without_effect = reader.take_where(is_without_effect).into_keys().collect();
         config.in_file = in_file;
         config.defaults = reader.take_defaults();
         config.check(&mut reader);
-        reader.refuse_the_rest();
+        reader.reject_unknown();
         let problems = reader.into_problems();
         if problems.is_empty() { Ok(config) } else { Err(ConfigError::Wrong(problems)) }
     }
@@ -185,14 +185,14 @@ mod tests {
 
     #[test]
     fn kafka_synonyms_and_ignored_configs_are_accepted() {
-        let mut kafkas = settings(&[
+        let mut kafka_configs = settings(&[
             ("log.retention.hours", "168"),
             ("num.network.threads", "3"),
             ("socket.send.buffer.bytes", "102400"),
         ]);
-        let folder = kafkas.remove("log.dirs").unwrap();
-        kafkas.insert("log.dir".to_owned(), folder);
-        let config = Config::from_settings(kafkas).unwrap();
+        let dir = kafka_configs.remove("log.dirs").unwrap();
+        kafka_configs.insert("log.dir".to_owned(), dir);
+        let config = Config::from_settings(kafka_configs).unwrap();
         assert_eq!(config.topic_defaults["log.retention.ms"], "604800000");
         assert_eq!(config.without_effect, ["num.network.threads", "socket.send.buffer.bytes"]);
         assert_eq!(config.defaults["num.partitions"], "1");

@@ -31,7 +31,8 @@ pub(super) fn parse(file: &[u8]) -> Result<BTreeMap<String, String>, String> {
             let Some((_, next)) = lines.next() else { break };
             whole.push_str(next.trim_start_matches(is_space));
         }
-        let (name, value) = setting(&whole).map_err(|why| format!("line {}: {why}", index + 1))?;
+        let (name, value) =
+            setting(&whole).map_err(|reason| format!("line {}: {reason}", index + 1))?;
         settings.insert(name, value);
     }
     Ok(settings)

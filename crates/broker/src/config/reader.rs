@@ -42,8 +42,8 @@ impl Reader {
         let value = self.left.remove(name)?;
         match read(value.trim()) {
             Ok(value) => Some(value),
-            Err(wanted) => {
-                self.problem(format!("{name} is `{value}`; it must be {wanted}"));
+            Err(expected) => {
+                self.problem(format!("{name} is `{value}`; it must be {expected}"));
                 None
             }
         }
@@ -145,16 +145,19 @@ impl Reader {
         self.optional(name, |text| text.parse().map_err(|_| "true or false")).unwrap_or(default)
     }
 
-    /// Removes and returns the configs whose names match `wanted`.
-    pub(super) fn take_where(&mut self, wanted: impl Fn(&str) -> bool) -> BTreeMap<String, String> {
+    /// Removes and returns the configs whose names match `expected`.
+    pub(super) fn take_where(
+        &mut self,
+        expected: impl Fn(&str) -> bool,
+    ) -> BTreeMap<String, String> {
         let (taken, left) =
-            std::mem::take(&mut self.left).into_iter().partition(|(name, _)| wanted(name));
+            std::mem::take(&mut self.left).into_iter().partition(|(name, _)| expected(name));
         self.left = left;
         taken
     }
 
     /// Reports every remaining config as unknown.
-    pub(super) fn refuse_the_rest(&mut self) {
+    pub(super) fn reject_unknown(&mut self) {
         for name in std::mem::take(&mut self.left).into_keys() {
             self.problem(format!("{name} is not a supported broker config"));
         }

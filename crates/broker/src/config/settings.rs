@@ -53,7 +53,7 @@ settings! {
         /// listener for controller and metadata quorum traffic
         controller_listener: String = "controller.listener.names", text("CONTROLLER");
         /// data directory; only one is supported
-        log_dir: PathBuf = "log.dirs", required(one_folder);
+        log_dir: PathBuf = "log.dirs", required(single_directory);
         /// when a write counts as stored: `page-cache` or `fsync`
         durability: Durability = "log.durability", parsed("page-cache", Durability::PageCache, durability);
         /// `HOST:PORT` of the HTTP admin endpoint; use a loopback or cluster-internal address
@@ -288,7 +288,7 @@ fn plaintext_only(text: &str) -> Result<(), &'static str> {
     }
 }
 
-fn one_folder(text: &str) -> Result<PathBuf, &'static str> {
+fn single_directory(text: &str) -> Result<PathBuf, &'static str> {
     if text.contains(',') {
         return Err("a single directory");
     }

@@ -7,7 +7,7 @@ const HOUR_MS: i64 = 60 * MINUTE_MS;
 
 /// Synonyms as (alias, unit multiplier, canonical name). As in Kafka, the canonical name takes
 /// precedence, then the first alias listed.
-const OTHER_NAMES: &[(&str, Option<i64>, &str)] = &[
+const SYNONYMS: &[(&str, Option<i64>, &str)] = &[
     ("broker.id", None, "node.id"),
     ("log.dir", None, "log.dirs"),
     ("log.retention.minutes", Some(MINUTE_MS), "log.retention.ms"),
@@ -23,7 +23,7 @@ const OTHER_NAMES: &[(&str, Option<i64>, &str)] = &[
 /// Returns one message for each value to convert that is not an integer.
 pub(super) fn settle(settings: &mut BTreeMap<String, String>) -> Result<(), Vec<String>> {
     let mut problems = Vec::new();
-    for (other, factor, name) in OTHER_NAMES {
+    for (other, factor, name) in SYNONYMS {
         let Some(value) = settings.remove(*other) else { continue };
         let value = match (factor, value.trim().parse::<i64>()) {
             (None, _) => value,

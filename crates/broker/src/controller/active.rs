@@ -18,7 +18,7 @@ use crate::controller::{Command, Complete, DecisionContext, DecisionError, Volat
 use crate::quorum::{Quorum, WriteError};
 
 /// Maximum number of commands per log entry.
-const MOST_IN_ENTRY: usize = 256;
+const MAX_PER_ENTRY: usize = 256;
 /// Interval between checks for expired sessions.
 const SESSION_TICK: Duration = Duration::from_millis(100);
 
@@ -58,7 +58,7 @@ pub async fn run(quorum: Quorum, mut commands: mpsc::Receiver<Command>, settings
                 biased;
                 changed = leadership.changed() => if changed.is_err() { return },
                 command = commands.recv() => match command {
-                    Some(command) => refuse(command),
+                    Some(command) => reject(command),
                     None => return,
                 },
             }
@@ -82,7 +82,7 @@ pub async fn run(quorum: Quorum, mut commands: mpsc::Receiver<Command>, settings
     }
 }
 
-fn refuse(command: Command) {
+fn reject(command: Command) {
     // Run the command against an empty image only to obtain its completion callback.
     let image = Image::default();
     let mut volatile = VolatileState { sessions: Sessions::default(), placement_seed: 0 };
@@ -135,7 +135,7 @@ impl Active {
         let mut imbalance = interval_at(Instant::now() + check, check);
         let leaderless_check = self.settings.leaderless_check;
         let mut leaderless = interval_at(Instant::now() + leaderless_check, leaderless_check);
-        if !self.first_decisions().await {
+        if !self.bootstrap_features().await {
             return Lost::Leadership;
         }
         loop {
@@ -148,7 +148,7 @@ impl Active {
                     let now = leadership.borrow_and_update();
                     now.i_lead && now.term == self.term
                 }
-                _ = sessions.tick() => self.look_after_brokers().await,
+                _ = sessions.tick() => self.check_broker_sessions().await,
                 _ = leaderless.tick() => {
                     let what = "unclean leader election";
                     self.write_all(what, election::unclean_sweep).await
@@ -173,7 +173,7 @@ impl Active {
     }
 
     /// Writes a new cluster's feature records. Returns false if the write fails.
-    async fn first_decisions(&mut self) -> bool {
+    async fn bootstrap_features(&mut self) -> bool {
         let image = self.image();
         let records = replication::controller::features::first(
             &image.0,
@@ -209,13 +209,13 @@ impl Active {
             if !records.is_empty() {
                 let image = scratch.get_or_insert_with(|| applied.state.0.clone());
                 for record in &records {
-                    if let Err(refused) = image.apply(applied.index + 1, record) {
-                        warn!(%refused, "new metadata record does not apply to the image");
+                    if let Err(rejected) = image.apply(applied.index + 1, record) {
+                        warn!(%rejected, "new metadata record does not apply to the image");
                     }
                 }
                 batch.records.extend(records);
             }
-            let full = batch.complete.len() >= MOST_IN_ENTRY;
+            let full = batch.complete.len() >= MAX_PER_ENTRY;
             next = if ends || full { None } else { commands.try_recv().ok() };
         }
         self.write(batch).await
@@ -251,7 +251,7 @@ impl Active {
     }
 
     /// Fences brokers with expired sessions, one per log entry (R27).
-    async fn look_after_brokers(&mut self) -> bool {
+    async fn check_broker_sessions(&mut self) -> bool {
         loop {
             let image = self.image();
             let Some(broker) = self.volatile.sessions.stale(&image.0, clock::now()) else {

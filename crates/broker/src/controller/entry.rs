@@ -19,9 +19,9 @@ impl Metadata {
     /// Applies the entry at `index`.
     pub fn apply(&mut self, index: i64, change: &Entry) {
         for record in &change.records {
-            if let Err(refused) = self.0.apply(index, record) {
+            if let Err(rejected) = self.0.apply(index, record) {
                 // This is a bug, but all nodes skip the same record, so their images stay equal.
-                error!(index, %refused, "committed metadata record does not apply to the image");
+                error!(index, %rejected, "committed metadata record does not apply to the image");
             }
         }
     }

@@ -57,8 +57,8 @@ impl VolatileState {
 
 impl<T> ControllerResult<T> {
     /// Creates a result without records.
-    pub const fn nothing(answer: T) -> Self {
-        Self { records: Vec::new(), answer }
+    pub const fn nothing(response: T) -> Self {
+        Self { records: Vec::new(), answer: response }
     }
 }
 
@@ -102,17 +102,17 @@ impl Controller {
         &self,
         decide: impl FnOnce(&mut DecisionContext<'_>) -> ControllerResult<T> + Send + 'static,
     ) -> Result<(T, i64), DecisionError> {
-        let (sender, answer) = oneshot::channel();
+        let (sender, response) = oneshot::channel();
         let command = Command(Box::new(move |deciding| {
-            let ControllerResult { records, answer } = decide(deciding);
+            let ControllerResult { records, answer: response } = decide(deciding);
             let complete: Complete = Box::new(move |written| {
                 // The caller may have dropped the receiver.
-                let _ = sender.send(written.map(|index| (answer, index)));
+                let _ = sender.send(written.map(|index| (response, index)));
             });
             (records, complete)
         }));
         self.commands.send(command).await.map_err(|_| DecisionError::NotActive)?;
-        answer.await.unwrap_or(Err(DecisionError::NotActive))
+        response.await.unwrap_or(Err(DecisionError::NotActive))
     }
 }
 

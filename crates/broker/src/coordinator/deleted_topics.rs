@@ -7,19 +7,21 @@ use replication::types::TopicId;
 use tracing::{info, warn};
 
 use super::shard::{Change, Shard};
-use super::{Committed, Coordinator, Place};
+use super::{Committed, Coordinator, TopicPartition};
 use crate::clock;
 
 /// Returns tombstones for the offsets that match `is_gone`, except those that a pending write
 /// replaces.
-fn deletions(shard: &Shard, is_gone: impl Fn(&Place, &Committed) -> bool) -> Vec<Change> {
+fn deletions(shard: &Shard, is_gone: impl Fn(&TopicPartition, &Committed) -> bool) -> Vec<Change> {
     shard
         .offsets
         .all()
-        .filter(|(group, place, it)| is_gone(place, it) && !shard.is_moving(group, place))
-        .map(|(group, place, _)| Change::Offset {
+        .filter(|(group, topic_partition, it)| {
+            is_gone(topic_partition, it) && !shard.is_moving(group, topic_partition)
+        })
+        .map(|(group, topic_partition, _)| Change::Offset {
             group: group.clone(),
-            place: place.clone(),
+            topic_partition: topic_partition.clone(),
             committed: None,
         })
         .collect()
@@ -38,7 +40,7 @@ impl Coordinator {
 
     /// Returns false if the offset belongs to an earlier topic of the same name, which can happen
     /// until its tombstone is committed.
-    pub(super) fn counts(&self, (name, index): &Place, committed: &Committed) -> bool {
+    pub(super) fn counts(&self, (name, index): &TopicPartition, committed: &Committed) -> bool {
         let now = self.store.topic_id(name, *index);
         let is_same = |topic: TopicId| now.is_none_or(|now| now == topic);
         committed.topic.is_none_or(is_same)
@@ -58,7 +60,7 @@ impl Coordinator {
     }
 
     /// Writes tombstones without waiting for the commit. The next sweep retries failed writes.
-    fn forget(&self, is_gone: impl Fn(&Place, &Committed) -> bool) {
+    fn forget(&self, is_gone: impl Fn(&TopicPartition, &Committed) -> bool) {
         for (partition, shard) in self.lock().iter_mut().filter(|(_, shard)| shard.loaded) {
             if self.settle(*partition, shard).is_err() {
                 continue;

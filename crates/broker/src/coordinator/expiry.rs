@@ -9,15 +9,15 @@ use tracing::{info, warn};
 
 use super::group::GroupState;
 use super::shard::{Change, Shard};
-use super::{Coordinator, Place};
+use super::{Coordinator, TopicPartition};
 use crate::clock;
 
 /// Maximum number of records per batch.
-pub(super) const MOST_IN_BATCH: usize = 500;
+pub(super) const MAX_BATCH_RECORDS: usize = 500;
 
 /// The current monotonic and wall-clock times, and the offset retention period.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct When {
+pub(super) struct ExpiryClock {
     pub(super) now: Instant,
     pub(super) now_ms: i64,
     pub(super) retention: Duration,
@@ -26,7 +26,7 @@ pub(super) struct When {
 /// Returns tombstones for the expired offsets of empty groups, and for empty groups left without
 /// offsets. Retention counts from when the last member left or, if the group never had members,
 /// from each commit. Skips groups with pending writes.
-pub(super) fn expired(shard: &Shard, when: When) -> Vec<Change> {
+pub(super) fn expired(shard: &Shard, when: ExpiryClock) -> Vec<Change> {
     let mut changes = Vec::new();
     for (name, group) in &shard.groups {
         let is_in_use = group.state != GroupState::Empty || !group.is_abandoned();
@@ -39,7 +39,7 @@ pub(super) fn expired(shard: &Shard, when: When) -> Vec<Change> {
             .is_some_and(|since| when.now.saturating_duration_since(since) >= when.retention);
         let offsets = shard.offsets.of(name);
         let all = offsets.map_or(0, BTreeMap::len);
-        let places: Vec<Place> = offsets
+        let topic_partitions: Vec<TopicPartition> = offsets
             .into_iter()
             .flatten()
             .filter(|(_, committed)| {
@@ -49,12 +49,12 @@ pub(super) fn expired(shard: &Shard, when: When) -> Vec<Change> {
                     when.now_ms.saturating_sub(committed.timestamp_ms) >= retention_ms
                 }
             })
-            .map(|(place, _)| place.clone())
+            .map(|(topic_partition, _)| topic_partition.clone())
             .collect();
-        let is_gone = places.len() == all;
-        changes.extend(places.into_iter().map(|place| Change::Offset {
+        let is_gone = topic_partitions.len() == all;
+        changes.extend(topic_partitions.into_iter().map(|topic_partition| Change::Offset {
             group: name.clone(),
-            place,
+            topic_partition,
             committed: None,
         }));
         if is_gone {
@@ -76,7 +76,7 @@ pub(super) async fn run(coordinator: Weak<Coordinator>, every: Duration) {
 
 impl Coordinator {
     fn expire(&self) {
-        let when = When {
+        let when = ExpiryClock {
             now: Instant::now(),
             now_ms: clock::wall_ms(),
             retention: self.settings.offsets_retention,
@@ -112,15 +112,18 @@ mod tests {
         let metadata = String::new();
         let committed =
             Committed { offset: 5, leader_epoch: -1, metadata, timestamp_ms, topic: None };
-        let place = ("t".to_owned(), 0);
+        let topic_partition = ("t".to_owned(), 0);
         let group = "g".to_owned();
-        shard.wrote(Offset(1), vec![Change::Offset { group, place, committed: Some(committed) }]);
+        shard.wrote(
+            Offset(1),
+            vec![Change::Offset { group, topic_partition, committed: Some(committed) }],
+        );
         shard.settle(Offset(1), Instant::now());
         shard
     }
 
     fn count(shard: &Shard, now: Instant, now_ms: i64) -> usize {
-        expired(shard, When { now, now_ms, retention: RETENTION }).len()
+        expired(shard, ExpiryClock { now, now_ms, retention: RETENTION }).len()
     }
 
     #[tokio::test(start_paused = true)]

@@ -47,7 +47,7 @@ pub struct Joined {
     pub skips_assignment: bool,
 }
 
-type Answer<T> = oneshot::Sender<Result<T, ResponseError>>;
+type Reply<T> = oneshot::Sender<Result<T, ResponseError>>;
 
 #[derive(Debug)]
 pub struct Member {
@@ -64,8 +64,8 @@ pub struct Member {
     pub assignment: Bytes,
     /// Session deadline, extended by each heartbeat.
     pub expires: Instant,
-    pub(super) joining: Option<Answer<Joined>>,
-    pub(super) syncing: Option<Answer<Bytes>>,
+    pub(super) joining: Option<Reply<Joined>>,
+    pub(super) syncing: Option<Reply<Bytes>>,
 }
 
 impl Member {
@@ -199,7 +199,7 @@ impl Group {
         &mut self,
         new: NewMember,
         protocol_type: &str,
-        answer: Answer<Joined>,
+        response: Reply<Joined>,
         initial_delay: Duration,
         now: Instant,
     ) {
@@ -214,7 +214,7 @@ impl Group {
             *begin = (now + initial_delay).min(latest).max(*begin);
         }
         self.given_ids.remove(&new.id);
-        let mut member = Member { joining: Some(answer), ..Member::new(new, now) };
+        let mut member = Member { joining: Some(response), ..Member::new(new, now) };
         if let Some(known) = self.members.get(&member.id) {
             member.assignment = known.assignment.clone();
         }
@@ -288,10 +288,10 @@ impl Group {
         }
         self.state = GroupState::CompletingRebalance;
         self.rebalance_ends = Some(now + self.longest_rebalance());
-        self.answer_joins(now);
+        self.complete_joins(now);
     }
 
-    fn answer_joins(&mut self, now: Instant) {
+    fn complete_joins(&mut self, now: Instant) {
         let ids: Vec<String> = self.members.keys().cloned().collect();
         for id in ids {
             let joined = self.joined(&id);
@@ -340,9 +340,9 @@ impl Group {
     }
 
     /// Registers a member's pending `SyncGroup` request.
-    pub fn wait_for_assignment(&mut self, member: &str, answer: Answer<Bytes>) {
+    pub fn wait_for_assignment(&mut self, member: &str, response: Reply<Bytes>) {
         if let Some(member) = self.members.get_mut(member) {
-            member.syncing = Some(answer);
+            member.syncing = Some(response);
         }
     }
 

@@ -24,23 +24,23 @@ impl Coordinator {
         caller: &Caller,
     ) -> DescribeGroupsResponse {
         let groups = request.groups.iter().map(|name| {
-            let answer = DescribedGroup::default().with_group_id(name.clone());
+            let response = DescribedGroup::default().with_group_id(name.clone());
             let found = self.with_shard(name, |_, shard| {
-                Ok(shard.groups.get(name.as_str()).map(|group| described(answer.clone(), group)))
+                Ok(shard.groups.get(name.as_str()).map(|group| described(response.clone(), group)))
             });
             match found {
                 Ok(Some(group)) => group,
                 Ok(None) if caller.api_version < FIRST_WITH_UNKNOWN => {
-                    answer.with_group_state(text("Dead"))
+                    response.with_group_state(text("Dead"))
                 }
-                Ok(None) => answer
+                Ok(None) => response
                     .with_group_state(text("Dead"))
                     .with_error_code(ResponseError::GroupIdNotFound.code())
                     .with_error_message(Some(text(format!(
                         "group {} does not exist",
                         name.as_str()
                     )))),
-                Err(error) => answer.with_error_code(error.code()),
+                Err(error) => response.with_error_code(error.code()),
             }
         });
         DescribeGroupsResponse::default().with_groups(groups.collect())
@@ -57,14 +57,14 @@ impl Coordinator {
             let error = ResponseError::CoordinatorLoadInProgress.code();
             return ListGroupsResponse::default().with_error_code(error);
         }
-        let wanted = |filter: &[StrBytes], value: &str| {
+        let requested = |filter: &[StrBytes], value: &str| {
             filter.is_empty() || filter.iter().any(|text| text.eq_ignore_ascii_case(value))
         };
         let groups = shards
             .values()
             .flat_map(|shard| &shard.groups)
-            .filter(|(_, group)| wanted(&request.states_filter, group.state.name()))
-            .filter(|_| wanted(&request.types_filter, "classic"))
+            .filter(|(_, group)| requested(&request.states_filter, group.state.name()))
+            .filter(|_| requested(&request.types_filter, "classic"))
             .map(|(name, group)| {
                 ListedGroup::default()
                     .with_group_id(GroupId(text(name.clone())))
@@ -99,8 +99,13 @@ impl Coordinator {
             if group.state != GroupState::Empty {
                 return Err(ResponseError::NonEmptyGroup);
             }
-            let offset = |place| Change::Offset { group: name.to_owned(), place, committed: None };
-            let mut changes: Vec<Change> = shard.places(name).into_iter().map(offset).collect();
+            let offset = |topic_partition| Change::Offset {
+                group: name.to_owned(),
+                topic_partition,
+                committed: None,
+            };
+            let mut changes: Vec<Change> =
+                shard.topic_partitions(name).into_iter().map(offset).collect();
             changes.push(Change::GroupGone(name.to_owned()));
             self.write_all(partition, shard, &changes)
         })?;
@@ -111,7 +116,7 @@ impl Coordinator {
     }
 }
 
-fn described(answer: DescribedGroup, group: &Group) -> DescribedGroup {
+fn described(response: DescribedGroup, group: &Group) -> DescribedGroup {
     let protocol = group.protocol.as_deref();
     let members = group.members.values().map(|member| {
         DescribedGroupMember::default()
@@ -122,7 +127,7 @@ fn described(answer: DescribedGroup, group: &Group) -> DescribedGroup {
             .with_member_metadata(member.subscription(protocol))
             .with_member_assignment(member.assignment.clone())
     });
-    answer
+    response
         .with_group_state(text(group.state.name()))
         .with_protocol_type(text(group.protocol_type.clone()))
         .with_protocol_data(text(protocol.unwrap_or_default()))

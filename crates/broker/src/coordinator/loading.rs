@@ -15,7 +15,7 @@ use super::{Coordinator, StoredRecord};
 use crate::clock;
 
 /// Delay before retrying a failed read.
-const BACK_OFF: Duration = Duration::from_millis(100);
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
 impl Coordinator {
     /// Starts loading the groups of `partition` in the background after this node becomes its
@@ -43,7 +43,7 @@ impl Coordinator {
     }
 
     async fn load(self: Arc<Self>, partition: i32, epoch: LeaderEpoch) {
-        let begun = Instant::now();
+        let started = Instant::now();
         let mut from = Offset::ZERO;
         let mut read = Read::default();
         loop {
@@ -73,7 +73,7 @@ impl Coordinator {
             };
             if let Err(error) = read_on {
                 warn!(partition, error = ?error.0, "cannot load offsets and group metadata from __consumer_offsets yet");
-                sleep(BACK_OFF).await;
+                sleep(RETRY_BACKOFF).await;
             }
         }
         let now = Instant::now();
@@ -94,7 +94,7 @@ impl Coordinator {
             partition,
             leader_epoch = epoch.0,
             groups = shard.groups.len(),
-            took_ms = begun.elapsed().as_millis(),
+            took_ms = started.elapsed().as_millis(),
             "loaded offsets and group metadata from __consumer_offsets"
         );
         drop(shards);

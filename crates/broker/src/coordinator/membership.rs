@@ -25,7 +25,7 @@ use crate::clock;
 /// First version in which a new member is assigned an ID and must rejoin with it (KIP-394).
 const FIRST_WITH_GIVEN_IDS: i16 = 4;
 /// Maximum length of a member ID or instance ID.
-const LONGEST_NAME: usize = 1024;
+const MAX_NAME_LEN: usize = 1024;
 
 fn optional(text: Option<&StrBytes>) -> Option<String> {
     text.map(ToString::to_string)
@@ -40,7 +40,7 @@ pub(super) enum Join {
     /// An id, to be used in a second join.
     IdGiven(String),
     /// A static member resumes its assignment once the group metadata is committed.
-    IsBack { member: String, joined: Joined, written: Written },
+    Rejoined { member: String, joined: Joined, written: Written },
 }
 
 /// The immediate outcome of a `SyncGroup` request.
@@ -60,31 +60,31 @@ impl Coordinator {
         request: JoinGroupRequest,
         caller: &Caller,
     ) -> JoinGroupResponse {
-        let refused = |error: ResponseError, member: String| {
+        let rejected = |error: ResponseError, member: String| {
             JoinGroupResponse::default()
                 .with_error_code(error.code())
                 .with_generation_id(-1)
                 .with_protocol_name(Some(StrBytes::default()))
                 .with_member_id(text(member))
         };
-        let asked = request.member_id.to_string();
-        let begun = self.with_shard(&request.group_id, |partition, shard| {
+        let requested = request.member_id.to_string();
+        let started = self.with_shard(&request.group_id, |partition, shard| {
             self.begin_join((partition, shard), &request, caller)
         });
         self.changed.notify_one();
-        let (member, joined) = match begun {
-            Err(error) => return refused(error, asked),
-            Ok(Join::IdGiven(id)) => return refused(ResponseError::MemberIdRequired, id),
+        let (member, joined) = match started {
+            Err(error) => return rejected(error, requested),
+            Ok(Join::IdGiven(id)) => return rejected(ResponseError::MemberIdRequired, id),
             Ok(Join::Is(member, joined)) => (member, Ok(joined)),
-            Ok(Join::IsBack { member, joined, written }) => {
+            Ok(Join::Rejoined { member, joined, written }) => {
                 (member, self.kept(written).await.map(|()| joined))
             }
-            Ok(Join::Waits(member, answer)) => {
-                (member, answer.await.unwrap_or(Err(ResponseError::NotCoordinator)))
+            Ok(Join::Waits(member, response)) => {
+                (member, response.await.unwrap_or(Err(ResponseError::NotCoordinator)))
             }
         };
         match joined {
-            Err(error) => refused(error, member),
+            Err(error) => rejected(error, member),
             Ok(joined) => {
                 let members = joined.members.into_iter().map(|(id, instance, metadata)| {
                     JoinGroupResponseMember::default()
@@ -116,13 +116,15 @@ impl Coordinator {
         if session < self.settings.min_session || session > self.settings.max_session {
             return Err(ResponseError::InvalidSessionTimeout);
         }
-        let asked = request.member_id.to_string();
+        let requested = request.member_id.to_string();
         let instance = optional(request.group_instance_id.as_ref());
-        if asked.len() > LONGEST_NAME || instance.as_ref().is_some_and(|i| i.len() > LONGEST_NAME) {
+        if requested.len() > MAX_NAME_LEN
+            || instance.as_ref().is_some_and(|i| i.len() > MAX_NAME_LEN)
+        {
             return Err(ResponseError::InvalidRequest);
         }
         let name = request.group_id.to_string();
-        if !asked.is_empty() && !shard.groups.contains_key(&name) {
+        if !requested.is_empty() && !shard.groups.contains_key(&name) {
             return Err(ResponseError::UnknownMemberId);
         }
         let group = shard.groups.entry(name.clone()).or_default();
@@ -135,10 +137,10 @@ impl Coordinator {
             return Err(ResponseError::InconsistentGroupProtocol);
         }
         let (id, old) =
-            match self.identify(group, &asked, instance.as_deref(), caller, now, session)? {
+            match self.identify(group, &requested, instance.as_deref(), caller, now, session)? {
                 Identity::Given(id) => return Ok(Join::IdGiven(id)),
                 Identity::Member(id) => (id, None),
-                Identity::IsBack { id, old } => (id, Some(old)),
+                Identity::Rejoined { id, old } => (id, Some(old)),
             };
         if let Some(joined) = unchanged(group, &id, &protocols) {
             group.heard(&id, now);
@@ -157,11 +159,11 @@ impl Coordinator {
             protocols,
         };
         if let Some(old) = old {
-            return self.take_back((partition, shard), &name, &old, new, caller.api_version);
+            return self.rejoin((partition, shard), &name, &old, new, caller.api_version);
         }
-        let (answer, waits) = oneshot::channel();
+        let (response, waits) = oneshot::channel();
         let delay = self.settings.initial_rebalance_delay;
-        group.join(new, &request.protocol_type, answer, delay, now);
+        group.join(new, &request.protocol_type, response, delay, now);
         Ok(Join::Waits(id, waits))
     }
 
@@ -169,7 +171,7 @@ impl Coordinator {
     fn identify(
         &self,
         group: &mut Group,
-        asked: &str,
+        requested: &str,
         instance: Option<&str>,
         caller: &Caller,
         now: Instant,
@@ -177,11 +179,11 @@ impl Coordinator {
     ) -> Result<Identity, ResponseError> {
         let full = group.members.len() + group.given_ids.len() >= self.settings.max_size;
         let known = instance.and_then(|instance| group.by_instance(instance)).map(|m| m.id.clone());
-        if asked.is_empty() {
+        if requested.is_empty() {
             let prefix = instance.unwrap_or(&caller.client_id);
             let id = format!("{prefix}-{}", Uuid::new_v4());
             if let Some(old) = known {
-                return Ok(Identity::IsBack { id, old });
+                return Ok(Identity::Rejoined { id, old });
             }
             if full {
                 return Err(ResponseError::GroupMaxSizeReached);
@@ -192,11 +194,11 @@ impl Coordinator {
             }
             return Ok(Identity::Member(id));
         }
-        if instance.is_some() && known.as_deref().is_some_and(|known| known != asked) {
+        if instance.is_some() && known.as_deref().is_some_and(|known| known != requested) {
             return Err(ResponseError::FencedInstanceId);
         }
-        if group.members.contains_key(asked) || group.given_ids.contains_key(asked) {
-            return Ok(Identity::Member(asked.to_owned()));
+        if group.members.contains_key(requested) || group.given_ids.contains_key(requested) {
+            return Ok(Identity::Member(requested.to_owned()));
         }
         Err(ResponseError::UnknownMemberId)
     }
@@ -206,10 +208,10 @@ impl Coordinator {
         request: SyncGroupRequest,
         _caller: &Caller,
     ) -> SyncGroupResponse {
-        let begun = self.with_shard(&request.group_id, |partition, shard| {
+        let started = self.with_shard(&request.group_id, |partition, shard| {
             self.begin_sync(partition, shard, &request)
         });
-        let assignment = match begun {
+        let assignment = match started {
             Err(error) => Err(error),
             Ok(Assignment::Is(assignment)) => Ok(assignment),
             Ok(Assignment::Waits(waits)) => {
@@ -217,7 +219,7 @@ impl Coordinator {
             }
             Ok(Assignment::Leads { written, waits }) => {
                 if let Err(error) = self.kept(written).await {
-                    self.was_not_kept(&request, error);
+                    self.on_store_failure(&request, error);
                 }
                 self.changed.notify_one();
                 waits.await.unwrap_or(Err(ResponseError::NotCoordinator))
@@ -255,8 +257,8 @@ impl Coordinator {
             GroupState::Stable => return Ok(Assignment::Is(assignment)),
             GroupState::CompletingRebalance => {}
         }
-        let (answer, waits) = oneshot::channel();
-        group.wait_for_assignment(member, answer);
+        let (response, waits) = oneshot::channel();
+        group.wait_for_assignment(member, response);
         if !leads {
             return Ok(Assignment::Waits(waits));
         }
@@ -277,7 +279,7 @@ impl Coordinator {
         }
     }
 
-    fn was_not_kept(&self, request: &SyncGroupRequest, error: ResponseError) {
+    fn on_store_failure(&self, request: &SyncGroupRequest, error: ResponseError) {
         // If the shard has moved, its pending requests have already failed.
         let _ = self.with_shard(&request.group_id, |_, shard| {
             not_assigned(shard, request, error);
@@ -331,7 +333,7 @@ impl Coordinator {
                 .iter()
                 .map(|(id, instance)| leave(group, id, instance.as_deref(), now))
                 .collect();
-            self.write_emptied(partition, shard);
+            self.persist_empty_groups(partition, shard);
             Ok(codes)
         });
         self.changed.notify_one();
@@ -356,7 +358,7 @@ enum Identity {
     Member(String),
     Given(String),
     /// A static member under a new id.
-    IsBack {
+    Rejoined {
         id: String,
         old: String,
     },
@@ -455,11 +457,11 @@ pub(super) async fn watch_deadlines(coordinator: Weak<Coordinator>) {
                 next = [next, group.next_deadline()].into_iter().flatten().min();
             }
             if shard.loaded {
-                this.write_emptied(*partition, shard);
+                this.persist_empty_groups(*partition, shard);
             }
         }
         // Bound the sleep, so that the task notices when the coordinator is dropped.
-        let until = next.unwrap_or(now + IDLE).clamp(now + SHORTEST, now + IDLE);
+        let until = next.unwrap_or(now + IDLE).clamp(now + MIN_SLEEP, now + IDLE);
         tokio::select! {
             biased;
             () = this.changed.notified() => {}
@@ -471,4 +473,4 @@ pub(super) async fn watch_deadlines(coordinator: Weak<Coordinator>) {
 
 const IDLE: Duration = Duration::from_secs(1);
 /// Minimum sleep, which coalesces nearby deadlines.
-const SHORTEST: Duration = Duration::from_millis(5);
+const MIN_SLEEP: Duration = Duration::from_millis(5);

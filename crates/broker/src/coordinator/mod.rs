@@ -137,7 +137,7 @@ pub struct Committed {
 }
 
 /// Topic and partition.
-type Place = (String, i32);
+type TopicPartition = (String, i32);
 
 /// Coordinates the groups whose partitions this node leads.
 pub struct Coordinator {
@@ -235,7 +235,7 @@ impl Coordinator {
         changes: &[Change],
     ) -> Result<Option<Written>, ResponseError> {
         let mut last = None;
-        for some in changes.chunks(expiry::MOST_IN_BATCH) {
+        for some in changes.chunks(expiry::MAX_BATCH_RECORDS) {
             let records = some.iter().map(|change| change.record(None)).collect();
             last = Some(self.write(partition, shard, records, some.to_vec())?);
         }

@@ -41,31 +41,32 @@ impl Coordinator {
         request: OffsetCommitRequest,
         caller: &Caller,
     ) -> OffsetCommitResponse {
-        let asked = self.look_at(&request);
-        let changes: Vec<Change> = asked.iter().filter_map(|(_, it)| it.clone().ok()).collect();
-        let begun = self.with_shard(&request.group_id, |partition, shard| {
+        let requested = self.validate_commit(&request);
+        let changes: Vec<Change> = requested.iter().filter_map(|(_, it)| it.clone().ok()).collect();
+        let started = self.with_shard(&request.group_id, |partition, shard| {
             may_commit(shard, &request, caller.api_version)?;
             self.write_all(partition, shard, &changes)
         });
-        let outcome = match begun {
+        let outcome = match started {
             Err(error) => Err(error),
             Ok(None) => Ok(()),
             Ok(Some(written)) => self.kept(written).await,
         };
-        let mut asked = asked.into_iter();
+        let mut requested = requested.into_iter();
         let topics = request.topics.iter().map(|topic| {
-            let partitions = asked.by_ref().take(topic.partitions.len()).map(|(index, asked)| {
-                let error = match (asked, outcome) {
-                    (Err(ResponseError::UnknownTopicOrPartition), _) => {
-                        Some(ResponseError::UnknownTopicOrPartition)
-                    }
-                    (asked, Ok(())) => asked.err(),
-                    (_, Err(error)) => Some(error),
-                };
-                OffsetCommitResponsePartition::default()
-                    .with_partition_index(index)
-                    .with_error_code(error.map_or(0, |error| error.code()))
-            });
+            let partitions =
+                requested.by_ref().take(topic.partitions.len()).map(|(index, requested)| {
+                    let error = match (requested, outcome) {
+                        (Err(ResponseError::UnknownTopicOrPartition), _) => {
+                            Some(ResponseError::UnknownTopicOrPartition)
+                        }
+                        (requested, Ok(())) => requested.err(),
+                        (_, Err(error)) => Some(error),
+                    };
+                    OffsetCommitResponsePartition::default()
+                        .with_partition_index(index)
+                        .with_error_code(error.map_or(0, |error| error.code()))
+                });
             OffsetCommitResponseTopic::default()
                 .with_name(topic.name.clone())
                 .with_partitions(partitions.collect())
@@ -74,7 +75,10 @@ impl Coordinator {
     }
 
     /// Returns the change or error for each partition, in request order.
-    fn look_at(&self, request: &OffsetCommitRequest) -> Vec<(i32, Result<Change, ResponseError>)> {
+    fn validate_commit(
+        &self,
+        request: &OffsetCommitRequest,
+    ) -> Vec<(i32, Result<Change, ResponseError>)> {
         let timestamp_ms = clock::wall_ms();
         let group = request.group_id.to_string();
         let change = |topic: &str, partition: &OffsetCommitRequestPartition| {
@@ -92,8 +96,8 @@ impl Coordinator {
                 timestamp_ms,
                 topic: Some(topic_id),
             };
-            let place = (topic.to_owned(), index);
-            Ok(Change::Offset { group: group.clone(), place, committed: Some(committed) })
+            let topic_partition = (topic.to_owned(), index);
+            Ok(Change::Offset { group: group.clone(), topic_partition, committed: Some(committed) })
         };
         let topics = request.topics.iter();
         topics
@@ -110,19 +114,19 @@ impl Coordinator {
         if caller.api_version >= FIRST_WITH_GROUPS {
             let groups = request.groups.iter().map(|group| {
                 let topics = group.topics.as_ref().map(|topics| {
-                    asked(topics.iter().map(|topic| (&topic.name, &topic.partition_indexes)))
+                    requested(topics.iter().map(|topic| (&topic.name, &topic.partition_indexes)))
                 });
-                let answer =
+                let response =
                     OffsetFetchResponseGroup::default().with_group_id(group.group_id.clone());
                 match self.fetch(&group.group_id, topics.as_deref()) {
-                    Err(error) => answer.with_error_code(error.code()),
-                    Ok(topics) => answer.with_topics(topics.into_iter().map(of_group).collect()),
+                    Err(error) => response.with_error_code(error.code()),
+                    Ok(topics) => response.with_topics(topics.into_iter().map(of_group).collect()),
                 }
             });
             return OffsetFetchResponse::default().with_groups(groups.collect());
         }
         let topics = request.topics.as_ref().map(|topics| {
-            asked(topics.iter().map(|topic| (&topic.name, &topic.partition_indexes)))
+            requested(topics.iter().map(|topic| (&topic.name, &topic.partition_indexes)))
         });
         match self.fetch(&request.group_id, topics.as_deref()) {
             Err(error) => {
@@ -148,9 +152,9 @@ impl Coordinator {
         self.with_shard(group, |_, shard| {
             let known = shard.offsets.of(group);
             let of = |topic: &str, index: i32| {
-                let place = (topic.to_owned(), index);
-                let committed = known.and_then(|known| known.get(&place));
-                committed.filter(|committed| self.counts(&place, committed)).cloned()
+                let topic_partition = (topic.to_owned(), index);
+                let committed = known.and_then(|known| known.get(&topic_partition));
+                committed.filter(|committed| self.counts(&topic_partition, committed)).cloned()
             };
             Ok(if let Some(topics) = topics {
                 topics
@@ -163,8 +167,10 @@ impl Coordinator {
             } else {
                 let mut all: Vec<Fetched> = Vec::new();
                 let known = known.into_iter().flatten();
-                for (place, committed) in known.filter(|(place, it)| self.counts(place, it)) {
-                    let (topic, index) = place;
+                for (topic_partition, committed) in
+                    known.filter(|(topic_partition, it)| self.counts(topic_partition, it))
+                {
+                    let (topic, index) = topic_partition;
                     let found = (*index, Some(committed.clone()));
                     match all.last_mut().filter(|(name, _)| name == topic) {
                         Some((_, partitions)) => partitions.push(found),
@@ -182,7 +188,7 @@ impl Coordinator {
         request: OffsetDeleteRequest,
         _caller: &Caller,
     ) -> OffsetDeleteResponse {
-        let begun = self.with_shard(&request.group_id, |partition, shard| {
+        let started = self.with_shard(&request.group_id, |partition, shard| {
             let group = shard
                 .groups
                 .get(request.group_id.as_str())
@@ -196,7 +202,7 @@ impl Coordinator {
             let changes = deletions(&request, &errors);
             Ok((errors, self.write_all(partition, shard, &changes)?))
         });
-        let errors = match begun {
+        let errors = match started {
             Err(error) => Err(error),
             Ok((errors, None)) => Ok(errors),
             Ok((errors, Some(written))) => self.kept(written).await.map(|()| errors),
@@ -249,19 +255,19 @@ impl Group {
 /// Returns tombstones for the partitions without an error.
 fn deletions(request: &OffsetDeleteRequest, errors: &[Option<ResponseError>]) -> Vec<Change> {
     let topics = request.topics.iter();
-    let places = topics.flat_map(|topic| {
+    let topic_partitions = topics.flat_map(|topic| {
         topic.partitions.iter().map(|one| (topic.name.to_string(), one.partition_index))
     });
-    let gone = places.zip(errors).filter(|(_, error)| error.is_none());
-    gone.map(|(place, _)| Change::Offset {
+    let gone = topic_partitions.zip(errors).filter(|(_, error)| error.is_none());
+    gone.map(|(topic_partition, _)| Change::Offset {
         group: request.group_id.to_string(),
-        place,
+        topic_partition,
         committed: None,
     })
     .collect()
 }
 
-fn asked<'a>(
+fn requested<'a>(
     topics: impl Iterator<Item = (&'a TopicName, &'a Vec<i32>)>,
 ) -> Vec<(String, Vec<i32>)> {
     topics.map(|(name, partitions)| (name.to_string(), partitions.clone())).collect()

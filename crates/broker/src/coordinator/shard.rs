@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::group::{Group, GroupState};
 use super::records::{group_key, offset_key, offset_value};
-use super::{Committed, Place};
+use super::{Committed, TopicPartition};
 
 /// A record's key and value. A `None` value is a tombstone.
 pub(super) type Record = (Bytes, Option<Bytes>);
@@ -22,7 +22,7 @@ pub(super) type Record = (Bytes, Option<Bytes>);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Change {
     /// An offset commit or tombstone.
-    Offset { group: String, place: Place, committed: Option<Committed> },
+    Offset { group: String, topic_partition: TopicPartition, committed: Option<Committed> },
     /// A group tombstone.
     GroupGone(String),
     /// A snapshot of the group's metadata.
@@ -35,7 +35,7 @@ impl Change {
     /// Encodes the change. `stored` is the group metadata value for `Stored` and `Assigned`.
     pub(super) fn record(&self, stored: Option<&Bytes>) -> Record {
         match self {
-            Self::Offset { group, place: (topic, index), committed } => {
+            Self::Offset { group, topic_partition: (topic, index), committed } => {
                 (offset_key(group, topic, *index), committed.as_ref().map(offset_value))
             }
             Self::GroupGone(group) => (group_key(group), None),
@@ -48,35 +48,43 @@ impl Change {
 
 /// Committed offsets by group and partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Offsets(BTreeMap<String, BTreeMap<Place, Committed>>);
+pub(super) struct Offsets(BTreeMap<String, BTreeMap<TopicPartition, Committed>>);
 
 impl Offsets {
     /// Applies an offset commit or tombstone, either newly committed or replayed.
-    pub(super) fn take(&mut self, group: String, place: Place, committed: Option<Committed>) {
+    pub(super) fn take(
+        &mut self,
+        group: String,
+        topic_partition: TopicPartition,
+        committed: Option<Committed>,
+    ) {
         if let Some(committed) = committed {
-            self.0.entry(group).or_default().insert(place, committed);
+            self.0.entry(group).or_default().insert(topic_partition, committed);
         } else if let Some(known) = self.0.get_mut(&group) {
-            known.remove(&place);
+            known.remove(&topic_partition);
             if known.is_empty() {
                 self.0.remove(&group);
             }
         }
     }
 
-    pub(super) fn of(&self, group: &str) -> Option<&BTreeMap<Place, Committed>> {
+    pub(super) fn of(&self, group: &str) -> Option<&BTreeMap<TopicPartition, Committed>> {
         self.0.get(group)
     }
 
     /// Iterates over (group, partition, offset).
-    pub(super) fn all(&self) -> impl Iterator<Item = (&String, &Place, &Committed)> {
+    pub(super) fn all(&self) -> impl Iterator<Item = (&String, &TopicPartition, &Committed)> {
         let of = |(group, offsets)| std::iter::repeat(group).zip(offsets);
-        self.0.iter().flat_map(of).map(|(group, (place, committed))| (group, place, committed))
+        self.0
+            .iter()
+            .flat_map(of)
+            .map(|(group, (topic_partition, committed))| (group, topic_partition, committed))
     }
 
     /// Fills in the topic IDs that older record versions lack.
-    pub(super) fn complete(&mut self, topic_id: impl Fn(&Place) -> Option<TopicId>) {
-        for (place, committed) in self.0.values_mut().flatten() {
-            committed.topic = committed.topic.or_else(|| topic_id(place));
+    pub(super) fn complete(&mut self, topic_id: impl Fn(&TopicPartition) -> Option<TopicId>) {
+        for (topic_partition, committed) in self.0.values_mut().flatten() {
+            committed.topic = committed.topic.or_else(|| topic_id(topic_partition));
         }
     }
 
@@ -135,11 +143,11 @@ impl Shard {
 
     fn make(&mut self, change: Change, now: Instant) {
         match change {
-            Change::Offset { group, place, committed } => {
+            Change::Offset { group, topic_partition, committed } => {
                 if committed.is_some() {
                     self.groups.entry(group.clone()).or_default();
                 }
-                self.offsets.take(group, place, committed);
+                self.offsets.take(group, topic_partition, committed);
             }
             // Keep the group if a member has joined since. Its metadata is written later.
             Change::GroupGone(group) => {
@@ -159,23 +167,30 @@ impl Shard {
     }
 
     /// Returns the partitions for which `group` has a committed offset or a pending write.
-    pub(super) fn places(&self, group: &str) -> Vec<Place> {
-        let mut places: Vec<Place> =
-            self.offsets.of(group).into_iter().flatten().map(|(place, _)| place.clone()).collect();
+    pub(super) fn topic_partitions(&self, group: &str) -> Vec<TopicPartition> {
+        let mut topic_partitions: Vec<TopicPartition> = self
+            .offsets
+            .of(group)
+            .into_iter()
+            .flatten()
+            .map(|(topic_partition, _)| topic_partition.clone())
+            .collect();
         let on_their_way = self.pending.iter().flat_map(|pending| &pending.changes);
-        places.extend(on_their_way.filter_map(|change| match change {
-            Change::Offset { group: of, place, .. } if of == group => Some(place.clone()),
+        topic_partitions.extend(on_their_way.filter_map(|change| match change {
+            Change::Offset { group: of, topic_partition, .. } if of == group => {
+                Some(topic_partition.clone())
+            }
             _ => None,
         }));
-        places.sort_unstable();
-        places.dedup();
-        places
+        topic_partitions.sort_unstable();
+        topic_partitions.dedup();
+        topic_partitions
     }
 
     /// Returns true if `group` has a pending offset write for the partition.
-    pub(super) fn is_moving(&self, group: &str, place: &Place) -> bool {
+    pub(super) fn is_moving(&self, group: &str, topic_partition: &TopicPartition) -> bool {
         self.pending.iter().flat_map(|pending| &pending.changes).any(|change| {
-            matches!(change, Change::Offset { group: of, place: at, .. } if of == group && at == place)
+            matches!(change, Change::Offset { group: of, topic_partition: at, .. } if of == group && at == topic_partition)
         })
     }
 
@@ -213,21 +228,29 @@ mod tests {
         Committed { offset, leader_epoch: -1, metadata, timestamp_ms: 0, topic: None }
     }
 
-    fn place() -> Place {
+    fn topic_partition() -> TopicPartition {
         ("t".to_owned(), 0)
     }
 
     fn commits(offset: i64) -> Change {
-        Change::Offset { group: "g".to_owned(), place: place(), committed: Some(committed(offset)) }
+        Change::Offset {
+            group: "g".to_owned(),
+            topic_partition: topic_partition(),
+            committed: Some(committed(offset)),
+        }
     }
 
     fn deletes() -> Vec<Change> {
-        let gone = Change::Offset { group: "g".to_owned(), place: place(), committed: None };
+        let gone = Change::Offset {
+            group: "g".to_owned(),
+            topic_partition: topic_partition(),
+            committed: None,
+        };
         vec![gone, Change::GroupGone("g".to_owned())]
     }
 
     fn known(shard: &Shard) -> Option<i64> {
-        Some(shard.offsets.of("g")?.get(&place())?.offset)
+        Some(shard.offsets.of("g")?.get(&topic_partition())?.offset)
     }
 
     #[tokio::test]
@@ -247,7 +270,7 @@ mod tests {
     async fn group_deletion_covers_pending_offsets() {
         let mut shard = Shard::new(LeaderEpoch(1));
         shard.wrote(Offset(1), vec![commits(10)]);
-        assert_eq!(shard.places("g"), [place()]);
+        assert_eq!(shard.topic_partitions("g"), [topic_partition()]);
         shard.wrote(Offset(3), deletes());
         shard.settle(Offset(3), Instant::now());
         assert_eq!(known(&shard), None);

@@ -63,7 +63,7 @@ impl Group {
 impl Coordinator {
     /// Handles static member `old` rejoining as `new`. If no other member is affected, it keeps its
     /// assignment. The new ID must be stored first, or the next coordinator would fence it.
-    pub(super) fn take_back(
+    pub(super) fn rejoin(
         &self,
         (partition, shard): (i32, &mut Shard),
         name: &str,
@@ -76,10 +76,10 @@ impl Coordinator {
         let id = new.id.clone();
         group.rename(old, &id);
         if !group.still_fits(&new, now) {
-            let (answer, waits) = oneshot::channel();
+            let (response, waits) = oneshot::channel();
             let protocol_type = group.protocol_type.clone();
             let delay = self.settings.initial_rebalance_delay;
-            group.join(new, &protocol_type, answer, delay, now);
+            group.join(new, &protocol_type, response, delay, now);
             return Ok(Join::Waits(id, waits));
         }
         let mut joined = group.joined(&id);
@@ -90,8 +90,8 @@ impl Coordinator {
                 joined.members.clear();
             }
         }
-        match self.write_down(partition, shard, name) {
-            Ok(written) => Ok(Join::IsBack { member: id, joined, written }),
+        match self.persist(partition, shard, name) {
+            Ok(written) => Ok(Join::Rejoined { member: id, joined, written }),
             Err(error) => {
                 // Restore the old ID for the client's retry.
                 if let Some(group) = shard.groups.get_mut(name) {
@@ -103,7 +103,7 @@ impl Coordinator {
     }
 
     /// Appends the group's current metadata. Nothing is appended on error.
-    fn write_down(
+    fn persist(
         &self,
         partition: i32,
         shard: &mut Shard,
@@ -119,14 +119,14 @@ impl Coordinator {
     /// Stores the metadata of groups that have become empty. Otherwise the next coordinator would
     /// wait a session timeout for departed members, which blocks group deletion and offset resets.
     /// The next call retries failed writes.
-    pub(super) fn write_emptied(&self, partition: i32, shard: &mut Shard) {
+    pub(super) fn persist_empty_groups(&self, partition: i32, shard: &mut Shard) {
         let is_due = |(name, group): &(&String, &Group)| {
             group.is_emptied && group.state == GroupState::Empty && !shard.is_going(name)
         };
         let emptied: Vec<String> =
             shard.groups.iter().filter(is_due).map(|(name, _)| name.clone()).collect();
         for name in emptied {
-            if let Err(error) = self.write_down(partition, shard, &name) {
+            if let Err(error) = self.persist(partition, shard, &name) {
                 tracing::debug!(group = name, ?error, "cannot store the empty group yet");
                 return;
             }

@@ -18,7 +18,7 @@ use crate::log::records::{Record, RecordsError, each_record, put_length, rebased
 use crate::log::{Log, LogError};
 
 /// Limit on key bytes in the offset map. Later segments wait for the next pass.
-const MOST_KEY_BYTES: usize = 64 * 1024 * 1024;
+const MAX_KEY_BYTES: usize = 64 * 1024 * 1024;
 
 /// A snapshot of a segment, taken when compaction started.
 #[derive(Clone, Debug)]
@@ -51,7 +51,7 @@ pub struct Compaction {
 type LastOffsets = HashMap<Vec<u8>, Offset>;
 
 /// Returns true for a tombstone.
-fn is_deletion(record: &Record<'_>) -> bool {
+fn is_tombstone(record: &Record<'_>) -> bool {
     record.value.is_none()
 }
 
@@ -69,12 +69,12 @@ fn stays(
     if last.get(key).is_some_and(|last| *last > offset) {
         return false;
     }
-    !(is_deletion(record) && is_clean && is_old)
+    !(is_tombstone(record) && is_clean && is_old)
 }
 
 /// The result of filtering a batch.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Left {
+pub(super) enum Filtered {
     /// The batch is unchanged.
     All,
     /// The rewritten batch.
@@ -88,13 +88,13 @@ pub(super) enum Left {
 /// The header keeps its offsets, epochs and sequence numbers. With `is_needed`, an empty batch is
 /// retained to preserve producer state. A batch with tombstones and no delete horizon gets
 /// `horizon_ms` (KIP-534).
-pub(super) fn left_of(
+pub(super) fn filter_batch(
     bytes: &[u8],
     batch: &Batch,
     is_needed: bool,
     horizon_ms: i64,
     mut stay: impl FnMut(&Record<'_>) -> bool,
-) -> Result<Left, RecordsError> {
+) -> Result<Filtered, RecordsError> {
     let mut kept = Vec::new();
     let mut count = 0;
     let mut max_timestamp = i64::MIN;
@@ -104,17 +104,17 @@ pub(super) fn left_of(
             put_length(&mut kept, record.body.len());
             kept.extend_from_slice(record.body);
             max_timestamp = max_timestamp.max(batch.base_timestamp + record.timestamp_delta);
-            says_gone |= record.key.is_some() && is_deletion(record);
+            says_gone |= record.key.is_some() && is_tombstone(record);
             count += 1;
         }
     })?;
     let delete_horizon_ms =
         (says_gone && batch.delete_horizon_ms().is_none()).then_some(horizon_ms);
     if count == 0 && !is_needed {
-        return Ok(Left::Nothing);
+        return Ok(Filtered::Nothing);
     }
     if count == batch.count && delete_horizon_ms.is_none() {
-        return Ok(Left::All);
+        return Ok(Filtered::All);
     }
     if batch.has_log_append_time() || count == 0 {
         max_timestamp = batch.max_timestamp;
@@ -127,7 +127,7 @@ pub(super) fn left_of(
     let codec = if count == 0 { 0 } else { batch.codec() };
     out.extend(compress(Compressor::usual(codec), &kept)?);
     reseal(&mut out, Contents { codec, count, max_timestamp, delete_horizon_ms });
-    Ok(Left::Some(out))
+    Ok(Filtered::Some(out))
 }
 
 /// Consecutive segments to merge into one.
@@ -217,7 +217,7 @@ impl Compaction {
         let mut key_bytes = 0;
         let mut end = self.cleaned_to;
         for old in self.segments.iter().filter(|old| old.next > self.cleaned_to) {
-            if key_bytes > MOST_KEY_BYTES {
+            if key_bytes > MAX_KEY_BYTES {
                 break;
             }
             each_batch(&self.dir, old, |batch, bytes| {
@@ -280,18 +280,18 @@ impl Compaction {
                 let is_needed = producers.get(&batch.producer_id) == Some(&batch.base_offset);
                 let is_old =
                     batch.delete_horizon_ms().is_some_and(|until_ms| until_ms <= self.now_ms);
-                let left = left_of(bytes, batch, is_needed, self.horizon_ms, |record| {
+                let left = filter_batch(bytes, batch, is_needed, self.horizon_ms, |record| {
                     let offset = batch.base_offset + record.offset_delta;
                     stays(offset, record, last, offset < self.cleaned_to, is_old)
                 })
                 .map_err(|error| self.unreadable(old, batch, &error))?;
                 match left {
-                    Left::All => out.append(bytes),
-                    Left::Some(bytes) => {
+                    Filtered::All => out.append(bytes),
+                    Filtered::Some(bytes) => {
                         is_same = false;
                         out.append(&bytes)
                     }
-                    Left::Nothing => {
+                    Filtered::Nothing => {
                         is_same = false;
                         Ok(())
                     }
@@ -412,7 +412,7 @@ mod tests {
             let bytes = encoded(100, &pairs, codec);
             let batch = Batch::header(&bytes).unwrap();
             let odd = |record: &Record<'_>| record.offset_delta % 2 == 1;
-            let Left::Some(left) = left_of(&bytes, &batch, false, 0, odd).unwrap() else {
+            let Filtered::Some(left) = filter_batch(&bytes, &batch, false, 0, odd).unwrap() else {
                 panic!("expected a rewritten batch")
             };
             check(&left).unwrap();
@@ -426,8 +426,11 @@ mod tests {
             })
             .unwrap();
             assert_eq!(found, [1, 3, 5, 7].map(|key| (i64::from(key), vec![key])));
-            assert_eq!(left_of(&bytes, &batch, false, 0, |_| true).unwrap(), Left::All);
-            assert_eq!(left_of(&bytes, &batch, false, 0, |_| false).unwrap(), Left::Nothing);
+            assert_eq!(filter_batch(&bytes, &batch, false, 0, |_| true).unwrap(), Filtered::All);
+            assert_eq!(
+                filter_batch(&bytes, &batch, false, 0, |_| false).unwrap(),
+                Filtered::Nothing
+            );
         }
     }
 
@@ -435,7 +438,7 @@ mod tests {
     fn last_batch_of_producer_is_retained_when_empty() {
         let bytes = from_producer(10, 2, 3, 77, 1, 40);
         let batch = Batch::header(&bytes).unwrap();
-        let Left::Some(left) = left_of(&bytes, &batch, true, 0, |_| false).unwrap() else {
+        let Filtered::Some(left) = filter_batch(&bytes, &batch, true, 0, |_| false).unwrap() else {
             panic!("expected an empty batch")
         };
         check(&left).unwrap();
@@ -452,7 +455,9 @@ mod tests {
             let bytes = encoded(100, &pairs, codec);
             let batch = Batch::header(&bytes).unwrap();
             assert_eq!(batch.delete_horizon_ms(), None);
-            let Left::Some(left) = left_of(&bytes, &batch, false, 90_000, |_| true).unwrap() else {
+            let Filtered::Some(left) =
+                filter_batch(&bytes, &batch, false, 90_000, |_| true).unwrap()
+            else {
                 panic!("expected a batch with a delete horizon")
             };
             check(&left).unwrap();
@@ -467,7 +472,7 @@ mod tests {
             };
             assert_eq!(times(&left, &now), times(&bytes, &batch));
             // Later passes do not move the horizon.
-            assert_eq!(left_of(&left, &now, false, 99_000, |_| true).unwrap(), Left::All);
+            assert_eq!(filter_batch(&left, &now, false, 99_000, |_| true).unwrap(), Filtered::All);
         }
     }
 

@@ -18,7 +18,7 @@ const XERIAL_HEADER: &[u8; 16] = b"\x82SNAPPY\x00\x00\x00\x00\x01\x00\x00\x00\x0
 /// Uncompressed size of a Snappy block.
 const SNAPPY_BLOCK_BYTES: usize = 32 * 1024;
 /// Selects zstd's default level.
-const ZSTD_USUAL: i32 = 0;
+const ZSTD_DEFAULT_LEVEL: i32 = 0;
 
 /// A codec and its level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,7 +59,7 @@ pub(super) fn compress(compressor: Compressor, records: &[u8]) -> Result<Vec<u8>
         GZIP => gzip(records, compressor.level),
         SNAPPY => snappy(records),
         LZ4 => lz4(records),
-        ZSTD => zstd::stream::encode_all(records, compressor.level.unwrap_or(ZSTD_USUAL)),
+        ZSTD => zstd::stream::encode_all(records, compressor.level.unwrap_or(ZSTD_DEFAULT_LEVEL)),
         other => Err(io::Error::other(format!("unknown compression codec {other}"))),
     };
     compressed.map_err(|error| RecordsError::BadCompression(error.to_string()))

@@ -46,7 +46,7 @@ struct Inner {
 }
 
 /// Maximum number of characters of the original name kept when renaming a stray log.
-const MOST_OF_NAME: usize = 200;
+const MAX_NAME_PREFIX: usize = 200;
 
 impl LogDirectory {
     /// Opens and exclusively locks the directory.
@@ -101,17 +101,17 @@ impl LogDirectory {
         settings: LogSettings,
     ) -> Result<(Log, RecoveryReport), LogError> {
         let dir = self.0.path.join(format!("{topic}-{}", id.index));
-        let place = (topic.to_owned(), id.index);
+        let topic_partition = (topic.to_owned(), id.index);
         let mut offsets = self.offsets();
         if !belongs_to(&dir, id)? {
-            offsets.make_room(&place)?;
+            offsets.purge_entries(&topic_partition)?;
             begin(&dir, id)?;
         }
-        let of = |kind| offsets.get(kind, &place);
+        let of = |kind| offsets.get(kind, &topic_partition);
         let (recovery_point, start) =
             (of(OffsetCheckpoint::RecoveryPoint), of(OffsetCheckpoint::LogStart));
         let cleaned_to = of(OffsetCheckpoint::CleanedTo);
-        offsets.opened(place, id.topic);
+        offsets.opened(topic_partition, id.topic);
         drop(offsets);
         let clean = self.0.clean.is_some();
         let (mut log, report) = Log::open(&dir, settings, clean, recovery_point, start)?;
@@ -126,17 +126,19 @@ impl LogDirectory {
         for entry in fs::read_dir(path).map_err(LogError::disk(path))? {
             let entry = entry.map_err(LogError::disk(path))?;
             let name = entry.file_name().to_string_lossy().into_owned();
-            let place = name
+            let topic_partition = name
                 .rsplit_once('-')
                 .and_then(|(topic, index)| Some((topic.to_owned(), index.parse::<i32>().ok()?)));
-            let Some(place) = place.filter(|(topic, index)| !is_part(topic, *index)) else {
+            let Some(topic_partition) =
+                topic_partition.filter(|(topic, index)| !is_part(topic, *index))
+            else {
                 continue;
             };
             if !entry.path().join(PARTITION).exists() {
                 continue;
             }
             // The longest topic names are too long to take a suffix.
-            let short: String = name.chars().take(MOST_OF_NAME).collect();
+            let short: String = name.chars().take(MAX_NAME_PREFIX).collect();
             let aside = path.join(format!("{short}.{}{STRAY_SUFFIX}", Uuid::new_v4()));
             warn!(
                 log = %entry.path().display(), renamed = %aside.display(),
@@ -144,7 +146,7 @@ impl LogDirectory {
             );
             fs::rename(entry.path(), &aside).map_err(LogError::disk(entry.path()))?;
             durable_dir::sync(path).map_err(LogError::disk(path))?;
-            self.offsets().make_room(&place)?;
+            self.offsets().purge_entries(&topic_partition)?;
         }
         Ok(())
     }
@@ -276,7 +278,7 @@ fn topic_id_from_text(text: &str) -> Option<Uuid> {
     if digits.len() != 22 {
         return None;
     }
-    for (place, digit) in digits.iter().enumerate() {
+    for (topic_partition, digit) in digits.iter().enumerate() {
         let six = u128::from(match digit {
             b'A'..=b'Z' => digit - b'A',
             b'a'..=b'z' => digit - b'a' + 26,
@@ -285,7 +287,7 @@ fn topic_id_from_text(text: &str) -> Option<Uuid> {
             b'_' => 63,
             _ => return None,
         });
-        number = if place == 21 { number << 2 | six >> 4 } else { number << 6 | six };
+        number = if topic_partition == 21 { number << 2 | six >> 4 } else { number << 6 | six };
     }
     Some(Uuid::from_u128(number))
 }
@@ -305,12 +307,12 @@ fn take_clean_marker(path: &Path) -> Result<Option<BrokerEpoch>, LogError> {
 
 fn check_meta(path: &Path, node: NodeId, cluster_id: &str) -> Result<(), LogError> {
     let file = path.join(META);
-    let wanted = [("cluster.id", cluster_id.to_owned()), ("node.id", node.to_string())];
+    let requested = [("cluster.id", cluster_id.to_owned()), ("node.id", node.to_string())];
     match fs::read_to_string(&file) {
         Ok(text) => {
             let stored =
                 |name: &str| text.lines().find_map(|line| line.strip_prefix(&format!("{name}=")));
-            for (name, value) in wanted {
+            for (name, value) in requested {
                 let found = stored(name).unwrap_or_default();
                 if found != value {
                     return Err(LogError::Damaged {
@@ -327,7 +329,7 @@ fn check_meta(path: &Path, node: NodeId, cluster_id: &str) -> Result<(), LogErro
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             let mut text = String::from("version=1\n");
-            for (name, value) in wanted {
+            for (name, value) in requested {
                 let _ = writeln!(text, "{name}={value}");
             }
             let _ = writeln!(text, "directory.id={}", topic_id_text(Uuid::new_v4()));

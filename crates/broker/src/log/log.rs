@@ -22,7 +22,7 @@ use crate::log::{LogError, LogSettings};
 /// Suffix of a stray log's directory, as in Kafka.
 pub(super) const STRAY_SUFFIX: &str = "-stray";
 /// Maximum size of an index entry in bytes.
-const MOST_INDEX_ENTRY: usize = 12;
+const MAX_INDEX_ENTRY: usize = 12;
 
 /// A replica's log, guarded by its owner's lock. Reads and writes use the page cache. A
 /// [`SyncTicket`] lets the fsync run outside the lock.
@@ -197,7 +197,7 @@ impl Log {
     }
 
     fn roll_if_full(&mut self, next: &Batch) -> Result<(), LogError> {
-        let (bytes, most_index) = (self.settings.segment_bytes, self.settings.index_bytes);
+        let (bytes, max_index) = (self.settings.segment_bytes, self.settings.index_bytes);
         let place = (self.dir.clone(), self.last()?.base);
         let age = longest_age_ms(&self.settings, &place);
         let segment = self.last()?;
@@ -207,7 +207,7 @@ impl Log {
             .is_some_and(|first| next.max_timestamp.saturating_sub(first) > age);
         // Indexes count offsets from the segment's base in 32 bits.
         let far = next.last_offset() - segment.base > i64::from(i32::MAX);
-        let is_index_full = segment.index_bytes() + MOST_INDEX_ENTRY > most_index;
+        let is_index_full = segment.index_bytes() + MAX_INDEX_ENTRY > max_index;
         if segment.size > 0 && (full || old || far || is_index_full) {
             self.roll(next.base_offset)?;
         }

@@ -38,7 +38,7 @@ impl OffsetCheckpoint {
 }
 
 /// Topic and partition, as the files name them.
-type Place = (String, i32);
+type TopicPartition = (String, i32);
 
 /// A checkpoint file and its cached entries.
 #[derive(Debug)]
@@ -62,7 +62,7 @@ impl CheckpointFile {
 pub(super) struct OffsetCheckpoints {
     files: [CheckpointFile; 4],
     /// The topic ID of each open log.
-    open: BTreeMap<Place, TopicId>,
+    open: BTreeMap<TopicPartition, TopicId>,
     /// Incremented when a log is opened or truncated, which invalidates offsets collected earlier.
     pub(super) changes: u64,
 }
@@ -82,34 +82,37 @@ impl OffsetCheckpoints {
     }
 
     /// Returns the checkpointed offset, or 0 if there is none.
-    pub(super) fn get(&self, kind: OffsetCheckpoint, place: &Place) -> Offset {
-        self.files[kind as usize].offsets.get(place).copied().unwrap_or(Offset::ZERO)
+    pub(super) fn get(&self, kind: OffsetCheckpoint, topic_partition: &TopicPartition) -> Offset {
+        self.files[kind as usize].offsets.get(topic_partition).copied().unwrap_or(Offset::ZERO)
     }
 
     /// Registers an open log. Later writes for the partition must match this topic ID.
-    pub(super) fn opened(&mut self, place: Place, topic: TopicId) {
+    pub(super) fn opened(&mut self, topic_partition: TopicPartition, topic: TopicId) {
         self.changes += 1;
-        self.open.insert(place, topic);
+        self.open.insert(topic_partition, topic);
     }
 
     /// Durably removes a partition's entries before a new log reuses its name.
-    pub(super) fn make_room(&mut self, place: &Place) -> Result<(), LogError> {
-        self.forget(place);
+    pub(super) fn purge_entries(
+        &mut self,
+        topic_partition: &TopicPartition,
+    ) -> Result<(), LogError> {
+        self.forget(topic_partition);
         self.files.iter_mut().filter(|file| file.is_behind).try_for_each(CheckpointFile::write)
     }
 
     /// Drops a deleted log's entries. The files are updated on the next write, or before the name
     /// is reused.
-    pub(super) fn gone(&mut self, place: &Place, topic: TopicId) {
-        if self.open.get(place) == Some(&topic) {
-            self.open.remove(place);
-            self.forget(place);
+    pub(super) fn gone(&mut self, topic_partition: &TopicPartition, topic: TopicId) {
+        if self.open.get(topic_partition) == Some(&topic) {
+            self.open.remove(topic_partition);
+            self.forget(topic_partition);
         }
     }
 
-    fn forget(&mut self, place: &Place) {
+    fn forget(&mut self, topic_partition: &TopicPartition) {
         for file in &mut self.files {
-            file.is_behind |= file.offsets.remove(place).is_some();
+            file.is_behind |= file.offsets.remove(topic_partition).is_some();
         }
     }
 
@@ -123,11 +126,11 @@ impl OffsetCheckpoints {
         let open = &self.open;
         let file = &mut self.files[kind as usize];
         let mut now = file.offsets.clone();
-        now.retain(|place, _| !open.contains_key(place));
+        now.retain(|topic_partition, _| !open.contains_key(topic_partition));
         for (topic, id, offset) in offsets {
-            let place = (topic, id.index);
-            if open.get(&place) == Some(&id.topic) {
-                now.insert(place, offset);
+            let topic_partition = (topic, id.index);
+            if open.get(&topic_partition) == Some(&id.topic) {
+                now.insert(topic_partition, offset);
             }
         }
         if now == file.offsets && !file.is_behind && file.path.exists() {
@@ -141,30 +144,36 @@ impl OffsetCheckpoints {
     pub(super) fn write_one(
         &mut self,
         kind: OffsetCheckpoint,
-        place: Place,
+        topic_partition: TopicPartition,
         topic: TopicId,
         offset: Offset,
     ) -> Result<(), LogError> {
-        if self.open.get(&place) != Some(&topic) {
+        if self.open.get(&topic_partition) != Some(&topic) {
             return Ok(());
         }
         let file = &mut self.files[kind as usize];
-        if file.offsets.insert(place, offset) == Some(offset) { Ok(()) } else { file.write() }
+        if file.offsets.insert(topic_partition, offset) == Some(offset) {
+            Ok(())
+        } else {
+            file.write()
+        }
     }
 
     /// Clamps all checkpointed offsets of the log to `end`.
     pub(super) fn cut(
         &mut self,
-        place: &Place,
+        topic_partition: &TopicPartition,
         topic: TopicId,
         end: Offset,
     ) -> Result<(), LogError> {
         self.changes += 1;
-        if self.open.get(place) != Some(&topic) {
+        if self.open.get(topic_partition) != Some(&topic) {
             return Ok(());
         }
         for file in &mut self.files {
-            if let Some(offset) = file.offsets.get_mut(place).filter(|offset| **offset > end) {
+            if let Some(offset) =
+                file.offsets.get_mut(topic_partition).filter(|offset| **offset > end)
+            {
                 *offset = end;
                 file.write()?;
             }
@@ -183,12 +192,12 @@ mod tests {
         PartitionId { topic: TopicId(Uuid::from_u128(topic)), index: 0 }
     }
 
-    fn place() -> Place {
+    fn topic_partition() -> TopicPartition {
         ("t".to_owned(), 0)
     }
 
-    fn told(dir: &Path) -> Offset {
-        OffsetCheckpoints::read(dir).unwrap().get(OffsetCheckpoint::LogStart, &place())
+    fn stored_offset(dir: &Path) -> Offset {
+        OffsetCheckpoints::read(dir).unwrap().get(OffsetCheckpoint::LogStart, &topic_partition())
     }
 
     fn note(files: &mut OffsetCheckpoints, topic: u128, offset: i64) {
@@ -200,13 +209,13 @@ mod tests {
     fn deleted_log_is_dropped_from_checkpoint() {
         let dir = tempfile::tempdir().unwrap();
         let mut files = OffsetCheckpoints::read(dir.path()).unwrap();
-        files.opened(place(), id(1).topic);
+        files.opened(topic_partition(), id(1).topic);
         note(&mut files, 1, 100);
-        assert_eq!(told(dir.path()), Offset(100));
-        files.gone(&place(), id(1).topic);
+        assert_eq!(stored_offset(dir.path()), Offset(100));
+        files.gone(&topic_partition(), id(1).topic);
         // The offset was collected before the deletion and is written after it.
         note(&mut files, 1, 100);
-        assert_eq!(told(dir.path()), Offset(0));
+        assert_eq!(stored_offset(dir.path()), Offset(0));
     }
 
     /// The process may be killed at any time after a new log has taken the name.
@@ -214,17 +223,21 @@ mod tests {
     fn stale_entry_is_removed_from_disk_before_name_is_reused() {
         let dir = tempfile::tempdir().unwrap();
         let mut files = OffsetCheckpoints::read(dir.path()).unwrap();
-        files.opened(place(), id(1).topic);
+        files.opened(topic_partition(), id(1).topic);
         note(&mut files, 1, 100);
-        files.gone(&place(), id(1).topic);
-        assert_eq!(told(dir.path()), Offset(100), "the checkpoint has not been rewritten yet");
-        files.make_room(&place()).unwrap();
-        assert_eq!(told(dir.path()), Offset(0));
-        files.opened(place(), id(2).topic);
+        files.gone(&topic_partition(), id(1).topic);
+        assert_eq!(
+            stored_offset(dir.path()),
+            Offset(100),
+            "the checkpoint has not been rewritten yet"
+        );
+        files.purge_entries(&topic_partition()).unwrap();
+        assert_eq!(stored_offset(dir.path()), Offset(0));
+        files.opened(topic_partition(), id(2).topic);
         note(&mut files, 1, 100);
-        assert_eq!(told(dir.path()), Offset(0), "the offset belongs to the deleted topic");
+        assert_eq!(stored_offset(dir.path()), Offset(0), "the offset belongs to the deleted topic");
         note(&mut files, 2, 7);
-        assert_eq!(told(dir.path()), Offset(7));
+        assert_eq!(stored_offset(dir.path()), Offset(7));
     }
 
     /// Periodic checkpoints can run before the node has opened its logs.
@@ -232,20 +245,20 @@ mod tests {
     fn unopened_logs_keep_their_entries() {
         let dir = tempfile::tempdir().unwrap();
         let mut files = OffsetCheckpoints::read(dir.path()).unwrap();
-        files.opened(place(), id(1).topic);
+        files.opened(topic_partition(), id(1).topic);
         note(&mut files, 1, 100);
         let mut files = OffsetCheckpoints::read(dir.path()).unwrap();
         files.write(OffsetCheckpoint::LogStart, std::iter::empty()).unwrap();
-        assert_eq!(told(dir.path()), Offset(100));
+        assert_eq!(stored_offset(dir.path()), Offset(100));
     }
 
     #[test]
     fn new_log_does_not_inherit_log_start_offset() {
         let dir = tempfile::tempdir().unwrap();
         let mut files = OffsetCheckpoints::read(dir.path()).unwrap();
-        files.opened(place(), id(1).topic);
+        files.opened(topic_partition(), id(1).topic);
         note(&mut files, 1, 100);
-        files.make_room(&place()).unwrap();
-        assert_eq!(told(dir.path()), Offset(0));
+        files.purge_entries(&topic_partition()).unwrap();
+        assert_eq!(stored_offset(dir.path()), Offset(0));
     }
 }

@@ -117,13 +117,13 @@ impl Log {
         let Some(most) = most.filter(|most| *most >= 0) else { return Ok(None) };
         match self.offset_for_timestamp(most)? {
             // The record was deleted, but its segment or batch still reports its timestamp.
-            None => self.greatest_left(),
+            None => self.max_retained_timestamp(),
             found => Ok(found),
         }
     }
 
     /// Finds the largest timestamp by scanning the remaining records.
-    fn greatest_left(&self) -> Result<Option<(i64, Offset)>, LogError> {
+    fn max_retained_timestamp(&self) -> Result<Option<(i64, Offset)>, LogError> {
         let mut greatest = None;
         for segment in self.segments.values() {
             let mut position = 0;

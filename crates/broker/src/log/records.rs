@@ -8,9 +8,9 @@ use thiserror::Error;
 use crate::log::batch::{Batch, HEADER_BYTES};
 
 /// Limit on a batch's decompressed size. Streaming bounds memory, but not CPU time.
-pub(super) const MOST_DECOMPRESSED_BYTES: u64 = 128 * 1024 * 1024;
+pub(super) const MAX_DECOMPRESSED_BYTES: u64 = 128 * 1024 * 1024;
 /// Snappy expands 3 bytes to at most 64, so a higher declared ratio is invalid.
-const SNAPPY_MOST_RATIO: usize = 22;
+const SNAPPY_MAX_RATIO: usize = 22;
 /// Magic bytes of the snappy-java framing format.
 const XERIAL_MAGIC: &[u8; 8] = b"\x82SNAPPY\x00";
 const XERIAL_HEADER_BYTES: usize = 16;
@@ -25,7 +25,7 @@ pub(super) enum RecordsError {
     Trailing,
     #[error("decompression failed: {0}")]
     BadCompression(String),
-    #[error("decompressed size exceeds {MOST_DECOMPRESSED_BYTES} bytes")]
+    #[error("decompressed size exceeds {MAX_DECOMPRESSED_BYTES} bytes")]
     TooLarge,
 }
 
@@ -163,7 +163,7 @@ fn walk_decompressed(
     count: i32,
     mut visit: impl FnMut(&Record<'_>),
 ) -> Result<(), RecordsError> {
-    let mut left = MOST_DECOMPRESSED_BYTES;
+    let mut left = MAX_DECOMPRESSED_BYTES;
     let mut body = Vec::new();
     for number in 0..count {
         let mut failed = None;
@@ -222,7 +222,7 @@ fn decompressed(codec: i16, compressed: &[u8]) -> io::Result<Box<dyn BufRead + '
 
 fn snappy_block(compressed: &[u8]) -> io::Result<Vec<u8>> {
     let claimed = snap::raw::decompress_len(compressed).map_err(io::Error::other)?;
-    if claimed > compressed.len().saturating_mul(SNAPPY_MOST_RATIO) {
+    if claimed > compressed.len().saturating_mul(SNAPPY_MAX_RATIO) {
         return Err(io::Error::other(format!(
             "Snappy length {claimed} is impossible for {} compressed bytes",
             compressed.len()
@@ -376,9 +376,9 @@ pub(crate) mod tests {
     fn inflated_declared_length_is_rejected() {
         let plain = encoded(0, &[(None, Some(b"v".to_vec()))], Compression::None);
         // A Snappy block that declares 4 GB.
-        let lie = [0xff, 0xff, 0xff, 0xff, 0x0f, 0, 0];
+        let corruption = [0xff, 0xff, 0xff, 0xff, 0x0f, 0, 0];
         assert!(matches!(
-            walked(&with_header_of(&plain, 2, &lie)),
+            walked(&with_header_of(&plain, 2, &corruption)),
             Err(RecordsError::BadCompression(_))
         ));
         // A record that declares 100 MB.

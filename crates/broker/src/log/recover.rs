@@ -158,7 +158,7 @@ impl Log {
             segment.sync()?;
         }
         bytes += self.remove_from(base + 1)?;
-        Ok(self.told(Cut { bytes, at: end, reason }))
+        Ok(self.log_truncation(Cut { bytes, at: end, reason }))
     }
 
     /// Removes the segments that start after `end`. A power loss can empty a segment while the next
@@ -167,10 +167,10 @@ impl Log {
     fn forget_beyond(&mut self, end: Offset) -> Result<Cut, LogError> {
         let bytes = self.remove_from(end + 1)?;
         let reason = "records are missing before the next segment".to_owned();
-        Ok(self.told(Cut { bytes, at: end, reason }))
+        Ok(self.log_truncation(Cut { bytes, at: end, reason }))
     }
 
-    fn told(&self, cut: Cut) -> Cut {
+    fn log_truncation(&self, cut: Cut) -> Cut {
         let Cut { bytes, at, reason } = &cut;
         let log = self.dir.display();
         warn!(%log, bytes, to_offset = %at, reason, "truncating log in recovery");

@@ -226,9 +226,9 @@ impl Segment {
 
     /// Returns a file position at or before the batch containing `offset`.
     pub(super) fn floor(&self, offset: Offset) -> u64 {
-        let wanted = u32::try_from(offset - self.base).unwrap_or(0);
+        let requested = u32::try_from(offset - self.base).unwrap_or(0);
         // An entry names the last offset of the batch that lies at its position.
-        let next = self.index.partition_point(|(last, _)| *last < wanted);
+        let next = self.index.partition_point(|(last, _)| *last < requested);
         let at = next.checked_sub(1).and_then(|entry| self.index.get(entry));
         at.map_or(0, |(_, position)| u64::from(*position))
     }

@@ -24,7 +24,7 @@ impl Log {
     /// segments changed or the log was truncated, which may have removed the records that
     /// superseded earlier ones.
     pub fn finish_compaction(&mut self, done: &Compacted) -> Result<u64, LogError> {
-        if self.cuts != done.cuts || !done.groups.iter().all(|group| self.still_holds(group)) {
+        if self.cuts != done.cuts || !done.groups.iter().all(|group| self.is_still_valid(group)) {
             return forget(&done.dir).map(|()| 0);
         }
         let mut freed = 0;
@@ -37,7 +37,7 @@ impl Log {
         Ok(freed)
     }
 
-    fn still_holds(&self, group: &Group) -> bool {
+    fn is_still_valid(&self, group: &Group) -> bool {
         group.old.iter().all(|old| {
             let segment = self.segments.get(&old.base);
             segment.is_some_and(|segment| Arc::ptr_eq(&segment.file, &old.file))
@@ -54,7 +54,7 @@ impl Log {
             self.segments.remove(&old.base);
             self.unsynced.retain(|file| !Arc::ptr_eq(file, &old.file));
         }
-        take_place(&self.dir, &swap, base, end)?;
+        swap_in(&self.dir, &swap, base, end)?;
         let mut segment = Segment::open(&self.dir, base)?;
         reindex(&mut segment, self.settings.index_interval_bytes)?;
         for index in segment.write_indexes()? {
@@ -70,7 +70,7 @@ pub(super) fn recover(dir: &Path) -> Result<(), LogError> {
     forget(dir)?;
     for (swap, base, end) in left_over(dir, SWAP)? {
         info!(log = %dir.display(), %base, %end, "completing an interrupted swap of compacted segments");
-        take_place(dir, &swap, base, end)?;
+        swap_in(dir, &swap, base, end)?;
     }
     Ok(())
 }
@@ -83,7 +83,7 @@ fn forget(dir: &Path) -> Result<(), LogError> {
 }
 
 /// Replaces the segments in `base..end` with `swap`.
-fn take_place(dir: &Path, swap: &Path, base: Offset, end: Offset) -> Result<(), LogError> {
+fn swap_in(dir: &Path, swap: &Path, base: Offset, end: Offset) -> Result<(), LogError> {
     for old in bases(dir)?.into_iter().filter(|old| (base..end).contains(old)) {
         remove_files(dir, old)?;
     }

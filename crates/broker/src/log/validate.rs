@@ -137,7 +137,7 @@ fn inside(
             let (bytes, most) = (record.body.len(), settings.max_unpacked_bytes);
             Some(format!("record size {bytes} exceeds max.decompressed.message.bytes ({most})"))
         } else {
-            let reason = wrong_time(time, batch, settings, now_ms);
+            let reason = timestamp_error(time, batch, settings, now_ms);
             for_time |= reason.is_some();
             reason
         };
@@ -155,7 +155,12 @@ fn inside(
 }
 
 /// Returns the reason a timestamp is invalid. Applies only to `CreateTime` topics.
-fn wrong_time(time: i64, batch: &Batch, settings: &LogSettings, now_ms: i64) -> Option<String> {
+fn timestamp_error(
+    time: i64,
+    batch: &Batch,
+    settings: &LogSettings,
+    now_ms: i64,
+) -> Option<String> {
     if settings.log_append_time {
         return None;
     }
@@ -231,7 +236,7 @@ mod tests {
     }
 
     /// Returns the error code and the indexes of the rejected records.
-    fn refused(records: &Bytes, settings: &LogSettings, now_ms: i64) -> (ResponseError, Vec<i32>) {
+    fn rejected(records: &Bytes, settings: &LogSettings, now_ms: i64) -> (ResponseError, Vec<i32>) {
         let error = validate_from_producer(records, settings, now_ms).unwrap_err();
         let ValidationError::Rejected { records, .. } = &error else { panic!("{error}") };
         (error.response(), records.iter().map(|record| record.index).collect())
@@ -242,11 +247,11 @@ mod tests {
         let pairs = [Some(vec![1]), None, Some(vec![2]), None].map(|key| (key, None));
         let records = encoded(0, &pairs, Compression::Zstd);
         let settings = LogSettings { compacts: true, ..LogSettings::default() };
-        let keyless = refused(&records, &settings, NOW_MS);
+        let keyless = rejected(&records, &settings, NOW_MS);
         assert_eq!(keyless, (ResponseError::InvalidRecord, vec![1, 3]));
         // A key takes a byte.
         let settings = LogSettings { max_unpacked_bytes: 6, ..LogSettings::default() };
-        let large = refused(&records, &settings, NOW_MS);
+        let large = rejected(&records, &settings, NOW_MS);
         assert_eq!(large, (ResponseError::InvalidRecord, vec![0, 2]));
         // The timestamps are 1000 to 1003.
         let settings = LogSettings {
@@ -254,9 +259,9 @@ mod tests {
             timestamp_after_max_ms: 50,
             ..LogSettings::default()
         };
-        let early = refused(&records, &settings, 1_102);
+        let early = rejected(&records, &settings, 1_102);
         assert_eq!(early, (ResponseError::InvalidTimestamp, vec![0, 1]));
-        assert_eq!(refused(&records, &settings, 952).1, [3]);
+        assert_eq!(rejected(&records, &settings, 952).1, [3]);
         assert!(validate_from_producer(&records, &settings, 1_100).is_ok());
         let own = LogSettings { log_append_time: true, ..settings };
         assert!(

@@ -14,12 +14,12 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::net::connection::AskError;
+use crate::net::connection::RequestError;
 use crate::net::peers::Peers;
 use crate::quorum::Leadership;
 
 /// Connect timeout for probing a voter.
-const LOOK_LIMIT: Duration = Duration::from_millis(250);
+const PROBE_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// Routes requests to the active controller.
 #[derive(Debug)]
@@ -57,45 +57,49 @@ impl Controllers {
 
     /// Sends `request` with timeout `limit`. `NOT_CONTROLLER` is returned as a response, not as
     /// `Err`.
-    pub async fn ask<R: Request + Sync>(
+    pub async fn call<R: Request + Sync>(
         &self,
         version: i16,
         request: &R,
         limit: Duration,
-    ) -> Result<R::Response, AskError>
+    ) -> Result<R::Response, RequestError>
     where
         R::Response: Send,
     {
         let mut connection = self.peers.connection(&self.address(), limit).await?;
-        let answer = connection.ask(version, request, limit).await;
-        self.peers.done(connection, &answer);
-        answer
+        let response = connection.call(version, request, limit).await;
+        self.peers.done(connection, &response);
+        response
     }
 
     /// Returns true if too many voters other than `me` are down to form a quorum. Only a refused
     /// connection counts as down; a timeout does not.
     pub async fn are_gone(&self, me: NodeId) -> bool {
         let others = self.voters.iter().filter(|(id, _)| **id != me);
-        let mut looks: JoinSet<bool> = others
+        let mut statuses: JoinSet<bool> = others
             .map(|(_, address)| {
                 let address = address.clone();
                 async move {
-                    let opened = timeout(LOOK_LIMIT, TcpStream::connect(address)).await;
+                    let opened = timeout(PROBE_TIMEOUT, TcpStream::connect(address)).await;
                     matches!(opened, Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused)
                 }
             })
             .collect();
         let mut gone = 0;
-        while let Some(is_gone) = looks.join_next().await {
+        while let Some(is_gone) = statuses.join_next().await {
             gone += usize::from(is_gone.unwrap_or(false));
         }
         (self.voters.len() - gone) * 2 <= self.voters.len()
     }
 
     /// Forwards a request unchanged and returns the encoded response body.
-    pub async fn forward(&self, request: &Forwarded, limit: Duration) -> Result<Bytes, AskError> {
+    pub async fn forward(
+        &self,
+        request: &Forwarded,
+        limit: Duration,
+    ) -> Result<Bytes, RequestError> {
         let mut connection = self.peers.connection(&self.address(), limit).await?;
-        let answer = connection
+        let response = connection
             .forward(
                 request.key,
                 request.version,
@@ -105,8 +109,8 @@ impl Controllers {
                 limit,
             )
             .await;
-        self.peers.done(connection, &answer);
-        answer
+        self.peers.done(connection, &response);
+        response
     }
 }
 

@@ -7,15 +7,15 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-use crate::net::connection::{AskError, Connection};
+use crate::net::connection::{Connection, RequestError};
 
 /// Idle connections kept for one address.
-const MOST_IDLE: usize = 4;
+const MAX_IDLE_CONNECTIONS: usize = 4;
 /// A request waits for a connection for at most its timeout divided by this.
 const CONNECT_SHARE: u32 = 2;
 /// Connect timeout. The attempt outlives a timed-out request and serves the next one. Otherwise a
 /// high-latency node could never be reached.
-const CONNECT_LIMIT: Duration = Duration::from_secs(3);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 type Idle = Mutex<HashMap<String, Vec<Connection>>>;
 
@@ -32,8 +32,12 @@ impl Peers {
     /// The peer may have closed an idle connection. The caller is responsible for retrying.
     ///
     /// # Errors
-    /// [`AskError::Unreachable`].
-    pub async fn connection(&self, address: &str, limit: Duration) -> Result<Connection, AskError> {
+    /// [`RequestError::Unreachable`].
+    pub async fn connection(
+        &self,
+        address: &str,
+        limit: Duration,
+    ) -> Result<Connection, RequestError> {
         if let Some(connection) = self.take(address) {
             return Ok(connection);
         }
@@ -41,14 +45,14 @@ impl Peers {
         let limit = limit / CONNECT_SHARE;
         let (sender, opened) = oneshot::channel();
         tokio::spawn(async move {
-            let opened = Connection::open(&to, limit.max(CONNECT_LIMIT)).await;
+            let opened = Connection::open(&to, limit.max(CONNECT_TIMEOUT)).await;
             if let Err(Ok(late)) = sender.send(opened) {
-                give_back(&idle, late);
+                return_to_pool(&idle, late);
             }
         });
         match timeout(limit, opened).await {
             Ok(Ok(opened)) => opened,
-            Ok(Err(_)) | Err(_) => Err(AskError::Unreachable {
+            Ok(Err(_)) | Err(_) => Err(RequestError::Unreachable {
                 address: address.to_owned(),
                 reason: format!("timed out after {} ms", limit.as_millis()),
             }),
@@ -56,9 +60,9 @@ impl Peers {
     }
 
     /// Returns `connection` to the pool if the request succeeded.
-    pub fn done<T>(&self, connection: Connection, answer: &Result<T, AskError>) {
-        match answer {
-            Ok(_) => give_back(&self.idle, connection),
+    pub fn done<T>(&self, connection: Connection, response: &Result<T, RequestError>) {
+        match response {
+            Ok(_) => return_to_pool(&self.idle, connection),
             // Other connections to this address have probably failed too.
             Err(_) => self.forget(connection.address()),
         }
@@ -74,10 +78,10 @@ impl Peers {
     }
 }
 
-fn give_back(idle: &Idle, connection: Connection) {
+fn return_to_pool(idle: &Idle, connection: Connection) {
     let mut idle = idle.lock().unwrap_or_else(PoisonError::into_inner);
     let kept = idle.entry(connection.address().to_owned()).or_default();
-    if kept.len() < MOST_IDLE {
+    if kept.len() < MAX_IDLE_CONNECTIONS {
         kept.push(connection);
     }
 }
@@ -103,14 +107,14 @@ mod tests {
             waiting.push(opened.unwrap());
         }
         let peers = Peers::default();
-        let refused = peers.connection(&address, limit).await.unwrap_err();
-        assert!(refused.to_string().contains("timed out after 100 ms"), "{refused}");
+        let rejected = peers.connection(&address, limit).await.unwrap_err();
+        assert!(rejected.to_string().contains("timed out after 100 ms"), "{rejected}");
         for _ in &waiting {
             listener.accept().await.unwrap();
         }
-        let begun = Instant::now();
+        let started = Instant::now();
         while peers.take(&address).is_none() {
-            assert!(begun.elapsed() < CONNECT_LIMIT * 2, "the late connection was not pooled");
+            assert!(started.elapsed() < CONNECT_TIMEOUT * 2, "the late connection was not pooled");
             sleep(Duration::from_millis(20)).await;
         }
     }

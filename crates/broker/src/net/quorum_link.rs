@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use replication::types::NodeId;
 
-use crate::net::connection::AskError;
+use crate::net::connection::RequestError;
 use crate::net::peers::Peers;
 use crate::quorum::{Transport, TransportError};
 
@@ -36,11 +36,11 @@ impl Transport for QuorumLink {
         rpc: Bytes,
         deadline: Duration,
     ) -> Result<Bytes, TransportError> {
-        let transport_error = |error: AskError| TransportError::new(error.to_string());
+        let transport_error = |error: RequestError| TransportError::new(error.to_string());
         let mut connection =
             self.peers.connection(address, deadline).await.map_err(transport_error)?;
-        let answer = connection.exchange_raw(QUORUM_KEY, &rpc, deadline).await;
-        self.peers.done(connection, &answer);
-        answer.map_err(transport_error)
+        let response = connection.exchange_raw(QUORUM_KEY, &rpc, deadline).await;
+        self.peers.done(connection, &response);
+        response.map_err(transport_error)
     }
 }

@@ -11,7 +11,7 @@ use thiserror::Error;
 use crate::log::Batch;
 
 /// Batches cached per producer, equal to the maximum number in flight.
-const REMEMBERED: usize = 5;
+const RETAINED_BATCHES: usize = 5;
 
 /// The batch metadata needed for deduplication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -168,14 +168,14 @@ impl ProducerStates {
     pub fn appended(&mut self, facts: &BatchFacts) {
         let producer = self.producers.entry(facts.producer_id).or_insert_with(|| Producer {
             epoch: facts.producer_epoch,
-            batches: VecDeque::with_capacity(REMEMBERED),
+            batches: VecDeque::with_capacity(RETAINED_BATCHES),
             last_timestamp_ms: facts.timestamp_ms,
         });
         if producer.epoch != facts.producer_epoch {
             producer.epoch = facts.producer_epoch;
             producer.batches.clear();
         }
-        if producer.batches.len() == REMEMBERED {
+        if producer.batches.len() == RETAINED_BATCHES {
             producer.batches.pop_front();
         }
         producer.batches.push_back(*facts);

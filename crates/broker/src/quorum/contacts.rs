@@ -12,7 +12,7 @@ use crate::clock;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Contact {
     /// Time of the last response.
-    pub(super) answered_ms: Option<i64>,
+    pub(super) quorum_ack_ms: Option<i64>,
     /// Last time the peer had the whole log.
     pub(super) caught_up_ms: Option<i64>,
 }
@@ -21,7 +21,7 @@ impl Contact {
     /// Returns the local node's entry, which is always current.
     pub(super) fn now() -> Self {
         let now_ms = Some(clock::wall_ms());
-        Self { answered_ms: now_ms, caught_up_ms: now_ms }
+        Self { quorum_ack_ms: now_ms, caught_up_ms: now_ms }
     }
 }
 
@@ -70,8 +70,8 @@ impl Contacts {
     }
 
     /// Records a response from node `id`.
-    pub(super) fn answered(&self, id: u64) {
-        self.lock().nodes.entry(id).or_default().answered_ms = Some(clock::wall_ms());
+    pub(super) fn on_response(&self, id: u64) {
+        self.lock().nodes.entry(id).or_default().quorum_ack_ms = Some(clock::wall_ms());
     }
 
     /// Records that node `id` is caught up.

@@ -32,12 +32,12 @@ impl ElectionTiming {
     }
 
     /// Returns the RPC timeout. Slower links are unusable.
-    pub(super) fn message_limit(&self) -> Duration {
+    pub(super) fn request_timeout(&self) -> Duration {
         self.timeout * 3 / 4
     }
 
     /// Returns the pre-vote timeout.
-    pub(super) fn pre_vote_limit(&self) -> Duration {
+    pub(super) fn pre_vote_timeout(&self) -> Duration {
         self.timeout / 2
     }
 
@@ -67,17 +67,17 @@ impl ElectionTiming {
     }
 
     /// Returns false once a majority has not responded for long enough to have elected another
-    /// leader. `since_answered` is `None` right after an election.
-    pub(super) fn leads(&self, since_answered: Option<Duration>) -> bool {
-        since_answered.is_none_or(|since| since <= self.timeout * 2)
+    /// leader. `since_quorum_ack` is `None` right after an election.
+    pub(super) fn leads(&self, since_quorum_ack: Option<Duration>) -> bool {
+        since_quorum_ack.is_none_or(|since| since <= self.timeout * 2)
     }
 
     /// Returns false while a leader without a majority must suspend heartbeats.
     ///
     /// A leader that can send but not receive would prevent elections. It pauses long enough for
     /// one, then resumes: if a voter is permanently lost, it may be the only possible leader.
-    pub(super) fn may_send_heartbeats(&self, since_answered: Option<Duration>) -> bool {
-        since_answered.is_none_or(|since| {
+    pub(super) fn may_send_heartbeats(&self, since_quorum_ack: Option<Duration>) -> bool {
+        since_quorum_ack.is_none_or(|since| {
             let round = self.timeout * 8;
             let within = Duration::from_nanos(
                 u64::try_from(since.as_nanos() % round.as_nanos().max(1)).unwrap_or(u64::MAX),

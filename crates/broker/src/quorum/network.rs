@@ -39,18 +39,18 @@ pub(super) enum Message {
     Snapshot(InstallSnapshotRequest<Types>),
 }
 
-type AppendAnswer = Result<AppendEntriesResponse<u64>, RaftError<u64>>;
-type VoteAnswer = Result<VoteResponse<u64>, RaftError<u64>>;
-type SnapshotAnswer = Result<InstallSnapshotResponse<u64>, RaftError<u64, InstallSnapshotError>>;
+type AppendResult = Result<AppendEntriesResponse<u64>, RaftError<u64>>;
+type VoteResult = Result<VoteResponse<u64>, RaftError<u64>>;
+type SnapshotResult = Result<InstallSnapshotResponse<u64>, RaftError<u64, InstallSnapshotError>>;
 
 /// The response to a [`Message`].
 #[derive(Debug, Serialize, Deserialize)]
-enum Answer {
+enum Reply {
     #[serde(rename = "MayStand")]
     PreVote(bool),
-    Append(AppendAnswer),
-    Vote(VoteAnswer),
-    Snapshot(SnapshotAnswer),
+    Append(AppendResult),
+    Vote(VoteResult),
+    Snapshot(SnapshotResult),
     /// The request was malformed or from another cluster.
     Nonsense(String),
 }
@@ -63,14 +63,14 @@ pub(super) fn open(cluster: &str, bytes: &[u8]) -> Result<Message, Bytes> {
         Ok(envelope) => {
             let reason =
                 format!("cluster ID mismatch: expected {cluster}, got {}", envelope.cluster);
-            Err(seal(&Answer::Nonsense(reason)))
+            Err(seal(&Reply::Nonsense(reason)))
         }
-        Err(error) => Err(seal(&Answer::Nonsense(error.to_string()))),
+        Err(error) => Err(seal(&Reply::Nonsense(error.to_string()))),
     }
 }
 
-fn seal(answer: &Answer) -> Bytes {
-    serde_json::to_vec(answer).unwrap_or_default().into()
+fn seal(response: &Reply) -> Bytes {
+    serde_json::to_vec(response).unwrap_or_default().into()
 }
 
 /// Dispatches a request to `raft`. Openraft has no pre-votes, so those go to `grants_pre_vote`.
@@ -80,30 +80,30 @@ pub(super) async fn handle(
     contacts: &Contacts,
     grants_pre_vote: impl FnOnce(Option<LogId>) -> bool,
 ) -> Bytes {
-    let (answer, hears_leader) = match message {
-        Message::PreVote(last) => (Answer::PreVote(grants_pre_vote(last)), false),
+    let (response, hears_leader) = match message {
+        Message::PreVote(last) => (Reply::PreVote(grants_pre_vote(last)), false),
         Message::Append(rpc) => {
-            let answer = raft.append_entries(rpc).await;
-            let refused = |answer| matches!(answer, &AppendEntriesResponse::HigherVote(_));
-            let heard = answer.as_ref().is_ok_and(|answer| !refused(answer));
-            (Answer::Append(answer), heard)
+            let response = raft.append_entries(rpc).await;
+            let rejected = |response| matches!(response, &AppendEntriesResponse::HigherVote(_));
+            let heard = response.as_ref().is_ok_and(|response| !rejected(response));
+            (Reply::Append(response), heard)
         }
         Message::Vote(rpc) => {
-            let answer = raft.vote(rpc).await;
-            let granted = answer.as_ref().is_ok_and(|answer| answer.vote_granted);
-            (Answer::Vote(answer), granted)
+            let response = raft.vote(rpc).await;
+            let granted = response.as_ref().is_ok_and(|response| response.vote_granted);
+            (Reply::Vote(response), granted)
         }
         Message::Snapshot(rpc) => {
             let vote = rpc.vote;
-            let answer = raft.install_snapshot(rpc).await;
-            let heard = answer.as_ref().is_ok_and(|answer| answer.vote == vote);
-            (Answer::Snapshot(answer), heard)
+            let response = raft.install_snapshot(rpc).await;
+            let heard = response.as_ref().is_ok_and(|response| response.vote == vote);
+            (Reply::Snapshot(response), heard)
         }
     };
     if hears_leader {
         contacts.heard(Duration::ZERO);
     }
-    seal(&answer)
+    seal(&response)
 }
 
 /// Factory for [`Link`]s.
@@ -134,8 +134,8 @@ impl Network {
     /// times out.
     pub(super) async fn pre_vote(&self, to: u64, last: Option<LogId>, limit: Duration) -> bool {
         let link = self.link(to, "");
-        let answer = link.ask(Message::PreVote(last), limit).await;
-        matches!(answer, Ok(Answer::PreVote(true)))
+        let response = link.call(Message::PreVote(last), limit).await;
+        matches!(response, Ok(Reply::PreVote(true)))
     }
 }
 
@@ -150,45 +150,45 @@ impl RaftNetworkFactory<Types> for Network {
 type Failed<E> = RPCError<u64, BasicNode, RaftError<u64, E>>;
 
 impl Link {
-    async fn ask(&self, message: Message, limit: Duration) -> Result<Answer, TransportError> {
+    async fn call(&self, message: Message, limit: Duration) -> Result<Reply, TransportError> {
         let transport_error = |error: serde_json::Error| TransportError::new(error.to_string());
         let envelope = Envelope { cluster: self.network.cluster.to_string(), message };
         let bytes = serde_json::to_vec(&envelope).map_err(transport_error)?;
         let to = NodeId(i32::try_from(self.to).unwrap_or(-1));
-        let answer = self.network.transport.call(to, &self.address, bytes.into(), limit).await?;
-        self.network.contacts.answered(self.to);
-        serde_json::from_slice(&answer).map_err(transport_error)
+        let response = self.network.transport.call(to, &self.address, bytes.into(), limit).await?;
+        self.network.contacts.on_response(self.to);
+        serde_json::from_slice(&response).map_err(transport_error)
     }
 
     /// Sends a leader's RPC, or fails immediately while heartbeats are suspended.
-    async fn ask_as_leader(
+    async fn call_as_leader(
         &self,
         message: Message,
         option: &RPCOption,
-    ) -> Result<Answer, TransportError> {
+    ) -> Result<Reply, TransportError> {
         if self.network.contacts.is_silent() {
             let reason =
                 "this leader lost its majority and is pausing heartbeats to allow an election"
                     .to_owned();
             return Err(TransportError::new(reason));
         }
-        self.ask(message, option.hard_ttl()).await
+        self.call(message, option.hard_ttl()).await
     }
 
     /// Extracts the expected response variant and converts errors for openraft.
     #[expect(clippy::result_large_err, reason = "openraft defines the error type")]
     fn take<T, E: std::error::Error + 'static>(
         &self,
-        answer: Result<Answer, TransportError>,
-        pick: impl FnOnce(Answer) -> Option<Result<T, RaftError<u64, E>>>,
+        response: Result<Reply, TransportError>,
+        pick: impl FnOnce(Reply) -> Option<Result<T, RaftError<u64, E>>>,
     ) -> Result<T, Failed<E>> {
-        let answer = answer.map_err(|error| RPCError::Unreachable(Unreachable::new(&error)))?;
-        if let Answer::Nonsense(reason) = answer {
+        let response = response.map_err(|error| RPCError::Unreachable(Unreachable::new(&error)))?;
+        if let Reply::Nonsense(reason) = response {
             // Back off, since an immediate retry would fail too.
             return Err(RPCError::Unreachable(Unreachable::new(&TransportError::new(reason))));
         }
-        match pick(answer) {
-            Some(Ok(answer)) => Ok(answer),
+        match pick(response) {
+            Some(Ok(response)) => Ok(response),
             Some(Err(error)) => Err(RemoteError::new(self.to, error).into()),
             None => {
                 let reason = "unexpected response type".to_owned();
@@ -204,9 +204,9 @@ impl RaftNetwork<Types> for Link {
         rpc: AppendEntriesRequest<Types>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<u64>, Failed<openraft::error::Infallible>> {
-        let answer = self.ask_as_leader(Message::Append(rpc), &option).await;
-        self.take(answer, |answer| match answer {
-            Answer::Append(answer) => Some(answer),
+        let response = self.call_as_leader(Message::Append(rpc), &option).await;
+        self.take(response, |response| match response {
+            Reply::Append(response) => Some(response),
             _ => None,
         })
     }
@@ -216,9 +216,9 @@ impl RaftNetwork<Types> for Link {
         rpc: InstallSnapshotRequest<Types>,
         option: RPCOption,
     ) -> Result<InstallSnapshotResponse<u64>, Failed<InstallSnapshotError>> {
-        let answer = self.ask_as_leader(Message::Snapshot(rpc), &option).await;
-        self.take(answer, |answer| match answer {
-            Answer::Snapshot(answer) => Some(answer),
+        let response = self.call_as_leader(Message::Snapshot(rpc), &option).await;
+        self.take(response, |response| match response {
+            Reply::Snapshot(response) => Some(response),
             _ => None,
         })
     }
@@ -228,9 +228,9 @@ impl RaftNetwork<Types> for Link {
         rpc: VoteRequest<u64>,
         option: RPCOption,
     ) -> Result<VoteResponse<u64>, Failed<openraft::error::Infallible>> {
-        let answer = self.ask(Message::Vote(rpc), option.hard_ttl()).await;
-        self.take(answer, |answer| match answer {
-            Answer::Vote(answer) => Some(answer),
+        let response = self.call(Message::Vote(rpc), option.hard_ttl()).await;
+        self.take(response, |response| match response {
+            Reply::Vote(response) => Some(response),
             _ => None,
         })
     }

@@ -82,7 +82,7 @@ impl Quorum {
             // `raft_timer` drives elections and heartbeats, so `heartbeat_interval` is only the RPC
             // timeout.
             enable_tick: false,
-            heartbeat_interval: millis(timing.message_limit()),
+            heartbeat_interval: millis(timing.request_timeout()),
             election_timeout_min: config.election_timeout_ms,
             // How long a voter that heard a leader refuses to vote for another.
             election_timeout_max: config.election_timeout_ms + 1,
@@ -239,7 +239,7 @@ impl Quorum {
             QuorumNode {
                 id: node_id(id),
                 log_end: matched.map_or(-1, |end| i64::try_from(end).unwrap_or(i64::MAX)),
-                last_contact_ms: matched.and(contact.answered_ms),
+                last_contact_ms: matched.and(contact.quorum_ack_ms),
                 last_caught_up_ms: matched.and(contact.caught_up_ms),
             }
         };
@@ -321,8 +321,8 @@ fn follow_leadership(
     let mut metrics = raft.metrics();
     let of = move |metrics: &RaftMetrics<u64, BasicNode>| {
         let leader = metrics.current_leader.map(node_id);
-        let since_answered = metrics.millis_since_quorum_ack.map(Duration::from_millis);
-        let is_followed = leader != Some(me) || timing.leads(since_answered);
+        let since_quorum_ack = metrics.millis_since_quorum_ack.map(Duration::from_millis);
+        let is_followed = leader != Some(me) || timing.leads(since_quorum_ack);
         let leader = leader.filter(|_| is_followed);
         Leadership {
             i_lead: metrics.state == ServerState::Leader && leader == Some(me),

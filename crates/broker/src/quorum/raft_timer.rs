@@ -24,7 +24,7 @@ struct Role {
     id: u64,
     is_leader: bool,
     is_voter: bool,
-    since_answered: Option<Duration>,
+    since_quorum_ack: Option<Duration>,
 }
 
 impl RaftTimer {
@@ -55,18 +55,18 @@ impl RaftTimer {
             id: metrics.id,
             is_leader: metrics.state == ServerState::Leader,
             is_voter: membership.voter_ids().any(|voter| voter == metrics.id),
-            since_answered: metrics.millis_since_quorum_ack.map(Duration::from_millis),
+            since_quorum_ack: metrics.millis_since_quorum_ack.map(Duration::from_millis),
         }
     }
 
     async fn lead(&self, role: &Role) -> bool {
-        let is_silent = !self.timing.may_send_heartbeats(role.since_answered);
+        let is_silent = !self.timing.may_send_heartbeats(role.since_quorum_ack);
         if is_silent && !self.contacts.is_silent() {
             info!("no response from a majority of voters; stepping down as quorum leader");
         }
         self.contacts.set_silent(is_silent);
         // For a leader, a majority's acknowledgement counts as leader contact.
-        if let Some(since) = role.since_answered {
+        if let Some(since) = role.since_quorum_ack {
             self.contacts.heard(since);
         }
         // Trigger even while heartbeats are suspended, so that openraft refreshes
@@ -91,17 +91,17 @@ impl RaftTimer {
     /// Returns true if a majority, including this voter, grants a pre-vote.
     async fn pre_vote(&self, me: u64) -> bool {
         let last = self.store.last();
-        let limit = self.timing.pre_vote_limit();
-        let mut asked = JoinSet::new();
+        let limit = self.timing.pre_vote_timeout();
+        let mut requested = JoinSet::new();
         for voter in self.network.voters.keys().copied().filter(|voter| *voter != me) {
             let network = self.network.clone();
-            asked.spawn(async move { network.pre_vote(voter, last, limit).await });
+            requested.spawn(async move { network.pre_vote(voter, last, limit).await });
         }
         let mut willing = 1;
         let counted = async {
             while !self.timing.is_majority(willing) {
-                match asked.join_next().await {
-                    Some(answer) => willing += usize::from(answer.unwrap_or(false)),
+                match requested.join_next().await {
+                    Some(response) => willing += usize::from(response.unwrap_or(false)),
                     None => return false,
                 }
             }

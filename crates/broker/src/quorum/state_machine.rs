@@ -20,7 +20,7 @@ use crate::log::durable_dir;
 
 const PREFIX: &str = "snapshot-";
 /// Number of snapshots to retain.
-const KEPT: usize = 2;
+const RETAINED_SNAPSHOTS: usize = 2;
 
 /// The on-disk form of a snapshot.
 #[derive(Debug, Serialize, Deserialize)]
@@ -129,7 +129,7 @@ impl Machine {
             let text = serde_json::to_string(&stored)?;
             write_atomically(&path, &sealed(&text)).map_err(io::Error::other)?;
             let mut names = snapshots(&dir)?;
-            names.truncate(names.len().saturating_sub(KEPT));
+            names.truncate(names.len().saturating_sub(RETAINED_SNAPSHOTS));
             for old in names {
                 fs::remove_file(old)?;
             }
@@ -175,10 +175,10 @@ impl Inner {
         self.applied = stored.meta.last_log_id;
         self.membership = stored.meta.last_membership.clone();
         self.newest = Some((stored.meta, bytes));
-        self.tell();
+        self.publish();
     }
 
-    fn tell(&self) {
+    fn publish(&self) {
         self.publisher.send_replace(Applied {
             state: Arc::clone(&self.state),
             index: index_of(self.applied),
@@ -246,7 +246,7 @@ impl RaftStateMachine<Types> for Machine {
     {
         let mut inner = self.lock();
         let taken = entries.into_iter().map(|entry| inner.apply(entry)).collect();
-        inner.tell();
+        inner.publish();
         Ok(taken)
     }
 

@@ -33,7 +33,7 @@ const PURGED: &str = "purged.json";
 /// Bytes of purged entries that trigger a rewrite of the log file.
 const REWRITE_AFTER: u64 = 64 * 1024;
 /// Timeout for a snapshot to become durable.
-const SNAPSHOT_LIMIT: Duration = Duration::from_secs(60);
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The on-disk log, shared between clones.
 #[derive(Clone, Debug)]
@@ -220,10 +220,10 @@ impl LogStore {
         let mut in_snapshot = self.in_snapshot.clone();
         let is_decided =
             |stored: &InSnapshot| stored.as_ref().map_or(true, |last| *last >= Some(log_id));
-        match timeout(SNAPSHOT_LIMIT, in_snapshot.wait_for(is_decided)).await {
+        match timeout(SNAPSHOT_TIMEOUT, in_snapshot.wait_for(is_decided)).await {
             Ok(Ok(stored)) => stored.as_ref().map(|_| ()).map_err(Clone::clone),
             Ok(Err(_)) => Err("the state machine has stopped".to_owned()),
-            Err(_) => Err(format!("not persisted within {SNAPSHOT_LIMIT:?}")),
+            Err(_) => Err(format!("not persisted within {SNAPSHOT_TIMEOUT:?}")),
         }
     }
 }
@@ -295,7 +295,9 @@ impl RaftLogStorage<Types> for LogStore {
     async fn purge(&mut self, log_id: LogId) -> Result<(), StorageError> {
         let purged = match self.await_snapshot(log_id).await {
             Ok(()) => self.work(move |inner| inner.purge(log_id)).await,
-            Err(why) => Err(io::Error::other(format!("no snapshot with entry {log_id}: {why}"))),
+            Err(reason) => {
+                Err(io::Error::other(format!("no snapshot with entry {log_id}: {reason}")))
+            }
         };
         purged.map_err(|error| StorageIOError::write_logs(&error).into())
     }

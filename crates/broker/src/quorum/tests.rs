@@ -80,12 +80,12 @@ impl Transport for From {
                 // The sender notices a lost message only by timing out.
                 return std::future::pending().await;
             };
-            let answer = node.handle(rpc).await;
+            let response = node.handle(rpc).await;
             sleep(delay).await;
             if links.is_cut(to, self.me) {
                 return std::future::pending().await;
             }
-            Ok(answer)
+            Ok(response)
         };
         timeout(deadline, exchange).await.unwrap_or_else(|_| Err(lost()))
     }
@@ -147,11 +147,11 @@ impl Cluster {
 
     /// Waits for a sole leader other than `except`. Returns its id and term.
     async fn leader(&self, except: Option<NodeId>) -> (NodeId, u64) {
-        let told = eventually("a leader", || match self.leaders()[..] {
+        let result = eventually("a leader", || match self.leaders()[..] {
             [one] if Some(one.0) != except => Some(one),
             _ => None,
         });
-        told.await
+        result.await
     }
 
     /// Waits until the next producer id on node `id` is `next`.
@@ -289,8 +289,8 @@ async fn vote_write_failure_is_fatal() {
 
     std::fs::remove_dir_all(cluster.dirs[&voter].path()).unwrap();
     cluster.links.isolate(leader, true, true);
-    let told = timeout(ELECTION * 30, node.broken()).await.expect("the node should fail");
-    assert!(told.contains("vote"), "{told}");
+    let result = timeout(ELECTION * 30, node.broken()).await.expect("the node should fail");
+    assert!(result.contains("vote"), "{result}");
 }
 
 /// A failure such as a full disk must not look like replication lag.
@@ -307,9 +307,9 @@ async fn snapshot_write_failure_is_immediately_fatal() {
     cluster.open(away, "abc").await.unwrap();
     std::fs::remove_dir_all(cluster.dirs[&away].path()).unwrap();
     cluster.links.heal();
-    let told =
+    let result =
         timeout(ELECTION * 10, cluster.node(away).broken()).await.expect("the node should fail");
-    assert!(told.contains("snapshot"), "{told}");
+    assert!(result.contains("snapshot"), "{result}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -352,8 +352,8 @@ async fn lagging_voter_installs_snapshot_and_needs_it_to_restart() {
         bytes[middle] ^= 1;
         std::fs::write(&snapshot, bytes).unwrap();
     }
-    let refused = cluster.open(away, "abc").await.unwrap_err();
-    assert!(refused.to_string().contains("replicate it from them"), "{refused}");
+    let rejected = cluster.open(away, "abc").await.unwrap_err();
+    assert!(rejected.to_string().contains("replicate it from them"), "{rejected}");
 }
 
 #[tokio::test(start_paused = true)]

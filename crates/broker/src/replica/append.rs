@@ -53,7 +53,7 @@ impl Partition {
         // Validation is expensive, so it runs outside the lock.
         let settings = self.lock().settings.log.clone();
         let now_ms = clock::wall_ms();
-        let checked = Checked::new(records, &settings, now_ms).map_err(|error| refused(&error))?;
+        let checked = Checked::new(records, &settings, now_ms).map_err(|error| rejected(&error))?;
         let mut guard = self.lock();
         let state = &mut *guard;
         let Role::Leader(leader) = &mut state.role else {
@@ -85,7 +85,7 @@ impl Partition {
             .store
             .append(&checked, leader_epoch, now_ms)
             .inspect_err(|error| self.wrote_nothing(error))
-            .map_err(|error| refused(&error))?;
+            .map_err(|error| rejected(&error))?;
         let appended = Appended {
             base_offset: written.base_offset,
             required: written.last_offset + 1,
@@ -168,10 +168,10 @@ impl Partition {
     }
 }
 
-fn refused(error: &StoreError) -> Refused {
-    let mut refused = Refused::new(error.response(), error.to_string());
+fn rejected(error: &StoreError) -> Refused {
+    let mut rejected = Refused::new(error.response(), error.to_string());
     if let StoreError::Invalid(ValidationError::Rejected { records, .. }) = error {
-        refused.records.clone_from(records);
+        rejected.records.clone_from(records);
     }
-    refused
+    rejected
 }

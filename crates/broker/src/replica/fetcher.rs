@@ -22,7 +22,7 @@ use tracing::{debug, info, warn};
 
 use crate::config::Fetching;
 use crate::fatal::Fatal;
-use crate::net::connection::{AskError, Connection};
+use crate::net::connection::{Connection, RequestError};
 use crate::replica::follow::{FetchFrom, FromLeader};
 use crate::replica::partition::Partition;
 use crate::replica::sync::sync_all;
@@ -49,7 +49,7 @@ struct Followed {
     partition: Arc<Partition>,
     leader_epoch: LeaderEpoch,
     /// True once the initial truncation check has run (R26).
-    begun: bool,
+    started: bool,
     /// End of the backoff after an error.
     not_before: Option<Instant>,
     /// Set when fenced in the current epoch. Fetching resumes only with newer metadata (R32).
@@ -100,7 +100,7 @@ impl Fetchers {
         let new = Followed {
             partition: Arc::clone(partition),
             leader_epoch: epoch,
-            begun: false,
+            started: false,
             not_before: None,
             failed: false,
             last_error: None,
@@ -142,7 +142,7 @@ impl Fetchers {
 
 /// A partition in an in-flight Fetch request.
 #[derive(Clone, Debug)]
-struct Asked {
+struct PartitionFetch {
     partition: Arc<Partition>,
     epoch: LeaderEpoch,
     from: FetchFrom,
@@ -154,16 +154,16 @@ async fn run(source: Arc<Source>, context: FetcherContext) {
     let mut turn = 0_usize;
     loop {
         turn = turn.wrapping_add(1);
-        let asked = match ready(&source) {
-            Ok(asked) if asked.is_empty() => {
+        let requested = match ready(&source) {
+            Ok(requested) if requested.is_empty() => {
                 connection = None;
                 wait(&source).await;
                 continue;
             }
-            Ok(asked) => asked,
+            Ok(requested) => requested,
             Err(reason) => return context.fatal.stop(reason),
         };
-        let fetching = fetch(&source, &context, connection.take(), (&asked, turn));
+        let fetching = fetch(&source, &context, connection.take(), (&requested, turn));
         let fetched = tokio::select! {
             biased;
             fetched = fetching => fetched,
@@ -178,7 +178,7 @@ async fn run(source: Arc<Source>, context: FetcherContext) {
                 continue;
             }
         };
-        if let Err(reason) = take(&source, &context, &mut open, &asked, response).await {
+        if let Err(reason) = take(&source, &context, &mut open, &requested, response).await {
             return context.fatal.stop(reason);
         }
         connection = Some(open);
@@ -200,9 +200,9 @@ async fn wait(source: &Source) {
 }
 
 /// Returns the partitions that are ready to fetch. Fails only on a disk error.
-fn ready(source: &Source) -> Result<BTreeMap<PartitionId, Asked>, String> {
+fn ready(source: &Source) -> Result<BTreeMap<PartitionId, PartitionFetch>, String> {
     let now = Instant::now();
-    let mut asked = BTreeMap::new();
+    let mut requested = BTreeMap::new();
     let mut gone = Vec::new();
     let mut followed = lock(&source.followed);
     for (id, followed) in followed.iter_mut() {
@@ -210,15 +210,16 @@ fn ready(source: &Source) -> Result<BTreeMap<PartitionId, Asked>, String> {
             continue;
         }
         let (partition, epoch) = (&followed.partition, followed.leader_epoch);
-        if !followed.begun {
+        if !followed.started {
             partition
                 .begin_following(source.id, epoch)
                 .map_err(|error| format!("{}: {error}", partition.key()))?;
-            followed.begun = true;
+            followed.started = true;
         }
         match partition.fetch_from(source.id, epoch) {
             Some(from) => {
-                asked.insert(*id, Asked { partition: Arc::clone(partition), epoch, from });
+                requested
+                    .insert(*id, PartitionFetch { partition: Arc::clone(partition), epoch, from });
             }
             None => gone.push(*id),
         }
@@ -226,15 +227,15 @@ fn ready(source: &Source) -> Result<BTreeMap<PartitionId, Asked>, String> {
     for id in gone {
         followed.remove(&id);
     }
-    Ok(asked)
+    Ok(requested)
 }
 
 async fn fetch(
     source: &Source,
     context: &FetcherContext,
     connection: Option<Connection>,
-    (asked, turn): (&BTreeMap<PartitionId, Asked>, usize),
-) -> Result<(Connection, FetchResponse), AskError> {
+    (requested, turn): (&BTreeMap<PartitionId, PartitionFetch>, usize),
+) -> Result<(Connection, FetchResponse), RequestError> {
     let limit = context.settings.socket_timeout;
     let mut connection = if let Some(connection) = connection {
         connection
@@ -242,14 +243,14 @@ async fn fetch(
         let address = lock(&source.address).clone();
         Connection::open(&address, limit).await?
     };
-    let request = request(context, asked, turn);
+    let request = request(context, requested, turn);
     let response =
-        connection.ask(FETCH_VERSION, &request, limit + context.settings.wait_max).await?;
+        connection.call(FETCH_VERSION, &request, limit + context.settings.wait_max).await?;
     Ok((connection, response))
 }
 
 /// Iterates over `all`, rotated by `turn`.
-fn in_turn<K, V>(all: &BTreeMap<K, V>, turn: usize) -> impl Iterator<Item = (&K, &V)> {
+fn round_robin<K, V>(all: &BTreeMap<K, V>, turn: usize) -> impl Iterator<Item = (&K, &V)> {
     let first = turn % all.len().max(1);
     all.iter().skip(first).chain(all.iter().take(first))
 }
@@ -258,12 +259,12 @@ fn in_turn<K, V>(all: &BTreeMap<K, V>, turn: usize) -> impl Iterator<Item = (&K,
 /// starve the last ones.
 fn request(
     context: &FetcherContext,
-    asked: &BTreeMap<PartitionId, Asked>,
+    requested: &BTreeMap<PartitionId, PartitionFetch>,
     turn: usize,
 ) -> FetchRequest {
     let settings = &context.settings;
     let mut topics: Vec<FetchTopic> = Vec::new();
-    for (id, Asked { epoch, from, .. }) in in_turn(asked, turn) {
+    for (id, PartitionFetch { epoch, from, .. }) in round_robin(requested, turn) {
         let partition = FetchPartition::default()
             .with_partition(id.index)
             .with_current_leader_epoch(epoch.0)
@@ -273,8 +274,8 @@ fn request(
             .with_partition_max_bytes(settings.partition_bytes);
         // Rotation can split a topic's partitions between the start and the end.
         let is_begun = topics.first().is_some_and(|topic| topic.topic_id == id.topic.0);
-        let begun = if is_begun { topics.first_mut() } else { topics.last_mut() };
-        match begun {
+        let started = if is_begun { topics.first_mut() } else { topics.last_mut() };
+        match started {
             Some(topic) if topic.topic_id == id.topic.0 => topic.partitions.push(partition),
             _ => topics.push(
                 FetchTopic::default().with_topic_id(id.topic.0).with_partitions(vec![partition]),
@@ -299,7 +300,7 @@ async fn take(
     source: &Source,
     context: &FetcherContext,
     connection: &mut Connection,
-    asked: &BTreeMap<PartitionId, Asked>,
+    requested: &BTreeMap<PartitionId, PartitionFetch>,
     response: FetchResponse,
 ) -> Result<(), String> {
     if let Some(error) = response.error_code.err() {
@@ -309,28 +310,28 @@ async fn take(
     }
     let mut grown = BTreeMap::new();
     for topic in response.responses {
-        for answer in topic.partitions {
-            let id = PartitionId { topic: TopicId(topic.topic_id), index: answer.partition_index };
-            let Some(asked) = asked.get(&id) else { continue };
-            match answer.error_code.err() {
-                None => match take_records(source, asked, answer)? {
-                    Taken::Grown => {
-                        grown.insert(id, Arc::clone(&asked.partition));
+        for reply in topic.partitions {
+            let id = PartitionId { topic: TopicId(topic.topic_id), index: reply.partition_index };
+            let Some(requested) = requested.get(&id) else { continue };
+            match reply.error_code.err() {
+                None => match apply_fetched(source, requested, reply)? {
+                    FetchOutcome::Grown => {
+                        grown.insert(id, Arc::clone(&requested.partition));
                     }
-                    Taken::Nothing => {}
-                    Taken::Bad => back_off(source, context, id),
+                    FetchOutcome::Nothing => {}
+                    FetchOutcome::Bad => back_off(source, context, id),
                 },
                 Some(ResponseError::OffsetOutOfRange) => {
-                    let settled = out_of_range(source, context, connection, asked).await;
+                    let settled = out_of_range(source, context, connection, requested).await;
                     if let Err(reason) = settled {
                         debug!(
-                            partition = asked.partition.key(),
+                            partition = requested.partition.key(),
                             reason, "cannot list the leader's log start and end offsets"
                         );
                         back_off(source, context, id);
                     }
                 }
-                Some(error) => refused(source, context, id, asked, error),
+                Some(error) => rejected(source, context, id, requested, error),
             }
         }
     }
@@ -349,56 +350,60 @@ pub(super) async fn sync_appended(
 }
 
 /// The result of processing a partition response without an error code.
-enum Taken {
+enum FetchOutcome {
     Grown,
     Nothing,
     /// The records are invalid.
     Bad,
 }
 
-fn take_records(source: &Source, asked: &Asked, answer: PartitionData) -> Result<Taken, String> {
-    let Asked { partition, epoch, from } = asked;
+fn apply_fetched(
+    source: &Source,
+    requested: &PartitionFetch,
+    response: PartitionData,
+) -> Result<FetchOutcome, String> {
+    let PartitionFetch { partition, epoch, from } = requested;
     let disk = |error| format!("{}: {error}", partition.key());
-    if answer.diverging_epoch.epoch >= 0 && answer.diverging_epoch.end_offset >= 0 {
+    if response.diverging_epoch.epoch >= 0 && response.diverging_epoch.end_offset >= 0 {
         let end = EpochEnd {
-            epoch: LeaderEpoch(answer.diverging_epoch.epoch),
-            end: Offset(answer.diverging_epoch.end_offset),
+            epoch: LeaderEpoch(response.diverging_epoch.epoch),
+            end: Offset(response.diverging_epoch.end_offset),
         };
         partition.diverged(source.id, *epoch, *from, end).map_err(disk)?;
-        return Ok(Taken::Nothing);
+        return Ok(FetchOutcome::Nothing);
     }
-    let answer = FromLeader {
-        records: answer.records.unwrap_or_default(),
-        high_watermark: Offset(answer.high_watermark),
-        log_start: Offset(answer.log_start_offset),
+    let response = FromLeader {
+        records: response.records.unwrap_or_default(),
+        high_watermark: Offset(response.high_watermark),
+        log_start: Offset(response.log_start_offset),
     };
-    match partition.fetched(source.id, *epoch, *from, &answer) {
-        Ok(true) => Ok(Taken::Grown),
-        Ok(false) => Ok(Taken::Nothing),
+    match partition.fetched(source.id, *epoch, *from, &response) {
+        Ok(true) => Ok(FetchOutcome::Grown),
+        Ok(false) => Ok(FetchOutcome::Nothing),
         Err(error) if error.is_bad_data() => {
             // Corrupted in transit or on the leader's disk. Retry after a backoff.
             warn!(partition = partition.key(), %error, "cannot append fetched records");
-            Ok(Taken::Bad)
+            Ok(FetchOutcome::Bad)
         }
         Err(error) => Err(disk(error)),
     }
 }
 
-fn refused(
+fn rejected(
     source: &Source,
     context: &FetcherContext,
     id: PartitionId,
-    asked: &Asked,
+    requested: &PartitionFetch,
     error: ResponseError,
 ) {
     if is_fenced(error) {
         let mut followed = lock(&source.followed);
         if let Some(followed) = followed.get_mut(&id)
-            && on_fenced(asked.epoch, followed.leader_epoch) == Fenced::Failed
+            && on_fenced(requested.epoch, followed.leader_epoch) == Fenced::Failed
         {
             info!(
-                partition = asked.partition.key(),
-                leader_epoch = asked.epoch.0,
+                partition = requested.partition.key(),
+                leader_epoch = requested.epoch.0,
                 "fetch fenced in the current leader epoch; waiting for newer metadata"
             );
             followed.failed = true;
@@ -409,8 +414,8 @@ fn refused(
         && followed.last_error.replace(error) != Some(error)
     {
         info!(
-            partition = asked.partition.key(),
-            leader_epoch = asked.epoch.0,
+            partition = requested.partition.key(),
+            leader_epoch = requested.epoch.0,
             source = source.id.0,
             ?error,
             "fetch rejected for this partition"
@@ -437,16 +442,16 @@ async fn out_of_range(
     source: &Source,
     context: &FetcherContext,
     connection: &mut Connection,
-    asked: &Asked,
+    requested: &PartitionFetch,
 ) -> Result<(), String> {
-    let Asked { partition, epoch, from } = asked;
+    let PartitionFetch { partition, epoch, from } = requested;
     let disk = |error: crate::replica::store::StoreError| error.to_string();
-    let latest = leader_offset(context, connection, asked, LATEST).await?;
+    let latest = leader_offset(context, connection, requested, LATEST).await?;
     if latest < from.offset {
         let end = EpochEnd { epoch: from.last_epoch.unwrap_or(*epoch), end: latest };
         return partition.diverged(source.id, *epoch, *from, end).map_err(disk);
     }
-    let earliest = leader_offset(context, connection, asked, EARLIEST).await?;
+    let earliest = leader_offset(context, connection, requested, EARLIEST).await?;
     if earliest > from.offset {
         return partition.truncate_fully_and_start_at(source.id, *epoch, earliest).map_err(disk);
     }
@@ -456,30 +461,30 @@ async fn out_of_range(
 async fn leader_offset(
     context: &FetcherContext,
     connection: &mut Connection,
-    asked: &Asked,
+    requested: &PartitionFetch,
     timestamp: i64,
 ) -> Result<Offset, String> {
     let partition = ListOffsetsPartition::default()
-        .with_partition_index(asked.partition.id.index)
-        .with_current_leader_epoch(asked.epoch.0)
+        .with_partition_index(requested.partition.id.index)
+        .with_current_leader_epoch(requested.epoch.0)
         .with_timestamp(timestamp);
-    let topic = TopicName(StrBytes::from_string(asked.partition.topic.to_string()));
+    let topic = TopicName(StrBytes::from_string(requested.partition.topic.to_string()));
     let request =
         ListOffsetsRequest::default().with_replica_id(BrokerId(context.me.0)).with_topics(vec![
             ListOffsetsTopic::default().with_name(topic).with_partitions(vec![partition]),
         ]);
     let limit: Duration = context.settings.socket_timeout;
     let response = connection
-        .ask(LIST_OFFSETS_VERSION, &request, limit)
+        .call(LIST_OFFSETS_VERSION, &request, limit)
         .await
         .map_err(|error| error.to_string())?;
-    let answer = response
+    let reply = response
         .topics
         .first()
         .and_then(|topic| topic.partitions.first())
         .ok_or("the ListOffsets response omits the partition")?;
-    match answer.error_code.err() {
-        None => Ok(Offset(answer.offset)),
+    match reply.error_code.err() {
+        None => Ok(Offset(reply.offset)),
         Some(error) => Err(format!("{error:?}")),
     }
 }
@@ -494,9 +499,9 @@ mod tests {
     #[test]
     fn partition_order_rotates_between_fetches() {
         let all = BTreeMap::from([(1, 'a'), (2, 'b'), (3, 'c')]);
-        let order = |turn| in_turn(&all, turn).map(|(key, _)| *key).collect::<Vec<_>>();
+        let order = |turn| round_robin(&all, turn).map(|(key, _)| *key).collect::<Vec<_>>();
         assert_eq!([0, 1, 2, 3].map(order), [[1, 2, 3], [2, 3, 1], [3, 1, 2], [1, 2, 3]]);
-        assert_eq!(in_turn(&BTreeMap::<i32, i32>::new(), 4).count(), 0);
+        assert_eq!(round_robin(&BTreeMap::<i32, i32>::new(), 4).count(), 0);
     }
 
     /// Metadata may reach a follower before the leader.
@@ -526,7 +531,7 @@ mod tests {
             fatal: Fatal::default(),
         };
         let from = follower.partition.fetch_from(id, epoch).unwrap();
-        let request = Asked { partition: Arc::clone(&follower.partition), epoch, from };
+        let request = PartitionFetch { partition: Arc::clone(&follower.partition), epoch, from };
         out_of_range(&source, &context, &mut leader.client, &request).await.unwrap();
         let from = follower.partition.fetch_from(id, epoch).unwrap();
         assert_eq!((from.log_start, from.offset), (Offset(2), Offset(2)));

@@ -67,7 +67,7 @@ impl Partition {
         leader: NodeId,
         epoch: LeaderEpoch,
         from: FetchFrom,
-        answer: EpochEnd,
+        response: EpochEnd,
     ) -> Result<(), StoreError> {
         let mut state = self.lock();
         let Some(follower) = self.following(&state, leader, epoch) else { return Ok(()) };
@@ -79,20 +79,20 @@ impl Partition {
             state.store.epochs(),
             state.store.log_end(),
             follower.high_watermark,
-            answer,
+            response,
         );
-        let why = format!(
+        let reason = format!(
             "diverging epoch: on the leader, epoch {} ends at offset {}",
-            answer.epoch, answer.end
+            response.epoch, response.end
         );
-        self.truncate(&mut state, truncation, &why)
+        self.truncate(&mut state, truncation, &reason)
     }
 
     fn truncate(
         &self,
         state: &mut State,
         truncation: Truncation,
-        why: &str,
+        cause: &str,
     ) -> Result<(), StoreError> {
         let Truncation::To { offset, .. } = truncation else { return Ok(()) };
         let from = state.store.log_end();
@@ -106,7 +106,7 @@ impl Partition {
             leader_epoch = state.role.leader_epoch().0,
             log_end_offset = %from,
             to_offset = %offset,
-            reason = why,
+            reason = cause,
             "truncating log"
         );
         let cut = state.store.truncate_to(offset);
@@ -153,7 +153,7 @@ impl Partition {
         leader: NodeId,
         epoch: LeaderEpoch,
         from: FetchFrom,
-        answer: &FromLeader,
+        response: &FromLeader,
     ) -> Result<bool, StoreError> {
         let mut guard = self.lock();
         let state = &mut *guard;
@@ -161,15 +161,15 @@ impl Partition {
             // The response is stale: the leader changed or the log was truncated.
             return Ok(false);
         }
-        let grown = !answer.records.is_empty();
+        let grown = !response.records.is_empty();
         if grown {
-            state.store.append_fetched(&answer.records)?;
+            state.store.append_fetched(&response.records)?;
         }
         let (log_start, log_end) = (state.store.log_start(), state.store.log_end());
         if let Role::Follower(follower) = &mut state.role {
             let taken = follower_high_watermark(
                 follower.high_watermark,
-                answer.high_watermark,
+                response.high_watermark,
                 log_start,
                 log_end,
             );
@@ -183,7 +183,7 @@ impl Partition {
                 );
             }
             follower.high_watermark = taken.value;
-            let start = answer.log_start.min(taken.value);
+            let start = response.log_start.min(taken.value);
             if start > log_start {
                 state.store.advance_log_start(start)?;
             }

@@ -21,7 +21,7 @@ use crate::net::controllers::Controllers;
 use crate::replica::partition::Proposed;
 
 /// Delay before a retry.
-const BACK_OFF: Duration = Duration::from_millis(50);
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 const VERSION: i16 = 3;
 
 /// Sends proposals to the controller until the channel closes.
@@ -44,16 +44,16 @@ pub async fn run(
         }
         let epoch = *broker_epoch.borrow();
         let request = request(me, epoch, pending.values());
-        match controllers.ask(VERSION, &request, limit).await {
+        match controllers.call(VERSION, &request, limit).await {
             Ok(response) if response.error_code.is_ok() => {
-                let answered = response.topics.iter().flat_map(|topic| {
+                let on_response = response.topics.iter().flat_map(|topic| {
                     topic.partitions.iter().map(|partition| (TopicId(topic.topic_id), partition))
                 });
                 let mut retry = false;
-                for (topic, answer) in answered {
-                    let id = PartitionId { topic, index: answer.partition_index };
+                for (topic, reply) in on_response {
+                    let id = PartitionId { topic, index: reply.partition_index };
                     let Some(proposed) = pending.remove(&id) else { continue };
-                    if proposed.partition.answered(&proposed.proposal, outcome(answer)) {
+                    if proposed.partition.on_response(&proposed.proposal, outcome(reply)) {
                         retry = true;
                         pending.insert(id, proposed);
                     }
@@ -68,7 +68,7 @@ pub async fn run(
             }
             Err(error) => warn!(%error, "AlterPartition failed; retrying"),
         }
-        sleep(BACK_OFF).await;
+        sleep(RETRY_BACKOFF).await;
         // Drop proposals from past leader epochs.
         pending.retain(|_, proposed| is_current(proposed));
     }
@@ -120,13 +120,13 @@ fn partition_data(index: i32, proposal: &IsrProposal) -> PartitionData {
 }
 
 /// Converts a partition response for the leader state machine (R11, R14 to R16).
-fn outcome(answer: &Answered) -> Result<AlterPartitionOk, AlterPartitionError> {
-    let Some(error) = answer.error_code.err() else {
+fn outcome(response: &Answered) -> Result<AlterPartitionOk, AlterPartitionError> {
+    let Some(error) = response.error_code.err() else {
         return Ok(AlterPartitionOk {
-            leader_epoch: LeaderEpoch(answer.leader_epoch),
-            partition_epoch: PartitionEpoch(answer.partition_epoch),
-            isr: answer.isr.iter().map(|id| NodeId(id.0)).collect(),
-            recovery: match answer.leader_recovery_state {
+            leader_epoch: LeaderEpoch(response.leader_epoch),
+            partition_epoch: PartitionEpoch(response.partition_epoch),
+            isr: response.isr.iter().map(|id| NodeId(id.0)).collect(),
+            recovery: match response.leader_recovery_state {
                 1 => Recovery::Recovering,
                 _ => Recovery::Recovered,
             },

@@ -36,7 +36,7 @@ mod topic_settings;
 pub use append::{Appended, Refused};
 pub use describe::{Description, FollowerDescription};
 pub use partition::{Partition, Progress};
-pub use read::{Asker, FetchedByFollower, Found, ReadRequest};
+pub use read::{FetchedByFollower, Found, ReadRequest, Requester};
 pub use replicas::{Changes, LeadershipChange, Replicas, ReplicasContext};
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use crate::clock;
 use crate::coordinator::{OffsetsTopic, StoreError, StoredRecord};
-use crate::replica::{Asker, Partition, ReadRequest, Replicas};
+use crate::replica::{Partition, ReadRequest, Replicas, Requester};
 
 /// The topic in which groups keep their offsets.
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
@@ -26,13 +26,13 @@ const CHUNK_BYTES: usize = 1024 * 1024;
 pub struct ReplicatedOffsets {
     replicas: Arc<Replicas>,
     /// `offsets.commit.timeout.ms`.
-    commit_limit: Duration,
+    commit_timeout: Duration,
 }
 
 impl ReplicatedOffsets {
-    /// Creates a store whose commits fail unless replicated within `commit_limit`.
-    pub const fn new(replicas: Arc<Replicas>, commit_limit: Duration) -> Self {
-        Self { replicas, commit_limit }
+    /// Creates a store whose commits fail unless replicated within `commit_timeout`.
+    pub const fn new(replicas: Arc<Replicas>, commit_timeout: Duration) -> Self {
+        Self { replicas, commit_timeout }
     }
 
     fn replica(&self, partition: i32) -> Result<Arc<Partition>, StoreError> {
@@ -62,7 +62,7 @@ impl OffsetsTopic for ReplicatedOffsets {
         let batch = encode(records)?;
         let appended = replica
             .append(&batch, true, Some(leader_epoch))
-            .map_err(|refused| StoreError(refused.error))?;
+            .map_err(|rejected| StoreError(rejected.error))?;
         Ok(appended.required)
     }
 
@@ -80,7 +80,7 @@ impl OffsetsTopic for ReplicatedOffsets {
         leader_epoch: LeaderEpoch,
         end: Offset,
     ) -> Result<(), StoreError> {
-        let until = Instant::now() + self.commit_limit;
+        let until = Instant::now() + self.commit_timeout;
         self.replica(partition)?
             .wait_until_committed(leader_epoch, end, until)
             .await
@@ -94,12 +94,12 @@ impl OffsetsTopic for ReplicatedOffsets {
         from: Offset,
     ) -> Result<(Vec<StoredRecord>, Offset), StoreError> {
         let replica = self.replica(partition)?;
-        let asker = Asker::Observer;
-        let (start, _) = replica.earliest(&asker, None).map_err(StoreError)?;
+        let requester = Requester::Observer;
+        let (start, _) = replica.earliest(&requester, None).map_err(StoreError)?;
         let from = from.max(start);
         let found = replica
             .read(&ReadRequest {
-                asker,
+                asker: requester,
                 from,
                 max_bytes: CHUNK_BYTES,
                 at_least_one: true,

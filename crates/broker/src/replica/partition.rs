@@ -262,17 +262,17 @@ impl Partition {
 
     /// Handles the controller's response to `proposal` (R11, R12, R14 to R16). Returns true to
     /// retry.
-    pub(super) fn answered(
+    pub(super) fn on_response(
         &self,
         proposal: &IsrProposal,
-        answer: Result<AlterPartitionOk, AlterPartitionError>,
+        response: Result<AlterPartitionOk, AlterPartitionError>,
     ) -> bool {
         let mut guard = self.lock();
         let state = &mut *guard;
         let Role::Leader(leader) = &mut state.role else { return false };
         let before = leader.isr().clone();
-        let error = answer.as_ref().err().copied();
-        let effects = leader.answered(proposal, answer, clock::now(), &*state.brokers);
+        let error = response.as_ref().err().copied();
+        let effects = leader.on_response(proposal, response, clock::now(), &*state.brokers);
         if let Some(error) = error {
             debug!(
                 partition = self.key(),
@@ -330,12 +330,12 @@ impl Partition {
     /// recovers the actual state on disk.
     pub(super) fn wrote_nothing(&self, error: &StoreError) {
         if !error.is_bad_data() {
-            self.cannot_go_on(&format!("{}: {error}", self.key()));
+            self.fail_fatally(&format!("{}: {error}", self.key()));
         }
     }
 
     /// Stops the node with a fatal error.
-    pub(super) fn cannot_go_on(&self, reason: &str) {
+    pub(super) fn fail_fatally(&self, reason: &str) {
         self.outbox.fatal.stop(reason);
     }
 

@@ -16,7 +16,7 @@ use crate::replica::partition::{Partition, Role, State};
 
 /// The origin of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Asker {
+pub enum Requester {
     /// A consumer, which reads below the high watermark (R34).
     Consumer {
         /// True for clients that cannot fetch from followers (Fetch below v11).
@@ -40,7 +40,7 @@ pub struct FetchedByFollower {
 /// A read of one partition.
 #[derive(Clone, Copy, Debug)]
 pub struct ReadRequest {
-    pub asker: Asker,
+    pub asker: Requester,
     pub from: Offset,
     pub max_bytes: usize,
     /// Return the first batch even if it exceeds `max_bytes`.
@@ -84,11 +84,11 @@ impl Partition {
             }
         }
         let end = match request.asker {
-            Asker::Consumer { .. } => visible_end(found.high_watermark, log_end),
-            Asker::Follower(_) | Asker::Observer => log_end,
+            Requester::Consumer { .. } => visible_end(found.high_watermark, log_end),
+            Requester::Follower(_) | Requester::Observer => log_end,
         };
         if request.from < log_start || request.from > log_end {
-            if matches!(request.asker, Asker::Consumer { .. }) {
+            if matches!(request.asker, Requester::Consumer { .. }) {
                 info!(
                     partition = self.key(),
                     fetch_offset = %request.from,
@@ -101,14 +101,14 @@ impl Partition {
             return Err(match request.asker {
                 // The consumer may be fetching from a deposed leader. `OFFSET_OUT_OF_RANGE` would
                 // trigger `auto.offset.reset` although the new leader has the offset (KIP-392).
-                Asker::Consumer { .. } if is_behind => ResponseError::OffsetNotAvailable,
+                Requester::Consumer { .. } if is_behind => ResponseError::OffsetNotAvailable,
                 _ => ResponseError::OffsetOutOfRange,
             });
         }
         if request.from < end && request.max_bytes > 0 {
             (found.records, found.slice) = read_or_slice(state, request, end)?;
         }
-        let Asker::Follower(follower) = request.asker else { return Ok(found) };
+        let Requester::Follower(follower) = request.asker else { return Ok(found) };
         if !request.records_progress {
             return Ok(found);
         }
@@ -116,10 +116,11 @@ impl Partition {
             return Err(ResponseError::NotLeaderOrFollower);
         };
         let fetch = fetch_of(&follower, request.from);
-        let effects = leader.fetched(fetch, &*state.brokers).map_err(|refused| match refused {
-            FetchRefused::UnknownReplica => ResponseError::UnknownLeaderEpoch,
-            FetchRefused::StaleBrokerEpoch { .. } => ResponseError::NotLeaderOrFollower,
-        })?;
+        let effects =
+            leader.fetched(fetch, &*state.brokers).map_err(|rejected| match rejected {
+                FetchRefused::UnknownReplica => ResponseError::UnknownLeaderEpoch,
+                FetchRefused::StaleBrokerEpoch { .. } => ResponseError::NotLeaderOrFollower,
+            })?;
         found.high_watermark = leader.high_watermark();
         self.settle(guard, effects);
         Ok(found)
@@ -132,9 +133,9 @@ impl Partition {
         check_epoch(state, request.current_leader_epoch)?;
         let leads = matches!(state.role, Role::Leader(_));
         let leader_only = match request.asker {
-            Asker::Consumer { leader_only } => leader_only,
-            Asker::Follower(_) => true,
-            Asker::Observer => false,
+            Requester::Consumer { leader_only } => leader_only,
+            Requester::Follower(_) => true,
+            Requester::Observer => false,
         };
         if leader_only && !leads {
             return Err(ResponseError::NotLeaderOrFollower);
@@ -142,34 +143,34 @@ impl Partition {
         Ok(())
     }
 
-    /// Estimates the bytes available to `asker` from offset `from`, for long polling.
-    pub fn readable_bytes(&self, asker: &Asker, from: Offset) -> u64 {
+    /// Estimates the bytes available to `requester` from offset `from`, for long polling.
+    pub fn readable_bytes(&self, requester: &Requester, from: Offset) -> u64 {
         let state = self.lock();
         let log_end = state.store.log_end();
-        let end = match asker {
-            Asker::Consumer { .. } => visible_end(state.role.high_watermark(), log_end),
-            Asker::Follower(_) | Asker::Observer => log_end,
+        let end = match requester {
+            Requester::Consumer { .. } => visible_end(state.role.high_watermark(), log_end),
+            Requester::Follower(_) | Requester::Observer => log_end,
         };
         if from < end { state.store.bytes_between(from, end) } else { 0 }
     }
 
-    /// Returns the latest offset visible to `asker` (`ListOffsets` timestamp -1, R34). After an
+    /// Returns the latest offset visible to `requester` (`ListOffsets` timestamp -1, R34). After an
     /// election, consumers get `OFFSET_NOT_AVAILABLE` until the high watermark catches up.
     pub fn latest(
         &self,
-        asker: &Asker,
+        requester: &Requester,
         current_leader_epoch: Option<LeaderEpoch>,
     ) -> Result<(Offset, LeaderEpoch), ResponseError> {
         let state = self.lock();
         check_epoch(&state, current_leader_epoch)?;
         let log_end = state.store.log_end();
         let epoch = state.role.leader_epoch();
-        let leader = match (&state.role, asker) {
-            (_, Asker::Observer) => return Ok((log_end, epoch)),
+        let leader = match (&state.role, requester) {
+            (_, Requester::Observer) => return Ok((log_end, epoch)),
             (Role::Leader(leader), _) => leader,
             (Role::Follower(_), _) => return Err(ResponseError::NotLeaderOrFollower),
         };
-        if matches!(asker, Asker::Follower(_)) {
+        if matches!(requester, Requester::Follower(_)) {
             return Ok((log_end, epoch));
         }
         latest_offset(leader.high_watermark(), leader.epoch_start(), log_end)
@@ -180,37 +181,37 @@ impl Partition {
     /// Returns the log start offset (`ListOffsets` timestamp -2).
     pub fn earliest(
         &self,
-        asker: &Asker,
+        requester: &Requester,
         current_leader_epoch: Option<LeaderEpoch>,
     ) -> Result<(Offset, Option<LeaderEpoch>), ResponseError> {
-        let state = self.leading_for(asker, current_leader_epoch)?;
+        let state = self.leading_for(requester, current_leader_epoch)?;
         let start = state.store.log_start();
         Ok((start, state.store.epochs().epoch_of(start)))
     }
 
-    /// Finds the first record visible to `asker` at or after the timestamp. Returns
+    /// Finds the first record visible to `requester` at or after the timestamp. Returns
     /// `OFFSET_NOT_AVAILABLE` after an election if a match could be above the high watermark.
     pub fn offset_for_timestamp(
         &self,
-        asker: &Asker,
+        requester: &Requester,
         timestamp_ms: i64,
         current_leader_epoch: Option<LeaderEpoch>,
-    ) -> Result<Option<Place>, ResponseError> {
-        let state = self.leading_for(asker, current_leader_epoch)?;
+    ) -> Result<Option<TimestampOffset>, ResponseError> {
+        let state = self.leading_for(requester, current_leader_epoch)?;
         let found = state.store.offset_for_timestamp(timestamp_ms).map_err(|e| e.response())?;
-        seen(&state, asker, found)
+        seen(&state, requester, found)
     }
 
     /// Finds the record with the largest timestamp (`ListOffsets` timestamp -3), if visible to
-    /// `asker`.
+    /// `requester`.
     pub fn offset_of_max_timestamp(
         &self,
-        asker: &Asker,
+        requester: &Requester,
         current_leader_epoch: Option<LeaderEpoch>,
-    ) -> Result<Option<Place>, ResponseError> {
-        let state = self.leading_for(asker, current_leader_epoch)?;
+    ) -> Result<Option<TimestampOffset>, ResponseError> {
+        let state = self.leading_for(requester, current_leader_epoch)?;
         let found = state.store.offset_of_max_timestamp().map_err(|error| error.response())?;
-        seen(&state, asker, found)
+        seen(&state, requester, found)
     }
 
     /// Returns the end offset of `epoch`, for `OffsetsForLeaderEpoch` (R22).
@@ -219,44 +220,44 @@ impl Partition {
         epoch: LeaderEpoch,
         current_leader_epoch: Option<LeaderEpoch>,
     ) -> Result<Option<EpochEnd>, ResponseError> {
-        let asker = Asker::Consumer { leader_only: true };
-        let state = self.leading_for(&asker, current_leader_epoch)?;
+        let requester = Requester::Consumer { leader_only: true };
+        let state = self.leading_for(&requester, current_leader_epoch)?;
         Ok(state.store.epochs().end_of(epoch, state.store.log_end()))
     }
 
     fn leading_for(
         &self,
-        asker: &Asker,
+        requester: &Requester,
         current_leader_epoch: Option<LeaderEpoch>,
     ) -> Result<std::sync::MutexGuard<'_, State>, ResponseError> {
         let state = self.lock();
         check_epoch(&state, current_leader_epoch)?;
-        match (&state.role, asker) {
-            (Role::Leader(_), _) | (_, Asker::Observer) => Ok(state),
+        match (&state.role, requester) {
+            (Role::Leader(_), _) | (_, Requester::Observer) => Ok(state),
             (Role::Follower(_), _) => Err(ResponseError::NotLeaderOrFollower),
         }
     }
 }
 
 /// The timestamp, offset and epoch of a record.
-type Place = (i64, Offset, Option<LeaderEpoch>);
+type TimestampOffset = (i64, Offset, Option<LeaderEpoch>);
 
-/// Restricts the result of a timestamp lookup to records visible to `asker`.
+/// Restricts the result of a timestamp lookup to records visible to `requester`.
 fn seen(
     state: &State,
-    asker: &Asker,
+    requester: &Requester,
     found: Option<(i64, Offset)>,
-) -> Result<Option<Place>, ResponseError> {
+) -> Result<Option<TimestampOffset>, ResponseError> {
     let high_watermark = state.role.high_watermark();
-    let end = match asker {
-        Asker::Consumer { .. } => high_watermark,
-        Asker::Follower(_) | Asker::Observer => state.store.log_end(),
+    let end = match requester {
+        Requester::Consumer { .. } => high_watermark,
+        Requester::Follower(_) | Requester::Observer => state.store.log_end(),
     };
     if let Some((timestamp, offset)) = found.filter(|(_, offset)| *offset < end) {
         return Ok(Some((timestamp, offset, state.store.epochs().epoch_of(offset))));
     }
-    match (&state.role, asker) {
-        (Role::Leader(leader), Asker::Consumer { .. }) => {
+    match (&state.role, requester) {
+        (Role::Leader(leader), Requester::Consumer { .. }) => {
             latest_offset(high_watermark, leader.epoch_start(), state.store.log_end())
                 .map(|_| None)
                 .map_err(|_| ResponseError::OffsetNotAvailable)
@@ -276,7 +277,7 @@ fn fetch_of(follower: &FetchedByFollower, offset: Offset) -> FollowerFetch {
 }
 
 /// Smaller reads are copied and written together with the rest of the response.
-const LEAST_SLICE_BYTES: usize = 32 * 1024;
+const MIN_SLICE_BYTES: usize = 32 * 1024;
 
 /// Returns the requested records in memory or, for a large consumer read, as a file slice.
 fn read_or_slice(
@@ -289,8 +290,8 @@ fn read_or_slice(
         .slice(request.from, end, request.max_bytes, request.at_least_one)
         .map_err(|error| error.response())?;
     let Some(slice) = slice else { return Ok((Bytes::new(), None)) };
-    let is_committed = matches!(request.asker, Asker::Consumer { .. });
-    if is_committed && slice.bytes() >= LEAST_SLICE_BYTES {
+    let is_committed = matches!(request.asker, Requester::Consumer { .. });
+    if is_committed && slice.bytes() >= MIN_SLICE_BYTES {
         return Ok((Bytes::new(), Some(slice)));
     }
     let records = slice.read().map_err(|error| error.response())?;
@@ -298,8 +299,8 @@ fn read_or_slice(
 }
 
 /// Validates the request's current leader epoch (R31).
-fn check_epoch(state: &State, asked: Option<LeaderEpoch>) -> Result<(), ResponseError> {
-    check_leader_epoch(state.role.leader_epoch(), asked).map_err(|mismatch| match mismatch {
+fn check_epoch(state: &State, requested: Option<LeaderEpoch>) -> Result<(), ResponseError> {
+    check_leader_epoch(state.role.leader_epoch(), requested).map_err(|mismatch| match mismatch {
         EpochMismatch::Fenced => ResponseError::FencedLeaderEpoch,
         EpochMismatch::Unknown => ResponseError::UnknownLeaderEpoch,
     })

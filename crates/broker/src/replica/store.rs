@@ -167,7 +167,7 @@ impl Store {
     }
 
     /// Fsyncs if `flush.messages` is reached.
-    fn flush_if_many(&mut self) -> Result<(), StoreError> {
+    fn flush_if_over_threshold(&mut self) -> Result<(), StoreError> {
         let unsynced = self.log.end() - self.log.synced_end();
         if unsynced >= self.log.settings().flush_messages { self.sync_now() } else { Ok(()) }
     }
@@ -208,7 +208,7 @@ impl Store {
         if let Some(facts) = &facts {
             self.producers.appended(facts);
         }
-        self.flush_if_many()?;
+        self.flush_if_over_threshold()?;
         Ok(Written { base_offset, last_offset: placed.last_offset(), log_append_time_ms })
     }
 
@@ -223,7 +223,7 @@ impl Store {
                 self.producers.appended(&facts);
             }
         }
-        self.flush_if_many()?;
+        self.flush_if_over_threshold()?;
         self.checkpoint_log_start(self.log.start())
     }
 

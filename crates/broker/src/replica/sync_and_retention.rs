@@ -14,7 +14,7 @@ use crate::replica::partition::{Partition, Role};
 use crate::replica::store::StoreError;
 
 /// Polling interval for the log start offsets that followers report in their fetches.
-const LOOK_AGAIN: std::time::Duration = std::time::Duration::from_millis(100);
+const POLL_INTERVAL: std::time::Duration = std::time::Duration::from_millis(100);
 
 impl Partition {
     /// Prepares an fsync to run outside the lock.
@@ -27,7 +27,7 @@ impl Partition {
         let broken = |error: &dyn Display| {
             let reason = format!("{}: fsync: {error}", self.key());
             // Retrying is unsafe: the next fsync may succeed without writing the data.
-            self.cannot_go_on(&reason);
+            self.fail_fatally(&reason);
             reason
         };
         let ticket = self.begin_sync().map_err(|error| broken(&error))?;
@@ -178,7 +178,7 @@ impl Partition {
                 return Err(ResponseError::RequestTimedOut);
             }
             // Poll, because follower log start offsets do not trigger progress updates.
-            let again = (Instant::now() + LOOK_AGAIN).min(until);
+            let again = (Instant::now() + POLL_INTERVAL).min(until);
             let _ = timeout_at(again, progress.changed()).await;
         }
     }

@@ -20,7 +20,7 @@ pub(super) fn topic_settings(image: &Image, topic: &str, config: &Config) -> Top
     };
     let positive = |number: i64| u64::try_from(number).ok();
     let policy = text("cleanup.policy");
-    let has = |wanted: &str| policy.split(',').any(|part| part.trim() == wanted);
+    let has = |requested: &str| policy.split(',').any(|part| part.trim() == requested);
     TopicSettings {
         replication: Settings {
             lag_max_ms: u64::try_from(config.times.replica_lag_max.as_millis()).unwrap_or(u64::MAX),

@@ -15,27 +15,27 @@ use crate::net::connection::CLIENT_ID;
 use crate::net::quorum_link::QUORUM_KEY;
 use crate::server::api_versions;
 use crate::server::listener_kind::ListenerKind;
-use crate::server::request::Answer;
+use crate::server::request::Reply;
 use crate::wire::frame::read_frame;
 use crate::wire::header::read_header;
 
 /// Timeout for the first request of a connection that is being classified or rejected.
-const LIMIT: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of connections being rejected concurrently.
-const MOST_HEARD: usize = 64;
+const MAX_CONCURRENT_REJECTIONS: usize = 64;
 /// Maximum size of the first request.
-const MOST_BYTES: u32 = 4096;
+const MAX_FRAME_BYTES: u32 = 4096;
 /// Size of the frame length, API key, version, correlation ID and client ID length.
 const BEFORE_CLIENT_ID: usize = 14;
 
 /// A client connection slot. `None` for other nodes.
-pub(super) type Place = Option<OwnedSemaphorePermit>;
+pub(super) type Slot = Option<OwnedSemaphorePermit>;
 
 #[derive(Debug)]
 pub(super) struct Admission {
     clients: Arc<Semaphore>,
     heard: Semaphore,
-    refused: AtomicU64,
+    rejected: AtomicU64,
 }
 
 impl Admission {
@@ -43,8 +43,8 @@ impl Admission {
     pub(super) fn new(clients: usize) -> Self {
         Self {
             clients: Arc::new(Semaphore::new(clients.min(Semaphore::MAX_PERMITS))),
-            heard: Semaphore::new(MOST_HEARD),
-            refused: AtomicU64::new(0),
+            heard: Semaphore::new(MAX_CONCURRENT_REJECTIONS),
+            rejected: AtomicU64::new(0),
         }
     }
 
@@ -54,33 +54,33 @@ impl Admission {
         &self,
         stream: &mut TcpStream,
         listener_kind: ListenerKind,
-    ) -> Option<Place> {
+    ) -> Option<Slot> {
         let is_node = match listener_kind {
             ListenerKind::Clients => false,
             // Clients may also connect to the inter-broker listener.
-            ListenerKind::Brokers => timeout(LIMIT, says_node(stream)).await == Ok(true),
+            ListenerKind::Brokers => timeout(TIMEOUT, is_from_node(stream)).await == Ok(true),
             ListenerKind::Controllers => true,
         };
         if is_node {
             return Some(None);
         }
-        if let Ok(place) = Arc::clone(&self.clients).try_acquire_owned() {
-            return Some(Some(place));
+        if let Ok(slot) = Arc::clone(&self.clients).try_acquire_owned() {
+            return Some(Some(slot));
         }
-        let refused = self.refused.fetch_add(1, Ordering::Relaxed) + 1;
-        if refused.is_power_of_two() {
-            warn!(peer = ?stream.peer_addr(), refused, "rejected connection: max.connections reached");
+        let rejected = self.rejected.fetch_add(1, Ordering::Relaxed) + 1;
+        if rejected.is_power_of_two() {
+            warn!(peer = ?stream.peer_addr(), rejected, "rejected connection: max.connections reached");
         }
         if let Ok(_heard) = self.heard.try_acquire() {
             // The rejection response is best effort.
-            let _ = timeout(LIMIT, refuse(stream)).await;
+            let _ = timeout(TIMEOUT, reject(stream)).await;
         }
         None
     }
 }
 
 /// Peeks at the first request and returns true if it comes from another node.
-async fn says_node(stream: &TcpStream) -> bool {
+async fn is_from_node(stream: &TcpStream) -> bool {
     let mut begin = [0; BEFORE_CLIENT_ID + CLIENT_ID.len()];
     let Ok(read) = stream.peek(&mut begin).await else { return false };
     let begin = &begin[..read];
@@ -89,10 +89,12 @@ async fn says_node(stream: &TcpStream) -> bool {
 }
 
 /// Responds to the client's initial `ApiVersions` request with an error.
-async fn refuse(stream: &mut TcpStream) -> Option<()> {
-    let mut frame = read_frame(stream, MOST_BYTES).await.ok()??;
+async fn reject(stream: &mut TcpStream) -> Option<()> {
+    let mut frame = read_frame(stream, MAX_FRAME_BYTES).await.ok()??;
     let header = read_header(&mut frame).ok()?;
-    let Answer::Frame { bytes, .. } = api_versions::too_many(&header)? else { return None };
+    let Reply::Frame { bytes, .. } = api_versions::connection_limit_response(&header)? else {
+        return None;
+    };
     stream.write_all(&bytes).await.ok()?;
     stream.shutdown().await.ok()
 }
@@ -104,7 +106,7 @@ mod tests {
     use super::*;
 
     /// Connects two clients with a limit of one.
-    async fn are_let_in() -> [bool; 2] {
+    async fn admitted() -> [bool; 2] {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let admission = Admission::new(1);
         let mut places = Vec::new();
@@ -118,6 +120,6 @@ mod tests {
 
     #[tokio::test]
     async fn client_over_connection_limit_is_rejected() {
-        assert_eq!(are_let_in().await, [true, false]);
+        assert_eq!(admitted().await, [true, false]);
     }
 }

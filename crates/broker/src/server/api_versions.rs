@@ -8,8 +8,8 @@ use kafka_protocol::messages::{ApiKey, ApiVersionsRequest, ApiVersionsResponse};
 
 use crate::server::api;
 use crate::server::listener_kind::ListenerKind;
-use crate::server::request::{Answer, Arrived, encode};
-use crate::server::served_api::{ServedApi, answered_by};
+use crate::server::request::{IncomingRequest, Reply, encode};
+use crate::server::served_api::{ServedApi, handled_by};
 use crate::server::services::Services;
 use crate::wire::field::{Request, string};
 use crate::wire::header::Header;
@@ -67,7 +67,7 @@ static API_VERSIONS: ServedApi = ServedApi::by_all(
         string("client_software_name").since(3),
         string("client_software_version").since(3),
     ]),
-    answered_by!(handle),
+    handled_by!(handle),
 );
 
 /// Returns the APIs served on this kind of listener.
@@ -82,10 +82,10 @@ pub(super) fn find(listener_kind: ListenerKind, key: ApiKey) -> Option<&'static 
 
 async fn handle(
     _request: ApiVersionsRequest,
-    arrived: &Arrived,
+    incoming: &IncomingRequest,
     _services: &Arc<Services>,
 ) -> ApiVersionsResponse {
-    announcement(arrived.origin.listener_kind)
+    announcement(incoming.origin.listener_kind)
 }
 
 fn announcement(listener_kind: ListenerKind) -> ApiVersionsResponse {
@@ -103,23 +103,23 @@ fn announcement(listener_kind: ListenerKind) -> ApiVersionsResponse {
 
 /// Builds the `ApiVersions` rejection for a client over the connection limit, with the error whose
 /// client-side message fits best. Returns `None` for other requests.
-pub(super) fn too_many(header: &Header) -> Option<Answer> {
+pub(super) fn connection_limit_response(header: &Header) -> Option<Reply> {
     let known = find(ListenerKind::Clients, ApiKey::ApiVersions)?;
     if header.api_key != ApiKey::ApiVersions || header.api_version > known.versions.1 {
         return None;
     }
-    let refused = announcement(ListenerKind::Clients)
+    let rejected = announcement(ListenerKind::Clients)
         .with_error_code(ResponseError::ThrottlingQuotaExceeded.code());
-    encode(header, &refused).ok()
+    encode(header, &rejected).ok()
 }
 
 /// Rejects an unsupported version with a version 0 response, which every client can parse.
-pub(super) fn unsupported(header: &Header) -> anyhow::Result<Answer> {
+pub(super) fn unsupported(header: &Header) -> anyhow::Result<Reply> {
     let mut response = announcement(ListenerKind::Clients)
         .with_error_code(ResponseError::UnsupportedVersion.code());
     response.api_keys.retain(|key| key.api_key == ApiKey::ApiVersions as i16);
-    let told = Header { api_version: 0, ..header.clone() };
-    encode(&told, &response)
+    let v0_header = Header { api_version: 0, ..header.clone() };
+    encode(&v0_header, &response)
 }
 
 #[cfg(test)]
@@ -157,7 +157,7 @@ mod tests {
             correlation_id: 1,
             client_id: None,
         };
-        let Answer::Frame { bytes, .. } = unsupported(&header).unwrap() else {
+        let Reply::Frame { bytes, .. } = unsupported(&header).unwrap() else {
             panic!("expected a response")
         };
         // Length, correlation id and error code come before the number of keys.

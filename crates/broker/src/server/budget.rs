@@ -36,24 +36,24 @@ impl Budget {
 
     /// Waits to reserve `bytes`, capped at the whole budget.
     pub async fn take(&self, bytes: usize) -> Share {
-        let wanted = self.units(bytes);
+        let requested = self.units(bytes);
         // Acquiring fails only if the semaphore is closed, which never happens.
-        let permit = Arc::clone(&self.kilobytes).acquire_many_owned(wanted).await.ok();
+        let permit = Arc::clone(&self.kilobytes).acquire_many_owned(requested).await.ok();
         Share { _permit: permit, bytes }
     }
 
     /// Reserves `bytes` without waiting, halving the amount down to `least` until it fits.
     pub fn take_now(&self, bytes: usize, least: usize) -> Option<Share> {
-        let mut wanted = bytes.max(least);
+        let mut requested = bytes.max(least);
         loop {
-            let units = self.units(wanted);
+            let units = self.units(requested);
             if let Ok(permit) = Arc::clone(&self.kilobytes).try_acquire_many_owned(units) {
-                return Some(Share { _permit: Some(permit), bytes: wanted });
+                return Some(Share { _permit: Some(permit), bytes: requested });
             }
-            if wanted <= least {
+            if requested <= least {
                 return None;
             }
-            wanted = (wanted / 2).max(least);
+            requested = (requested / 2).max(least);
         }
     }
 

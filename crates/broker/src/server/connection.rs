@@ -20,16 +20,16 @@ use tracing::{debug, warn};
 use crate::server::budget::Share;
 use crate::server::dispatch;
 use crate::server::limits::ConnectionLimits;
-use crate::server::request::{Answer, Origin, Pending};
-use crate::server::sender::{NotSent, Sender};
+use crate::server::request::{Origin, Pending, Reply};
+use crate::server::sender::{SendError, Sender};
 use crate::server::services::Services;
 use crate::wire::frame::{FrameError, read_body, read_length};
 
 /// Maximum number of pending requests per connection.
-const MOST_WAITING: usize = 16;
+const MAX_IN_FLIGHT: usize = 16;
 
 /// A pending request and its memory reservation.
-struct Begun {
+struct InFlight {
     pending: Pending,
     _share: Share,
 }
@@ -47,20 +47,20 @@ pub(super) async fn run(
     }
     let heartbeats_of = Arc::clone(&origin.heartbeats_of);
     let (read, write) = stream.into_split();
-    let (begun, answers) = mpsc::channel(MOST_WAITING);
+    let (started, responses) = mpsc::channel(MAX_IN_FLIGHT);
     let peer = origin.peer;
-    let most_idle = limits.write;
-    let writer = tokio::spawn(write_answers(write, answers, most_idle, peer));
+    let write_timeout = limits.write;
+    let writer = tokio::spawn(write_responses(write, responses, write_timeout, peer));
     let reading = read_requests(
         BufReader::with_capacity(64 * 1024, read),
         &origin,
         &limits,
         &services,
-        begun,
+        started,
     );
     let end = tokio::select! {
         biased;
-        () = stopped(&mut stop) => Err(End::Deaf),
+        () = stopped(&mut stop) => Err(End::Closed),
         end = reading => end,
     };
     let broker = heartbeats_of.load(Ordering::Relaxed);
@@ -74,7 +74,7 @@ pub(super) async fn run(
             debug!(%peer, "closing idle connection");
             writer.abort();
         }
-        Err(End::Deaf) => writer.abort(),
+        Err(End::Closed) => writer.abort(),
         Err(End::Nonsense(reason)) => {
             drop(writer.await);
             warn!(%peer, listener = origin.listener, reason, "connection closed");
@@ -91,7 +91,7 @@ async fn stopped(stop: &mut watch::Receiver<bool>) {
 enum End {
     Idle,
     /// Responses can no longer be delivered.
-    Deaf,
+    Closed,
     Nonsense(String),
 }
 
@@ -100,10 +100,10 @@ async fn read_requests(
     origin: &Origin,
     limits: &ConnectionLimits,
     services: &Arc<Services>,
-    begun: mpsc::Sender<Begun>,
+    started: mpsc::Sender<InFlight>,
 ) -> Result<(), End> {
     loop {
-        let length = timeout(limits.idle, read_length(&mut read, limits.most_request_bytes)).await;
+        let length = timeout(limits.idle, read_length(&mut read, limits.max_request_bytes)).await;
         let Some(length) = length.map_err(|_| End::Idle)?.map_err(|error| end(&error))? else {
             return Ok(());
         };
@@ -112,8 +112,8 @@ async fn read_requests(
         let frame: Bytes = body.map_err(|_| End::Idle)?.map_err(|error| end(&error))?;
         match dispatch::begin(frame, origin, services) {
             Ok(pending) => {
-                if begun.send(Begun { pending, _share: share }).await.is_err() {
-                    return Err(End::Deaf);
+                if started.send(InFlight { pending, _share: share }).await.is_err() {
+                    return Err(End::Closed);
                 }
             }
             Err(reason) => return Err(End::Nonsense(reason)),
@@ -125,44 +125,44 @@ fn end(error: &FrameError) -> End {
     End::Nonsense(error.to_string())
 }
 
-async fn write_answers(
+async fn write_responses(
     write: OwnedWriteHalf,
-    mut answers: mpsc::Receiver<Begun>,
-    most_idle: std::time::Duration,
+    mut responses: mpsc::Receiver<InFlight>,
+    write_timeout: std::time::Duration,
     peer: SocketAddr,
 ) {
-    let mut sender = Sender { write, most_idle };
-    while let Some(Begun { pending, _share: share }) = answers.recv().await {
-        let answer = pending.await;
+    let mut sender = Sender { write, write_timeout };
+    while let Some(InFlight { pending, _share: share }) = responses.recv().await {
+        let response = pending.await;
         drop(share);
-        let sent = match answer {
-            Answer::Frame { bytes, held } => {
+        let sent = match response {
+            Reply::Frame { bytes, held } => {
                 let sent = sender.send_bytes(&bytes).await;
                 drop(held);
                 sent
             }
-            Answer::Split { parts, held } => {
+            Reply::Split { parts, held } => {
                 let sent = sender.send_parts(&parts).await;
                 drop(held);
                 sent
             }
-            Answer::Nothing => Ok(()),
-            Answer::Close(reason) => {
+            Reply::Nothing => Ok(()),
+            Reply::Close(reason) => {
                 warn!(%peer, reason, "connection closed");
                 return;
             }
         };
         match sent {
             Ok(()) => {}
-            Err(NotSent::Broken(error)) => {
+            Err(SendError::Broken(error)) => {
                 debug!(%peer, %error, "cannot send response");
                 return;
             }
-            Err(NotSent::TakesNothing) => {
+            Err(SendError::TimedOut) => {
                 warn!(%peer, "timed out sending response; connection closed");
                 return;
             }
-            Err(NotSent::Cut) => {
+            Err(SendError::Cut) => {
                 warn!(%peer, "log truncated during sendfile; connection closed");
                 return;
             }

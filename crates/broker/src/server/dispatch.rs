@@ -9,7 +9,7 @@ use crate::net::quorum_link::QUORUM_KEY;
 use crate::server::api::forwarding;
 use crate::server::api_versions;
 use crate::server::listener_kind::ListenerKind;
-use crate::server::request::{Answer, Arrived, Origin, Pending};
+use crate::server::request::{IncomingRequest, Origin, Pending, Reply};
 use crate::server::services::Services;
 use crate::wire::header::read_header;
 use crate::wire::shape;
@@ -39,7 +39,7 @@ pub(super) fn begin(
     if version < oldest || version > newest {
         if key == ApiKey::ApiVersions {
             return Ok(Box::pin(async move {
-                Answer::or_close(api_versions::unsupported(&header), &header)
+                Reply::or_close(api_versions::unsupported(&header), &header)
             }));
         }
         return Err(format!(
@@ -48,15 +48,15 @@ pub(super) fn begin(
     }
     // Validate lengths first, because the decoder preallocates for the declared counts.
     shape::check(&api.request, version, &frame).map_err(|error| error.to_string())?;
-    let arrived = Arrived { header, body: frame, origin: origin.clone() };
+    let incoming = IncomingRequest { header, body: frame, origin: origin.clone() };
     let is_controller =
         services.controller.is_some() && origin.listener_kind == ListenerKind::Controllers;
     Ok(match api.decided_by_controller() {
         Some(error_codes) if !is_controller => Box::pin(async move {
-            let answer = forwarding::forward(key, error_codes, &arrived, &services).await;
-            Answer::or_close(answer, &arrived.header)
+            let response = forwarding::forward(key, error_codes, &incoming, &services).await;
+            Reply::or_close(response, &incoming.header)
         }),
-        _ => (api.handler)(arrived, services),
+        _ => (api.handler)(incoming, services),
     })
 }
 
@@ -64,16 +64,16 @@ pub(super) fn begin(
 fn quorum(mut frame: Bytes, services: Arc<Services>) -> Result<Pending, String> {
     let cut = |_| "truncated metadata quorum message".to_owned();
     frame.try_get_i32().map_err(cut)?;
-    let question = frame.try_get_i32().map_err(cut)?;
+    let correlation_id = frame.try_get_i32().map_err(cut)?;
     Ok(Box::pin(async move {
         let payload = services.quorum.handle(frame).await;
         let mut bytes = BytesMut::with_capacity(payload.len() + 8);
         let Ok(length) = u32::try_from(payload.len() + 4) else {
-            return Answer::Close("response exceeds 4 GiB".to_owned());
+            return Reply::Close("response exceeds 4 GiB".to_owned());
         };
         bytes.put_u32(length);
-        bytes.put_i32(question);
+        bytes.put_i32(correlation_id);
         bytes.put(payload);
-        Answer::Frame { bytes: bytes.freeze(), held: None }
+        Reply::Frame { bytes: bytes.freeze(), held: None }
     }))
 }

@@ -12,7 +12,7 @@ pub struct ConnectionLimits {
     /// Memory budget for buffered requests.
     pub(super) requests: Budget,
     /// `socket.request.max.bytes`.
-    pub(super) most_request_bytes: u32,
+    pub(super) max_request_bytes: u32,
     /// `connections.max.idle.ms`.
     pub(super) idle: Duration,
     /// `connection.write.timeout.ms`.
@@ -25,7 +25,7 @@ impl ConnectionLimits {
         Self {
             admission: Admission::new(clients),
             requests: Budget::new(config.limits.all_requests_bytes),
-            most_request_bytes: config.limits.request_bytes,
+            max_request_bytes: config.limits.request_bytes,
             idle: config.times.connection_idle,
             write: config.times.connection_write,
         }

@@ -49,11 +49,11 @@ pub async fn serve(
         let (limits, services, stop) = (Arc::clone(&limits), Arc::clone(&services), stop.clone());
         tokio::spawn(async move {
             let mut stream = stream;
-            let Some(place) = limits.admission.admit(&mut stream, listener_kind).await else {
+            let Some(slot) = limits.admission.admit(&mut stream, listener_kind).await else {
                 return;
             };
             connection::run(stream, origin, limits, services, stop).await;
-            drop(place);
+            drop(slot);
         });
     }
 }

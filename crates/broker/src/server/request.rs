@@ -28,7 +28,7 @@ pub(super) struct Origin {
 
 /// The outcome of handling a request.
 #[derive(Debug)]
-pub(super) enum Answer {
+pub(super) enum Reply {
     /// An encoded response. `held` reserves its memory until it is sent.
     Frame { bytes: Bytes, held: Option<Share> },
     /// A response with parts that are sent from log files.
@@ -47,36 +47,37 @@ pub(super) enum Part {
     Log(LogSlice),
 }
 
-impl Answer {
+impl Reply {
     /// Returns the response, or converts an error into `Close`.
-    pub(super) fn or_close(answer: anyhow::Result<Self>, header: &Header) -> Self {
+    pub(super) fn or_close(response: anyhow::Result<Self>, header: &Header) -> Self {
         let (key, version) = (header.api_key, header.api_version);
-        answer.unwrap_or_else(|error| Self::Close(format!("{key:?} version {version}: {error:#}")))
+        response
+            .unwrap_or_else(|error| Self::Close(format!("{key:?} version {version}: {error:#}")))
     }
 }
 
 /// The future response to a request.
-pub(super) type Pending = Pin<Box<dyn Future<Output = Answer> + Send>>;
+pub(super) type Pending = Pin<Box<dyn Future<Output = Reply> + Send>>;
 
 /// A request with a parsed header and an undecoded body.
 #[derive(Debug)]
-pub(super) struct Arrived {
+pub(super) struct IncomingRequest {
     pub(super) header: Header,
     pub(super) body: Bytes,
     pub(super) origin: Origin,
 }
 
 /// Decodes the request body.
-pub(super) fn decode<R: Request>(arrived: &Arrived) -> anyhow::Result<R> {
-    let mut body = arrived.body.clone();
-    R::decode(&mut body, arrived.header.api_version)
+pub(super) fn decode<R: Request>(incoming: &IncomingRequest) -> anyhow::Result<R> {
+    let mut body = incoming.body.clone();
+    R::decode(&mut body, incoming.header.api_version)
 }
 
 /// Encodes `response` as a frame.
 pub(super) fn encode<T: Encodable + HeaderVersion>(
     header: &Header,
     response: &T,
-) -> anyhow::Result<Answer> {
+) -> anyhow::Result<Reply> {
     let bytes = encode_response(header.api_version, header.correlation_id, response)?;
-    Ok(Answer::Frame { bytes, held: None })
+    Ok(Reply::Frame { bytes, held: None })
 }

@@ -18,13 +18,13 @@ const STEP: usize = 256 * 1024;
 
 /// A failure to send a response. The connection must be closed.
 #[derive(Debug, Error)]
-pub(super) enum NotSent {
+pub(super) enum SendError {
     /// A socket or disk error.
     #[error(transparent)]
     Broken(#[from] io::Error),
     /// The peer stopped reading.
     #[error("write timed out")]
-    TakesNothing,
+    TimedOut,
     /// The log was truncated, so the file range may now hold different records.
     #[error("the log was truncated")]
     Cut,
@@ -34,20 +34,20 @@ pub(super) enum NotSent {
 pub(super) struct Sender {
     pub(super) write: OwnedWriteHalf,
     /// Maximum time without write progress.
-    pub(super) most_idle: Duration,
+    pub(super) write_timeout: Duration,
 }
 
 impl Sender {
     /// Sends `bytes`. The timeout applies per chunk, since a large response may take long.
-    pub(super) async fn send_bytes(&mut self, bytes: &[u8]) -> Result<(), NotSent> {
+    pub(super) async fn send_bytes(&mut self, bytes: &[u8]) -> Result<(), SendError> {
         for part in bytes.chunks(STEP) {
-            let sent = timeout(self.most_idle, self.write.write_all(part)).await;
-            sent.map_err(|_| NotSent::TakesNothing)??;
+            let sent = timeout(self.write_timeout, self.write.write_all(part)).await;
+            sent.map_err(|_| SendError::TimedOut)??;
         }
         Ok(())
     }
 
-    pub(super) async fn send_parts(&mut self, parts: &[Part]) -> Result<(), NotSent> {
+    pub(super) async fn send_parts(&mut self, parts: &[Part]) -> Result<(), SendError> {
         for part in parts {
             match part {
                 Part::Memory(bytes) => self.send_bytes(bytes).await?,
@@ -57,16 +57,16 @@ impl Sender {
         Ok(())
     }
 
-    async fn send_slice(&self, slice: &LogSlice) -> Result<(), NotSent> {
+    async fn send_slice(&self, slice: &LogSlice) -> Result<(), SendError> {
         let (file, begin) = slice.place();
         let stream = self.write.as_ref();
         let mut sent = 0;
-        let mut until = Instant::now() + self.most_idle;
+        let mut until = Instant::now() + self.write_timeout;
         while sent < slice.bytes() {
             let ready = timeout_at(until, stream.writable()).await;
-            ready.map_err(|_| NotSent::TakesNothing)??;
+            ready.map_err(|_| SendError::TimedOut)??;
             if slice.may_have_changed() {
-                return Err(NotSent::Cut);
+                return Err(SendError::Cut);
             }
             let mut position = i64::try_from(begin + sent as u64).map_err(io::Error::other)?;
             let most = (slice.bytes() - sent).min(STEP);
@@ -75,10 +75,10 @@ impl Sender {
             });
             match written {
                 // The file was truncated.
-                Ok(0) => return Err(NotSent::Cut),
+                Ok(0) => return Err(SendError::Cut),
                 Ok(written) => {
                     sent += written;
-                    until = Instant::now() + self.most_idle;
+                    until = Instant::now() + self.write_timeout;
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 Err(error) if error.raw_os_error() == Some(Errno::EINTR as i32) => {}
@@ -98,11 +98,11 @@ mod tests {
     use crate::log::{Log, LogSettings};
     use replication::types::Offset;
 
-    async fn pair(most_idle: Duration) -> (Sender, TcpStream) {
+    async fn pair(write_timeout: Duration) -> (Sender, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let reader = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let (stream, _) = listener.accept().await.unwrap();
-        (Sender { write: stream.into_split().1, most_idle }, reader)
+        (Sender { write: stream.into_split().1, write_timeout }, reader)
     }
 
     fn log_with_records(dir: &std::path::Path, batches: i64) -> Log {
@@ -137,7 +137,7 @@ mod tests {
         let slice = log.slice(Offset(0), log.end(), 1 << 20, false).unwrap().unwrap();
         log.truncate_to(Offset(15)).unwrap();
         let (sender, _reader) = pair(Duration::from_secs(20)).await;
-        assert!(matches!(sender.send_slice(&slice).await, Err(NotSent::Cut)));
+        assert!(matches!(sender.send_slice(&slice).await, Err(SendError::Cut)));
     }
 
     #[tokio::test]
@@ -151,10 +151,10 @@ mod tests {
                 break ended;
             }
         };
-        assert!(matches!(ended, NotSent::TakesNothing));
+        assert!(matches!(ended, SendError::TimedOut));
     }
 
-    async fn arrives_as_it_lies() -> bool {
+    async fn arrives_unchanged() -> bool {
         let dir = tempfile::tempdir().unwrap();
         let log = log_with_records(dir.path(), 8_000);
         let slice = log.slice(Offset(0), log.end(), 1 << 20, false).unwrap().unwrap();
@@ -170,6 +170,6 @@ mod tests {
 
     #[tokio::test]
     async fn partial_sendfile_resumes_where_it_stopped() {
-        assert!(arrives_as_it_lies().await);
+        assert!(arrives_unchanged().await);
     }
 }

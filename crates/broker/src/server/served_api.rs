@@ -6,20 +6,20 @@ use bytes::Bytes;
 use kafka_protocol::protocol::Decodable;
 
 use crate::server::listener_kind::ListenerKind;
-use crate::server::request::{Arrived, Pending};
+use crate::server::request::{IncomingRequest, Pending};
 use crate::server::services::Services;
 use crate::wire::field::Request;
 
 /// Handles a request. Work that must follow the connection's request order is done before
 /// returning, and the rest in the returned future.
-pub(super) type Handler = fn(Arrived, Arc<Services>) -> Pending;
+pub(super) type Handler = fn(IncomingRequest, Arc<Services>) -> Pending;
 
 /// Extracts the error codes from a response body of the given version.
 pub(super) type ErrorCodes = fn(&Bytes, i16) -> Vec<i16>;
 
 /// The node role that handles an API.
 #[derive(Clone, Copy, Debug)]
-enum AnsweredBy {
+enum HandledBy {
     Brokers,
     Controllers,
     All,
@@ -35,7 +35,7 @@ pub struct ServedApi {
     /// The request schema for every version that the library decodes.
     pub request: Request,
     pub(super) handler: Handler,
-    answered_by: AnsweredBy,
+    handled_by: HandledBy,
 }
 
 impl ServedApi {
@@ -43,9 +43,9 @@ impl ServedApi {
         versions: (i16, i16),
         request: Request,
         handler: Handler,
-        answered_by: AnsweredBy,
+        handled_by: HandledBy,
     ) -> Self {
-        Self { versions, request, handler, answered_by }
+        Self { versions, request, handler, handled_by }
     }
 
     /// Declares an API that brokers serve to clients and other brokers.
@@ -54,7 +54,7 @@ impl ServedApi {
         request: Request,
         handler: Handler,
     ) -> Self {
-        Self::new(versions, request, handler, AnsweredBy::Brokers)
+        Self::new(versions, request, handler, HandledBy::Brokers)
     }
 
     /// Declares an API served on controller listeners.
@@ -63,12 +63,12 @@ impl ServedApi {
         request: Request,
         handler: Handler,
     ) -> Self {
-        Self::new(versions, request, handler, AnsweredBy::Controllers)
+        Self::new(versions, request, handler, HandledBy::Controllers)
     }
 
     /// Declares an API that both brokers and controllers handle locally.
     pub(super) const fn by_all(versions: (i16, i16), request: Request, handler: Handler) -> Self {
-        Self::new(versions, request, handler, AnsweredBy::All)
+        Self::new(versions, request, handler, HandledBy::All)
     }
 
     /// Declares an API that brokers forward to the active controller.
@@ -78,23 +78,23 @@ impl ServedApi {
         handler: Handler,
         error_codes: ErrorCodes,
     ) -> Self {
-        Self::new(versions, request, handler, AnsweredBy::ActiveController(error_codes))
+        Self::new(versions, request, handler, HandledBy::ActiveController(error_codes))
     }
 
     /// Returns true if the API is served on this kind of listener.
     pub(super) const fn is_served_on(&self, listener_kind: ListenerKind) -> bool {
-        match (self.answered_by, listener_kind) {
-            (AnsweredBy::All | AnsweredBy::ActiveController(_), _)
-            | (AnsweredBy::Brokers, ListenerKind::Clients | ListenerKind::Brokers)
-            | (AnsweredBy::Controllers, ListenerKind::Controllers) => true,
-            (AnsweredBy::Brokers | AnsweredBy::Controllers, _) => false,
+        match (self.handled_by, listener_kind) {
+            (HandledBy::All | HandledBy::ActiveController(_), _)
+            | (HandledBy::Brokers, ListenerKind::Clients | ListenerKind::Brokers)
+            | (HandledBy::Controllers, ListenerKind::Controllers) => true,
+            (HandledBy::Brokers | HandledBy::Controllers, _) => false,
         }
     }
 
     /// Returns the error code extractor of a forwarded API, or `None` if it is handled locally.
     pub(super) const fn decided_by_controller(&self) -> Option<ErrorCodes> {
-        match self.answered_by {
-            AnsweredBy::ActiveController(error_codes) => Some(error_codes),
+        match self.handled_by {
+            HandledBy::ActiveController(error_codes) => Some(error_codes),
             _ => None,
         }
     }
@@ -111,20 +111,20 @@ pub(super) fn error_codes<T: Decodable>(
 
 /// Builds a [`Handler`] that decodes the request, calls an `async fn(request, &Arrived,
 /// &Arc<Services>)` and encodes the response.
-macro_rules! answered_by {
-    ($answer:path) => {
-        |arrived, services| {
+macro_rules! handled_by {
+    ($reply:path) => {
+        |incoming, services| {
             Box::pin(async move {
-                let answer = match $crate::server::request::decode(&arrived) {
+                let reply = match $crate::server::request::decode(&incoming) {
                     Ok(request) => {
-                        let response = $answer(request, &arrived, &services).await;
-                        $crate::server::request::encode(&arrived.header, &response)
+                        let response = $reply(request, &incoming, &services).await;
+                        $crate::server::request::encode(&incoming.header, &response)
                     }
                     Err(error) => Err(error),
                 };
-                $crate::server::request::Answer::or_close(answer, &arrived.header)
+                $crate::server::request::Reply::or_close(reply, &incoming.header)
             })
         }
     };
 }
-pub(super) use answered_by;
+pub(super) use handled_by;

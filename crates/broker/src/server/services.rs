@@ -81,7 +81,7 @@ impl Blocks for ControllerBlocks {
             .with_broker_epoch(self.epoch.borrow().0);
         let response = self
             .controllers
-            .ask(0, &request, self.limit)
+            .call(0, &request, self.limit)
             .await
             .map_err(|error| NoBlock(error.to_string()))?;
         match response.error_code.err() {
@@ -100,8 +100,8 @@ impl Services {
         replicas: Arc<Replicas>,
         epoch: watch::Receiver<BrokerEpoch>,
     ) -> Self {
-        let commit_limit = config.offsets_commit_limit;
-        let offsets = ReplicatedOffsets::new(Arc::clone(&replicas), commit_limit);
+        let commit_timeout = config.offsets_commit_limit;
+        let offsets = ReplicatedOffsets::new(Arc::clone(&replicas), commit_timeout);
         let coordinator = Coordinator::new(config.groups.clone(), Arc::new(offsets));
         let blocks = ControllerBlocks {
             node: config.node,
@@ -128,21 +128,21 @@ impl Services {
     pub async fn follow_metadata(
         self: Arc<Self>,
         mut epoch: watch::Receiver<BrokerEpoch>,
-        told: watch::Sender<i64>,
+        result: watch::Sender<i64>,
     ) {
         let mut state = self.state.clone();
         loop {
             let applied = state.borrow_and_update().clone();
-            if is_of_this_start(applied.index, *epoch.borrow()) {
+            if includes_registration(applied.index, *epoch.borrow()) {
                 let replicas = Arc::clone(&self.replicas);
                 let metadata = Arc::clone(&applied.state);
                 // Blocks while opening, truncating and deleting logs.
                 let work = move || replicas.apply(&metadata);
                 match tokio::task::spawn_blocking(work).await {
-                    Ok(changes) => self.tell_coordinator(&changes),
+                    Ok(changes) => self.notify_coordinator(&changes),
                     Err(error) => tracing::error!(%error, "cannot apply metadata"),
                 }
-                told.send_replace(applied.index);
+                result.send_replace(applied.index);
             }
             let more = tokio::select! {
                 biased;
@@ -161,15 +161,15 @@ impl Services {
         let Some(controller) = &self.controller else { return };
         let grace_ms = u64::try_from(self.config.times.heartbeat.as_millis() * 2);
         let grace_ms = grace_ms.unwrap_or(u64::MAX);
-        let told = controller.decide(move |deciding| {
+        let result = controller.decide(move |deciding| {
             deciding.volatile.sessions.lost(broker, deciding.now, grace_ms);
             ControllerResult::nothing(())
         });
         // Only the active controller tracks sessions.
-        let _ = told.await;
+        let _ = result.await;
     }
 
-    fn tell_coordinator(&self, changes: &Changes) {
+    fn notify_coordinator(&self, changes: &Changes) {
         let leadership = changes.leadership.iter();
         for change in leadership.filter(|change| &*change.partition.topic == OFFSETS_TOPIC) {
             let index = change.partition.id.index;
@@ -272,7 +272,7 @@ impl Services {
 }
 
 /// Returns true if the metadata up to `index` includes this broker's registration.
-fn is_of_this_start(index: i64, registered: BrokerEpoch) -> bool {
+fn includes_registration(index: i64, registered: BrokerEpoch) -> bool {
     registered != BrokerEpoch::BYPASS && index >= registered.0
 }
 
@@ -293,6 +293,6 @@ mod tests {
     /// Earlier metadata may name this broker as leader of partitions that it has since lost.
     #[test]
     fn metadata_before_registration_is_not_applied() {
-        assert!(!is_of_this_start(39, BrokerEpoch(40)));
+        assert!(!includes_registration(39, BrokerEpoch(40)));
     }
 }

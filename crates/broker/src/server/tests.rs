@@ -83,7 +83,7 @@ impl TestNode {
         let request = CreateTopicsRequest::default().with_topics(vec![topic]);
         let client = retry("create the topic", async || {
             let mut client = Connection::open(&client, TIMEOUT).await.ok()?;
-            let code = client.ask(7, &request, TIMEOUT).await.ok()?.topics[0].error_code;
+            let code = client.call(7, &request, TIMEOUT).await.ok()?.topics[0].error_code;
             [0, ResponseError::TopicAlreadyExists.code()].contains(&code).then_some(client)
         })
         .await;
@@ -98,7 +98,7 @@ impl TestNode {
         let topic = TopicProduceData::default().with_name(topic()).with_partition_data(vec![data]);
         let request = ProduceRequest::default().with_acks(1).with_topic_data(vec![topic]);
         retry("produce", async || {
-            let response = self.client.ask(9, &request, TIMEOUT).await.unwrap();
+            let response = self.client.call(9, &request, TIMEOUT).await.unwrap();
             (response.responses[0].partition_responses[0].error_code == 0).then_some(size)
         })
         .await
@@ -110,7 +110,7 @@ impl TestNode {
         let topic =
             DeleteRecordsTopic::default().with_name(topic()).with_partitions(vec![partition]);
         let request = DeleteRecordsRequest::default().with_topics(vec![topic]);
-        let response = self.client.ask(2, &request, TIMEOUT).await.unwrap();
+        let response = self.client.call(2, &request, TIMEOUT).await.unwrap();
         assert_eq!(response.topics[0].partitions[0].low_watermark, offset);
     }
 
@@ -123,7 +123,7 @@ impl TestNode {
             .with_topic(topic())
             .with_partitions(partitions.iter().map(partition).collect());
         let request = FetchRequest::default().with_topics(vec![topic]);
-        let response = self.client.ask(12, &request, TIMEOUT).await.unwrap();
+        let response = self.client.call(12, &request, TIMEOUT).await.unwrap();
         let partitions = response.responses[0].partitions.iter();
         partitions.map(|partition| partition.records.as_ref().map_or(0, Bytes::len)).collect()
     }
@@ -148,7 +148,7 @@ async fn find_coordinator_returns_the_listener_of_the_request() {
     let mut node = TestNode::start().await;
     let request = FindCoordinatorRequest::default().with_key("g".into());
     let port = retry("find the coordinator", async || {
-        let response = node.client.ask(3, &request, TIMEOUT).await.unwrap();
+        let response = node.client.call(3, &request, TIMEOUT).await.unwrap();
         (response.error_code == 0).then_some(response.port)
     })
     .await;
@@ -162,6 +162,6 @@ async fn metadata_does_not_create_topic_unless_client_allows_it() {
     let request = MetadataRequest::default()
         .with_topics(Some(vec![topic]))
         .with_allow_auto_topic_creation(false);
-    let response = node.client.ask(9, &request, TIMEOUT).await.unwrap();
+    let response = node.client.call(9, &request, TIMEOUT).await.unwrap();
     assert_eq!(response.topics[0].error_code, ResponseError::UnknownTopicOrPartition.code());
 }

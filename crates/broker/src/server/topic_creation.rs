@@ -20,7 +20,7 @@ const OFFSETS_SETTINGS: [(&str, &str); 3] = [
 ];
 
 const VERSION: i16 = 7;
-const LIMIT: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Creates a topic through the controller. Succeeds if it already exists.
 pub(super) async fn create(
@@ -36,10 +36,10 @@ pub(super) async fn create(
         .with_replication_factor(replication_factor);
     let request = CreateTopicsRequest::default()
         .with_topics(vec![topic])
-        .with_timeout_ms(i32::try_from(LIMIT.as_millis()).unwrap_or(i32::MAX));
+        .with_timeout_ms(i32::try_from(TIMEOUT.as_millis()).unwrap_or(i32::MAX));
     let response = services
         .controllers
-        .ask(VERSION, &request, LIMIT)
+        .call(VERSION, &request, TIMEOUT)
         .await
         .map_err(|error| error.to_string())?;
     let result = response.topics.first().ok_or("the CreateTopics response omits the topic")?;
@@ -62,8 +62,8 @@ pub(super) fn add_own_settings(
         return Ok(());
     }
     for (name, value) in OFFSETS_SETTINGS {
-        let asked = settings.entry(name.to_owned()).or_insert_with(|| value.to_owned());
-        if name == "cleanup.policy" && asked != value {
+        let requested = settings.entry(name.to_owned()).or_insert_with(|| value.to_owned());
+        if name == "cleanup.policy" && requested != value {
             return Err(format!("{topic} requires {name} `{value}`"));
         }
     }
@@ -72,14 +72,14 @@ pub(super) fn add_own_settings(
 
 pub(super) async fn create_offsets_topic(services: &Arc<Services>) -> Result<(), String> {
     let brokers = services.image().0.brokers().filter(|broker| !broker.fenced).count();
-    let wanted = services.config.offsets_topic_replication_factor;
+    let requested = services.config.offsets_topic_replication_factor;
     let possible = i16::try_from(brokers).unwrap_or(i16::MAX);
-    if possible < wanted {
+    if possible < requested {
         return Err(format!(
-            "offsets.topic.replication.factor is {wanted}, but only {possible} brokers are active"
+            "offsets.topic.replication.factor is {requested}, but only {possible} brokers are active"
         ));
     }
-    create(services, OFFSETS_TOPIC, services.config.offsets_topic_partitions, wanted).await
+    create(services, OFFSETS_TOPIC, services.config.offsets_topic_partitions, requested).await
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use bytes::{Buf, Bytes};
 use kafka_protocol::messages::ApiKey;
 use kafka_protocol::protocol::StrBytes;
 
-use super::reader::{Reader, What};
+use super::reader::{FieldError, Reader};
 
 /// A request's header.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,7 +54,7 @@ pub enum HeaderError {
         field: &'static str,
         /// Byte position in the frame.
         position: usize,
-        what: What,
+        what: FieldError,
     },
 }
 
@@ -100,7 +100,7 @@ pub fn read_header(frame: &mut Bytes) -> Result<Header, HeaderError> {
 }
 
 /// Returns the byte range of the client ID.
-fn client_id(reader: &mut Reader<'_>) -> Result<Option<std::ops::Range<usize>>, What> {
+fn client_id(reader: &mut Reader<'_>) -> Result<Option<std::ops::Range<usize>>, FieldError> {
     let Some(length) = reader.string_length(false)? else { return Ok(None) };
     let start = reader.position();
     reader.take(length)?;
@@ -109,7 +109,7 @@ fn client_id(reader: &mut Reader<'_>) -> Result<Option<std::ops::Range<usize>>, 
 
 /// No tag of the header has a meaning yet. Each takes two bytes at least, so a count that is too
 /// high ends with the frame.
-fn skip_tags(reader: &mut Reader<'_>) -> Result<(), What> {
+fn skip_tags(reader: &mut Reader<'_>) -> Result<(), FieldError> {
     for _ in 0..reader.count()? {
         let _tag = reader.varint()?;
         let length = reader.count()?;

@@ -22,4 +22,4 @@ pub mod split_response;
 #[cfg(test)]
 pub(crate) mod library;
 
-pub use reader::What;
+pub use reader::FieldError;

@@ -1,12 +1,12 @@
 //! Zero-copy reader for integers and lengths in untrusted input.
 
 /// The longest text that Kafka accepts, in bytes, compact or not.
-const MOST_STRING_BYTES: usize = 32_767;
+const MAX_STRING_BYTES: usize = 32_767;
 
 /// The reason a frame is malformed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-pub enum What {
+pub enum FieldError {
     /// The frame ends before the value does.
     #[error("needs {needs} bytes, {left} are left")]
     Cut {
@@ -90,40 +90,40 @@ impl<'a> Reader<'a> {
     }
 
     /// The next `needs` bytes.
-    pub(super) fn take(&mut self, needs: usize) -> Result<&'a [u8], What> {
+    pub(super) fn take(&mut self, needs: usize) -> Result<&'a [u8], FieldError> {
         let rest = self.bytes.get(self.position..).unwrap_or_default();
-        let taken = rest.get(..needs).ok_or(What::Cut { needs, left: rest.len() })?;
+        let taken = rest.get(..needs).ok_or(FieldError::Cut { needs, left: rest.len() })?;
         self.position += needs;
         Ok(taken)
     }
 
-    fn array<const N: usize>(&mut self) -> Result<[u8; N], What> {
+    fn array<const N: usize>(&mut self) -> Result<[u8; N], FieldError> {
         let left = self.left();
         let taken = self.take(N)?;
-        taken.try_into().map_err(|_| What::Cut { needs: N, left })
+        taken.try_into().map_err(|_| FieldError::Cut { needs: N, left })
     }
 
-    pub(super) fn int8(&mut self) -> Result<i8, What> {
+    pub(super) fn int8(&mut self) -> Result<i8, FieldError> {
         Ok(i8::from_be_bytes(self.array()?))
     }
 
-    pub(super) fn int16(&mut self) -> Result<i16, What> {
+    pub(super) fn int16(&mut self) -> Result<i16, FieldError> {
         Ok(i16::from_be_bytes(self.array()?))
     }
 
-    pub(super) fn int32(&mut self) -> Result<i32, What> {
+    pub(super) fn int32(&mut self) -> Result<i32, FieldError> {
         Ok(i32::from_be_bytes(self.array()?))
     }
 
     /// An unsigned number of one to five bytes. A form longer than needed is accepted, as Kafka
     /// and the library do; bits beyond the 32nd, which both drop, are not.
-    pub(super) fn varint(&mut self) -> Result<u32, What> {
+    pub(super) fn varint(&mut self) -> Result<u32, FieldError> {
         let mut value = 0;
         for shift in [0, 7, 14, 21, 28] {
             let [byte] = self.array()?;
             let bits = u32::from(byte & 0x7f);
             if shift == 28 && byte > 0x0f {
-                return Err(What::Varint);
+                return Err(FieldError::Varint);
             }
             value |= bits << shift;
             if byte < 0x80 {
@@ -134,38 +134,40 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads a compact length, encoded as length + 1, with 0 for null.
-    fn compact_length(&mut self) -> Result<Option<usize>, What> {
+    fn compact_length(&mut self) -> Result<Option<usize>, FieldError> {
         Ok(self.varint()?.checked_sub(1).map(widen))
     }
 
     /// The length of bytes, or how many elements an array claims; `None` is null.
-    pub(super) fn length(&mut self, flexible: bool) -> Result<Option<usize>, What> {
+    pub(super) fn length(&mut self, flexible: bool) -> Result<Option<usize>, FieldError> {
         if flexible {
             return self.compact_length();
         }
         match self.int32()? {
             -1 => Ok(None),
-            length => usize::try_from(length).map(Some).map_err(|_| What::Negative(length)),
+            length => usize::try_from(length).map(Some).map_err(|_| FieldError::Negative(length)),
         }
     }
 
     /// The length of a text, in bytes; `None` is null.
-    pub(super) fn string_length(&mut self, flexible: bool) -> Result<Option<usize>, What> {
+    pub(super) fn string_length(&mut self, flexible: bool) -> Result<Option<usize>, FieldError> {
         if flexible {
             let length = self.compact_length()?;
             return match length {
-                Some(length) if length > MOST_STRING_BYTES => Err(What::LongString(length)),
+                Some(length) if length > MAX_STRING_BYTES => Err(FieldError::LongString(length)),
                 length => Ok(length),
             };
         }
         match self.int16()? {
             -1 => Ok(None),
-            length => usize::try_from(length).map(Some).map_err(|_| What::Negative(length.into())),
+            length => {
+                usize::try_from(length).map(Some).map_err(|_| FieldError::Negative(length.into()))
+            }
         }
     }
 
     /// Reads a tagged field count or length.
-    pub(super) fn count(&mut self) -> Result<usize, What> {
+    pub(super) fn count(&mut self) -> Result<usize, FieldError> {
         self.varint().map(widen)
     }
 }
@@ -179,7 +181,7 @@ fn widen(number: u32) -> usize {
 mod tests {
     use super::*;
 
-    fn varint(bytes: &[u8]) -> Result<u32, What> {
+    fn varint(bytes: &[u8]) -> Result<u32, FieldError> {
         Reader::new(bytes).varint()
     }
 
@@ -188,23 +190,26 @@ mod tests {
         assert_eq!(varint(&[0x00]), Ok(0));
         assert_eq!(varint(&[0xac, 0x02]), Ok(300));
         assert_eq!(varint(&[0xff, 0xff, 0xff, 0xff, 0x0f]), Ok(u32::MAX));
-        assert_eq!(varint(&[0xff, 0xff, 0xff, 0xff, 0x1f]), Err(What::Varint));
-        assert_eq!(varint(&[0x80, 0x80, 0x80, 0x80, 0x80, 0x00]), Err(What::Varint));
+        assert_eq!(varint(&[0xff, 0xff, 0xff, 0xff, 0x1f]), Err(FieldError::Varint));
+        assert_eq!(varint(&[0x80, 0x80, 0x80, 0x80, 0x80, 0x00]), Err(FieldError::Varint));
     }
 
     #[test]
     fn a_varint_may_be_longer_than_needed_but_must_end() {
         assert_eq!(varint(&[0x81, 0x80, 0x00]), Ok(1));
-        assert_eq!(varint(&[0x81, 0x80]), Err(What::Cut { needs: 1, left: 0 }));
+        assert_eq!(varint(&[0x81, 0x80]), Err(FieldError::Cut { needs: 1, left: 0 }));
     }
 
     #[test]
     fn length_minus_one_is_null_and_lower_is_rejected() {
         let length = |bytes: &[u8]| Reader::new(bytes).length(false);
         assert_eq!(length(&[0xff, 0xff, 0xff, 0xff]), Ok(None));
-        assert_eq!(length(&[0xff, 0xff, 0xff, 0xfe]), Err(What::Negative(-2)));
+        assert_eq!(length(&[0xff, 0xff, 0xff, 0xfe]), Err(FieldError::Negative(-2)));
         assert_eq!(length(&[0x7f, 0xff, 0xff, 0xff]), Ok(Some(2_147_483_647)));
-        assert_eq!(Reader::new(&[0x80, 0x00]).string_length(false), Err(What::Negative(-32_768)));
+        assert_eq!(
+            Reader::new(&[0x80, 0x00]).string_length(false),
+            Err(FieldError::Negative(-32_768))
+        );
     }
 
     #[test]
@@ -212,6 +217,6 @@ mod tests {
         let length = |bytes: &[u8]| Reader::new(bytes).string_length(true);
         assert_eq!(length(&[0x00]), Ok(None));
         assert_eq!(length(&[0x80, 0x80, 0x02]), Ok(Some(32_767)));
-        assert_eq!(length(&[0x81, 0x80, 0x02]), Err(What::LongString(32_768)));
+        assert_eq!(length(&[0x81, 0x80, 0x02]), Err(FieldError::LongString(32_768)));
     }
 }

@@ -7,8 +7,8 @@
 //! A request that passes has these properties:
 //! - every length fits in what is left, and is null only where the version allows it;
 //! - an array's elements, each at its smallest, fit in what is left;
-//! - all arrays and unknown tagged fields of a request have at most [`MOST_ELEMENTS`] elements;
-//! - in memory the request takes at most [`MOST_DECODED_BYTES`], and at most
+//! - all arrays and unknown tagged fields of a request have at most [`MAX_ELEMENTS`] elements;
+//! - in memory the request takes at most [`MAX_DECODED_BYTES`], and at most
 //!   [`DECODED_BYTES_PER_BYTE`] times its length and [`DECODED_BYTES_FOR_ANY`];
 //! - a tagged field takes as many bytes as it says. The library does not look at what it says.
 //!
@@ -16,12 +16,12 @@
 //! Text may still not be UTF-8; the library says so with an error and no harm.
 
 use super::field::{Field, Request, Value};
-use super::reader::{Reader, What};
+use super::reader::{FieldError, Reader};
 
 /// The most elements of a request: of all arrays, and unknown tagged fields.
-pub const MOST_ELEMENTS: usize = 1_000_000;
+pub const MAX_ELEMENTS: usize = 1_000_000;
 /// The most memory that a decoded request takes beside its frame, in bytes.
-pub const MOST_DECODED_BYTES: usize = 64 << 20;
+pub const MAX_DECODED_BYTES: usize = 64 << 20;
 /// Maximum ratio of decoded size to encoded size. Only long arrays of empty names approach it.
 pub const DECODED_BYTES_PER_BYTE: usize = 32;
 /// Memory allowed for any request regardless of its length, in bytes.
@@ -65,7 +65,7 @@ pub struct Malformed {
     pub path: String,
     /// Byte position of the value in the body.
     pub position: usize,
-    pub what: What,
+    pub what: FieldError,
 }
 
 /// The measured size of a request body.
@@ -112,13 +112,13 @@ enum Step {
 /// An error on its way up; the path grows from the inside out.
 #[derive(Debug)]
 struct Broken {
-    what: What,
+    what: FieldError,
     position: usize,
     path: Vec<Step>,
 }
 
 impl Broken {
-    const fn new(what: What, position: usize) -> Self {
+    const fn new(what: FieldError, position: usize) -> Self {
         Self { what, position, path: Vec::new() }
     }
 
@@ -151,7 +151,7 @@ struct Walk<'a> {
     flexible: bool,
     elements: usize,
     decoded_bytes: usize,
-    most_decoded_bytes: usize,
+    max_decoded_bytes: usize,
 }
 
 impl<'a> Walk<'a> {
@@ -163,9 +163,9 @@ impl<'a> Walk<'a> {
             flexible: request.is_flexible(version),
             elements: 0,
             decoded_bytes: 0,
-            most_decoded_bytes: in_proportion
+            max_decoded_bytes: in_proportion
                 .saturating_add(DECODED_BYTES_FOR_ANY)
-                .min(MOST_DECODED_BYTES),
+                .min(MAX_DECODED_BYTES),
         }
     }
 
@@ -178,7 +178,10 @@ impl<'a> Walk<'a> {
     }
 
     /// Reads with `read`; an error is placed where the reading began.
-    fn read<T>(&mut self, read: impl FnOnce(&mut Reader<'a>) -> Result<T, What>) -> Walked<T> {
+    fn read<T>(
+        &mut self,
+        read: impl FnOnce(&mut Reader<'a>) -> Result<T, FieldError>,
+    ) -> Walked<T> {
         let position = self.reader.position();
         read(&mut self.reader).map_err(|what| Broken::new(what, position))
     }
@@ -225,7 +228,7 @@ impl<'a> Walk<'a> {
         let here = self.read(|reader| match reader.int8()? {
             1 => Ok(true),
             mark if mark < 0 => Ok(false),
-            mark => Err(What::Mark(mark)),
+            mark => Err(FieldError::Mark(mark)),
         })?;
         if here { self.fields(fields) } else { Ok(()) }
     }
@@ -234,7 +237,7 @@ impl<'a> Walk<'a> {
         let position = self.reader.position();
         let flexible = self.flexible;
         let Some(claimed) = self.read(|reader| reader.length(flexible))? else {
-            return if nullable { Ok(()) } else { Err(Broken::new(What::Null, position)) };
+            return if nullable { Ok(()) } else { Err(Broken::new(FieldError::Null, position)) };
         };
         if claimed == 0 {
             return Ok(());
@@ -242,7 +245,7 @@ impl<'a> Walk<'a> {
         let left = self.reader.left();
         let least_bytes = value.least_bytes(self.version, flexible).max(1);
         if claimed > left / least_bytes {
-            return Err(Broken::new(What::Elements { claimed, least_bytes, left }, position));
+            return Err(Broken::new(FieldError::Elements { claimed, least_bytes, left }, position));
         }
         let memory = claimed.saturating_mul(value.decoded_bytes());
         self.charge(claimed, memory.saturating_add(ALLOCATION_BYTES), position)?;
@@ -264,11 +267,11 @@ impl<'a> Walk<'a> {
     fn charge(&mut self, elements: usize, decoded_bytes: usize, position: usize) -> Walked {
         self.elements = self.elements.saturating_add(elements);
         self.decoded_bytes = self.decoded_bytes.saturating_add(decoded_bytes);
-        let what = if self.elements > MOST_ELEMENTS {
-            What::TooManyElements { elements: self.elements, most: MOST_ELEMENTS }
-        } else if self.decoded_bytes > self.most_decoded_bytes {
-            let most = self.most_decoded_bytes;
-            What::TooMuchMemory { decoded_bytes: self.decoded_bytes, most }
+        let what = if self.elements > MAX_ELEMENTS {
+            FieldError::TooManyElements { elements: self.elements, most: MAX_ELEMENTS }
+        } else if self.decoded_bytes > self.max_decoded_bytes {
+            let most = self.max_decoded_bytes;
+            FieldError::TooMuchMemory { decoded_bytes: self.decoded_bytes, most }
         } else {
             return Ok(());
         };
@@ -299,7 +302,7 @@ impl<'a> Walk<'a> {
 
     fn known_tag(&mut self, field: &Field, position: usize) -> Walked {
         if !field.is_in(self.version) {
-            return Err(Broken::new(What::TagOfOtherVersion, position));
+            return Err(Broken::new(FieldError::TagOfOtherVersion, position));
         }
         let said = self.read(Reader::count)?;
         let start = self.reader.position();
@@ -308,7 +311,7 @@ impl<'a> Walk<'a> {
         if takes == said {
             Ok(())
         } else {
-            Err(Broken::new(What::TagLength { said, takes }, position))
+            Err(Broken::new(FieldError::TagLength { said, takes }, position))
         }
     }
 
@@ -322,10 +325,10 @@ impl<'a> Walk<'a> {
 }
 
 /// Skips a value of `length` bytes.
-fn skip(reader: &mut Reader<'_>, length: Option<usize>, nullable: bool) -> Result<(), What> {
+fn skip(reader: &mut Reader<'_>, length: Option<usize>, nullable: bool) -> Result<(), FieldError> {
     match length {
         Some(length) => reader.take(length).map(|_| ()),
         None if nullable => Ok(()),
-        None => Err(What::Null),
+        None => Err(FieldError::Null),
     }
 }

@@ -11,7 +11,7 @@ use rdkafka::producer::{FutureProducer, FutureRecord};
 use rdkafka::{ClientConfig, Offset, TopicPartitionList};
 use tokio::runtime::Runtime;
 
-use crate::node::{Cluster, LIMIT, eventually};
+use crate::node::{Cluster, TIMEOUT, eventually};
 
 pub(crate) struct Client {
     runtime: Runtime,
@@ -28,7 +28,7 @@ impl Client {
     pub(crate) fn of(cluster: &Cluster) -> Self {
         let bootstrap = cluster.bootstrap();
         let mut of_producer = config(&bootstrap);
-        of_producer.set("message.timeout.ms", LIMIT.as_millis().to_string());
+        of_producer.set("message.timeout.ms", TIMEOUT.as_millis().to_string());
         Self {
             runtime: tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap(),
             admin: config(&bootstrap).create().unwrap(),
@@ -67,21 +67,21 @@ impl Client {
     }
 
     fn make(&self, topic: &NewTopic<'_>) -> KafkaResult {
-        let told = self.wait(self.admin.create_topics([topic], &options()));
-        let told = told.map_err(|error| code(&error))?.remove(0);
-        told.map(drop).map_err(|(_, code)| code)
+        let result = self.wait(self.admin.create_topics([topic], &options()));
+        let result = result.map_err(|error| code(&error))?.remove(0);
+        result.map(drop).map_err(|(_, code)| code)
     }
 
     /// Creates a topic, retrying until enough brokers are unfenced.
-    pub(crate) fn create_at_last(&self, name: &str, replicas: i32, settings: &[(&str, &str)]) {
+    pub(crate) fn create_with_retry(&self, name: &str, replicas: i32, settings: &[(&str, &str)]) {
         eventually("topic creation", || self.create(name, replicas, settings).ok());
     }
 
     /// Deletes a topic.
     pub(crate) fn delete(&self, name: &str) -> KafkaResult {
-        let told = self.wait(self.admin.delete_topics(&[name], &options()));
-        let told = told.map_err(|error| code(&error))?.remove(0);
-        told.map(drop).map_err(|(_, code)| code)
+        let result = self.wait(self.admin.delete_topics(&[name], &options()));
+        let result = result.map_err(|error| code(&error))?.remove(0);
+        result.map(drop).map_err(|(_, code)| code)
     }
 
     /// Deletes the records before `offset` and returns the new log start offset.
@@ -92,11 +92,11 @@ impl Client {
     ) -> Result<Offset, RDKafkaErrorCode> {
         let mut before = TopicPartitionList::new();
         before.add_partition_offset(name, 0, offset).unwrap();
-        let told = self.wait(self.admin.delete_records(&before, &options()));
-        let told = told.map_err(|error| code(&error))?;
-        let told = told.elements().remove(0);
-        told.error().map_err(|error| code(&error))?;
-        Ok(told.offset())
+        let result = self.wait(self.admin.delete_records(&before, &options()));
+        let result = result.map_err(|error| code(&error))?;
+        let result = result.elements().remove(0);
+        result.error().map_err(|error| code(&error))?;
+        Ok(result.offset())
     }
 
     /// Produces one record.
@@ -109,8 +109,8 @@ impl Client {
     ) -> KafkaResult {
         let mut record = FutureRecord::<str, str>::to(topic).key(key).timestamp(ms);
         record.payload = value;
-        let told = self.wait(self.producer.send(record, LIMIT));
-        told.map(drop).map_err(|(error, _)| code(&error))
+        let result = self.wait(self.producer.send(record, TIMEOUT));
+        result.map(drop).map_err(|(error, _)| code(&error))
     }
 
     /// Writes `count` records at once, dated now.
@@ -118,8 +118,8 @@ impl Client {
         let one = || FutureRecord::<str, str>::to(topic).key("k").payload("v");
         let sent: Vec<_> =
             (0..count).map(|_| self.producer.send_result(one()).ok().unwrap()).collect();
-        for told in sent {
-            self.wait(told).unwrap().unwrap();
+        for result in sent {
+            self.wait(result).unwrap().unwrap();
         }
     }
 

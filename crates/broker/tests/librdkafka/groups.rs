@@ -9,7 +9,7 @@ use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use rdkafka::producer::{FutureProducer, Producer as _};
 
 use crate::client::{Client, config};
-use crate::node::{Cluster, LIMIT, eventually};
+use crate::node::{Cluster, TIMEOUT, eventually};
 use crate::topics::committed;
 
 /// Returns a consumer of `t` once it has an assignment.
@@ -24,10 +24,10 @@ fn member(client: &Client, settings: &[(&str, &str)]) -> BaseConsumer {
 }
 
 /// Regression: the new coordinator knew only the old member ID and fenced the member.
-pub(crate) fn a_static_member_that_is_back_stays_when_its_coordinator_is_killed() {
+pub(crate) fn rejoined_static_member_survives_coordinator_crash() {
     let mut cluster = Cluster::start(1, &[("group.initial.rebalance.delay.ms", "0")]);
     let client = Client::of(&cluster);
-    client.create_at_last("t", 1, &[]);
+    client.create_with_retry("t", 1, &[]);
     client.write_many("t", 1);
     let named = [("group.instance.id", "i"), ("enable.auto.commit", "false")];
     drop(member(&client, &named));
@@ -43,16 +43,16 @@ pub(crate) fn a_static_member_that_is_back_stays_when_its_coordinator_is_killed(
     cluster.begin(1);
     eventually("a commit", || {
         let _ = back.poll(Duration::from_millis(100));
-        let told = back.commit_consumer_state(CommitMode::Sync);
-        let code = told.as_ref().err().and_then(KafkaError::rdkafka_error_code);
+        let result = back.commit_consumer_state(CommitMode::Sync);
+        let code = result.as_ref().err().and_then(KafkaError::rdkafka_error_code);
         let is_over = [RDKafkaErrorCode::FencedInstanceId, RDKafkaErrorCode::Fatal];
         assert!(code.is_none_or(|code| !is_over.contains(&code)), "{code:?}");
-        told.ok()
+        result.ok()
     });
 }
 
 /// Polls the members until each has the expected number of partitions of `t`.
-fn shares(members: &[&BaseConsumer], wanted: &[usize]) {
+fn shares(members: &[&BaseConsumer], expected: &[usize]) {
     eventually("the expected assignments", || {
         let count = |member: &&BaseConsumer| {
             let _ = member.poll(Duration::from_millis(50));
@@ -60,12 +60,12 @@ fn shares(members: &[&BaseConsumer], wanted: &[usize]) {
             member.assignment().ok().map(|assignment| assignment.count())
         };
         let now: Option<Vec<usize>> = members.iter().map(count).collect();
-        (now? == wanted).then_some(())
+        (now? == expected).then_some(())
     });
 }
 
 /// Regression: the member was treated as new, and the rebalance waited for its old ID.
-pub(crate) fn a_static_member_that_is_back_during_a_rebalance_keeps_its_place() {
+pub(crate) fn static_member_can_rejoin_during_rebalance() {
     let cluster = Cluster::start(1, &[("group.initial.rebalance.delay.ms", "0")]);
     let client = Client::of(&cluster);
     eventually("topic creation", || client.create_wide("t", 3).ok());
@@ -101,8 +101,8 @@ pub(crate) fn the_first_rebalance_waits_for_late_members() {
     eventually("topic creation", || client.create_wide("t", 2).ok());
     let early = client.consumer("g", &[]);
     early.subscribe(&["t"]).unwrap();
-    let begun = Instant::now();
-    while begun.elapsed() < Duration::from_secs(1) {
+    let started = Instant::now();
+    while started.elapsed() < Duration::from_secs(1) {
         let _ = early.poll(Duration::from_millis(50));
     }
     let late = client.consumer("g", &[]);
@@ -116,10 +116,10 @@ pub(crate) fn the_first_rebalance_waits_for_late_members() {
 }
 
 /// Regression: the group could not be deleted for a session timeout.
-pub(crate) fn a_group_that_was_left_can_be_deleted_after_a_restart() {
+pub(crate) fn empty_group_can_be_deleted_after_restart() {
     let mut cluster = Cluster::start(1, &[("group.initial.rebalance.delay.ms", "0")]);
     let client = Client::of(&cluster);
-    client.create_at_last("t", 1, &[]);
+    client.create_with_retry("t", 1, &[]);
     client.write_many("t", 1);
     let last = member(&client, &[]);
     eventually("a commit", || {
@@ -130,8 +130,8 @@ pub(crate) fn a_group_that_was_left_can_be_deleted_after_a_restart() {
     cluster.kill(1);
     cluster.begin(1);
     eventually("group deletion", || {
-        let told = client.wait(client.admin.delete_groups(&["g"], &AdminOptions::new())).ok()?;
-        match &told[0] {
+        let result = client.wait(client.admin.delete_groups(&["g"], &AdminOptions::new())).ok()?;
+        match &result[0] {
             Ok(_) => Some(()),
             Err((_, code)) => {
                 assert_ne!(*code, RDKafkaErrorCode::NonEmptyGroup);
@@ -142,21 +142,21 @@ pub(crate) fn a_group_that_was_left_can_be_deleted_after_a_restart() {
 }
 
 /// Regression: the commit was accepted but could not be fetched.
-pub(crate) fn an_offset_of_no_topic_is_refused() {
+pub(crate) fn commit_for_unknown_topic_is_rejected() {
     let cluster = Cluster::start(1, &[]);
     let client = Client::of(&cluster);
-    client.create_at_last("t", 1, &[]);
+    client.create_with_retry("t", 1, &[]);
     let group = client.consumer("g", &[]);
     eventually("a commit", || group.commit(&committed("t", 5), CommitMode::Sync).ok());
-    let told = group.commit(&committed("none", 5), CommitMode::Sync).unwrap_err();
-    assert_eq!(told.rdkafka_error_code(), Some(RDKafkaErrorCode::UnknownTopicOrPartition));
+    let result = group.commit(&committed("none", 5), CommitMode::Sync).unwrap_err();
+    assert_eq!(result.rdkafka_error_code(), Some(RDKafkaErrorCode::UnknownTopicOrPartition));
 }
 
 /// Regression: librdkafka searched forever for a coordinator that supports the new protocol.
-pub(crate) fn the_new_protocol_is_refused_with_an_error() {
+pub(crate) fn kip_848_protocol_is_rejected() {
     let cluster = Cluster::start(1, &[]);
     let client = Client::of(&cluster);
-    client.create_at_last("t", 1, &[]);
+    client.create_with_retry("t", 1, &[]);
     let consumer = client.consumer("g", &[("group.protocol", "consumer")]);
     consumer.subscribe(&["t"]).unwrap();
     eventually("an error", || {
@@ -168,14 +168,14 @@ pub(crate) fn the_new_protocol_is_refused_with_an_error() {
 }
 
 /// Regression: librdkafka retried until it timed out.
-pub(crate) fn transactions_are_refused_at_once() {
+pub(crate) fn transactions_fail_fast() {
     let cluster = Cluster::start(1, &[]);
-    Client::of(&cluster).create_at_last("t", 1, &[]);
+    Client::of(&cluster).create_with_retry("t", 1, &[]);
     let mut config = config(&cluster.bootstrap());
     let producer: FutureProducer = config.set("transactional.id", "x").create().unwrap();
-    let begun = Instant::now();
-    let told = producer.init_transactions(LIMIT).unwrap_err();
+    let started = Instant::now();
+    let result = producer.init_transactions(TIMEOUT).unwrap_err();
     let code = RDKafkaErrorCode::TransactionalIdAuthorizationFailed;
-    assert_eq!(told.rdkafka_error_code(), Some(code), "{told}");
-    assert!(begun.elapsed() < LIMIT / 2, "{:?}", begun.elapsed());
+    assert_eq!(result.rdkafka_error_code(), Some(code), "{result}");
+    assert!(started.elapsed() < TIMEOUT / 2, "{:?}", started.elapsed());
 }

@@ -18,15 +18,15 @@ use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
 /// First argument that makes this binary run a node. The second is its config.
-pub(crate) const BE_A_NODE: &str = "be-a-node";
+pub(crate) const RUN_NODE: &str = "be-a-node";
 /// The longest wait for anything.
-pub(crate) const LIMIT: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Runs a node until it is signalled to stop.
-pub(crate) fn be_a_node(config: &str) {
-    let told =
+pub(crate) fn run_node(config: &str) {
+    let result =
         Targets::new().with_default(LevelFilter::INFO).with_target("openraft", LevelFilter::OFF);
-    let lines = tracing_subscriber::fmt::layer().with_ansi(false).with_filter(told);
+    let lines = tracing_subscriber::fmt::layer().with_ansi(false).with_filter(result);
     tracing_subscriber::registry().with(lines).init();
     let config = Config::read(Path::new(config)).unwrap();
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
@@ -46,12 +46,12 @@ pub(crate) fn be_a_node(config: &str) {
 
 /// Polls `is_so` until it returns a value.
 pub(crate) fn eventually<T>(what: &str, mut is_so: impl FnMut() -> Option<T>) -> T {
-    let begun = Instant::now();
+    let started = Instant::now();
     loop {
         if let Some(found) = is_so() {
             return found;
         }
-        assert!(begun.elapsed() < LIMIT, "timed out after {LIMIT:?} waiting for {what}");
+        assert!(started.elapsed() < TIMEOUT, "timed out after {TIMEOUT:?} waiting for {what}");
         std::thread::sleep(Duration::from_millis(20));
     }
 }
@@ -62,7 +62,7 @@ pub(crate) struct Cluster {
     nodes: Vec<Node>,
     /// Arguments for `ulimit`, applied before each node starts.
     file_limit: Option<&'static str>,
-    _folder: TempDir,
+    _temp_dir: TempDir,
 }
 
 struct Node {
@@ -97,12 +97,12 @@ impl Cluster {
     }
 
     fn lay_out(count: usize, settings: &[(&str, &str)], file_limit: Option<&'static str>) -> Self {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let addresses: Vec<String> = (0..count).map(|_| own_address()).collect();
         let voters: Vec<String> =
             (1..).zip(&addresses).map(|(id, address)| format!("{id}@{address}:9093")).collect();
         let node = |(id, address): (usize, &String)| {
-            let dir = folder.path().join(format!("n{id}"));
+            let dir = directory.path().join(format!("n{id}"));
             fs::create_dir(&dir).unwrap();
             let mut text = format!(
                 "node.id={id}\ncontroller.quorum.voters={}\nlog.dirs={}\n\
@@ -119,7 +119,7 @@ impl Cluster {
             Node { address: address.clone(), config, log: dir.join("log"), process: None }
         };
         let nodes = (1..).zip(&addresses).map(node).collect();
-        Self { nodes, file_limit, _folder: folder }
+        Self { nodes, file_limit, _temp_dir: directory }
     }
 
     /// Starts a node on the data directory extracted from `archive`.
@@ -127,8 +127,9 @@ impl Cluster {
         let mut cluster = Self::lay_out(1, &[], None);
         let data = cluster.nodes[0].config.with_file_name("data");
         fs::create_dir(&data).unwrap();
-        let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(data).status();
-        assert!(unpacked.unwrap().success(), "{}", archive.display());
+        let decompressed =
+            Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(data).status();
+        assert!(decompressed.unwrap().success(), "{}", archive.display());
         cluster.begin(1);
         cluster
     }
@@ -148,7 +149,7 @@ impl Cluster {
             }
         };
         let process = command
-            .arg(BE_A_NODE)
+            .arg(RUN_NODE)
             .arg(&node.config)
             .stdout(log.try_clone().unwrap())
             .stderr(log)
@@ -162,8 +163,8 @@ impl Cluster {
     pub(crate) fn await_serving(&self, node: usize, times: usize) {
         let log = &self.nodes[node - 1].log;
         eventually("the node to serve", || {
-            let told = fs::read_to_string(log).unwrap_or_default();
-            (told.matches("now=Serving").count() >= times).then_some(())
+            let result = fs::read_to_string(log).unwrap_or_default();
+            (result.matches("now=Serving").count() >= times).then_some(())
         });
     }
 
@@ -174,14 +175,14 @@ impl Cluster {
 
     /// Sends SIGTERM and returns the shutdown time.
     pub(crate) fn stop(&mut self, node: usize) -> Duration {
-        let begun = Instant::now();
+        let started = Instant::now();
         self.end(node, Signal::SIGTERM);
-        begun.elapsed()
+        started.elapsed()
     }
 
     /// Sends SIGTERM to all nodes and returns the shutdown time.
     pub(crate) fn stop_all(&mut self) -> Duration {
-        let begun = Instant::now();
+        let started = Instant::now();
         let processes: Vec<Child> =
             self.nodes.iter_mut().filter_map(|node| node.process.take()).collect();
         for process in &processes {
@@ -190,7 +191,7 @@ impl Cluster {
         for mut process in processes {
             process.wait().unwrap();
         }
-        begun.elapsed()
+        started.elapsed()
     }
 
     fn end(&mut self, node: usize, by: Signal) {

@@ -18,23 +18,23 @@ const LONG_SESSION: (&str, &str) = ("broker.session.timeout.ms", "60000");
 const SOON: Duration = Duration::from_secs(20);
 
 /// Regression: the node was rejected as a duplicate until its previous session expired.
-pub(crate) fn a_lone_node_serves_soon_after_it_was_killed() {
+pub(crate) fn single_node_recovers_quickly_after_kill() {
     let mut cluster = Cluster::start(1, &[LONG_SESSION]);
     let client = Client::of(&cluster);
-    client.create_at_last("t", 1, &[]);
+    client.create_with_retry("t", 1, &[]);
     client.write_many("t", 1);
     cluster.kill(1);
-    let begun = Instant::now();
+    let started = Instant::now();
     cluster.begin(1);
     client.write_many("t", 1);
-    assert!(begun.elapsed() < SOON, "{:?}", begun.elapsed());
+    assert!(started.elapsed() < SOON, "{:?}", started.elapsed());
 }
 
 /// Regression: each node awaited shutdown approval from a controller that had exited.
-pub(crate) fn nodes_that_are_stopped_together_do_not_wait() {
+pub(crate) fn simultaneous_shutdown_does_not_hang() {
     let mut cluster = Cluster::start(3, &[LONG_SESSION]);
     let client = Client::of(&cluster);
-    client.create_at_last("t", 3, &[]);
+    client.create_with_retry("t", 3, &[]);
     client.write_many("t", 1);
     let took = cluster.stop_all();
     assert!(took < SOON, "{took:?}");
@@ -45,7 +45,7 @@ fn crowd(cluster: &Cluster, node: usize, count: usize) -> Vec<TcpStream> {
 }
 
 /// Regression: a follower hit the connection limit and never joined the ISR.
-pub(crate) fn a_crowd_of_clients_keeps_no_replica_out() {
+pub(crate) fn connection_limit_does_not_block_replication() {
     let settings = [("max.connections", "20"), ("min.insync.replicas", "3")];
     let mut cluster = Cluster::start(3, &settings);
     let client = Client::of(&cluster);
@@ -72,27 +72,27 @@ impl ClientContext for LogLines {
 impl ConsumerContext for LogLines {}
 
 /// Regression: connections were closed without an error response.
-pub(crate) fn a_client_too_many_is_told_so() {
+pub(crate) fn client_over_connection_limit_gets_an_error() {
     let cluster = Cluster::start(1, &[("max.connections", "5")]);
-    Client::of(&cluster).create_at_last("t", 1, &[]);
+    Client::of(&cluster).create_with_retry("t", 1, &[]);
     let _crowd = crowd(&cluster, 1, 10);
-    let (tell, told) = mpsc::channel();
+    let (sender, result) = mpsc::channel();
     let mut config = config(&cluster.bootstrap());
     config.set_log_level(RDKafkaLogLevel::Warning);
     let one: BaseConsumer<LogLines> =
-        config.set("group.id", "g").create_with_context(LogLines(tell)).unwrap();
+        config.set("group.id", "g").create_with_context(LogLines(sender)).unwrap();
     eventually("the node should fail", || {
         let _ = one.fetch_metadata(None, Duration::from_millis(100));
         let _ = one.poll(Duration::ZERO);
-        told.try_iter().find(|message| message.contains("quota has been exceeded"))
+        result.try_iter().find(|message| message.contains("quota has been exceeded"))
     });
 }
 
 /// Regression: the whole node shut down.
-pub(crate) fn at_the_limit_of_open_files_topics_are_refused() {
+pub(crate) fn open_file_limit_rejects_new_topics() {
     let cluster = Cluster::start_limited(1, &[], Some("-n 256"));
     let client = Client::of(&cluster);
-    client.create_at_last("t", 1, &[]);
+    client.create_with_retry("t", 1, &[]);
     assert_eq!(client.create_wide("wide", 250), Err(RDKafkaErrorCode::PolicyViolation));
     client.write_many("t", 1);
 }
@@ -101,7 +101,7 @@ pub(crate) fn at_the_limit_of_open_files_topics_are_refused() {
 pub(crate) fn the_limit_of_open_files_is_raised() {
     let cluster = Cluster::start_limited(1, &[], Some("-Sn 256"));
     let client = Client::of(&cluster);
-    client.create_at_last("t", 1, &[]);
+    client.create_with_retry("t", 1, &[]);
     assert_eq!(client.create_wide("wide", 250), Ok(()));
     eventually("a successful write", || client.write("wide", "k", Some("v"), 1).ok());
 }

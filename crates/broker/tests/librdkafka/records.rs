@@ -18,10 +18,10 @@ fn now_ms() -> i64 {
 }
 
 /// Regression: the node was killed before it checkpointed the log start offset.
-pub(crate) fn deleted_records_stay_away() {
+pub(crate) fn deleted_records_do_not_reappear() {
     let mut cluster = Cluster::start(1, &[]);
     let client = Client::of(&cluster);
-    client.create_at_last("t", 1, &[]);
+    client.create_with_retry("t", 1, &[]);
     client.write_many("t", 300);
     for offset in [49, 150, 299] {
         assert_eq!(client.delete_records("t", Offset::Offset(offset)), Ok(Offset::Offset(offset)));
@@ -32,10 +32,10 @@ pub(crate) fn deleted_records_stay_away() {
 }
 
 /// A compacted topic must retain the latest value of each key.
-pub(crate) fn records_of_a_compacted_topic_stay() {
+pub(crate) fn delete_records_is_rejected_on_compacted_topic() {
     let cluster = Cluster::start(1, &[]);
     let client = Client::of(&cluster);
-    client.create_at_last("t", 1, &[("cleanup.policy", "compact")]);
+    client.create_with_retry("t", 1, &[("cleanup.policy", "compact")]);
     client.write_many("t", 10);
     assert_eq!(client.delete_records("t", Offset::End), Err(RDKafkaErrorCode::PolicyViolation));
     assert_eq!(client.ends("t"), (0, 10));
@@ -43,7 +43,7 @@ pub(crate) fn records_of_a_compacted_topic_stay() {
 
 /// Regression: retention counted from the tombstone's timestamp, so consumers missed backdated
 /// ones.
-pub(crate) fn that_a_key_is_gone_is_said_from_its_first_cleaning_on() {
+pub(crate) fn tombstone_retention_starts_at_first_compaction() {
     let cluster = Cluster::start(1, &[("log.cleaner.backoff.ms", "100")]);
     let client = Client::of(&cluster);
     // Each record is a segment of its own.
@@ -52,7 +52,7 @@ pub(crate) fn that_a_key_is_gone_is_said_from_its_first_cleaning_on() {
         ("segment.bytes", "14"),
         ("min.cleanable.dirty.ratio", "0"),
     ];
-    client.create_at_last("t", 1, &settings);
+    client.create_with_retry("t", 1, &settings);
     let write = |key, value, ms| client.write("t", key, value, ms).unwrap();
     let is_gone = |value: &str| {
         let value = Some(value.to_owned());
@@ -72,29 +72,29 @@ pub(crate) fn that_a_key_is_gone_is_said_from_its_first_cleaning_on() {
 }
 
 /// Regression: expired records stayed in the active segment forever.
-pub(crate) fn old_records_leave_a_topic_that_nobody_writes_to() {
+pub(crate) fn retention_applies_to_idle_topic() {
     let cluster = Cluster::start(1, &[("log.retention.check.interval.ms", "100")]);
     let client = Client::of(&cluster);
-    client.create_at_last("t", 1, &[("retention.ms", "1000")]);
+    client.create_with_retry("t", 1, &[("retention.ms", "1000")]);
     client.write_many("t", 3);
     eventually("retention", || (client.ends("t") == (3, 3)).then_some(()));
 }
 
 /// Regression: one future timestamp blocked the deletion of all later records.
-pub(crate) fn a_record_from_the_future_is_refused() {
+pub(crate) fn future_timestamp_is_rejected() {
     let cluster = Cluster::start(1, &[]);
     let client = Client::of(&cluster);
-    client.create_at_last("t", 1, &[]);
+    client.create_with_retry("t", 1, &[]);
     let written = client.write("t", "k", Some("v"), now_ms() + 2 * HOUR_MS);
     assert_eq!(written, Err(RDKafkaErrorCode::InvalidTimestamp));
     client.write("t", "k", Some("v"), now_ms() - 2 * HOUR_MS).unwrap();
 }
 
 /// Regression: every record in the batch was reported as invalid.
-pub(crate) fn bad_records_are_told_from_those_beside_them() {
+pub(crate) fn record_errors_identify_invalid_records() {
     let cluster = Cluster::start(1, &[]);
     let client = Client::of(&cluster);
-    client.create_at_last("t", 1, &[("cleanup.policy", "compact")]);
+    client.create_with_retry("t", 1, &[("cleanup.policy", "compact")]);
     // Linger so that the records form one batch.
     let mut config = config(&cluster.bootstrap());
     let producer: FutureProducer = config.set("linger.ms", "1000").create().unwrap();
@@ -103,8 +103,8 @@ pub(crate) fn bad_records_are_told_from_those_beside_them() {
         record.key = key;
         producer.send_result(record).ok().unwrap()
     });
-    let told = sent.map(|sent| client.wait(sent).unwrap().unwrap_err().0.rdkafka_error_code());
+    let result = sent.map(|sent| client.wait(sent).unwrap().unwrap_err().0.rdkafka_error_code());
     let (bad, beside) =
         (Some(RDKafkaErrorCode::InvalidRecord), Some(RDKafkaErrorCode::InvalidDifferentRecord));
-    assert_eq!(told, [beside, bad, beside, bad]);
+    assert_eq!(result, [beside, bad, beside, bad]);
 }

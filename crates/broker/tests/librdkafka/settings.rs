@@ -10,12 +10,12 @@ use crate::client::Client;
 use crate::node::{Cluster, eventually};
 
 /// Regression: only `compression.type=producer` was accepted.
-pub(crate) fn a_topic_is_packed_as_it_says() {
+pub(crate) fn batches_use_topic_compression_type() {
     let cluster = Cluster::start(1, &[]);
     let client = Client::of(&cluster);
     let value = "v".repeat(10_000);
     for (codec, name) in (0..).zip(["uncompressed", "gzip", "snappy", "lz4", "zstd"]) {
-        client.create_at_last(name, 1, &[("compression.type", name)]);
+        client.create_with_retry(name, 1, &[("compression.type", name)]);
         client.write(name, "k", Some(&value), 1).unwrap();
         // This build of the library does without zstd.
         if name != "zstd" {
@@ -28,18 +28,18 @@ pub(crate) fn a_topic_is_packed_as_it_says() {
 }
 
 /// Regression: `AlterConfigs`, which this client uses, was not supported.
-pub(crate) fn settings_are_replaced_as_a_whole() {
+pub(crate) fn alter_configs_replaces_all_configs() {
     let cluster = Cluster::start(1, &[("log.retention.hours", "2")]);
     let client = Client::of(&cluster);
-    client.create_at_last("t", 1, &[("segment.ms", "1000"), ("flush.ms", "5")]);
+    client.create_with_retry("t", 1, &[("segment.ms", "1000"), ("flush.ms", "5")]);
     let topic = ResourceSpecifier::Topic("t");
-    let wanted = AlterConfig::new(topic).set("flush.ms", "7");
+    let expected = AlterConfig::new(topic).set("flush.ms", "7");
     let options = AdminOptions::new();
-    let told = client.wait(client.admin.alter_configs([&wanted], &options)).unwrap();
-    assert!(told[0].is_ok(), "{told:?}");
+    let result = client.wait(client.admin.alter_configs([&expected], &options)).unwrap();
+    assert!(result[0].is_ok(), "{result:?}");
     let now = |name: &str| {
-        let told = client.wait(client.admin.describe_configs([&topic], &options)).unwrap();
-        let entry = told[0].as_ref().unwrap().get(name).unwrap();
+        let result = client.wait(client.admin.describe_configs([&topic], &options)).unwrap();
+        let entry = result[0].as_ref().unwrap().get(name).unwrap();
         (entry.value.clone().unwrap(), format!("{:?}", entry.source))
     };
     eventually("the config change", || (now("flush.ms").0 == "7").then_some(()));
@@ -49,32 +49,32 @@ pub(crate) fn settings_are_replaced_as_a_whole() {
 }
 
 /// A broker setting without effect here is stored when a client sets it, and described afterwards, as in Kafka.
-pub(crate) fn a_broker_keeps_a_setting_without_effect() {
+pub(crate) fn ignored_broker_config_is_stored() {
     let cluster = Cluster::start(1, &[]);
     let client = Client::of(&cluster);
     let name = "sasl.kerberos.min.time.before.relogin";
     let broker = ResourceSpecifier::Broker(1);
-    let wanted = AlterConfig::new(broker).set(name, "58000");
+    let expected = AlterConfig::new(broker).set(name, "58000");
     let options = AdminOptions::new();
-    let told = client.wait(client.admin.alter_configs([&wanted], &options)).unwrap();
-    assert!(told[0].is_ok(), "{told:?}");
+    let result = client.wait(client.admin.alter_configs([&expected], &options)).unwrap();
+    assert!(result[0].is_ok(), "{result:?}");
     eventually("the config in DescribeConfigs", || {
-        let told = client.wait(client.admin.describe_configs([&broker], &options)).unwrap();
-        let entry = told[0].as_ref().unwrap().get(name)?;
+        let result = client.wait(client.admin.describe_configs([&broker], &options)).unwrap();
+        let entry = result[0].as_ref().unwrap().get(name)?;
         (entry.value.as_deref() == Some("58000")).then_some(())
     });
 }
 
 /// Otherwise an unsupported topic config would be silently ignored.
-pub(crate) fn what_is_not_here_is_refused() {
+pub(crate) fn unsupported_configs_are_rejected() {
     let cluster = Cluster::start(1, &[]);
     let client = Client::of(&cluster);
-    client.create_at_last("t", 1, &[]);
+    client.create_with_retry("t", 1, &[]);
     let tiered = client.create("tiered", 1, &[("remote.storage.enable", "true")]);
     assert_eq!(tiered, Err(RDKafkaErrorCode::InvalidConfig));
     assert_eq!(client.create("plain", 1, &[("remote.storage.enable", "false")]), Ok(()));
     // The write must fail before librdkafka's wait for the topic times out.
-    let begun = std::time::Instant::now();
+    let started = std::time::Instant::now();
     assert_eq!(client.write("no name", "k", None, 1), Err(RDKafkaErrorCode::InvalidTopic));
-    assert!(begun.elapsed() < Duration::from_secs(30));
+    assert!(started.elapsed() < Duration::from_secs(30));
 }

@@ -14,7 +14,7 @@ use crate::node::{Cluster, eventually};
 use crate::topics::committed;
 
 /// Loads data directories left by a clean shutdown and by a crash.
-pub(crate) fn what_b35f487_stored_is_there() {
+pub(crate) fn data_written_by_b35f487_is_readable() {
     for (name, was_killed) in [("stopped", false), ("killed", true)] {
         let archive = format!("tests/stored/b35f487/{name}.tar.gz");
         let mut cluster = Cluster::start_on(&Path::new(env!("CARGO_MANIFEST_DIR")).join(archive));
@@ -34,8 +34,9 @@ fn is_there(client: &Client, was_killed: bool, end: i64) {
     // This build of the library cannot read them.
     assert_eq!(client.ends("zstd"), (0, end));
     let plain = client.contents("plain");
-    let packed = ["none", "gzip", "snappy", "lz4"];
-    let written = packed.iter().flat_map(|codec| (0..20).map(move |n| (n, format!("{codec}-{n}"))));
+    let compressed = ["none", "gzip", "snappy", "lz4"];
+    let written =
+        compressed.iter().flat_map(|codec| (0..20).map(move |n| (n, format!("{codec}-{n}"))));
     let written = written.map(|(n, value)| (format!("k{n}"), Some(value))).skip(7);
     assert!(written.eq(plain));
     let mut last: BTreeMap<_, _> = client.contents("compacted").into_iter().collect();
@@ -52,8 +53,9 @@ fn is_there(client: &Client, was_killed: bool, end: i64) {
         assert_eq!(found.elements()[0].offset(), Offset::Offset(50));
     }
     let topic = ResourceSpecifier::Topic("plain");
-    let told = client.wait(client.admin.describe_configs([&topic], &AdminOptions::new())).unwrap();
-    let told = told[0].as_ref().unwrap();
-    assert_eq!(told.get("segment.ms").unwrap().value.as_deref(), Some("1010299"));
+    let result =
+        client.wait(client.admin.describe_configs([&topic], &AdminOptions::new())).unwrap();
+    let result = result[0].as_ref().unwrap();
+    assert_eq!(result.get("segment.ms").unwrap().value.as_deref(), Some("1010299"));
     assert_eq!(client.delete("gone"), Err(RDKafkaErrorCode::UnknownTopicOrPartition));
 }

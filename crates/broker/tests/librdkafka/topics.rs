@@ -17,10 +17,10 @@ pub(crate) fn committed(topic: &str, offset: i64) -> TopicPartitionList {
 }
 
 /// Regression: the new log started at offset 100, and groups skipped its first 100 records.
-pub(crate) fn a_topic_of_an_old_name_begins_anew() {
+pub(crate) fn recreated_topic_starts_empty() {
     let mut cluster = Cluster::start(1, &[]);
     let client = Client::of(&cluster);
-    client.create_at_last("r", 1, &[]);
+    client.create_with_retry("r", 1, &[]);
     client.write_many("r", 200);
     assert_eq!(client.delete_records("r", Offset::Offset(100)), Ok(Offset::Offset(100)));
     let group = client.consumer("g", &[]);
@@ -28,7 +28,7 @@ pub(crate) fn a_topic_of_an_old_name_begins_anew() {
     cluster.stop(1);
     cluster.begin(1);
     eventually("topic deletion", || client.delete("r").ok());
-    client.create_at_last("r", 1, &[]);
+    client.create_with_retry("r", 1, &[]);
     client.write_many("r", 50);
     assert_eq!(client.ends("r"), (0, 50));
     eventually("the committed offset to be deleted", || {
@@ -38,7 +38,7 @@ pub(crate) fn a_topic_of_an_old_name_begins_anew() {
 }
 
 /// Regression: the replica joined the ISR without the first records, then became leader.
-pub(crate) fn a_replica_that_was_away_begins_anew() {
+pub(crate) fn offline_replica_discards_log_of_deleted_topic() {
     let mut cluster = Cluster::start(3, &[]);
     let client = Client::of(&cluster);
     eventually("topic creation", || client.create_on("r", &[1, 3]).ok());
@@ -57,10 +57,10 @@ pub(crate) fn a_replica_that_was_away_begins_anew() {
 }
 
 /// Regression: deleting such a topic also deleted the metadata log.
-pub(crate) fn nobody_makes_the_metadata_log() {
+pub(crate) fn metadata_topic_cannot_be_created() {
     let mut cluster = Cluster::start(1, &[]);
     let client = Client::of(&cluster);
-    client.create_at_last("t", 1, &[]);
+    client.create_with_retry("t", 1, &[]);
     assert_eq!(client.create("__cluster_metadata", 1, &[]), Err(RDKafkaErrorCode::InvalidRequest));
     assert!(client.write("__cluster_metadata", "k", Some("v"), 0).is_err());
     client.delete("__cluster_metadata").unwrap_err();
@@ -70,7 +70,7 @@ pub(crate) fn nobody_makes_the_metadata_log() {
 }
 
 /// Regression: groups lost their offsets when a producer auto-created `__consumer_offsets`.
-pub(crate) fn internal_topics_have_their_own_settings() {
+pub(crate) fn internal_topics_have_fixed_configs() {
     const NAME: &str = "__consumer_offsets";
     let cluster = Cluster::start(1, &[]);
     let client = Client::of(&cluster);
@@ -78,8 +78,9 @@ pub(crate) fn internal_topics_have_their_own_settings() {
         client.write(NAME, "k", Some("v"), 0).unwrap_err();
         (client.in_sync(NAME) == 1).then_some(())
     });
-    let asked = [ResourceSpecifier::Topic(NAME)];
-    let told = client.wait(client.admin.describe_configs(&asked, &AdminOptions::new())).unwrap();
-    let told = told[0].as_ref().unwrap();
-    assert_eq!(told.get("cleanup.policy").unwrap().value.as_deref(), Some("compact"));
+    let requested = [ResourceSpecifier::Topic(NAME)];
+    let result =
+        client.wait(client.admin.describe_configs(&requested, &AdminOptions::new())).unwrap();
+    let result = result[0].as_ref().unwrap();
+    assert_eq!(result.get("cleanup.policy").unwrap().value.as_deref(), Some("compact"));
 }

@@ -10,7 +10,7 @@ const FIRST_WITH_INELIGIBLE: i16 = 2;
 
 /// The requested change to one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Asked {
+pub struct IsrChangeRequest {
     pub id: PartitionId,
     pub leader_epoch: LeaderEpoch,
     /// The partition epoch on which it builds.
@@ -32,7 +32,7 @@ pub fn alter(
     cluster: ClusterState<'_>,
     broker: NodeId,
     epoch: BrokerEpoch,
-    asked: &[Asked],
+    requested: &[IsrChangeRequest],
     version: i16,
 ) -> Result<(Vec<Record>, Vec<Outcome>), ControllerError> {
     let known = cluster.image.broker(broker).map(|broker| broker.epoch);
@@ -46,13 +46,14 @@ pub fn alter(
     }
     let mut image = cluster.image.clone();
     let mut records = Vec::new();
-    let mut outcomes = Vec::with_capacity(asked.len());
-    for asked in asked {
+    let mut outcomes = Vec::with_capacity(requested.len());
+    for requested in requested {
         // Each change is validated against the result of the previous ones.
         let now = ClusterState { image: &image, ..cluster };
-        let outcome = validate(now, broker, asked, version).map(|state| take(now, state, asked));
+        let outcome =
+            validate(now, broker, requested, version).map(|state| take(now, state, requested));
         outcomes.push((
-            asked.id,
+            requested.id,
             outcome.map(|(state, record)| {
                 if let Some(record) = record {
                     // The record was built from this image, and partition changes ignore the index.
@@ -70,74 +71,77 @@ pub fn alter(
 pub fn validate<'a>(
     cluster: ClusterState<'a>,
     broker: NodeId,
-    asked: &Asked,
+    requested: &IsrChangeRequest,
     version: i16,
 ) -> Result<&'a PartitionState, ControllerError> {
-    let refuse = |kind, reason: String| Err(ControllerError::new(kind, reason));
-    if cluster.image.topic(asked.id.topic).is_none() {
-        return refuse(
+    let reject = |kind, reason: String| Err(ControllerError::new(kind, reason));
+    if cluster.image.topic(requested.id.topic).is_none() {
+        return reject(
             ErrorKind::UnknownTopicId,
-            format!("topic {} does not exist", asked.id.topic),
+            format!("topic {} does not exist", requested.id.topic),
         );
     }
-    let Some(state) = cluster.image.partition(asked.id) else {
-        return refuse(
+    let Some(state) = cluster.image.partition(requested.id) else {
+        return reject(
             ErrorKind::UnknownTopicOrPartition,
-            format!("partition {} does not exist", asked.id),
+            format!("partition {} does not exist", requested.id),
         );
     };
-    if asked.leader_epoch > state.leader_epoch || asked.partition_epoch > state.partition_epoch {
-        return refuse(
+    if requested.leader_epoch > state.leader_epoch
+        || requested.partition_epoch > state.partition_epoch
+    {
+        return reject(
             ErrorKind::NotController,
             format!("broker {broker} has newer metadata than this controller"),
         );
     }
-    if asked.leader_epoch < state.leader_epoch {
-        return refuse(
+    if requested.leader_epoch < state.leader_epoch {
+        return reject(
             ErrorKind::FencedLeaderEpoch,
             format!("the current leader epoch is {}", state.leader_epoch),
         );
     }
     if state.leader != Some(broker) {
-        return refuse(ErrorKind::InvalidRequest, format!("broker {broker} is not the leader"));
+        return reject(ErrorKind::InvalidRequest, format!("broker {broker} is not the leader"));
     }
-    if asked.partition_epoch < state.partition_epoch {
-        return refuse(
+    if requested.partition_epoch < state.partition_epoch {
+        return reject(
             ErrorKind::InvalidUpdateVersion,
             format!("the current partition epoch is {}", state.partition_epoch),
         );
     }
-    let ids: Vec<NodeId> = asked.isr.iter().map(|(id, _)| *id).collect();
+    let ids: Vec<NodeId> = requested.isr.iter().map(|(id, _)| *id).collect();
     let malformed = ids.iter().enumerate().any(|(index, id)| ids[..index].contains(id))
         || ids.iter().any(|id| !state.replicas.contains(id));
     if malformed {
-        return refuse(
+        return reject(
             ErrorKind::InvalidRequest,
             format!("invalid ISR {ids:?} for replicas {:?}", state.replicas),
         );
     }
     if !ids.contains(&broker) {
-        return refuse(ErrorKind::InvalidRequest, "the ISR must include the leader".to_owned());
+        return reject(ErrorKind::InvalidRequest, "the ISR must include the leader".to_owned());
     }
-    if asked.recovery == Recovery::Recovering && state.recovery == Recovery::Recovered {
-        return refuse(
+    if requested.recovery == Recovery::Recovering && state.recovery == Recovery::Recovered {
+        return reject(
             ErrorKind::InvalidRequest,
             "the leader recovery state cannot change from RECOVERED to RECOVERING".to_owned(),
         );
     }
-    if asked.recovery == Recovery::Recovering && ids.len() > 1 {
-        return refuse(
+    if requested.recovery == Recovery::Recovering && ids.len() > 1 {
+        return reject(
             ErrorKind::InvalidRequest,
             "the ISR must contain only the leader while it is RECOVERING".to_owned(),
         );
     }
-    if let Some((id, why)) = asked.isr.iter().find_map(|member| ineligible(cluster, *member)) {
+    if let Some((id, cause)) = requested.isr.iter().find_map(|member| ineligible(cluster, *member))
+    {
         let kind = if version >= FIRST_WITH_INELIGIBLE {
             ErrorKind::IneligibleReplica
         } else {
             ErrorKind::OperationNotAttempted
         };
-        return refuse(kind, format!("replica {id} is {why}"));
+        return reject(kind, format!("replica {id} is {cause}"));
     }
     Ok(state)
 }
@@ -147,7 +151,7 @@ pub fn ineligible(
     cluster: ClusterState<'_>,
     (id, epoch): (NodeId, BrokerEpoch),
 ) -> Option<(NodeId, &'static str)> {
-    let why = match cluster.image.broker(id) {
+    let reason = match cluster.image.broker(id) {
         None => "not registered",
         Some(broker) if broker.in_controlled_shutdown => "in controlled shutdown",
         Some(broker) if broker.fenced => "fenced",
@@ -156,7 +160,7 @@ pub fn ineligible(
         }
         Some(_) => return None,
     };
-    Some((id, why))
+    Some((id, reason))
 }
 
 /// Returns the new state and, if it differs, the change record. Completing a reassignment may move
@@ -164,16 +168,16 @@ pub fn ineligible(
 fn take(
     cluster: ClusterState<'_>,
     state: &PartitionState,
-    asked: &Asked,
+    requested: &IsrChangeRequest,
 ) -> (PartitionState, Option<Record>) {
     let isr: Vec<NodeId> = state
         .replicas
         .iter()
         .copied()
-        .filter(|id| asked.isr.iter().any(|(asked, _)| asked == id))
+        .filter(|id| requested.isr.iter().any(|(requested, _)| requested == id))
         .collect();
-    let mut change = PartitionChangeBuilder::as_is(asked.id, state);
-    change.recovery = Some(asked.recovery);
+    let mut change = PartitionChangeBuilder::as_is(requested.id, state);
+    change.recovery = Some(requested.recovery);
     let done = reassignment::completed(state, &isr);
     change.isr = Some(match &done {
         Some(replicas) => isr.iter().copied().filter(|id| replicas.contains(id)).collect(),
@@ -196,9 +200,9 @@ mod tests {
     use crate::controller::testing::Cluster;
     use crate::types::TopicId;
 
-    fn ask(cluster: &Cluster, isr: &[(i32, i64)]) -> Asked {
+    fn call(cluster: &Cluster, isr: &[(i32, i64)]) -> IsrChangeRequest {
         let state = cluster.partition("t", 0);
-        Asked {
+        IsrChangeRequest {
             id: cluster.id("t", 0),
             leader_epoch: state.leader_epoch,
             partition_epoch: state.partition_epoch,
@@ -207,8 +211,12 @@ mod tests {
         }
     }
 
-    fn refusal(cluster: &Cluster, broker: i32, asked: &Asked) -> Option<ErrorKind> {
-        validate(cluster.state(), NodeId(broker), asked, 3).err().map(|error| error.kind)
+    fn rejection(
+        cluster: &Cluster,
+        broker: i32,
+        requested: &IsrChangeRequest,
+    ) -> Option<ErrorKind> {
+        validate(cluster.state(), NodeId(broker), requested, 3).err().map(|error| error.kind)
     }
 
     fn cluster() -> Cluster {
@@ -220,14 +228,14 @@ mod tests {
     #[test]
     fn r35_checks_in_order() {
         let cluster = cluster();
-        let good = ask(&cluster, &[(1, -1), (2, -1), (3, -1)]);
-        let with = |change: &dyn Fn(&mut Asked)| {
-            let mut asked = good.clone();
-            change(&mut asked);
-            asked
+        let good = call(&cluster, &[(1, -1), (2, -1), (3, -1)]);
+        let with = |change: &dyn Fn(&mut IsrChangeRequest)| {
+            let mut requested = good.clone();
+            change(&mut requested);
+            requested
         };
-        assert_eq!(refusal(&cluster, 1, &good), None);
-        let cases: &[(Asked, i32, ErrorKind)] = &[
+        assert_eq!(rejection(&cluster, 1, &good), None);
+        let cases: &[(IsrChangeRequest, i32, ErrorKind)] = &[
             (with(&|a| a.id.index = 9), 1, ErrorKind::UnknownTopicOrPartition),
             (with(&|a| a.id.topic = TopicId(Uuid::nil())), 1, ErrorKind::UnknownTopicId),
             (with(&|a| a.leader_epoch.0 += 1), 1, ErrorKind::NotController),
@@ -255,26 +263,32 @@ mod tests {
             (with(&|a| a.isr.retain(|(id, _)| id.0 != 1)), 1, ErrorKind::InvalidRequest),
             (with(&|a| a.recovery = Recovery::Recovering), 1, ErrorKind::InvalidRequest),
         ];
-        for (asked, broker, expected) in cases {
-            assert_eq!(refusal(&cluster, *broker, asked), Some(*expected), "{asked:?}");
+        for (requested, broker, expected) in cases {
+            assert_eq!(rejection(&cluster, *broker, requested), Some(*expected), "{requested:?}");
         }
     }
 
     /// KIP-704: an uncleanly elected leader is the only ISR member until it reports recovery.
     #[test]
     fn r35_recovering_leader_is_sole_isr_member_and_recovery_is_final() {
-        let recovering = |asked: Asked| Asked { recovery: Recovery::Recovering, ..asked };
+        let recovering = |requested: IsrChangeRequest| IsrChangeRequest {
+            recovery: Recovery::Recovering,
+            ..requested
+        };
         let mut cluster = Cluster::of(3).with_topic("t", &[&[1, 2, 3]]);
-        let has_recovered = recovering(ask(&cluster, &[(1, -1)]));
-        assert_eq!(refusal(&cluster, 1, &has_recovered), Some(ErrorKind::InvalidRequest));
+        let has_recovered = recovering(call(&cluster, &[(1, -1)]));
+        assert_eq!(rejection(&cluster, 1, &has_recovered), Some(ErrorKind::InvalidRequest));
         cluster.set("t", "unclean.leader.election.enable", "true");
         cluster.shrink("t", 0, &[1]);
         cluster.fence(1);
         assert_eq!(cluster.partition("t", 0).recovery, Recovery::Recovering);
-        let (alone, two) = (ask(&cluster, &[(2, -1)]), ask(&cluster, &[(2, -1), (3, -1)]));
-        assert_eq!(refusal(&cluster, 2, &recovering(alone.clone())), None);
-        assert_eq!(refusal(&cluster, 2, &recovering(two.clone())), Some(ErrorKind::InvalidRequest));
-        assert_eq!(refusal(&cluster, 2, &two), None);
+        let (alone, two) = (call(&cluster, &[(2, -1)]), call(&cluster, &[(2, -1), (3, -1)]));
+        assert_eq!(rejection(&cluster, 2, &recovering(alone.clone())), None);
+        assert_eq!(
+            rejection(&cluster, 2, &recovering(two.clone())),
+            Some(ErrorKind::InvalidRequest)
+        );
+        assert_eq!(rejection(&cluster, 2, &two), None);
         let epoch = cluster.epoch(2);
         let (records, _) = alter(cluster.state(), NodeId(2), epoch, &[alone], 3).unwrap();
         cluster.apply(&records);
@@ -282,18 +296,18 @@ mod tests {
     }
 
     #[test]
-    fn r35_a_fence_between_makes_an_expansion_fail() {
+    fn r35_concurrent_fencing_fails_isr_expansion() {
         let mut cluster = cluster();
-        let expand = ask(&cluster, &[(1, -1), (2, -1), (3, -1)]);
+        let expand = call(&cluster, &[(1, -1), (2, -1), (3, -1)]);
         cluster.fence(2);
-        assert_eq!(refusal(&cluster, 1, &expand), Some(ErrorKind::InvalidUpdateVersion));
+        assert_eq!(rejection(&cluster, 1, &expand), Some(ErrorKind::InvalidUpdateVersion));
     }
 
     #[test]
     fn r35_a_stale_broker_epoch_is_refused_as_a_whole() {
         let cluster = cluster();
-        let asked = [ask(&cluster, &[(1, -1)])];
-        let error = alter(cluster.state(), NodeId(1), BrokerEpoch(0), &asked, 3).unwrap_err();
+        let requested = [call(&cluster, &[(1, -1)])];
+        let error = alter(cluster.state(), NodeId(1), BrokerEpoch(0), &requested, 3).unwrap_err();
         assert_eq!(error.kind, ErrorKind::StaleBrokerEpoch);
     }
 
@@ -302,7 +316,7 @@ mod tests {
         let mut cluster = cluster();
         let epoch = cluster.image().broker(NodeId(3)).unwrap().epoch.0;
         let expand = |cluster: &Cluster, epoch| {
-            refusal(cluster, 1, &ask(cluster, &[(1, -1), (2, -1), (3, epoch)]))
+            rejection(cluster, 1, &call(cluster, &[(1, -1), (2, -1), (3, epoch)]))
         };
         assert_eq!(expand(&cluster, epoch), None);
         assert_eq!(expand(&cluster, epoch - 1), Some(ErrorKind::IneligibleReplica));
@@ -314,8 +328,8 @@ mod tests {
         assert_eq!(expand(&cluster, -1), Some(ErrorKind::IneligibleReplica));
         // KIP-841 brought the error with version 2.
         let in_version = |version| {
-            let asked = ask(&cluster, &[(1, -1), (2, -1), (3, -1)]);
-            validate(cluster.state(), NodeId(1), &asked, version).unwrap_err().kind
+            let requested = call(&cluster, &[(1, -1), (2, -1), (3, -1)]);
+            validate(cluster.state(), NodeId(1), &requested, version).unwrap_err().kind
         };
         assert_eq!(in_version(1), ErrorKind::OperationNotAttempted);
         assert_eq!(in_version(2), ErrorKind::IneligibleReplica);
@@ -325,8 +339,8 @@ mod tests {
     fn response_matches_committed_state() {
         let mut cluster = cluster();
         let epoch = cluster.image().broker(NodeId(1)).unwrap().epoch;
-        let asked = [ask(&cluster, &[(1, -1), (2, -1), (3, -1)])];
-        let (records, outcomes) = alter(cluster.state(), NodeId(1), epoch, &asked, 3).unwrap();
+        let requested = [call(&cluster, &[(1, -1), (2, -1), (3, -1)])];
+        let (records, outcomes) = alter(cluster.state(), NodeId(1), epoch, &requested, 3).unwrap();
         cluster.apply(&records);
         assert_eq!(outcomes[0].1.as_ref().unwrap(), cluster.partition("t", 0));
         assert_eq!(cluster.partition("t", 0).isr, [NodeId(1), NodeId(2), NodeId(3)]);
@@ -335,10 +349,10 @@ mod tests {
     #[test]
     fn later_changes_in_request_see_earlier_ones() {
         let cluster = cluster();
-        let expand = ask(&cluster, &[(1, -1), (2, -1), (3, -1)]);
-        let asked = [expand.clone(), expand];
+        let expand = call(&cluster, &[(1, -1), (2, -1), (3, -1)]);
+        let requested = [expand.clone(), expand];
         let (records, outcomes) =
-            alter(cluster.state(), NodeId(1), cluster.epoch(1), &asked, 3).unwrap();
+            alter(cluster.state(), NodeId(1), cluster.epoch(1), &requested, 3).unwrap();
         assert_eq!(records.len(), 1);
         let kinds: Vec<Option<ErrorKind>> = outcomes
             .into_iter()

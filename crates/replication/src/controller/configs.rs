@@ -53,16 +53,16 @@ pub fn alter(
     }
 }
 
-/// Replaces all configs of a resource with `wanted`. Fails like [`alter`].
+/// Replaces all configs of a resource with `requested`. Fails like [`alter`].
 pub fn replace(
     cluster: ClusterState<'_>,
     resource: &Resource,
-    wanted: &BTreeMap<String, String>,
+    requested: &BTreeMap<String, String>,
 ) -> Result<Vec<Record>, ControllerError> {
     let known = cluster.image.settings_of(resource).into_keys();
     let gone =
-        known.filter(|name| !wanted.contains_key(name)).map(|name| (name, Operation::Delete));
-    let set = wanted.iter().map(|(name, value)| (name.clone(), Operation::Set(value.clone())));
+        known.filter(|name| !requested.contains_key(name)).map(|name| (name, Operation::Delete));
+    let set = requested.iter().map(|(name, value)| (name.clone(), Operation::Set(value.clone())));
     alter(cluster, resource, &gone.chain(set).collect::<Vec<_>>())
 }
 
@@ -167,10 +167,10 @@ mod tests {
             let set = Operation::Set(value.to_owned());
             cluster.apply(&one(&cluster, &topic(), name, set).unwrap());
         }
-        let wanted = |name: &str| BTreeMap::from([(name.to_owned(), "9".to_owned())]);
-        cluster.apply(&replace(cluster.state(), &topic(), &wanted("segment.ms")).unwrap());
-        assert_eq!(cluster.image().settings_of(&topic()), wanted("segment.ms"));
-        assert!(replace(cluster.state(), &topic(), &wanted("no.such")).is_err());
+        let requested = |name: &str| BTreeMap::from([(name.to_owned(), "9".to_owned())]);
+        cluster.apply(&replace(cluster.state(), &topic(), &requested("segment.ms")).unwrap());
+        assert_eq!(cluster.image().settings_of(&topic()), requested("segment.ms"));
+        assert!(replace(cluster.state(), &topic(), &requested("no.such")).is_err());
     }
 
     /// kafka-reassign-partitions clears throttles that this broker does not have.
@@ -291,11 +291,11 @@ mod tests {
     }
 
     #[test]
-    fn a_replacement_leaves_only_the_settings_that_it_names() {
+    fn replace_removes_omitted_configs() {
         let mut cluster = Cluster::of(1).with_topic("t", &[&[1]]);
         cluster.set("t", "retention.ms", "5");
-        let wanted = BTreeMap::from([("segment.ms".to_owned(), "7".to_owned())]);
-        cluster.apply(&replace(cluster.state(), &topic(), &wanted).unwrap());
+        let requested = BTreeMap::from([("segment.ms".to_owned(), "7".to_owned())]);
+        cluster.apply(&replace(cluster.state(), &topic(), &requested).unwrap());
         assert_eq!(cluster.image().settings_of(&topic()).len(), 1);
     }
 }

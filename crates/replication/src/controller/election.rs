@@ -104,13 +104,13 @@ impl<'a> PartitionChangeBuilder<'a> {
         let mut recovery = self.recovery.unwrap_or(state.recovery);
         if let Some(Elected { id, how }) = elected {
             match how {
-                How::FromIsr => {}
-                How::FromElr => {
+                ElectionKind::FromIsr => {}
+                ElectionKind::FromElr => {
                     isr = vec![id];
                     elr.retain(|member| *member != id);
                     last_known.clear();
                 }
-                How::Uncleanly => {
+                ElectionKind::Uncleanly => {
                     isr = vec![id];
                     elr.clear();
                     last_known.clear();
@@ -183,16 +183,16 @@ impl<'a> PartitionChangeBuilder<'a> {
         if election == Election::Preferred
             && let Some(first) = replicas.first().filter(|id| from_isr(id))
         {
-            return Some(elected(*first, How::FromIsr));
+            return Some(elected(*first, ElectionKind::FromIsr));
         }
         if let Some(leader) = self.state.leader.filter(|id| from_isr(id)) {
-            return Some(elected(leader, How::FromIsr));
+            return Some(elected(leader, ElectionKind::FromIsr));
         }
         if let Some(member) = replicas.iter().find(|id| from_isr(id)) {
-            return Some(elected(*member, How::FromIsr));
+            return Some(elected(*member, ElectionKind::FromIsr));
         }
         if let Some(member) = replicas.iter().find(|id| elr.contains(id) && active(id)) {
-            return Some(elected(*member, How::FromElr));
+            return Some(elected(*member, ElectionKind::FromElr));
         }
         // All candidates shut down uncleanly. Elect the last leader, whose log is most likely
         // complete, or the partition would stay offline.
@@ -201,10 +201,13 @@ impl<'a> PartitionChangeBuilder<'a> {
             && let [last] = last_known
             && active(last)
         {
-            return Some(elected(*last, How::Uncleanly));
+            return Some(elected(*last, ElectionKind::Uncleanly));
         }
         if election == Election::Unclean {
-            return replicas.iter().find(|id| active(id)).map(|id| elected(*id, How::Uncleanly));
+            return replicas
+                .iter()
+                .find(|id| active(id))
+                .map(|id| elected(*id, ElectionKind::Uncleanly));
         }
         None
     }
@@ -213,11 +216,11 @@ impl<'a> PartitionChangeBuilder<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Elected {
     id: NodeId,
-    how: How,
+    how: ElectionKind,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum How {
+enum ElectionKind {
     FromIsr,
     FromElr,
     Uncleanly,
@@ -268,13 +271,13 @@ pub fn elect(
             format!("partition {id} does not exist"),
         )
     })?;
-    let refused = |kind, reason: &str| Err(ControllerError::new(kind, reason));
+    let rejected = |kind, reason: &str| Err(ControllerError::new(kind, reason));
     let leader = state.leader;
     if unclean && leader.is_some() {
-        return refused(ErrorKind::ElectionNotNeeded, "the partition already has a leader");
+        return rejected(ErrorKind::ElectionNotNeeded, "the partition already has a leader");
     }
     if !unclean && leader.is_some() && leader == state.replicas.first().copied() {
-        return refused(
+        return rejected(
             ErrorKind::ElectionNotNeeded,
             "the preferred replica is already the leader",
         );
@@ -285,8 +288,8 @@ pub fn elect(
     let elects = |record: &Record| matches!(record, Record::ChangePartition { change, .. } if change.leader.is_some());
     match record.filter(elects) {
         Some(record) => Ok(record),
-        None if unclean => refused(ErrorKind::EligibleLeadersNotAvailable, "no replica is active"),
-        None => refused(
+        None if unclean => rejected(ErrorKind::EligibleLeadersNotAvailable, "no replica is active"),
+        None => rejected(
             ErrorKind::PreferredLeaderNotAvailable,
             "the preferred replica is not in the ISR, or not active",
         ),
@@ -315,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn r29_a_sweep_stops_at_its_limit_and_asks_for_more() {
+    fn r29_election_pass_stops_at_limit_and_requests_another() {
         let mut cluster = Cluster::of(3);
         let replicas: &[&[i32]] = &[&[1, 2] as &[i32]; 5];
         cluster = cluster.with_topic("t", replicas);
@@ -419,14 +422,14 @@ mod tests {
     fn an_unclean_election_is_for_partitions_without_a_leader() {
         let mut cluster = Cluster::of(3).with_topic("t", &[&[1, 2, 3]]);
         let id = cluster.id("t", 0);
-        let refused =
+        let rejected =
             |cluster: &Cluster| elect(cluster.state(), id, true).map_err(|error| error.kind);
-        assert_eq!(refused(&cluster), Err(ErrorKind::ElectionNotNeeded));
+        assert_eq!(rejected(&cluster), Err(ErrorKind::ElectionNotNeeded));
         cluster.shrink("t", 0, &[1]);
         for broker in [1, 2, 3] {
             cluster.fence(broker);
         }
-        assert_eq!(refused(&cluster), Err(ErrorKind::EligibleLeadersNotAvailable));
+        assert_eq!(rejected(&cluster), Err(ErrorKind::EligibleLeadersNotAvailable));
         cluster.unfence(3);
         cluster.apply(&[elect(cluster.state(), id, true).unwrap()]);
         let state = cluster.partition("t", 0);
@@ -438,7 +441,7 @@ mod tests {
     }
 
     #[test]
-    fn a_preferred_election_needs_a_replica_that_serves() {
+    fn preferred_election_requires_active_replica() {
         let mut cluster = Cluster::of(2).with_topic("t", &[&[1, 2]]);
         cluster.fence(2);
         cluster.fence(1);

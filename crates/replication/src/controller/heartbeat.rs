@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_is_fenced_as_long_as_it_wants_to_be() {
+    fn broker_stays_fenced_while_want_fence_is_set() {
         let mut cluster = Cluster::of(2).with_topic("t", &[&[1, 2]]);
         let mut sessions = Sessions::begin(100, cluster.image(), Millis(0));
         let serves = beat(&cluster, 1, 99);

@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 
-use crate::controller::alter_partition::{Asked, alter};
+use crate::controller::alter_partition::{IsrChangeRequest, alter};
 use crate::controller::testing::Cluster;
 use crate::controller::{election, fencing, reassignment, shutdown};
 use crate::metadata::{Image, PartitionState, Record};
@@ -59,7 +59,7 @@ fn take(cluster: &mut Cluster, step: &Step) -> Vec<Record> {
             if !isr.contains(&leader) {
                 isr.push(leader);
             }
-            let mut asked = Asked {
+            let mut requested = IsrChangeRequest {
                 id: cluster.id("t", *partition),
                 leader_epoch: state.leader_epoch,
                 partition_epoch: state.partition_epoch,
@@ -67,10 +67,10 @@ fn take(cluster: &mut Cluster, step: &Step) -> Vec<Record> {
                 recovery: Recovery::Recovered,
             };
             if *stale {
-                asked.partition_epoch.0 -= 1;
+                requested.partition_epoch.0 -= 1;
             }
             let epoch = cluster.epoch(leader.0);
-            let (records, outcomes) = alter(cluster.state(), leader, epoch, &[asked], 3)
+            let (records, outcomes) = alter(cluster.state(), leader, epoch, &[requested], 3)
                 .expect("the broker epoch should be current");
             assert!(!stale || outcomes[0].1.is_err(), "compare-and-set");
             records

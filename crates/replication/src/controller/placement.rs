@@ -16,17 +16,17 @@ pub fn place(
     factor: usize,
     seed: u64,
 ) -> Result<Vec<Vec<NodeId>>, ControllerError> {
-    let refuse =
+    let reject =
         |reason: String| Err(ControllerError::new(ErrorKind::InvalidReplicationFactor, reason));
     let (serving, others): (Vec<_>, Vec<_>) = image.brokers().partition(|it| it.is_active());
     let mut serving: Vec<NodeId> = serving.iter().map(|broker| broker.id).collect();
     let others: Vec<NodeId> = others.iter().map(|broker| broker.id).collect();
     let known = serving.len() + others.len();
     if factor == 0 || factor > known {
-        return refuse(format!("invalid replication factor {factor} for {known} brokers"));
+        return reject(format!("invalid replication factor {factor} for {known} brokers"));
     }
     if serving.is_empty() {
-        return refuse("no broker is active".to_owned());
+        return reject("no broker is active".to_owned());
     }
     let begin = usize::try_from(seed % serving.len() as u64).unwrap_or(0);
     serving.rotate_left(begin);
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_that_does_not_serve_leads_no_new_partition() {
+    fn inactive_broker_leads_no_new_partition() {
         let mut cluster = Cluster::of(2);
         cluster.fence(2);
         assert_eq!(place(cluster.image(), 2, 1, 0).unwrap().concat(), [NodeId(1); 2]);

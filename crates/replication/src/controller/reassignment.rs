@@ -28,7 +28,7 @@ pub fn reassign(
                 "no reassignment is in progress",
             ));
         }
-        keeps_a_member(state, &original)?;
+        check_retains_committed_replica(state, &original)?;
         return Ok(settle(cluster, id, state, &original));
     };
     topics::check_replicas(cluster, target, target.len())?;
@@ -37,8 +37,8 @@ pub fn reassign(
         original.iter().copied().filter(|id| !target.contains(id)).collect();
     // An ongoing reassignment may already have brought the new replicas into the ISR. Complete now,
     // since no further AlterPartition would arrive.
-    let are_there = adding.iter().all(|id| state.isr.contains(id));
-    if are_there && target.iter().any(|id| state.isr.contains(id)) {
+    let additions_in_sync = adding.iter().all(|id| state.isr.contains(id));
+    if additions_in_sync && target.iter().any(|id| state.isr.contains(id)) {
         return Ok(settle(cluster, id, state, target));
     }
     let all =
@@ -49,7 +49,7 @@ pub fn reassign(
         removing.extend(state.isr.iter().filter(|id| state.adding.contains(id)));
     }
     let replicas = all(&removing);
-    keeps_a_member(state, &replicas)?;
+    check_retains_committed_replica(state, &replicas)?;
     let isr = state.isr.iter().copied().filter(|id| replicas.contains(id)).collect();
     let mut change = PartitionChangeBuilder::as_is(id, state);
     change.isr = Some(isr);
@@ -59,7 +59,10 @@ pub fn reassign(
 
 /// Fails with `INVALID_REPLICA_ASSIGNMENT` if `replicas` drops every ISR and ELR member or, when
 /// both are empty, the last known leader.
-fn keeps_a_member(state: &PartitionState, replicas: &[NodeId]) -> Result<(), ControllerError> {
+fn check_retains_committed_replica(
+    state: &PartitionState,
+    replicas: &[NodeId],
+) -> Result<(), ControllerError> {
     let mut trusted: Vec<NodeId> = state.isr.iter().chain(&state.elr).copied().collect();
     if trusted.is_empty() {
         trusted.clone_from(&state.last_known_elr);
@@ -93,8 +96,8 @@ fn settle(
 /// Returns the final assignment if `isr` completes the reassignment, that is, contains all adding
 /// replicas and at least one target replica.
 pub fn completed(state: &PartitionState, isr: &[NodeId]) -> Option<Vec<NodeId>> {
-    let are_there = state.adding.iter().all(|id| isr.contains(id));
-    if !state.is_reassigning() || !are_there {
+    let additions_in_sync = state.adding.iter().all(|id| isr.contains(id));
+    if !state.is_reassigning() || !additions_in_sync {
         return None;
     }
     let stay: Vec<NodeId> =
@@ -105,7 +108,7 @@ pub fn completed(state: &PartitionState, isr: &[NodeId]) -> Option<Vec<NodeId>> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::controller::alter_partition::{Asked, alter};
+    use crate::controller::alter_partition::{IsrChangeRequest, alter};
     use crate::controller::testing::Cluster;
     use crate::types::{BrokerEpoch, Recovery};
 
@@ -120,10 +123,10 @@ mod tests {
     }
 
     /// Submits `isr` in an `AlterPartition` request from the leader.
-    fn leader_asks(cluster: &mut Cluster, isr: &[i32]) {
+    fn propose_isr(cluster: &mut Cluster, isr: &[i32]) {
         let state = cluster.partition("t", 0).clone();
         let leader = state.leader.unwrap();
-        let asked = [Asked {
+        let requested = [IsrChangeRequest {
             id: cluster.id("t", 0),
             leader_epoch: state.leader_epoch,
             partition_epoch: state.partition_epoch,
@@ -131,7 +134,7 @@ mod tests {
             recovery: Recovery::Recovered,
         }];
         let epoch = cluster.epoch(leader.0);
-        let (records, outcomes) = alter(cluster.state(), leader, epoch, &asked, 3).unwrap();
+        let (records, outcomes) = alter(cluster.state(), leader, epoch, &requested, 3).unwrap();
         outcomes[0].1.as_ref().unwrap();
         cluster.apply(&records);
     }
@@ -144,9 +147,9 @@ mod tests {
         assert_eq!(state.replicas, ids(&[3, 4, 1, 2]));
         assert_eq!((state.adding.clone(), state.removing.clone()), (ids(&[3, 4]), ids(&[1, 2])));
         assert_eq!(state.leader, Some(NodeId(1)));
-        leader_asks(&mut cluster, &[1, 2, 3]);
+        propose_isr(&mut cluster, &[1, 2, 3]);
         assert!(cluster.partition("t", 0).is_reassigning());
-        leader_asks(&mut cluster, &[1, 2, 3, 4]);
+        propose_isr(&mut cluster, &[1, 2, 3, 4]);
         let state = cluster.partition("t", 0);
         assert_eq!(state.replicas, ids(&[3, 4]));
         assert_eq!((state.leader, state.isr.clone()), (Some(NodeId(3)), ids(&[3, 4])));
@@ -171,7 +174,7 @@ mod tests {
     fn reassignment_to_in_sync_replicas_completes_immediately() {
         let mut cluster = Cluster::of(3).with_topic("t", &[&[3]]);
         begin(&mut cluster, &[3, 2, 1]);
-        leader_asks(&mut cluster, &[3, 2]);
+        propose_isr(&mut cluster, &[3, 2]);
         begin(&mut cluster, &[3, 2]);
         let state = cluster.partition("t", 0);
         assert_eq!((state.replicas.clone(), state.isr.clone()), (ids(&[3, 2]), ids(&[3, 2])));
@@ -180,10 +183,10 @@ mod tests {
 
     /// Regression test: Kafka accepts this request.
     #[test]
-    fn a_move_is_taken_back_though_the_old_replica_is_down() {
+    fn reassignment_can_be_reverted_while_old_replica_is_down() {
         let mut cluster = Cluster::of(3).with_topic("t", &[&[1]]);
         begin(&mut cluster, &[2, 3]);
-        leader_asks(&mut cluster, &[1, 2]);
+        propose_isr(&mut cluster, &[1, 2]);
         cluster.fence(1);
         assert_eq!(cluster.partition("t", 0).leader, Some(NodeId(2)));
         begin(&mut cluster, &[1]);
@@ -191,7 +194,7 @@ mod tests {
         assert_eq!((state.leader, state.isr.clone()), (Some(NodeId(2)), ids(&[2])));
         assert_eq!((state.replicas.clone(), state.removing.clone()), (ids(&[1, 2]), ids(&[2])));
         cluster.unfence(1);
-        leader_asks(&mut cluster, &[2, 1]);
+        propose_isr(&mut cluster, &[2, 1]);
         let state = cluster.partition("t", 0);
         assert_eq!((state.replicas.clone(), state.leader), (ids(&[1]), Some(NodeId(1))));
     }
@@ -233,9 +236,9 @@ mod tests {
             (ids(&[2, 1, 3]), ids(&[1, 3]))
         );
         assert_eq!((state.leader, state.isr.clone()), (Some(NodeId(1)), ids(&[1, 3])));
-        leader_asks(&mut cluster, &[1]);
+        propose_isr(&mut cluster, &[1]);
         assert!(cluster.partition("t", 0).is_reassigning());
-        leader_asks(&mut cluster, &[1, 2]);
+        propose_isr(&mut cluster, &[1, 2]);
         let state = cluster.partition("t", 0);
         assert_eq!((state.replicas.clone(), state.leader), (ids(&[2]), Some(NodeId(2))));
         assert!(!state.is_reassigning());
@@ -243,7 +246,7 @@ mod tests {
 
     /// KIP-455: the leader epoch bump notifies removed replicas even if the leader is unchanged.
     #[test]
-    fn the_leader_epoch_rises_when_a_replica_goes_and_not_when_one_comes() {
+    fn leader_epoch_is_bumped_on_replica_removal_but_not_addition() {
         let mut cluster = Cluster::of(3).with_topic("t", &[&[1, 2]]);
         let epoch = |cluster: &Cluster| {
             let state = cluster.partition("t", 0);
@@ -253,7 +256,7 @@ mod tests {
         let before = epoch(&cluster);
         begin(&mut cluster, &[1, 2, 3]);
         assert_eq!(epoch(&cluster), before);
-        leader_asks(&mut cluster, &[1, 2, 3]);
+        propose_isr(&mut cluster, &[1, 2, 3]);
         assert_eq!(epoch(&cluster), before);
         begin(&mut cluster, &[1, 3]);
         assert_eq!(epoch(&cluster), before + 1);
@@ -286,7 +289,7 @@ mod tests {
         let mut cluster = Cluster::of(3).with_topic("t", &[&[1, 2]]);
         begin(&mut cluster, &[2, 3]);
         cluster.fence(1);
-        leader_asks(&mut cluster, &[2, 3]);
+        propose_isr(&mut cluster, &[2, 3]);
         assert_eq!(cluster.partition("t", 0).replicas.clone(), ids(&[2, 3]));
     }
 
@@ -295,7 +298,7 @@ mod tests {
     fn reassignment_preserves_target_order() {
         let mut cluster = Cluster::of(3).with_topic("t", &[&[1, 2]]);
         begin(&mut cluster, &[3, 1]);
-        leader_asks(&mut cluster, &[1, 2, 3]);
+        propose_isr(&mut cluster, &[1, 2, 3]);
         assert_eq!(cluster.partition("t", 0).replicas.clone(), ids(&[3, 1]));
     }
 
@@ -311,7 +314,7 @@ mod tests {
     fn removed_replica_leaves_isr() {
         let mut cluster = Cluster::of(3).with_topic("t", &[&[1, 2]]);
         begin(&mut cluster, &[2, 3]);
-        leader_asks(&mut cluster, &[1, 2, 3]);
+        propose_isr(&mut cluster, &[1, 2, 3]);
         assert_eq!(cluster.partition("t", 0).isr.clone(), ids(&[2, 3]));
     }
 }

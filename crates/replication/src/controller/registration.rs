@@ -20,28 +20,28 @@ use crate::types::{BrokerEpoch, Millis, NodeId};
 pub fn register(
     cluster: ClusterState<'_>,
     sessions: &Sessions,
-    wanted: BrokerRegistration,
+    requested: BrokerRegistration,
     previous: BrokerEpoch,
     now: Millis,
 ) -> Result<Vec<Record>, ControllerError> {
     let mut records = Vec::new();
-    if let Some(known) = cluster.image.broker(wanted.id) {
-        if known.incarnation == wanted.incarnation {
+    if let Some(known) = cluster.image.broker(requested.id) {
+        if known.incarnation == requested.incarnation {
             return Ok(records);
         }
         let took_its_place =
-            known.listeners == wanted.listeners && !sessions.is_connected(wanted.id);
-        let is_live = sessions.is_live(wanted.id, now) && !took_its_place;
+            known.listeners == requested.listeners && !sessions.is_connected(requested.id);
+        let is_live = sessions.is_live(requested.id, now) && !took_its_place;
         if !known.fenced && !known.in_controlled_shutdown && is_live {
             return Err(ControllerError::new(
                 ErrorKind::DuplicateBrokerRegistration,
-                format!("another live process is already registered as broker {}", wanted.id),
+                format!("another live process is already registered as broker {}", requested.id),
             ));
         }
         let unclean = previous != known.epoch;
-        records.extend(fencing::leave_isrs(cluster, wanted.id, Leaving { unclean }));
+        records.extend(fencing::leave_isrs(cluster, requested.id, Leaving { unclean }));
     }
-    records.push(Record::RegisterBroker(wanted));
+    records.push(Record::RegisterBroker(requested));
     Ok(records)
 }
 
@@ -86,9 +86,9 @@ mod tests {
         let mut sessions = Sessions::begin(100, cluster.image(), Millis(0));
         let next = BrokerRegistration { incarnation: Uuid::from_u128(99), ..registration(1) };
         let elsewhere = BrokerRegistration { listeners: Vec::new(), ..next.clone() };
-        let is_taken = |sessions: &Sessions, wanted: &BrokerRegistration| {
-            let wanted = wanted.clone();
-            register(cluster.state(), sessions, wanted, BrokerEpoch(-1), Millis(1)).is_ok()
+        let is_taken = |sessions: &Sessions, requested: &BrokerRegistration| {
+            let requested = requested.clone();
+            register(cluster.state(), sessions, requested, BrokerEpoch(-1), Millis(1)).is_ok()
         };
         // This controller is new, and has not heard of the earlier one.
         assert!(is_taken(&sessions, &next) && !is_taken(&sessions, &elsewhere));
@@ -141,8 +141,8 @@ mod tests {
         let is_taken = |cluster: &Cluster| {
             let mut sessions = Sessions::begin(100, cluster.image(), Millis(0));
             sessions.contact(NodeId(1), Millis(0));
-            let wanted = another.clone();
-            register(cluster.state(), &sessions, wanted, BrokerEpoch(-1), Millis(1)).is_ok()
+            let requested = another.clone();
+            register(cluster.state(), &sessions, requested, BrokerEpoch(-1), Millis(1)).is_ok()
         };
         let mut cluster = Cluster::of(2);
         assert!(!is_taken(&cluster));

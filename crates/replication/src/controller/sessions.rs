@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broken_connection_ends_a_session_soon_unless_the_broker_is_heard_again() {
+    fn disconnect_shortens_session_until_next_heartbeat() {
         let cluster = Cluster::of(2);
         let mut sessions = Sessions::begin(100, cluster.image(), Millis(1_000));
         sessions.lost(NodeId(1), Millis(1_050), 20);

@@ -30,14 +30,14 @@ pub fn go_on(cluster: ClusterState<'_>, broker: NodeId) -> Vec<Record> {
 /// R28: returns true once the broker leads no partition and all active brokers have read its
 /// shutdown record.
 pub fn may_go(image: &Image, sessions: &Sessions, broker: NodeId) -> bool {
-    let Some(told) = image.broker(broker).and_then(|broker| broker.shutdown_index) else {
+    let Some(shutdown_index) = image.broker(broker).and_then(|broker| broker.shutdown_index) else {
         return false;
     };
     !image.leads_any(broker)
         && image
             .brokers()
             .filter(|other| other.is_active())
-            .all(|other| sessions.read_up_to(other.id) >= told)
+            .all(|other| sessions.read_up_to(other.id) >= shutdown_index)
 }
 
 #[cfg(test)]
@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn r28_granted_when_it_leads_nothing_and_everyone_knows() {
+    fn r28_shutdown_is_granted_once_all_brokers_see_the_handoff() {
         let mut cluster = Cluster::of(3).with_topic("t", &[&[1, 2, 3]]);
         let mut sessions = Sessions::begin(100, cluster.image(), Millis(0));
         let index = cluster.apply(&begin(cluster.state(), NodeId(1)));
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fenced_broker_has_nothing_to_leave() {
+    fn shutdown_of_fenced_broker_changes_no_isr() {
         let mut cluster = Cluster::of(2).with_topic("t", &[&[1, 2]]);
         cluster.fence(1);
         assert_eq!(begin(cluster.state(), NodeId(1)), []);

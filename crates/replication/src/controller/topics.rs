@@ -7,9 +7,9 @@ use crate::metadata::{PartitionState, Record, Resource, settings};
 use crate::types::{LeaderEpoch, NodeId, PartitionEpoch, PartitionId, Recovery, TopicId};
 
 /// Maximum number of partitions created at once.
-const MOST_PARTITIONS: usize = 10_000;
+const MAX_PARTITIONS: usize = 10_000;
 /// Kafka's limit, which lets the name and partition index fit in a directory name.
-const LONGEST_NAME: usize = 249;
+const MAX_NAME_LEN: usize = 249;
 /// Reserved because the metadata log's directory is next to the topic directories.
 pub const METADATA_LOG: &str = "__cluster_metadata";
 /// Topics that brokers write for themselves.
@@ -45,32 +45,32 @@ pub struct NewTopic {
 /// Creates a topic. Fails if it exists, or if its name, assignment or configs are invalid.
 pub fn create(
     cluster: ClusterState<'_>,
-    wanted: &NewTopic,
+    requested: &NewTopic,
     seed: u64,
 ) -> Result<Vec<Record>, ControllerError> {
-    check_name(&wanted.name)?;
-    let refuse = |kind, reason: String| Err(ControllerError::new(kind, reason));
-    if wanted.name == METADATA_LOG {
+    check_name(&requested.name)?;
+    let reject = |kind, reason: String| Err(ControllerError::new(kind, reason));
+    if requested.name == METADATA_LOG {
         let reason = format!("the name {METADATA_LOG} is reserved for the metadata log");
-        return refuse(ErrorKind::InvalidRequest, reason);
+        return reject(ErrorKind::InvalidRequest, reason);
     }
-    if cluster.image.topic_by_name(&wanted.name).is_some() {
-        return refuse(
+    if cluster.image.topic_by_name(&requested.name).is_some() {
+        return reject(
             ErrorKind::TopicAlreadyExists,
-            format!("topic {} already exists", wanted.name),
+            format!("topic {} already exists", requested.name),
         );
     }
-    if let Some(other) = collides(cluster, &wanted.name) {
-        return refuse(
+    if let Some(other) = collides(cluster, &requested.name) {
+        return reject(
             ErrorKind::InvalidTopicException,
             format!(
                 "topic {} collides with {other}: metric names do not distinguish `.` from `_`",
-                wanted.name
+                requested.name
             ),
         );
     }
     let mut set = Vec::new();
-    for (name, value) in &wanted.settings {
+    for (name, value) in &requested.settings {
         let setting = settings::find(name).ok_or_else(|| {
             ControllerError::new(ErrorKind::InvalidConfig, format!("unknown topic config {name}"))
         })?;
@@ -79,25 +79,28 @@ pub fn create(
             .map_err(|reason| ControllerError::new(ErrorKind::InvalidConfig, reason))?;
         set.push((name, value));
     }
-    let replicas = lay_out(cluster, &wanted.layout, seed)?;
-    let mut records = vec![Record::Topic { name: wanted.name.clone(), id: wanted.id }];
+    let replicas = lay_out(cluster, &requested.layout, seed)?;
+    let mut records = vec![Record::Topic { name: requested.name.clone(), id: requested.id }];
     for (name, value) in set {
         records.push(Record::Setting {
-            resource: Resource::Topic(wanted.name.clone()),
+            resource: Resource::Topic(requested.name.clone()),
             name: name.clone(),
             value: Some(value.clone()),
         });
     }
     for (index, replicas) in (0..).zip(replicas) {
-        records.push(new_partition(cluster, PartitionId { topic: wanted.id, index }, replicas)?);
+        records.push(new_partition(cluster, PartitionId { topic: requested.id, index }, replicas)?);
     }
-    check_room(cluster, &records)?;
+    check_replica_limit(cluster, &records)?;
     Ok(records)
 }
 
 /// Enforces the per-broker replica limit, since a broker stops when it runs out of file
 /// descriptors.
-fn check_room(cluster: ClusterState<'_>, records: &[Record]) -> Result<(), ControllerError> {
+fn check_replica_limit(
+    cluster: ClusterState<'_>,
+    records: &[Record],
+) -> Result<(), ControllerError> {
     let mut held: BTreeMap<NodeId, usize> = BTreeMap::new();
     for record in records {
         let Record::Partition { state, .. } = record else { continue };
@@ -193,12 +196,12 @@ fn lay_out(
 }
 
 fn check_count(count: usize) -> Result<(), ControllerError> {
-    if count <= MOST_PARTITIONS {
+    if count <= MAX_PARTITIONS {
         return Ok(());
     }
     Err(ControllerError::new(
         ErrorKind::InvalidPartitions,
-        format!("cannot create {count} partitions at once; the maximum is {MOST_PARTITIONS}"),
+        format!("cannot create {count} partitions at once; the maximum is {MAX_PARTITIONS}"),
     ))
 }
 
@@ -211,17 +214,17 @@ pub(super) fn check_replicas(
     replicas: &[NodeId],
     factor: usize,
 ) -> Result<(), ControllerError> {
-    let refuse =
+    let reject =
         |reason: String| Err(ControllerError::new(ErrorKind::InvalidReplicaAssignment, reason));
     let distinct: BTreeSet<&NodeId> = replicas.iter().collect();
     if replicas.is_empty() || distinct.len() != replicas.len() {
-        return refuse(format!("assignment {replicas:?} is empty or has duplicates"));
+        return reject(format!("assignment {replicas:?} is empty or has duplicates"));
     }
     if replicas.len() != factor {
-        return refuse(format!("assignment {replicas:?} must have {factor} replicas"));
+        return reject(format!("assignment {replicas:?} must have {factor} replicas"));
     }
     match replicas.iter().find(|id| cluster.image.broker(**id).is_none()) {
-        Some(unknown) => refuse(format!("broker {unknown} is not registered")),
+        Some(unknown) => reject(format!("broker {unknown} is not registered")),
         None => Ok(()),
     }
 }
@@ -255,8 +258,8 @@ pub fn grow(
         )
     })?;
     let now = topic.partitions.len();
-    let wanted = usize::try_from(count).unwrap_or(0);
-    if wanted <= now {
+    let requested = usize::try_from(count).unwrap_or(0);
+    if requested <= now {
         return Err(ControllerError::new(
             ErrorKind::InvalidPartitions,
             format!(
@@ -265,7 +268,7 @@ pub fn grow(
         ));
     }
     let factor = topic.partitions.values().next().map_or(1, |state| state.replicas.len());
-    let more = wanted - now;
+    let more = requested - now;
     check_count(more)?;
     let replicas = match explicit {
         Some(explicit) => {
@@ -289,7 +292,7 @@ pub fn grow(
             new_partition(cluster, PartitionId { topic: topic.id, index }, replicas)
         })
         .collect::<Result<_, _>>()?;
-    check_room(cluster, &records)?;
+    check_replica_limit(cluster, &records)?;
     Ok(records)
 }
 
@@ -303,8 +306,8 @@ pub fn check_name(name: &str) -> Result<(), ControllerError> {
         "the topic name must not be empty".to_owned()
     } else if name == "." || name == ".." {
         format!("the topic name must not be `{name}`")
-    } else if name.len() > LONGEST_NAME {
-        format!("the topic name is longer than {LONGEST_NAME} characters")
+    } else if name.len() > MAX_NAME_LEN {
+        format!("the topic name is longer than {MAX_NAME_LEN} characters")
     } else if !name.chars().all(legal) {
         format!(
             "invalid topic name `{name}`: only ASCII letters, digits, `.`, `_` and `-` are allowed"
@@ -320,8 +323,8 @@ fn collides(cluster: ClusterState<'_>, name: &str) -> Option<String> {
         return None;
     }
     let flat = |name: &str| name.replace('.', "_");
-    let wanted = flat(name);
-    cluster.image.topics().map(|topic| &topic.name).find(|known| flat(known) == wanted).cloned()
+    let requested = flat(name);
+    cluster.image.topics().map(|topic| &topic.name).find(|known| flat(known) == requested).cloned()
 }
 
 #[cfg(test)]
@@ -331,7 +334,7 @@ mod tests {
     use super::*;
     use crate::controller::testing::Cluster;
 
-    fn wanted(name: &str, layout: Layout) -> NewTopic {
+    fn requested(name: &str, layout: Layout) -> NewTopic {
         NewTopic {
             name: name.to_owned(),
             id: TopicId(Uuid::from_u128(77)),
@@ -345,9 +348,9 @@ mod tests {
     }
 
     #[test]
-    fn a_topic_begins_with_all_in_sync() {
+    fn new_topic_has_full_isr() {
         let mut cluster = Cluster::of(3);
-        let records = create(cluster.state(), &wanted("orders", spread(4, 3)), 1).unwrap();
+        let records = create(cluster.state(), &requested("orders", spread(4, 3)), 1).unwrap();
         cluster.apply(&records);
         for index in 0..4 {
             let state = cluster.partition("orders", index);
@@ -361,10 +364,10 @@ mod tests {
         let mut cluster = Cluster::of(3);
         cluster.fence(2);
         let only = Layout::Explicit(BTreeMap::from([(0, vec![NodeId(2)])]));
-        let error = create(cluster.state(), &wanted("t", only), 1).unwrap_err();
+        let error = create(cluster.state(), &requested("t", only), 1).unwrap_err();
         assert_eq!(error.kind, ErrorKind::InvalidReplicaAssignment);
         let some = Layout::Explicit(BTreeMap::from([(0, vec![NodeId(2), NodeId(1)])]));
-        cluster.apply(&create(cluster.state(), &wanted("t", some), 1).unwrap());
+        cluster.apply(&create(cluster.state(), &requested("t", some), 1).unwrap());
         let state = cluster.partition("t", 0);
         assert_eq!((state.leader, state.isr.clone()), (Some(NodeId(1)), vec![NodeId(1)]));
     }
@@ -373,7 +376,7 @@ mod tests {
     fn invalid_topics_are_rejected() {
         let cluster = Cluster::of(3).with_topic("a.b", &[&[1]]);
         let kind = |name: &str, layout: Layout| {
-            create(cluster.state(), &wanted(name, layout), 1).unwrap_err().kind
+            create(cluster.state(), &requested(name, layout), 1).unwrap_err().kind
         };
         for name in ["", ".", "..", "a/b", "ü", &"x".repeat(250)] {
             assert_eq!(kind(name, spread(1, 1)), ErrorKind::InvalidTopicException, "{name}");
@@ -390,19 +393,19 @@ mod tests {
         assert_eq!(kind("t", gap), ErrorKind::InvalidReplicaAssignment);
         let twice = Layout::Explicit(BTreeMap::from([(0, vec![NodeId(1), NodeId(1)])]));
         assert_eq!(kind("t", twice), ErrorKind::InvalidReplicaAssignment);
-        let mut bad = wanted("t", spread(1, 1));
+        let mut bad = requested("t", spread(1, 1));
         bad.settings.insert("retention.ms".to_owned(), "soon".to_owned());
         let error = create(cluster.state(), &bad, 1).unwrap_err();
         assert_eq!(error.kind, ErrorKind::InvalidConfig);
     }
 
     #[test]
-    fn a_broker_holds_no_more_than_it_has_files_for() {
+    fn per_broker_replica_limit_is_enforced() {
         let cluster = Cluster::of(2).with_topic("t", &[&[1], &[1]]);
         let cluster_state = ClusterState { most_replicas: 3, ..cluster.state() };
         let on = |name: &str, brokers: &[i32]| {
             let layout = (0..).zip(brokers.iter().map(|id| vec![NodeId(*id)])).collect();
-            create(cluster_state, &wanted(name, Layout::Explicit(layout)), 1)
+            create(cluster_state, &requested(name, Layout::Explicit(layout)), 1)
                 .map_err(|error| error.kind)
         };
         assert!(on("a", &[1, 2, 2]).is_ok());
@@ -429,7 +432,7 @@ mod tests {
     fn name_and_partition_limits_are_inclusive() {
         let cluster = Cluster::of(1);
         let kind = |name: &str, partitions: i32| {
-            create(cluster.state(), &wanted(name, spread(partitions, 1)), 1)
+            create(cluster.state(), &requested(name, spread(partitions, 1)), 1)
                 .map(|records| records.len())
                 .map_err(|error| error.kind)
         };
@@ -446,7 +449,7 @@ mod tests {
             (0, vec![NodeId(1), NodeId(2)]),
             (1, vec![NodeId(2), NodeId(1)]),
         ]));
-        let mut new = wanted("a.b", layout);
+        let mut new = requested("a.b", layout);
         new.settings.insert("retention.ms".to_owned(), "5".to_owned());
         cluster.apply(&create(cluster.state(), &new, 1).unwrap());
         assert_eq!(cluster.image().settings_of(&Resource::Topic("a.b".to_owned())), new.settings);
@@ -464,15 +467,15 @@ mod tests {
             let layout = Layout::Explicit((0..).zip(replicas.clone()).collect());
             let count = 1 + i32::try_from(partitions.len()).unwrap();
             (
-                create(cluster.state(), &wanted("u", layout), 1).err().map(|error| error.kind),
+                create(cluster.state(), &requested("u", layout), 1).err().map(|error| error.kind),
                 grow(cluster.state(), "t", count, Some(&replicas), 0).err().map(|error| error.kind),
             )
         };
-        let refused = Some(ErrorKind::InvalidReplicaAssignment);
+        let rejected = Some(ErrorKind::InvalidReplicaAssignment);
         assert_eq!(kind(&[&[1, 2], &[2, 1]]), (None, None));
-        assert_eq!(kind(&[&[1, 2], &[2]]), (refused, refused));
-        assert_eq!(kind(&[&[1, 9]]), (refused, refused));
-        assert_eq!(kind(&[&[]]), (refused, refused));
+        assert_eq!(kind(&[&[1, 2], &[2]]), (rejected, rejected));
+        assert_eq!(kind(&[&[1, 9]]), (rejected, rejected));
+        assert_eq!(kind(&[&[]]), (rejected, rejected));
         let one = [vec![NodeId(1), NodeId(2)]];
         let too_few = grow(cluster.state(), "t", 3, Some(&one), 0).unwrap_err();
         assert_eq!(too_few.kind, ErrorKind::InvalidReplicaAssignment);
@@ -501,7 +504,7 @@ mod tests {
         cluster.set("t", "retention.ms", "5");
         let record = delete(cluster.state(), cluster.id("t", 0).topic).unwrap();
         cluster.apply(&[record]);
-        cluster.apply(&create(cluster.state(), &wanted("t", spread(1, 1)), 1).unwrap());
+        cluster.apply(&create(cluster.state(), &requested("t", spread(1, 1)), 1).unwrap());
         assert_eq!(cluster.image().settings_of(&Resource::Topic("t".to_owned())).len(), 0);
     }
 
@@ -513,24 +516,24 @@ mod tests {
 
     /// An inactive ISR member would block the high watermark.
     #[test]
-    fn a_broker_that_does_not_serve_is_in_no_new_isr() {
+    fn initial_isr_excludes_inactive_brokers() {
         let mut cluster = Cluster::of(2);
         cluster.fence(2);
         let layout = Layout::Explicit(BTreeMap::from([(0, vec![NodeId(1), NodeId(2)])]));
-        cluster.apply(&create(cluster.state(), &wanted("t", layout), 1).unwrap());
+        cluster.apply(&create(cluster.state(), &requested("t", layout), 1).unwrap());
         assert_eq!(cluster.partition("t", 0).isr.len(), 1);
     }
 
     #[test]
-    fn the_replica_that_a_request_names_first_is_preferred() {
+    fn first_assigned_replica_is_preferred_leader() {
         let mut cluster = Cluster::of(2);
         let layout = Layout::Explicit(BTreeMap::from([(0, vec![NodeId(2), NodeId(1)])]));
-        cluster.apply(&create(cluster.state(), &wanted("t", layout), 1).unwrap());
+        cluster.apply(&create(cluster.state(), &requested("t", layout), 1).unwrap());
         assert_eq!(cluster.partition("t", 0).leader, Some(NodeId(2)));
     }
 
     #[test]
-    fn added_partitions_follow_those_that_are_there() {
+    fn added_partitions_get_consecutive_indexes() {
         let mut cluster = Cluster::of(1).with_topic("t", &[&[1]]);
         let records = grow(cluster.state(), "t", 3, None, 0).unwrap();
         cluster.apply(&records);

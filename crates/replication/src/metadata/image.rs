@@ -412,7 +412,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_that_does_not_fit_changes_nothing() {
+    fn inapplicable_record_leaves_image_unchanged() {
         let image = of(&[registration(1), topic("t", TOPIC)]);
         let other = TopicId(Uuid::from_u128(2));
         let id = |topic, index| PartitionId { topic, index };
@@ -423,7 +423,7 @@ mod tests {
             in_controlled_shutdown: None,
         };
         let change = |id| Record::ChangePartition { id, change: PartitionChange::default() };
-        for (record, why) in [
+        for (record, reason) in [
             (change_broker(1, 2), Refused::UnknownBroker(NodeId(1))),
             (change_broker(9, 1), Refused::UnknownBroker(NodeId(9))),
             (topic("t", other), Refused::TopicExists("t".to_owned())),
@@ -433,7 +433,7 @@ mod tests {
             (change(id(TOPIC, 0)), Refused::UnknownPartition(id(TOPIC, 0))),
         ] {
             let mut after = image.clone();
-            assert_eq!(after.apply(9, &record), Err(why), "{record:?}");
+            assert_eq!(after.apply(9, &record), Err(reason), "{record:?}");
             assert_eq!(after, image, "{record:?}");
         }
     }

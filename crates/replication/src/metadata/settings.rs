@@ -369,7 +369,7 @@ impl std::fmt::Display for Setting {
             Kind::Share => write!(f, "a number from 0 to 1"),
             Kind::OneOf(values) => write!(f, "one of {}", values.join(", ")),
             Kind::SomeOf(values) => write!(f, "a comma-separated list of {}", values.join(", ")),
-            Kind::Only(only, why) => write!(f, "`{only}`: {why}"),
+            Kind::Only(only, reason) => write!(f, "`{only}`: {reason}"),
         }
     }
 }
@@ -495,7 +495,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_is_of_its_kind_and_within_its_limits() {
+    fn config_type_and_range_are_validated() {
         let takes = |name: &str, value: &str| find(name).unwrap().check(value).is_ok();
         for (name, good, bad) in [
             ("segment.bytes", ["14", "2147483647"], ["13", "2147483648"]),

@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whole_families_are_without_effect() {
+    fn ignored_configs_match_by_name_or_prefix() {
         assert!(is_without_effect("num.network.threads"));
         assert!(is_without_effect("metrics.num.samples"));
         assert!(is_without_effect("sasl.kerberos.min.time.before.relogin"));

@@ -52,7 +52,7 @@ mod tests {
         BTreeMap::from([(NodeId(2), state)])
     }
 
-    const WELL: BrokerState =
+    const HEALTHY: BrokerState =
         BrokerState { epoch: BrokerEpoch(7), fenced: false, in_controlled_shutdown: false };
 
     fn fetched(broker_epoch: i64, log_end: i64) -> FollowerProgress {
@@ -71,7 +71,7 @@ mod tests {
     fn r1_a_fetch_with_a_stale_broker_epoch_does_not_let_a_replica_in() {
         // The follower bounced: its delayed fetch says epoch 7, the metadata epoch 9 already.
         let stale = fetched(7, 100);
-        let bounced = brokers(BrokerState { epoch: BrokerEpoch(9), ..WELL });
+        let bounced = brokers(BrokerState { epoch: BrokerEpoch(9), ..HEALTHY });
         let at = (Offset(50), Offset(0));
         assert!(!may_enter(NodeId(2), &stale, false, false, at, &bounced));
         assert!(may_enter(NodeId(2), &fetched(9, 100), false, false, at, &bounced));
@@ -79,14 +79,14 @@ mod tests {
 
     #[test]
     fn r1_previously_caught_up_replica_is_rechecked() {
-        let (behind, brokers) = (fetched(7, 49), brokers(WELL));
+        let (behind, brokers) = (fetched(7, 49), brokers(HEALTHY));
         assert!(behind.last_caught_up.is_some());
         assert!(!may_enter(NodeId(2), &behind, false, false, (Offset(50), Offset(0)), &brokers));
     }
 
     #[test]
-    fn r1_not_while_a_change_is_in_flight_and_not_twice() {
-        let (progress, brokers) = (fetched(7, 100), brokers(WELL));
+    fn r1_no_expansion_during_pending_change_or_for_isr_member() {
+        let (progress, brokers) = (fetched(7, 100), brokers(HEALTHY));
         let at = (Offset(50), Offset(0));
         assert!(may_enter(NodeId(2), &progress, false, false, at, &brokers));
         assert!(!may_enter(NodeId(2), &progress, true, false, at, &brokers));
@@ -96,11 +96,11 @@ mod tests {
     #[test]
     fn r2_fenced_leaving_and_unknown_replicas_stay_out() {
         let stored = Some(BrokerEpoch(7));
-        assert!(is_eligible(NodeId(2), stored, &brokers(WELL)));
-        assert!(!is_eligible(NodeId(2), stored, &brokers(BrokerState { fenced: true, ..WELL })));
-        let leaving = BrokerState { in_controlled_shutdown: true, ..WELL };
+        assert!(is_eligible(NodeId(2), stored, &brokers(HEALTHY)));
+        assert!(!is_eligible(NodeId(2), stored, &brokers(BrokerState { fenced: true, ..HEALTHY })));
+        let leaving = BrokerState { in_controlled_shutdown: true, ..HEALTHY };
         assert!(!is_eligible(NodeId(2), stored, &brokers(leaving)));
-        assert!(!is_eligible(NodeId(3), stored, &brokers(WELL)));
+        assert!(!is_eligible(NodeId(3), stored, &brokers(HEALTHY)));
     }
 
     #[test]

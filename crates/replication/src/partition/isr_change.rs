@@ -104,13 +104,13 @@ pub fn maximal_isr(
 pub fn counts(
     pending: Option<&IsrProposal>,
     proposal: &IsrProposal,
-    answer: &AlterPartitionOk,
+    response: &AlterPartitionOk,
     leader_epoch: LeaderEpoch,
     partition_epoch: PartitionEpoch,
 ) -> bool {
     pending == Some(proposal)
-        && answer.leader_epoch == leader_epoch
-        && answer.partition_epoch >= partition_epoch
+        && response.leader_epoch == leader_epoch
+        && response.partition_epoch >= partition_epoch
 }
 
 #[cfg(test)]
@@ -156,11 +156,11 @@ mod tests {
     fn r12_stale_response_is_ignored() {
         let pending = proposal(ProposalKind::Expand(NodeId(3)));
         let other = proposal(ProposalKind::Expand(NodeId(2)));
-        let judge = |pending: Option<&IsrProposal>, answer: AlterPartitionOk| {
+        let judge = |pending: Option<&IsrProposal>, response: AlterPartitionOk| {
             counts(
                 pending,
                 &proposal(ProposalKind::Expand(NodeId(3))),
-                &answer,
+                &response,
                 LeaderEpoch(3),
                 PartitionEpoch(8),
             )

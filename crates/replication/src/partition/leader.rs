@@ -291,14 +291,14 @@ impl Leader {
     }
 
     /// Handles an `AlterPartition` response: R11 and R12, R14 to R16, then R13.
-    pub fn answered(
+    pub fn on_response(
         &mut self,
         proposal: &IsrProposal,
-        answer: Result<AlterPartitionOk, AlterPartitionError>,
+        response: Result<AlterPartitionOk, AlterPartitionError>,
         now: Millis,
         brokers: &impl Brokers,
     ) -> Effects {
-        match answer {
+        match response {
             Ok(ok) => {
                 let pending = self.pending.as_ref();
                 if !counts(pending, proposal, &ok, self.leader_epoch, self.partition_epoch) {
@@ -500,7 +500,7 @@ mod tests {
     }
 
     #[test]
-    fn r9_a_joiner_is_waited_for_before_the_controller_answers() {
+    fn r9_high_watermark_waits_for_pending_isr_member() {
         let mut leader = leader(&[1, 2]);
         let _ = leader.fetched(fetch(2, 10, 1), &brokers()).unwrap();
         let effects = leader.fetched(fetch(3, 10, 1), &brokers()).unwrap();
@@ -522,8 +522,8 @@ mod tests {
     #[test]
     fn r11_leader_adopts_isr_from_response() {
         let mut leader = leader(&[1, 2]);
-        let asked = leader.fetched(fetch(3, 10, 1), &brokers()).unwrap().propose.unwrap();
-        let _ = leader.answered(&asked, Ok(ok(&[1, 3], 9)), Millis(2), &brokers());
+        let requested = leader.fetched(fetch(3, 10, 1), &brokers()).unwrap().propose.unwrap();
+        let _ = leader.on_response(&requested, Ok(ok(&[1, 3], 9)), Millis(2), &brokers());
         assert_eq!(leader.isr().iter().copied().collect::<Vec<_>>(), ids(&[1, 3]));
         assert_eq!((leader.partition_epoch(), leader.pending()), (PartitionEpoch(9), None));
     }
@@ -532,13 +532,13 @@ mod tests {
     fn r13_after_a_shrink_the_high_watermark_rises_at_once() {
         let mut leader = leader(&[1, 2]);
         let _ = leader.appended(Offset(11), Millis(1), &brokers());
-        let asked = leader
+        let requested = leader
             .tick(Millis(2_000), &brokers())
             .propose
             .expect("an ISR shrink should be proposed");
-        assert_eq!(asked.isr, [(NodeId(1), BrokerEpoch(11))]);
+        assert_eq!(requested.isr, [(NodeId(1), BrokerEpoch(11))]);
         assert_eq!(leader.high_watermark(), Offset(10), "R10: the shrink is not committed yet");
-        let effects = leader.answered(&asked, Ok(ok(&[1], 8)), Millis(2_001), &brokers());
+        let effects = leader.on_response(&requested, Ok(ok(&[1], 8)), Millis(2_001), &brokers());
         assert_eq!(effects.high_watermark_rose, Some(Offset(11)));
         assert_eq!(leader.acked(Offset(11)), Acked::Yes);
     }
@@ -546,20 +546,20 @@ mod tests {
     #[test]
     fn r15_after_a_refusal_the_replica_may_be_proposed_again() {
         let mut leader = leader(&[1, 2]);
-        let asked = leader.fetched(fetch(3, 10, 1), &brokers()).unwrap().propose.unwrap();
-        let refused = Err(AlterPartitionError::IneligibleReplica);
-        assert!(leader.answered(&asked, refused, Millis(2), &brokers()).fell_back);
+        let requested = leader.fetched(fetch(3, 10, 1), &brokers()).unwrap().propose.unwrap();
+        let rejected = Err(AlterPartitionError::IneligibleReplica);
+        assert!(leader.on_response(&requested, rejected, Millis(2), &brokers()).fell_back);
         assert!(leader.fetched(fetch(3, 10, 3), &brokers()).unwrap().propose.is_some());
     }
 
     #[test]
     fn r16_proposal_stays_pending_and_is_retried_on_other_errors() {
         let mut leader = leader(&[1, 2]);
-        let asked = leader.fetched(fetch(3, 10, 1), &brokers()).unwrap().propose.unwrap();
+        let requested = leader.fetched(fetch(3, 10, 1), &brokers()).unwrap().propose.unwrap();
         let effects =
-            leader.answered(&asked, Err(AlterPartitionError::Other), Millis(2), &brokers());
+            leader.on_response(&requested, Err(AlterPartitionError::Other), Millis(2), &brokers());
         assert!(effects.retry);
-        assert_eq!(leader.pending(), Some(&asked));
+        assert_eq!(leader.pending(), Some(&requested));
     }
 
     #[test]
@@ -608,8 +608,8 @@ mod tests {
         let earlier = leader.fetched(fetch(3, 10, 1), &brokers()).unwrap().propose.unwrap();
         let _ = leader.assigned(assignment(&[1], 8), Millis(2), &brokers());
         let later = leader.fetched(fetch(3, 10, 3), &brokers()).unwrap().propose.unwrap();
-        let refused = Err(AlterPartitionError::IneligibleReplica);
-        let effects = leader.answered(&earlier, refused, Millis(4), &brokers());
+        let rejected = Err(AlterPartitionError::IneligibleReplica);
+        let effects = leader.on_response(&earlier, rejected, Millis(4), &brokers());
         assert_eq!((effects, leader.pending()), (Effects::default(), Some(&later)));
     }
 
@@ -618,8 +618,8 @@ mod tests {
         let mut leader = leader(&[1]);
         let _ = leader.fetched(fetch(2, 10, 1), &brokers()).unwrap();
         let pending = leader.pending().unwrap().clone();
-        let refused = Err(AlterPartitionError::IneligibleReplica);
-        let _ = leader.answered(&pending, refused, Millis(2), &brokers());
+        let rejected = Err(AlterPartitionError::IneligibleReplica);
+        let _ = leader.on_response(&pending, rejected, Millis(2), &brokers());
         let waits = leader.appended(Offset(11), Millis(3), &brokers());
         assert_eq!(waits.high_watermark_rose, None);
         let mut known = brokers();

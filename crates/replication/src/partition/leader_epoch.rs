@@ -14,11 +14,11 @@ pub enum EpochMismatch {
 /// R31: validates the request's leader epoch, if it has one.
 pub fn check_leader_epoch(
     current: LeaderEpoch,
-    asked: Option<LeaderEpoch>,
+    requested: Option<LeaderEpoch>,
 ) -> Result<(), EpochMismatch> {
-    match asked {
-        Some(asked) if asked < current => Err(EpochMismatch::Fenced),
-        Some(asked) if asked > current => Err(EpochMismatch::Unknown),
+    match requested {
+        Some(requested) if requested < current => Err(EpochMismatch::Fenced),
+        Some(requested) if requested > current => Err(EpochMismatch::Unknown),
         _ => Ok(()),
     }
 }
@@ -43,7 +43,8 @@ mod tests {
 
     #[test]
     fn r31_older_is_fenced_newer_is_unknown_absent_is_fine() {
-        let check = |asked: Option<i32>| check_leader_epoch(LeaderEpoch(5), asked.map(LeaderEpoch));
+        let check =
+            |requested: Option<i32>| check_leader_epoch(LeaderEpoch(5), requested.map(LeaderEpoch));
         assert_eq!(check(Some(4)), Err(EpochMismatch::Fenced));
         assert_eq!(check(Some(6)), Err(EpochMismatch::Unknown));
         assert_eq!(check(Some(5)), Ok(()));

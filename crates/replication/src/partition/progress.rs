@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn r8_a_follower_that_falls_behind_is_late_in_time() {
+    fn r8_lagging_follower_eventually_exceeds_max_lag() {
         let mut progress = FollowerProgress::begin(Millis(0));
         fetch(&mut progress, 10, 10, 1_000);
         for step in 2..=40_u64 {

@@ -106,22 +106,22 @@ mod tests {
     #[test]
     fn r23_leader_returns_diverging_epoch() {
         let leader = epochs(&[(1, 0), (2, 10)]);
-        let ask = |epoch, offset| {
+        let call = |epoch, offset| {
             diverging(&leader, Offset(20), LeaderEpoch(epoch), Offset(offset))
-                .map(|answer| (answer.epoch.0, answer.end.0))
+                .map(|response| (response.epoch.0, response.end.0))
         };
-        assert_eq!(ask(2, 20), None, "same epoch, within the log");
-        assert_eq!(ask(1, 10), None, "exactly at the end of an older epoch");
-        assert_eq!(ask(1, 12), Some((1, 10)), "beyond the end of epoch 1");
-        assert_eq!(ask(2, 25), Some((2, 20)), "beyond the end of the current epoch");
+        assert_eq!(call(2, 20), None, "same epoch, within the log");
+        assert_eq!(call(1, 10), None, "exactly at the end of an older epoch");
+        assert_eq!(call(1, 12), Some((1, 10)), "beyond the end of epoch 1");
+        assert_eq!(call(2, 25), Some((2, 20)), "beyond the end of the current epoch");
     }
 
     #[test]
     fn r23_epoch_missing_on_leader_is_divergence() {
         // KIP-279: 8 and 9 are of epoch 2 there, and of epoch 1 here.
         let leader = epochs(&[(1, 0), (3, 10)]);
-        let answer = diverging(&leader, Offset(20), LeaderEpoch(2), Offset(10));
-        assert_eq!(answer, Some(end(1, 10)));
+        let response = diverging(&leader, Offset(20), LeaderEpoch(2), Offset(10));
+        assert_eq!(response, Some(end(1, 10)));
     }
 
     #[test]
@@ -137,10 +137,10 @@ mod tests {
         // KIP-101, case 2: both lost power in epoch 1; the other one leads in epoch 2 from 8 on.
         let leader = epochs(&[(1, 0), (2, 8)]);
         let own = epochs(&[(1, 0)]);
-        let answer = diverging(&leader, Offset(9), LeaderEpoch(1), Offset(10))
+        let response = diverging(&leader, Offset(9), LeaderEpoch(1), Offset(10))
             .expect("the logs should diverge");
-        assert_eq!(answer, end(1, 8));
-        assert_eq!(cut(&own, 10, answer), (8, true));
+        assert_eq!(response, end(1, 8));
+        assert_eq!(cut(&own, 10, response), (8, true));
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use replication::controller::alter_partition::{Asked, alter};
+use replication::controller::alter_partition::{IsrChangeRequest, alter};
 use replication::controller::sessions::Sessions;
 use replication::controller::{ClusterState, fencing, registration};
 use replication::leader_epoch_cache::{EpochEnd, LeaderEpochCache};
@@ -20,7 +20,7 @@ use replication::types::{
 };
 use uuid::Uuid;
 
-use crate::steps::Fate;
+use crate::steps::Delivery;
 
 pub(crate) const NODES: i32 = 3;
 const LAG_MAX_MS: u64 = 20;
@@ -50,17 +50,17 @@ enum Late {
         from: NodeId,
         epoch: LeaderEpoch,
         offset: Offset,
-        answer: Answer,
+        response: Reply,
     },
     Alter {
         to: NodeId,
         proposal: IsrProposal,
-        answer: Result<AlterPartitionOk, AlterPartitionError>,
+        response: Result<AlterPartitionOk, AlterPartitionError>,
     },
 }
 
 #[derive(Clone)]
-struct Answer {
+struct Reply {
     /// The request's last fetched epoch.
     after: Option<LeaderEpoch>,
     entries: Vec<Entry>,
@@ -179,7 +179,7 @@ impl Cluster {
 
     fn register(&mut self, id: NodeId) {
         self.registrations += 1;
-        let wanted = BrokerRegistration {
+        let requested = BrokerRegistration {
             id,
             incarnation: Uuid::from_u128(self.registrations),
             listeners: Vec::new(),
@@ -189,7 +189,7 @@ impl Cluster {
         let records = registration::register(
             self.state(),
             &Sessions::default(),
-            wanted,
+            requested,
             BrokerEpoch::BYPASS,
             self.now,
         );
@@ -279,8 +279,8 @@ impl Cluster {
         self.settle(id, effects);
     }
 
-    /// Sends a fetch to the follower's leader. `fate` controls delivery of the response.
-    pub(crate) fn fetch(&mut self, id: NodeId, fate: Fate) {
+    /// Sends a fetch to the follower's leader. `delivery` controls delivery of the response.
+    pub(crate) fn fetch(&mut self, id: NodeId, delivery: Delivery) {
         let (brokers, now) = (self.brokers(), self.now);
         let node = self.node(id);
         let Role::Follower { leader: Some(source), epoch } = node.role else { return };
@@ -308,18 +308,18 @@ impl Cluster {
                 Err(_) => return,
             }
         }
-        let answer = Answer {
+        let response = Reply {
             after: last,
             entries: if parted.is_some() { Vec::new() } else { from.log[at(offset)..].to_vec() },
             high_watermark: leader.high_watermark(),
             diverging: parted,
         };
         self.settle(source, effects);
-        match fate {
-            Fate::Lost => {}
-            Fate::Now => self.take(id, source, epoch, offset, &answer),
-            Fate::Late => {
-                self.late.push(Late::Fetch { to: id, from: source, epoch, offset, answer });
+        match delivery {
+            Delivery::Lost => {}
+            Delivery::Now => self.take(id, source, epoch, offset, &response),
+            Delivery::Late => {
+                self.late.push(Late::Fetch { to: id, from: source, epoch, offset, response });
             }
         }
     }
@@ -330,54 +330,55 @@ impl Cluster {
         source: NodeId,
         epoch: LeaderEpoch,
         offset: Offset,
-        answer: &Answer,
+        response: &Reply,
     ) {
         let node = self.node(id);
         let follows = matches!(node.role, Role::Follower { leader, epoch: own } if leader == Some(source) && own == epoch);
         // The log must be unchanged since the request, which the end offset alone does not prove.
-        let same = node.epochs.latest().map(|latest| latest.epoch) == answer.after;
+        let same = node.epochs.latest().map(|latest| latest.epoch) == response.after;
         if !node.up || !follows || !same || end(node) != offset {
             return;
         }
-        if let Some(parted) = answer.diverging {
+        if let Some(parted) = response.diverging {
             let cut = on_diverging(&node.epochs, end(node), node.high_watermark, parted);
             return self.cut(id, cut);
         }
-        for (number, entry) in answer.entries.iter().enumerate() {
+        for (number, entry) in response.entries.iter().enumerate() {
             node.epochs.assign(entry.0, offset + i64::try_from(number).unwrap());
             node.log.push(*entry);
         }
         let taken = follower_high_watermark(
             node.high_watermark,
-            answer.high_watermark,
+            response.high_watermark,
             Offset::ZERO,
             end(node),
         );
         node.high_watermark = taken.value;
     }
 
-    /// Sends the leader's proposal to the controller. `fate` controls delivery of the response.
-    pub(crate) fn alter(&mut self, id: NodeId, fate: Fate) {
+    /// Sends the leader's proposal to the controller. `delivery` controls delivery of the response.
+    pub(crate) fn alter(&mut self, id: NodeId, delivery: Delivery) {
         let node = self.node(id);
         let Some(proposal) = node.proposal.clone().filter(|_| node.up) else { return };
         let broker_epoch = node.broker_epoch;
         // A retry discards the previous request's response (R16: one request in flight).
         self.late.retain(|late| !matches!(late, Late::Alter { to, .. } if *to == id));
-        let asked = [Asked {
+        let requested = [IsrChangeRequest {
             id: partition(),
             leader_epoch: proposal.leader_epoch,
             partition_epoch: proposal.partition_epoch,
             isr: proposal.isr.clone(),
             recovery: proposal.recovery,
         }];
-        let Ok((records, mut outcomes)) = alter(self.state(), id, broker_epoch, &asked, 3) else {
+        let Ok((records, mut outcomes)) = alter(self.state(), id, broker_epoch, &requested, 3)
+        else {
             return;
         };
         let before = self.image.partition(partition()).unwrap().isr.len();
         self.commit(&records);
         let after = self.image.partition(partition()).unwrap().isr.len();
         self.expansions += usize::from(after > before);
-        let answer = match outcomes.remove(0).1 {
+        let response = match outcomes.remove(0).1 {
             Ok(state) => Ok(AlterPartitionOk {
                 leader_epoch: state.leader_epoch,
                 partition_epoch: state.partition_epoch,
@@ -388,18 +389,18 @@ impl Cluster {
             Err(error) if error.code() == 95 => Err(AlterPartitionError::InvalidUpdateVersion),
             Err(_) => Err(AlterPartitionError::FencedLeaderEpoch),
         };
-        match fate {
-            Fate::Lost => {}
-            Fate::Now => self.answered(id, &proposal, answer),
-            Fate::Late => self.late.push(Late::Alter { to: id, proposal, answer }),
+        match delivery {
+            Delivery::Lost => {}
+            Delivery::Now => self.on_response(id, &proposal, response),
+            Delivery::Late => self.late.push(Late::Alter { to: id, proposal, response }),
         }
     }
 
-    fn answered(
+    fn on_response(
         &mut self,
         id: NodeId,
         proposal: &IsrProposal,
-        answer: Result<AlterPartitionOk, AlterPartitionError>,
+        response: Result<AlterPartitionOk, AlterPartitionError>,
     ) {
         let (brokers, now) = (self.brokers(), self.now);
         let node = self.node(id);
@@ -407,7 +408,7 @@ impl Cluster {
         if !node.up {
             return;
         }
-        let effects = leader.answered(proposal, answer, now, &brokers);
+        let effects = leader.on_response(proposal, response, now, &brokers);
         if node.proposal.as_ref() == Some(proposal) && !effects.retry {
             node.proposal = None;
         }
@@ -420,10 +421,10 @@ impl Cluster {
         }
         let which = which % self.late.len();
         match self.late.swap_remove(which) {
-            Late::Fetch { to, from, epoch, offset, answer } => {
-                self.take(to, from, epoch, offset, &answer);
+            Late::Fetch { to, from, epoch, offset, response } => {
+                self.take(to, from, epoch, offset, &response);
             }
-            Late::Alter { to, proposal, answer } => self.answered(to, &proposal, answer),
+            Late::Alter { to, proposal, response } => self.on_response(to, &proposal, response),
         }
     }
 
@@ -509,8 +510,8 @@ impl Cluster {
                 self.metadata(id);
             }
             for id in (0..NODES).map(NodeId) {
-                self.fetch(id, Fate::Now);
-                self.alter(id, Fate::Now);
+                self.fetch(id, Delivery::Now);
+                self.alter(id, Delivery::Now);
                 self.check();
             }
             let state = self.image.partition(partition()).unwrap();

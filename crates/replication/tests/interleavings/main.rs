@@ -16,7 +16,7 @@ use proptest::strategy::{Strategy as _, ValueTree as _};
 use proptest::test_runner::{Config, RngAlgorithm, TestCaseError, TestError, TestRng, TestRunner};
 
 use cluster::Cluster;
-use steps::{Step, Trace, step, told, words_of};
+use steps::{Step, Trace, format_script, step, words_of};
 
 fn run(steps: &[Step]) -> Cluster {
     let mut cluster = Cluster::new();
@@ -38,16 +38,16 @@ fn nothing_acknowledged_is_lost_and_nothing_seen_changes() {
     });
     match outcome {
         Ok(()) => {}
-        Err(TestError::Fail(why, steps)) => panic!("{why}\n\n{}", told(&steps)),
-        Err(TestError::Abort(why)) => panic!("{why}"),
+        Err(TestError::Fail(reason, steps)) => panic!("{reason}\n\n{}", format_script(&steps)),
+        Err(TestError::Abort(reason)) => panic!("{reason}"),
     }
 }
 
 /// Replays earlier failures.
 #[test]
 fn saved_cases_hold() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/interleavings/saved");
-    let files: Vec<_> = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/interleavings/saved");
+    let files: Vec<_> = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()).collect();
     assert!(!files.is_empty());
     for file in files {
         let mut trace = Trace::new();

@@ -12,7 +12,7 @@ use crate::cluster::{Cluster, NODES};
 
 /// Delivery of a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fate {
+pub(crate) enum Delivery {
     Now,
     Late,
     Lost,
@@ -21,8 +21,8 @@ pub(crate) enum Fate {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Step {
     Append(i32),
-    Fetch(i32, Fate),
-    Alter(i32, Fate),
+    Fetch(i32, Delivery),
+    Alter(i32, Delivery),
     Deliver(usize),
     Metadata(i32),
     Tick(i32),
@@ -35,11 +35,11 @@ pub(crate) enum Step {
 
 pub(crate) fn step() -> impl Strategy<Value = Step> {
     let node = || 0..NODES;
-    let fate = || prop_oneof![4 => Just(Fate::Now), 1 => Just(Fate::Late), 1 => Just(Fate::Lost)];
+    let delivery = || prop_oneof![4 => Just(Delivery::Now), 1 => Just(Delivery::Late), 1 => Just(Delivery::Lost)];
     prop_oneof![
         6 => node().prop_map(Step::Append),
-        12 => (node(), fate()).prop_map(|(id, fate)| Step::Fetch(id, fate)),
-        6 => (node(), fate()).prop_map(|(id, fate)| Step::Alter(id, fate)),
+        12 => (node(), delivery()).prop_map(|(id, delivery)| Step::Fetch(id, delivery)),
+        6 => (node(), delivery()).prop_map(|(id, delivery)| Step::Alter(id, delivery)),
         3 => any::<usize>().prop_map(Step::Deliver),
         6 => node().prop_map(Step::Metadata),
         3 => node().prop_map(Step::Tick),
@@ -56,8 +56,8 @@ impl Step {
     pub(crate) fn play(self, cluster: &mut Cluster) {
         match self {
             Self::Append(id) => cluster.append(NodeId(id)),
-            Self::Fetch(id, fate) => cluster.fetch(NodeId(id), fate),
-            Self::Alter(id, fate) => cluster.alter(NodeId(id), fate),
+            Self::Fetch(id, delivery) => cluster.fetch(NodeId(id), delivery),
+            Self::Alter(id, delivery) => cluster.alter(NodeId(id), delivery),
             Self::Deliver(which) => cluster.deliver(which),
             Self::Metadata(id) => cluster.metadata(NodeId(id)),
             Self::Tick(id) => cluster.tick(NodeId(id)),
@@ -72,7 +72,7 @@ impl Step {
     }
 }
 
-impl fmt::Display for Fate {
+impl fmt::Display for Delivery {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Now => "now",
@@ -86,8 +86,8 @@ impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Append(id) => write!(f, "append {id}"),
-            Self::Fetch(id, fate) => write!(f, "fetch {id} {fate}"),
-            Self::Alter(id, fate) => write!(f, "alter {id} {fate}"),
+            Self::Fetch(id, delivery) => write!(f, "fetch {id} {delivery}"),
+            Self::Alter(id, delivery) => write!(f, "alter {id} {delivery}"),
             Self::Deliver(which) => write!(f, "deliver {which}"),
             Self::Metadata(id) => write!(f, "metadata {id}"),
             Self::Tick(id) => write!(f, "tick {id}"),
@@ -106,18 +106,18 @@ impl TryFrom<&Command> for Step {
     fn try_from(command: &Command) -> Result<Self, Box<dyn Error>> {
         let mut arguments = command.consume_args();
         let first = arguments.next_pos().ok_or("expected a number")?;
-        let fate = match arguments.next_pos() {
-            None | Some("now") => Fate::Now,
-            Some("late") => Fate::Late,
-            Some("lost") => Fate::Lost,
+        let delivery = match arguments.next_pos() {
+            None | Some("now") => Delivery::Now,
+            Some("late") => Delivery::Late,
+            Some("lost") => Delivery::Lost,
             Some(other) => return Err(format!("expected now, late or lost, got `{other}`").into()),
         };
         arguments.reject_next()?;
         let id = || first.parse::<i32>();
         Ok(match command.name.as_str() {
             "append" => Self::Append(id()?),
-            "fetch" => Self::Fetch(id()?, fate),
-            "alter" => Self::Alter(id()?, fate),
+            "fetch" => Self::Fetch(id()?, delivery),
+            "alter" => Self::Alter(id()?, delivery),
             "deliver" => Self::Deliver(first.parse()?),
             "metadata" => Self::Metadata(id()?),
             "tick" => Self::Tick(id()?),
@@ -144,12 +144,12 @@ impl Trace {
         Self { cluster: Cluster::new(), broken: None }
     }
 
-    fn guarded(&mut self, deed: impl FnOnce(&mut Cluster)) {
+    fn guarded(&mut self, action: impl FnOnce(&mut Cluster)) {
         if self.broken.is_some() {
             return;
         }
         let cluster = &mut self.cluster;
-        if let Err(panic) = catch_unwind(AssertUnwindSafe(|| deed(cluster))) {
+        if let Err(panic) = catch_unwind(AssertUnwindSafe(|| action(cluster))) {
             self.broken = Some(words_of(&*panic));
         }
     }
@@ -172,7 +172,7 @@ impl Runner for Trace {
         Ok(self
             .broken
             .as_ref()
-            .map_or_else(|| self.cluster.to_string(), |why| format!("BROKEN: {why}")))
+            .map_or_else(|| self.cluster.to_string(), |reason| format!("BROKEN: {reason}")))
     }
 
     fn end_script(&mut self) -> Result<(), Box<dyn Error>> {
@@ -182,13 +182,13 @@ impl Runner for Trace {
 }
 
 /// Formats the steps and resulting states as a replayable script.
-pub(crate) fn told(steps: &[Step]) -> String {
+pub(crate) fn format_script(steps: &[Step]) -> String {
     let lines: Vec<String> = steps.iter().map(|step| format!("{step}\n---\n")).collect();
     let mut trace = Trace::new();
     let text =
         goldenscript::generate(&mut trace, &lines.join("\n")).unwrap_or_else(|e| e.to_string());
     match trace.broken {
-        Some(why) => format!("{text}\n{why}"),
+        Some(reason) => format!("{text}\n{reason}"),
         None => text,
     }
 }

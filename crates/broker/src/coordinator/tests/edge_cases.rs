@@ -16,7 +16,7 @@ use crate::coordinator::group::{Group, NewMember};
 
 const UNKNOWN: i16 = ResponseError::UnknownMemberId.code();
 
-async fn commits_after_its_session() -> (i16, Option<i64>) {
+async fn commit_after_session_timeout() -> (i16, Option<i64>) {
     let coordinator = coordinator(&Arc::default()).await;
     let joined = join(&coordinator, "").await;
     let old = joined.member_id.to_string();
@@ -32,10 +32,10 @@ async fn commits_after_its_session() -> (i16, Option<i64>) {
 
 #[tokio::test(start_paused = true)]
 async fn commit_from_expired_member_is_rejected() {
-    assert_eq!(commits_after_its_session().await, (UNKNOWN, Some(9)));
+    assert_eq!(commit_after_session_timeout().await, (UNKNOWN, Some(9)));
 }
 
-async fn beats_though_replaced() -> i16 {
+async fn heartbeat_after_replacement() -> i16 {
     let coordinator = coordinator(&Arc::default()).await;
     let joined = coordinator.join_group(join_request("", Some("i")), &caller()).await;
     sync(&coordinator, &joined, &[(&joined.member_id, b"all")]).await.unwrap();
@@ -51,7 +51,7 @@ async fn beats_though_replaced() -> i16 {
 
 #[tokio::test(start_paused = true)]
 async fn replaced_static_member_is_fenced() {
-    assert_eq!(beats_though_replaced().await, ResponseError::FencedInstanceId.code());
+    assert_eq!(heartbeat_after_replacement().await, ResponseError::FencedInstanceId.code());
 }
 
 async fn fetches_while_loading() -> (i16, Option<i64>) {
@@ -114,7 +114,7 @@ async fn subscription_change_triggers_rebalance() {
     assert_eq!(generation_for_another_subscription().await, 2);
 }
 
-async fn beats_late_after_a_failover() -> i16 {
+async fn late_heartbeat_after_failover() -> i16 {
     let memory: Arc<Memory> = Arc::default();
     let coordinator = coordinator(&memory).await;
     let joined = join(&coordinator, "").await;
@@ -126,10 +126,10 @@ async fn beats_late_after_a_failover() -> i16 {
 
 #[tokio::test(start_paused = true)]
 async fn session_timeout_survives_failover() {
-    assert_eq!(beats_late_after_a_failover().await, UNKNOWN);
+    assert_eq!(late_heartbeat_after_failover().await, UNKNOWN);
 }
 
-async fn sets_itself_back() -> Option<i64> {
+async fn commit_lower_offset() -> Option<i64> {
     let coordinator = coordinator(&Arc::default()).await;
     assert_eq!(commit(&coordinator, -1, "", 9).await, 0);
     assert_eq!(commit(&coordinator, -1, "", 4).await, 0);
@@ -138,10 +138,10 @@ async fn sets_itself_back() -> Option<i64> {
 
 #[tokio::test(start_paused = true)]
 async fn group_can_commit_lower_offset() {
-    assert_eq!(sets_itself_back().await, Some(4));
+    assert_eq!(commit_lower_offset().await, Some(4));
 }
 
-async fn beats_after_its_session() -> i16 {
+async fn heartbeat_after_session_timeout() -> i16 {
     let coordinator = coordinator(&Arc::default()).await;
     let joined = coordinator.join_group(join_request("", Some("i")), &caller()).await;
     sync(&coordinator, &joined, &[(&joined.member_id, b"all")]).await.unwrap();
@@ -152,11 +152,11 @@ async fn beats_after_its_session() -> i16 {
 /// Otherwise its partitions would never be reassigned.
 #[tokio::test(start_paused = true)]
 async fn static_member_is_removed_after_session_timeout() {
-    assert_eq!(beats_after_its_session().await, UNKNOWN);
+    assert_eq!(heartbeat_after_session_timeout().await, UNKNOWN);
 }
 
 /// Returns the `SyncGroup` result of a member whose assignment changes from `b` to `c`.
-async fn asks_before_its_leader_speaks() -> Bytes {
+async fn sync_before_leader() -> Bytes {
     let coordinator = coordinator(&Arc::default()).await;
     let [leader, member] = pair(&coordinator).await;
     let (id, other) = (leader.member_id.to_string(), member.member_id.to_string());
@@ -174,7 +174,7 @@ async fn asks_before_its_leader_speaks() -> Bytes {
 
 #[tokio::test(start_paused = true)]
 async fn sync_group_returns_assignment_of_current_generation() {
-    assert_eq!(asks_before_its_leader_speaks().await, &b"c"[..]);
+    assert_eq!(sync_before_leader().await, &b"c"[..]);
 }
 
 /// The new leader has the commit, but its high watermark does not cover it yet.
@@ -242,7 +242,7 @@ async fn member_can_commit_before_rejoining() {
 }
 
 /// The session timeout is 10 s and the rebalance timeout 20 s.
-async fn beats_while_it_is_busy() -> i16 {
+async fn heartbeat_during_rebalance() -> i16 {
     let coordinator = coordinator(&Arc::default()).await;
     let joined = begins_a_rebalance(&coordinator).await;
     for _ in 0..3 {
@@ -254,10 +254,10 @@ async fn beats_while_it_is_busy() -> i16 {
 
 #[tokio::test(start_paused = true)]
 async fn heartbeating_member_has_rebalance_timeout_to_rejoin() {
-    assert_eq!(beats_while_it_is_busy().await, ResponseError::RebalanceInProgress.code());
+    assert_eq!(heartbeat_during_rebalance().await, ResponseError::RebalanceInProgress.code());
 }
 
-async fn is_known_when_the_first_one_leads_again() -> Option<i64> {
+async fn is_known_after_failback() -> Option<i64> {
     let memory: Arc<Memory> = Arc::default();
     let first = coordinator(&memory).await;
     assert_eq!(commit(&first, -1, "", 5).await, 0);
@@ -271,7 +271,7 @@ async fn is_known_when_the_first_one_leads_again() -> Option<i64> {
 
 #[tokio::test(start_paused = true)]
 async fn reelected_coordinator_loads_intervening_commits() {
-    assert_eq!(is_known_when_the_first_one_leads_again().await, Some(9));
+    assert_eq!(is_known_after_failback().await, Some(9));
 }
 
 /// Two of three members prefer a protocol that the third does not support.
@@ -288,7 +288,7 @@ async fn selected_protocol_is_supported_by_all_members() {
     assert_eq!(group.vote().unwrap(), "range");
 }
 
-async fn has_when_it_is_back() -> Bytes {
+async fn assignment_after_rejoin() -> Bytes {
     let coordinator = coordinator(&Arc::default()).await;
     pair(&coordinator).await;
     let back = join_as(&coordinator, "", "i2", 5).await;
@@ -298,7 +298,7 @@ async fn has_when_it_is_back() -> Bytes {
 /// Otherwise its partitions would have no consumer until the next rebalance.
 #[tokio::test(start_paused = true)]
 async fn rejoined_static_member_keeps_assignment() {
-    assert_eq!(has_when_it_is_back().await, &b"b"[..]);
+    assert_eq!(assignment_after_rejoin().await, &b"b"[..]);
 }
 
 async fn committed_after_a_deletion() -> Option<i64> {
@@ -331,7 +331,7 @@ async fn commit_during_failover_returns_not_coordinator() {
     assert_eq!(commits_while_the_group_moves().await, ResponseError::NotCoordinator.code());
 }
 
-async fn beats_after_it_rejoined_and_the_coordinator_moved() -> i16 {
+async fn heartbeat_after_rejoin_and_failover() -> i16 {
     let memory: Arc<Memory> = Arc::default();
     let coordinator = coordinator(&memory).await;
     pair(&coordinator).await;
@@ -343,7 +343,7 @@ async fn beats_after_it_rejoined_and_the_coordinator_moved() -> i16 {
 /// The next coordinator reads from the log which member id belongs to an instance id.
 #[tokio::test(start_paused = true)]
 async fn rejoined_static_member_survives_coordinator_failover() {
-    assert_eq!(beats_after_it_rejoined_and_the_coordinator_moved().await, 0);
+    assert_eq!(heartbeat_after_rejoin_and_failover().await, 0);
 }
 
 async fn committed_after_its_topic_was_recreated() -> Option<i64> {

@@ -11,7 +11,7 @@ use super::*;
 const TIMED_OUT: i16 = ResponseError::CoordinatorNotAvailable.code();
 
 /// Spawns a write that waits for replication.
-async fn begun(write: impl Future<Output = i16> + Send + 'static) -> JoinHandle<i16> {
+async fn started(write: impl Future<Output = i16> + Send + 'static) -> JoinHandle<i16> {
     let write = tokio::spawn(write);
     tokio::task::yield_now().await;
     write
@@ -37,8 +37,8 @@ async fn slow() -> (Arc<Memory>, Arc<Coordinator>) {
 #[tokio::test(start_paused = true)]
 async fn commits_apply_in_log_order() {
     let (memory, coordinator) = slow().await;
-    let first = begun(begin_commit(&coordinator, 1)).await;
-    let second = begun(begin_commit(&coordinator, 2)).await;
+    let first = started(begin_commit(&coordinator, 1)).await;
+    let second = started(begin_commit(&coordinator, 2)).await;
     assert_eq!(fetch(&coordinator).await, None, "nothing is committed yet");
     memory.commit_all();
     assert_eq!(second.await.unwrap(), 0);
@@ -49,7 +49,7 @@ async fn commits_apply_in_log_order() {
 #[tokio::test(start_paused = true)]
 async fn commit_applies_after_client_disconnects() {
     let (memory, coordinator) = slow().await;
-    let gone = begun(begin_commit(&coordinator, 1)).await;
+    let gone = started(begin_commit(&coordinator, 1)).await;
     gone.abort();
     memory.commit_all();
     assert_eq!(fetch(&coordinator).await, Some(1));
@@ -70,8 +70,8 @@ async fn deletion_covers_pending_commits() {
     memory.is_slow.store(false, Ordering::Relaxed);
     assert_eq!(commit(&coordinator, -1, "", 1).await, 0);
     memory.is_slow.store(true, Ordering::Relaxed);
-    let late = begun(begin_commit(&coordinator, 2)).await;
-    let deleted = begun(begin_delete(&coordinator)).await;
+    let late = started(begin_commit(&coordinator, 2)).await;
+    let deleted = started(begin_delete(&coordinator)).await;
     memory.commit_all();
     assert_eq!((late.await.unwrap(), deleted.await.unwrap()), (0, 0));
     assert_eq!(fetch(&coordinator).await, None);
@@ -85,7 +85,7 @@ async fn member_joining_during_deletion_keeps_group_alive() {
     memory.is_slow.store(false, Ordering::Relaxed);
     assert_eq!(commit(&coordinator, -1, "", 1).await, 0);
     memory.is_slow.store(true, Ordering::Relaxed);
-    let deleted = begun(begin_delete(&coordinator)).await;
+    let deleted = started(begin_delete(&coordinator)).await;
     let joined = join(&coordinator, "").await;
     memory.is_slow.store(false, Ordering::Relaxed);
     memory.commit_all();
@@ -98,12 +98,12 @@ async fn member_joining_during_deletion_keeps_group_alive() {
 #[tokio::test(start_paused = true)]
 async fn new_coordinator_waits_until_loaded_records_are_committed() {
     let (memory, coordinator) = slow().await;
-    let _late = begun(begin_commit(&coordinator, 9)).await;
+    let _late = started(begin_commit(&coordinator, 9)).await;
     coordinator.elected(0, memory.elect(memory.end()));
-    tokio::time::sleep(LIMIT * 3).await;
+    tokio::time::sleep(TIMEOUT * 3).await;
     assert!(coordinator.lock().values().all(|shard| !shard.loaded));
-    let asked = commit(&coordinator, -1, "", 1).await;
-    assert_eq!(asked, ResponseError::CoordinatorLoadInProgress.code());
+    let requested = commit(&coordinator, -1, "", 1).await;
+    assert_eq!(requested, ResponseError::CoordinatorLoadInProgress.code());
     memory.commit_all();
     while !coordinator.lock().values().all(|shard| shard.loaded) {
         tokio::time::sleep(Duration::from_millis(1)).await;
@@ -186,17 +186,17 @@ async fn run(steps: Vec<Step>) {
                 let offset = i64::try_from(writes.len()).unwrap();
                 let to = Arc::clone(&coordinator);
                 let commit = async move { commit_at(&to, partition, -1, "", offset).await };
-                let outcome = begun(commit).await;
+                let outcome = started(commit).await;
                 writes.push(Write { of: Some(partition), leaves: Some(offset), outcome });
             }
             Step::Delete => {
-                let outcome = begun(begin_delete(&coordinator)).await;
+                let outcome = started(begin_delete(&coordinator)).await;
                 writes.push(Write { of: None, leaves: None, outcome });
             }
             Step::Abort => writes.last().into_iter().for_each(|write| write.outcome.abort()),
             Step::CommitAll => memory.commit_all(),
             Step::Refuse(refuses) => memory.refuses.store(refuses, Ordering::Relaxed),
-            Step::TimeOut => tokio::time::sleep(LIMIT + Duration::from_millis(1)).await,
+            Step::TimeOut => tokio::time::sleep(TIMEOUT + Duration::from_millis(1)).await,
             Step::Failover(survives) => {
                 let committed = memory.progress.borrow().1.0;
                 let end = committed

@@ -38,7 +38,7 @@ struct Memory {
 }
 
 /// Commit timeout.
-const LIMIT: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Memory {
     fn end(&self) -> Offset {
@@ -102,7 +102,7 @@ impl OffsetsTopic for Memory {
     ) -> Result<(), StoreError> {
         let mut progress = self.progress.subscribe();
         let done = progress.wait_for(|(now, committed)| *now != epoch || *committed >= end);
-        match tokio::time::timeout(LIMIT, done).await {
+        match tokio::time::timeout(TIMEOUT, done).await {
             Ok(Ok(seen)) if seen.0 == epoch => Ok(()),
             Ok(_) => Err(NOT_LEADER),
             Err(_) => Err(StoreError(ResponseError::RequestTimedOut)),
@@ -367,8 +367,8 @@ async fn failed_commit_is_not_visible() {
     let coordinator = coordinator(&memory).await;
     assert_eq!(commit(&coordinator, -1, "", 5).await, 0);
     memory.refuses.store(true, Ordering::Relaxed);
-    let refused = commit(&coordinator, -1, "", 9).await;
-    assert_eq!(refused, ResponseError::CoordinatorNotAvailable.code());
+    let rejected = commit(&coordinator, -1, "", 9).await;
+    assert_eq!(rejected, ResponseError::CoordinatorNotAvailable.code());
     assert_eq!(fetch(&coordinator).await, Some(5));
 }
 

@@ -155,9 +155,9 @@ async fn offsets_of_unsubscribed_topics_can_be_deleted() {
     let request = OffsetDeleteRequest::default()
         .with_group_id(GroupId(text("g")))
         .with_topics(vec![topic("t"), topic("old"), topic("deleted")]);
-    let told = coordinator.offset_delete(request, &caller()).await;
-    assert_eq!(told.error_code, 0);
-    let codes: Vec<i16> = told.topics.iter().map(|it| it.partitions[0].error_code).collect();
+    let result = coordinator.offset_delete(request, &caller()).await;
+    assert_eq!(result.error_code, 0);
+    let codes: Vec<i16> = result.topics.iter().map(|it| it.partitions[0].error_code).collect();
     let unknown = ResponseError::UnknownTopicOrPartition.code();
     assert_eq!(codes, [ResponseError::GroupSubscribedToTopic.code(), 0, unknown]);
 }
@@ -176,9 +176,9 @@ async fn newer_api_versions_report_unknown_group() {
     let mut codes = Vec::new();
     for api_version in [8, 9] {
         let caller = Caller { api_version, ..caller() };
-        let answer = coordinator.offset_commit(request.clone(), &caller).await;
-        codes.push(answer.topics[0].partitions[0].error_code);
+        let response = coordinator.offset_commit(request.clone(), &caller).await;
+        codes.push(response.topics[0].partitions[0].error_code);
     }
-    let wanted = [ResponseError::IllegalGeneration, ResponseError::GroupIdNotFound];
-    assert_eq!(codes, wanted.map(|error| error.code()));
+    let requested = [ResponseError::IllegalGeneration, ResponseError::GroupIdNotFound];
+    assert_eq!(codes, requested.map(|error| error.code()));
 }

@@ -3,7 +3,7 @@
 use super::super::store::Checked;
 use super::*;
 
-const CONSUMER: Asker = Asker::Consumer { leader_only: true };
+const CONSUMER: Requester = Requester::Consumer { leader_only: true };
 
 /// Reporting no match would make consumers seek to the log end and skip records.
 #[test]
@@ -15,16 +15,16 @@ fn timestamp_lookup_after_election_returns_offset_not_available() {
     fetch(&old, &new, 1);
     assert_eq!(ends(&new), (0, 3), "the new leader's high watermark must lag");
     new.partition.lead(assignment(2, &[1, 2])).unwrap();
-    let asked = |time_ms| new.partition.offset_for_timestamp(&CONSUMER, time_ms, None);
-    assert_eq!(asked(1_000), Err(ResponseError::OffsetNotAvailable));
+    let requested = |time_ms| new.partition.offset_for_timestamp(&CONSUMER, time_ms, None);
+    assert_eq!(requested(1_000), Err(ResponseError::OffsetNotAvailable));
     assert_eq!(
         new.partition.offset_of_max_timestamp(&CONSUMER, None),
         Err(ResponseError::OffsetNotAvailable)
     );
     follows(&old, 2, 2, &[1, 2]);
     (0..2).for_each(|_| assert!(!fetch(&new, &old, 2)));
-    assert_eq!(asked(1_000), Ok(Some((1_000, Offset(0), Some(LeaderEpoch(1))))));
-    assert_eq!(asked(i64::MAX), Ok(None));
+    assert_eq!(requested(1_000), Ok(Some((1_000, Offset(0), Some(LeaderEpoch(1))))));
+    assert_eq!(requested(i64::MAX), Ok(None));
 }
 
 /// Regression test: an active producer was expired based on its own record timestamps.

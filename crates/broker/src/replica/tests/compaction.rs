@@ -25,10 +25,10 @@ async fn failed_segment_swap_stops_node() {
         let records = encoded(0, &[(Some(vec![7]), Some(vec![value]))], Compression::None);
         leader.partition.append(&records, true, None).unwrap();
     }
-    let folder = fs::read_dir(leader.disk.path()).unwrap().flatten().map(|entry| entry.path());
-    let folder = folder.into_iter().find(|path| path.is_dir()).unwrap();
+    let dir = fs::read_dir(leader.disk.path()).unwrap().flatten().map(|entry| entry.path());
+    let dir = dir.into_iter().find(|path| path.is_dir()).unwrap();
     for (base, end) in (0..4).flat_map(|base| (base + 1..=4).map(move |end| (base, end))) {
-        fs::create_dir(folder.join(format!("{base:020}-{end:020}.swap"))).unwrap();
+        fs::create_dir(dir.join(format!("{base:020}-{end:020}.swap"))).unwrap();
     }
     assert!(leader.partition.compact().is_err());
     let reason = tokio::time::timeout(Duration::from_secs(20), leader.fatal.reason()).await;

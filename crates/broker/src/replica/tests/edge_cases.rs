@@ -71,7 +71,7 @@ fn producer_continues_after_its_records_are_deleted() {
     let send = |replica: &Replica, sequence| {
         let records = Bytes::from(from_producer(0, 0, 2, 7, 0, sequence));
         let written = replica.partition.append(&records, true, None);
-        written.map(|done| done.base_offset).map_err(|refused| refused.error)
+        written.map(|done| done.base_offset).map_err(|rejected| rejected.error)
     };
     let replica = new(1);
     replica.partition.lead(assignment(1, &[1])).unwrap();
@@ -111,7 +111,7 @@ fn empty_fetch_propagates_log_start_offset() {
 fn lagging_follower_returns_offset_not_available() {
     let follower = new(2);
     follows(&follower, 1, 1, &[1]);
-    let consumer = read_as(Asker::Consumer { leader_only: false }, 3, None);
+    let consumer = read_as(Requester::Consumer { leader_only: false }, 3, None);
     assert_eq!(
         follower.partition.read(&consumer).map(drop),
         Err(ResponseError::OffsetNotAvailable)
@@ -188,7 +188,7 @@ fn consumer_fetch_above_new_leader_high_watermark_succeeds() {
     let leader = new(1);
     leader.partition.lead(assignment(1, &[1, 2])).unwrap();
     append(&leader, 3).unwrap();
-    let consumer = read_as(Asker::Consumer { leader_only: true }, 3, None);
+    let consumer = read_as(Requester::Consumer { leader_only: true }, 3, None);
     assert_eq!(leader.partition.read(&consumer).map(drop), Ok(()));
 }
 
@@ -211,13 +211,13 @@ fn earliest_offset_skips_deleted_records() {
     let leader = leader_with(9);
     leader.partition.delete_records(Some(Offset(5))).unwrap();
     assert_eq!(
-        leader.partition.earliest(&Asker::Consumer { leader_only: true }, None).unwrap().0,
+        leader.partition.earliest(&Requester::Consumer { leader_only: true }, None).unwrap().0,
         Offset(5)
     );
 }
 
 /// Returns the result of an acks=all write that one ISR member never fetches.
-async fn told_of_a_late_write() -> Result<(), ResponseError> {
+async fn timed_out_write_result() -> Result<(), ResponseError> {
     let leader = new(1);
     leader.partition.lead(assignment(1, &[1, 2])).unwrap();
     let appended = leader.partition.append(&batch(0, 0, 1).into(), true, None).unwrap();
@@ -226,7 +226,7 @@ async fn told_of_a_late_write() -> Result<(), ResponseError> {
 
 #[tokio::test]
 async fn unreplicated_write_times_out() {
-    assert_eq!(told_of_a_late_write().await, Err(ResponseError::RequestTimedOut));
+    assert_eq!(timed_out_write_result().await, Err(ResponseError::RequestTimedOut));
 }
 
 /// The first 10^12 milliseconds ended in 2001.

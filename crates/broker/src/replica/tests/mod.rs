@@ -25,7 +25,7 @@ use uuid::Uuid;
 use super::follow::FromLeader;
 use super::partition::{Brokers, Outbox, Partition, Proposed, TopicSettings};
 use super::store::Store;
-use super::{Asker, FetchedByFollower, ReadRequest};
+use super::{FetchedByFollower, ReadRequest, Requester};
 use crate::clock;
 use crate::fatal::Fatal;
 use crate::log::batch::tests::{batch, from_producer};
@@ -92,9 +92,9 @@ fn append(leader: &Replica, count: i32) -> Result<Offset, ResponseError> {
     leader.partition.append(&records, true, None).map(|done| done.base_offset).map_err(|r| r.error)
 }
 
-fn read_as(asker: Asker, from: i64, last_fetched_epoch: Option<i32>) -> ReadRequest {
+fn read_as(requester: Requester, from: i64, last_fetched_epoch: Option<i32>) -> ReadRequest {
     ReadRequest {
-        asker,
+        asker: requester,
         from: Offset(from),
         max_bytes: 1 << 20,
         at_least_one: true,
@@ -104,8 +104,8 @@ fn read_as(asker: Asker, from: i64, last_fetched_epoch: Option<i32>) -> ReadRequ
     }
 }
 
-fn follower_asker(node: i32) -> Asker {
-    Asker::Follower(FetchedByFollower {
+fn follower_requester(node: i32) -> Requester {
+    Requester::Follower(FetchedByFollower {
         from: NodeId(node),
         broker_epoch: BrokerEpoch(10 + i64::from(node)),
         log_start: Offset(0),
@@ -118,18 +118,18 @@ fn fetch(leader: &Replica, follower: &Replica, epoch: i32) -> bool {
     let from =
         follower.partition.fetch_from(source, epoch).expect("the replica should be a follower");
     let last = from.last_epoch.map(|epoch| epoch.0);
-    let request = read_as(follower_asker(follower.partition.me.0), from.offset.0, last);
+    let request = read_as(follower_requester(follower.partition.me.0), from.offset.0, last);
     let found = leader.partition.read(&request).unwrap();
     if let Some(end) = found.diverging {
         follower.partition.diverged(source, epoch, from, end).unwrap();
         return false;
     }
-    let answer = FromLeader {
+    let response = FromLeader {
         records: found.records,
         high_watermark: found.high_watermark,
         log_start: found.log_start,
     };
-    follower.partition.fetched(source, epoch, from, &answer).unwrap()
+    follower.partition.fetched(source, epoch, from, &response).unwrap()
 }
 
 /// Regression test: appending to a deleted log caused a fatal disk error.
@@ -142,14 +142,14 @@ fn deleted_replica_rejects_appends_without_disk_error() {
     let (source, epoch) = (leader.partition.me, LeaderEpoch(1));
     let from =
         follower.partition.fetch_from(source, epoch).expect("the replica should be a follower");
-    let found = leader.partition.read(&read_as(follower_asker(2), 0, None)).unwrap();
-    let answer = FromLeader {
+    let found = leader.partition.read(&read_as(follower_requester(2), 0, None)).unwrap();
+    let response = FromLeader {
         records: found.records,
         high_watermark: found.high_watermark,
         log_start: found.log_start,
     };
     follower.partition.delete().unwrap();
-    assert!(!follower.partition.fetched(source, epoch, from, &answer).unwrap());
+    assert!(!follower.partition.fetched(source, epoch, from, &response).unwrap());
     leader.partition.delete().unwrap();
     assert_eq!(append(&leader, 1), Err(ResponseError::UnknownTopicOrPartition));
     assert_eq!(leader.partition.apply_retention(0).unwrap(), 0);
@@ -171,7 +171,7 @@ fn record_is_visible_once_replicated_to_isr() {
     leader.partition.lead(assignment(1, &[1, 2])).unwrap();
     follows(&follower, 1, 1, &[1, 2]);
     assert_eq!(append(&leader, 3), Ok(Offset(0)));
-    let consumer = read_as(Asker::Consumer { leader_only: true }, 0, None);
+    let consumer = read_as(Requester::Consumer { leader_only: true }, 0, None);
     assert!(leader.partition.read(&consumer).unwrap().records.is_empty());
     assert!(fetch(&leader, &follower, 1));
     assert_eq!(ends(&leader), (0, 3), "the follower fetched from offset 0");
@@ -190,7 +190,7 @@ fn r7_a_diverging_fetch_updates_nothing() {
     let from = old.partition.fetch_from(NodeId(1), LeaderEpoch(2)).unwrap();
     assert_eq!((from.offset, from.last_epoch), (Offset(5), Some(LeaderEpoch(1))));
     // The leader's first epoch is 2, so it reports that epoch's start as the end of epoch 1.
-    let found = leader.partition.read(&read_as(follower_asker(2), 5, Some(1))).unwrap();
+    let found = leader.partition.read(&read_as(follower_requester(2), 5, Some(1))).unwrap();
     assert!(found.diverging.is_some());
     let known = leader.partition.describe().followers[0].clone();
     assert_eq!(known.log_end, None, "a diverging fetch must not count as progress");
@@ -237,16 +237,16 @@ fn r33_diverging_response_only_clamps_high_watermark() {
 fn r31_read_with_mismatched_leader_epoch_is_rejected() {
     let leader = new(1);
     leader.partition.lead(assignment(5, &[1])).unwrap();
-    let ask = |epoch: i32| {
+    let call = |epoch: i32| {
         let request = ReadRequest {
             current_leader_epoch: Some(LeaderEpoch(epoch)),
-            ..read_as(Asker::Consumer { leader_only: true }, 0, None)
+            ..read_as(Requester::Consumer { leader_only: true }, 0, None)
         };
         leader.partition.read(&request).map(drop)
     };
-    assert_eq!(ask(4), Err(ResponseError::FencedLeaderEpoch));
-    assert_eq!(ask(6), Err(ResponseError::UnknownLeaderEpoch));
-    assert_eq!(ask(5), Ok(()));
+    assert_eq!(call(4), Err(ResponseError::FencedLeaderEpoch));
+    assert_eq!(call(6), Err(ResponseError::UnknownLeaderEpoch));
+    assert_eq!(call(5), Ok(()));
 }
 
 #[test]
@@ -270,10 +270,10 @@ fn a_follower_appends_while_a_checkpoint_is_being_written() {
     follows(&follower, 1, 1, &[1, 2]);
     append(&leader, 3).unwrap();
     let directory = follower.partition.lock().store.directory.clone();
-    let (tell, appended) = std::sync::mpsc::channel();
+    let (sender, appended) = std::sync::mpsc::channel();
     let within = thread::scope(|threads| {
         directory.while_writing(|| {
-            threads.spawn(|| tell.send(fetch(&leader, &follower, 1)));
+            threads.spawn(|| sender.send(fetch(&leader, &follower, 1)));
             appended.recv_timeout(Duration::from_secs(10))
         })
     });
@@ -315,7 +315,7 @@ fn records_can_be_deleted_up_to_the_high_watermark() {
         Err(ResponseError::OffsetOutOfRange)
     );
     assert_eq!(leader.partition.delete_records(Some(Offset(2))), Ok(Offset(2)));
-    let consumer = |from| read_as(Asker::Consumer { leader_only: true }, from, None);
+    let consumer = |from| read_as(Requester::Consumer { leader_only: true }, from, None);
     assert_eq!(leader.partition.read(&consumer(0)).map(drop), Err(ResponseError::OffsetOutOfRange));
     assert!(!leader.partition.read(&consumer(2)).unwrap().records.is_empty());
     assert_eq!(
@@ -371,9 +371,9 @@ fn new_follower_replicates_from_log_start_inside_batch() {
 fn high_watermark_stays_within_log_after_failed_truncation() {
     let follower = new(2);
     follows(&follower, 1, 1, &[1]);
-    for folder in fs::read_dir(follower.disk.path()).unwrap().flatten() {
-        let in_the_way = folder.path().join("leader-epoch-checkpoint.tmp");
-        if folder.path().is_dir() {
+    for dir in fs::read_dir(follower.disk.path()).unwrap().flatten() {
+        let in_the_way = dir.path().join("leader-epoch-checkpoint.tmp");
+        if dir.path().is_dir() {
             fs::create_dir(in_the_way).unwrap();
         }
     }
@@ -407,7 +407,7 @@ fn fetch_past_log_end_is_out_of_range_only_on_leader() {
     leader.partition.lead(assignment(1, &[1])).unwrap();
     append(&leader, 3).unwrap();
     follows(&follower, 1, 1, &[1]);
-    let consumer = |from| read_as(Asker::Consumer { leader_only: false }, from, None);
+    let consumer = |from| read_as(Requester::Consumer { leader_only: false }, from, None);
     let read = |replica: &Replica, from| replica.partition.read(&consumer(from)).map(drop);
     assert_eq!(read(&follower, 3), Err(ResponseError::OffsetNotAvailable));
     assert_eq!(read(&follower, 0), Ok(()));

@@ -17,8 +17,8 @@ use super::authorized;
 use super::metadata::some_broker;
 use crate::quorum::{QuorumNode, QuorumView};
 use crate::server::listener_kind::ListenerKind;
-use crate::server::request::Arrived;
-use crate::server::served_api::{ServedApi, answered_by};
+use crate::server::request::IncomingRequest;
+use crate::server::served_api::{ServedApi, handled_by};
 use crate::server::services::{Endpoint, Services, endpoint};
 use crate::wire::field::{Request, array, boolean, int8, int32, string};
 
@@ -36,29 +36,29 @@ pub(in crate::server) static DESCRIBE_CLUSTER: ServedApi = ServedApi::by_all(
         int8("endpoint_type").since(1),
         boolean("include_fenced_brokers").since(2),
     ]),
-    answered_by!(handle),
+    handled_by!(handle),
 );
 
 /// Lists brokers on a broker listener and controllers on a controller listener.
 async fn handle(
     request: DescribeClusterRequest,
-    arrived: &Arrived,
+    incoming: &IncomingRequest,
     services: &Arc<Services>,
 ) -> DescribeClusterResponse {
-    let at_controller = arrived.origin.listener_kind == ListenerKind::Controllers;
+    let at_controller = incoming.origin.listener_kind == ListenerKind::Controllers;
     let here = if at_controller { CONTROLLERS } else { BROKERS };
     let response = DescribeClusterResponse::default()
         .with_cluster_id(StrBytes::from_string(services.config.cluster_id.clone()))
-        .with_cluster_authorized_operations(authorized::told(
+        .with_cluster_authorized_operations(authorized::if_requested(
             request.include_cluster_authorized_operations,
             authorized::ON_CLUSTERS,
         ));
     // Version 0 supports only broker endpoints.
-    let response = match arrived.header.api_version {
+    let response = match incoming.header.api_version {
         0 => response,
         _ => response.with_endpoint_type(here),
     };
-    if arrived.header.api_version >= 1 && request.endpoint_type != here {
+    if incoming.header.api_version >= 1 && request.endpoint_type != here {
         return response
             .with_error_code(ResponseError::MismatchedEndpointType.code())
             .with_error_message(Some(StrBytes::from_static_str(
@@ -79,7 +79,7 @@ async fn handle(
             .with_controller_id(BrokerId(active.map_or(-1, |id| id.0)))
             .with_brokers(voters.collect());
     }
-    let listener = &arrived.origin.listener;
+    let listener = &incoming.origin.listener;
     let endpoints: Vec<Endpoint> = if request.include_fenced_brokers {
         image.brokers().filter_map(|broker| endpoint(image, broker.id, listener)).collect()
     } else {
@@ -106,27 +106,27 @@ pub(in crate::server) static DESCRIBE_QUORUM: ServedApi = ServedApi::by_active_c
             array("partitions")
                 .of::<describe_quorum_request::PartitionData>(&[int32("partition_index")]),
         ])]),
-    answered_by!(describe_quorum),
+    handled_by!(describe_quorum),
     |_, _| Vec::new(),
 );
 
 /// Handles `DescribeQuorum` on the active controller.
 async fn describe_quorum(
     request: DescribeQuorumRequest,
-    arrived: &Arrived,
+    incoming: &IncomingRequest,
     services: &Arc<Services>,
 ) -> DescribeQuorumResponse {
     let view = services.quorum.describe();
     let leads = services.quorum.leadership().borrow().i_lead;
     let topics = request.topics.iter().map(|topic| {
         let known = topic.topic_name.as_str() == METADATA_TOPIC;
-        let partitions = topic.partitions.iter().map(|asked| {
-            let index = asked.partition_index;
+        let partitions = topic.partitions.iter().map(|requested| {
+            let index = requested.partition_index;
             if !known || index != 0 {
-                return refused(index, ResponseError::UnknownTopicOrPartition);
+                return rejected(index, ResponseError::UnknownTopicOrPartition);
             }
             if !leads {
-                return refused(index, ResponseError::NotLeaderOrFollower);
+                return rejected(index, ResponseError::NotLeaderOrFollower);
             }
             quorum(&view)
         });
@@ -143,13 +143,13 @@ async fn describe_quorum(
         ])
     });
     let response = DescribeQuorumResponse::default().with_topics(topics.collect());
-    if arrived.header.api_version < FIRST_WITH_NODES {
+    if incoming.header.api_version < FIRST_WITH_NODES {
         return response;
     }
     response.with_nodes(nodes.collect())
 }
 
-fn refused(index: i32, error: ResponseError) -> PartitionData {
+fn rejected(index: i32, error: ResponseError) -> PartitionData {
     PartitionData::default()
         .with_partition_index(index)
         .with_error_code(error.code())

@@ -27,12 +27,12 @@ use replication::metadata::{Image, Record, Resource};
 use replication::types::NodeId;
 
 use super::controllers::undecided;
-use super::named_twice::named_twice;
+use super::duplicates::duplicates;
 use crate::config::Config;
 use crate::config::settings::described;
 use crate::controller::ControllerResult;
-use crate::server::request::Arrived;
-use crate::server::served_api::{ServedApi, answered_by, error_codes};
+use crate::server::request::IncomingRequest;
+use crate::server::served_api::{ServedApi, error_codes, handled_by};
 use crate::server::services::Services;
 use crate::wire::field::{Request, array, boolean, int8, int8s, string, strings};
 
@@ -79,22 +79,22 @@ pub(in crate::server) static DESCRIBE_CONFIGS: ServedApi = ServedApi::by_all(
         boolean("include_synonyms"),
         boolean("include_documentation").since(3),
     ]),
-    answered_by!(describe),
+    handled_by!(describe),
 );
 
 async fn describe(
     request: DescribeConfigsRequest,
-    _arrived: &Arrived,
+    _incoming: &IncomingRequest,
     services: &Arc<Services>,
 ) -> DescribeConfigsResponse {
     let results = request.resources.iter().map(|resource| {
-        let answer = DescribeConfigsResult::default()
+        let response = DescribeConfigsResult::default()
             .with_resource_type(resource.resource_type)
             .with_resource_name(resource.resource_name.clone());
         match describe_one(resource, &request, services) {
-            Ok(configs) => answer.with_configs(configs),
+            Ok(configs) => response.with_configs(configs),
             Err((error, reason)) => {
-                answer.with_error_code(error.code()).with_error_message(Some(text(reason)))
+                response.with_error_code(error.code()).with_error_message(Some(text(reason)))
             }
         }
     });
@@ -103,10 +103,10 @@ async fn describe(
 
 fn describe_one(
     resource: &DescribeConfigsResource,
-    asked: &DescribeConfigsRequest,
+    requested: &DescribeConfigsRequest,
     services: &Services,
 ) -> Result<Vec<DescribeConfigsResourceResult>, (ResponseError, String)> {
-    let wanted = |name: &str| {
+    let desired = |name: &str| {
         resource
             .configuration_keys
             .as_ref()
@@ -130,7 +130,9 @@ fn describe_one(
                 format!("cannot describe the configs of broker {name} on broker {}", config.node);
             return Err((ResponseError::InvalidRequest, reason));
         }
-        GROUP => return Ok(settings_of_group(image, &resource_of(GROUP, name)?, asked, wanted)),
+        GROUP => {
+            return Ok(settings_of_group(image, &resource_of(GROUP, name)?, requested, desired));
+        }
         other => {
             return Err((
                 ResponseError::InvalidRequest,
@@ -154,23 +156,23 @@ fn describe_one(
             })
             .collect();
         let nearest = synonyms.first().cloned().unwrap_or_default();
-        synonyms.retain(|synonym| asked.include_synonyms && !synonym.name.is_empty());
+        synonyms.retain(|synonym| requested.include_synonyms && !synonym.name.is_empty());
         DescribeConfigsResourceResult::default()
             .with_name(text(if is_topic { setting.name } else { setting.broker_name }))
             .with_value(nearest.value)
             .with_config_source(nearest.source)
             .with_synonyms(synonyms)
             .with_config_type(kind_number(setting.kind))
-            .with_documentation(asked.include_documentation.then(|| text(setting.doc)))
+            .with_documentation(requested.include_documentation.then(|| text(setting.doc)))
     };
     let mut found: Vec<DescribeConfigsResourceResult> = SETTINGS
         .iter()
         .filter(|setting| is_topic || setting.broker_name != NO_NAME)
         .map(of)
-        .filter(|config| wanted(&config.name))
+        .filter(|config| desired(&config.name))
         .collect();
     if !is_topic {
-        found.extend(others_of_broker(image, config, asked.include_documentation, wanted));
+        found.extend(others_of_broker(image, config, requested.include_documentation, desired));
     }
     Ok(found)
 }
@@ -178,11 +180,11 @@ fn describe_one(
 fn settings_of_group(
     image: &Image,
     group: &Resource,
-    asked: &DescribeConfigsRequest,
-    is_wanted: impl Fn(&str) -> bool,
+    requested: &DescribeConfigsRequest,
+    is_requested: impl Fn(&str) -> bool,
 ) -> Vec<DescribeConfigsResourceResult> {
-    let wanted = settings::GROUP_SETTINGS.iter().filter(|setting| is_wanted(setting.name));
-    let described = wanted.map(|setting| {
+    let desired = settings::GROUP_SETTINGS.iter().filter(|setting| is_requested(setting.name));
+    let described = desired.map(|setting| {
         let set = image.setting(group, setting.name);
         let source = if set.is_some() { Source::Group } else { Source::Default };
         DescribeConfigsResourceResult::default()
@@ -190,7 +192,7 @@ fn settings_of_group(
             .with_value(Some(text(set.unwrap_or(setting.default))))
             .with_config_source(source_number(source))
             .with_config_type(kind_number(setting.kind))
-            .with_documentation(asked.include_documentation.then(|| text(setting.doc)))
+            .with_documentation(requested.include_documentation.then(|| text(setting.doc)))
     });
     described.collect()
 }
@@ -201,7 +203,7 @@ fn others_of_broker(
     image: &Image,
     config: &Config,
     with_documentation: bool,
-    is_wanted: impl Fn(&str) -> bool,
+    is_requested: impl Fn(&str) -> bool,
 ) -> Vec<DescribeConfigsResourceResult> {
     let about: BTreeMap<&str, &str> = if with_documentation {
         described().map(|(setting, _)| (setting.name, setting.about)).collect()
@@ -217,7 +219,7 @@ fn others_of_broker(
     ];
     for (settings, source) in sources {
         for (name, value) in settings {
-            if is_wanted(&name) && !settings::is_broker_level_name(&name) {
+            if is_requested(&name) && !settings::is_broker_level_name(&name) {
                 found.entry(name).or_insert((value, source));
             }
         }
@@ -247,7 +249,7 @@ pub(in crate::server) static INCREMENTAL_ALTER_CONFIGS: ServedApi = ServedApi::b
         ]),
         boolean("validate_only"),
     ]),
-    answered_by!(alter),
+    handled_by!(alter),
     |body, version| {
         error_codes(body, version, |response: IncrementalAlterConfigsResponse| {
             response.responses.iter().map(|resource| resource.error_code).collect()
@@ -258,25 +260,25 @@ pub(in crate::server) static INCREMENTAL_ALTER_CONFIGS: ServedApi = ServedApi::b
 /// Handles `IncrementalAlterConfigs` on the active controller.
 async fn alter(
     request: IncrementalAlterConfigsRequest,
-    _arrived: &Arrived,
+    _incoming: &IncomingRequest,
     services: &Arc<Services>,
 ) -> IncrementalAlterConfigsResponse {
     let names = request.resources.iter();
-    let twice = named_twice(names.map(|one| (one.resource_type, one.resource_name.clone())));
+    let twice = duplicates(names.map(|one| (one.resource_type, one.resource_name.clone())));
     let mut responses = Vec::with_capacity(request.resources.len());
     for resource in request.resources {
-        let answer = AlterConfigsResourceResponse::default()
+        let response = AlterConfigsResourceResponse::default()
             .with_resource_type(resource.resource_type)
             .with_resource_name(resource.resource_name.clone());
         let outcome = if twice.contains(&(resource.resource_type, resource.resource_name.clone())) {
-            Err(resource_twice())
+            Err(duplicate_resource())
         } else {
             alter_one(&resource, request.validate_only, services).await
         };
         responses.push(match outcome {
-            Ok(()) => answer,
+            Ok(()) => response,
             Err((error, reason)) => {
-                answer.with_error_code(error.code()).with_error_message(Some(text(reason)))
+                response.with_error_code(error.code()).with_error_message(Some(text(reason)))
             }
         });
     }
@@ -288,7 +290,7 @@ async fn alter_one(
     validate_only: bool,
     services: &Services,
 ) -> Result<(), (ResponseError, String)> {
-    if let Some(setting) = named_twice(resource.configs.iter().map(|one| &one.name)).first() {
+    if let Some(setting) = duplicates(resource.configs.iter().map(|one| &one.name)).first() {
         let reason = format!("duplicate config key {}", setting.as_str());
         return Err((ResponseError::InvalidRequest, reason));
     }
@@ -314,7 +316,7 @@ async fn alter_one(
     decide(Box::new(changes), validate_only, services).await
 }
 
-fn resource_twice() -> (ResponseError, String) {
+fn duplicate_resource() -> (ResponseError, String) {
     (ResponseError::InvalidRequest, "duplicate resource in request".to_owned())
 }
 
@@ -371,7 +373,7 @@ pub(in crate::server) static ALTER_CONFIGS: ServedApi = ServedApi::by_active_con
         ]),
         boolean("validate_only"),
     ]),
-    answered_by!(replace),
+    handled_by!(replace),
     |body, version| {
         error_codes(body, version, |response: AlterConfigsResponse| {
             response.responses.iter().map(|resource| resource.error_code).collect()
@@ -382,25 +384,25 @@ pub(in crate::server) static ALTER_CONFIGS: ServedApi = ServedApi::by_active_con
 /// Handles `AlterConfigs` on the active controller. Configs omitted from the request are removed.
 async fn replace(
     request: AlterConfigsRequest,
-    _arrived: &Arrived,
+    _incoming: &IncomingRequest,
     services: &Arc<Services>,
 ) -> AlterConfigsResponse {
     let names = request.resources.iter();
-    let twice = named_twice(names.map(|one| (one.resource_type, one.resource_name.clone())));
+    let twice = duplicates(names.map(|one| (one.resource_type, one.resource_name.clone())));
     let mut responses = Vec::with_capacity(request.resources.len());
     for resource in request.resources {
-        let answer = Replaced::default()
+        let response = Replaced::default()
             .with_resource_type(resource.resource_type)
             .with_resource_name(resource.resource_name.clone());
         let outcome = if twice.contains(&(resource.resource_type, resource.resource_name.clone())) {
-            Err(resource_twice())
+            Err(duplicate_resource())
         } else {
             replace_one(&resource, request.validate_only, services).await
         };
         responses.push(match outcome {
-            Ok(()) => answer,
+            Ok(()) => response,
             Err((error, reason)) => {
-                answer.with_error_code(error.code()).with_error_message(Some(text(reason)))
+                response.with_error_code(error.code()).with_error_message(Some(text(reason)))
             }
         });
     }
@@ -413,34 +415,34 @@ async fn replace_one(
     services: &Services,
 ) -> Result<(), (ResponseError, String)> {
     let of = resource_of(resource.resource_type, &resource.resource_name)?;
-    let mut wanted = BTreeMap::new();
+    let mut requested = BTreeMap::new();
     for config in &resource.configs {
         let Some(value) = &config.value else {
             let reason = format!("{} has no value", config.name.as_str());
             return Err((ResponseError::InvalidRequest, reason));
         };
-        wanted.insert(config.name.to_string(), value.to_string());
+        requested.insert(config.name.to_string(), value.to_string());
     }
-    let changes = move |cluster: ClusterState<'_>| configs::replace(cluster, &of, &wanted);
+    let changes = move |cluster: ClusterState<'_>| configs::replace(cluster, &of, &requested);
     decide(Box::new(changes), validate_only, services).await
 }
 
 pub(in crate::server) static LIST_CONFIG_RESOURCES: ServedApi = ServedApi::by_brokers(
     (0, 1),
     Request::of::<ListConfigResourcesRequest>(&[int8s("resource_types").since(1)]),
-    answered_by!(list),
+    handled_by!(list),
 );
 
 /// Handles `ListConfigResources`. Version 0 lists only client metrics resources, of which there are
 /// none.
 async fn list(
     request: ListConfigResourcesRequest,
-    arrived: &Arrived,
+    incoming: &IncomingRequest,
     services: &Arc<Services>,
 ) -> ListConfigResourcesResponse {
     let kinds = &request.resource_types;
-    let is_wanted =
-        |kind: i8| arrived.header.api_version > 0 && (kinds.is_empty() || kinds.contains(&kind));
+    let is_requested =
+        |kind: i8| incoming.header.api_version > 0 && (kinds.is_empty() || kinds.contains(&kind));
     let metadata = services.image();
     let topics = metadata.0.topics().map(|topic| (TOPIC, topic.name.clone()));
     let brokers = metadata.0.brokers().map(|broker| (BROKER, broker.id.to_string()));
@@ -448,7 +450,7 @@ async fn list(
         Resource::Group(name) => Some((GROUP, name.clone())),
         _ => None,
     });
-    let found = topics.chain(brokers).chain(groups).filter(|(kind, _)| is_wanted(*kind)).map(
+    let found = topics.chain(brokers).chain(groups).filter(|(kind, _)| is_requested(*kind)).map(
         |(kind, name)| {
             ConfigResource::default().with_resource_type(kind).with_resource_name(text(name))
         },

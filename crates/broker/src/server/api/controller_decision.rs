@@ -19,5 +19,5 @@ pub(super) async fn decide<T: Send + 'static>(
     decide: impl FnOnce(&mut DecisionContext<'_>) -> ControllerResult<T> + Send + 'static,
 ) -> Result<T, ResponseError> {
     let controller = services.controller.as_ref().ok_or(ResponseError::NotController)?;
-    controller.decide(decide).await.map(|(answer, _)| answer).map_err(undecided)
+    controller.decide(decide).await.map(|(response, _)| response).map_err(undecided)
 }

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::alter_partition_request::PartitionData as AskedPartition;
+use kafka_protocol::messages::alter_partition_request::PartitionData as RequestedPartition;
 use kafka_protocol::messages::alter_partition_response::{PartitionData, TopicData};
 use kafka_protocol::messages::{
     AllocateProducerIdsRequest, AllocateProducerIdsResponse, AlterPartitionRequest,
@@ -14,7 +14,7 @@ use kafka_protocol::messages::{
     UnregisterBrokerResponse, alter_partition_request, broker_registration_request,
 };
 use kafka_protocol::protocol::StrBytes;
-use replication::controller::alter_partition::{self, Asked};
+use replication::controller::alter_partition::{self, IsrChangeRequest};
 use replication::controller::heartbeat::{self, Heartbeat};
 use replication::controller::{producer_ids as ids, registration};
 use replication::metadata::{BrokerRegistration, Listener};
@@ -24,15 +24,15 @@ use replication::types::{
 use tracing::{debug, info, warn};
 
 use crate::controller::{Controller, ControllerResult, DecisionError};
-use crate::server::request::Arrived;
-use crate::server::served_api::{ServedApi, answered_by, error_codes};
+use crate::server::request::IncomingRequest;
+use crate::server::served_api::{ServedApi, error_codes, handled_by};
 use crate::server::services::Services;
 use crate::wire::field::{
     Request, array, boolean, int8, int16, int32, int32s, int64, string, uint16, uuid, uuids,
 };
 
 /// Timeout for adding a learner, which takes a quorum round trip and precedes registration.
-const LEARNER_LIMIT: Duration = Duration::from_secs(2);
+const ADD_LEARNER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns this node's controller, or `NOT_CONTROLLER`.
 fn here(services: &Services) -> Result<&Controller, ResponseError> {
@@ -69,12 +69,12 @@ pub(in crate::server) static BROKER_REGISTRATION: ServedApi = ServedApi::by_cont
         uuids("log_dirs").since(2),
         int64("previous_broker_epoch").since(3),
     ]),
-    answered_by!(register),
+    handled_by!(register),
 );
 
 async fn register(
     request: BrokerRegistrationRequest,
-    _arrived: &Arrived,
+    _incoming: &IncomingRequest,
     services: &Arc<Services>,
 ) -> BrokerRegistrationResponse {
     match try_register(request, services).await {
@@ -100,7 +100,7 @@ async fn try_register(
     }
     follow_as_learner(&request, services).await?;
     let id = NodeId(request.broker_id.0);
-    let wanted = BrokerRegistration {
+    let requested = BrokerRegistration {
         id,
         incarnation: request.incarnation_id,
         listeners: request
@@ -121,7 +121,7 @@ async fn try_register(
             match registration::register(
                 deciding.cluster,
                 &deciding.volatile.sessions,
-                wanted,
+                requested,
                 previous,
                 deciding.now,
             ) {
@@ -162,7 +162,7 @@ async fn follow_as_learner(
         .ok_or(ResponseError::InvalidRegistration)?;
     let address = format!("{}:{}", listener.host.as_str(), listener.port);
     let added = services.quorum.ensure_learner(id, address);
-    match tokio::time::timeout(LEARNER_LIMIT, added).await {
+    match tokio::time::timeout(ADD_LEARNER_TIMEOUT, added).await {
         Ok(Ok(())) => Ok(()),
         Ok(Err(error)) => {
             info!(broker = id.0, %error, "cannot add the broker as a quorum observer yet");
@@ -188,21 +188,21 @@ pub(in crate::server) static BROKER_HEARTBEAT: ServedApi = ServedApi::by_control
         boolean("want_shut_down"),
         uuids("offline_log_dirs").since(1).tagged(0),
     ]),
-    answered_by!(heartbeat),
+    handled_by!(heartbeat),
 );
 
 async fn heartbeat(
     request: BrokerHeartbeatRequest,
-    arrived: &Arrived,
+    incoming: &IncomingRequest,
     services: &Arc<Services>,
 ) -> BrokerHeartbeatResponse {
-    let refused =
+    let rejected =
         |error: ResponseError| BrokerHeartbeatResponse::default().with_error_code(error.code());
     let controller = match here(services) {
         Ok(controller) => controller,
-        Err(error) => return refused(error),
+        Err(error) => return rejected(error),
     };
-    arrived.origin.heartbeats_of.store(request.broker_id.0, Ordering::Relaxed);
+    incoming.origin.heartbeats_of.store(request.broker_id.0, Ordering::Relaxed);
     let beat = Heartbeat {
         broker: NodeId(request.broker_id.0),
         epoch: BrokerEpoch(request.broker_epoch),
@@ -224,8 +224,8 @@ async fn heartbeat(
         })
         .await;
     match decided {
-        Err(no) => refused(undecided(no)),
-        Ok((Err(error), _)) => refused(code(error.code())),
+        Err(no) => rejected(undecided(no)),
+        Ok((Err(error), _)) => rejected(code(error.code())),
         Ok((Ok(reply), _)) => BrokerHeartbeatResponse::default()
             .with_is_caught_up(reply.is_caught_up)
             .with_is_fenced(reply.is_fenced)
@@ -236,7 +236,7 @@ async fn heartbeat(
 pub(in crate::server) static UNREGISTER_BROKER: ServedApi = ServedApi::by_active_controller(
     (0, 0),
     Request::of::<UnregisterBrokerRequest>(&[int32("broker_id")]),
-    answered_by!(unregister),
+    handled_by!(unregister),
     |body, version| {
         error_codes(body, version, |response: UnregisterBrokerResponse| vec![response.error_code])
     },
@@ -244,7 +244,7 @@ pub(in crate::server) static UNREGISTER_BROKER: ServedApi = ServedApi::by_active
 
 async fn unregister(
     request: UnregisterBrokerRequest,
-    _arrived: &Arrived,
+    _incoming: &IncomingRequest,
     services: &Arc<Services>,
 ) -> UnregisterBrokerResponse {
     let id = NodeId(request.broker_id.0);
@@ -288,43 +288,43 @@ pub(in crate::server) static ALTER_PARTITION: ServedApi = ServedApi::by_controll
             ]),
         ]),
     ]),
-    answered_by!(alter_partition),
+    handled_by!(alter_partition),
 );
 
 /// Validates and applies ISR changes (R35, R36).
 async fn alter_partition(
     request: AlterPartitionRequest,
-    arrived: &Arrived,
+    incoming: &IncomingRequest,
     services: &Arc<Services>,
 ) -> AlterPartitionResponse {
-    let refused =
+    let rejected =
         |error: ResponseError| AlterPartitionResponse::default().with_error_code(error.code());
     let controller = match here(services) {
         Ok(controller) => controller,
-        Err(error) => return refused(error),
+        Err(error) => return rejected(error),
     };
-    let version = arrived.header.api_version;
+    let version = incoming.header.api_version;
     let broker = NodeId(request.broker_id.0);
     let epoch = BrokerEpoch(request.broker_epoch);
-    let asked: Vec<Asked> = request
+    let requested: Vec<IsrChangeRequest> = request
         .topics
         .iter()
         .flat_map(|topic| {
             let id = TopicId(topic.topic_id);
-            topic.partitions.iter().map(move |partition| asked(id, partition))
+            topic.partitions.iter().map(move |partition| requested(id, partition))
         })
         .collect();
     let decided = controller
         .decide(move |deciding| {
-            match alter_partition::alter(deciding.cluster, broker, epoch, &asked, version) {
+            match alter_partition::alter(deciding.cluster, broker, epoch, &requested, version) {
                 Ok((records, outcomes)) => ControllerResult { records, answer: Ok(outcomes) },
                 Err(error) => ControllerResult::nothing(Err(error)),
             }
         })
         .await;
     let outcomes = match decided {
-        Err(no) => return refused(undecided(no)),
-        Ok((Err(error), _)) => return refused(code(error.code())),
+        Err(no) => return rejected(undecided(no)),
+        Ok((Err(error), _)) => return rejected(code(error.code())),
         Ok((Ok(outcomes), _)) => outcomes,
     };
     let mut topics: Vec<TopicData> = Vec::new();
@@ -351,14 +351,14 @@ async fn alter_partition(
     AlterPartitionResponse::default().with_topics(topics)
 }
 
-fn asked(topic: TopicId, partition: &AskedPartition) -> Asked {
+fn requested(topic: TopicId, partition: &RequestedPartition) -> IsrChangeRequest {
     let with_epochs = partition
         .new_isr_with_epochs
         .iter()
         .map(|member| (NodeId(member.broker_id.0), BrokerEpoch(member.broker_epoch)));
     // Version 2 has no broker epochs for ISR members, so it uses the bypass of R3.
     let without = partition.new_isr.iter().map(|member| (NodeId(member.0), BrokerEpoch::BYPASS));
-    Asked {
+    IsrChangeRequest {
         id: PartitionId { topic, index: partition.partition_index },
         leader_epoch: LeaderEpoch(partition.leader_epoch),
         partition_epoch: PartitionEpoch(partition.partition_epoch),
@@ -373,19 +373,19 @@ fn asked(topic: TopicId, partition: &AskedPartition) -> Asked {
 pub(in crate::server) static ALLOCATE_PRODUCER_IDS: ServedApi = ServedApi::by_controllers(
     (0, 0),
     Request::of::<AllocateProducerIdsRequest>(&[int32("broker_id"), int64("broker_epoch")]),
-    answered_by!(producer_ids),
+    handled_by!(producer_ids),
 );
 
 async fn producer_ids(
     request: AllocateProducerIdsRequest,
-    _arrived: &Arrived,
+    _incoming: &IncomingRequest,
     services: &Arc<Services>,
 ) -> AllocateProducerIdsResponse {
-    let refused =
+    let rejected =
         |error: ResponseError| AllocateProducerIdsResponse::default().with_error_code(error.code());
     let controller = match here(services) {
         Ok(controller) => controller,
-        Err(error) => return refused(error),
+        Err(error) => return rejected(error),
     };
     let (broker, epoch) = (NodeId(request.broker_id.0), BrokerEpoch(request.broker_epoch));
     let decided = controller
@@ -395,8 +395,8 @@ async fn producer_ids(
         })
         .await;
     match decided {
-        Err(no) => refused(undecided(no)),
-        Ok((Err(error), _)) => refused(code(error.code())),
+        Err(no) => rejected(undecided(no)),
+        Ok((Err(error), _)) => rejected(code(error.code())),
         Ok((Ok(block), _)) => AllocateProducerIdsResponse::default()
             .with_producer_id_start(ProducerId(block.first))
             .with_producer_id_len(block.len),

@@ -15,8 +15,8 @@ use replication::types::Offset;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use crate::server::request::Arrived;
-use crate::server::served_api::{ServedApi, answered_by};
+use crate::server::request::IncomingRequest;
+use crate::server::served_api::{ServedApi, handled_by};
 use crate::server::services::{Services, TopicRef};
 use crate::wire::field::{Request, array, int32, int64, string};
 
@@ -35,13 +35,13 @@ pub(in crate::server) static DELETE_RECORDS: ServedApi = ServedApi::by_brokers(
         ]),
         int32("timeout_ms"),
     ]),
-    answered_by!(handle),
+    handled_by!(handle),
 );
 
 /// Responds once every live replica has advanced its log start offset.
 async fn handle(
     request: DeleteRecordsRequest,
-    _arrived: &Arrived,
+    _incoming: &IncomingRequest,
     services: &Arc<Services>,
 ) -> DeleteRecordsResponse {
     let limit = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
@@ -50,10 +50,11 @@ async fn handle(
     for topic in &request.topics {
         let of = TopicRef { name: &topic.name, id: Uuid::nil() };
         let mut partitions = Vec::with_capacity(topic.partitions.len());
-        for asked in &topic.partitions {
-            let outcome = delete(of, asked.partition_index, asked.offset, until, services).await;
-            let result =
-                DeleteRecordsPartitionResult::default().with_partition_index(asked.partition_index);
+        for requested in &topic.partitions {
+            let outcome =
+                delete(of, requested.partition_index, requested.offset, until, services).await;
+            let result = DeleteRecordsPartitionResult::default()
+                .with_partition_index(requested.partition_index);
             partitions.push(match outcome {
                 Ok(start) => result.with_low_watermark(start.0),
                 Err(error) => result.with_low_watermark(-1).with_error_code(error.code()),

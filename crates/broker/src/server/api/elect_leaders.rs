@@ -15,8 +15,8 @@ use uuid::Uuid;
 use super::controller_decision::{decide, message};
 use super::controllers::code;
 use crate::controller::ControllerResult;
-use crate::server::request::Arrived;
-use crate::server::served_api::{ServedApi, answered_by, error_codes};
+use crate::server::request::IncomingRequest;
+use crate::server::served_api::{ServedApi, error_codes, handled_by};
 use crate::server::services::Services;
 use crate::wire::field::{Request, array, int8, int32, int32s, string};
 
@@ -29,7 +29,7 @@ pub(in crate::server) static ELECT_LEADERS: ServedApi = ServedApi::by_active_con
             .of::<elect_leaders_request::TopicPartitions>(&[string("topic"), int32s("partitions")]),
         int32("timeout_ms"),
     ]),
-    answered_by!(elect_leaders),
+    handled_by!(elect_leaders),
     |body, version| {
         error_codes(body, version, |response: ElectLeadersResponse| vec![response.error_code])
     },
@@ -41,12 +41,12 @@ type Elected = Result<Result<(), ControllerError>, ResponseError>;
 /// Runs preferred (type 0) or unclean (type 1) elections.
 async fn elect_leaders(
     request: ElectLeadersRequest,
-    arrived: &Arrived,
+    incoming: &IncomingRequest,
     services: &Arc<Services>,
 ) -> ElectLeadersResponse {
     let unclean = request.election_type == 1;
     let metadata = services.image();
-    let asked: Vec<(String, i32)> = match &request.topic_partitions {
+    let requested: Vec<(String, i32)> = match &request.topic_partitions {
         Some(topics) => topics
             .iter()
             .flat_map(|topic| {
@@ -61,7 +61,7 @@ async fn elect_leaders(
     };
     let all = request.topic_partitions.is_none();
     let elect = |name, index| elect(services, name, index, unclean);
-    elect_each(asked, all, arrived.header.api_version, elect).await
+    elect_each(requested, all, incoming.header.api_version, elect).await
 }
 
 async fn elect(services: &Services, topic: String, index: i32, unclean: bool) -> Elected {
@@ -79,13 +79,13 @@ async fn elect(services: &Services, topic: String, index: i32, unclean: bool) ->
 /// Runs the elections sequentially. If `all` partitions were requested, the response omits those
 /// that need no election.
 async fn elect_each<F: Future<Output = Elected>>(
-    asked: Vec<(String, i32)>,
+    requested: Vec<(String, i32)>,
     all: bool,
     api_version: i16,
     elect: impl Fn(String, i32) -> F,
 ) -> ElectLeadersResponse {
     let mut results: Vec<ReplicaElectionResult> = Vec::new();
-    for (name, index) in asked {
+    for (name, index) in requested {
         let result = PartitionResult::default().with_partition_id(index);
         let result = match elect(name.clone(), index).await {
             // Version 0 has no top-level error code. Earlier successful elections must also be
@@ -125,18 +125,18 @@ mod tests {
     /// The controller loses leadership after the election for partition 0.
     #[tokio::test]
     async fn elections_before_controller_failover_are_reported() {
-        let told = |asked: &[i32]| {
-            let asked = asked.iter().map(|index| ("t".to_owned(), *index)).collect();
+        let result = |requested: &[i32]| {
+            let requested = requested.iter().map(|index| ("t".to_owned(), *index)).collect();
             let elect = |_, index| {
                 ready(if index == 0 { Ok(Ok(())) } else { Err(ResponseError::NotController) })
             };
-            elect_each(asked, false, 2, elect)
+            elect_each(requested, false, 2, elect)
         };
-        let (response, refused) = (told(&[0, 1]).await, ResponseError::NotController.code());
+        let (response, rejected) = (result(&[0, 1]).await, ResponseError::NotController.code());
         let of_partitions = &response.replica_election_results[0].partition_result;
         let codes: Vec<i16> = of_partitions.iter().map(|it| it.error_code).collect();
-        assert_eq!((response.error_code, codes), (0, vec![0, refused]));
-        assert_eq!(told(&[1]).await.error_code, refused, "no election took place");
+        assert_eq!((response.error_code, codes), (0, vec![0, rejected]));
+        assert_eq!(result(&[1]).await.error_code, rejected, "no election took place");
     }
 
     /// Partition 0 needs no election, and partition 1 does.
@@ -145,8 +145,8 @@ mod tests {
             ControllerError::new(ErrorKind::ElectionNotNeeded, "the partition already has a leader")
         };
         let elect = |_, index| ready(Ok(if index == 0 { Err(not_needed()) } else { Ok(()) }));
-        let asked = (0..2).map(|index| ("t".to_owned(), index)).collect();
-        let response = elect_each(asked, true, 2, elect).await;
+        let requested = (0..2).map(|index| ("t".to_owned(), index)).collect();
+        let response = elect_each(requested, true, 2, elect).await;
         let topics = response.replica_election_results.iter();
         topics.flat_map(|topic| &topic.partition_result).map(|it| it.partition_id).collect()
     }

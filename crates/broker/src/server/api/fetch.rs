@@ -16,9 +16,9 @@ use replication::types::{BrokerEpoch, LeaderEpoch, NodeId, Offset};
 use tokio::time::{Instant, timeout};
 
 use crate::log::LogSlice;
-use crate::replica::{Asker, FetchedByFollower, Found, Partition, ReadRequest};
+use crate::replica::{FetchedByFollower, Found, Partition, ReadRequest, Requester};
 use crate::server::budget::Share;
-use crate::server::request::{Answer, Arrived, Part, Pending, decode, encode};
+use crate::server::request::{IncomingRequest, Part, Pending, Reply, decode, encode};
 use crate::server::served_api::ServedApi;
 use crate::server::services::{Services, TopicRef};
 use crate::wire::field::{Request, array, int8, int32, int32s, int64, string, structure, uuid};
@@ -26,14 +26,14 @@ use crate::wire::header::Header;
 use crate::wire::split_response::{Outside, encode_split};
 
 /// First version that allows fetching from a follower (KIP-392).
-const FIRST_FROM_ANY: i16 = 11;
+const FIRST_WITH_FOLLOWER_FETCH: i16 = 11;
 /// Minimum response memory to reserve for a fetch.
-const LEAST_SHARE: usize = 64 * 1024;
+const MIN_RESERVATION_BYTES: usize = 64 * 1024;
 /// Maximum wait for response memory, after which the fetch returns no records.
 const MEMORY_WAIT: Duration = Duration::from_millis(100);
 
 /// One partition of a fetch.
-struct Wanted {
+struct FetchTarget {
     topic: usize,
     index: i32,
     replica: Result<Arc<Partition>, ResponseError>,
@@ -79,53 +79,53 @@ pub(in crate::server) static FETCH: ServedApi = ServedApi::by_brokers(
     begin,
 );
 
-fn begin(arrived: Arrived, services: Arc<Services>) -> Pending {
+fn begin(incoming: IncomingRequest, services: Arc<Services>) -> Pending {
     Box::pin(async move {
-        let answer = match decode(&arrived) {
-            Ok(request) => answer(request, &arrived, &services).await,
+        let respond = match decode(&incoming) {
+            Ok(request) => respond(request, &incoming, &services).await,
             Err(error) => Err(error),
         };
-        Answer::or_close(answer, &arrived.header)
+        Reply::or_close(respond, &incoming.header)
     })
 }
 
 /// Builds the Fetch response, which holds its memory reservation until it is sent.
-async fn answer(
+async fn respond(
     request: FetchRequest,
-    arrived: &Arrived,
+    incoming: &IncomingRequest,
     services: &Services,
-) -> anyhow::Result<Answer> {
+) -> anyhow::Result<Reply> {
     if request.session_id != 0 || request.session_epoch > 0 {
         // Fetch sessions are not supported. Make the client restart with a full fetch.
         let error = ResponseError::FetchSessionIdNotFound.code();
-        return encode(&arrived.header, &FetchResponse::default().with_error_code(error));
+        return encode(&incoming.header, &FetchResponse::default().with_error_code(error));
     }
     let millis = u64::try_from(request.max_wait_ms).unwrap_or(0);
     let until = Instant::now() + Duration::from_millis(millis);
     let most = size(request.max_bytes).min(services.config.limits.fetch_bytes);
     let least = size(request.min_bytes).min(most);
-    let mut wanted = wanted(&request, arrived.header.api_version, services);
-    let looks = wanted.iter().map(|wanted| match wanted.look() {
-        Some(found) if found.diverging.is_none() => Look::CanWait,
-        _ => Look::Settled,
+    let mut targets = targets(&request, incoming.header.api_version, services);
+    let statuses = targets.iter().map(|targets| match targets.inspect() {
+        Some(found) if found.diverging.is_none() => FetchStatus::CanWait,
+        _ => FetchStatus::Settled,
     });
-    if !is_settled(looks) {
-        await_bytes(&wanted, least as u64, until).await;
+    if !is_settled(statuses) {
+        await_bytes(&targets, least as u64, until).await;
     }
-    for wanted in &mut wanted {
-        wanted.read.records_progress = false;
+    for targets in &mut targets {
+        targets.read.records_progress = false;
     }
-    let readable = readable(&wanted).min(most as u64);
+    let readable = readable(&targets).min(most as u64);
     let share = share(services, usize::try_from(readable).unwrap_or(most)).await;
     let most = share.as_ref().map_or(0, Share::bytes).min(most);
-    let (response, slices) = read_all(&request, &wanted, most, arrived, services);
+    let (response, slices) = read_all(&request, &targets, most, incoming, services);
     if slices.is_empty() {
-        return Ok(match encode(&arrived.header, &response)? {
-            Answer::Frame { bytes, .. } => Answer::Frame { bytes, held: share },
+        return Ok(match encode(&incoming.header, &response)? {
+            Reply::Frame { bytes, .. } => Reply::Frame { bytes, held: share },
             other => other,
         });
     }
-    Ok(Answer::Split { parts: parts(&arrived.header, response, slices)?, held: share })
+    Ok(Reply::Split { parts: parts(&incoming.header, response, slices)?, held: share })
 }
 
 /// Records that are sent with sendfile, and their position in the response.
@@ -153,7 +153,7 @@ fn parts(
 
 /// The result of the initial check of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Look {
+enum FetchStatus {
     /// An error or log divergence, which waiting cannot change.
     Settled,
     /// More records may come.
@@ -162,10 +162,10 @@ enum Look {
 
 /// Returns true if the response must be sent immediately. Must not short-circuit: each check
 /// records the follower's position, without which it would drop out of the ISR.
-fn is_settled(looks: impl Iterator<Item = Look>) -> bool {
+fn is_settled(statuses: impl Iterator<Item = FetchStatus>) -> bool {
     let mut settled = false;
-    for look in looks {
-        settled |= look == Look::Settled;
+    for inspect in statuses {
+        settled |= inspect == FetchStatus::Settled;
     }
     settled
 }
@@ -175,20 +175,20 @@ fn size(bytes: i32) -> usize {
 }
 
 async fn share(services: &Services, bytes: usize) -> Option<Share> {
-    let least = LEAST_SHARE.min(bytes);
+    let least = MIN_RESERVATION_BYTES.min(bytes);
     match services.responses.take_now(bytes, least) {
         Some(share) => Some(share),
         None => timeout(MEMORY_WAIT, services.responses.take(least)).await.ok(),
     }
 }
 
-fn wanted(request: &FetchRequest, version: i16, services: &Services) -> Vec<Wanted> {
+fn targets(request: &FetchRequest, version: i16, services: &Services) -> Vec<FetchTarget> {
     let follower = follower_of(request);
     let mut all = Vec::new();
-    for (topic, asked) in request.topics.iter().enumerate() {
-        let of = TopicRef { name: &asked.topic, id: asked.topic_id };
-        for partition in &asked.partitions {
-            all.push(Wanted {
+    for (topic, requested) in request.topics.iter().enumerate() {
+        let of = TopicRef { name: &requested.topic, id: requested.topic_id };
+        for partition in &requested.partitions {
+            all.push(FetchTarget {
                 topic,
                 index: partition.partition,
                 replica: services.replica(of, partition.partition),
@@ -214,16 +214,16 @@ fn read_request(
     version: i16,
 ) -> ReadRequest {
     let known = |epoch: i32| (epoch >= 0).then_some(LeaderEpoch(epoch));
-    let asker = match follower {
-        None => Asker::Consumer { leader_only: version < FIRST_FROM_ANY },
-        Some((from, broker_epoch)) => Asker::Follower(FetchedByFollower {
+    let requester = match follower {
+        None => Requester::Consumer { leader_only: version < FIRST_WITH_FOLLOWER_FETCH },
+        Some((from, broker_epoch)) => Requester::Follower(FetchedByFollower {
             from,
             broker_epoch,
             log_start: Offset(partition.log_start_offset),
         }),
     };
     ReadRequest {
-        asker,
+        asker: requester,
         from: Offset(partition.fetch_offset),
         max_bytes: size(partition.partition_max_bytes),
         at_least_one: false,
@@ -233,9 +233,9 @@ fn read_request(
     }
 }
 
-impl Wanted {
+impl FetchTarget {
     /// Checks the partition without reading records. Returns `None` on error.
-    fn look(&self) -> Option<Found> {
+    fn inspect(&self) -> Option<Found> {
         let replica = self.replica.as_ref().ok()?;
         replica.read(&ReadRequest { max_bytes: 0, ..self.read }).ok()
     }
@@ -245,37 +245,37 @@ impl Wanted {
         let most = self.read.max_bytes as u64;
         let readable = replica.readable_bytes(&self.read.asker, self.read.from);
         // The first batch is returned regardless of its size.
-        if most == 0 { readable } else { readable.min(most.max(LEAST_SHARE as u64)) }
+        if most == 0 { readable } else { readable.min(most.max(MIN_RESERVATION_BYTES as u64)) }
     }
 }
 
-fn readable(wanted: &[Wanted]) -> u64 {
-    wanted.iter().map(Wanted::readable_bytes).sum()
+fn readable(targets: &[FetchTarget]) -> u64 {
+    targets.iter().map(FetchTarget::readable_bytes).sum()
 }
 
 /// Waits until `least` bytes are readable, a partition change requires a response, or the deadline
 /// `until` passes.
-async fn await_bytes(wanted: &[Wanted], least: u64, until: Instant) {
-    let mut watches: Vec<_> = wanted
+async fn await_bytes(targets: &[FetchTarget], least: u64, until: Instant) {
+    let mut watches: Vec<_> = targets
         .iter()
-        .filter_map(|wanted| wanted.replica.as_ref().ok())
+        .filter_map(|targets| targets.replica.as_ref().ok())
         .map(|replica| replica.watch())
         .collect();
-    let begun: Vec<_> = watches
+    let started: Vec<_> = watches
         .iter_mut()
         .map(|watch| {
             let progress = *watch.borrow_and_update();
             (progress.leader_epoch, progress.leads)
         })
         .collect();
-    while readable(wanted) < least {
+    while readable(targets) < least {
         if watches.is_empty() {
             return tokio::time::sleep_until(until).await;
         }
         let changed = select_all(watches.iter_mut().map(|watch| Box::pin(watch.changed())));
         let Ok((Ok(()), which, _)) = tokio::time::timeout_at(until, changed).await else { return };
         let now = *watches[which].borrow_and_update();
-        if now.closed || (now.leader_epoch, now.leads) != begun[which] {
+        if now.closed || (now.leader_epoch, now.leads) != started[which] {
             return;
         }
     }
@@ -283,9 +283,9 @@ async fn await_bytes(wanted: &[Wanted], least: u64, until: Instant) {
 
 fn read_all(
     request: &FetchRequest,
-    wanted: &[Wanted],
+    targets: &[FetchTarget],
     most: usize,
-    arrived: &Arrived,
+    incoming: &IncomingRequest,
     services: &Services,
 ) -> (FetchResponse, Vec<SliceAt>) {
     let mut topics: Vec<FetchableTopicResponse> = request
@@ -302,15 +302,15 @@ fn read_all(
     let mut nothing_yet = true;
     let mut leaders = Vec::new();
     let mut slices = Vec::new();
-    for wanted in wanted {
-        let outcome = wanted.replica.as_ref().map_err(|error| *error).and_then(|replica| {
+    for targets in targets {
+        let outcome = targets.replica.as_ref().map_err(|error| *error).and_then(|replica| {
             replica.read(&ReadRequest {
-                max_bytes: wanted.read.max_bytes.min(left),
+                max_bytes: targets.read.max_bytes.min(left),
                 at_least_one: nothing_yet && left > 0,
-                ..wanted.read
+                ..targets.read
             })
         });
-        let mut data = PartitionData::default().with_partition_index(wanted.index);
+        let mut data = PartitionData::default().with_partition_index(targets.index);
         match outcome {
             Ok(mut found) => {
                 let bytes = bytes_of(&found);
@@ -319,14 +319,14 @@ fn read_all(
                 nothing_yet &= bytes == 0;
                 services.metrics.fetched(bytes);
                 data = partition_data(data, found);
-                let index = topics.get(wanted.topic).map_or(0, |topic| topic.partitions.len());
-                slices.extend(slice.map(|slice| SliceAt { place: (wanted.topic, index), slice }));
+                let index = topics.get(targets.topic).map_or(0, |topic| topic.partitions.len());
+                slices.extend(slice.map(|slice| SliceAt { place: (targets.topic, index), slice }));
             }
             Err(error) => {
-                data = refused(data, error);
-                let asked = &request.topics[wanted.topic];
-                let of = TopicRef { name: &asked.topic, id: asked.topic_id };
-                if let Some((leader, epoch)) = services.leader(of, wanted.index) {
+                data = rejected(data, error);
+                let requested = &request.topics[targets.topic];
+                let of = TopicRef { name: &requested.topic, id: requested.topic_id };
+                if let Some((leader, epoch)) = services.leader(of, targets.index) {
                     data.current_leader = LeaderIdAndEpoch::default()
                         .with_leader_id(leader.0.into())
                         .with_leader_epoch(epoch.0);
@@ -334,11 +334,11 @@ fn read_all(
                 }
             }
         }
-        if let Some(topic) = topics.get_mut(wanted.topic) {
+        if let Some(topic) = topics.get_mut(targets.topic) {
             topic.partitions.push(data);
         }
     }
-    let endpoints = services.endpoints(&leaders, &arrived.origin.listener).map(|endpoint| {
+    let endpoints = services.endpoints(&leaders, &incoming.origin.listener).map(|endpoint| {
         NodeEndpoint::default()
             .with_node_id(endpoint.id.0.into())
             .with_host(StrBytes::from_string(endpoint.host))
@@ -369,7 +369,7 @@ fn partition_data(data: PartitionData, found: Found) -> PartitionData {
     }
 }
 
-fn refused(data: PartitionData, error: ResponseError) -> PartitionData {
+fn rejected(data: PartitionData, error: ResponseError) -> PartitionData {
     data.with_error_code(error.code())
         .with_high_watermark(-1)
         .with_last_stable_offset(-1)
@@ -386,16 +386,16 @@ mod tests {
 
     #[test]
     fn initial_check_visits_every_partition() {
-        for (looks, settled) in [
-            (vec![Look::Settled, Look::CanWait, Look::CanWait], true),
-            (vec![Look::CanWait, Look::Settled, Look::CanWait], true),
-            (vec![Look::CanWait, Look::CanWait], false),
+        for (statuses, settled) in [
+            (vec![FetchStatus::Settled, FetchStatus::CanWait, FetchStatus::CanWait], true),
+            (vec![FetchStatus::CanWait, FetchStatus::Settled, FetchStatus::CanWait], true),
+            (vec![FetchStatus::CanWait, FetchStatus::CanWait], false),
             (vec![], false),
         ] {
             let mut looked_at = 0;
-            let all = looks.len();
-            let looks = looks.into_iter().inspect(|_| looked_at += 1);
-            assert_eq!(is_settled(looks), settled);
+            let all = statuses.len();
+            let statuses = statuses.into_iter().inspect(|_| looked_at += 1);
+            assert_eq!(is_settled(statuses), settled);
             assert_eq!(looked_at, all);
         }
     }
@@ -427,10 +427,10 @@ mod tests {
 
     const MAX_WAIT: Duration = Duration::from_millis(500);
 
-    fn consumer_fetch(replica: &Arc<Partition>) -> Wanted {
+    fn consumer_fetch(replica: &Arc<Partition>) -> FetchTarget {
         let partition = FetchPartition::default().with_partition_max_bytes(1_000);
-        let read = read_request(&partition, None, FIRST_FROM_ANY);
-        Wanted { topic: 0, index: 0, replica: Ok(Arc::clone(replica)), read }
+        let read = read_request(&partition, None, FIRST_WITH_FOLLOWER_FETCH);
+        FetchTarget { topic: 0, index: 0, replica: Ok(Arc::clone(replica)), read }
     }
 
     #[tokio::test(start_paused = true)]

@@ -10,8 +10,8 @@ use replication::metadata::{Image, Topic};
 use tracing::debug;
 
 use crate::coordinator::partition_for;
-use crate::server::request::Arrived;
-use crate::server::served_api::{ServedApi, answered_by};
+use crate::server::request::IncomingRequest;
+use crate::server::served_api::{ServedApi, handled_by};
 use crate::server::services::{Endpoint, OFFSETS_TOPIC, Services, endpoint};
 use crate::server::topic_creation;
 use crate::wire::field::{Request, int8, string, strings};
@@ -28,16 +28,16 @@ pub(in crate::server) static FIND_COORDINATOR: ServedApi = ServedApi::by_brokers
         int8("key_type").since(1),
         strings("coordinator_keys").since(4),
     ]),
-    answered_by!(handle),
+    handled_by!(handle),
 );
 
 async fn handle(
     request: FindCoordinatorRequest,
-    arrived: &Arrived,
+    incoming: &IncomingRequest,
     services: &Arc<Services>,
 ) -> FindCoordinatorResponse {
-    let listener = &arrived.origin.listener;
-    if arrived.header.api_version >= FIRST_WITH_KEYS {
+    let listener = &incoming.origin.listener;
+    if incoming.header.api_version >= FIRST_WITH_KEYS {
         let mut coordinators = Vec::with_capacity(request.coordinator_keys.len());
         for key in &request.coordinator_keys {
             let found = find(key, request.key_type, listener, services).await;
@@ -94,8 +94,8 @@ async fn find(
     }
     let metadata = services.image();
     let Some(topic) = metadata.0.topic_by_name(OFFSETS_TOPIC) else {
-        if let Err(refused) = topic_creation::create_offsets_topic(services).await {
-            debug!(refused, "cannot create __consumer_offsets");
+        if let Err(rejected) = topic_creation::create_offsets_topic(services).await {
+            debug!(rejected, "cannot create __consumer_offsets");
         }
         return Err(ResponseError::CoordinatorNotAvailable);
     };

@@ -7,55 +7,59 @@ use kafka_protocol::messages::ApiKey;
 use tokio::time::{Instant, sleep};
 use tracing::debug;
 
-use crate::net::connection::AskError;
+use crate::net::connection::RequestError;
 use crate::net::controllers::Forwarded;
-use crate::server::request::{Answer, Arrived};
+use crate::server::request::{IncomingRequest, Reply};
 use crate::server::served_api::ErrorCodes;
 use crate::server::services::Services;
 
 /// Timeout for a forwarded request.
-const LIMIT: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// Delay between attempts to find the active controller.
-const BACK_OFF: Duration = Duration::from_millis(50);
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 /// Maximum wait for this broker to apply the resulting metadata.
-const CATCH_UP: Duration = Duration::from_secs(2);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Forwards a request, retrying while no active controller has processed it. Delays the response
 /// for local metadata to catch up, so that the client's next request sees the change.
 pub(in crate::server) async fn forward(
     key: ApiKey,
     error_codes: ErrorCodes,
-    arrived: &Arrived,
+    incoming: &IncomingRequest,
     services: &Services,
-) -> anyhow::Result<Answer> {
-    let version = arrived.header.api_version;
+) -> anyhow::Result<Reply> {
+    let version = incoming.header.api_version;
     let response_header_version = key.response_header_version(version);
     let forwarded = Forwarded {
         key: key as i16,
         version,
         request_header_version: key.request_header_version(version),
         response_header_version,
-        body: arrived.body.clone(),
+        body: incoming.body.clone(),
     };
-    let until = Instant::now() + LIMIT;
+    let until = Instant::now() + TIMEOUT;
     let body = loop {
         let left = until.saturating_duration_since(Instant::now());
-        let answer = services.controllers.forward(&forwarded, left.max(BACK_OFF)).await;
-        let is_open = match &answer {
+        let response = services.controllers.forward(&forwarded, left.max(RETRY_BACKOFF)).await;
+        let is_open = match &response {
             Ok(body) => is_undecided(&error_codes(body, version)),
             // The request was never sent, so it is safe to retry.
-            Err(AskError::Unreachable { .. }) => true,
+            Err(RequestError::Unreachable { .. }) => true,
             Err(_) => false,
         };
         if !is_open || left.is_zero() {
-            break answer?;
+            break response?;
         }
         debug!(?key, "no active controller handled the request; retrying");
-        sleep(BACK_OFF).await;
+        sleep(RETRY_BACKOFF).await;
     };
     catch_up(services).await;
-    crate::wire::frame::wrap_response(response_header_version, arrived.header.correlation_id, &body)
-        .map(|bytes| Answer::Frame { bytes, held: None })
+    crate::wire::frame::wrap_response(
+        response_header_version,
+        incoming.header.correlation_id,
+        &body,
+    )
+    .map(|bytes| Reply::Frame { bytes, held: None })
 }
 
 /// Waits for this broker to apply the committed change, normally within one quorum heartbeat.
@@ -64,7 +68,7 @@ async fn catch_up(services: &Services) {
     state.borrow_and_update();
     let quiet = Duration::from_millis(20);
     // Wait for any in-flight metadata updates.
-    let _ = tokio::time::timeout(CATCH_UP, async {
+    let _ = tokio::time::timeout(CATCH_UP_TIMEOUT, async {
         while tokio::time::timeout(quiet, state.changed()).await.is_ok() {}
     })
     .await;

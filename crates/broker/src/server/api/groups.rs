@@ -18,18 +18,18 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::authorized;
 use crate::coordinator::Caller;
-use crate::server::request::Arrived;
-use crate::server::served_api::{ServedApi, answered_by};
+use crate::server::request::IncomingRequest;
+use crate::server::served_api::{ServedApi, handled_by};
 use crate::server::services::Services;
 use crate::wire::field::{
     Request, array, boolean, bytes, int32, int32s, int64, string, strings, uuid,
 };
 
-fn caller(arrived: &Arrived) -> Caller {
+fn caller(incoming: &IncomingRequest) -> Caller {
     Caller {
-        api_version: arrived.header.api_version,
-        client_id: arrived.header.client_id.as_ref().map_or_else(String::new, ToString::to_string),
-        client_host: format!("/{}", arrived.origin.peer.ip()),
+        api_version: incoming.header.api_version,
+        client_id: incoming.header.client_id.as_ref().map_or_else(String::new, ToString::to_string),
+        client_host: format!("/{}", incoming.origin.peer.ip()),
     }
 }
 
@@ -51,7 +51,7 @@ pub(in crate::server) static OFFSET_COMMIT: ServedApi = ServedApi::by_brokers(
             ]),
         ]),
     ]),
-    answered_by!(offset_commit),
+    handled_by!(offset_commit),
 );
 
 pub(in crate::server) static OFFSET_FETCH: ServedApi = ServedApi::by_brokers(
@@ -76,7 +76,7 @@ pub(in crate::server) static OFFSET_FETCH: ServedApi = ServedApi::by_brokers(
         ]),
         boolean("require_stable").since(7),
     ]),
-    answered_by!(offset_fetch),
+    handled_by!(offset_fetch),
 );
 
 pub(in crate::server) static JOIN_GROUP: ServedApi = ServedApi::by_brokers(
@@ -94,7 +94,7 @@ pub(in crate::server) static JOIN_GROUP: ServedApi = ServedApi::by_brokers(
         ]),
         string("reason").since(8).nullable(),
     ]),
-    answered_by!(join),
+    handled_by!(join),
 );
 
 pub(in crate::server) static HEARTBEAT: ServedApi = ServedApi::by_brokers(
@@ -105,7 +105,7 @@ pub(in crate::server) static HEARTBEAT: ServedApi = ServedApi::by_brokers(
         string("member_id"),
         string("group_instance_id").since(3).nullable(),
     ]),
-    answered_by!(heartbeat),
+    handled_by!(heartbeat),
 );
 
 pub(in crate::server) static LEAVE_GROUP: ServedApi = ServedApi::by_brokers(
@@ -119,7 +119,7 @@ pub(in crate::server) static LEAVE_GROUP: ServedApi = ServedApi::by_brokers(
             string("reason").since(5).nullable(),
         ]),
     ]),
-    answered_by!(leave),
+    handled_by!(leave),
 );
 
 pub(in crate::server) static SYNC_GROUP: ServedApi = ServedApi::by_brokers(
@@ -136,7 +136,7 @@ pub(in crate::server) static SYNC_GROUP: ServedApi = ServedApi::by_brokers(
             bytes("assignment"),
         ]),
     ]),
-    answered_by!(sync),
+    handled_by!(sync),
 );
 
 pub(in crate::server) static LIST_GROUPS: ServedApi = ServedApi::by_brokers(
@@ -145,13 +145,13 @@ pub(in crate::server) static LIST_GROUPS: ServedApi = ServedApi::by_brokers(
         strings("states_filter").since(4),
         strings("types_filter").since(5),
     ]),
-    answered_by!(list),
+    handled_by!(list),
 );
 
 pub(in crate::server) static DELETE_GROUPS: ServedApi = ServedApi::by_brokers(
     (0, 2),
     Request::of::<DeleteGroupsRequest>(&[strings("groups_names")]),
-    answered_by!(delete),
+    handled_by!(delete),
 );
 
 pub(in crate::server) static OFFSET_DELETE: ServedApi = ServedApi::by_brokers(
@@ -165,19 +165,19 @@ pub(in crate::server) static OFFSET_DELETE: ServedApi = ServedApi::by_brokers(
             ]),
         ]),
     ]),
-    answered_by!(offset_delete),
+    handled_by!(offset_delete),
 );
 
 /// Defines handlers that delegate to the coordinator.
-macro_rules! handed_on {
+macro_rules! delegate {
     ($($(#[$doc:meta])* $name:ident($request:ty) -> $response:ty = $method:ident;)*) => {$(
         $(#[$doc])*
         pub(in crate::server) async fn $name(
             request: $request,
-            arrived: &Arrived,
+            incoming: &IncomingRequest,
             services: &Arc<Services>,
         ) -> $response {
-            services.coordinator.$method(request, &caller(arrived)).await
+            services.coordinator.$method(request, &caller(incoming)).await
         }
     )*};
 }
@@ -188,16 +188,17 @@ pub(in crate::server) static DESCRIBE_GROUPS: ServedApi = ServedApi::by_brokers(
         strings("groups"),
         boolean("include_authorized_operations").since(3),
     ]),
-    answered_by!(describe),
+    handled_by!(describe),
 );
 
 async fn describe(
     request: DescribeGroupsRequest,
-    arrived: &Arrived,
+    incoming: &IncomingRequest,
     services: &Arc<Services>,
 ) -> DescribeGroupsResponse {
-    let may = authorized::told(request.include_authorized_operations, authorized::ON_GROUPS);
-    let mut response = services.coordinator.describe_groups(request, &caller(arrived)).await;
+    let may =
+        authorized::if_requested(request.include_authorized_operations, authorized::ON_GROUPS);
+    let mut response = services.coordinator.describe_groups(request, &caller(incoming)).await;
     for group in &mut response.groups {
         group.authorized_operations = may;
     }
@@ -223,14 +224,14 @@ pub(in crate::server) static CONSUMER_GROUP_HEARTBEAT: ServedApi = ServedApi::by
                 int32s("partitions"),
             ]),
     ]),
-    answered_by!(no_such_protocol),
+    handled_by!(reject_consumer_protocol),
 );
 
 /// Rejects `ConsumerGroupHeartbeat` (KIP-848). The API is advertised so that clients fail fast with
 /// a reason. Otherwise librdkafka would search forever for a coordinator that supports it.
-async fn no_such_protocol(
+async fn reject_consumer_protocol(
     _request: ConsumerGroupHeartbeatRequest,
-    _arrived: &Arrived,
+    _incoming: &IncomingRequest,
     _services: &Arc<Services>,
 ) -> ConsumerGroupHeartbeatResponse {
     let reason = "this broker does not support group.protocol=consumer; set group.protocol=classic";
@@ -239,7 +240,7 @@ async fn no_such_protocol(
         .with_error_message(Some(StrBytes::from_static_str(reason)))
 }
 
-handed_on! {
+delegate! {
     join(JoinGroupRequest) -> JoinGroupResponse = join_group;
     sync(SyncGroupRequest) -> SyncGroupResponse = sync_group;
     heartbeat(HeartbeatRequest) -> HeartbeatResponse = heartbeat;

@@ -7,8 +7,8 @@ use kafka_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse, Pr
 use tracing::debug;
 
 use crate::producers::ids::ProducerIds;
-use crate::server::request::Arrived;
-use crate::server::served_api::{ServedApi, answered_by};
+use crate::server::request::IncomingRequest;
+use crate::server::served_api::{ServedApi, handled_by};
 use crate::server::services::Services;
 use crate::wire::field::{Request, int16, int32, int64, string};
 
@@ -20,27 +20,27 @@ pub(in crate::server) static INIT_PRODUCER_ID: ServedApi = ServedApi::by_brokers
         int64("producer_id").since(3),
         int16("producer_epoch").since(3),
     ]),
-    answered_by!(handle),
+    handled_by!(handle),
 );
 
 async fn handle(
     request: InitProducerIdRequest,
-    _arrived: &Arrived,
+    _incoming: &IncomingRequest,
     services: &Arc<Services>,
 ) -> InitProducerIdResponse {
-    answer(&request, &services.producer_ids).await
+    respond(&request, &services.producer_ids).await
 }
 
 /// Assigns a new ID to a non-transactional producer, even if it already has one (KIP-360).
-async fn answer(request: &InitProducerIdRequest, ids: &ProducerIds) -> InitProducerIdResponse {
-    let refused = |error: ResponseError| {
+async fn respond(request: &InitProducerIdRequest, ids: &ProducerIds) -> InitProducerIdResponse {
+    let rejected = |error: ResponseError| {
         InitProducerIdResponse::default()
             .with_error_code(error.code())
             .with_producer_id(ProducerId(-1))
             .with_producer_epoch(-1)
     };
     if request.transactional_id.is_some() {
-        return refused(ResponseError::TransactionalIdAuthorizationFailed);
+        return rejected(ResponseError::TransactionalIdAuthorizationFailed);
     }
     match ids.next().await {
         Ok(id) => InitProducerIdResponse::default()
@@ -48,7 +48,7 @@ async fn answer(request: &InitProducerIdRequest, ids: &ProducerIds) -> InitProdu
             .with_producer_epoch(0),
         Err(error) => {
             debug!(%error, "cannot allocate a producer ID");
-            refused(ResponseError::CoordinatorLoadInProgress)
+            rejected(ResponseError::CoordinatorLoadInProgress)
         }
     }
 }
@@ -67,6 +67,6 @@ mod tests {
         let request = InitProducerIdRequest::default()
             .with_transactional_id(None)
             .with_producer_id(ProducerId(7));
-        assert_eq!(answer(&request, &ids).now_or_never().unwrap().producer_id.0, 0);
+        assert_eq!(respond(&request, &ids).now_or_never().unwrap().producer_id.0, 0);
     }
 }

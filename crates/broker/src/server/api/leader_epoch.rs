@@ -11,8 +11,8 @@ use kafka_protocol::messages::{
 use replication::types::LeaderEpoch;
 use uuid::Uuid;
 
-use crate::server::request::Arrived;
-use crate::server::served_api::{ServedApi, answered_by};
+use crate::server::request::IncomingRequest;
+use crate::server::served_api::{ServedApi, handled_by};
 use crate::server::services::{Services, TopicRef};
 use crate::wire::field::{Request, array, int32, string};
 
@@ -29,29 +29,29 @@ pub(in crate::server) static OFFSET_FOR_LEADER_EPOCH: ServedApi = ServedApi::by_
             ]),
         ]),
     ]),
-    answered_by!(handle),
+    handled_by!(handle),
 );
 
 async fn handle(
     request: OffsetForLeaderEpochRequest,
-    _arrived: &Arrived,
+    _incoming: &IncomingRequest,
     services: &Arc<Services>,
 ) -> OffsetForLeaderEpochResponse {
     let topics = request.topics.iter().map(|topic| {
         let of = TopicRef { name: &topic.topic, id: Uuid::nil() };
-        let partitions = topic.partitions.iter().map(|asked| {
-            let known = (asked.current_leader_epoch >= 0)
-                .then_some(LeaderEpoch(asked.current_leader_epoch));
-            let answer = EpochEndOffset::default().with_partition(asked.partition);
+        let partitions = topic.partitions.iter().map(|requested| {
+            let known = (requested.current_leader_epoch >= 0)
+                .then_some(LeaderEpoch(requested.current_leader_epoch));
+            let response = EpochEndOffset::default().with_partition(requested.partition);
             let undefined =
-                |answer: EpochEndOffset| answer.with_leader_epoch(-1).with_end_offset(-1);
-            let found = services
-                .replica(of, asked.partition)
-                .and_then(|replica| replica.end_of_epoch(LeaderEpoch(asked.leader_epoch), known));
+                |response: EpochEndOffset| response.with_leader_epoch(-1).with_end_offset(-1);
+            let found = services.replica(of, requested.partition).and_then(|replica| {
+                replica.end_of_epoch(LeaderEpoch(requested.leader_epoch), known)
+            });
             match found {
-                Ok(Some(end)) => answer.with_leader_epoch(end.epoch.0).with_end_offset(end.end.0),
-                Ok(None) => undefined(answer),
-                Err(error) => undefined(answer).with_error_code(error.code()),
+                Ok(Some(end)) => response.with_leader_epoch(end.epoch.0).with_end_offset(end.end.0),
+                Ok(None) => undefined(response),
+                Err(error) => undefined(response).with_error_code(error.code()),
             }
         });
         OffsetForLeaderTopicResult::default()

@@ -11,9 +11,9 @@ use kafka_protocol::messages::{ListOffsetsRequest, ListOffsetsResponse, list_off
 use replication::types::{BrokerEpoch, LeaderEpoch, NodeId, Offset};
 use uuid::Uuid;
 
-use crate::replica::{Asker, FetchedByFollower, Partition};
-use crate::server::request::Arrived;
-use crate::server::served_api::{ServedApi, answered_by};
+use crate::replica::{FetchedByFollower, Partition, Requester};
+use crate::server::request::IncomingRequest;
+use crate::server::served_api::{ServedApi, handled_by};
 use crate::server::services::{Services, TopicRef};
 use crate::wire::field::{Request, array, int8, int32, int64, string};
 
@@ -43,37 +43,38 @@ pub(in crate::server) static LIST_OFFSETS: ServedApi = ServedApi::by_brokers(
         ]),
         int32("timeout_ms").since(10),
     ]),
-    answered_by!(handle),
+    handled_by!(handle),
 );
 
 async fn handle(
     request: ListOffsetsRequest,
-    arrived: &Arrived,
+    incoming: &IncomingRequest,
     services: &Arc<Services>,
 ) -> ListOffsetsResponse {
-    let asker = match request.replica_id.0 {
-        OBSERVER => Asker::Observer,
-        id if id >= 0 => Asker::Follower(FetchedByFollower {
+    let requester = match request.replica_id.0 {
+        OBSERVER => Requester::Observer,
+        id if id >= 0 => Requester::Follower(FetchedByFollower {
             from: NodeId(id),
             broker_epoch: BrokerEpoch::BYPASS,
             log_start: Offset::UNDEFINED,
         }),
-        _ => Asker::Consumer { leader_only: true },
+        _ => Requester::Consumer { leader_only: true },
     };
-    let tells_epochs = arrived.header.api_version >= FIRST_WITH_EPOCHS;
+    let supports_epochs = incoming.header.api_version >= FIRST_WITH_EPOCHS;
     let topics = request.topics.iter().map(|topic| {
         let of = TopicRef { name: &topic.name, id: Uuid::nil() };
-        let partitions = topic.partitions.iter().map(|asked| {
+        let partitions = topic.partitions.iter().map(|requested| {
             let found = services
-                .replica(of, asked.partition_index)
-                .and_then(|replica| find(&replica, asked, &asker));
-            let response =
-                ListOffsetsPartitionResponse::default().with_partition_index(asked.partition_index);
+                .replica(of, requested.partition_index)
+                .and_then(|replica| find(&replica, requested, &requester));
+            let response = ListOffsetsPartitionResponse::default()
+                .with_partition_index(requested.partition_index);
             match found {
-                Ok((timestamp, offset, epoch)) => response
-                    .with_timestamp(timestamp)
-                    .with_offset(offset.0)
-                    .with_leader_epoch(epoch.filter(|_| tells_epochs).map_or(-1, |epoch| epoch.0)),
+                Ok((timestamp, offset, epoch)) => {
+                    response.with_timestamp(timestamp).with_offset(offset.0).with_leader_epoch(
+                        epoch.filter(|_| supports_epochs).map_or(-1, |epoch| epoch.0),
+                    )
+                }
                 Err(error) => response
                     .with_error_code(error.code())
                     .with_timestamp(-1)
@@ -88,25 +89,25 @@ async fn handle(
     ListOffsetsResponse::default().with_topics(topics.collect())
 }
 
-type Place = (i64, Offset, Option<LeaderEpoch>);
+type TimestampOffset = (i64, Offset, Option<LeaderEpoch>);
 
 fn find(
     replica: &Partition,
-    wanted: &ListOffsetsPartition,
-    asker: &Asker,
-) -> Result<Place, ResponseError> {
-    let known =
-        (wanted.current_leader_epoch >= 0).then_some(LeaderEpoch(wanted.current_leader_epoch));
-    match wanted.timestamp {
-        LATEST => replica.latest(asker, known).map(|(offset, epoch)| (-1, offset, Some(epoch))),
+    requested: &ListOffsetsPartition,
+    requester: &Requester,
+) -> Result<TimestampOffset, ResponseError> {
+    let known = (requested.current_leader_epoch >= 0)
+        .then_some(LeaderEpoch(requested.current_leader_epoch));
+    match requested.timestamp {
+        LATEST => replica.latest(requester, known).map(|(offset, epoch)| (-1, offset, Some(epoch))),
         EARLIEST | EARLIEST_LOCAL => {
-            replica.earliest(asker, known).map(|(offset, epoch)| (-1, offset, epoch))
+            replica.earliest(requester, known).map(|(offset, epoch)| (-1, offset, epoch))
         }
         MAX_TIMESTAMP => replica
-            .offset_of_max_timestamp(asker, known)
+            .offset_of_max_timestamp(requester, known)
             .map(|place| place.unwrap_or((-1, Offset::UNDEFINED, None))),
         timestamp if timestamp >= 0 => replica
-            .offset_for_timestamp(asker, timestamp, known)
+            .offset_for_timestamp(requester, timestamp, known)
             .map(|place| place.unwrap_or((-1, Offset::UNDEFINED, None))),
         _ => Err(ResponseError::UnsupportedVersion),
     }
@@ -121,8 +122,8 @@ mod tests {
     #[test]
     fn timestamp_after_last_record_finds_no_offset() {
         let leader = leader_with(3);
-        let wanted = ListOffsetsPartition::default().with_timestamp(9_999);
-        let consumer = Asker::Consumer { leader_only: true };
-        assert_eq!(find(&leader.partition, &wanted, &consumer).unwrap().1, Offset::UNDEFINED);
+        let requested = ListOffsetsPartition::default().with_timestamp(9_999);
+        let consumer = Requester::Consumer { leader_only: true };
+        assert_eq!(find(&leader.partition, &requested, &consumer).unwrap().1, Offset::UNDEFINED);
     }
 }

@@ -12,8 +12,8 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use nix::sys::statvfs::statvfs;
 
-use crate::server::request::Arrived;
-use crate::server::served_api::{ServedApi, answered_by};
+use crate::server::request::IncomingRequest;
+use crate::server::served_api::{ServedApi, handled_by};
 use crate::server::services::Services;
 use crate::wire::field::{Request, array, int32s, string};
 
@@ -24,24 +24,24 @@ pub(in crate::server) static DESCRIBE_LOG_DIRS: ServedApi = ServedApi::by_broker
         .of::<describe_log_dirs_request::DescribableLogDirTopic>(
         &[string("topic"), int32s("partitions")],
     )]),
-    answered_by!(handle),
+    handled_by!(handle),
 );
 
 async fn handle(
     request: DescribeLogDirsRequest,
-    _arrived: &Arrived,
+    _incoming: &IncomingRequest,
     services: &Arc<Services>,
 ) -> DescribeLogDirsResponse {
-    let wanted = |topic: &str, index: i32| {
+    let desired = |topic: &str, index: i32| {
         request.topics.as_ref().is_none_or(|topics| {
-            topics
-                .iter()
-                .any(|asked| asked.topic.as_str() == topic && asked.partitions.contains(&index))
+            topics.iter().any(|requested| {
+                requested.topic.as_str() == topic && requested.partitions.contains(&index)
+            })
         })
     };
     let mut topics: BTreeMap<String, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
     for replica in services.replicas.all() {
-        if wanted(&replica.topic, replica.id.index) {
+        if desired(&replica.topic, replica.id.index) {
             topics.entry(replica.topic.to_string()).or_default().push(
                 DescribeLogDirsPartition::default()
                     .with_partition_index(replica.id.index)

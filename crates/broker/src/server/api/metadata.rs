@@ -18,14 +18,14 @@ use replication::types::{NodeId, TopicId};
 use tracing::debug;
 
 use super::authorized;
-use crate::server::request::Arrived;
-use crate::server::served_api::{ServedApi, answered_by};
+use crate::server::request::IncomingRequest;
+use crate::server::served_api::{ServedApi, handled_by};
 use crate::server::services::{OFFSETS_TOPIC, Services, endpoint};
 use crate::server::topic_creation;
 use crate::wire::field::{Request, array, boolean, string, uuid};
 
 /// Maximum wait for the first unfenced broker.
-const START_LIMIT: Duration = Duration::from_secs(1);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(in crate::server) static METADATA: ServedApi = ServedApi::by_brokers(
     (0, 13),
@@ -38,40 +38,43 @@ pub(in crate::server) static METADATA: ServedApi = ServedApi::by_brokers(
         boolean("include_cluster_authorized_operations").since(8).until(10),
         boolean("include_topic_authorized_operations").since(8),
     ]),
-    answered_by!(handle),
+    handled_by!(handle),
 );
 
 async fn handle(
     request: MetadataRequest,
-    arrived: &Arrived,
+    incoming: &IncomingRequest,
     services: &Arc<Services>,
 ) -> MetadataResponse {
-    let metadata = services.image_once_served(START_LIMIT).await;
+    let metadata = services.image_once_served(STARTUP_TIMEOUT).await;
     let image = &metadata.0;
-    let listener = &arrived.origin.listener;
-    let may = authorized::told(request.include_topic_authorized_operations, authorized::ON_TOPICS);
-    let asked = request.topics.filter(|topics| {
+    let listener = &incoming.origin.listener;
+    let may = authorized::if_requested(
+        request.include_topic_authorized_operations,
+        authorized::ON_TOPICS,
+    );
+    let requested = request.topics.filter(|topics| {
         // In version 0, an empty list requests all topics.
-        arrived.header.api_version > 0 || !topics.is_empty()
+        incoming.header.api_version > 0 || !topics.is_empty()
     });
-    let topics = match asked {
-        None => image.topics().map(|topic| told(image, topic, listener, may)).collect(),
-        Some(asked) => {
-            let mut topics = Vec::with_capacity(asked.len());
-            let mut told_of = BTreeSet::new();
-            for topic in asked {
-                if !told_of.insert((topic.name.clone(), topic.topic_id)) {
+    let topics = match requested {
+        None => image.topics().map(|topic| describe_topic(image, topic, listener, may)).collect(),
+        Some(requested) => {
+            let mut topics = Vec::with_capacity(requested.len());
+            let mut reported_topics = BTreeSet::new();
+            for topic in requested {
+                if !reported_topics.insert((topic.name.clone(), topic.topic_id)) {
                     continue;
                 }
                 topics.push(match (&topic.name, topic.topic_id) {
                     (Some(name), id) if id.is_nil() => match image.topic_by_name(name) {
-                        Some(topic) => told(image, topic, listener, may),
+                        Some(topic) => describe_topic(image, topic, listener, may),
                         None => unknown(name, request.allow_auto_topic_creation, services)
                             .await
                             .with_topic_authorized_operations(may),
                     },
                     (_, id) => match image.topic(TopicId(id)) {
-                        Some(topic) => told(image, topic, listener, may),
+                        Some(topic) => describe_topic(image, topic, listener, may),
                         None => MetadataResponseTopic::default()
                             .with_error_code(ResponseError::UnknownTopicId.code())
                             .with_name(None)
@@ -94,7 +97,7 @@ async fn handle(
         .with_cluster_id(Some(StrBytes::from_string(services.config.cluster_id.clone())))
         .with_controller_id(BrokerId(some_broker(image, services).0))
         .with_topics(topics)
-        .with_cluster_authorized_operations(authorized::told(
+        .with_cluster_authorized_operations(authorized::if_requested(
             request.include_cluster_authorized_operations,
             authorized::ON_CLUSTERS,
         ))
@@ -109,7 +112,7 @@ pub(super) fn some_broker(image: &Image, services: &Services) -> NodeId {
     active.into_iter().chain([me]).find(serves).or_else(first).unwrap_or(me)
 }
 
-fn told(image: &Image, topic: &Topic, listener: &str, may: i32) -> MetadataResponseTopic {
+fn describe_topic(image: &Image, topic: &Topic, listener: &str, may: i32) -> MetadataResponseTopic {
     let partitions = topic.partitions.iter().map(|(index, partition)| {
         let leader = partition.leader.filter(|id| endpoint(image, *id, listener).is_some());
         let error = match (partition.leader, leader) {
@@ -175,8 +178,8 @@ async fn is_created(name: &str, services: &Arc<Services>) -> bool {
         name if topics::is_internal(name) || name == METADATA_LOG => return false,
         name => topic_creation::create(services, name, partitions, factor).await,
     };
-    if let Err(refused) = &made {
-        debug!(topic = name, refused, "cannot auto-create topic");
+    if let Err(rejected) = &made {
+        debug!(topic = name, rejected, "cannot auto-create topic");
     }
     made.is_ok()
 }
@@ -211,12 +214,15 @@ pub(super) mod tests {
 
     #[test]
     fn response_includes_leaderless_partition() {
-        assert_eq!(told(&Image::default(), &topic(), "CLIENT", 0).partitions.len(), 1);
+        assert_eq!(describe_topic(&Image::default(), &topic(), "CLIENT", 0).partitions.len(), 1);
     }
 
     /// Clients send this epoch in Fetch requests, and the leader rejects a wrong one.
     #[test]
     fn response_reports_leader_epoch() {
-        assert_eq!(told(&Image::default(), &topic(), "CLIENT", 0).partitions[0].leader_epoch, 1);
+        assert_eq!(
+            describe_topic(&Image::default(), &topic(), "CLIENT", 0).partitions[0].leader_epoch,
+            1
+        );
     }
 }

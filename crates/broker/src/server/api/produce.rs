@@ -18,22 +18,22 @@ use uuid::Uuid;
 
 use crate::log::batch::Batch;
 use crate::replica::{Appended, Partition, Refused};
-use crate::server::request::{Answer, Arrived, Origin, Pending, decode, encode};
+use crate::server::request::{IncomingRequest, Origin, Pending, Reply, decode, encode};
 use crate::server::served_api::ServedApi;
 use crate::server::services::{Services, TopicRef};
 use crate::wire::field::{Request, array, bytes, int16, int32, string, uuid};
 
 /// The append result for one partition.
-struct Begun {
+struct InFlight {
     index: i32,
     outcome: Result<(Arc<Partition>, Appended), Refused>,
 }
 
 /// The append results for one topic.
-struct BegunTopic {
+struct InFlightTopic {
     name: TopicName,
     id: Uuid,
-    partitions: Vec<Begun>,
+    partitions: Vec<InFlight>,
 }
 
 pub(in crate::server) static PRODUCE: ServedApi = ServedApi::by_brokers(
@@ -53,11 +53,11 @@ pub(in crate::server) static PRODUCE: ServedApi = ServedApi::by_brokers(
 );
 
 /// Appends the request's batches in order. The returned future waits for replication if required.
-fn begin(arrived: Arrived, services: Arc<Services>) -> Pending {
-    let request: ProduceRequest = match decode(&arrived) {
+fn begin(incoming: IncomingRequest, services: Arc<Services>) -> Pending {
+    let request: ProduceRequest = match decode(&incoming) {
         Ok(request) => request,
         Err(error) => {
-            return Box::pin(async move { Answer::or_close(Err(error), &arrived.header) });
+            return Box::pin(async move { Reply::or_close(Err(error), &incoming.header) });
         }
     };
     let acks = request.acks;
@@ -65,26 +65,25 @@ fn begin(arrived: Arrived, services: Arc<Services>) -> Pending {
         + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or_default());
     let topics = append_all(request, &services);
     if acks == 0 {
-        let failed = topics
-            .iter()
-            .flat_map(|topic| &topic.partitions)
-            .find_map(|begun| begun.outcome.as_ref().err().map(|refused| refused.reason.clone()));
+        let failed = topics.iter().flat_map(|topic| &topic.partitions).find_map(|started| {
+            started.outcome.as_ref().err().map(|rejected| rejected.reason.clone())
+        });
         return Box::pin(async move { without_acks(failed) });
     }
     Box::pin(async move {
-        let response = answer(topics, acks, until, &arrived.origin, &services).await;
-        Answer::or_close(encode(&arrived.header, &response), &arrived.header)
+        let response = respond(topics, acks, until, &incoming.origin, &services).await;
+        Reply::or_close(encode(&incoming.header, &response), &incoming.header)
     })
 }
 
 /// Completes an acks=0 request. There is no response, so an error closes the connection.
-fn without_acks(failed: Option<String>) -> Answer {
-    failed.map_or(Answer::Nothing, |reason| {
-        Answer::Close(format!("Produce request with acks=0 failed: {reason}"))
+fn without_acks(failed: Option<String>) -> Reply {
+    failed.map_or(Reply::Nothing, |reason| {
+        Reply::Close(format!("Produce request with acks=0 failed: {reason}"))
     })
 }
 
-fn append_all(request: ProduceRequest, services: &Services) -> Vec<BegunTopic> {
+fn append_all(request: ProduceRequest, services: &Services) -> Vec<InFlightTopic> {
     let acks = request.acks;
     let mut batches = request.topic_data.iter().flat_map(|topic| &topic.partition_data);
     let transactional = request.transactional_id.is_some()
@@ -107,10 +106,10 @@ fn append_all(request: ProduceRequest, services: &Services) -> Vec<BegunTopic> {
                 } else {
                     append(data, of, acks, services)
                 };
-                Begun { index, outcome }
+                InFlight { index, outcome }
             })
             .collect();
-        BegunTopic { name: topic.name, id: topic.topic_id, partitions }
+        InFlightTopic { name: topic.name, id: topic.topic_id, partitions }
     };
     request.topic_data.into_iter().map(append_topic).collect()
 }
@@ -148,8 +147,8 @@ fn append(
     Ok((partition, appended))
 }
 
-async fn answer(
-    topics: Vec<BegunTopic>,
+async fn respond(
+    topics: Vec<InFlightTopic>,
     acks: i16,
     until: Instant,
     origin: &Origin,
@@ -159,8 +158,8 @@ async fn answer(
     let mut leaders = Vec::new();
     for topic in topics {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
-        for begun in topic.partitions {
-            let mut response = partition_answer(begun, acks, until).await;
+        for started in topic.partitions {
+            let mut response = partition_response(started, acks, until).await;
             if response.error_code == ResponseError::NotLeaderOrFollower.code() {
                 let of = TopicRef { name: &topic.name, id: topic.id };
                 if let Some((leader, epoch)) = services.leader(of, response.index) {
@@ -188,9 +187,13 @@ async fn answer(
     ProduceResponse::default().with_node_endpoints(endpoints.collect()).with_responses(responses)
 }
 
-async fn partition_answer(begun: Begun, acks: i16, until: Instant) -> PartitionProduceResponse {
-    let response = PartitionProduceResponse::default().with_index(begun.index);
-    let (partition, appended) = match begun.outcome {
+async fn partition_response(
+    started: InFlight,
+    acks: i16,
+    until: Instant,
+) -> PartitionProduceResponse {
+    let response = PartitionProduceResponse::default().with_index(started.index);
+    let (partition, appended) = match started.outcome {
         Ok(appended) => appended,
         Err(Refused { error, reason, records }) => {
             let records = records.into_iter().map(|record| {
@@ -223,6 +226,6 @@ mod tests {
 
     #[test]
     fn failed_acks_zero_write_closes_connection() {
-        assert!(matches!(without_acks(Some("why".to_owned())), Answer::Close(_)));
+        assert!(matches!(without_acks(Some("why".to_owned())), Reply::Close(_)));
     }
 }

@@ -10,8 +10,8 @@ use kafka_protocol::messages::{
 };
 use uuid::Uuid;
 
-use crate::server::request::Arrived;
-use crate::server::served_api::{ServedApi, answered_by};
+use crate::server::request::IncomingRequest;
+use crate::server::served_api::{ServedApi, handled_by};
 use crate::server::services::{Services, TopicRef};
 use crate::wire::field::{Request, array, int32s, string};
 
@@ -22,12 +22,12 @@ pub(in crate::server) static DESCRIBE_PRODUCERS: ServedApi = ServedApi::by_broke
         string("name"),
         int32s("partition_indexes"),
     ])]),
-    answered_by!(handle),
+    handled_by!(handle),
 );
 
 async fn handle(
     request: DescribeProducersRequest,
-    _arrived: &Arrived,
+    _incoming: &IncomingRequest,
     services: &Arc<Services>,
 ) -> DescribeProducersResponse {
     let topics = request.topics.iter().map(|topic| {

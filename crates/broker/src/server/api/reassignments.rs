@@ -22,8 +22,8 @@ use uuid::Uuid;
 use super::controller_decision::{decide, message};
 use super::metadata::ids;
 use crate::controller::ControllerResult;
-use crate::server::request::Arrived;
-use crate::server::served_api::{ServedApi, answered_by, error_codes};
+use crate::server::request::IncomingRequest;
+use crate::server::served_api::{ServedApi, error_codes, handled_by};
 use crate::server::services::Services;
 use crate::wire::field::{Request, array, boolean, int32, int32s, string};
 
@@ -42,7 +42,7 @@ pub(in crate::server) static ALTER_PARTITION_REASSIGNMENTS: ServedApi =
                     ]),
             ]),
         ]),
-        answered_by!(reassign),
+        handled_by!(reassign),
         |body, version| {
             error_codes(body, version, |response: AlterPartitionReassignmentsResponse| {
                 vec![response.error_code]
@@ -52,7 +52,7 @@ pub(in crate::server) static ALTER_PARTITION_REASSIGNMENTS: ServedApi =
 
 async fn reassign(
     request: AlterPartitionReassignmentsRequest,
-    _arrived: &Arrived,
+    _incoming: &IncomingRequest,
     services: &Arc<Services>,
 ) -> AlterPartitionReassignmentsResponse {
     let mut topics = Vec::with_capacity(request.topics.len());
@@ -105,7 +105,7 @@ pub(in crate::server) static LIST_PARTITION_REASSIGNMENTS: ServedApi =
                 int32s("partition_indexes"),
             ]),
         ]),
-        answered_by!(reassignments),
+        handled_by!(reassignments),
         |body, version| {
             error_codes(body, version, |response: ListPartitionReassignmentsResponse| {
                 vec![response.error_code]
@@ -115,14 +115,14 @@ pub(in crate::server) static LIST_PARTITION_REASSIGNMENTS: ServedApi =
 
 async fn reassignments(
     request: ListPartitionReassignmentsRequest,
-    _arrived: &Arrived,
+    _incoming: &IncomingRequest,
     services: &Arc<Services>,
 ) -> ListPartitionReassignmentsResponse {
     let metadata = services.image();
-    let wanted = |topic: &str, index: i32| {
+    let desired = |topic: &str, index: i32| {
         request.topics.as_ref().is_none_or(|topics| {
-            topics.iter().any(|asked| {
-                asked.name.as_str() == topic && asked.partition_indexes.contains(&index)
+            topics.iter().any(|requested| {
+                requested.name.as_str() == topic && requested.partition_indexes.contains(&index)
             })
         })
     };
@@ -130,7 +130,7 @@ async fn reassignments(
         let ongoing: Vec<OngoingPartitionReassignment> = topic
             .partitions
             .iter()
-            .filter(|(index, state)| state.is_reassigning() && wanted(&topic.name, **index))
+            .filter(|(index, state)| state.is_reassigning() && desired(&topic.name, **index))
             .map(|(index, state)| {
                 OngoingPartitionReassignment::default()
                     .with_partition_index(*index)

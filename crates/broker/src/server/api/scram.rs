@@ -25,8 +25,8 @@ use sha2::{Digest, Sha256, Sha512};
 
 use super::controllers::undecided;
 use crate::controller::ControllerResult;
-use crate::server::request::Arrived;
-use crate::server::served_api::{ServedApi, answered_by, error_codes};
+use crate::server::request::IncomingRequest;
+use crate::server::served_api::{ServedApi, error_codes, handled_by};
 use crate::server::services::Services;
 use crate::wire::field::{Request, array, bytes, int8, int32, string};
 
@@ -57,13 +57,13 @@ pub(in crate::server) static DESCRIBE_USER_SCRAM_CREDENTIALS: ServedApi = Served
             .nullable()
             .of::<describe_user_scram_credentials_request::UserName>(&[string("name")]),
     ]),
-    answered_by!(describe),
+    handled_by!(describe),
 );
 
 /// Describes the requested users or, by default, all users with credentials.
 async fn describe(
     request: DescribeUserScramCredentialsRequest,
-    _arrived: &Arrived,
+    _incoming: &IncomingRequest,
     services: &Arc<Services>,
 ) -> DescribeUserScramCredentialsResponse {
     let metadata = services.image();
@@ -79,29 +79,29 @@ async fn describe(
         users.extend(all);
     }
     let results = users.into_iter().map(|(user, times)| {
-        let told = DescribeUserScramCredentialsResult::default().with_user(text(user.clone()));
-        let refused = |(error, reason): Refused| {
-            told.clone().with_error_code(error.code()).with_error_message(Some(text(reason)))
+        let result = DescribeUserScramCredentialsResult::default().with_user(text(user.clone()));
+        let rejected = |(error, reason): Refused| {
+            result.clone().with_error_code(error.code()).with_error_message(Some(text(reason)))
         };
         if times > 1 {
-            return refused((ResponseError::DuplicateResource, "duplicate user in request"));
+            return rejected((ResponseError::DuplicateResource, "duplicate user in request"));
         }
         let infos = credentials(&metadata.0, &user);
         if infos.is_empty() {
-            return refused((ResponseError::ResourceNotFound, "the user has no credentials"));
+            return rejected((ResponseError::ResourceNotFound, "the user has no credentials"));
         }
-        told.with_credential_infos(infos)
+        result.with_credential_infos(infos)
     });
     DescribeUserScramCredentialsResponse::default().with_results(results.collect())
 }
 
 fn credentials(image: &Image, user: &str) -> Vec<CredentialInfo> {
     let kept = image.settings_of(&Resource::User(user.to_owned()));
-    let told = MECHANISMS.iter().filter_map(|(number, name)| {
+    let result = MECHANISMS.iter().filter_map(|(number, name)| {
         let iterations = kept.get(*name)?.rsplit_once("iterations=")?.1.parse().ok()?;
         Some(CredentialInfo::default().with_mechanism(*number).with_iterations(iterations))
     });
-    told.collect()
+    result.collect()
 }
 
 pub(in crate::server) static ALTER_USER_SCRAM_CREDENTIALS: ServedApi =
@@ -119,7 +119,7 @@ pub(in crate::server) static ALTER_USER_SCRAM_CREDENTIALS: ServedApi =
                 bytes("salted_password"),
             ]),
         ]),
-        answered_by!(alter),
+        handled_by!(alter),
         |body, version| {
             error_codes(body, version, |response: AlterUserScramCredentialsResponse| {
                 response.results.iter().map(|user| user.error_code).collect()
@@ -130,7 +130,7 @@ pub(in crate::server) static ALTER_USER_SCRAM_CREDENTIALS: ServedApi =
 /// Changes credentials on the active controller.
 async fn alter(
     request: AlterUserScramCredentialsRequest,
-    _arrived: &Arrived,
+    _incoming: &IncomingRequest,
     services: &Arc<Services>,
 ) -> AlterUserScramCredentialsResponse {
     let changes = changes(&request);
@@ -139,23 +139,23 @@ async fn alter(
         None => Err(ResponseError::NotController),
         Some(controller) => controller
             .decide(move |deciding| {
-                let (records, answer) = decide(deciding.cluster.image, changes);
-                ControllerResult { records, answer }
+                let (records, response) = decide(deciding.cluster.image, changes);
+                ControllerResult { records, answer: response }
             })
             .await
-            .map(|(answer, _)| answer)
+            .map(|(response, _)| response)
             .map_err(undecided),
     };
-    let answers = decided.unwrap_or_else(|error| {
+    let responses = decided.unwrap_or_else(|error| {
         let no = (error, "the active controller is unavailable");
         users.into_iter().map(|user| (user, Err(no))).collect()
     });
-    let results = answers.into_iter().map(|(user, answer)| {
-        let told = AlterUserScramCredentialsResult::default().with_user(text(user));
-        match answer {
-            Ok(()) => told,
+    let results = responses.into_iter().map(|(user, response)| {
+        let result = AlterUserScramCredentialsResult::default().with_user(text(user));
+        match response {
+            Ok(()) => result,
             Err((error, reason)) => {
-                told.with_error_code(error.code()).with_error_message(Some(text(reason)))
+                result.with_error_code(error.code()).with_error_message(Some(text(reason)))
             }
         }
     });
@@ -173,30 +173,30 @@ fn changes(request: &AlterUserScramCredentialsRequest) -> Vec<(String, Result<Ch
             .and_then(|name| Ok((name, Some(credential(name, upsertion)?))));
         (upsertion.name.to_string(), change)
     });
-    let nobody = (ResponseError::UnacceptableCredential, "the user name must not be empty");
+    let empty_name = (ResponseError::UnacceptableCredential, "the user name must not be empty");
     let all = deletions.chain(upsertions);
     all.map(|(user, change)| {
-        let change = if user.is_empty() { Err(nobody) } else { change };
+        let change = if user.is_empty() { Err(empty_name) } else { change };
         (user, change)
     })
     .collect()
 }
 
 /// Derives the stored credential, which holds no password or password equivalent (RFC 5802).
-fn credential(name: &str, asked: &ScramCredentialUpsertion) -> Result<String, Refused> {
-    if !ITERATIONS.contains(&asked.iterations) {
-        let why = "iterations must be from 4096 to 16384";
-        return Err((ResponseError::UnacceptableCredential, why));
+fn credential(name: &str, requested: &ScramCredentialUpsertion) -> Result<String, Refused> {
+    if !ITERATIONS.contains(&requested.iterations) {
+        let reason = "iterations must be from 4096 to 16384";
+        return Err((ResponseError::UnacceptableCredential, reason));
     }
     let keys = match name {
-        "SCRAM-SHA-256" => keys::<Sha256>(&asked.salted_password),
-        _ => keys::<Sha512>(&asked.salted_password),
+        "SCRAM-SHA-256" => keys::<Sha256>(&requested.salted_password),
+        _ => keys::<Sha512>(&requested.salted_password),
     };
     let wrong =
         (ResponseError::UnacceptableCredential, "the salted password is not a valid HMAC key");
     let (stored, server) = keys.map_err(|_| wrong)?;
-    let salt = &asked.salt;
-    let iterations = asked.iterations;
+    let salt = &requested.salt;
+    let iterations = requested.iterations;
     Ok(format!("salt={salt:x},stored_key={stored:x},server_key={server:x},iterations={iterations}"))
 }
 
@@ -212,13 +212,13 @@ fn keys<D: Digest + BlockSizeUser>(
     Ok((Bytes::copy_from_slice(&stored), Bytes::copy_from_slice(&keyed(b"Server Key")?)))
 }
 
-type Answers = BTreeMap<String, Result<(), Refused>>;
+type UserResults = BTreeMap<String, Result<(), Refused>>;
 
 /// Allows one change per user and request. If a user has several, all are rejected.
 fn decide(
     image: &Image,
     changes: Vec<(String, Result<Change, Refused>)>,
-) -> (Vec<Record>, Answers) {
+) -> (Vec<Record>, UserResults) {
     let mut of_users: BTreeMap<String, Result<Change, Refused>> = BTreeMap::new();
     for (user, change) in changes {
         let change = match of_users.get(&user) {
@@ -231,20 +231,20 @@ fn decide(
                 ResponseError::DuplicateResource,
                 "a user can be altered only once per request",
             )),
-            Some(Err(refused)) => Err(*refused),
+            Some(Err(rejected)) => Err(*rejected),
         };
         of_users.insert(user, change);
     }
     let mut records = Vec::new();
-    let mut answers = Answers::new();
+    let mut responses = UserResults::new();
     for (user, change) in of_users {
         let resource = Resource::User(user.clone());
-        let answer = change.map(|(name, value)| {
+        let response = change.map(|(name, value)| {
             records.push(Record::Setting { resource, name: name.to_owned(), value });
         });
-        answers.insert(user, answer);
+        responses.insert(user, response);
     }
-    (records, answers)
+    (records, responses)
 }
 
 #[cfg(test)]
@@ -262,10 +262,10 @@ mod tests {
             .with_salted_password(Bytes::from_static(&[7; 32]))
     }
 
-    fn asked(
+    fn requested(
         upsertions: Vec<ScramCredentialUpsertion>,
         deletions: &[(&str, i8)],
-    ) -> (Vec<Record>, Answers) {
+    ) -> (Vec<Record>, UserResults) {
         let deletion = |(user, mechanism): &(&str, i8)| {
             ScramCredentialDeletion::default().with_name(text(*user)).with_mechanism(*mechanism)
         };
@@ -281,18 +281,18 @@ mod tests {
         let salted = "c4a49510323ab4f952cac1fa99441939e78ea74d6be81ddf7096e87513dc615d";
         let byte = |at: usize| u8::from_str_radix(&salted[at..at + 2], 16).unwrap();
         let bytes: Vec<u8> = (0..salted.len()).step_by(2).map(byte).collect();
-        let asked = upsertion("user", 1, 4096).with_salted_password(bytes.into());
+        let requested = upsertion("user", 1, 4096).with_salted_password(bytes.into());
         let stored = "586e5df283e6dceb5c3e791d8b8528ec191e664045ce971792e2e6b5bb13e2a6";
         let server = "c1f3cbc1c13a9d35a14c0990eed97629ea225863e566a4314ab99f3f00e5d9d5";
         assert_eq!(
-            credential("SCRAM-SHA-256", &asked),
+            credential("SCRAM-SHA-256", &requested),
             Ok(format!("salt=73616c74,stored_key={stored},server_key={server},iterations=4096"))
         );
     }
 
     #[test]
     fn each_user_gets_one_result_and_at_most_one_change() {
-        let (records, answers) = asked(
+        let (records, responses) = requested(
             vec![
                 upsertion("a", 1, 4096),
                 upsertion("b", 1, 4096),
@@ -302,7 +302,8 @@ mod tests {
             ],
             &[("b", 2), ("d", 1)],
         );
-        let codes = answers.into_iter().map(|(user, told)| (user, told.map_err(|(code, _)| code)));
+        let codes =
+            responses.into_iter().map(|(user, result)| (user, result.map_err(|(code, _)| code)));
         let no = ResponseError::ResourceNotFound;
         let expected = [
             ("a", Ok(())),
@@ -311,7 +312,7 @@ mod tests {
             ("d", Err(no)),
             ("e", Err(ResponseError::DuplicateResource)),
         ];
-        let expected = expected.map(|(user, told)| (user.to_owned(), told));
+        let expected = expected.map(|(user, result)| (user.to_owned(), result));
         assert_eq!(codes.collect::<Vec<_>>(), expected);
         assert!(
             matches!(records.as_slice(), [Record::Setting { name, .. }] if name == "SCRAM-SHA-256")
@@ -320,7 +321,7 @@ mod tests {
 
     #[test]
     fn invalid_credentials_are_rejected() {
-        let code = |upsertions, user: &str| asked(upsertions, &[]).1[user].unwrap_err().0;
+        let code = |upsertions, user: &str| requested(upsertions, &[]).1[user].unwrap_err().0;
         let bad = ResponseError::UnacceptableCredential;
         assert_eq!(code(vec![upsertion("a", 1, 100)], "a"), bad);
         assert_eq!(code(vec![upsertion("", 1, 4096)], ""), bad);
@@ -334,8 +335,8 @@ mod tests {
         for iterations in [4096, 8192] {
             let request = AlterUserScramCredentialsRequest::default()
                 .with_upsertions(vec![upsertion("a", 1, iterations)]);
-            let (records, answers) = decide(&image, changes(&request));
-            assert_eq!(answers["a"], Ok(()));
+            let (records, responses) = decide(&image, changes(&request));
+            assert_eq!(responses["a"], Ok(()));
             for record in &records {
                 image.apply(1, record).unwrap();
             }
@@ -346,20 +347,21 @@ mod tests {
     /// User `b` is rejected for too few iterations.
     #[test]
     fn rejected_user_does_not_affect_other_users() {
-        let (records, answers) = asked(vec![upsertion("a", 1, 4096), upsertion("b", 1, 100)], &[]);
-        assert!(answers["a"].is_ok() && answers["b"].is_err());
+        let (records, responses) =
+            requested(vec![upsertion("a", 1, 4096), upsertion("b", 1, 100)], &[]);
+        assert!(responses["a"].is_ok() && responses["b"].is_err());
         assert_eq!(records.len(), 1);
     }
 
     #[test]
     fn minimum_iteration_count_is_accepted() {
-        assert!(asked(vec![upsertion("a", 1, 4096)], &[]).1["a"].is_ok());
+        assert!(requested(vec![upsertion("a", 1, 4096)], &[]).1["a"].is_ok());
     }
 
     /// As in Kafka, this applies even to changes of different mechanisms.
     #[test]
     fn two_upserts_for_one_user_are_both_rejected() {
-        let (records, _) = asked([1, 2].map(|kind| upsertion("a", kind, 4096)).into(), &[]);
+        let (records, _) = requested([1, 2].map(|kind| upsertion("a", kind, 4096)).into(), &[]);
         assert_eq!(records.len(), 0);
     }
 }

@@ -17,13 +17,13 @@ use replication::metadata::Image;
 
 use super::authorized;
 use super::metadata::{ids, offline};
-use crate::server::request::Arrived;
-use crate::server::served_api::{ServedApi, answered_by};
+use crate::server::request::IncomingRequest;
+use crate::server::served_api::{ServedApi, handled_by};
 use crate::server::services::Services;
 use crate::wire::field::{Request, array, int32, string, structure};
 
 /// Maximum number of partitions per response.
-const MOST_PARTITIONS: usize = 2000;
+const MAX_PARTITIONS: usize = 2000;
 
 pub(in crate::server) static DESCRIBE_TOPIC_PARTITIONS: ServedApi = ServedApi::by_brokers(
     (0, 0),
@@ -35,12 +35,12 @@ pub(in crate::server) static DESCRIBE_TOPIC_PARTITIONS: ServedApi = ServedApi::b
             int32("partition_index"),
         ]),
     ]),
-    answered_by!(handle),
+    handled_by!(handle),
 );
 
 async fn handle(
     request: DescribeTopicPartitionsRequest,
-    _arrived: &Arrived,
+    _incoming: &IncomingRequest,
     services: &Arc<Services>,
 ) -> DescribeTopicPartitionsResponse {
     let metadata = services.image();
@@ -58,15 +58,15 @@ async fn handle(
     };
     let goes_on = request.cursor.is_none() || request.topics.is_empty() || names.contains(&first);
     if !goes_on {
-        let refused = request.topics.into_iter().map(|topic| {
+        let rejected = request.topics.into_iter().map(|topic| {
             Topic::default()
                 .with_name(Some(topic.name))
                 .with_error_code(ResponseError::InvalidRequest.code())
         });
-        return DescribeTopicPartitionsResponse::default().with_topics(refused.collect());
+        return DescribeTopicPartitionsResponse::default().with_topics(rejected.collect());
     }
-    let asked = usize::try_from(request.response_partition_limit).unwrap_or(0);
-    let mut left = if asked == 0 { MOST_PARTITIONS } else { asked.min(MOST_PARTITIONS) };
+    let requested = usize::try_from(request.response_partition_limit).unwrap_or(0);
+    let mut left = if requested == 0 { MAX_PARTITIONS } else { requested.min(MAX_PARTITIONS) };
     let mut response = DescribeTopicPartitionsResponse::default();
     for name in names.into_iter().filter(|name| *name >= first) {
         let begin = if name == first { std::mem::take(&mut from) } else { 0 };
@@ -74,7 +74,7 @@ async fn handle(
             response.next_cursor = Some(cursor(&name, begin));
             break;
         }
-        let (topic, next) = told(image, &name, begin, left);
+        let (topic, next) = describe_topic(image, &name, begin, left);
         left -= topic.partitions.len().min(left);
         response.topics.push(topic);
         if let Some(next) = next {
@@ -92,12 +92,12 @@ fn cursor(name: &str, partition: i32) -> Cursor {
 }
 
 /// Describes a topic starting at partition `from`. Also returns the next page's first partition.
-fn told(image: &Image, name: &str, from: i32, most: usize) -> (Topic, Option<i32>) {
-    let answer = Topic::default()
+fn describe_topic(image: &Image, name: &str, from: i32, most: usize) -> (Topic, Option<i32>) {
+    let response = Topic::default()
         .with_name(Some(TopicName(StrBytes::from_string(name.to_owned()))))
         .with_topic_authorized_operations(authorized::ON_TOPICS);
     let Some(topic) = image.topic_by_name(name) else {
-        return (answer.with_error_code(ResponseError::UnknownTopicOrPartition.code()), None);
+        return (response.with_error_code(ResponseError::UnknownTopicOrPartition.code()), None);
     };
     let mut rest = topic.partitions.range(from..);
     let partitions = rest.by_ref().take(most).map(|(index, partition)| {
@@ -116,11 +116,11 @@ fn told(image: &Image, name: &str, from: i32, most: usize) -> (Topic, Option<i32
             .with_last_known_elr(Some(ids(&partition.last_known_elr)))
             .with_offline_replicas(offline(image, &partition.replicas))
     });
-    let answer = answer
+    let response = response
         .with_topic_id(topic.id.0)
         .with_is_internal(topics::is_internal(&topic.name))
         .with_partitions(partitions.collect());
-    (answer, rest.next().map(|(index, _)| *index))
+    (response, rest.next().map(|(index, _)| *index))
 }
 
 #[cfg(test)]
@@ -141,6 +141,6 @@ mod tests {
             let state = topic.partitions[&0].clone();
             image.apply(1, &Record::Partition { id, state }).unwrap();
         }
-        assert_eq!(told(&image, "t", 0, 1).1, Some(1));
+        assert_eq!(describe_topic(&image, "t", 0, 1).1, Some(1));
     }
 }

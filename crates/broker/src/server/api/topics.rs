@@ -25,16 +25,16 @@ use uuid::Uuid;
 use super::configs::source_number;
 use super::controller_decision::{decide, message};
 use super::controllers::code;
-use super::named_twice::named_twice;
+use super::duplicates::duplicates;
 use crate::config::Config;
 use crate::controller::ControllerResult;
-use crate::server::request::Arrived;
-use crate::server::served_api::{ServedApi, answered_by, error_codes};
+use crate::server::request::IncomingRequest;
+use crate::server::served_api::{ServedApi, error_codes, handled_by};
 use crate::server::services::{OFFSETS_TOPIC, Services};
 use crate::server::topic_creation;
 use crate::wire::field::{Request, array, boolean, int16, int32, int32s, string, strings, uuid};
 
-const TWICE: &str = "duplicate topic in request";
+const DUPLICATE_TOPIC: &str = "duplicate topic in request";
 
 pub(in crate::server) static CREATE_TOPICS: ServedApi = ServedApi::by_active_controller(
     (2, 7),
@@ -55,7 +55,7 @@ pub(in crate::server) static CREATE_TOPICS: ServedApi = ServedApi::by_active_con
         int32("timeout_ms"),
         boolean("validate_only"),
     ]),
-    answered_by!(create_topics),
+    handled_by!(create_topics),
     |body, version| {
         error_codes(body, version, |response: CreateTopicsResponse| {
             response.topics.iter().map(|topic| topic.error_code).collect()
@@ -65,10 +65,10 @@ pub(in crate::server) static CREATE_TOPICS: ServedApi = ServedApi::by_active_con
 
 async fn create_topics(
     request: CreateTopicsRequest,
-    _arrived: &Arrived,
+    _incoming: &IncomingRequest,
     services: &Arc<Services>,
 ) -> CreateTopicsResponse {
-    let twice = named_twice(request.topics.iter().map(|topic| topic.name.clone()));
+    let twice = duplicates(request.topics.iter().map(|topic| topic.name.clone()));
     let mut results: Vec<_> = twice
         .iter()
         .map(|name| {
@@ -77,7 +77,7 @@ async fn create_topics(
                 .with_num_partitions(-1)
                 .with_replication_factor(-1)
                 .with_error_code(ResponseError::InvalidRequest.code())
-                .with_error_message(Some(StrBytes::from_static_str(TWICE)))
+                .with_error_message(Some(StrBytes::from_static_str(DUPLICATE_TOPIC)))
         })
         .collect();
     for topic in request.topics.into_iter().filter(|topic| !twice.contains(&topic.name)) {
@@ -108,10 +108,10 @@ async fn create_topic(
     }
     let configs = effective(&settings, services);
     let id = TopicId(Uuid::new_v4());
-    let wanted = NewTopic { name: topic.name.to_string(), id, layout, settings };
+    let requested = NewTopic { name: topic.name.to_string(), id, layout, settings };
     let decided = decide(services, move |deciding| {
         let seed = deciding.volatile.next_seed();
-        match topics::create(deciding.cluster, &wanted, seed) {
+        match topics::create(deciding.cluster, &requested, seed) {
             Ok(records) => {
                 let partitions: Vec<usize> = records
                     .iter()
@@ -189,7 +189,7 @@ pub(in crate::server) static DELETE_TOPICS: ServedApi = ServedApi::by_active_con
         strings("topic_names").until(5),
         int32("timeout_ms"),
     ]),
-    answered_by!(delete_topics),
+    handled_by!(delete_topics),
     |body, version| {
         error_codes(body, version, |response: DeleteTopicsResponse| {
             response.responses.iter().map(|topic| topic.error_code).collect()
@@ -200,44 +200,46 @@ pub(in crate::server) static DELETE_TOPICS: ServedApi = ServedApi::by_active_con
 /// Deletes topics by name or ID.
 async fn delete_topics(
     request: DeleteTopicsRequest,
-    _arrived: &Arrived,
+    _incoming: &IncomingRequest,
     services: &Arc<Services>,
 ) -> DeleteTopicsResponse {
     let by_name = request.topic_names.into_iter().map(|name| (Some(name), Uuid::nil()));
     let by_either = request.topics.into_iter().map(|topic| (topic.name, topic.topic_id));
-    let asked: Vec<_> = by_name.chain(by_either).collect();
-    let twice = named_twice(asked.iter().cloned());
-    let refused = twice.iter().map(|(name, id)| {
+    let requested: Vec<_> = by_name.chain(by_either).collect();
+    let twice = duplicates(requested.iter().cloned());
+    let rejected = twice.iter().map(|(name, id)| {
         DeletableTopicResult::default()
             .with_name(name.clone())
             .with_topic_id(*id)
             .with_error_code(ResponseError::InvalidRequest.code())
-            .with_error_message(Some(StrBytes::from_static_str(TWICE)))
+            .with_error_message(Some(StrBytes::from_static_str(DUPLICATE_TOPIC)))
     });
-    let mut results: Vec<_> = refused.collect();
-    for (name, id) in asked.into_iter().filter(|one| !twice.contains(one)) {
-        let wanted = name.as_ref().map(|name| name.to_string());
+    let mut results: Vec<_> = rejected.collect();
+    for (name, id) in requested.into_iter().filter(|one| !twice.contains(one)) {
+        let desired = name.as_ref().map(|name| name.to_string());
         let decided = decide(services, move |deciding| {
             let image = deciding.cluster.image;
-            let found = match &wanted {
+            let found = match &desired {
                 Some(name) => image.topic_by_name(name).map(|topic| topic.id),
                 None => Some(TopicId(id)),
             };
             let Some(id) = found else {
                 return ControllerResult::nothing(Err(ResponseError::UnknownTopicOrPartition));
             };
-            let told = image.topic(id).map(|topic| topic.name.clone()).unwrap_or_default();
+            let topic_name = image.topic(id).map(|topic| topic.name.clone()).unwrap_or_default();
             match topics::delete(deciding.cluster, id) {
-                Ok(record) => ControllerResult { records: vec![record], answer: Ok((id, told)) },
+                Ok(record) => {
+                    ControllerResult { records: vec![record], answer: Ok((id, topic_name)) }
+                }
                 Err(error) => ControllerResult::nothing(Err(code(error.code()))),
             }
         })
         .await;
         let result = DeletableTopicResult::default();
         results.push(match decided.and_then(|outcome| outcome) {
-            Ok((id, told)) => {
-                result.with_name(Some(TopicName(StrBytes::from_string(told)))).with_topic_id(id.0)
-            }
+            Ok((id, topic_name)) => result
+                .with_name(Some(TopicName(StrBytes::from_string(topic_name))))
+                .with_topic_id(id.0),
             Err(error) => result.with_name(name).with_topic_id(id).with_error_code(error.code()),
         });
     }
@@ -259,7 +261,7 @@ pub(in crate::server) static CREATE_PARTITIONS: ServedApi = ServedApi::by_active
         int32("timeout_ms"),
         boolean("validate_only"),
     ]),
-    answered_by!(create_partitions),
+    handled_by!(create_partitions),
     |body, version| {
         error_codes(body, version, |response: CreatePartitionsResponse| {
             response.results.iter().map(|topic| topic.error_code).collect()
@@ -269,18 +271,18 @@ pub(in crate::server) static CREATE_PARTITIONS: ServedApi = ServedApi::by_active
 
 async fn create_partitions(
     request: CreatePartitionsRequest,
-    _arrived: &Arrived,
+    _incoming: &IncomingRequest,
     services: &Arc<Services>,
 ) -> CreatePartitionsResponse {
     let is_dry_run = request.validate_only;
-    let twice = named_twice(request.topics.iter().map(|topic| topic.name.clone()));
+    let twice = duplicates(request.topics.iter().map(|topic| topic.name.clone()));
     let mut results: Vec<_> = twice
         .iter()
         .map(|name| {
             CreatePartitionsTopicResult::default()
                 .with_name(name.clone())
                 .with_error_code(ResponseError::InvalidRequest.code())
-                .with_error_message(Some(StrBytes::from_static_str(TWICE)))
+                .with_error_message(Some(StrBytes::from_static_str(DUPLICATE_TOPIC)))
         })
         .collect();
     for topic in request.topics.into_iter().filter(|topic| !twice.contains(&topic.name)) {

@@ -15,8 +15,8 @@ use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 
 use super::requests;
 use crate::wire::field::{Field, Request, Value};
-use crate::wire::shape::{MOST_ELEMENTS, ShapeError};
-use crate::wire::{What, shape};
+use crate::wire::shape::{MAX_ELEMENTS, ShapeError};
+use crate::wire::{FieldError, shape};
 
 fn request(api_key: i16) -> &'static Request {
     requests().find(|request| request.key == api_key).unwrap()
@@ -43,7 +43,7 @@ fn encoded(request: &impl Encodable, version: i16) -> Vec<u8> {
     body
 }
 
-fn what(api_key: i16, version: i16, body: &[u8]) -> What {
+fn what(api_key: i16, version: i16, body: &[u8]) -> FieldError {
     match check(api_key, version, body) {
         Err(ShapeError::Malformed(malformed)) => malformed.what,
         other => panic!("{other:?}"),
@@ -75,7 +75,7 @@ fn a_frame_of_a_few_bytes_cannot_claim_two_billion_topics() {
     let compact = [0xff, 0xff, 0xff, 0xff, 0x0f, 0, 0, 0];
     assert_eq!(
         what(METADATA, 12, &compact),
-        What::Elements { claimed: 4_294_967_294, least_bytes: 18, left: 3 }
+        FieldError::Elements { claimed: 4_294_967_294, least_bytes: 18, left: 3 }
     );
 }
 
@@ -104,10 +104,10 @@ fn unsupported_version_is_distinct_from_malformed_body() {
 #[test]
 fn null_is_accepted_only_in_versions_that_have_it() {
     let null_topics = [0xff; 4];
-    assert_eq!(what(METADATA, 0, &null_topics), What::Null);
+    assert_eq!(what(METADATA, 0, &null_topics), FieldError::Null);
     assert_eq!(check(METADATA, 1, &null_topics), Ok(()));
     let null_group = [2, 0, 0];
-    assert_eq!(what(DELETE_GROUPS, 2, &null_group), What::Null);
+    assert_eq!(what(DELETE_GROUPS, 2, &null_group), FieldError::Null);
 }
 
 #[test]
@@ -127,21 +127,21 @@ fn tagged_field_length_and_version_are_validated() {
     for length in [7, 9] {
         let mut lying = body.clone();
         lying[said] = length;
-        let says = What::TagLength { said: length.into(), takes: 8 };
+        let says = FieldError::TagLength { said: length.into(), takes: 8 };
         assert_eq!(what(FETCH, 12, &lying), says);
     }
     let mut of_version_15 = body;
     of_version_15[said - 1] = 1;
-    assert_eq!(what(FETCH, 12, &of_version_15), What::TagOfOtherVersion);
+    assert_eq!(what(FETCH, 12, &of_version_15), FieldError::TagOfOtherVersion);
 }
 
 #[test]
 fn ambiguous_nullable_struct_marker_is_rejected() {
     let body = |mark: u8| [1, 0, 0, 0, 9, mark, 0];
     assert_eq!(check(DESCRIBE_TOPIC_PARTITIONS, 0, &body(0xff)), Ok(()));
-    assert_eq!(what(DESCRIBE_TOPIC_PARTITIONS, 0, &body(0)), What::Mark(0));
-    assert_eq!(what(DESCRIBE_TOPIC_PARTITIONS, 0, &body(2)), What::Mark(2));
-    assert_eq!(what(DESCRIBE_TOPIC_PARTITIONS, 0, &body(1)), What::Null);
+    assert_eq!(what(DESCRIBE_TOPIC_PARTITIONS, 0, &body(0)), FieldError::Mark(0));
+    assert_eq!(what(DESCRIBE_TOPIC_PARTITIONS, 0, &body(2)), FieldError::Mark(2));
+    assert_eq!(what(DESCRIBE_TOPIC_PARTITIONS, 0, &body(1)), FieldError::Null);
 }
 
 #[test]
@@ -152,10 +152,10 @@ fn elements_are_limited_however_long_the_frame_is() {
         body.resize(4 + 2 * count as usize, 0);
         body
     };
-    assert_eq!(measure(DELETE_GROUPS, 0, &names(1_000_000)).unwrap().elements, MOST_ELEMENTS);
+    assert_eq!(measure(DELETE_GROUPS, 0, &names(1_000_000)).unwrap().elements, MAX_ELEMENTS);
     assert!(matches!(
         what(DELETE_GROUPS, 0, &names(1_000_001)),
-        What::TooManyElements { elements: 1_000_001, .. }
+        FieldError::TooManyElements { elements: 1_000_001, .. }
     ));
 }
 
@@ -170,7 +170,7 @@ fn memory_is_limited_in_proportion_to_the_frame() {
     let decoded = DeleteRecordsRequest::decode(&mut Bytes::from(body.clone()), 2).unwrap();
     assert_eq!(decoded.topics.len(), TOPICS);
     let what = what(DELETE_RECORDS, 2, &body);
-    assert!(matches!(what, What::TooMuchMemory { .. }), "{what}");
+    assert!(matches!(what, FieldError::TooMuchMemory { .. }), "{what}");
 }
 
 #[test]

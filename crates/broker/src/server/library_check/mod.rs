@@ -8,7 +8,7 @@ use std::fmt::{self, Debug};
 use bytes::Bytes;
 use proptest::prelude::*;
 
-use self::writer::{Lie, Writer};
+use self::writer::{Corruption, Writer};
 use super::api_versions::SERVED_APIS;
 use crate::wire::field::Request;
 use crate::wire::shape::{ShapeError, check, measure};
@@ -41,7 +41,7 @@ fn any_version() -> impl Strategy<Value = AnyVersion> {
 
 /// Asserts that the library decodes any body that passes [`check`] and consumes the same bytes.
 /// Only UTF-8 validation is left to the library.
-fn what_passes_is_decoded(request: &Request, version: i16, body: Vec<u8>) {
+fn assert_decodes_if_accepted(request: &Request, version: i16, body: Vec<u8>) {
     let body = Bytes::from(body);
     let Ok(measured) = measure(request, version, &body) else { return };
     match (request.library.decode)(&body, version) {
@@ -117,11 +117,12 @@ fn corrupt_length_is_rejected() {
         for seed in 0..8 {
             let lengths = Writer::write(request, version, seed, None).lengths;
             for place in 0..lengths {
-                for lie in [Lie::Huge, Lie::Nonsense] {
-                    let body = Writer::write(request, version, seed, Some((place, lie))).body;
+                for corruption in [Corruption::Huge, Corruption::Nonsense] {
+                    let body =
+                        Writer::write(request, version, seed, Some((place, corruption))).body;
                     assert!(
                         matches!(check(request, version, &body), Err(ShapeError::Malformed(_))),
-                        "{} v{version}: {lie:?} at length {place} of seed {seed}",
+                        "{} v{version}: {corruption:?} at length {place} of seed {seed}",
                         request.name()
                     );
                 }
@@ -147,7 +148,7 @@ proptest! {
                 body[at] = if to % 2 == 0 { to } else { extreme };
             }
         }
-        what_passes_is_decoded(request, version, body);
+        assert_decodes_if_accepted(request, version, body);
     }
 
     #[test]
@@ -155,6 +156,6 @@ proptest! {
         AnyVersion(request, version) in any_version(),
         body in prop::collection::vec(prop_oneof![Just(0u8), Just(1), Just(2), any::<u8>()], 0..96),
     ) {
-        what_passes_is_decoded(request, version, body);
+        assert_decodes_if_accepted(request, version, body);
     }
 }

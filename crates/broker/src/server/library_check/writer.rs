@@ -14,11 +14,11 @@ pub(super) struct Writer {
     /// Number of lengths and counts written.
     pub(super) lengths: usize,
     /// Index of the length to corrupt, and the kind of corruption.
-    lie: Option<(usize, Lie)>,
+    corruption: Option<(usize, Corruption)>,
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Lie {
+pub(super) enum Corruption {
     /// The maximum encodable length.
     Huge,
     /// A length below -1, or an unterminated varint.
@@ -30,7 +30,7 @@ impl Writer {
         request: &Request,
         version: i16,
         seed: u64,
-        lie: Option<(usize, Lie)>,
+        corruption: Option<(usize, Corruption)>,
     ) -> Self {
         let mut writer = Self {
             random: ChaCha8Rng::seed_from_u64(seed),
@@ -38,7 +38,7 @@ impl Writer {
             flexible: request.is_flexible(version),
             body: Vec::new(),
             lengths: 0,
-            lie,
+            corruption,
         };
         writer.fields(request.fields);
         writer
@@ -73,8 +73,8 @@ impl Writer {
         content(self);
         let content = std::mem::replace(&mut self.body, before);
         let length = u32::try_from(content.len()).unwrap();
-        match self.lie {
-            Some((lies, lie)) if lies == place => self.lying_varint(lie),
+        match self.corruption {
+            Some((lies, corruption)) if lies == place => self.corrupt_varint(corruption),
             _ => self.varint(length),
         }
         self.body.extend(content);
@@ -128,15 +128,16 @@ impl Writer {
     fn length(&mut self, length: u32, width: usize) {
         let place = self.lengths;
         self.lengths += 1;
-        let lie = self.lie.filter(|(lies, _)| *lies == place).map(|(_, lie)| lie);
-        match (lie, self.flexible) {
-            (Some(lie), true) => self.lying_varint(lie),
+        let corruption =
+            self.corruption.filter(|(lies, _)| *lies == place).map(|(_, corruption)| corruption);
+        match (corruption, self.flexible) {
+            (Some(corruption), true) => self.corrupt_varint(corruption),
             (None, true) => self.varint(length + 1),
-            (Some(Lie::Huge), false) => {
+            (Some(Corruption::Huge), false) => {
                 self.body.push(0x7f);
                 self.body.extend(vec![0xff; width - 1]);
             }
-            (Some(Lie::Nonsense), false) => {
+            (Some(Corruption::Nonsense), false) => {
                 self.body.extend(vec![0xff; width - 1]);
                 self.body.push(0xfe);
             }
@@ -144,10 +145,10 @@ impl Writer {
         }
     }
 
-    fn lying_varint(&mut self, lie: Lie) {
-        match lie {
-            Lie::Huge => self.varint(u32::MAX),
-            Lie::Nonsense => self.body.extend([0xff; 5]),
+    fn corrupt_varint(&mut self, corruption: Corruption) {
+        match corruption {
+            Corruption::Huge => self.varint(u32::MAX),
+            Corruption::Nonsense => self.body.extend([0xff; 5]),
         }
     }
 

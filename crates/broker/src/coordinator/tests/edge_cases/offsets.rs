@@ -30,7 +30,7 @@ async fn commit_only_group_can_be_deleted_after_failover() {
     assert_eq!(is_deleted_after_a_failover().await, 0);
 }
 
-async fn told_while_it_is_replicated() -> Option<i64> {
+async fn fetch_during_replication() -> Option<i64> {
     let memory: Arc<Memory> = Arc::default();
     let coordinator = coordinator(&memory).await;
     memory.is_slow.store(true, Ordering::Relaxed);
@@ -45,14 +45,14 @@ async fn told_while_it_is_replicated() -> Option<i64> {
 /// An unreplicated offset could be lost on failover, which would appear to rewind the group.
 #[tokio::test(start_paused = true)]
 async fn offset_is_not_visible_until_replicated() {
-    assert_eq!(told_while_it_is_replicated().await, None);
+    assert_eq!(fetch_during_replication().await, None);
 }
 
 /// Commits to partition 0, an unknown partition and partition 1. Returns the stored offsets.
 async fn committed_around_an_unknown_partition() -> [Option<i64>; 2] {
     let coordinator = coordinator(&Arc::default()).await;
-    let told = commit_at_once(&coordinator, &[0, 99, 1], -1, "", 7).await;
-    assert_eq!(told, [0, ResponseError::UnknownTopicOrPartition.code(), 0]);
+    let result = commit_at_once(&coordinator, &[0, 99, 1], -1, "", 7).await;
+    assert_eq!(result, [0, ResponseError::UnknownTopicOrPartition.code(), 0]);
     fetch_both(&coordinator).await
 }
 

@@ -27,8 +27,8 @@ fn rebalance_does_not_wait_for_used_pending_id() {
 fn new_rebalance_fails_pending_sync_group() {
     let (mut group, now) = (Group::default(), Instant::now());
     joins(&mut group, "first", now);
-    let (answer, mut share) = oneshot::channel();
-    group.wait_for_assignment("first", answer);
+    let (response, mut share) = oneshot::channel();
+    group.wait_for_assignment("first", response);
     joins(&mut group, "second", now);
     assert_eq!(share.try_recv().ok(), Some(Err(ResponseError::RebalanceInProgress)));
 }

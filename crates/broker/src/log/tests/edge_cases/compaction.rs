@@ -6,7 +6,7 @@ use super::*;
 use crate::log::Batch;
 use crate::log::batch::tests::from_producer;
 use crate::log::cleaned::{self, Cleaned};
-use crate::log::compaction::{Left, left_of};
+use crate::log::compaction::{Filtered, filter_batch};
 use crate::log::records::tests::encoded;
 use crate::log::records::{Record, each_record};
 
@@ -259,12 +259,12 @@ fn batch_keeps_last_offset_when_last_record_is_removed() {
 fn empty_batch_is_removed_once_producer_has_newer_batch() {
     let whole = from_producer(0, 1, 1, 7, 0, 0);
     let header = Batch::header(&whole).unwrap();
-    let Left::Some(emptied) = left_of(&whole, &header, true, 0, |_| false).unwrap() else {
+    let Filtered::Some(emptied) = filter_batch(&whole, &header, true, 0, |_| false).unwrap() else {
         panic!("expected an empty batch")
     };
     let header = Batch::header(&emptied).unwrap();
-    let left = |is_needed| left_of(&emptied, &header, is_needed, 0, |_| true).unwrap();
-    assert_eq!([left(true), left(false)], [Left::All, Left::Nothing]);
+    let left = |is_needed| filter_batch(&emptied, &header, is_needed, 0, |_| true).unwrap();
+    assert_eq!([left(true), left(false)], [Filtered::All, Filtered::Nothing]);
 }
 
 /// An fsync of `/dev/null` fails, so the error proves that one was attempted.
@@ -282,7 +282,7 @@ fn record_keeps_offset_when_predecessor_is_removed() {
     let whole = encoded(0, &pairs, Compression::None);
     let header = Batch::header(&whole).unwrap();
     let is_second = |record: &Record<'_>| record.offset_delta == 1;
-    let Left::Some(left) = left_of(&whole, &header, false, 0, is_second).unwrap() else {
+    let Filtered::Some(left) = filter_batch(&whole, &header, false, 0, is_second).unwrap() else {
         panic!("expected a rewritten batch")
     };
     let mut offset = None;

@@ -6,7 +6,7 @@ use kafka_protocol::records::Compression;
 use super::*;
 use crate::log::Batch;
 use crate::log::batch::tests::from_producer;
-use crate::log::compaction::{Left, left_of};
+use crate::log::compaction::{Filtered, filter_batch};
 use crate::log::records::tests::encoded;
 use crate::log::validate_from_producer;
 
@@ -94,7 +94,7 @@ fn timestamp_lookup_skips_empty_batch() {
     let mut log = filled(dir.path(), 0);
     let whole = from_producer(0, 1, 1, 7, 0, 0);
     let header = Batch::header(&whole).unwrap();
-    let Left::Some(emptied) = left_of(&whole, &header, true, 0, |_| false).unwrap() else {
+    let Filtered::Some(emptied) = filter_batch(&whole, &header, true, 0, |_| false).unwrap() else {
         panic!("expected an empty batch")
     };
     log.append(&emptied).unwrap();

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 /// Returns the names that occur more than once.
-pub(super) fn named_twice<T: Ord + Clone>(names: impl IntoIterator<Item = T>) -> BTreeSet<T> {
+pub(super) fn duplicates<T: Ord + Clone>(names: impl IntoIterator<Item = T>) -> BTreeSet<T> {
     let mut seen = BTreeSet::new();
     names.into_iter().filter(|name| !seen.insert(name.clone())).collect()
 }
@@ -14,7 +14,7 @@ mod tests {
 
     #[test]
     fn each_duplicate_is_reported_once() {
-        let twice = named_twice(["a", "b", "a", "c", "a", "c", "c", "c"]);
+        let twice = duplicates(["a", "b", "a", "c", "a", "c", "c", "c"]);
         assert_eq!(twice.into_iter().collect::<Vec<_>>(), ["a", "c"]);
     }
 }
