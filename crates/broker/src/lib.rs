@@ -20,42 +20,31 @@
 //! | [`open_files`] | the open file limit |
 //! | [`fatal`] | fatal errors |
 
-// With `seeded-bugs`, the modules come from a patched copy that build.rs generates.
-#[cfg(feature = "seeded-bugs")]
-include!(concat!(env!("OUT_DIR"), "/src/modules.rs"));
+mod compat;
 
-#[cfg(not(feature = "seeded-bugs"))]
-pub mod admin;
-#[cfg(not(feature = "seeded-bugs"))]
-pub mod clock;
-#[cfg(not(feature = "seeded-bugs"))]
-pub mod config;
-#[cfg(not(feature = "seeded-bugs"))]
-pub mod controller;
-#[cfg(not(feature = "seeded-bugs"))]
-pub mod coordinator;
-#[cfg(not(feature = "seeded-bugs"))]
-pub mod fatal;
-#[cfg(not(feature = "seeded-bugs"))]
-pub mod lifecycle;
-#[cfg(not(feature = "seeded-bugs"))]
-pub mod log;
-#[cfg(not(feature = "seeded-bugs"))]
-pub mod net;
-#[cfg(not(feature = "seeded-bugs"))]
-pub mod node;
-#[cfg(not(feature = "seeded-bugs"))]
-pub mod open_files;
-#[cfg(not(feature = "seeded-bugs"))]
-pub mod producers;
-#[cfg(not(feature = "seeded-bugs"))]
-pub mod quorum;
-#[cfg(not(feature = "seeded-bugs"))]
-pub mod replica;
-#[cfg(not(feature = "seeded-bugs"))]
-pub mod server;
-#[cfg(not(feature = "seeded-bugs"))]
-pub mod wire;
+// With `seeded-bugs`, the modules come from a patched copy that build.rs generates.
+cfg_if::cfg_if! {
+    if #[cfg(feature = "seeded-bugs")] {
+        include!(concat!(env!("OUT_DIR"), "/src/modules.rs"));
+    } else {
+        pub mod admin;
+        pub mod clock;
+        pub mod config;
+        pub mod controller;
+        pub mod coordinator;
+        pub mod fatal;
+        pub mod lifecycle;
+        pub mod log;
+        pub mod net;
+        pub mod node;
+        pub mod open_files;
+        pub mod producers;
+        pub mod quorum;
+        pub mod replica;
+        pub mod server;
+        pub mod wire;
+    }
+}
 
 pub use replication::metadata::settings as topic_settings;
 pub use replication::seeded;

@@ -1,7 +1,10 @@
 //! The replication rules R1 to R36 as pure functions and state.
 #![forbid(unsafe_code)]
 
-// With `seeded-bugs`, the modules come from a patched copy that build.rs generates.
+mod compat;
+
+// With `seeded-bugs`, the modules come from a patched copy that build.rs generates. Unlike
+// `broker`, this crate avoids `cfg_if!`, because cargo-mutants does not look inside macros.
 #[cfg(feature = "seeded-bugs")]
 include!(concat!(env!("OUT_DIR"), "/src/modules.rs"));
 
@@ -17,3 +20,6 @@ pub mod partition;
 pub mod seeded;
 #[cfg(not(feature = "seeded-bugs"))]
 pub mod types;
+
+#[doc(hidden)]
+pub use crate::compat::root::*;

@@ -40,7 +40,7 @@ pub fn write_patched_sources(
 /// Extracts the `pub mod` lines of a crate root. Lints apply to the original, not to the copy.
 fn module_declarations(root: &str) -> String {
     const ALLOW: &str = "#[allow(warnings, clippy::all, reason = \"generated\")] ";
-    let modules = root.lines().filter(|line| line.starts_with("pub mod "));
+    let modules = root.lines().map(str::trim).filter(|line| line.starts_with("pub mod "));
     modules.flat_map(|line| [ALLOW, line, "\n"]).collect()
 }
 

@@ -38,8 +38,10 @@ use replication::types::{LeaderEpoch, Offset, TopicId};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::config::GroupSettings;
 use shard::{Change, Record, Shard};
+
+#[doc(hidden)]
+pub use crate::config::GroupSettings;
 
 /// The replicated topic that stores group metadata and offsets.
 #[async_trait]

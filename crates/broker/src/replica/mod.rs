@@ -39,5 +39,8 @@ pub use partition::{Partition, Progress};
 pub use read::{FetchedByFollower, Found, ReadRequest, Requester};
 pub use replicas::{Changes, LeadershipChange, Replicas, ReplicasContext};
 
+#[doc(hidden)]
+pub use crate::compat::replica::*;
+
 #[cfg(test)]
 pub(crate) mod tests;

@@ -14,6 +14,9 @@ use crate::server::listener_kind::ListenerKind;
 use crate::server::request::Origin;
 use crate::server::services::Services;
 
+#[doc(hidden)]
+pub use crate::compat::listener::*;
+
 /// Accepts and serves connections until `stop` becomes true.
 pub async fn serve(
     listener: TcpListener,

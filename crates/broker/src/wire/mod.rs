@@ -23,3 +23,6 @@ pub mod split_response;
 pub(crate) mod library;
 
 pub use reader::FieldError;
+
+#[doc(hidden)]
+pub use crate::compat::wire::*;

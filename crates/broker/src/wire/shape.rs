@@ -18,6 +18,9 @@
 use super::field::{Field, Request, Value};
 use super::reader::{FieldError, Reader};
 
+#[doc(hidden)]
+pub use crate::compat::shape::*;
+
 /// The most elements of a request: of all arrays, and unknown tagged fields.
 pub const MAX_ELEMENTS: usize = 1_000_000;
 /// The most memory that a decoded request takes beside its frame, in bytes.

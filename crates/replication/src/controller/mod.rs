@@ -36,6 +36,9 @@ use thiserror::Error;
 use crate::metadata::Image;
 use crate::metadata::settings::Defaults;
 
+#[doc(hidden)]
+pub use crate::compat::controller::*;
+
 /// The state of the cluster that decisions are made over.
 #[derive(Clone, Copy, Debug)]
 pub struct ClusterState<'a> {
