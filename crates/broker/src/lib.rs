@@ -48,9 +48,3 @@ cfg_if::cfg_if! {
 
 pub use replication::metadata::settings as topic_settings;
 pub use replication::seeded;
-
-/// Returns the memory of large Fetch responses to the OS, which glibc's allocator retains.
-///
-/// Defined here because the binary crate is built without optimization.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
