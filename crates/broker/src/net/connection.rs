@@ -6,7 +6,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::{RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
 use thiserror::Error;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
 
@@ -38,7 +38,8 @@ pub enum RequestError {
 /// A connection with one request in flight at a time. Must be discarded after an error.
 #[derive(Debug)]
 pub struct Connection {
-    stream: TcpStream,
+    /// Buffered so that one `recv` reads both the length and the body of a small response.
+    stream: BufReader<TcpStream>,
     address: String,
     last_correlation_id: i32,
 }
@@ -56,7 +57,11 @@ impl Connection {
             .map_err(|_| unreachable(format!("timed out after {} ms", limit.as_millis())))?
             .map_err(|error| unreachable(error.to_string()))?;
         stream.set_nodelay(true).map_err(|error| unreachable(error.to_string()))?;
-        Ok(Self { stream, address: address.to_owned(), last_correlation_id: 0 })
+        Ok(Self {
+            stream: BufReader::new(stream),
+            address: address.to_owned(),
+            last_correlation_id: 0,
+        })
     }
 
     /// Returns the peer's `host:port`.
@@ -167,11 +172,11 @@ impl Connection {
             .map_err(|_| self.broken("request exceeds 4 GiB"))?;
         head[..4].copy_from_slice(&length.to_be_bytes());
         let stream = &mut self.stream;
-        let mut correlation_id = head.chain(body);
+        let mut request = head.chain(body);
         let round_trip = async {
             // Use one write, because a second small write may be delayed until the first is
             // transmitted.
-            stream.write_all_buf(&mut correlation_id).await.map_err(|error| error.to_string())?;
+            stream.write_all_buf(&mut request).await.map_err(|error| error.to_string())?;
             read_frame(stream, MAX_FRAME_BYTES).await.map_err(|error| error.to_string())
         };
         match timeout_at(until, round_trip).await {

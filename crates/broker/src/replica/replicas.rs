@@ -109,7 +109,9 @@ impl Replicas {
             has_opened: AtomicBool::new(false),
             is_tidy: AtomicBool::new(false),
         });
-        housekeeping::start(&replicas);
+        if replicas.context.config.roles.broker {
+            housekeeping::start(&replicas);
+        }
         replicas
     }
 
