@@ -267,7 +267,12 @@ pub fn grow(
             ),
         ));
     }
-    let factor = topic.partitions.values().next().map_or(1, |state| state.replicas.len());
+    // During a reassignment, `replicas` holds the old and the new replicas. Kafka counts both,
+    // which permanently inflates the replication factor of the new partitions.
+    let target_size = |state: &PartitionState| {
+        state.replicas.iter().filter(|id| !state.removing.contains(id)).count()
+    };
+    let factor = topic.partitions.values().next().map_or(1, target_size);
     let more = requested - now;
     check_count(more)?;
     let replicas = match explicit {
@@ -332,6 +337,7 @@ mod tests {
     use uuid::Uuid;
 
     use super::*;
+    use crate::controller::reassignment::reassign;
     use crate::controller::testing::Cluster;
 
     fn requested(name: &str, layout: Layout) -> NewTopic {
@@ -496,6 +502,21 @@ mod tests {
         let records = grow(cluster.state(), "t", 2, None, 1).unwrap();
         cluster.apply(&records);
         assert_eq!(cluster.partition("t", 1).replicas.len(), 3);
+    }
+
+    #[test]
+    fn partitions_added_during_reassignment_get_the_target_replication_factor() {
+        for target in [&[1, 3][..], &[3, 4], &[3], &[1, 2, 3]] {
+            let target: Vec<NodeId> = target.iter().copied().map(NodeId).collect();
+            let mut cluster = Cluster::of(4).with_topic("t", &[&[1, 2]]);
+            let record = reassign(cluster.state(), cluster.id("t", 0), Some(&target)).unwrap();
+            cluster.apply(record.as_slice());
+            assert!(cluster.partition("t", 0).is_reassigning());
+
+            cluster.apply(&grow(cluster.state(), "t", 2, None, 0).unwrap());
+            assert_eq!(cluster.partition("t", 1).replicas.len(), target.len());
+            assert!(grow(cluster.state(), "t", 3, Some(&[target]), 0).is_ok());
+        }
     }
 
     #[test]
