@@ -71,7 +71,7 @@ mod tests {
                 let unknown = check(system, name, "5").unwrap_err();
                 assert!(unknown.ends_with("did you mean `retention.ms`?"), "{unknown}");
             }
-            assert!(check(system, "retention.ms", "long").unwrap_err().contains("whole number"));
+            assert!(check(system, "retention.ms", "long").unwrap_err().contains("an integer"));
         }
     }
 }

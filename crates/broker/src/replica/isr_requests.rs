@@ -7,7 +7,7 @@ use std::time::Duration;
 use kafka_protocol::ResponseError;
 use kafka_protocol::error::ParseResponseErrorCode;
 use kafka_protocol::messages::alter_partition_request::{BrokerState, PartitionData, TopicData};
-use kafka_protocol::messages::alter_partition_response::PartitionData as Answered;
+use kafka_protocol::messages::alter_partition_response::PartitionData as PartitionResponse;
 use kafka_protocol::messages::{AlterPartitionRequest, BrokerId};
 use replication::partition::{AlterPartitionError, AlterPartitionOk, IsrProposal};
 use replication::types::{
@@ -46,11 +46,11 @@ pub async fn run(
         let request = request(me, epoch, pending.values());
         match controllers.call(VERSION, &request, limit).await {
             Ok(response) if response.error_code.is_ok() => {
-                let on_response = response.topics.iter().flat_map(|topic| {
+                let results = response.topics.iter().flat_map(|topic| {
                     topic.partitions.iter().map(|partition| (TopicId(topic.topic_id), partition))
                 });
                 let mut retry = false;
-                for (topic, reply) in on_response {
+                for (topic, reply) in results {
                     let id = PartitionId { topic, index: reply.partition_index };
                     let Some(proposed) = pending.remove(&id) else { continue };
                     if proposed.partition.on_response(&proposed.proposal, outcome(reply)) {
@@ -120,7 +120,7 @@ fn partition_data(index: i32, proposal: &IsrProposal) -> PartitionData {
 }
 
 /// Converts a partition response for the leader state machine (R11, R14 to R16).
-fn outcome(response: &Answered) -> Result<AlterPartitionOk, AlterPartitionError> {
+fn outcome(response: &PartitionResponse) -> Result<AlterPartitionOk, AlterPartitionError> {
     let Some(error) = response.error_code.err() else {
         return Ok(AlterPartitionOk {
             leader_epoch: LeaderEpoch(response.leader_epoch),

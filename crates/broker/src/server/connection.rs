@@ -47,7 +47,7 @@ pub(super) async fn run(
     }
     let heartbeats_of = Arc::clone(&origin.heartbeats_of);
     let (read, write) = stream.into_split();
-    let (started, responses) = mpsc::channel(MAX_IN_FLIGHT);
+    let (in_flight, responses) = mpsc::channel(MAX_IN_FLIGHT);
     let peer = origin.peer;
     let write_timeout = limits.write;
     let writer = tokio::spawn(write_responses(write, responses, write_timeout, peer));
@@ -56,7 +56,7 @@ pub(super) async fn run(
         &origin,
         &limits,
         &services,
-        started,
+        in_flight,
     );
     let end = tokio::select! {
         biased;
@@ -75,7 +75,7 @@ pub(super) async fn run(
             writer.abort();
         }
         Err(End::Closed) => writer.abort(),
-        Err(End::Nonsense(reason)) => {
+        Err(End::InvalidRequest(reason)) => {
             drop(writer.await);
             warn!(%peer, listener = origin.listener, reason, "connection closed");
         }
@@ -92,7 +92,7 @@ enum End {
     Idle,
     /// Responses can no longer be delivered.
     Closed,
-    Nonsense(String),
+    InvalidRequest(String),
 }
 
 async fn read_requests(
@@ -100,7 +100,7 @@ async fn read_requests(
     origin: &Origin,
     limits: &ConnectionLimits,
     services: &Arc<Services>,
-    started: mpsc::Sender<InFlight>,
+    in_flight: mpsc::Sender<InFlight>,
 ) -> Result<(), End> {
     loop {
         let length = timeout(limits.idle, read_length(&mut read, limits.max_request_bytes)).await;
@@ -112,17 +112,17 @@ async fn read_requests(
         let frame: Bytes = body.map_err(|_| End::Idle)?.map_err(|error| end(&error))?;
         match dispatch::begin(frame, origin, services) {
             Ok(pending) => {
-                if started.send(InFlight { pending, _share: share }).await.is_err() {
+                if in_flight.send(InFlight { pending, _share: share }).await.is_err() {
                     return Err(End::Closed);
                 }
             }
-            Err(reason) => return Err(End::Nonsense(reason)),
+            Err(reason) => return Err(End::InvalidRequest(reason)),
         }
     }
 }
 
 fn end(error: &FrameError) -> End {
-    End::Nonsense(error.to_string())
+    End::InvalidRequest(error.to_string())
 }
 
 async fn write_responses(

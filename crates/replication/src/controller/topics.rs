@@ -340,7 +340,7 @@ mod tests {
     use crate::controller::reassignment::reassign;
     use crate::controller::testing::Cluster;
 
-    fn requested(name: &str, layout: Layout) -> NewTopic {
+    fn new_topic(name: &str, layout: Layout) -> NewTopic {
         NewTopic {
             name: name.to_owned(),
             id: TopicId(Uuid::from_u128(77)),
@@ -356,7 +356,7 @@ mod tests {
     #[test]
     fn new_topic_has_full_isr() {
         let mut cluster = Cluster::of(3);
-        let records = create(cluster.state(), &requested("orders", spread(4, 3)), 1).unwrap();
+        let records = create(cluster.state(), &new_topic("orders", spread(4, 3)), 1).unwrap();
         cluster.apply(&records);
         for index in 0..4 {
             let state = cluster.partition("orders", index);
@@ -370,10 +370,10 @@ mod tests {
         let mut cluster = Cluster::of(3);
         cluster.fence(2);
         let only = Layout::Explicit(BTreeMap::from([(0, vec![NodeId(2)])]));
-        let error = create(cluster.state(), &requested("t", only), 1).unwrap_err();
+        let error = create(cluster.state(), &new_topic("t", only), 1).unwrap_err();
         assert_eq!(error.kind, ErrorKind::InvalidReplicaAssignment);
         let some = Layout::Explicit(BTreeMap::from([(0, vec![NodeId(2), NodeId(1)])]));
-        cluster.apply(&create(cluster.state(), &requested("t", some), 1).unwrap());
+        cluster.apply(&create(cluster.state(), &new_topic("t", some), 1).unwrap());
         let state = cluster.partition("t", 0);
         assert_eq!((state.leader, state.isr.clone()), (Some(NodeId(1)), vec![NodeId(1)]));
     }
@@ -382,7 +382,7 @@ mod tests {
     fn invalid_topics_are_rejected() {
         let cluster = Cluster::of(3).with_topic("a.b", &[&[1]]);
         let kind = |name: &str, layout: Layout| {
-            create(cluster.state(), &requested(name, layout), 1).unwrap_err().kind
+            create(cluster.state(), &new_topic(name, layout), 1).unwrap_err().kind
         };
         for name in ["", ".", "..", "a/b", "ü", &"x".repeat(250)] {
             assert_eq!(kind(name, spread(1, 1)), ErrorKind::InvalidTopicException, "{name}");
@@ -399,7 +399,7 @@ mod tests {
         assert_eq!(kind("t", gap), ErrorKind::InvalidReplicaAssignment);
         let twice = Layout::Explicit(BTreeMap::from([(0, vec![NodeId(1), NodeId(1)])]));
         assert_eq!(kind("t", twice), ErrorKind::InvalidReplicaAssignment);
-        let mut bad = requested("t", spread(1, 1));
+        let mut bad = new_topic("t", spread(1, 1));
         bad.settings.insert("retention.ms".to_owned(), "soon".to_owned());
         let error = create(cluster.state(), &bad, 1).unwrap_err();
         assert_eq!(error.kind, ErrorKind::InvalidConfig);
@@ -411,7 +411,7 @@ mod tests {
         let cluster_state = ClusterState { most_replicas: 3, ..cluster.state() };
         let on = |name: &str, brokers: &[i32]| {
             let layout = (0..).zip(brokers.iter().map(|id| vec![NodeId(*id)])).collect();
-            create(cluster_state, &requested(name, Layout::Explicit(layout)), 1)
+            create(cluster_state, &new_topic(name, Layout::Explicit(layout)), 1)
                 .map_err(|error| error.kind)
         };
         assert!(on("a", &[1, 2, 2]).is_ok());
@@ -438,7 +438,7 @@ mod tests {
     fn name_and_partition_limits_are_inclusive() {
         let cluster = Cluster::of(1);
         let kind = |name: &str, partitions: i32| {
-            create(cluster.state(), &requested(name, spread(partitions, 1)), 1)
+            create(cluster.state(), &new_topic(name, spread(partitions, 1)), 1)
                 .map(|records| records.len())
                 .map_err(|error| error.kind)
         };
@@ -455,7 +455,7 @@ mod tests {
             (0, vec![NodeId(1), NodeId(2)]),
             (1, vec![NodeId(2), NodeId(1)]),
         ]));
-        let mut new = requested("a.b", layout);
+        let mut new = new_topic("a.b", layout);
         new.settings.insert("retention.ms".to_owned(), "5".to_owned());
         cluster.apply(&create(cluster.state(), &new, 1).unwrap());
         assert_eq!(cluster.image().settings_of(&Resource::Topic("a.b".to_owned())), new.settings);
@@ -473,7 +473,7 @@ mod tests {
             let layout = Layout::Explicit((0..).zip(replicas.clone()).collect());
             let count = 1 + i32::try_from(partitions.len()).unwrap();
             (
-                create(cluster.state(), &requested("u", layout), 1).err().map(|error| error.kind),
+                create(cluster.state(), &new_topic("u", layout), 1).err().map(|error| error.kind),
                 grow(cluster.state(), "t", count, Some(&replicas), 0).err().map(|error| error.kind),
             )
         };
@@ -525,7 +525,7 @@ mod tests {
         cluster.set("t", "retention.ms", "5");
         let record = delete(cluster.state(), cluster.id("t", 0).topic).unwrap();
         cluster.apply(&[record]);
-        cluster.apply(&create(cluster.state(), &requested("t", spread(1, 1)), 1).unwrap());
+        cluster.apply(&create(cluster.state(), &new_topic("t", spread(1, 1)), 1).unwrap());
         assert_eq!(cluster.image().settings_of(&Resource::Topic("t".to_owned())).len(), 0);
     }
 
@@ -541,7 +541,7 @@ mod tests {
         let mut cluster = Cluster::of(2);
         cluster.fence(2);
         let layout = Layout::Explicit(BTreeMap::from([(0, vec![NodeId(1), NodeId(2)])]));
-        cluster.apply(&create(cluster.state(), &requested("t", layout), 1).unwrap());
+        cluster.apply(&create(cluster.state(), &new_topic("t", layout), 1).unwrap());
         assert_eq!(cluster.partition("t", 0).isr.len(), 1);
     }
 
@@ -549,7 +549,7 @@ mod tests {
     fn first_assigned_replica_is_preferred_leader() {
         let mut cluster = Cluster::of(2);
         let layout = Layout::Explicit(BTreeMap::from([(0, vec![NodeId(2), NodeId(1)])]));
-        cluster.apply(&create(cluster.state(), &requested("t", layout), 1).unwrap());
+        cluster.apply(&create(cluster.state(), &new_topic("t", layout), 1).unwrap());
         assert_eq!(cluster.partition("t", 0).leader, Some(NodeId(2)));
     }
 

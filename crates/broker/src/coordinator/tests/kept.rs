@@ -11,7 +11,7 @@ use super::*;
 const TIMED_OUT: i16 = ResponseError::CoordinatorNotAvailable.code();
 
 /// Spawns a write that waits for replication.
-async fn started(write: impl Future<Output = i16> + Send + 'static) -> JoinHandle<i16> {
+async fn spawn_write(write: impl Future<Output = i16> + Send + 'static) -> JoinHandle<i16> {
     let write = tokio::spawn(write);
     tokio::task::yield_now().await;
     write
@@ -37,8 +37,8 @@ async fn slow() -> (Arc<Memory>, Arc<Coordinator>) {
 #[tokio::test(start_paused = true)]
 async fn commits_apply_in_log_order() {
     let (memory, coordinator) = slow().await;
-    let first = started(begin_commit(&coordinator, 1)).await;
-    let second = started(begin_commit(&coordinator, 2)).await;
+    let first = spawn_write(begin_commit(&coordinator, 1)).await;
+    let second = spawn_write(begin_commit(&coordinator, 2)).await;
     assert_eq!(fetch(&coordinator).await, None, "nothing is committed yet");
     memory.commit_all();
     assert_eq!(second.await.unwrap(), 0);
@@ -49,7 +49,7 @@ async fn commits_apply_in_log_order() {
 #[tokio::test(start_paused = true)]
 async fn commit_applies_after_client_disconnects() {
     let (memory, coordinator) = slow().await;
-    let gone = started(begin_commit(&coordinator, 1)).await;
+    let gone = spawn_write(begin_commit(&coordinator, 1)).await;
     gone.abort();
     memory.commit_all();
     assert_eq!(fetch(&coordinator).await, Some(1));
@@ -70,8 +70,8 @@ async fn deletion_covers_pending_commits() {
     memory.is_slow.store(false, Ordering::Relaxed);
     assert_eq!(commit(&coordinator, -1, "", 1).await, 0);
     memory.is_slow.store(true, Ordering::Relaxed);
-    let late = started(begin_commit(&coordinator, 2)).await;
-    let deleted = started(begin_delete(&coordinator)).await;
+    let late = spawn_write(begin_commit(&coordinator, 2)).await;
+    let deleted = spawn_write(begin_delete(&coordinator)).await;
     memory.commit_all();
     assert_eq!((late.await.unwrap(), deleted.await.unwrap()), (0, 0));
     assert_eq!(fetch(&coordinator).await, None);
@@ -85,7 +85,7 @@ async fn member_joining_during_deletion_keeps_group_alive() {
     memory.is_slow.store(false, Ordering::Relaxed);
     assert_eq!(commit(&coordinator, -1, "", 1).await, 0);
     memory.is_slow.store(true, Ordering::Relaxed);
-    let deleted = started(begin_delete(&coordinator)).await;
+    let deleted = spawn_write(begin_delete(&coordinator)).await;
     let joined = join(&coordinator, "").await;
     memory.is_slow.store(false, Ordering::Relaxed);
     memory.commit_all();
@@ -98,7 +98,7 @@ async fn member_joining_during_deletion_keeps_group_alive() {
 #[tokio::test(start_paused = true)]
 async fn new_coordinator_waits_until_loaded_records_are_committed() {
     let (memory, coordinator) = slow().await;
-    let _late = started(begin_commit(&coordinator, 9)).await;
+    let _late = spawn_write(begin_commit(&coordinator, 9)).await;
     coordinator.elected(0, memory.elect(memory.end()));
     tokio::time::sleep(TIMEOUT * 3).await;
     assert!(coordinator.lock().values().all(|shard| !shard.loaded));
@@ -186,11 +186,11 @@ async fn run(steps: Vec<Step>) {
                 let offset = i64::try_from(writes.len()).unwrap();
                 let to = Arc::clone(&coordinator);
                 let commit = async move { commit_at(&to, partition, -1, "", offset).await };
-                let outcome = started(commit).await;
+                let outcome = spawn_write(commit).await;
                 writes.push(Write { of: Some(partition), leaves: Some(offset), outcome });
             }
             Step::Delete => {
-                let outcome = started(begin_delete(&coordinator)).await;
+                let outcome = spawn_write(begin_delete(&coordinator)).await;
                 writes.push(Write { of: None, leaves: None, outcome });
             }
             Step::Abort => writes.last().into_iter().for_each(|write| write.outcome.abort()),

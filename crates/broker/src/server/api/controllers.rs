@@ -311,7 +311,7 @@ async fn alter_partition(
         .iter()
         .flat_map(|topic| {
             let id = TopicId(topic.topic_id);
-            topic.partitions.iter().map(move |partition| requested(id, partition))
+            topic.partitions.iter().map(move |partition| isr_change_request(id, partition))
         })
         .collect();
     let decided = controller
@@ -351,7 +351,7 @@ async fn alter_partition(
     AlterPartitionResponse::default().with_topics(topics)
 }
 
-fn requested(topic: TopicId, partition: &RequestedPartition) -> IsrChangeRequest {
+fn isr_change_request(topic: TopicId, partition: &RequestedPartition) -> IsrChangeRequest {
     let with_epochs = partition
         .new_isr_with_epochs
         .iter()

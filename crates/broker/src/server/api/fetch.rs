@@ -105,15 +105,15 @@ async fn respond(
     let most = size(request.max_bytes).min(services.config.limits.fetch_bytes);
     let least = size(request.min_bytes).min(most);
     let mut targets = targets(&request, incoming.header.api_version, services);
-    let statuses = targets.iter().map(|targets| match targets.inspect() {
+    let statuses = targets.iter().map(|target| match target.inspect() {
         Some(found) if found.diverging.is_none() => FetchStatus::CanWait,
         _ => FetchStatus::Settled,
     });
     if !is_settled(statuses) {
         await_bytes(&targets, least as u64, until).await;
     }
-    for targets in &mut targets {
-        targets.read.records_progress = false;
+    for target in &mut targets {
+        target.read.records_progress = false;
     }
     let readable = readable(&targets).min(most as u64);
     let share = share(services, usize::try_from(readable).unwrap_or(most)).await;
@@ -258,7 +258,7 @@ fn readable(targets: &[FetchTarget]) -> u64 {
 async fn await_bytes(targets: &[FetchTarget], least: u64, until: Instant) {
     let mut watches: Vec<_> = targets
         .iter()
-        .filter_map(|targets| targets.replica.as_ref().ok())
+        .filter_map(|target| target.replica.as_ref().ok())
         .map(|replica| replica.watch())
         .collect();
     let started: Vec<_> = watches
@@ -302,15 +302,15 @@ fn read_all(
     let mut nothing_yet = true;
     let mut leaders = Vec::new();
     let mut slices = Vec::new();
-    for targets in targets {
-        let outcome = targets.replica.as_ref().map_err(|error| *error).and_then(|replica| {
+    for target in targets {
+        let outcome = target.replica.as_ref().map_err(|error| *error).and_then(|replica| {
             replica.read(&ReadRequest {
-                max_bytes: targets.read.max_bytes.min(left),
+                max_bytes: target.read.max_bytes.min(left),
                 at_least_one: nothing_yet && left > 0,
-                ..targets.read
+                ..target.read
             })
         });
-        let mut data = PartitionData::default().with_partition_index(targets.index);
+        let mut data = PartitionData::default().with_partition_index(target.index);
         match outcome {
             Ok(mut found) => {
                 let bytes = bytes_of(&found);
@@ -319,14 +319,14 @@ fn read_all(
                 nothing_yet &= bytes == 0;
                 services.metrics.fetched(bytes);
                 data = partition_data(data, found);
-                let index = topics.get(targets.topic).map_or(0, |topic| topic.partitions.len());
-                slices.extend(slice.map(|slice| SliceAt { place: (targets.topic, index), slice }));
+                let index = topics.get(target.topic).map_or(0, |topic| topic.partitions.len());
+                slices.extend(slice.map(|slice| SliceAt { place: (target.topic, index), slice }));
             }
             Err(error) => {
                 data = rejected(data, error);
-                let requested = &request.topics[targets.topic];
+                let requested = &request.topics[target.topic];
                 let of = TopicRef { name: &requested.topic, id: requested.topic_id };
-                if let Some((leader, epoch)) = services.leader(of, targets.index) {
+                if let Some((leader, epoch)) = services.leader(of, target.index) {
                     data.current_leader = LeaderIdAndEpoch::default()
                         .with_leader_id(leader.0.into())
                         .with_leader_epoch(epoch.0);
@@ -334,7 +334,7 @@ fn read_all(
                 }
             }
         }
-        if let Some(topic) = topics.get_mut(targets.topic) {
+        if let Some(topic) = topics.get_mut(target.topic) {
             topic.partitions.push(data);
         }
     }

@@ -117,7 +117,7 @@ fn corrupt_length_is_rejected() {
         for seed in 0..8 {
             let lengths = Writer::write(request, version, seed, None).lengths;
             for place in 0..lengths {
-                for corruption in [Corruption::Huge, Corruption::Nonsense] {
+                for corruption in [Corruption::Huge, Corruption::Invalid] {
                     let body =
                         Writer::write(request, version, seed, Some((place, corruption))).body;
                     assert!(

@@ -22,7 +22,7 @@ pub(super) enum Corruption {
     /// The maximum encodable length.
     Huge,
     /// A length below -1, or an unterminated varint.
-    Nonsense,
+    Invalid,
 }
 
 impl Writer {
@@ -137,7 +137,7 @@ impl Writer {
                 self.body.push(0x7f);
                 self.body.extend(vec![0xff; width - 1]);
             }
-            (Some(Corruption::Nonsense), false) => {
+            (Some(Corruption::Invalid), false) => {
                 self.body.extend(vec![0xff; width - 1]);
                 self.body.push(0xfe);
             }
@@ -148,7 +148,7 @@ impl Writer {
     fn corrupt_varint(&mut self, corruption: Corruption) {
         match corruption {
             Corruption::Huge => self.varint(u32::MAX),
-            Corruption::Nonsense => self.body.extend([0xff; 5]),
+            Corruption::Invalid => self.body.extend([0xff; 5]),
         }
     }
 
