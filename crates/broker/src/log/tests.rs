@@ -275,7 +275,7 @@ fn recovery_truncates_at_crc_mismatch() {
     let (log, report) = Log::open(dir.path(), settings(), false, Offset(0), Offset(0)).unwrap();
     assert_eq!(log.end(), Offset(3));
     let cut = report.cut.expect("recovery should report the truncation");
-    assert!(cut.at == Offset(3) && cut.reason.contains("checksum"), "{cut:?}");
+    assert!(cut.at == Offset(3) && cut.reason.contains("CRC mismatch"), "{cut:?}");
 }
 
 #[test]
