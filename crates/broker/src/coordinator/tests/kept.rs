@@ -123,17 +123,21 @@ async fn commit_only_group_survives_failover() {
 
 #[tokio::test(start_paused = true)]
 async fn unused_offset_expires_permanently() {
+    // The coordinator wakes every simulated second, so the default of a week is slow to simulate.
+    let hour = Duration::from_secs(3600);
+    let settings =
+        crate::config::GroupSettings { offsets_retention: hour * 2, ..super::settings() };
     let memory: Arc<Memory> = Arc::default();
-    let coordinator = coordinator(&memory).await;
+    let coordinator = Coordinator::new(settings, Arc::<Memory>::clone(&memory));
+    take_over(&coordinator, memory.elect(memory.end())).await;
     let joined = join(&coordinator, "").await;
     let member = joined.member_id.to_string();
     sync(&coordinator, &joined, &[(&member, b"all")]).await.unwrap();
     assert_eq!(commit(&coordinator, joined.generation_id, &member, 5).await, 0);
-    // The session ends, and so does the time for which offsets are kept.
-    let day = Duration::from_secs(24 * 3600);
-    tokio::time::sleep(day * 6).await;
+    // The session expires, which starts the retention period.
+    tokio::time::sleep(hour).await;
     assert_eq!(fetch(&coordinator).await, Some(5));
-    tokio::time::sleep(day * 2).await;
+    tokio::time::sleep(hour * 2).await;
     assert_eq!(fetch(&coordinator).await, None);
     take_over(&coordinator, memory.elect(memory.end())).await;
     assert_eq!(fetch(&coordinator).await, None);
