@@ -55,7 +55,7 @@ impl<'a> Cursors<'a> {
         Self { history, key, positions: FxHashMap::default() }
     }
 
-    /// Advances to `batch`, which must come from a successful poll. Call in completion order.
+    /// Advances to `batch`. Call in completion order.
     pub(crate) fn advance(&mut self, batch: &Batch, process: u32) -> PositionChange {
         let position = self.positions.entry(process).or_insert_with(|| Position {
             ahead: self.history.setups.get(&process).map_or(&[], Vec::as_slice),

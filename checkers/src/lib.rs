@@ -16,6 +16,7 @@ mod headline;
 mod horizon;
 mod ledger;
 mod log_ends;
+mod logged_reads;
 mod losses;
 mod lost_records;
 mod min_isr;
@@ -51,7 +52,7 @@ use std::thread;
 
 use history::{History, ReadError};
 
-use checks::BUILT_IN;
+use checks::built_in;
 use findings::Findings;
 use order::Orders;
 use stats::{PartitionStats, Readers};
@@ -91,7 +92,7 @@ pub fn check_with_allowing(
         Ok(results) => results,
         Err(panic) => return checks::crashed(Verdict::default(), "version-order", &*panic),
     };
-    let mut verdict = BUILT_IN.verdict(findings, custom, history, allow);
+    let mut verdict = built_in(history).verdict(findings, custom, history, allow);
     event_times::set_example_times(&mut verdict, history);
     match stats {
         Ok(stats) => {
@@ -108,11 +109,11 @@ pub fn check_with_allowing(
 fn analyze(history: &History) -> (Vec<Findings>, thread::Result<Stats>) {
     let (orders, readers) = parallel::join(|| Orders::new(history), || Readers::new(history));
     let partitions = orders.map(|order| {
-        (BUILT_IN.check_partition(order), catch(|| PartitionStats::new(order, &readers)))
+        (built_in(history).check_partition(order), catch(|| PartitionStats::new(order, &readers)))
     });
     let (findings, partition_stats): (Vec<_>, Vec<_>) = partitions.into_iter().unzip();
     parallel::join(
-        || BUILT_IN.check_history(&orders, history, findings),
+        || built_in(history).check_history(&orders, history, findings),
         || {
             let mut stats = catch(|| stats::measure(history))?;
             for partition in partition_stats {

@@ -2,6 +2,7 @@
 
 use history::{History, NameId, OpId};
 
+use crate::logged_reads;
 use crate::order::Orders;
 use crate::survival::{Fate, Survival};
 
@@ -22,6 +23,18 @@ pub struct LostRecord {
 pub fn lost_records(history: &History) -> Vec<LostRecord> {
     let lost = Orders::new(history).map(|order| {
         let mut lost = Vec::new();
+        if let Some(logs) = &history.source.info.client_logs {
+            let mut records = logged_reads::fates(order, logs);
+            records.retain(|record| matches!(record.fate, logged_reads::Fate::Lost(_)));
+            lost.extend(records.iter().map(|record| LostRecord {
+                partition: order.id(),
+                offset: record.offset,
+                value: record.sent.value,
+                send: record.sent.op,
+                was_read: order.is_read(record.value),
+            }));
+            return lost;
+        }
         let survival = Survival::new(order);
         for value in order.value_ids().filter(|value| order.is_committed(*value)) {
             let Some(sent) = order.writer(value) else { continue };

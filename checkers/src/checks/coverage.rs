@@ -31,7 +31,9 @@ fn missing_evidence(orders: &Orders<'_>, history: &History) -> Vec<String> {
     // A failed heal is only a warning in the statistics. It affects the verdict if it prevents
     // reads.
     let faults = faults(history);
-    for fault in faults.iter().filter(|fault| fault.ended.is_none()) {
+    // Jepsen tests need not heal their faults. In one of our runs, it means that the run stopped.
+    let must_heal = history.nemesis.iter().all(|note| note.value.get("jepsen").is_none());
+    for fault in faults.iter().filter(|fault| must_heal && fault.ended.is_none()) {
         let (index, _) = fault.installed;
         reasons
             .push(format!("the {} fault injected at index {index} was never healed", fault.name));

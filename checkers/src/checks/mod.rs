@@ -7,6 +7,7 @@ mod aborted_read;
 mod admin;
 mod after_recovery;
 mod checker;
+mod client_logs;
 mod conformance;
 mod coverage;
 mod cycles;
@@ -122,7 +123,11 @@ pub fn is_gray_box(anomaly: &str) -> bool {
 #[derive(Clone, Copy)]
 pub(crate) struct Suite<'a>(&'a [&'a Checker]);
 
-pub(crate) const BUILT_IN: Suite<'_> = Suite(CHECKERS);
+/// Returns the built-in checkers that apply to `history`.
+pub(crate) fn built_in(history: &History) -> Suite<'static> {
+    static FOR_LOGS: LazyLock<Vec<&Checker>> = LazyLock::new(|| client_logs::select(CHECKERS));
+    Suite(if history.source.info.client_logs.is_some() { FOR_LOGS.as_slice() } else { CHECKERS })
+}
 
 impl Suite<'_> {
     pub(crate) fn check_partition(self, order: &PartitionOrder<'_>) -> Vec<Findings> {

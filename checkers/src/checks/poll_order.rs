@@ -9,6 +9,9 @@
 //! across a rebalance are reported but allowed. The records of a poll may precede or follow a
 //! rebalance in that poll, unless the partition was assigned for the first time. If the history
 //! records no rebalances at all, every jump between a subscribed process's polls is allowed.
+//!
+//! Polls in a transaction that did not commit are checked too. Afterwards the consumer may continue
+//! or rewind, but not skip.
 
 use history::{Batch, Change, Outcome};
 use rustc_hash::FxHashMap;
@@ -44,7 +47,8 @@ pub(super) const CHECKER: Checker =
 
 fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
     let mut cursors = Cursors::new(order.history, order.id());
-    let mut last: FxHashMap<u32, (Record, u32)> = FxHashMap::default();
+    let mut last: FxHashMap<u32, (Record, u32, Outcome)> = FxHashMap::default();
+    let txn = order.history.functions.find("txn");
     let mut before: Option<&Batch> = None;
     for (batch, op) in order.batches() {
         let same_op = before.filter(|before| before.op == batch.op);
@@ -52,7 +56,8 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
         let (Some(first), Some(end)) = (order.first(batch), order.last(batch)) else {
             continue;
         };
-        let since = (op.outcome == Outcome::Ok).then(|| cursors.advance(batch, op.process));
+        let is_checked = op.outcome == Outcome::Ok || Some(order.batch_op(batch).function) == txn;
+        let since = is_checked.then(|| cursors.advance(batch, op.process));
         let unsure =
             since.map_or_else(|| rebalanced_in(order, batch), |since| since.rebalanced_now);
         if !unsure {
@@ -60,8 +65,9 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
             within(order, batch, before, findings);
         }
         let Some(since) = since else { continue };
-        let known = last.insert(op.process, (end, op.completed));
-        if let Some((from, line)) = known
+        let known = last.insert(op.process, (end, op.completed, op.outcome));
+        if let Some((from, line, outcome)) = known
+            && (outcome == Outcome::Ok || first.rank > from.rank)
             && same_op.is_none()
             && since.continues
         {
