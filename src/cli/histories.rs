@@ -6,18 +6,7 @@ use clap::{Args, ValueEnum};
 
 use super::Format;
 use super::allow::AllowArgs;
-
-/// Format of an imported history.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum SourceFormat {
-    /// A history.edn written by jepsen.tests.kafka
-    Jepsen,
-    /// Output of kafka-verifiable-producer and kafka-verifiable-consumer --verbose, one file per
-    /// client
-    Verifiable,
-    /// CSV or JSON Lines of sends, acknowledgements and reads; see docs/import.md
-    Records,
-}
+use super::input::ImportFlags;
 
 /// Format of an exported history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -29,15 +18,14 @@ pub(crate) enum TargetFormat {
 /// Arguments of `check`.
 #[derive(Debug, Args)]
 pub(crate) struct CheckArgs {
-    /// Runs or history files to check, or - for standard input.
+    /// Runs, histories or log files to check, or - for standard input.
     ///
-    /// Runs are named as for `show`. Files may be compressed with zstd or gzip. With --from, pass
-    /// all files of one run.
+    /// Runs are named as for `show`. Files may be compressed with zstd or gzip. Log files
+    /// and directories are merged into one history.
     #[arg(required = true, value_name = "PATH")]
     pub(crate) paths: Vec<PathBuf>,
-    /// Read another tool's history format.
-    #[arg(long, value_enum, value_name = "FORMAT", ignore_case = true)]
-    pub(crate) from: Option<SourceFormat>,
+    #[command(flatten)]
+    pub(crate) options: ImportFlags,
     /// Results directory.
     #[arg(long, default_value = "results", value_name = "DIR")]
     pub(crate) results: PathBuf,
@@ -54,10 +42,9 @@ pub(crate) struct CheckArgs {
 /// Arguments of `import`.
 #[derive(Debug, Args)]
 pub(crate) struct ImportArgs {
-    /// Input format.
-    #[arg(long, value_enum, value_name = "FORMAT", ignore_case = true)]
-    pub(crate) from: SourceFormat,
-    /// All files of one run.
+    #[command(flatten)]
+    pub(crate) options: ImportFlags,
+    /// All files or directories of one incident, or - for standard input.
     #[arg(required = true, value_name = "FILE")]
     pub(crate) files: Vec<PathBuf>,
     /// Output file (default: standard output).
@@ -68,8 +55,14 @@ pub(crate) struct ImportArgs {
 /// Arguments of `export`.
 #[derive(Debug, Args)]
 pub(crate) struct ExportArgs {
-    /// Run directory, history.jsonl or history.jsonl.zst.
-    pub(crate) path: PathBuf,
+    /// A run, a history file, or all log files of one incident.
+    #[arg(required = true, value_name = "PATH")]
+    pub(crate) paths: Vec<PathBuf>,
+    #[command(flatten)]
+    pub(crate) options: ImportFlags,
+    /// Results directory.
+    #[arg(long, default_value = "results", value_name = "DIR")]
+    pub(crate) results: PathBuf,
     /// Output format.
     #[arg(long, value_enum, value_name = "FORMAT", ignore_case = true)]
     pub(crate) to: TargetFormat,

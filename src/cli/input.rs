@@ -1,16 +1,21 @@
 //! The arguments that name a run, a history or files to import.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use import::{AssumedConfig, EventAlias, FieldRule, OffsetRange, Options};
 
+use crate::plan::durations::duration;
+use crate::process::console::print_notice;
 use crate::process::exit::Failure;
+use crate::report::inputs::inputs_report;
 use crate::run::input::{self, Input};
 
 /// Format of an imported history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum SourceFormat {
-    /// A history.edn or history.txt written by jepsen.tests.kafka
+    /// A history.edn written by jepsen.tests.kafka
     Jepsen,
     /// Output of kafka-verifiable-producer and kafka-verifiable-consumer --verbose
     Verifiable,
@@ -34,7 +39,9 @@ pub(crate) struct InputArgs {
 impl InputArgs {
     /// Reads the history and its verdict. Run names are resolved under `results`.
     pub(crate) fn load(&self, results: &Path) -> Result<Input, Failure> {
-        input::load(&self.paths, results, &self.options.to_options())
+        let input = input::load(&self.paths, results, &self.options.to_options())?;
+        inputs_report(&input.history.source.info).lines().for_each(print_notice);
+        Ok(input)
     }
 }
 
@@ -46,14 +53,59 @@ pub(crate) struct ImportFlags {
     /// Format of files whose format is not detected.
     #[arg(long, value_enum, value_name = "FORMAT", ignore_case = true, help_heading = HEADING)]
     from: Option<SourceFormat>,
+    /// Read a field from this column, e.g. `value=order_id` (repeatable).
+    ///
+    /// The fields are time, date, event, client, topic, partition, topic-partition, offset, value,
+    /// key, error and transaction. Name a nested column by its path, e.g. payload.id.
+    #[arg(long, value_name = "[FILE:]FIELD=COLUMN", value_delimiter = ',', help_heading = HEADING)]
+    map: Vec<FieldRule>,
+    /// Supply a field that rows lack, e.g. topic=orders (repeatable).
+    #[arg(long, value_name = "[FILE:]FIELD=TEXT", help_heading = HEADING)]
+    fill: Vec<FieldRule>,
+    /// Define an event name of the application, e.g. stored=acknowledged (repeatable).
+    ///
+    /// The events are send, acknowledged, failed, unknown, aborted, committed, read and ignore.
+    #[arg(long, value_name = "NAME=EVENT", help_heading = HEADING)]
+    event: Vec<EventAlias>,
+    /// State a config that was in effect, e.g. acks=1 or cleanup.policy=compact (repeatable).
+    #[arg(long, value_name = "[TOPIC:]CONFIG=VALUE", help_heading = HEADING)]
+    assume: Vec<AssumedConfig>,
+    /// Ignore unread sends and unmatched reads before this time.
+    #[arg(long, value_name = "TIMESTAMP", value_parser = import::time_of, help_heading = HEADING)]
+    since: Option<i64>,
+    /// Ignore unread sends and unmatched reads after this time.
+    #[arg(long, value_name = "TIMESTAMP", value_parser = import::time_of, help_heading = HEADING)]
+    until: Option<i64>,
+    /// Ignore a partition's unread sends and unmatched reads outside this range (repeatable).
+    #[arg(long, value_name = "PARTITION@FIRST..LAST", help_heading = HEADING)]
+    offsets: Vec<OffsetRange>,
+    /// Maximum difference between the clients' clocks (default: 1s).
+    #[arg(long, value_name = "TIME", value_parser = duration, help_heading = HEADING)]
+    max_clock_skew: Option<Duration>,
+    /// UTC offset of the timestamps in broker logs, e.g. +02:00.
+    #[arg(long, value_name = "OFFSET", allow_hyphen_values = true, help_heading = HEADING)]
+    #[arg(value_parser = import::broker::parse_utc_offset)]
+    log_timezone: Option<i32>,
 }
 
 impl ImportFlags {
-    pub(crate) fn to_options(&self) -> Option<import::Format> {
-        self.from.map(|from| match from {
+    pub(crate) fn to_options(&self) -> Options {
+        let mut options = Options::default();
+        options.format = self.from.map(|from| match from {
             SourceFormat::Jepsen => import::Format::Jepsen,
             SourceFormat::Verifiable => import::Format::Verifiable,
             SourceFormat::Records => import::Format::Records,
-        })
+        });
+        options.map.clone_from(&self.map);
+        options.fill.clone_from(&self.fill);
+        options.events.clone_from(&self.event);
+        options.assume.clone_from(&self.assume);
+        options.since_ns = self.since;
+        options.until_ns = self.until;
+        options.offsets.clone_from(&self.offsets);
+        options.max_skew_ns =
+            self.max_clock_skew.map(|skew| skew.as_nanos().try_into().unwrap_or(u64::MAX));
+        options.log_utc_offset_s = self.log_timezone;
+        options
     }
 }

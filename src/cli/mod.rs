@@ -31,7 +31,7 @@ pub(crate) use self::cluster::{ClusterCommand, ClusterExecArgs, ClusterUpArgs};
 pub(crate) use self::compare::CompareArgs;
 pub use self::entry::main;
 pub(crate) use self::given::given_flags;
-pub(crate) use self::histories::{CheckArgs, ExportArgs, ImportArgs, SourceFormat};
+pub(crate) use self::histories::{CheckArgs, ExportArgs, ImportArgs};
 pub(crate) use self::hunt::HuntArgs;
 pub(crate) use self::input::InputArgs;
 pub(crate) use self::nightly::{NightlyArgs, NightlyCommand};

@@ -85,6 +85,12 @@ impl From<anyhow::Error> for Failure {
     }
 }
 
+impl From<import::ImportError> for Failure {
+    fn from(error: import::ImportError) -> Self {
+        Self::bad_data(error.to_string())
+    }
+}
+
 impl From<ClientError> for Failure {
     /// Maps a rejected plan or librdkafka config to a usage failure, and the rest to internal ones.
     fn from(error: ClientError) -> Self {

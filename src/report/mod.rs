@@ -6,6 +6,7 @@ pub(crate) mod explain;
 pub(crate) mod fault_context;
 pub(crate) mod figures;
 pub(crate) mod history_lines;
+pub(crate) mod inputs;
 pub(crate) mod offset_events;
 pub(crate) mod page;
 pub(crate) mod plain_text;

@@ -1,4 +1,4 @@
-//! Computes a verdict from a stored history. Live runs and `highwater check` share this code.
+//! Computes a verdict from the stored history of a run.
 
 use std::fs::File;
 use std::path::Path;
@@ -13,8 +13,8 @@ use crate::process::exit::Failure;
 /// # Errors
 /// Returns a bad-data failure with the file name and, for a parse error, the line number.
 pub(crate) fn judge(path: &Path, allow: &[String]) -> Result<Verdict, Failure> {
-    let broken = |reason: String| Failure::bad_data(format!("{}: {reason}", path.display()));
-    let file = File::open(path).map_err(|error| broken(error.to_string()))?;
-    let history = History::read(file).map_err(|error| broken(error.to_string()))?;
+    let bad_data = |reason: String| Failure::bad_data(format!("{}: {reason}", path.display()));
+    let file = File::open(path).map_err(|error| bad_data(error.to_string()))?;
+    let history = History::read(file).map_err(|error| bad_data(error.to_string()))?;
     Ok(checkers::judge_allowing(&history, allow))
 }

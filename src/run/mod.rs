@@ -12,5 +12,4 @@ pub(crate) mod recorder;
 pub(crate) mod store;
 
 pub(crate) use bring_up::{BringUp, Prepared, bring_up, prepare, run_id};
-pub(crate) use judge::judge;
 pub(crate) use phases::{Ended, run_test};

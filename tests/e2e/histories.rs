@@ -31,7 +31,7 @@ pub(crate) fn application_records_are_checked() {
         (LOST.replace(',', ";").replace('\n', "\r\n").into_bytes(), 1, "lost-write"),
         ([b"\xff\xfe".to_vec(), wide].concat(), 1, "lost-write"),
         (whole.into_bytes(), 0, "VALID"),
-        (LOST.replace("0,11,2", "0,eleven,2").into_bytes(), 65, "line 5: `eleven` is no offset"),
+        (LOST.replace("0,11,2", "0,eleven,2").into_bytes(), 65, "line 5: invalid offset `eleven`"),
     ] {
         fs::write(&*path, bytes).expect("a file");
         let checked = highwater(&["check", "--from", "records", &path]);

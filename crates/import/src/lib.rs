@@ -1,59 +1,45 @@
-//! Imports histories from Jepsen, Kafka's verifiable clients, and extracts of application logs.
+//! Imports histories from Jepsen, from the logs of Kafka clients and applications, and from brokers.
 //!
-//! | purpose | file |
+//! | purpose | where |
 //! |---|---|
-//! | text encoding detection | `text.rs` |
-//! | Jepsen EDN import and export | `jepsen.rs`, `edn.rs` |
-//! | rows of sends, acknowledgements and reads to events | `rows.rs` |
-//! | CSV and JSON Lines to rows | `records.rs`, `columns.rs`, `times.rs` |
-//! | verifiable client output to rows | `verifiable.rs` |
-//! | broker log lines about a partition | `node_logs.rs` |
+//! | decompression, text encodings and format detection | `source.rs`, `text.rs`, `detect.rs` |
+//! | Jepsen EDN import and export | `jepsen/` |
+//! | client logs to operations | `logs/` |
+//! | broker logs and log segments | `broker/`, `node_logs.rs` |
+//! | merging files into one history | `conversion.rs` |
 //!
-//! These sources hold less information than a Highwater history, and the importer never guesses the
-//! rest. An invocation without a timestamp may have occurred at any earlier time, and an isolated
-//! read implies no order. [`Imported::notes`] lists the checks that this weakens.
+//! These sources hold less information than a recorded run. The importer marks what is missing in
+//! [`history::source`] instead of guessing it, and counts every row that it skips.
 #![forbid(unsafe_code)]
 
 pub mod broker;
-mod columns;
-mod edn;
+mod conversion;
+mod detect;
+mod entry;
+mod error;
 mod jepsen;
+mod logs;
 mod node_logs;
-mod records;
-mod rows;
+mod options;
+mod source;
+#[cfg(test)]
+mod tests;
 mod text;
 mod times;
-mod verifiable;
 
-use history::{Draft, Event, Process, SOURCE};
-use serde_json::json;
-use thiserror::Error;
+use history::Event;
 
-pub use jepsen::to_jepsen;
+pub use conversion::{Conversion, convert};
+pub use detect::is_native;
+pub use error::{ImportError, ParseError};
+pub use jepsen::write::to_jepsen;
 pub use node_logs::{LogLine, lines_about};
+pub use options::{AssumedConfig, EventAlias, FieldRule, Format, OffsetRange, Options};
+pub use source::{Input, Source};
 pub use text::decode;
 pub use times::time as time_of;
 
-/// The format of the input files.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Format {
-    /// A Jepsen store's `history.edn`, of `jepsen.tests.kafka`.
-    Jepsen,
-    /// The output of `kafka-verifiable-producer` and `kafka-verifiable-consumer`.
-    Verifiable,
-    /// CSV or JSON Lines of sends, acknowledgements and reads.
-    Records,
-}
-
-/// A file to import.
-#[derive(Clone, Debug)]
-pub struct Input {
-    /// The file name shown in messages.
-    pub name: String,
-    pub bytes: Vec<u8>,
-}
-
-/// The result of an import.
+/// The result of [`import`].
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Imported {
     pub events: Vec<Event>,
@@ -61,33 +47,10 @@ pub struct Imported {
     pub notes: Vec<String>,
 }
 
-/// An error from importing a file.
-#[derive(Clone, Debug, PartialEq, Eq, Error)]
-#[error("{file}{}: {reason}", line.map(|line| format!(", line {line}")).unwrap_or_default())]
-pub struct ImportError {
-    pub file: String,
-    /// The 1-based line number, if the error concerns one line.
-    pub line: Option<u64>,
-    /// A description of the problem and the expected input.
-    pub reason: String,
-}
-
-impl ImportError {
-    fn new(file: &str, line: impl Into<Option<u64>>, reason: impl Into<String>) -> Self {
-        Self { file: file.to_owned(), line: line.into(), reason: reason.into() }
-    }
-}
-
-/// Converts `files`, which must all come from the same run, into one history.
+/// Converts `files`, which must all come from the same run, into one history. [`convert`] takes
+/// more options and needs less memory.
 pub fn import(format: Format, files: &[Input]) -> Result<Imported, ImportError> {
-    let (drafts, notes) = match format {
-        Format::Jepsen => (jepsen::read(files)?, Vec::new()),
-        Format::Verifiable => rows::drafts(&verifiable::read(files)?),
-        Format::Records => rows::drafts(&records::read(files)?),
-    };
-    let told = (!notes.is_empty())
-        .then(|| (0, Draft::note(Process::Observer, SOURCE, json!({ "notes": notes }))));
-    let events = (0..).zip(told.into_iter().chain(drafts));
-    let events = events.map(|(index, (time_ns, body))| Event { index, time_ns, body }).collect();
-    Ok(Imported { events, notes })
+    let files: Vec<&dyn Source> = files.iter().map(|file| file as &dyn Source).collect();
+    let conversion = convert(&files, &Options { format: Some(format), ..Options::default() })?;
+    Ok(Imported { events: conversion.events().collect(), notes: conversion.notes().to_vec() })
 }

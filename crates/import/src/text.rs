@@ -18,14 +18,14 @@ pub fn decode(bytes: &[u8]) -> String {
 }
 
 /// Detects UTF-16 without a byte order mark, assuming mostly ASCII text.
-fn utf_16(bytes: &[u8]) -> Option<&'static Encoding> {
+pub(crate) fn utf_16(bytes: &[u8]) -> Option<&'static Encoding> {
     let head = bytes.get(..bytes.len().min(64) & !1).filter(|head| head.len() >= 4)?;
     let zeros =
         |first: usize| head.iter().skip(first).step_by(2).filter(|byte| **byte == 0).count();
-    let most = head.len() / 2 * 3 / 4;
-    if zeros(1) > most && zeros(0) == 0 {
+    let threshold = head.len() / 2 * 3 / 4;
+    if zeros(1) > threshold && zeros(0) == 0 {
         Some(UTF_16LE)
-    } else if zeros(0) > most && zeros(1) == 0 {
+    } else if zeros(0) > threshold && zeros(1) == 0 {
         Some(UTF_16BE)
     } else {
         None

@@ -1,0 +1,95 @@
+//! Reads all client logs of an import.
+
+use history::source::{Provenance, SourceFile};
+
+use super::assemble::assemble;
+use super::configs::LoggedConfigs;
+use super::mapping::is_named;
+use super::parser::RowParser;
+use super::row::{ABSENT, Rows};
+use super::table::Header;
+use super::timeline::Timeline;
+use super::{clocks, console, json, table};
+use crate::error::ImportError;
+use crate::options::Options;
+use crate::source::{Lines, Source, file_error, read_all};
+use crate::text::decode;
+
+/// The syntax of a client log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Layout {
+    Table(Header),
+    JsonLines,
+    JsonDocument,
+    Console,
+}
+
+/// Returns the operations in `files`, and describes the files in `source`.
+pub(crate) fn read(
+    files: &[(&dyn Source, Layout)],
+    options: &Options,
+    source: &mut Provenance,
+    notes: &mut Vec<String>,
+) -> Result<Timeline, ImportError> {
+    let (mut rows, mut configs) = (Rows::default(), LoggedConfigs::default());
+    let info = &mut source.info;
+    for &(file, layout) in files {
+        let index =
+            u16::try_from(info.files.len()).map_err(|_| file_error(file, "too many files"))?;
+        let mut parser = RowParser::new(file.name(), index, options, &mut rows, &mut configs);
+        match layout {
+            Layout::Table(header) => table::read(Lines::open(file)?, header, &mut parser)?,
+            Layout::JsonLines => json::read_lines(Lines::open(file)?, &mut parser)?,
+            Layout::JsonDocument => json::read_document(&decode(&read_all(file)?), &mut parser)?,
+            Layout::Console => console::read(Lines::open(file)?, &mut parser)?,
+        }
+        info.files.push(parser.finish()?);
+    }
+    fill_topic(&mut rows, &info.files)?;
+    info.configs = configs.agreed(notes);
+    for config in &options.assume {
+        config.apply(info);
+    }
+    info.client_logs = Some(clocks::align(&mut rows, options.max_skew_ns));
+    let timeline = assemble(rows, options, source, notes)?;
+    reject_unused_options(options, &source.info.files, &timeline)?;
+    Ok(timeline)
+}
+
+/// Gives the console consumer's rows, which name no topic, the only topic of the other files.
+fn fill_topic(rows: &mut Rows, files: &[SourceFile]) -> Result<(), ImportError> {
+    for row in rows.records.iter_mut().filter(|row| row.topic == ABSENT) {
+        if rows.topics.len() != 1 {
+            let reason = "the file does not name its topic; use --fill [FILE:]topic=TOPIC";
+            return Err(ImportError::new(&files[usize::from(row.origin.file)].name, None, reason));
+        }
+        row.topic = 0;
+    }
+    Ok(())
+}
+
+/// Rejects options that match nothing, which are likely to be typos.
+fn reject_unused_options(
+    options: &Options,
+    files: &[SourceFile],
+    timeline: &Timeline,
+) -> Result<(), ImportError> {
+    let unused = |flag, what: &str, name: &str| {
+        Err(ImportError::new(flag, None, format!("the input has no {what} `{name}`")))
+    };
+    for rule in &options.map {
+        let mut columns =
+            files.iter().filter_map(|file| file.columns.get(rule.field.name())).flatten();
+        if !columns.any(|column| is_named(column, &rule.text)) {
+            return unused("--map", "column", &rule.text);
+        }
+    }
+    for rule in &options.fill {
+        if !files.iter().any(|file| rule.applies_to(&file.name)) {
+            return unused("--fill", "client log", rule.file.as_deref().unwrap_or_default());
+        }
+    }
+    let mut partitions = options.offsets.iter().map(|range| &range.partition);
+    let unknown = partitions.find(|partition| !timeline.partitions.contains(partition));
+    unknown.map_or(Ok(()), |partition| unused("--offsets", "partition", partition.as_str()))
+}

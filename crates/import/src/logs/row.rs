@@ -1,0 +1,74 @@
+//! The compact form of a log line: one observation of one record, with all text interned.
+
+use history::source::Origin;
+use history::{NameId, Names};
+
+/// The observation in a row. Rows with equal timestamps are taken in this order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum RowKind {
+    Send,
+    /// The send definitely failed.
+    Failed,
+    Indeterminate,
+    Acknowledged,
+    /// The record's transaction was aborted.
+    Aborted,
+    Committed,
+    Read,
+}
+
+/// The id of a missing text.
+pub(crate) const ABSENT: NameId = NameId::MAX;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Row {
+    /// Nanoseconds since the Unix epoch. Without a timestamp, a send gets `i64::MIN` and any other
+    /// row `i64::MAX`.
+    pub(crate) time_ns: i64,
+    /// -1 if unknown.
+    pub(crate) offset: i64,
+    /// -1 if unknown.
+    pub(crate) partition: i32,
+    pub(crate) topic: NameId,
+    pub(crate) id: NameId,
+    pub(crate) client: NameId,
+    pub(crate) key: NameId,
+    pub(crate) error: NameId,
+    pub(crate) transaction: NameId,
+    pub(crate) origin: Origin,
+    pub(crate) kind: RowKind,
+    pub(crate) is_tombstone: bool,
+}
+
+impl Row {
+    pub(crate) const fn is_timed(&self) -> bool {
+        !self.origin.has(Origin::UNTIMED)
+    }
+
+    /// Returns the partition and offset, if both are known.
+    pub(crate) fn position(&self) -> Option<(i32, i64)> {
+        (self.partition >= 0 && self.offset >= 0).then_some((self.partition, self.offset))
+    }
+
+    /// Returns true unless the rows state different partitions or different offsets.
+    pub(crate) const fn agrees_with(&self, other: &Self) -> bool {
+        (self.partition < 0 || other.partition < 0 || self.partition == other.partition)
+            && (self.offset < 0 || other.offset < 0 || self.offset == other.offset)
+    }
+}
+
+/// The rows of all files.
+#[derive(Debug, Default)]
+pub(crate) struct Rows {
+    pub(crate) records: Vec<Row>,
+    /// Commits and aborts that name a transaction.
+    pub(crate) transaction_ends: Vec<Row>,
+    pub(crate) ids: Names,
+    pub(crate) topics: Names,
+    pub(crate) clients: Names,
+    pub(crate) errors: Names,
+    /// Record keys and transaction ids.
+    pub(crate) labels: Names,
+    /// True if some row has an unused column, which may distinguish hosts.
+    pub(crate) has_unused_columns: bool,
+}

@@ -1,0 +1,102 @@
+//! Resolves command-line arguments to the files that they name.
+
+use std::fmt::Display;
+use std::fs::{self, File};
+use std::io::{self, Read, Seek as _};
+use std::os::unix::fs::FileTypeExt as _;
+use std::path::{Path, PathBuf};
+
+use import::Source;
+
+use crate::process::exit::Failure;
+use crate::run::store::{self, RunDir};
+
+/// A file that can be read repeatedly.
+pub(super) struct InputFile {
+    pub(super) path: PathBuf,
+    name: String,
+    /// A temporary copy, if the input is a pipe.
+    copy: Option<File>,
+}
+
+impl InputFile {
+    fn new(path: &Path) -> Result<Self, Failure> {
+        let is_stdin = path == Path::new("-");
+        let name = if is_stdin { "stdin".to_owned() } else { path.display().to_string() };
+        let copy = || -> io::Result<File> {
+            let mut copy = tempfile::tempfile()?;
+            if is_stdin {
+                io::copy(&mut io::stdin().lock(), &mut copy)?;
+            } else {
+                io::copy(&mut File::open(path)?, &mut copy)?;
+            }
+            Ok(copy)
+        };
+        let is_pipe = is_stdin || fs::metadata(path).is_ok_and(|file| file.file_type().is_fifo());
+        let copy = is_pipe.then(copy).transpose().map_err(|error| bad_data(&name, error))?;
+        Ok(Self { path: if is_stdin { name.as_str().into() } else { path.to_owned() }, name, copy })
+    }
+}
+
+impl Source for InputFile {
+    fn name(&self) -> &str {
+        &self.name
+    }
+
+    fn open(&self) -> io::Result<Box<dyn Read + '_>> {
+        let Some(mut copy) = self.copy.as_ref() else {
+            return Ok(Box::new(File::open(&self.path)?));
+        };
+        copy.rewind()?;
+        Ok(Box::new(copy))
+    }
+}
+
+/// Returns the files that `path` names, and the run if it names one.
+pub(super) fn resolve(
+    path: &Path,
+    results: &Path,
+) -> Result<(Vec<InputFile>, Option<RunDir>), Failure> {
+    if path == Path::new("-") || (path.exists() && !path.is_dir()) {
+        return Ok((vec![InputFile::new(path)?], None));
+    }
+    let name = path.to_string_lossy();
+    let run = match store::find(results, &name) {
+        Ok(run) => Some(run),
+        Err(_) if path.is_dir() => None,
+        Err(error) if name == "latest" => return Err(Failure::bad_data(format!("{error:#}"))),
+        Err(error) => return Err(bad_data(&name, format!("no such file, and {error:#}"))),
+    };
+    let history = run.clone().unwrap_or_else(|| RunDir::open(path.to_owned())).history();
+    let mut paths = Vec::new();
+    if history.exists() {
+        paths.push(history);
+    } else if run.is_none() {
+        walk(path, &mut paths).map_err(|error| bad_data(&name, error))?;
+        paths.sort();
+    }
+    if paths.is_empty() {
+        return Err(bad_data(&name, "the directory has no history.jsonl or history.jsonl.zst"));
+    }
+    Ok((paths.iter().map(|path| InputFile::new(path)).collect::<Result<_, _>>()?, run))
+}
+
+/// Lists the files under `directory`, except hidden ones.
+fn walk(directory: &Path, paths: &mut Vec<PathBuf>) -> io::Result<()> {
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        if entry.file_name().as_encoded_bytes().starts_with(b".") {
+            continue;
+        }
+        if entry.file_type()?.is_dir() {
+            walk(&entry.path(), paths)?;
+        } else {
+            paths.push(entry.path());
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn bad_data(name: &str, error: impl Display) -> Failure {
+    Failure::bad_data(format!("{name}: {error}"))
+}

@@ -1,0 +1,152 @@
+//! Verdicts for imported client logs.
+
+use std::fs;
+
+use checkers::Verdict;
+use import::Options;
+
+/// Checks rows of `SECOND EVENT PARTITION OFFSET VALUE [KEY [CLIENT [TXN]]]`, separated by commas.
+/// `option` is a config to assume or a range of offsets.
+fn check(rows: &str, option: &str) -> Verdict {
+    let rows: Vec<String> = rows.split(", ").map(|row| format!("t {row}\n")).collect();
+    let table =
+        format!("topic time event partition offset value key client txn\n{}", rows.concat());
+    let mut options = Options::default();
+    options.assume.extend(option.parse().ok());
+    options.offsets.extend(option.parse().ok());
+    check_files(&[&table.replace(' ', ",")], &options)
+}
+
+fn check_files(contents: &[&str], options: &Options) -> Verdict {
+    let directory = tempfile::tempdir().unwrap();
+    for (index, text) in contents.iter().enumerate() {
+        fs::write(directory.path().join(format!("file{index}")), text).unwrap();
+    }
+    super::load(&[directory.path().to_owned()], directory.path(), options).unwrap().verdict
+}
+
+fn summary(verdict: &Verdict) -> String {
+    let names = verdict.anomalies.iter().map(|(name, found)| format!(" {name}:{}", found.count));
+    std::iter::once(verdict.valid.to_string()).chain(names).collect()
+}
+
+const COMPACT: &str = "t:cleanup.policy=compact";
+const HOLE: &str = "1 ack 0 0 a, 3 ack 0 2 c k, 8 read 0 0 a, 9 read 0 2 c";
+const READ: &str = "1 ack 0 0 a, 2 ack 0 1 b, 3 ack 0 2 c, 10 read 0 0 a - x, 15 read 0 1 b - y";
+const LOST: &str = "invalid lost-write:1";
+
+#[rustfmt::skip]
+const CASES: &[(&[&str], &str, &str)] = &[
+    // Coverage.
+    (&[HOLE], "", "valid"),
+    (&[HOLE, "2 ack 0 1 b"], "", LOST),
+    (&[HOLE, "2 produce 0 1 b"], "", LOST),
+    (&[HOLE, "2 timeout - - b"], "", "valid"),
+    (&[HOLE, "2 ack - - b"], "", "unknown unseen:1"),
+    (&[HOLE, "2 ack - - b, 7 read - - b"], "", "valid"),
+    (&[HOLE, "2 ack 0 1 b, 7 read - - b"], "", "valid"),
+    (&[HOLE, "2 ack 0 - b"], "", "unknown unseen:1"),
+    (&[HOLE, "2 ack 0 - b, 3 send - - c"], "", LOST),
+    (&["1 ack 0 0 a, 2 ack 0 1 b, 3 read 0 1 b"], "", "unknown unseen:1"),
+    (&["1 ack 0 0 a, 2 ack 0 1 b, 3 read 0 1 b"], "t-0@1..", "valid"),
+    // Retries.
+    (&[HOLE, "8 read 0 1 c"], "", "invalid duplicate:1"),
+    (&[HOLE, "8 read 0 1 c, 2 timeout - - c"], "", "valid"),
+    (&[HOLE, "8 read 0 1 c, 2 failed - - c"], "", "invalid G1a:1"),
+    (&[HOLE, "8 read 1 1 c, 2 timeout 1 - c"], "", "valid"),
+    (&[HOLE, "2 ack 0 1 c"], "", LOST),
+    (&[HOLE, HOLE], "", "valid"),
+    // Compaction and tombstones.
+    (&[HOLE, "2 ack 0 1 b k"], "", LOST),
+    (&[HOLE, "2 ack 0 1 b k"], COMPACT, "valid"),
+    (&[HOLE, "2 ack 0 1 b other"], COMPACT, LOST),
+    (&[HOLE, "2 ack 0 1 b"], COMPACT, "unknown unseen:1"),
+    (&[HOLE, "2 ack 0 1 - other"], COMPACT, "valid"),
+    // Transactions.
+    (&[HOLE, "2 ack 0 1 b, 4 aborted - - b"], "", "valid"),
+    (&[HOLE, "2 ack 0 1 b - - x, 4 aborted - - - - - x"], "", "valid"),
+    (&[HOLE, "2 ack 0 1 b - - x, 3 committed - - - - - x, 4 aborted - - - - - x"], "", LOST),
+    (&[HOLE, "4 aborted - - c"], "", "unknown"),
+    (&[HOLE, "4 aborted - - c"], "isolation.level=read_committed", "invalid G1a:1"),
+    // A rebalance, a later consumer with a gap, and a truncation.
+    (&[READ, "20 read 0 2 c - x"], "", "valid"),
+    (&[READ, "30 read 0 0 a - z, 31 read 0 2 c - z"], "", "unknown"),
+    (&[READ, "20 ack 0 1 d, 30 read 0 1 d"], "", "invalid inconsistent-offsets:1 lost-write:2"),
+    (&[READ, "20 ack 0 1 d, 16 read 0 2 c"], "", "invalid inconsistent-offsets:1 unseen:1"),
+    // Clocks.
+    (&[HOLE, "7 read 0 1 b, 6 ack 0 1 b"], "", "valid"),
+    (&[HOLE, "7 read 0 1 b, 3.5 send 0 - b"], "", "invalid realtime-order:1"),
+    (&[HOLE, "7 read 0 1 b, 3.5 send 0 - b - other"], "", "valid"),
+    (&[HOLE, "7 read 0 1 b, 6 send 0 - b - other"], "", "unknown realtime-order:1"),
+    (&["23:59 ack 0 0 a, 00:01 send 0 - b, 00:02 read 0 0 a, 00:02 read 0 1 b"], "", "valid"),
+];
+
+#[test]
+fn rows_give_the_expected_verdict_in_either_order() {
+    for (rows, option, expected) in CASES {
+        let rows = rows.join(", ");
+        let reversed = rows.rsplit(", ").collect::<Vec<_>>().join(", ");
+        for rows in [rows, reversed] {
+            assert_eq!(summary(&check(&rows, option)), *expected, "{rows} {option}");
+        }
+    }
+}
+
+#[test]
+fn findings_cite_ids_and_lines_and_latency_needs_a_logged_start() {
+    let verdict = check(&format!("2 ack 0 1 ord-b2, {HOLE}"), "acks=1");
+    let example = &verdict.anomalies["lost-write"].examples[0];
+    assert!(example.text.starts_with("t-0: ord-b2 at offset 1"), "{}", example.text);
+    assert!(example.sources[0].ends_with("file0:2"), "{:?}", example.sources);
+    assert!(verdict.headline().contains("acks=1"));
+    assert_eq!(verdict.stats.by_f["send"].latency, None);
+    assert!(check("1 send 0 - a, 2 ack 0 0 a", "").stats.by_f["send"].latency.is_some());
+}
+
+#[test]
+fn files_of_different_formats_are_merged() {
+    let files = [
+        r#"{"name":"producer_send_success","topic":"t","partition":0,"offset":0,"value":"a"}"#,
+        "topic,partition,offset,order\nt,0,1,b\nt,0,2,c",
+        r#"{"topic":"t","partition":0,"offset":0,"key":null,"payload":"{\"order\":\"a\"}"}"#,
+        "CreateTime:1\tPartition:0\tOffset:2\tkey\tc",
+    ];
+    let mut options = Options::default();
+    options.map.push("value=order".parse().unwrap());
+    options.fill.push("file1:event=ack".parse().unwrap());
+    let verdict = check_files(&files, &options);
+    assert_eq!(summary(&verdict), LOST);
+    let formats: Vec<&str> = verdict.inputs.iter().map(|file| file.format.as_str()).collect();
+    assert_eq!(formats, ["verifiable", "records", "kcat", "console-consumer"]);
+}
+
+#[test]
+fn consumer_may_rewind_but_not_skip_around_an_aborted_transaction() {
+    let txn = |process: u8, kind: &str, invoked: &str, completed: &str| {
+        let op = |kind, value| {
+            format!("{{:time 0 :process {process} :f :txn :type :{kind} :value [{value}]}}")
+        };
+        op("invoke", invoked) + &op(kind, completed)
+    };
+    let poll = |process, kind: &str, n: u8| {
+        txn(process, kind, "[:poll]", &format!("[:poll {{0 [[{n} {n}]]}}]"))
+    };
+    let write_and_read = |n: u8| {
+        txn(0, "ok", &format!("[:send 0 {n}]"), &format!("[:send 0 [{n} {n}]]")) + &poll(1, "ok", n)
+    };
+    for (aborted, next, expected) in
+        [(1, 1, "valid"), (1, 2, "valid"), (2, 1, "invalid poll-skip:1")]
+    {
+        let polls = [poll(2, "ok", 0), poll(2, "fail", aborted), poll(2, "ok", next)];
+        let history = [0, 1, 2].map(write_and_read).concat() + &polls.concat();
+        assert_eq!(summary(&check_files(&[&history], &Options::default())), expected);
+    }
+}
+
+#[test]
+fn stored_import_still_cites_the_original_file() {
+    let history = include_str!("../../../tests/stored/imported-1.jsonl");
+    let verdict = check_files(&[history], &Options::default());
+    let example = &verdict.anomalies["lost-write"].examples[0];
+    assert_eq!((&*example.ids[0], &*example.sources[0]), ("b", "orders.csv:3"));
+}
