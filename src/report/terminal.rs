@@ -179,9 +179,10 @@ fn example_line(example: &Example, faults: &[FaultWindow]) -> String {
     let lines: Vec<String> = example.ops.iter().map(|index| (index + 1).to_string()).collect();
     let when = example.time_ns.map(|time_ns| time_with_fault(time_ns, faults));
     let is_mentioned = |line: &String| text.contains(&format!("line {line}"));
-    let lines =
-        (!lines.iter().all(is_mentioned)).then(|| format!("history lines {}", lines.join(", ")));
-    let more: Vec<String> = when.into_iter().chain(lines).collect();
+    let lines = (example.sources.is_empty() && !lines.iter().all(is_mentioned))
+        .then(|| format!("history lines {}", lines.join(", ")));
+    let sources = example.sources.iter().filter(|source| !text.contains(*source)).cloned();
+    let more: Vec<String> = when.into_iter().chain(lines).chain(sources).collect();
     if more.is_empty() { text } else { format!("{text} [{}]", more.join("; ")) }
 }
 
