@@ -113,9 +113,22 @@ pub(super) fn before_truncation(events: &[&Event], truncation: &Truncation) -> O
         terms.iter().find(|it| it.start == offset && epochs.contains(&it.epoch))
     {
         election(events, *new, Some(new.event.value.node.clone()))
+    } else if let Some((event, epoch)) = follower.zip(followed) {
+        election(events, Term { event, epoch, start: offset }, leader.map(|id| format!("n{id}")))
     } else {
-        let new = Term { event: follower?, epoch: followed?, start: offset };
-        election(events, new, leader.map(|id| format!("n{id}")))
+        // Without state-change.log, only the controller names the new leader. The election must be
+        // more recent than the node's previous truncation.
+        let earlier = events.iter().rev().filter(|it| it.index < event.index);
+        earlier
+            .take_while(|it| !(is_own(it) && matches!(it.value.change, Change::Truncated { .. })))
+            .find_map(|event| {
+                let Change::Elected { leader, epoch, .. } = event.value.change else { return None };
+                Some(election(
+                    events,
+                    Term { event, epoch, start: offset },
+                    Some(format!("n{leader}")),
+                ))
+            })?
     };
     // After a restart the high watermark comes from a checkpoint, which may be seconds old.
     let kept_running = own_term.is_some_and(|term| {

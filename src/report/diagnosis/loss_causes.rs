@@ -53,7 +53,7 @@ fn log_start_advanced(case: &Case) -> Option<Conclusion> {
         Conclusion::new("topic.inherited-configs", Basis::Inferred, text)
             .citing([restart.event.index, index])
     } else {
-        Conclusion::new("log.start-offset-advanced", Basis::Observed, text).citing([index])
+        Conclusion::new("log.start-offset-advanced", Basis::Inferred, text).citing([index])
     })
 }
 

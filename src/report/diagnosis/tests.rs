@@ -267,3 +267,19 @@ fn selector_names_an_offset_id_anomaly_or_cause() {
         assert!(select(text).is_err(), "{text}");
     }
 }
+
+#[test]
+fn logged_election_explains_only_the_next_truncation() {
+    let mut fixture = Fixture::default();
+    for change in [
+        json!({ "kind": "elected", "leader": 2, "epoch": 1, "election": "unclean" }),
+        json!({ "kind": "truncated", "offset": 5 }),
+        json!({ "kind": "truncated", "offset": 9 }),
+    ] {
+        let event =
+            json!({ "node": "n1", "file": "server.log", "partition": "t-0", "change": change });
+        fixture.observe("broker-event", event);
+    }
+    let causes: Vec<_> = fixture.diagnoses().into_iter().map(|it| it.cause).collect();
+    assert_eq!(causes, ["unclean-election", "log.truncated"]);
+}
