@@ -55,3 +55,60 @@ fn bench_stored_by_c163012_compares_all_metrics() {
         assert_eq!(compared[nothing], Value::Array(Vec::new()), "{nothing}");
     }
 }
+
+/// Returns a directory with client output and broker logs from Apache Kafka 4.4.0.
+fn incident(name: &str) -> std::path::PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/examples/incidents").join(name)
+}
+
+fn primary_diagnosis(arguments: &[&str], path: &Path) -> Value {
+    let output = highwater(&[&["check", "--format", "json"], arguments].concat(), path);
+    let verdict: Value = serde_json::from_slice(&output.stdout).expect("a JSON verdict");
+    verdict["diagnoses"][0].clone()
+}
+
+#[test]
+fn kafka_incidents_are_diagnosed_even_with_the_wrong_time_zone() {
+    for zone in ["--log-timezone=UTC", "--log-timezone=+09:00", "--log-timezone=-05:00"] {
+        for (name, cause, offsets) in [
+            ("acks1", "acks-1.isolated-leader", [32, 95]),
+            ("unclean", "unclean-election", [31, 93]),
+        ] {
+            let found = primary_diagnosis(&[zone], &incident(name));
+            assert_eq!(found["cause"], cause, "{zone}: {found}");
+            assert_eq!(found["offsets"], serde_json::json!(offsets));
+            assert_eq!(found["old_leader"], "n2");
+        }
+    }
+}
+
+#[test]
+fn incomplete_logs_of_an_unclean_election_are_never_blamed_on_acks() {
+    let directory = incident("unclean");
+    for (nodes, cause) in [
+        (&["n2", "n3"][..], "unclean-election"),
+        (&["n3", "n4"], "unclean-election"),
+        (&["n2"], "election.outside-isr"),
+        (&["n3"], "failover.offsets-reused"),
+    ] {
+        let paths: Vec<_> = nodes.iter().map(|node| directory.join(node)).collect();
+        let paths: Vec<_> = paths.iter().filter_map(|path| path.to_str()).collect();
+        let found = primary_diagnosis(&paths, &directory.join("producer.log"));
+        assert_eq!(found["cause"], cause, "{nodes:?}: {found}");
+    }
+}
+
+#[test]
+fn stored_broker_events_keep_their_timeline_and_citations() {
+    let history =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored/broker-events.jsonl.zst");
+    let text = String::from_utf8(highwater(&["explain"], &history).stdout).expect("UTF-8");
+    let mut lines = text.lines().filter(|line| line.starts_with('*'));
+    for (file, event) in [
+        ("producer.log:33", "send 31: acknowledged at offset 31"),
+        ("n4/server.log:", "elects n3 for epoch 2 in an unclean election"),
+        ("n2/server.log:", "truncates to offset 31"),
+    ] {
+        assert!(lines.any(|line| line.contains(file) && line.ends_with(event)), "{event}: {text}");
+    }
+}
