@@ -16,6 +16,10 @@ jobs:
   ci:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        steps: ["", "archive outside"]
     steps:
       - uses: actions/checkout@v4
         with:
@@ -32,4 +36,4 @@ jobs:
           rust:1-bookworm sh -ec '
           cp -R /checkout /highwater;
           rustup component add clippy rustfmt;
-          /highwater/.ci/run'
+          /highwater/.ci/run ${{ matrix.steps }}'

@@ -39,13 +39,12 @@ use needs::Need::{
 };
 use needs::{Need, trial};
 
-/// Slow tests excluded from the default set to keep it under five minutes. Similar tests remain in
+/// Slow tests excluded from the default set. Similar tests remain in
 /// it.
-const LONG: [&str; 5] = [
+const LONG: [&str; 4] = [
     "runs::highwater_separate_controllers",
     "runs::highwater_an_unclean_election_loses_acknowledged_writes",
-    "scenarios::highwater_kip-966-last-replica-standing",
-    "scenarios::highwater_slow-catch-up",
+    "scenarios::highwater_all",
     "bench::records_all_metrics",
 ];
 

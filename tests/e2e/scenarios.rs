@@ -15,26 +15,13 @@ use crate::needs::{Need, trial};
 /// First of the sequential values that `send` steps produce.
 const FIRST_VALUE: i64 = 1_000_000;
 
-/// System, scenario name, and requirements in addition to namespaces.
+/// System, scenario name, and requirements in addition to namespaces. `highwater_all` runs the
+/// whole library, but needs root.
 const PLAYED: &[(&str, &str, &[Need])] = &[
-    ("highwater", "kip-966-last-replica-standing", &[Need::Disks]),
     ("highwater", "lost-answers", &[]),
-    ("highwater", "slow-catch-up", &[]),
     ("highwater", "crash-between-calls", &[]),
-    ("highwater", "crash-during-recovery", &[]),
-    ("highwater", "crash-over-stray-topic", &[]),
-    ("highwater", "failed-calls", &[]),
-    ("highwater", "rejected-once", &[]),
-    ("highwater", "group-offsets", &[]),
-    ("highwater", "truncated-leader-retries", &[]),
-    ("highwater", "old-replica-stays", &[]),
     ("highwater", "raised-min-isr", &[]),
-    ("highwater", "move-taken-back", &[]),
-    ("highwater", "bad-links", &[]),
-    ("highwater", "disk-full", &[Need::Disks]),
-    ("highwater", "disk-full-at-start", &[Need::Disks]),
-    ("highwater", "disk-error", &[Need::Disks]),
-    ("highwater", "slow-disk", &[Need::SlowDisks]),
+    ("kafka", "moved-away-and-back", &[Need::Kafka]),
     ("kafka", "kip-966-last-replica-standing/elr-off", &[Need::Kafka, Need::Disks]),
     ("kafka", "spoofed-fetch", &[Need::Kafka]),
     ("kafka", "crash-between-calls", &[Need::Kafka]),
@@ -52,6 +39,11 @@ pub(crate) fn trials() -> Vec<Trial> {
             })
         })
         .collect();
+    trials.push(trial(
+        "scenarios::highwater_all",
+        &[Need::Namespaces, Need::Disks, Need::SlowDisks, Need::Alone],
+        || has_expected_outcome("highwater", "all"),
+    ));
     trials.push(trial(
         "scenarios::power_loss_drops_exactly_what_was_not_synced",
         &[Need::Namespaces, Need::Disks],
@@ -169,7 +161,8 @@ fn power_loss_drops_exactly_what_was_not_synced() {
 fn play(system: &str, name: &str, results: &Path) -> Vec<Value> {
     let results = results.display().to_string();
     let how = ["--system", system, "--seed", "9", "--results", &results, "--format", "json"];
-    let output = highwater(&[&["scenario", "run", name][..], &how].concat());
+    let jobs = if name == "all" { "5" } else { "1" };
+    let output = highwater(&[&["scenario", "run", name, "--jobs", jobs][..], &how].concat());
     assert_eq!(output.status.code(), Some(0), "{}", output_text(&output));
     let text = String::from_utf8_lossy(&output.stdout);
     serde_json::from_str(&text).unwrap_or_else(|error| panic!("{error}: {text}"))
