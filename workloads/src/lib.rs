@@ -22,7 +22,7 @@ pub mod logs;
 pub mod outcome;
 mod partitions;
 pub mod plan;
-pub mod protocol;
+mod protocol;
 pub mod queue;
 mod restart;
 pub mod rng;

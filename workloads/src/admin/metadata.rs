@@ -5,17 +5,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use cluster::probe::ProbeError;
 use history::observation::{Check, Metadata, Observed};
 use rand::RngExt as _;
 use tokio::time::sleep;
+use wire::{Router, WireError, check_code};
 
 use super::scram_users::{MIN_ITERATIONS, ScramUsers};
 use crate::context::Context;
 use crate::journal::Journal;
 use crate::log::topics::{COMPACTED, EXPIRING, LEDGER};
 use crate::protocol::barrier::Barrier;
-use crate::protocol::brokers::{Brokers, connect, refused};
+use crate::protocol::client::{connect, new_router};
 use crate::protocol::metadata_query::Query;
 use crate::protocol::observe::{CheckLog, not_ready, write_outcome};
 use crate::protocol::topic_admin::alter_config;
@@ -34,7 +34,7 @@ const MAX_PAUSE_MS: u64 = 300;
 
 pub(crate) struct MetadataChanges {
     journal: Arc<Journal>,
-    brokers: Brokers,
+    router: Router,
     barrier: Barrier,
     rng: Stream,
     /// The values to read back, whose initial state is recorded.
@@ -48,7 +48,7 @@ impl MetadataChanges {
         let rng = stream(seed, "kept metadata, brokers");
         Self {
             journal: Arc::clone(&context.journal),
-            brokers: Brokers::new(Arc::clone(&context.bootstrap), &[], rng),
+            router: new_router(&context.bootstrap, &[], rng),
             barrier: Barrier::new(context, seed, "kept metadata"),
             rng: stream(seed, "kept metadata"),
             tracked: Vec::new(),
@@ -57,15 +57,15 @@ impl MetadataChanges {
         }
     }
 
-    /// Writes until `limit` has elapsed or `stop` is requested.
-    pub(crate) async fn run(&mut self, limit: Duration, stop: &Stop) {
+    /// Writes until `duration` has elapsed or `stop` is requested.
+    pub(crate) async fn run(&mut self, duration: Duration, stop: &Stop) {
         let started = Instant::now();
         self.record_initial_values().await;
         // The barrier's topic cannot be created later while a broker is down.
-        if let Err(error) = self.barrier.write_time().await {
-            tracing::debug!("kept metadata: {error}");
+        if let Err(error) = self.barrier.ensure_topic().await {
+            tracing::debug!("metadata changes: {error}");
         }
-        while started.elapsed() < limit && !stop.is_stopped() {
+        while started.elapsed() < duration && !stop.is_stopped() {
             self.writes += 1;
             let result = if self.rng.random_bool(0.5) {
                 self.alter_topic().await
@@ -73,7 +73,7 @@ impl MetadataChanges {
                 self.alter_user().await
             };
             if let Err(error) = result {
-                tracing::debug!("kept metadata: {error}");
+                tracing::debug!("metadata changes: {error}");
             }
             sleep(Duration::from_millis(self.rng.random_range(1..=MAX_PAUSE_MS))).await;
         }
@@ -101,27 +101,27 @@ impl MetadataChanges {
         }
     }
 
-    async fn read_any(&mut self, topic: &str, query: Query) -> Result<Metadata, ProbeError> {
-        let mut connection = connect(&self.brokers.any_address()).await?;
+    async fn read_any(&mut self, topic: &str, query: Query) -> Result<Metadata, WireError> {
+        let mut connection = connect(&self.router.any_address()).await?;
         match query.read(&mut connection, topic).await? {
             Metadata::Absent => Err(not_ready(topic, "the topic has not propagated")),
             value => Ok(value),
         }
     }
 
-    async fn alter_topic(&mut self) -> Result<(), ProbeError> {
+    async fn alter_topic(&mut self) -> Result<(), WireError> {
         let size = (MIN_RETENTION_BYTES + i64::from(self.writes)).to_string();
         let size = Some(size).filter(|_| self.rng.random_bool(0.7));
         let topic = TOPICS[self.rng.random_range(0..TOPICS.len())];
-        let code = alter_config(&mut self.brokers, topic, ALTERED, size.as_deref()).await;
+        let code = alter_config(&mut self.router, topic, ALTERED, size.as_deref()).await;
         let value =
             Metadata::Configs(size.map(|size| (ALTERED.to_owned(), size)).into_iter().collect());
         CheckLog::new(&self.journal, Check::AlteredConfig, topic)
             .record(Observed::Write { value, outcome: write_outcome(&code) });
-        refused(topic, code?)
+        check_code(topic, code?)
     }
 
-    async fn alter_user(&mut self) -> Result<(), ProbeError> {
+    async fn alter_user(&mut self) -> Result<(), WireError> {
         let user = self.rng.random_range(0..USERS);
         let iterations = MIN_ITERATIONS + self.writes % (MAX_ITERATIONS - MIN_ITERATIONS);
         let iterations = Some(iterations).filter(|_| self.rng.random_bool(0.8));

@@ -8,15 +8,15 @@ use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 use serde_json::json;
 use tokio::time::sleep;
+use wire::{requests, versions};
 
 use crate::context::Context;
 use crate::journal::Journal;
-use crate::protocol::brokers::{REQUEST_TIMEOUT, ask_at};
-use crate::protocol::messages::{INIT_PRODUCER_ID, init_producer_id};
+use crate::protocol::client::send_to;
 use crate::rng::{Stream, stream};
 use crate::stop::Stop;
 
-const MOST_PAUSE_MS: u64 = 400;
+const MAX_PAUSE_MS: u64 = 400;
 
 pub(crate) struct ProducerIds {
     journal: Arc<Journal>,
@@ -33,18 +33,18 @@ impl ProducerIds {
         }
     }
 
-    /// Requests and records IDs until `limit` has elapsed or `stop` is requested.
-    pub(crate) async fn run(&mut self, limit: Duration, stop: &Stop) {
-        let begun = Instant::now();
-        let request = init_producer_id();
-        while begun.elapsed() < limit && !stop.is_stopped() {
-            let Some(by) = self.addresses.choose(&mut self.rng).cloned() else { return };
-            let answer = ask_at(by.clone(), INIT_PRODUCER_ID, &request, REQUEST_TIMEOUT).await;
-            if let Some(given) = answer.ok().filter(|answer| answer.error_code == 0) {
+    /// Requests and records IDs until `duration` has elapsed or `stop` is requested.
+    pub(crate) async fn run(&mut self, duration: Duration, stop: &Stop) {
+        let started = Instant::now();
+        let request = requests::init_producer_id();
+        while started.elapsed() < duration && !stop.is_stopped() {
+            let Some(broker) = self.addresses.choose(&mut self.rng).cloned() else { return };
+            let response = send_to(&broker, versions::INIT_PRODUCER_ID, &request).await;
+            if let Some(given) = response.ok().filter(|response| response.error_code == 0) {
                 let (id, epoch) = (given.producer_id.0, given.producer_epoch);
-                self.journal.observe(PRODUCER_ID, json!(ProducerIdValue { id, epoch, by }));
+                self.journal.observe(PRODUCER_ID, json!(ProducerIdValue { id, epoch, by: broker }));
             }
-            sleep(Duration::from_millis(self.rng.random_range(1..=MOST_PAUSE_MS))).await;
+            sleep(Duration::from_millis(self.rng.random_range(1..=MAX_PAUSE_MS))).await;
         }
     }
 }

@@ -5,21 +5,20 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use cluster::probe::{METADATA_VERSIONS, ProbeError, metadata_request};
-use cluster::reassignment;
 use history::Key;
 use history::observation::{Check, Metadata, Observed, Pending, Reassignment};
 use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 use tokio::time::sleep;
+use wire::{Router, WireError, check_code, requests, versions};
 
 use crate::context::Context;
 use crate::journal::Journal;
 use crate::protocol::barrier::Barrier;
-use crate::protocol::brokers::{Brokers, connect, refused};
+use crate::protocol::client::{connect, new_router};
 use crate::protocol::metadata_query::Query;
 use crate::protocol::observe::{CheckLog, Wait, omitted, write_outcome};
-use crate::protocol::topic_admin::{REASSIGN, TIMEOUT_MS, create_topic, list_reassignments};
+use crate::protocol::topic_admin::{TIMEOUT_MS, create_topic, list_reassignments};
 use crate::rng::{Stream, stream};
 use crate::stop::Stop;
 
@@ -29,7 +28,7 @@ const MAX_PAUSE_MS: u64 = 1_000;
 pub(crate) struct Reassignments {
     journal: Arc<Journal>,
     log: CheckLog,
-    brokers: Brokers,
+    router: Router,
     barrier: Barrier,
     rng: Stream,
     is_created: bool,
@@ -41,28 +40,28 @@ impl Reassignments {
         Self {
             journal: Arc::clone(&context.journal),
             log: CheckLog::new(&context.journal, Check::ReassignedReplicas, NAME),
-            brokers: Brokers::new(Arc::clone(&context.bootstrap), &[], rng),
+            router: new_router(&context.bootstrap, &[], rng),
             barrier: Barrier::new(context, seed, "moved topic"),
             rng: stream(seed, "moved topic"),
             is_created: false,
         }
     }
 
-    /// Reassigns until `limit` has elapsed or `stop` is requested.
-    pub(crate) async fn run(&mut self, limit: Duration, stop: &Stop) {
+    /// Reassigns until `duration` has elapsed or `stop` is requested.
+    pub(crate) async fn run(&mut self, duration: Duration, stop: &Stop) {
         let started = Instant::now();
-        while started.elapsed() < limit && !stop.is_stopped() {
+        while started.elapsed() < duration && !stop.is_stopped() {
             let result = if self.is_created { self.reassign().await } else { self.create().await };
             if let Err(error) = result {
-                tracing::debug!("moved topic: {error}");
+                tracing::debug!("reassignments: {error}");
             }
             sleep(Duration::from_millis(self.rng.random_range(1..=MAX_PAUSE_MS))).await;
         }
     }
 
-    async fn create(&mut self) -> Result<(), ProbeError> {
-        refused(NAME, create_topic(&mut self.brokers, NAME, &[]).await?)?;
-        let mut connection = connect(&self.brokers.any_address()).await?;
+    async fn create(&mut self) -> Result<(), WireError> {
+        check_code(NAME, create_topic(&mut self.router, NAME, &[]).await?)?;
+        let mut connection = connect(&self.router.any_address()).await?;
         let replicas = Query::Replicas.read(&mut connection, NAME).await?;
         if replicas != Metadata::Absent {
             self.log.record(Observed::Initial(replicas));
@@ -71,11 +70,12 @@ impl Reassignments {
         Ok(())
     }
 
-    async fn reassign(&mut self) -> Result<(), ProbeError> {
-        if !list_reassignments(&mut self.brokers).await?.contains_key(&Key::new(NAME, 0)) {
+    async fn reassign(&mut self) -> Result<(), WireError> {
+        if !list_reassignments(&mut self.router).await?.contains_key(&Key::new(NAME, 0)) {
             self.log.record(Observed::NotReassigning {});
         }
-        let metadata = self.brokers.ask_any(METADATA_VERSIONS, &metadata_request(&[])).await?;
+        let metadata =
+            self.router.send_to_any(versions::METADATA, &requests::metadata(&[])).await?;
         let ids: Vec<i32> = metadata.brokers.iter().map(|broker| broker.node_id.0).collect();
         let count = self.rng.random_range(1..=2);
         let target: Vec<i32> = ids.sample(&mut self.rng, count).copied().collect();
@@ -85,7 +85,7 @@ impl Reassignments {
         let code = self.alter(Some(&target)).await;
         let value = Metadata::Replicas(target.into_iter().collect());
         self.log.record(Observed::Write { value, outcome: write_outcome(&code) });
-        refused(NAME, code?)?;
+        check_code(NAME, code?)?;
         // Cancel immediately, because an empty partition is reassigned quickly.
         if self.rng.random_bool(0.5) {
             let code = self.alter(None).await;
@@ -95,9 +95,9 @@ impl Reassignments {
     }
 
     /// Sends `AlterPartitionReassignments`, which cancels if `target` is `None`.
-    async fn alter(&mut self, target: Option<&[i32]>) -> Result<i16, ProbeError> {
-        let request = reassignment(NAME, 0, target).with_timeout_ms(TIMEOUT_MS);
-        let response = self.brokers.ask_any(REASSIGN, &request).await?;
+    async fn alter(&mut self, target: Option<&[i32]>) -> Result<i16, WireError> {
+        let request = requests::reassignment(NAME, 0, target).with_timeout_ms(TIMEOUT_MS);
+        let response = self.router.send_to_any(versions::ALTER_REASSIGNMENTS, &request).await?;
         if response.error_code != 0 {
             return Ok(response.error_code);
         }
@@ -128,7 +128,7 @@ impl Reassignments {
         let mut wait = Wait::new(budget);
         let mut previous: Option<BTreeMap<Key, Reassignment>> = None;
         loop {
-            let mut pending = match list_reassignments(&mut self.brokers).await {
+            let mut pending = match list_reassignments(&mut self.router).await {
                 Ok(pending) => pending,
                 Err(error) if wait.retry(&error, &log("cluster")).await => continue,
                 Err(_) => return None,

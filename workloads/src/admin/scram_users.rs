@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cluster::probe::ProbeError;
 use history::observation::{Check, Metadata, Observed};
 use kafka_protocol::messages::AlterUserScramCredentialsRequest;
 use kafka_protocol::messages::alter_user_scram_credentials_request::{
@@ -13,13 +12,13 @@ use kafka_protocol::messages::alter_user_scram_credentials_request::{
 };
 use kafka_protocol::protocol::StrBytes;
 use rand::RngExt as _;
+use wire::{Router, WireError, check_code, versions};
 
 use crate::context::Context;
 use crate::journal::Journal;
 use crate::protocol::barrier::Barrier;
-use crate::protocol::brokers::{Brokers, refused};
+use crate::protocol::client::new_router;
 use crate::protocol::metadata_query::Query;
-pub(crate) use crate::protocol::metadata_query::{SCRAM, describe_user as describe};
 use crate::protocol::observe::{CheckLog, omitted, write_outcome};
 use crate::rng::Stream;
 
@@ -32,7 +31,7 @@ const SALT: &[u8] = b"highwater-highwater-highwater-32";
 /// The only writer of some users. Credentials are distinguished by their iteration counts.
 pub(crate) struct ScramUsers {
     journal: Arc<Journal>,
-    brokers: Brokers,
+    router: Router,
     barrier: Barrier,
     users: BTreeSet<String>,
 }
@@ -43,7 +42,7 @@ impl ScramUsers {
         Self {
             journal: Arc::clone(&context.journal),
             barrier: Barrier::new(context, rng.random(), "users"),
-            brokers: Brokers::new(Arc::clone(&context.bootstrap), &[], rng),
+            router: new_router(&context.bootstrap, &[], rng),
             users: BTreeSet::new(),
         }
     }
@@ -53,16 +52,16 @@ impl ScramUsers {
         &mut self,
         user: &str,
         iterations: Option<i32>,
-    ) -> Result<(), ProbeError> {
-        let request = change(user, SHA_256, iterations);
-        let code = self.brokers.ask_any(SCRAM, &request).await.and_then(|response| {
-            Ok(response.results.first().ok_or_else(|| omitted(user))?.error_code)
-        });
+    ) -> Result<(), WireError> {
+        let request = alter_credential(user, SHA_256, iterations);
+        let code = self.router.send_to_any(versions::SCRAM_CREDENTIALS, &request).await.and_then(
+            |response| Ok(response.results.first().ok_or_else(|| omitted(user))?.error_code),
+        );
         self.users.insert(user.to_owned());
         let value = iterations.map_or(Metadata::Absent, Metadata::Iterations);
         CheckLog::new(&self.journal, Check::Credential, user)
             .record(Observed::Write { value, outcome: write_outcome(&code) });
-        refused(user, code?)
+        check_code(user, code?)
     }
 
     /// Reads every user back from every broker.
@@ -76,15 +75,15 @@ impl ScramUsers {
 }
 
 /// Builds a request that upserts a credential, or deletes it if `iterations` is `None`.
-pub(crate) fn change(
+pub(crate) fn alter_credential(
     user: &str,
     mechanism: i8,
     iterations: Option<i32>,
 ) -> AlterUserScramCredentialsRequest {
     let Some(iterations) = iterations else {
-        let gone =
+        let deletion =
             ScramCredentialDeletion::default().with_name(name(user)).with_mechanism(mechanism);
-        return AlterUserScramCredentialsRequest::default().with_deletions(vec![gone]);
+        return AlterUserScramCredentialsRequest::default().with_deletions(vec![deletion]);
     };
     let set = ScramCredentialUpsertion::default()
         .with_name(name(user))

@@ -4,19 +4,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cluster::probe::ProbeError;
 use history::Key;
 use history::observation::{Check, Observed, RecordLimits, SAMPLES, Sample};
 use kafka_protocol::ResponseError;
+use wire::records::{NO_SEQUENCE, Payload, ProducerId};
+use wire::{Router, WireError, check_code, versions};
 
 use crate::context::Context;
 use crate::journal::Journal;
 use crate::protocol::barrier::Barrier;
-use crate::protocol::brokers::{Brokers, connect, refused, send};
-use crate::protocol::messages::{
-    NO_SEQUENCE, PRODUCE, Payload, ProducerId, ToWrite, now_ms, produce,
-};
+use crate::protocol::client::{connect, new_router, send};
 use crate::protocol::observe::{CheckLog, Wait, omitted};
+use crate::protocol::produce::{PartitionBatch, now_ms, produce};
 use crate::protocol::topic_admin::{TIMEOUT_MS, create_topic};
 use crate::rng::stream;
 
@@ -41,7 +40,7 @@ const CASES: [Case; 4] = [
 
 pub(crate) struct TopicLimits {
     journal: Arc<Journal>,
-    brokers: Brokers,
+    router: Router,
     barrier: Barrier,
 }
 
@@ -50,7 +49,7 @@ impl TopicLimits {
         let rng = stream(seed, "topic limits, brokers");
         Self {
             journal: Arc::clone(&context.journal),
-            brokers: Brokers::new(Arc::clone(&context.bootstrap), &[Key::new(TOPIC, 0)], rng),
+            router: new_router(&context.bootstrap, &[Key::new(TOPIC, 0)], rng),
             barrier: Barrier::new(context, seed, "topic limits"),
         }
     }
@@ -76,35 +75,35 @@ impl TopicLimits {
                         log.record(sample);
                         taken += 1;
                     }
-                    Err(error) if wait.retry(&error, log).await => self.brokers.forget_leaders(),
+                    Err(error) if wait.retry(&error, log).await => self.router.invalidate_leaders(),
                     Err(_) => break,
                 }
             }
         }
     }
 
-    async fn create(&mut self) -> Result<(), ProbeError> {
+    async fn create(&mut self) -> Result<(), WireError> {
         let configs = [
             ("message.timestamp.before.max.ms", LIMITS.before_max_ms.to_string()),
             ("message.timestamp.after.max.ms", LIMITS.after_max_ms.to_string()),
             ("max.message.bytes", LIMITS.max_bytes.to_string()),
             ("min.insync.replicas", "1".to_owned()),
         ];
-        let code = create_topic(&mut self.brokers, TOPIC, &configs).await?;
+        let code = create_topic(&mut self.router, TOPIC, &configs).await?;
         if code == ResponseError::InvalidConfig.code() {
-            return Err(ProbeError::Unsupported {
+            return Err(WireError::Unsupported {
                 address: TOPIC.to_owned(),
                 api: "CreateTopics".to_owned(),
-                theirs: "a release without timestamp limits".to_owned(),
-                ours: "one with KIP-937".to_owned(),
+                theirs: "no timestamp limit configs".to_owned(),
+                ours: "KIP-937".to_owned(),
             });
         }
-        refused(TOPIC, code)
+        check_code(TOPIC, code)
     }
 
-    async fn produce(&mut self, case: &Case) -> Result<Observed, ProbeError> {
+    async fn produce(&mut self, case: &Case) -> Result<Observed, WireError> {
         let Case { age_ms, bytes, .. } = *case;
-        let (broker, _) = self.brokers.leader(&(TOPIC.to_owned(), 0)).await?;
+        let (broker, _) = self.router.leader(&(TOPIC.to_owned(), 0)).await?;
         let mut connection = connect(&broker).await?;
         self.barrier.pass(&mut connection, &broker).await?;
         let record = Payload {
@@ -112,10 +111,14 @@ impl TopicLimits {
             time_ms: now_ms() - age_ms,
             ..Payload::default()
         };
-        let batch =
-            ToWrite { topic: TOPIC, partition: 0, sequence: NO_SEQUENCE, records: vec![record] };
+        let batch = PartitionBatch {
+            topic: TOPIC,
+            partition: 0,
+            sequence: NO_SEQUENCE,
+            records: vec![record],
+        };
         let request = produce(ProducerId::NONE, [batch], TIMEOUT_MS)?;
-        let response = send(&mut connection, PRODUCE, &request).await?;
+        let response = send(&mut connection, versions::PRODUCE, &request).await?;
         let mut partitions = response.responses.iter().flat_map(|topic| &topic.partition_responses);
         let error_code = partitions.next().ok_or_else(|| omitted(TOPIC))?.error_code;
         // Other errors say nothing about the record.
@@ -123,7 +126,7 @@ impl TopicLimits {
             ResponseError::try_from_code(error_code),
             Some(ResponseError::InvalidTimestamp | ResponseError::MessageTooLarge)
         ) {
-            refused(TOPIC, error_code)?;
+            check_code(TOPIC, error_code)?;
         }
         let sample = Sample::Produce { limits: LIMITS, age_ms, bytes, error_code };
         Ok(Observed::Sample { broker, sample })

@@ -2,30 +2,25 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
-use std::ops::RangeInclusive;
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-use cluster::probe::{METADATA_VERSIONS, metadata_request, topic_name};
+use history::Expiry;
 use history::conformance::{AttemptValue, Disturbance, Observation, Outcome};
-use history::{Expiry, Key};
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResult;
 use kafka_protocol::messages::metadata_response::MetadataResponsePartition;
-use kafka_protocol::messages::{ApiKey, CreateTopicsRequest, DescribeConfigsRequest};
-use kafka_protocol::protocol::{Request, StrBytes};
+use kafka_protocol::messages::{ApiKey, DescribeConfigsRequest};
 use rand::RngExt as _;
+use wire::requests::LATEST;
+use wire::versions::Versions;
+use wire::{Api, Message, Pool, RawResponse, TopicPartition, broker_addresses, requests, versions};
 
 use super::canary::Canary;
-use super::exchange::{TIMEOUT_MS, poll, retry, send};
+use super::exchange::{TIMEOUT_MS, bounded, poll, retry};
 use super::observation::{Abort, error_code, first_attempt, observation, require_success, values};
-use crate::protocol::brokers::TopicPartition;
-use crate::protocol::reads::{LATEST, LIST_OFFSETS, by_time};
-use crate::protocol::topic_settings::DESCRIBE;
 use crate::rng::Stream;
 
-pub(crate) const CREATE: RangeInclusive<i16> = 5..=7;
 /// After this delay a broker may resend a request to the controller, which then applies it twice.
 const STALL_THRESHOLD: Duration = Duration::from_secs(1);
 
@@ -44,7 +39,7 @@ pub(crate) struct Attempt {
 }
 
 /// A partition's leader address and leader epoch.
-pub(crate) struct Led {
+pub(crate) struct Leader {
     pub(crate) address: String,
     pub(crate) epoch: i32,
 }
@@ -115,21 +110,34 @@ impl Attempt {
     }
 
     /// Returns the first broker's address, for requests that any broker can serve.
-    pub(crate) fn anybody(&self) -> String {
+    pub(crate) fn any_broker(&self) -> String {
         self.addresses.first().cloned().unwrap_or_default()
     }
 
-    /// Sends a request to the broker at `by` over a new connection.
-    pub(crate) async fn send<R: Request>(
+    /// Sends a request to `broker` over a pooled connection.
+    pub(crate) async fn send<R: Api>(
         &self,
         check: &'static str,
-        by: &str,
-        versions: RangeInclusive<i16>,
+        broker: &str,
+        versions: Versions,
         request: &R,
     ) -> Result<R::Response, Abort> {
+        let response = Box::pin(self.exchange(check, broker, versions, request)).await?;
+        R::decode_response(response).map_err(|error| Abort::from_error(check, broker, error))
+    }
+
+    async fn exchange(
+        &self,
+        check: &str,
+        broker: &str,
+        versions: Versions,
+        request: &dyn Message,
+    ) -> Result<RawResponse, Abort> {
         let started = Instant::now();
-        let response = send(check, by, versions, self.older_by, request).await?;
-        let is_long_poll = [ApiKey::Fetch as i16, ApiKey::JoinGroup as i16].contains(&R::KEY);
+        let exchange = Pool::shared().exchange(broker, versions, self.older_by, request);
+        let response = bounded(check, broker, exchange).await?;
+        let is_long_poll =
+            [ApiKey::Fetch as i16, ApiKey::JoinGroup as i16].contains(&request.api_key());
         if !is_long_poll && started.elapsed() >= STALL_THRESHOLD {
             self.disturb(Disturbance::Stall);
         }
@@ -154,20 +162,26 @@ impl Attempt {
     }
 
     /// Records a value. The checker compares the `Debug` representations.
-    pub(crate) fn compare<T: Debug>(&mut self, check: &str, by: &str, expected: &T, actual: &T) {
-        self.observe(values(check, by, &format!("{expected:?}"), &format!("{actual:?}")));
+    pub(crate) fn compare<T: Debug>(
+        &mut self,
+        check: &str,
+        broker: &str,
+        expected: &T,
+        actual: &T,
+    ) {
+        self.observe(values(check, broker, &format!("{expected:?}"), &format!("{actual:?}")));
     }
 
     /// Records an error code, and aborts if it is unexpected.
     pub(crate) fn code(
         &mut self,
         check: &str,
-        by: &str,
+        broker: &str,
         expected: Option<ResponseError>,
         code: i16,
     ) -> Result<(), Abort> {
         let expected = error_code(expected.map_or(0, |error| error.code()));
-        let seen = observation(check, by, expected, error_code(code));
+        let seen = observation(check, broker, expected, error_code(code));
         if seen.is_unexpected() {
             return Err(seen.into());
         }
@@ -180,20 +194,24 @@ impl Attempt {
     pub(crate) async fn eventually<T: PartialEq + Debug>(
         &mut self,
         check: &str,
-        by: &str,
+        broker: &str,
         expected: &T,
         read: impl AsyncFn(&Self) -> Result<T, Abort>,
     ) -> Result<(), Abort> {
-        let Err(abort) = self.await_state(check, by, expected, &read).await else { return Ok(()) };
+        let Err(abort) = self.await_state(check, broker, expected, &read).await else {
+            return Ok(());
+        };
         if !matches!(abort.0.actual, Outcome::Pending { expiry: Expiry::Elapsed, .. }) {
             return Err(abort);
         }
         self.await_metadata().await?;
         let actual = read(self).await?;
         if actual != *expected {
-            return Err(values(check, by, &format!("{expected:?}"), &format!("{actual:?}")).into());
+            return Err(
+                values(check, broker, &format!("{expected:?}"), &format!("{actual:?}")).into()
+            );
         }
-        self.compare(check, by, expected, &actual);
+        self.compare(check, broker, expected, &actual);
         Ok(())
     }
 
@@ -202,11 +220,11 @@ impl Attempt {
     pub(crate) async fn await_state<T: Debug>(
         &mut self,
         check: &str,
-        by: &str,
+        broker: &str,
         expected: &T,
         read: impl AsyncFn(&Self) -> Result<T, Abort>,
     ) -> Result<(), Abort> {
-        let seen = Box::pin(poll(check, by, expected, async || read(self).await)).await?;
+        let seen = Box::pin(poll(check, broker, expected, async || read(self).await)).await?;
         self.observe(seen);
         Ok(())
     }
@@ -215,43 +233,44 @@ impl Attempt {
     pub(crate) async fn describe_configs(
         &self,
         check: &'static str,
-        by: &str,
+        broker: &str,
         request: &DescribeConfigsRequest,
     ) -> Result<Vec<DescribeConfigsResult>, Abort> {
-        let results = self.send(check, by, DESCRIBE, request).await?.results;
-        results.iter().try_for_each(|result| require_success(check, by, result.error_code))?;
+        let results = self.send(check, broker, versions::DESCRIBE_CONFIGS, request).await?.results;
+        results.iter().try_for_each(|result| require_success(check, broker, result.error_code))?;
         Ok(results)
     }
 
-    /// Returns a topic's partition metadata from broker `by`, sorted by index, or `None` if the
+    /// Returns a topic's partition metadata from `broker`, sorted by index, or `None` if the
     /// topic is unknown.
     pub(crate) async fn partitions(
         &self,
         check: &'static str,
-        by: &str,
+        broker: &str,
         topic: &str,
     ) -> Result<Option<Vec<MetadataResponsePartition>>, Abort> {
-        let request = metadata_request(&[Key::new(topic, 0)]);
-        let mut seen = self.send(check, by, METADATA_VERSIONS, &request).await?;
+        let request = requests::metadata(&[topic]);
+        let mut seen = self.send(check, broker, versions::METADATA, &request).await?;
         let Some(topic) = seen.topics.pop() else { return Ok(None) };
         if topic.error_code == ResponseError::UnknownTopicOrPartition.code() {
             return Ok(None);
         }
-        require_success(check, by, topic.error_code)?;
+        require_success(check, broker, topic.error_code)?;
         let mut partitions = topic.partitions;
         partitions.sort_by_key(|partition| partition.partition_index);
         Ok(Some(partitions))
     }
 
-    /// Returns one partition's metadata from broker `by`, or `None` if it is unknown.
+    /// Returns one partition's metadata from `broker`, or `None` if it is unknown.
     pub(crate) async fn partition(
         &self,
         check: &'static str,
-        by: &str,
-        (topic, partition): (&str, i32),
+        broker: &str,
+        topic: &str,
+        partition: i32,
     ) -> Result<Option<MetadataResponsePartition>, Abort> {
-        let known = self.partitions(check, by, topic).await?.unwrap_or_default();
-        Ok(known.into_iter().find(|one| one.partition_index == partition))
+        let known = self.partitions(check, broker, topic).await?.unwrap_or_default();
+        Ok(known.into_iter().find(|entry| entry.partition_index == partition))
     }
 
     /// Returns each broker's `host:port` by id, waiting until none is fenced.
@@ -259,31 +278,30 @@ impl Attempt {
         &self,
         check: &'static str,
     ) -> Result<BTreeMap<i32, String>, Abort> {
-        let request = metadata_request(&[]);
-        let by = self.anybody();
+        let request = requests::metadata(&[]);
+        let broker = self.any_broker();
         let unfenced = async || {
-            let seen = self.send(check, &by, METADATA_VERSIONS, &request).await?;
+            let seen = self.send(check, &broker, versions::METADATA, &request).await?;
             if seen.brokers.len() < self.addresses.len() {
                 let listed = format!("Metadata with only {} brokers", seen.brokers.len());
-                return Err(Abort::new(check, &by, Outcome::Retriable(listed)));
+                return Err(Abort::new(check, &broker, Outcome::Retriable(listed)));
             }
             Ok(seen)
         };
         let seen = Box::pin(retry(unfenced)).await?;
-        let brokers = seen.brokers.iter();
-        Ok(brokers.map(|one| (one.node_id.0, format!("{}:{}", one.host, one.port))).collect())
+        Ok(broker_addresses(&seen))
     }
 
     /// Creates a topic, and waits until every broker knows its leaders.
-    pub(crate) async fn make_topic(
+    pub(crate) async fn prepare_topic(
         &mut self,
         topic: &str,
         partitions: i32,
-        settings: &[(&'static str, &'static str)],
-    ) -> Result<Vec<Led>, Abort> {
+        configs: &[(&'static str, &'static str)],
+    ) -> Result<Vec<Leader>, Abort> {
         let check = "create-topic";
-        let code = self.create_topic(check, topic, partitions, settings).await?;
-        self.code(check, &self.anybody(), None, code)?;
+        let code = self.create_topic(check, topic, partitions, configs).await?;
+        self.code(check, &self.any_broker(), None, code)?;
         self.leaders(topic, partitions).await
     }
 
@@ -293,31 +311,29 @@ impl Attempt {
         check: &'static str,
         topic: &str,
         partitions: i32,
-        settings: &[(&'static str, &'static str)],
+        configs: &[(&'static str, &'static str)],
     ) -> Result<i16, Abort> {
-        let new = CreatableTopic::default()
-            .with_name(topic_name(topic))
-            .with_num_partitions(partitions)
-            .with_replication_factor(-1)
-            .with_configs(configs(settings));
-        let request = creation(new, false);
-        let response = self.send(check, &self.anybody(), CREATE, &request).await?;
-        Ok(response.topics.first().map_or(0, |made| made.error_code))
+        let new = requests::new_topic(topic, partitions, -1)
+            .with_configs(requests::topic_configs(configs));
+        let request = requests::create_topics(vec![new], TIMEOUT_MS);
+        let response =
+            self.send(check, &self.any_broker(), versions::CREATE_TOPICS, &request).await?;
+        Ok(response.topics.first().map_or(0, |created| created.error_code))
     }
 
     /// Creates a topic with small segments, or skips the suite: Kafka 4 requires at least 1 MiB.
-    pub(crate) async fn make_topic_of_small_segments(
+    pub(crate) async fn prepare_small_segment_topic(
         &mut self,
         topic: &str,
         partitions: i32,
-        settings: &[(&'static str, &'static str)],
-    ) -> Result<Vec<Led>, Abort> {
+        configs: &[(&'static str, &'static str)],
+    ) -> Result<Vec<Leader>, Abort> {
         let check = "create-small-segment-topic";
-        let code = self.create_topic(check, topic, partitions, settings).await?;
+        let code = self.create_topic(check, topic, partitions, configs).await?;
         if ResponseError::try_from_code(code) == Some(ResponseError::InvalidConfig) {
             return Err(Abort::skipped(check, "the broker rejects a small segment.bytes"));
         }
-        self.code(check, &self.anybody(), None, code)?;
+        self.code(check, &self.any_broker(), None, code)?;
         self.leaders(topic, partitions).await
     }
 
@@ -327,27 +343,27 @@ impl Attempt {
         &mut self,
         topic: &str,
         partitions: i32,
-    ) -> Result<Vec<Led>, Abort> {
+    ) -> Result<Vec<Leader>, Abort> {
         let check = "leaders-elected";
         let expected = usize::try_from(partitions).unwrap_or(0);
         let brokers = self.brokers(check).await?;
-        for by in self.addresses.clone() {
+        for broker in self.addresses.clone() {
             let leaders = async |attempt: &Self| {
-                let known = attempt.partitions(check, &by, topic).await?.unwrap_or_default();
-                Ok(known.iter().filter(|one| one.leader_id.0 >= 0).count())
+                let known = attempt.partitions(check, &broker, topic).await?.unwrap_or_default();
+                Ok(known.iter().filter(|entry| entry.leader_id.0 >= 0).count())
             };
-            self.await_state(check, &by, &expected, leaders).await?;
+            self.await_state(check, &broker, &expected, leaders).await?;
         }
-        let known = self.partitions(check, &self.anybody(), topic).await?.unwrap_or_default();
-        let led = known.iter().filter_map(|one| {
-            let address = brokers.get(&one.leader_id.0)?.clone();
-            Some(Led { address, epoch: one.leader_epoch })
+        let known = self.partitions(check, &self.any_broker(), topic).await?.unwrap_or_default();
+        let led = known.iter().filter_map(|entry| {
+            let address = brokers.get(&entry.leader_id.0)?.clone();
+            Some(Leader { address, epoch: entry.leader_epoch })
         });
-        let led: Vec<Led> = led.collect();
+        let led: Vec<Leader> = led.collect();
         if led.len() < expected {
-            return Err(Abort::no_leader(check, &self.anybody()));
+            return Err(Abort::no_leader(check, &self.any_broker()));
         }
-        for (partition, Led { address, .. }) in (0..).zip(&led) {
+        for (partition, Leader { address, .. }) in (0..).zip(&led) {
             self.await_serving(address, &(topic.to_owned(), partition)).await?;
         }
         Ok(led)
@@ -358,34 +374,17 @@ impl Attempt {
     pub(crate) async fn await_serving(
         &mut self,
         address: &str,
-        place: &TopicPartition,
+        tp: &TopicPartition,
     ) -> Result<(), Abort> {
         let check = "leader-serves";
         let leads = async |attempt: &Self| {
-            let request = by_time(place, LATEST);
-            let response = attempt.send(check, address, LIST_OFFSETS, &request).await?;
+            let request = requests::list_offset(tp, LATEST);
+            let response = attempt.send(check, address, versions::LIST_OFFSETS, &request).await?;
             let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
-            partitions.try_for_each(|one| require_success(check, address, one.error_code))
+            partitions.try_for_each(|entry| require_success(check, address, entry.error_code))
         };
         self.await_state(check, address, &(), leads).await
     }
-}
-
-/// Builds a `CreateTopics` request for one topic.
-pub(crate) fn creation(topic: CreatableTopic, only_validate: bool) -> CreateTopicsRequest {
-    CreateTopicsRequest::default()
-        .with_topics(vec![topic])
-        .with_timeout_ms(TIMEOUT_MS)
-        .with_validate_only(only_validate)
-}
-
-/// Converts (name, value) pairs to `CreateTopics` configs.
-pub(crate) fn configs<S: AsRef<str>>(settings: &[(S, S)]) -> Vec<CreatableTopicConfig> {
-    let text = |text: &S| StrBytes::from_string(text.as_ref().to_owned());
-    let settings = settings.iter().map(|(name, value)| {
-        CreatableTopicConfig::default().with_name(text(name)).with_value(Some(text(value)))
-    });
-    settings.collect()
 }
 
 #[cfg(test)]
@@ -412,7 +411,8 @@ mod tests {
         for (expected, actual) in [(1, 1), (2, 2), (3, 4), (3, 5)] {
             attempt.compare("c", "a:1", &expected, &actual);
         }
-        let kept: Vec<_> = attempt.observations.iter().map(|one| one.actual.to_string()).collect();
+        let kept: Vec<_> =
+            attempt.observations.iter().map(|entry| entry.actual.to_string()).collect();
         assert_eq!(kept, ["1", "4", "5"]);
     }
 

@@ -1,14 +1,13 @@
 //! Requests and polling loops with deadlines that allow for CPU starvation.
 
 use std::fmt::Debug;
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use cluster::deadline::{Deadline, timeout};
-use cluster::probe::{Dialogue as Connection, ProbeError};
 use history::conformance::{Observation, Outcome};
-use kafka_protocol::protocol::Request;
 use tokio::time::sleep;
+use wire::versions::Versions;
+use wire::{Api, Pool, WireError};
 
 use super::observation::{Abort, pending, values};
 
@@ -16,14 +15,14 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Budget for an asynchronous change, such as metadata propagation.
 pub(super) const WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Broker-side timeout. It runs on the wall clock, so it must outlast the client's deadline.
-pub(super) const TIMEOUT_MS: i32 = 60_000;
+pub(crate) const TIMEOUT_MS: i32 = 60_000;
 const MIN_BACKOFF: Duration = Duration::from_millis(20);
 
 /// Runs an exchange with a broker under the request timeout.
 pub(super) async fn bounded<T>(
     check: &str,
     broker: &str,
-    exchange: impl Future<Output = Result<T, ProbeError>>,
+    exchange: impl Future<Output = Result<T, WireError>>,
 ) -> Result<T, Abort> {
     match timeout(REQUEST_TIMEOUT, Box::pin(exchange)).await {
         Ok(result) => result.map_err(|error| Abort::from_error(check, broker, error)),
@@ -31,19 +30,14 @@ pub(super) async fn bounded<T>(
     }
 }
 
-/// Sends a request over a new connection, `older_by` versions below the newest common one.
-pub(super) async fn send<R: Request>(
+/// Sends a request over a pooled connection in the newest common version.
+pub(crate) async fn send<R: Api>(
     check: &str,
     broker: &str,
-    versions: RangeInclusive<i16>,
-    older_by: u32,
+    versions: Versions,
     request: &R,
 ) -> Result<R::Response, Abort> {
-    let exchange = async {
-        let connection = Connection::open_at(broker.to_owned()).await?;
-        connection.in_older_versions(older_by).ask(versions, request).await
-    };
-    bounded(check, broker, Box::pin(exchange)).await
+    bounded(check, broker, Pool::shared().send(broker, versions, request)).await
 }
 
 /// Sleeps between polls, for longer as the wait goes on, to avoid adding load to a busy host.

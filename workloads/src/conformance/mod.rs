@@ -5,17 +5,17 @@
 
 pub(crate) mod attempt;
 pub(crate) mod batches;
-mod broker_settings;
+mod broker_configs;
 pub(crate) mod canary;
 mod commits;
 mod compaction;
+mod coordinator;
 pub(crate) mod descriptions;
 mod elections;
-mod exchange;
+pub(crate) mod exchange;
 mod fetch_limits;
 pub(crate) mod groups;
 mod leader_hints;
-mod membership;
 pub(crate) mod observation;
 mod producer_ids;
 mod reassignment;
@@ -51,9 +51,9 @@ use crate::thread::on_thread;
 
 /// Maximum number of concurrent sessions. Each creates topics, whose logs brokers open one at a
 /// time.
-const SESSIONS_AT_ONCE: usize = 4;
+const MAX_CONCURRENT_SESSIONS: usize = 4;
 /// A suite's retry budget, as a multiple of the cluster's recovery timeout.
-const PATIENCE: u32 = 2;
+const RETRY_BUDGET_FACTOR: u32 = 2;
 
 /// Runs the conformance suites.
 pub(crate) struct Conformance {
@@ -76,47 +76,47 @@ impl Conformance {
         let (runtime, bootstrap, seed) =
             (Handle::current(), Arc::clone(&self.bootstrap), self.seed);
         let journal = Arc::clone(&self.journal);
-        let begun = on_thread("recorded-sessions", move || {
+        let started = on_thread("recorded-sessions", move || {
             runtime.block_on(sessions::begin(&bootstrap, seed, &journal))
         });
         // A failure here only means fewer checks after recovery.
-        if let Ok(begun) = begun
-            && let Ok(begun) = begun.joined().await
+        if let Ok(started) = started
+            && let Ok(started) = started.joined().await
         {
-            self.interrupted = begun;
+            self.interrupted = started;
         }
     }
 
-    /// Runs all suites and records their attempts. `limit` is the cluster's recovery timeout.
-    pub(crate) async fn finish(&mut self, limit: Duration) {
+    /// Runs all suites and records their attempts. `timeout` is the cluster's recovery timeout.
+    pub(crate) async fn finish(&mut self, timeout: Duration) {
         let interrupted = std::mem::take(&mut self.interrupted);
-        self.run("elections", limit, elections::ask).await;
+        self.run("elections", timeout, elections::run).await;
         tokio::join!(
-            self.sessions(interrupted, limit),
-            self.run("records", limit, records::ask),
-            self.run("groups", limit, groups::ask),
-            self.run("topics", limit, topics::ask),
-            self.run("static-members", limit, static_members::ask),
-            self.run("slow-members", limit, slow_members::ask),
-            self.run("fetches", limit, waiting_fetches::ask),
-            self.run("retention", limit, retention::ask),
-            self.run("compaction", limit, compaction::ask),
-            self.run("fetch-limits", limit, fetch_limits::ask),
-            self.run("leader-hints", limit, leader_hints::ask),
-            self.run("producer-ids", limit, producer_ids::ask),
-            self.run("users", limit, users::ask),
-            self.run("broker-settings", limit, broker_settings::ask),
-            self.run("descriptions", limit, descriptions::ask),
+            self.sessions(interrupted, timeout),
+            self.run("records", timeout, records::run),
+            self.run("groups", timeout, groups::run),
+            self.run("topics", timeout, topics::run),
+            self.run("static-members", timeout, static_members::run),
+            self.run("slow-members", timeout, slow_members::run),
+            self.run("fetches", timeout, waiting_fetches::run),
+            self.run("retention", timeout, retention::run),
+            self.run("compaction", timeout, compaction::run),
+            self.run("fetch-limits", timeout, fetch_limits::run),
+            self.run("leader-hints", timeout, leader_hints::run),
+            self.run("producer-ids", timeout, producer_ids::run),
+            self.run("users", timeout, users::run),
+            self.run("broker-settings", timeout, broker_configs::run),
+            self.run("descriptions", timeout, descriptions::run),
         );
     }
 
     /// Finishes the interrupted sessions, then replays others in full if the recording applies to
     /// this cluster's version.
-    async fn sessions(&self, interrupted: Vec<Interrupted>, limit: Duration) {
+    async fn sessions(&self, interrupted: Vec<Interrupted>, timeout: Duration) {
         let ends = interrupted.into_iter().map(Interrupted::end);
-        let ended: Vec<_> = iter(ends).buffer_unordered(SESSIONS_AT_ONCE).collect().await;
+        let ended: Vec<_> = iter(ends).buffer_unordered(MAX_CONCURRENT_SESSIONS).collect().await;
         self.record(&ended);
-        let applies = self.suite("session", limit).run(sessions::require_recorded_version).await;
+        let applies = self.suite("session", timeout).run(sessions::require_recorded_version).await;
         self.record(&applies);
         let mut last = applies.last().into_iter().flat_map(|attempt| &attempt.observations);
         if last.any(|seen| seen.actual != seen.expected) {
@@ -124,23 +124,23 @@ impl Conformance {
         }
         let sessions = sessions::chosen(self.seed);
         let sessions = sessions.iter().map(async |session| {
-            let suite = Suite { session: Some(session.0), ..self.suite("session", limit) };
+            let suite = Suite { session: Some(session.0), ..self.suite("session", timeout) };
             self.record(&suite.run(async |attempt| sessions::play(attempt, session).await).await);
         });
-        iter(sessions).buffer_unordered(SESSIONS_AT_ONCE).collect::<()>().await;
+        iter(sessions).buffer_unordered(MAX_CONCURRENT_SESSIONS).collect::<()>().await;
     }
 
     async fn run(
         &self,
         name: &'static str,
-        limit: Duration,
+        timeout: Duration,
         checks: impl AsyncFn(&mut Attempt) -> Result<(), Abort>,
     ) {
-        self.record(&self.suite(name, limit).run(checks).await);
+        self.record(&self.suite(name, timeout).run(checks).await);
     }
 
-    fn suite(&self, name: &'static str, limit: Duration) -> Suite<'_> {
-        let budget = limit * PATIENCE;
+    fn suite(&self, name: &'static str, timeout: Duration) -> Suite<'_> {
+        let budget = timeout * RETRY_BUDGET_FACTOR;
         Suite { name, session: None, bootstrap: &self.bootstrap, seed: self.seed, budget }
     }
 

@@ -1,9 +1,11 @@
 //! Converts responses and client errors to the observations that the history stores.
 
-use cluster::probe::ProbeError;
+use std::fmt::Display;
+
 use history::conformance::{AttemptValue, Observation, Outcome};
 use history::{AnswerValue, Expiry};
 use kafka_protocol::ResponseError;
+use wire::WireError;
 
 const MAX_MATCHING_CHARS: usize = 60;
 const MAX_DIFFERING_CHARS: usize = 2_000;
@@ -28,25 +30,25 @@ impl Abort {
         Self::new(check, "", Outcome::Skipped(reason.into()))
     }
 
-    pub(crate) fn malformed(check: &str, broker: &str, reason: impl Into<String>) -> Self {
-        Self::new(check, broker, Outcome::Malformed(reason.into()))
+    pub(crate) fn malformed(check: &str, broker: &str, reason: impl Display) -> Self {
+        Self::new(check, broker, Outcome::Malformed(reason.to_string()))
     }
 
     pub(crate) fn no_leader(check: &str, broker: &str) -> Self {
         Self::new(check, broker, error_code(ResponseError::LeaderNotAvailable.code()))
     }
 
-    pub(crate) fn from_error(check: &str, broker: &str, error: ProbeError) -> Self {
+    pub(crate) fn from_error(check: &str, broker: &str, error: WireError) -> Self {
         let actual = match error {
             // A wall-clock timeout confirms nothing.
-            ProbeError::Deadline { .. } => Outcome::Timeout(Expiry::HardLimit),
-            ProbeError::Broken { reason, .. } => Outcome::Transport(reason),
-            ProbeError::Garbled { reason, .. } => Outcome::Malformed(reason),
-            ProbeError::Unsupported { api, ours, .. } => {
+            WireError::Deadline { .. } => Outcome::Timeout(Expiry::HardLimit),
+            WireError::Broken { reason, .. } => Outcome::Transport(reason),
+            WireError::Garbled { reason, .. } => Outcome::Malformed(reason),
+            WireError::Unsupported { api, ours, .. } => {
                 Outcome::Skipped(format!("the broker does not support {api} in {ours}"))
             }
             // The error code is not preserved, so assume that a retry may succeed.
-            ProbeError::Refused { .. } => Outcome::Retriable(error.to_string()),
+            WireError::Refused { .. } => Outcome::Retriable(error.to_string()),
         };
         Self::new(check, broker, actual)
     }

@@ -6,14 +6,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use cluster::deadline::Deadline;
 use tokio::time::sleep;
+use wire::records::Payload;
+use wire::requests;
+use wire::requests::EARLIEST;
 
-use super::attempt::{Attempt, Led};
-use super::batches::{fetched, found, write_each};
+use super::attempt::{Attempt, Leader};
+use super::batches::{fetched, lookup_offset, write_each};
 use super::exchange::back_off;
 use super::observation::Abort;
-use super::records::MANY_BYTES;
-use crate::protocol::messages::{Payload, now_ms};
-use crate::protocol::reads::{EARLIEST, fetch};
+use super::records::FETCH_MAX_BYTES;
+use crate::protocol::produce::now_ms;
 
 const HOUR_MS: i64 = 3_600_000;
 /// Partitions per topic. Both get the same records and must retain the same ones, because retention
@@ -23,20 +25,20 @@ const PARTITIONS: i32 = 2;
 const RECORD_BYTES: usize = 2_000;
 
 /// A retention test case.
-struct Cut {
+struct Case {
     name: &'static str,
-    settings: [(&'static str, &'static str); 6],
+    configs: [(&'static str, &'static str); 6],
     /// Age of each record.
     ages_ms: &'static [i64],
     /// Offset of the first record that must be retained.
     first: i64,
 }
 
-const CUTS: [Cut; 2] = [
+const CASES: [Case; 2] = [
     // An expired record follows one that must be retained.
-    Cut {
+    Case {
         name: "age",
-        settings: [
+        configs: [
             ("cleanup.policy", "delete"),
             ("segment.bytes", "3000"),
             ("retention.ms", "3600000"),
@@ -48,9 +50,9 @@ const CUTS: [Cut; 2] = [
         first: 1,
     },
     // Deleting the third segment would leave less than `retention.bytes`.
-    Cut {
+    Case {
         name: "size",
-        settings: [
+        configs: [
             ("cleanup.policy", "delete"),
             ("segment.bytes", "3000"),
             ("retention.ms", "-1"),
@@ -63,20 +65,20 @@ const CUTS: [Cut; 2] = [
     },
 ];
 /// Maximum wait for retention to delete the eligible segments.
-const DELETED_WITHIN: Duration = Duration::from_millis(2_500);
-const STAYS_FOR: Duration = Duration::from_millis(1_200);
+const DELETION_TIMEOUT: Duration = Duration::from_millis(2_500);
+const GRACE_PERIOD: Duration = Duration::from_millis(1_200);
 
-pub(super) async fn ask(attempt: &mut Attempt) -> Result<(), Abort> {
+pub(super) async fn run(attempt: &mut Attempt) -> Result<(), Abort> {
     let mut logs = Vec::new();
-    for cut in &CUTS {
-        let led = write(attempt, cut).await?;
-        let topic = topic(attempt, cut);
-        let places = (0..).map(|partition| (topic.clone(), partition));
-        logs.extend(places.zip(led).map(|(place, leader)| (cut, place, leader.address)));
+    for case in &CASES {
+        let led = write(attempt, case).await?;
+        let topic = topic(attempt, case);
+        let tps = (0..).map(|partition| (topic.clone(), partition));
+        logs.extend(tps.zip(led).map(|(tp, leader)| (case, tp, leader.address)));
     }
-    let deadline = Deadline::after(DELETED_WITHIN);
-    for (cut, place, by) in &logs {
-        while found(attempt, "earliest-offset", by, (place, EARLIEST)).await? < cut.first {
+    let deadline = Deadline::after(DELETION_TIMEOUT);
+    for (case, tp, broker) in &logs {
+        while lookup_offset(attempt, "earliest-offset", broker, tp, EARLIEST).await? < case.first {
             if deadline.expiry().is_some() {
                 attempt.skip("deletes-segments", "retention did not run in time");
                 break;
@@ -85,30 +87,35 @@ pub(super) async fn ask(attempt: &mut Attempt) -> Result<(), Abort> {
         }
     }
     // Gives a faulty broker time to delete too much. A correct one passes after any delay.
-    sleep(STAYS_FOR).await;
+    sleep(GRACE_PERIOD).await;
     let check = "keeps-retained-segments";
-    for (cut, place, by) in &logs {
+    for (case, tp, broker) in &logs {
         // One Fetch returns records from only one segment.
-        for (offset, _) in (0..).zip(cut.ages_ms).skip_while(|(offset, _)| *offset < cut.first) {
-            let request = fetch(&[(place.clone(), offset)], (0, 0), (MANY_BYTES, MANY_BYTES));
-            let (code, served) = fetched(attempt, check, by, &request).await?;
-            attempt.code(check, by, None, code)?;
-            attempt.compare(check, by, &Some(offset), &served.first().map(|record| record.offset));
+        for (offset, _) in (0..).zip(case.ages_ms).skip_while(|(offset, _)| *offset < case.first) {
+            let request = requests::fetch_from(&[(tp.clone(), offset)], FETCH_MAX_BYTES);
+            let (code, served) = fetched(attempt, check, broker, &request).await?;
+            attempt.code(check, broker, None, code)?;
+            attempt.compare(
+                check,
+                broker,
+                &Some(offset),
+                &served.first().map(|record| record.offset),
+            );
         }
     }
     Ok(())
 }
 
-fn topic(attempt: &Attempt, cut: &Cut) -> String {
-    format!("{}-{}", attempt.name, cut.name)
+fn topic(attempt: &Attempt, case: &Case) -> String {
+    format!("{}-{}", attempt.name, case.name)
 }
 
 /// Creates the topic, produces its records and returns the partition leaders.
-async fn write(attempt: &mut Attempt, cut: &Cut) -> Result<Vec<Led>, Abort> {
-    let topic = topic(attempt, cut);
-    let led = attempt.make_topic_of_small_segments(&topic, PARTITIONS, &cut.settings).await?;
+async fn write(attempt: &mut Attempt, case: &Case) -> Result<Vec<Leader>, Abort> {
+    let topic = topic(attempt, case);
+    let led = attempt.prepare_small_segment_topic(&topic, PARTITIONS, &case.configs).await?;
     let now_ms = now_ms();
-    let records = cut.ages_ms.iter().map(|age_ms| Payload {
+    let records = case.ages_ms.iter().map(|age_ms| Payload {
         value: Some(Bytes::from(vec![b'x'; RECORD_BYTES])),
         time_ms: now_ms - age_ms,
         ..Payload::default()
@@ -116,8 +123,8 @@ async fn write(attempt: &mut Attempt, cut: &Cut) -> Result<Vec<Led>, Abort> {
     let records: Vec<Payload> = records.collect();
     let check = "fill-segment";
     for (partition, leader) in (0..).zip(&led) {
-        let place = (topic.clone(), partition);
-        write_each(attempt, check, &leader.address, (&place, &records)).await?;
+        let tp = (topic.clone(), partition);
+        write_each(attempt, check, &leader.address, &tp, &records).await?;
     }
     Ok(led)
 }

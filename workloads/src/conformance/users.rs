@@ -3,36 +3,38 @@
 use std::collections::BTreeMap;
 
 use kafka_protocol::ResponseError as Error;
+use wire::versions;
 
 use super::attempt::Attempt;
 use super::observation::{Abort, require_success};
-use crate::admin::scram_users::{SCRAM, SHA_256, SHA_512, change, describe};
+use crate::admin::scram_users::{SHA_256, SHA_512, alter_credential};
+use crate::protocol::metadata_query::describe_user;
 
-pub(super) async fn ask(attempt: &mut Attempt) -> Result<(), Abort> {
-    change_one(attempt).await?;
-    refuse_one(attempt).await
+pub(super) async fn run(attempt: &mut Attempt) -> Result<(), Abort> {
+    check_changes(attempt).await?;
+    check_partial_failure(attempt).await
 }
 
 /// Checks that an invalid credential does not block another user's change in the same request.
-async fn refuse_one(attempt: &mut Attempt) -> Result<(), Abort> {
+async fn check_partial_failure(attempt: &mut Attempt) -> Result<(), Abort> {
     let check = "partial-failure";
     let [good, bad] = ["good", "bad"].map(|name| format!("{}-{name}", attempt.name));
-    let mut request = change(&good, SHA_256, Some(4_100));
-    request.upsertions.extend(change(&bad, SHA_256, Some(1)).upsertions);
-    let by = attempt.anybody();
-    let response = attempt.send(check, &by, SCRAM, &request).await?;
-    for said in &response.results {
-        let expected = (said.user.as_str() == bad).then_some(Error::UnacceptableCredential);
-        attempt.code(check, &by, expected, said.error_code)?;
+    let mut request = alter_credential(&good, SHA_256, Some(4_100));
+    request.upsertions.extend(alter_credential(&bad, SHA_256, Some(1)).upsertions);
+    let broker = attempt.any_broker();
+    let response = attempt.send(check, &broker, versions::SCRAM_CREDENTIALS, &request).await?;
+    for result in &response.results {
+        let expected = (result.user.as_str() == bad).then_some(Error::UnacceptableCredential);
+        attempt.code(check, &broker, expected, result.error_code)?;
     }
-    for by in attempt.addresses.clone() {
-        let known = async |attempt: &Attempt| credentials(attempt, check, &by, &good).await;
-        attempt.eventually(check, &by, &BTreeMap::from([(SHA_256, 4_100)]), known).await?;
+    for broker in attempt.addresses.clone() {
+        let known = async |attempt: &Attempt| credentials(attempt, check, &broker, &good).await;
+        attempt.eventually(check, &broker, &BTreeMap::from([(SHA_256, 4_100)]), known).await?;
     }
     Ok(())
 }
 
-async fn change_one(attempt: &mut Attempt) -> Result<(), Abort> {
+async fn check_changes(attempt: &mut Attempt) -> Result<(), Abort> {
     let user = attempt.name.clone();
     let mut expected = BTreeMap::new();
     // `None` deletes the credential.
@@ -43,35 +45,36 @@ async fn change_one(attempt: &mut Attempt) -> Result<(), Abort> {
         ("delete-credential", SHA_256, None),
         ("delete-last-credential", SHA_512, None),
     ] {
-        let by = attempt.anybody();
-        let request = change(&user, mechanism, iterations);
-        let response = attempt.send(check, &by, SCRAM, &request).await?;
+        let broker = attempt.any_broker();
+        let request = alter_credential(&user, mechanism, iterations);
+        let response = attempt.send(check, &broker, versions::SCRAM_CREDENTIALS, &request).await?;
         for changed in &response.results {
-            attempt.code(check, &by, None, changed.error_code)?;
+            attempt.code(check, &broker, None, changed.error_code)?;
         }
         match iterations {
             Some(iterations) => expected.insert(mechanism, iterations),
             None => expected.remove(&mechanism),
         };
-        for by in attempt.addresses.clone() {
-            let known = async |attempt: &Attempt| credentials(attempt, check, &by, &user).await;
-            attempt.eventually(check, &by, &expected, known).await?;
+        for broker in attempt.addresses.clone() {
+            let known = async |attempt: &Attempt| credentials(attempt, check, &broker, &user).await;
+            attempt.eventually(check, &broker, &expected, known).await?;
         }
     }
     Ok(())
 }
 
-/// Returns the iteration count of each of the user's SCRAM mechanisms on broker `by`.
+/// Returns the iteration count of each of the user's SCRAM mechanisms on `broker`.
 pub(super) async fn credentials(
     attempt: &Attempt,
     check: &'static str,
-    by: &str,
+    broker: &str,
     user: &str,
 ) -> Result<BTreeMap<i8, i32>, Abort> {
-    let response = attempt.send(check, by, SCRAM, &describe(user)).await?;
-    require_success(check, by, response.error_code)?;
+    let response =
+        attempt.send(check, broker, versions::SCRAM_CREDENTIALS, &describe_user(user)).await?;
+    require_success(check, broker, response.error_code)?;
     let known =
         response.results.iter().filter(|known| known.error_code != Error::ResourceNotFound.code());
     let credentials = known.flat_map(|known| &known.credential_infos);
-    Ok(credentials.map(|one| (one.mechanism, one.iterations)).collect())
+    Ok(credentials.map(|entry| (entry.mechanism, entry.iterations)).collect())
 }

@@ -3,24 +3,21 @@
 //! sent for it.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use cluster::probe::ProbeError;
 use futures_util::future::join_all;
 use history::observation::{Check, Observed, Participant};
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
-use kafka_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
-use kafka_protocol::messages::{JoinGroupRequest, JoinGroupResponse, SyncGroupRequest};
+use kafka_protocol::messages::JoinGroupResponse;
 use kafka_protocol::protocol::StrBytes;
 use rand::RngExt as _;
 use tokio::time::sleep;
+use wire::requests::{JoinOptions, Member};
+use wire::{Coordinator, Router, WireError, requests, versions};
 
 use crate::context::Context;
-use crate::protocol::brokers::Brokers;
-use crate::protocol::coordinator::{Coordinator, SYNC};
+use crate::protocol::client::new_router;
 use crate::protocol::observe::{CheckLog, request_error};
 use crate::rng::{Stream, stream};
 use crate::stop::Stop;
@@ -28,16 +25,18 @@ use crate::stop::Stop;
 const GROUP: &str = "highwater-relay";
 const PROTOCOL: &str = "relay";
 const MEMBERS: usize = 3;
-const SESSION_MS: i32 = 6_000;
-/// Rebalance timeout.
-const REBALANCE_MS: i32 = 2_000;
+const JOIN_OPTIONS: JoinOptions = JoinOptions {
+    protocol_type: "highwater",
+    session_timeout_ms: 6_000,
+    rebalance_timeout_ms: 2_000,
+};
 /// `JoinGroup` and `SyncGroup` timeout. Allows for `group.initial.rebalance.delay.ms`.
-const LIMIT: Duration = Duration::from_secs(8);
-const MOST_PAUSE_MS: u64 = 400;
+const JOIN_TIMEOUT: Duration = Duration::from_secs(8);
+const MAX_PAUSE_MS: u64 = 400;
 
-struct Member {
+struct Client {
     coordinator: Coordinator,
-    brokers: Brokers,
+    router: Router,
     /// Member ID. Empty until the coordinator assigns one.
     id: StrBytes,
 }
@@ -46,16 +45,16 @@ struct Member {
 pub(crate) struct GroupAssignments {
     log: CheckLog,
     rng: Stream,
-    members: Vec<Member>,
+    members: Vec<Client>,
     round: u32,
 }
 
 impl GroupAssignments {
     pub(crate) fn new(context: &Context, seed: u64) -> Self {
-        let member = |number| Member {
-            coordinator: Coordinator::of(GROUP.to_owned()),
-            brokers: Brokers::new(
-                Arc::clone(&context.bootstrap),
+        let member = |number| Client {
+            coordinator: Coordinator::new(GROUP.to_owned()),
+            router: new_router(
+                &context.bootstrap,
                 &[],
                 stream(seed, &format!("group relay, member {number}")),
             ),
@@ -69,12 +68,12 @@ impl GroupAssignments {
         }
     }
 
-    /// Rebalances repeatedly until `limit` has elapsed or `stop` is requested.
-    pub(crate) async fn run(&mut self, limit: Duration, stop: &Stop) {
-        let begun = Instant::now();
-        while begun.elapsed() < limit && !stop.is_stopped() {
+    /// Rebalances repeatedly until `duration` has elapsed or `stop` is requested.
+    pub(crate) async fn run(&mut self, duration: Duration, stop: &Stop) {
+        let started = Instant::now();
+        while started.elapsed() < duration && !stop.is_stopped() {
             self.join_once().await;
-            sleep(Duration::from_millis(self.rng.random_range(1..=MOST_PAUSE_MS))).await;
+            sleep(Duration::from_millis(self.rng.random_range(1..=MAX_PAUSE_MS))).await;
         }
     }
 
@@ -117,7 +116,7 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-impl Member {
+impl Client {
     /// Joins the group. Returns the record for the history, and the response if it succeeded.
     async fn participate(
         &mut self,
@@ -137,67 +136,64 @@ impl Member {
             ..Participant::default()
         };
         if result.is_err() {
-            self.coordinator.forget();
+            self.coordinator.invalidate();
         }
         (participant, result.ok())
     }
 
-    async fn join(&mut self, subscription: Bytes) -> Result<JoinGroupResponse, ProbeError> {
-        let protocol = JoinGroupRequestProtocol::default()
-            .with_name(StrBytes::from_static_str(PROTOCOL))
-            .with_metadata(subscription);
-        let request = JoinGroupRequest::default()
-            .with_group_id(self.coordinator.group_id())
-            .with_session_timeout_ms(SESSION_MS)
-            .with_rebalance_timeout_ms(REBALANCE_MS)
-            .with_member_id(self.id.clone())
-            .with_protocol_type(StrBytes::from_static_str("highwater"))
-            .with_protocols(vec![protocol]);
-        let answer = self.coordinator.join(&mut self.brokers, request, LIMIT).await?;
-        if ResponseError::try_from_code(answer.error_code) == Some(ResponseError::UnknownMemberId) {
+    async fn join(&mut self, subscription: Bytes) -> Result<JoinGroupResponse, WireError> {
+        let member = Member { id: self.id.clone(), ..Member::unjoined() };
+        let request = requests::join_group(
+            self.coordinator.group(),
+            &member,
+            JOIN_OPTIONS,
+            &[(PROTOCOL, subscription)],
+        );
+        let response = self.coordinator.join(&mut self.router, request, JOIN_TIMEOUT).await?;
+        if ResponseError::try_from_code(response.error_code) == Some(ResponseError::UnknownMemberId)
+        {
             self.id = StrBytes::default();
         }
-        self.coordinator.refused(answer.error_code)?;
-        self.id.clone_from(&answer.member_id);
-        Ok(answer)
+        self.coordinator.check_code(response.error_code)?;
+        self.id.clone_from(&response.member_id);
+        Ok(response)
     }
 
     /// Sends `SyncGroup` and returns this member's assignment. The leader passes all assignments in
-    /// `whole`.
+    /// `assignments`.
     async fn sync(
         &mut self,
         generation: i32,
-        whole: Option<&BTreeMap<StrBytes, Bytes>>,
-    ) -> Result<Bytes, ProbeError> {
-        let assignments = whole.into_iter().flatten().map(|(id, assignment)| {
-            SyncGroupRequestAssignment::default()
-                .with_member_id(id.clone())
-                .with_assignment(assignment.clone())
-        });
-        let request = SyncGroupRequest::default()
-            .with_group_id(self.coordinator.group_id())
-            .with_generation_id(generation)
-            .with_member_id(self.id.clone())
-            .with_protocol_type(Some(StrBytes::from_static_str("highwater")))
-            .with_protocol_name(Some(StrBytes::from_static_str(PROTOCOL)))
-            .with_assignments(assignments.collect());
-        let answer = self.coordinator.ask(&mut self.brokers, SYNC, &request, LIMIT).await?;
-        self.coordinator.refused(answer.error_code)?;
-        Ok(answer.assignment)
+        assignments: Option<&BTreeMap<StrBytes, Bytes>>,
+    ) -> Result<Bytes, WireError> {
+        let member = Member { id: self.id.clone(), instance: None, generation };
+        let request = requests::sync_group(
+            self.coordinator.group(),
+            &member,
+            JOIN_OPTIONS.protocol_type,
+            PROTOCOL,
+            assignments.into_iter().flatten(),
+        );
+        let response = self
+            .coordinator
+            .send(&mut self.router, versions::SYNC_GROUP, &request, JOIN_TIMEOUT)
+            .await?;
+        self.coordinator.check_code(response.error_code)?;
+        Ok(response.assignment)
     }
 }
 
 /// Returns the group leader's response if all members joined the same generation under that leader.
 /// During a coordinator change, the old and new coordinators may each start a first generation with
 /// some of the members.
-fn leader_of_all(answers: &[JoinGroupResponse]) -> Option<&JoinGroupResponse> {
-    let leader = answers.iter().find(|one| one.leader == one.member_id)?;
-    let follows = |one: &JoinGroupResponse| {
-        one.generation_id == leader.generation_id
-            && one.leader == leader.member_id
-            && leader.members.iter().any(|member| member.member_id == one.member_id)
+fn leader_of_all(responses: &[JoinGroupResponse]) -> Option<&JoinGroupResponse> {
+    let leader = responses.iter().find(|entry| entry.leader == entry.member_id)?;
+    let follows = |entry: &JoinGroupResponse| {
+        entry.generation_id == leader.generation_id
+            && entry.leader == leader.member_id
+            && leader.members.iter().any(|member| member.member_id == entry.member_id)
     };
-    answers.iter().all(follows).then_some(leader)
+    responses.iter().all(follows).then_some(leader)
 }
 
 #[cfg(test)]
@@ -206,7 +202,7 @@ mod tests {
 
     use super::*;
 
-    fn answer(
+    fn response(
         id: &'static str,
         leader: &'static str,
         members: &[&'static str],
@@ -223,11 +219,11 @@ mod tests {
 
     #[test]
     fn leader_is_found_only_if_all_members_joined_under_it() {
-        let one_group = [answer("a", "b", &[]), answer("b", "b", &["a", "b"])];
-        assert_eq!(leader_of_all(&one_group).map(|one| one.member_id.as_str()), Some("b"));
-        let two_coordinators = [answer("a", "a", &["a"]), answer("b", "b", &["b"])];
+        let one_group = [response("a", "b", &[]), response("b", "b", &["a", "b"])];
+        assert_eq!(leader_of_all(&one_group).map(|entry| entry.member_id.as_str()), Some("b"));
+        let two_coordinators = [response("a", "a", &["a"]), response("b", "b", &["b"])];
         assert_eq!(leader_of_all(&two_coordinators), None);
-        let of_an_old_one = [answer("a", "b", &[]), answer("b", "b", &["b"])];
-        assert_eq!(leader_of_all(&of_an_old_one), None);
+        let stale_member = [response("a", "b", &[]), response("b", "b", &["b"])];
+        assert_eq!(leader_of_all(&stale_member), None);
     }
 }

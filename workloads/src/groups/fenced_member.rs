@@ -1,58 +1,43 @@
 //! Checks group fencing. Members replace each other, and replaced members keep committing. Those
 //! commits must not change the group's offsets.
 
-use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
-use cluster::probe::ProbeError;
 use history::observation::Check;
 use history::{Key, MEMBER, MemberValue};
-use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
-use kafka_protocol::messages::leave_group_request::MemberIdentity;
-use kafka_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
-use kafka_protocol::messages::{
-    HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, SyncGroupRequest,
-};
-use kafka_protocol::protocol::{Request, StrBytes};
+use kafka_protocol::protocol::StrBytes;
 use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 use serde_json::json;
 use tokio::time::sleep;
+use wire::requests::{JoinOptions, Member};
+use wire::{Coordinator, Router, WireError, requests, versions};
 
+use super::offsets::ledger_commit;
 use crate::context::Context;
 use crate::journal::Journal;
 use crate::log::topics::LEDGER;
-use crate::protocol::brokers::{Brokers, REQUEST_TIMEOUT};
-use crate::protocol::coordinator::{COMMIT, COMMITTED, Coordinator, SYNC};
+use crate::protocol::client::{REQUEST_TIMEOUT, new_router};
 use crate::protocol::observe::{CheckLog, Wait, omitted};
 use crate::rng::{Stream, stream};
 use crate::stop::Stop;
 
 const GROUP: &str = "highwater-fenced";
 const PROTOCOL: &str = "range";
-const LEAVE: RangeInclusive<i16> = 3..=5;
-/// Heartbeat versions that carry the group instance ID.
-const HEARTBEAT: RangeInclusive<i16> = 3..=4;
 
 /// An empty consumer protocol subscription: version 0, no topics, null user data.
 const SUBSCRIPTION: &[u8] = &[0, 0, 0, 0, 0, 0, 0xff, 0xff, 0xff, 0xff];
 /// An empty assignment, which has the same encoding.
 const ASSIGNMENT: &[u8] = SUBSCRIPTION;
-const SESSION_MS: i32 = 30_000;
-/// Rebalance timeout.
-const REBALANCE_MS: i32 = 1_000;
+const JOIN_OPTIONS: JoinOptions = JoinOptions {
+    protocol_type: "consumer",
+    session_timeout_ms: 30_000,
+    rebalance_timeout_ms: 1_000,
+};
 /// `JoinGroup` and `SyncGroup` timeout. Allows for `group.initial.rebalance.delay.ms`.
-const JOIN_LIMIT: Duration = Duration::from_secs(8);
-const MOST_PAUSE_MS: u64 = 120;
-
-/// A member ID and generation assigned by the coordinator.
-#[derive(Clone, Debug)]
-struct Member {
-    id: StrBytes,
-    generation: i32,
-}
+const JOIN_TIMEOUT: Duration = Duration::from_secs(8);
+const MAX_PAUSE_MS: u64 = 120;
 
 /// The `group.instance.id` with which a static member replaces its predecessor (KIP-345).
 const INSTANCE: &str = "highwater-instance";
@@ -60,7 +45,7 @@ const INSTANCE: &str = "highwater-instance";
 /// The client that acts as each successive member of the group.
 pub(crate) struct FencedMember {
     journal: Arc<Journal>,
-    brokers: Brokers,
+    router: Router,
     rng: Stream,
     coordinator: Coordinator,
     /// The current member.
@@ -81,9 +66,9 @@ impl FencedMember {
         let is_static = stream(seed, "fenced member, static").random_bool(0.5);
         Self {
             journal: Arc::clone(&context.journal),
-            brokers: Brokers::new(Arc::clone(&context.bootstrap), &[], rng),
+            router: new_router(&context.bootstrap, &[], rng),
             rng: stream(seed, "fenced member"),
-            coordinator: Coordinator::of(GROUP.to_owned()),
+            coordinator: Coordinator::new(GROUP.to_owned()),
             member: None,
             fenced: Vec::new(),
             leaving: None,
@@ -92,15 +77,15 @@ impl FencedMember {
         }
     }
 
-    /// Joins, commits and reads until `limit` has elapsed or `stop` is requested.
-    pub(crate) async fn run(&mut self, limit: Duration, stop: &Stop) {
-        let begun = Instant::now();
-        while begun.elapsed() < limit && !stop.is_stopped() {
+    /// Joins, commits and reads until `duration` has elapsed or `stop` is requested.
+    pub(crate) async fn run(&mut self, duration: Duration, stop: &Stop) {
+        let started = Instant::now();
+        while started.elapsed() < duration && !stop.is_stopped() {
             if let Err(error) = self.step().await {
                 tracing::debug!("fenced member: {error}");
-                self.coordinator.forget();
+                self.coordinator.invalidate();
             }
-            sleep(Duration::from_millis(self.rng.random_range(1..=MOST_PAUSE_MS))).await;
+            sleep(Duration::from_millis(self.rng.random_range(1..=MAX_PAUSE_MS))).await;
         }
     }
 
@@ -115,11 +100,11 @@ impl FencedMember {
             if !wait.retry(&error, &log).await {
                 return;
             }
-            self.coordinator.forget();
+            self.coordinator.invalidate();
         }
     }
 
-    async fn step(&mut self) -> Result<(), ProbeError> {
+    async fn step(&mut self) -> Result<(), WireError> {
         let Some(member) = self.member.clone() else { return self.join().await };
         match self.rng.random_range(0..100) {
             0..=4 => self.leave(member).await,
@@ -144,36 +129,33 @@ impl FencedMember {
     }
 
     /// Joins as a new member, which replaces the previous one.
-    async fn join(&mut self) -> Result<(), ProbeError> {
-        let request = JoinGroupRequest::default()
-            .with_group_id(self.coordinator.group_id())
-            .with_session_timeout_ms(SESSION_MS)
-            .with_rebalance_timeout_ms(REBALANCE_MS)
-            .with_group_instance_id(self.instance.clone())
-            .with_protocol_type(StrBytes::from_static_str("consumer"))
-            .with_protocols(vec![
-                JoinGroupRequestProtocol::default()
-                    .with_name(StrBytes::from_static_str(PROTOCOL))
-                    .with_metadata(Bytes::from_static(SUBSCRIPTION)),
-            ]);
-        let answer = self.coordinator.join(&mut self.brokers, request, JOIN_LIMIT).await?;
-        self.coordinator.refused(answer.error_code)?;
-        let member = Member { id: answer.member_id, generation: answer.generation_id };
-        let assignment = SyncGroupRequestAssignment::default()
-            .with_member_id(member.id.clone())
-            .with_assignment(Bytes::from_static(ASSIGNMENT));
-        let leads = answer.leader == member.id;
-        let request = SyncGroupRequest::default()
-            .with_group_id(self.coordinator.group_id())
-            .with_generation_id(member.generation)
-            .with_member_id(member.id.clone())
-            .with_group_instance_id(self.instance.clone())
-            .with_protocol_type(Some(StrBytes::from_static_str("consumer")))
-            .with_protocol_name(Some(StrBytes::from_static_str(PROTOCOL)))
-            .with_assignments(if leads { vec![assignment] } else { Vec::new() });
-        let error = self.ask(SYNC, &request, JOIN_LIMIT).await?.error_code;
-        self.coordinator.refused(error)?;
-        self.tell(&MemberValue::Joined {
+    async fn join(&mut self) -> Result<(), WireError> {
+        let member = Member { instance: self.instance.clone(), ..Member::unjoined() };
+        let request = requests::join_group(
+            self.coordinator.group(),
+            &member,
+            JOIN_OPTIONS,
+            &[(PROTOCOL, SUBSCRIPTION)],
+        );
+        let response = self.coordinator.join(&mut self.router, request, JOIN_TIMEOUT).await?;
+        self.coordinator.check_code(response.error_code)?;
+        let member =
+            Member { id: response.member_id, generation: response.generation_id, ..member };
+        let assignment = (response.leader == member.id).then_some((&member.id, ASSIGNMENT));
+        let request = requests::sync_group(
+            self.coordinator.group(),
+            &member,
+            JOIN_OPTIONS.protocol_type,
+            PROTOCOL,
+            assignment,
+        );
+        let error = self
+            .coordinator
+            .send(&mut self.router, versions::SYNC_GROUP, &request, JOIN_TIMEOUT)
+            .await?
+            .error_code;
+        self.coordinator.check_code(error)?;
+        self.record(&MemberValue::Joined {
             group: GROUP.to_owned(),
             member: member.id.to_string(),
             generation: member.generation,
@@ -183,89 +165,87 @@ impl FencedMember {
         Ok(())
     }
 
-    async fn leave(&mut self, member: Member) -> Result<(), ProbeError> {
-        let leaving = MemberIdentity::default().with_member_id(member.id.clone());
-        self.leaving = Some(member);
+    async fn leave(&mut self, member: Member) -> Result<(), WireError> {
+        self.leaving = Some(member.clone());
         self.member = None;
         if self.instance.is_some() {
             // A static member sends no LeaveGroup. Its successor fences it.
             return Ok(());
         }
-        let request = LeaveGroupRequest::default()
-            .with_group_id(self.coordinator.group_id())
-            .with_members(vec![leaving]);
-        let error = self.ask(LEAVE, &request, REQUEST_TIMEOUT).await?.error_code;
-        self.coordinator.refused(error)
+        let request = requests::leave_group(self.coordinator.group(), vec![member]);
+        let error = self
+            .coordinator
+            .send(&mut self.router, versions::LEAVE_GROUP, &request, REQUEST_TIMEOUT)
+            .await?
+            .error_code;
+        self.coordinator.check_code(error)
     }
 
-    async fn heartbeat(&mut self, member: &Member) -> Result<(), ProbeError> {
-        let request = HeartbeatRequest::default()
-            .with_group_id(self.coordinator.group_id())
-            .with_generation_id(member.generation)
-            .with_member_id(member.id.clone())
-            .with_group_instance_id(self.instance.clone());
+    async fn heartbeat(&mut self, member: &Member) -> Result<(), WireError> {
+        let request = requests::heartbeat(self.coordinator.group(), member);
         let asked_ns = self.journal.now_ns();
-        let error = self.ask(HEARTBEAT, &request, REQUEST_TIMEOUT).await?.error_code;
+        let error = self
+            .coordinator
+            .send(&mut self.router, versions::HEARTBEAT, &request, REQUEST_TIMEOUT)
+            .await?
+            .error_code;
         let (group, member) = (GROUP.to_owned(), member.id.to_string());
-        self.tell(&MemberValue::Heartbeat { group, member, asked_ns, error });
+        self.record(&MemberValue::Heartbeat { group, member, asked_ns, error });
         Ok(())
     }
 
     /// Commits a unique offset. Returns true if the coordinator accepted it.
-    async fn commit(&mut self, member: &Member) -> Result<bool, ProbeError> {
+    async fn commit(&mut self, member: &Member) -> Result<bool, WireError> {
         let offset = self.next_offset;
         self.next_offset += 1;
-        let request = self
-            .coordinator
-            .commit(0, offset)
-            .with_generation_id_or_member_epoch(member.generation)
-            .with_member_id(member.id.clone())
-            .with_group_instance_id(self.instance.clone());
+        let request =
+            requests::offset_commit(self.coordinator.group(), member, &[ledger_commit(0, offset)]);
         let asked_ns = self.journal.now_ns();
-        let answer = self.ask(COMMIT, &request, REQUEST_TIMEOUT).await;
-        let error = answer
+        let response = self
+            .coordinator
+            .send(&mut self.router, versions::OFFSET_COMMIT, &request, REQUEST_TIMEOUT)
+            .await;
+        let error = response
             .as_ref()
             .ok()
-            .and_then(|answer| Some(answer.topics.first()?.partitions.first()?.error_code));
-        self.tell(&MemberValue::Committed {
+            .and_then(|response| Some(response.topics.first()?.partitions.first()?.error_code));
+        self.record(&MemberValue::Committed {
             group: GROUP.to_owned(),
             member: member.id.to_string(),
             generation: member.generation,
             asked_ns,
-            key: key(),
+            key: partition_name(),
             offset,
             error,
         });
-        answer.map(|_| error == Some(0))
+        response.map(|_| error == Some(0))
     }
 
-    async fn read(&mut self, settled: bool) -> Result<(), ProbeError> {
-        let request = self.coordinator.committed(vec![0]);
-        let answer = self.ask(COMMITTED, &request, REQUEST_TIMEOUT).await?;
-        self.coordinator.refused(answer.error_code)?;
-        let found = answer.topics.first().and_then(|topic| topic.partitions.first());
+    async fn read(&mut self, settled: bool) -> Result<(), WireError> {
+        let request = requests::offset_fetch(self.coordinator.group(), Some((LEDGER, &[0])));
+        let response = self
+            .coordinator
+            .send(&mut self.router, versions::OFFSET_FETCH, &request, REQUEST_TIMEOUT)
+            .await?;
+        self.coordinator.check_code(response.error_code)?;
+        let found = response.topics.first().and_then(|topic| topic.partitions.first());
         let found = found.ok_or_else(|| omitted(GROUP))?;
-        self.coordinator.refused(found.error_code)?;
+        self.coordinator.check_code(found.error_code)?;
         let offset = found.committed_offset;
-        self.tell(&MemberValue::Read { group: GROUP.to_owned(), key: key(), offset, settled });
+        self.record(&MemberValue::Read {
+            group: GROUP.to_owned(),
+            key: partition_name(),
+            offset,
+            settled,
+        });
         Ok(())
     }
 
-    fn tell(&self, value: &MemberValue) {
+    fn record(&self, value: &MemberValue) {
         self.journal.observe(MEMBER, json!(value));
-    }
-
-    /// Sends a request to the group's coordinator.
-    async fn ask<R: Request>(
-        &mut self,
-        versions: RangeInclusive<i16>,
-        request: &R,
-        limit: Duration,
-    ) -> Result<R::Response, ProbeError> {
-        self.coordinator.ask(&mut self.brokers, versions, request, limit).await
     }
 }
 
-fn key() -> String {
+fn partition_name() -> String {
     Key::new(LEDGER, 0).to_string()
 }

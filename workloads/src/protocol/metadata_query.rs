@@ -1,22 +1,18 @@
 //! Reads one piece of metadata over a connection to one broker.
 
 use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
 
-use cluster::probe::{Dialogue as Connection, METADATA_VERSIONS, ProbeError, metadata_request};
-use history::Key;
 use history::observation::{Metadata, PartitionState, TopicState};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::describe_user_scram_credentials_request::UserName;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::{BrokerId, DescribeUserScramCredentialsRequest};
 use kafka_protocol::protocol::StrBytes;
+use wire::{Connection, WireError, check_code, requests, versions};
 
-use super::brokers::{refused, send};
+use super::client::send;
+use super::configs::topic_overrides;
 use super::observe::omitted;
-use super::topic_settings::{DESCRIBE, describe_topic, own};
-
-pub(crate) const SCRAM: RangeInclusive<i16> = 0..=0;
 
 /// The piece of a topic's or user's metadata to read.
 #[derive(Clone, Copy, Debug)]
@@ -34,7 +30,7 @@ impl Query {
         self,
         connection: &mut Connection,
         subject: &str,
-    ) -> Result<Metadata, ProbeError> {
+    ) -> Result<Metadata, WireError> {
         let value = match self {
             Self::Credential => iterations(connection, subject).await?.map(Metadata::Iterations),
             Self::Config(name) | Self::ConfigsExcept(name) => {
@@ -67,27 +63,32 @@ impl Query {
 pub(crate) async fn topic_configs(
     connection: &mut Connection,
     topic: &str,
-) -> Result<Option<BTreeMap<String, String>>, ProbeError> {
-    let mut response = send(connection, DESCRIBE, &describe_topic(topic, None)).await?;
+) -> Result<Option<BTreeMap<String, String>>, WireError> {
+    let mut response = send(
+        connection,
+        versions::DESCRIBE_CONFIGS,
+        &requests::describe_topic_configs(topic, None),
+    )
+    .await?;
     let result = response.results.pop().ok_or_else(|| omitted(topic))?;
-    Ok(exists(topic, result.error_code)?.then(|| own([result])))
+    Ok(exists(topic, result.error_code)?.then(|| topic_overrides([result])))
 }
 
 /// Returns a topic with its partitions sorted, or `None` if the broker does not know it.
 pub(crate) async fn topic_metadata(
     connection: &mut Connection,
     topic: &str,
-) -> Result<Option<MetadataResponseTopic>, ProbeError> {
-    let request = metadata_request(&[Key::new(topic, 0)]);
-    let mut response = send(connection, METADATA_VERSIONS, &request).await?;
+) -> Result<Option<MetadataResponseTopic>, WireError> {
+    let request = requests::metadata(&[topic]);
+    let mut response = send(connection, versions::METADATA, &request).await?;
     let mut result = response.topics.pop().ok_or_else(|| omitted(topic))?;
     result.partitions.sort_by_key(|partition| partition.partition_index);
     Ok(exists(topic, result.error_code)?.then_some(result))
 }
 
-async fn iterations(connection: &mut Connection, user: &str) -> Result<Option<i32>, ProbeError> {
-    let response = send(connection, SCRAM, &describe_user(user)).await?;
-    refused(user, response.error_code)?;
+async fn iterations(connection: &mut Connection, user: &str) -> Result<Option<i32>, WireError> {
+    let response = send(connection, versions::SCRAM_CREDENTIALS, &describe_user(user)).await?;
+    check_code(user, response.error_code)?;
     let result = response.results.first().ok_or_else(|| omitted(user))?;
     let exists = exists(user, result.error_code)?;
     Ok(result.credential_infos.first().filter(|_| exists).map(|info| info.iterations))
@@ -98,10 +99,10 @@ pub(crate) fn describe_user(user: &str) -> DescribeUserScramCredentialsRequest {
     DescribeUserScramCredentialsRequest::default().with_users(Some(users))
 }
 
-fn exists(subject: &str, code: i16) -> Result<bool, ProbeError> {
+fn exists(subject: &str, code: i16) -> Result<bool, WireError> {
     match ResponseError::try_from_code(code) {
         Some(ResponseError::UnknownTopicOrPartition | ResponseError::ResourceNotFound) => Ok(false),
-        _ => refused(subject, code).map(|()| true),
+        _ => check_code(subject, code).map(|()| true),
     }
 }
 

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::deadline::Deadline;
-use cluster::probe::ProbeError;
 use history::Expiry;
 use history::observation::{
     Check, ErrorKind, OBSERVATION, Observation, Observed, Pending, RequestError, Unmet,
@@ -13,6 +12,7 @@ use history::observation::{
 use kafka_protocol::ResponseError;
 use serde_json::json;
 use tokio::time::sleep;
+use wire::WireError;
 
 use crate::journal::{Journal, millis};
 
@@ -76,9 +76,9 @@ impl Wait {
     }
 
     /// Like [`Wait::again`] after a failed request, and records the failure if it was the last.
-    pub(crate) async fn retry(&mut self, error: &ProbeError, log: &CheckLog) -> bool {
+    pub(crate) async fn retry(&mut self, error: &WireError, log: &CheckLog) -> bool {
         tracing::debug!("{} of {}: {error}", log.check.id(), log.subject);
-        if matches!(error, ProbeError::Unsupported { .. }) {
+        if matches!(error, WireError::Unsupported { .. }) {
             log.skip(&error.to_string());
             return false;
         }
@@ -97,32 +97,32 @@ impl Wait {
     }
 }
 
-pub(crate) fn request_error(error: &ProbeError) -> RequestError {
+pub(crate) fn request_error(error: &WireError) -> RequestError {
     let kind = match error {
-        ProbeError::Deadline { .. } => ErrorKind::Timeout,
-        ProbeError::Broken { .. } => ErrorKind::Connection,
-        ProbeError::Garbled { .. } => ErrorKind::Malformed,
-        ProbeError::Unsupported { .. } => ErrorKind::Unsupported,
-        ProbeError::Refused { .. } => ErrorKind::Rejected,
+        WireError::Deadline { .. } => ErrorKind::Timeout,
+        WireError::Broken { .. } => ErrorKind::Connection,
+        WireError::Garbled { .. } => ErrorKind::Malformed,
+        WireError::Unsupported { .. } => ErrorKind::Unsupported,
+        WireError::Refused { .. } => ErrorKind::Rejected,
     };
     RequestError { kind, message: error.to_string() }
 }
 
 /// Returns the error for a response that does not show the awaited state yet.
-pub(crate) fn not_ready(subject: &str, reason: &str) -> ProbeError {
-    ProbeError::Refused { address: subject.to_owned(), reason: reason.to_owned() }
+pub(crate) fn not_ready(subject: &str, reason: &str) -> WireError {
+    WireError::rejected(subject, &reason)
 }
 
 /// Returns the error for a response that omits the requested topic, partition or user.
-pub(crate) fn omitted(subject: &str) -> ProbeError {
-    ProbeError::Garbled { address: subject.to_owned(), reason: "it has no result".to_owned() }
+pub(crate) fn omitted(subject: &str) -> WireError {
+    WireError::malformed(subject, &"the response omits the requested entry")
 }
 
 /// Classifies the error code of an admin write.
 ///
 /// Only validation errors are definite. A controller may commit a write and then time out or
 /// resign, and a broker's retry of a forwarded deletion may return `RESOURCE_NOT_FOUND`.
-pub(crate) fn write_outcome(code: &Result<i16, ProbeError>) -> WriteOutcome {
+pub(crate) fn write_outcome(code: &Result<i16, WireError>) -> WriteOutcome {
     match code.as_ref().map(|code| ResponseError::try_from_code(*code)) {
         Ok(None) => WriteOutcome::Ok,
         Ok(Some(
@@ -132,7 +132,7 @@ pub(crate) fn write_outcome(code: &Result<i16, ProbeError>) -> WriteOutcome {
             | ResponseError::NoReassignmentInProgress
             | ResponseError::UnacceptableCredential,
         ))
-        | Err(ProbeError::Unsupported { .. }) => WriteOutcome::Fail,
+        | Err(WireError::Unsupported { .. }) => WriteOutcome::Fail,
         _ => WriteOutcome::Info,
     }
 }

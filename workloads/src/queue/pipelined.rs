@@ -7,22 +7,23 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use cluster::probe::ProbeError;
 use history::observation::{Check, Pending};
 use history::{Draft, Function, Kind, MicroOp, Process, Value};
 use kafka_protocol::messages::ProduceRequest;
 use rand::RngExt as _;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use tokio::time::sleep;
+use wire::records::{Payload, ProducerId};
+use wire::{Router, WireError, versions};
 
 use crate::context::Context;
 use crate::journal::{ProcessPool, send_value};
-use crate::protocol::brokers::{Brokers, REQUEST_TIMEOUT};
-use crate::protocol::lane::{Answer, Lane};
-use crate::protocol::messages::{
-    PRODUCE, Payload, ProducerId, ToWrite, answers, now_ms, produce, refusal,
-};
+use crate::protocol::client::{REQUEST_TIMEOUT, new_router};
 use crate::protocol::observe::{CheckLog, Wait, not_ready, request_error};
+use crate::protocol::produce::{
+    PartitionBatch, batch_outcomes, now_ms, produce, sequence_rejection,
+};
+use crate::protocol::window::{BatchOutcome, SendWindow};
 use crate::rng::{Stream, stream};
 use crate::stop::Stop;
 use crate::values::payload_of;
@@ -30,14 +31,14 @@ use crate::values::payload_of;
 /// First record value. Above the main workload's values, so that all values are unique.
 const FIRST_VALUE: i64 = 1 << 40;
 /// Maximum pause between rounds of requests.
-const MOST_PAUSE_MS: u64 = 150;
-const PAUSE_AFTER_ERROR: Duration = Duration::from_millis(100);
+const MAX_PAUSE_MS: u64 = 150;
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// Maximum number of partitions per request.
-const MOST_PARTITIONS: usize = 4;
+const MAX_PARTITIONS: usize = 4;
 
 /// A record whose send has been invoked but not completed.
 #[derive(Clone, Copy, Debug)]
-struct OpenRecord {
+struct PendingRecord {
     process: u64,
     value: i64,
 }
@@ -48,53 +49,53 @@ pub(crate) struct PipelinedProducer {
     pool: ProcessPool,
     rng: Stream,
     /// Send windows by partition index.
-    lanes: Vec<Lane<OpenRecord>>,
+    windows: Vec<SendWindow<PendingRecord>>,
     next_value: Vec<i64>,
-    brokers: Brokers,
+    router: Router,
 }
 
 impl PipelinedProducer {
     /// Creates the run's pipelined producer with index `number`.
     pub(crate) fn new(context: &Context, seed: u64, number: u32) -> Self {
-        let keys = context.partitions.all().len();
+        let count = context.partitions.all().len();
         // Producers share partitions, so each uses a separate range of values.
         let first_value = FIRST_VALUE * i64::from(number + 1);
         let name = format!("pipelined producer {number}");
         let rng = stream(seed, &format!("{name}, brokers"));
         Self {
-            brokers: Brokers::new(Arc::clone(&context.bootstrap), &context.plan.keys(), rng),
+            router: new_router(&context.bootstrap, &context.plan.keys(), rng),
             context: context.clone(),
             pool: ProcessPool::new(Arc::clone(&context.journal)),
             rng: stream(seed, &name),
-            lanes: (0..keys).map(|_| Lane::default()).collect(),
-            next_value: vec![first_value; keys],
+            windows: (0..count).map(|_| SendWindow::default()).collect(),
+            next_value: vec![first_value; count],
         }
     }
 
-    /// Produces until `limit` has elapsed or `stop` is requested. Unacknowledged batches stay
+    /// Produces until `duration` has elapsed or `stop` is requested. Unacknowledged batches stay
     /// pending.
-    pub(crate) async fn run(&mut self, limit: Duration, stop: &Stop) {
-        let begun = Instant::now();
-        let mut trouble = None;
-        while begun.elapsed() < limit && !stop.is_stopped() {
-            let is_held = self.context.writes_paused.load(Ordering::Relaxed);
-            let pause = match self.volley(!is_held).await {
-                Ok(()) => Duration::from_millis(self.rng.random_range(5..=MOST_PAUSE_MS)),
+    pub(crate) async fn run(&mut self, duration: Duration, stop: &Stop) {
+        let started = Instant::now();
+        let mut last_error = None;
+        while started.elapsed() < duration && !stop.is_stopped() {
+            let is_paused = self.context.writes_paused.load(Ordering::Relaxed);
+            let pause = match self.send_round(!is_paused).await {
+                Ok(()) => Duration::from_millis(self.rng.random_range(5..=MAX_PAUSE_MS)),
                 Err(error) => {
-                    tracing::debug!("a pipelined producer: {error}");
-                    trouble = Some(error);
-                    PAUSE_AFTER_ERROR
+                    tracing::debug!("pipelined producer: {error}");
+                    last_error = Some(error);
+                    RETRY_BACKOFF
                 }
             };
             sleep(pause).await;
         }
-        if let (None, Some(error)) = (self.brokers.known_producer_id(), trouble) {
-            tracing::warn!("a pipelined producer could not begin to write: {error}");
+        if let (None, Some(error)) = (self.router.known_producer_id(), last_error) {
+            tracing::warn!("pipelined producer failed to obtain a producer ID: {error}");
         }
     }
 
     fn pending_batches(&self) -> usize {
-        self.lanes.iter().map(|lane| lane.open().count()).sum()
+        self.windows.iter().map(|window| window.pending().count()).sum()
     }
 
     /// Resends pending batches after recovery until they are acknowledged or `budget` passes
@@ -103,26 +104,26 @@ impl PipelinedProducer {
         let mut wait = Wait::new(budget);
         let mut last_error = None;
         while let before @ 1.. = self.pending_batches() {
-            last_error = self.volley(false).await.err();
+            last_error = self.send_round(false).await.err();
             if self.pending_batches() < before {
                 wait.progress();
             } else if wait.again().await {
                 // The cached metadata may lack a partition that had no leader.
-                self.brokers.forget_leaders();
+                self.router.invalidate_leaders();
             } else {
                 break;
             }
         }
         let error = last_error.unwrap_or_else(|| not_ready("Produce", "not acknowledged"));
-        let producer = self.brokers.known_producer_id();
-        for (target, lane) in self.context.partitions.all().iter().zip(&self.lanes) {
-            let pending = lane.open().next().map(|_| {
-                refusal(target.key.as_str(), producer, lane)
+        let producer = self.router.known_producer_id();
+        for (target, window) in self.context.partitions.all().iter().zip(&self.windows) {
+            let pending = window.pending().next().map(|_| {
+                sequence_rejection(target.key.as_str(), producer, window)
                     .map_or_else(|| Pending::Error(request_error(&error)), Pending::Sequence)
             });
             CheckLog::new(&self.context.journal, Check::PendingBatches, target.key.as_str())
                 .record(wait.result(pending));
-            for record in lane.open().flat_map(|batch| &batch.records) {
+            for record in window.pending().flat_map(|batch| &batch.records) {
                 let value = send_value(&target.key, record.value);
                 let process = Process::Client(record.process);
                 let event = Draft::new(process, Kind::Info, Function::Send, value);
@@ -132,60 +133,60 @@ impl PipelinedProducer {
     }
 
     /// Sends the pending batches of some partitions that share a leader, followed by new batches if
-    /// `grows` is set, and waits for the responses.
-    async fn volley(&mut self, grows: bool) -> Result<(), ProbeError> {
-        let producer = self.brokers.producer_id().await?;
-        let leaders = self.brokers.leaders().await?;
+    /// `add_new` is set, and waits for the responses.
+    async fn send_round(&mut self, add_new: bool) -> Result<(), WireError> {
+        let producer = self.router.producer_id().await?;
+        let leaders = self.router.leaders().await?;
         let addresses: Vec<&String> = leaders.values().collect();
         let Some(address) = addresses.choose(&mut self.rng).copied().cloned() else {
             return Ok(());
         };
         let led = leaders.iter().filter(|(_, leader)| **leader == address);
-        let mut keys: Vec<usize> = led
+        let mut indexes: Vec<usize> = led
             .filter_map(|((topic, partition), _)| self.context.partitions.index(topic, *partition))
             .collect();
-        keys.shuffle(&mut self.rng);
-        keys.truncate(self.rng.random_range(1..=MOST_PARTITIONS));
-        if grows {
-            for key in &keys {
-                self.add_batches(*key);
+        indexes.shuffle(&mut self.rng);
+        indexes.truncate(self.rng.random_range(1..=MAX_PARTITIONS));
+        if add_new {
+            for partition_index in &indexes {
+                self.add_batches(*partition_index);
             }
         }
         let timeout_ms = *[200, 1_000, 5_000].choose(&mut self.rng).unwrap_or(&1_000);
-        let requests = self.requests(producer, &keys, timeout_ms)?;
+        let requests = self.requests(producer, &indexes, timeout_ms)?;
         if requests.is_empty() {
             return Ok(());
         }
-        let mut connection = self.brokers.take(&address).await?;
-        let limit = Duration::from_millis(timeout_ms.unsigned_abs().into()) + REQUEST_TIMEOUT;
-        let (responses, ended) = connection.ask_at_once(PRODUCE, &requests, limit).await;
-        let told: Vec<_> = responses.iter().map(answers).collect();
-        let mut is_whole = ended.is_ok();
-        for key in keys {
-            is_whole &= self.take_answers(key, &told);
+        let mut connection = self.router.acquire(&address).await?;
+        let timeout = Duration::from_millis(timeout_ms.unsigned_abs().into()) + REQUEST_TIMEOUT;
+        let (responses, result) = connection.pipeline(versions::PRODUCE, &requests, timeout).await;
+        let results: Vec<_> = responses.iter().map(batch_outcomes).collect();
+        let mut all_acknowledged = result.is_ok();
+        for partition_index in indexes {
+            all_acknowledged &= self.record_outcomes(partition_index, &results);
         }
-        if ended.is_ok() {
-            self.brokers.give_back(address, connection);
+        if result.is_ok() {
+            self.router.release(connection);
         }
-        if !is_whole {
-            self.brokers.forget_leaders();
+        if !all_acknowledged {
+            self.router.invalidate_leaders();
         }
-        ended
+        result
     }
 
-    fn add_batches(&mut self, key: usize) {
-        let Some(target) = self.context.partitions.get(key).cloned() else { return };
-        for _ in 0..self.rng.random_range(0..=self.lanes[key].room()) {
+    fn add_batches(&mut self, partition_index: usize) {
+        let Some(target) = self.context.partitions.get(partition_index).cloned() else { return };
+        for _ in 0..self.rng.random_range(0..=self.windows[partition_index].free_slots()) {
             let count = self.rng.random_range(1..=3);
-            let values = self.next_value[key]..self.next_value[key] + count;
-            self.next_value[key] = values.end;
-            let records: Vec<OpenRecord> =
-                values.map(|value| OpenRecord { process: self.pool.take(), value }).collect();
-            for OpenRecord { process, value } in &records {
+            let values = self.next_value[partition_index]..self.next_value[partition_index] + count;
+            self.next_value[partition_index] = values.end;
+            let records: Vec<PendingRecord> =
+                values.map(|value| PendingRecord { process: self.pool.take(), value }).collect();
+            for PendingRecord { process, value } in &records {
                 let value = send_value(&target.key, *value);
                 self.context.journal.invoke(*process, Function::Send, value, None);
             }
-            self.lanes[key].add(records);
+            self.windows[partition_index].add(records);
         }
     }
 
@@ -193,22 +194,26 @@ impl PipelinedProducer {
     fn requests(
         &self,
         producer: ProducerId,
-        keys: &[usize],
+        indexes: &[usize],
         timeout_ms: i32,
-    ) -> Result<Vec<ProduceRequest>, ProbeError> {
+    ) -> Result<Vec<ProduceRequest>, WireError> {
         let time_ms = now_ms();
         let bytes = self.context.plan.producer.value_bytes as usize;
-        let longest = keys.iter().map(|key| self.lanes[*key].open().count()).max().unwrap_or(0);
-        let requests = (0..longest).map(|place| {
-            let batches = keys.iter().filter_map(|key| {
-                let target = self.context.partitions.get(*key)?;
-                let batch = self.lanes[*key].open().nth(place)?;
+        let longest = indexes
+            .iter()
+            .map(|partition_index| self.windows[*partition_index].pending().count())
+            .max()
+            .unwrap_or(0);
+        let requests = (0..longest).map(|position| {
+            let batches = indexes.iter().filter_map(|partition_index| {
+                let target = self.context.partitions.get(*partition_index)?;
+                let batch = self.windows[*partition_index].pending().nth(position)?;
                 let records = batch.records.iter().map(|record| Payload {
                     value: Some(payload_of(record.value, bytes).into()),
                     time_ms,
                     ..Payload::default()
                 });
-                Some(ToWrite {
+                Some(PartitionBatch {
                     topic: &target.topic,
                     partition: target.partition,
                     sequence: batch.sequence,
@@ -220,15 +225,20 @@ impl PipelinedProducer {
         requests.collect()
     }
 
-    /// Records the acknowledged batches of partition `key`. Returns false if any batch is still
-    /// pending.
-    fn take_answers(&mut self, key: usize, told: &[BTreeMap<(&str, i32), Answer>]) -> bool {
-        let Some(target) = self.context.partitions.get(key).cloned() else { return true };
-        let place = (target.topic.as_str(), target.partition);
-        let said = told.iter().map_while(|answer| answer.get(&place).cloned()).collect();
-        for (batch, first_offset) in self.lanes[key].answered(said) {
-            for (place, OpenRecord { process, value }) in (0..).zip(batch.records) {
-                let offset = first_offset.map(|first| first + place);
+    /// Records the acknowledged batches of a partition. Returns false if any is still pending.
+    fn record_outcomes(
+        &mut self,
+        partition_index: usize,
+        results: &[BTreeMap<(&str, i32), BatchOutcome>],
+    ) -> bool {
+        let Some(target) = self.context.partitions.get(partition_index).cloned() else {
+            return true;
+        };
+        let tp = (target.topic.as_str(), target.partition);
+        let outcomes = results.iter().map_while(|response| response.get(&tp).cloned()).collect();
+        for (batch, first_offset) in self.windows[partition_index].apply_outcomes(outcomes) {
+            for (position, PendingRecord { process, value }) in (0..).zip(batch.records) {
+                let offset = first_offset.map(|first| first + position);
                 let sent = MicroOp::Sent { key: target.key.clone(), offset, value };
                 let process_of = Process::Client(process);
                 let value = Value::Ops(vec![sent]);
@@ -237,6 +247,6 @@ impl PipelinedProducer {
                 self.pool.give_back(process);
             }
         }
-        self.lanes[key].open().next().is_none()
+        self.windows[partition_index].pending().next().is_none()
     }
 }

@@ -113,7 +113,7 @@ impl Walk {
         match response {
             EpochLookup::Failed => {}
             EpochLookup::TooNew => {
-                self.next = requested.filter(|epoch| *epoch > 0).map(|epoch| epoch - 1)
+                self.next = requested.filter(|epoch| *epoch > 0).map(|epoch| epoch - 1);
             }
             EpochLookup::Found { epoch, end, log_start } => {
                 if let Some((known, known_end)) = self.oldest {

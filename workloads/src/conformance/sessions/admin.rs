@@ -1,106 +1,127 @@
 //! Session steps for topics, topic configs and SCRAM users.
 
-use cluster::probe::topic_name;
-use cluster::reassignment;
 use kafka_protocol::messages::BrokerId;
-use kafka_protocol::messages::create_topics_request::CreatableTopic;
+use wire::{requests, versions};
 
-use super::player::{Player, STEP, all_said, said, with};
-use super::question::{Broker, TopicQuestion};
-use crate::admin::scram_users::{SCRAM, change};
-use crate::conformance::attempt::{Attempt, CREATE, configs, creation};
+use super::player::{Player, STEP, format_code, format_codes, format_result};
+use super::step::{Broker, TopicStep};
+use crate::admin::scram_users::alter_credential;
+use crate::conformance::attempt::Attempt;
+use crate::conformance::exchange::TIMEOUT_MS;
 use crate::conformance::observation::Abort;
-use crate::conformance::reassignment::REASSIGN;
-use crate::conformance::topics::{self, ADD_PARTITIONS, CONFIGURE, DELETE, ELECT, REPLACE};
+use crate::conformance::topics;
 use crate::conformance::users::credentials;
-use crate::protocol::topic_settings::{DESCRIBE, describe_topic, own};
+use crate::protocol::configs::topic_overrides;
 
 impl Player<'_> {
-    pub(super) async fn ask_topic(&mut self, question: &TopicQuestion) -> Result<String, Abort> {
-        let by = self.attempt.anybody();
-        match question {
-            TopicQuestion::CreateTopic { .. } => self.create_topic(question, &by).await,
-            TopicQuestion::AddPartitions { topic, count, only_validate } => {
-                let topic = self.full(topic);
-                let request = topics::grown(&topic, *count).with_validate_only(*only_validate);
-                let response = self.attempt.send(STEP, &by, ADD_PARTITIONS, &request).await?;
-                let codes = response.results.iter().map(|one| one.error_code);
+    pub(super) async fn run_topic_step(&mut self, step: &TopicStep) -> Result<String, Abort> {
+        let broker = self.attempt.any_broker();
+        match step {
+            TopicStep::CreateTopic { .. } => self.create_topic(step, &broker).await,
+            TopicStep::AddPartitions { topic, count, only_validate } => {
+                let topic = self.qualify(topic);
+                let request = topics::add_partitions_request(&topic, *count)
+                    .with_validate_only(*only_validate);
+                let response =
+                    self.attempt.send(STEP, &broker, versions::CREATE_PARTITIONS, &request).await?;
+                let codes = response.results.iter().map(|entry| entry.error_code);
                 if !only_validate && codes.clone().all(|code| code == 0) {
                     self.attempt.leaders(&topic, *count).await?;
                 }
-                Ok(all_said(codes))
+                Ok(format_codes(codes))
             }
-            TopicQuestion::DeleteTopic { topic } => {
-                let request = topics::deletion(&self.full(topic));
-                let response = self.attempt.send(STEP, &by, DELETE, &request).await?;
-                Ok(all_said(response.responses.iter().map(|one| one.error_code)))
+            TopicStep::DeleteTopic { topic } => {
+                let request = requests::delete_topics_by_name(&[self.qualify(topic)], TIMEOUT_MS);
+                let response = self
+                    .attempt
+                    .send(STEP, &broker, versions::DELETE_TOPICS_BY_NAME, &request)
+                    .await?;
+                Ok(format_codes(response.responses.iter().map(|entry| entry.error_code)))
             }
-            TopicQuestion::ChangeSetting { topic, setting, operation, value, only_validate } => {
-                let request =
-                    topics::changed(&self.full(topic), setting, *operation, value.clone());
+            TopicStep::ChangeSetting { topic, setting, operation, value, only_validate } => {
+                let request = topics::alter_config_request(
+                    &self.qualify(topic),
+                    setting,
+                    *operation,
+                    value.as_deref(),
+                );
                 let request = request.with_validate_only(*only_validate);
-                let response = self.attempt.send(STEP, &by, CONFIGURE, &request).await?;
-                Ok(all_said(response.responses.iter().map(|one| one.error_code)))
+                let response = self
+                    .attempt
+                    .send(STEP, &broker, versions::INCREMENTAL_ALTER_CONFIGS, &request)
+                    .await?;
+                Ok(format_codes(response.responses.iter().map(|entry| entry.error_code)))
             }
-            TopicQuestion::ReplaceSettings { topic, setting, value, only_validate } => {
-                let request = topics::replaced(&self.full(topic), setting, value);
+            TopicStep::ReplaceSettings { topic, setting, value, only_validate } => {
+                let request = topics::replace_configs_request(&self.qualify(topic), setting, value);
                 let request = request.with_validate_only(*only_validate);
-                let response = self.attempt.send(STEP, &by, REPLACE, &request).await?;
-                Ok(all_said(response.responses.iter().map(|one| one.error_code)))
+                let response =
+                    self.attempt.send(STEP, &broker, versions::ALTER_CONFIGS, &request).await?;
+                Ok(format_codes(response.responses.iter().map(|entry| entry.error_code)))
             }
-            TopicQuestion::ElectPreferred { topic, partition } => {
-                let request = topics::election(&self.full(topic), *partition);
-                let response = self.attempt.send(STEP, &by, ELECT, &request).await?;
+            TopicStep::ElectPreferred { topic, partition } => {
+                let request = topics::election_request(&self.qualify(topic), *partition);
+                let response =
+                    self.attempt.send(STEP, &broker, versions::ELECT_LEADERS, &request).await?;
                 let partitions = response.replica_election_results.iter();
-                let codes = partitions.flat_map(|one| &one.partition_result);
-                Ok(with(response.error_code, all_said(codes.map(|one| one.error_code))))
+                let codes = partitions.flat_map(|entry| &entry.partition_result);
+                Ok(format_result(
+                    response.error_code,
+                    format_codes(codes.map(|entry| entry.error_code)),
+                ))
             }
-            TopicQuestion::CancelMove { topic, partition } => {
-                let request = reassignment(&self.full(topic), *partition, None);
-                let response = self.attempt.send(STEP, &by, REASSIGN, &request).await?;
+            TopicStep::CancelMove { topic, partition } => {
+                let request = requests::reassignment(&self.qualify(topic), *partition, None);
+                let response = self
+                    .attempt
+                    .send(STEP, &broker, versions::ALTER_REASSIGNMENTS, &request)
+                    .await?;
                 let codes = response.responses.iter().flat_map(|topic| &topic.partitions);
-                Ok(with(response.error_code, all_said(codes.map(|one| one.error_code))))
+                Ok(format_result(
+                    response.error_code,
+                    format_codes(codes.map(|entry| entry.error_code)),
+                ))
             }
-            TopicQuestion::SetUser { user, mechanism, iterations } => {
-                let request = change(&self.full(user), *mechanism, *iterations);
-                let response = self.attempt.send(STEP, &by, SCRAM, &request).await?;
-                Ok(all_said(response.results.iter().map(|one| one.error_code)))
+            TopicStep::SetUser { user, mechanism, iterations } => {
+                let request = alter_credential(&self.qualify(user), *mechanism, *iterations);
+                let response =
+                    self.attempt.send(STEP, &broker, versions::SCRAM_CREDENTIALS, &request).await?;
+                Ok(format_codes(response.results.iter().map(|entry| entry.error_code)))
             }
-            TopicQuestion::Move { topic, partition, to } => {
-                self.move_partition(&self.full(topic), *partition, to).await
+            TopicStep::Move { topic, partition, to } => {
+                self.move_partition(&self.qualify(topic), *partition, to).await
             }
-            TopicQuestion::DescribeTopic { topic } => {
-                self.of_everybody(async |by| self.describe_topic(by, topic).await).await
+            TopicStep::DescribeTopic { topic } => {
+                self.query_all_brokers(async |broker| self.describe_topic(broker, topic).await)
+                    .await
             }
-            TopicQuestion::DescribeUser { user } => {
-                let known = async |by: &str| {
-                    let known = credentials(self.attempt, STEP, by, &self.full(user)).await?;
+            TopicStep::DescribeUser { user } => {
+                let known = async |broker: &str| {
+                    let known =
+                        credentials(self.attempt, STEP, broker, &self.qualify(user)).await?;
                     Ok(format!("{known:?}"))
                 };
-                self.of_everybody(known).await
+                self.query_all_brokers(known).await
             }
         }
     }
 
-    async fn create_topic(&mut self, question: &TopicQuestion, by: &str) -> Result<String, Abort> {
-        let TopicQuestion::CreateTopic { topic, partitions, replicas, settings, only_validate } =
-            question
+    async fn create_topic(&mut self, step: &TopicStep, broker: &str) -> Result<String, Abort> {
+        let TopicStep::CreateTopic { topic, partitions, replicas, settings, only_validate } = step
         else {
             return Ok(String::new());
         };
-        let topic = self.full(topic);
-        let new = CreatableTopic::default()
-            .with_name(topic_name(&topic))
-            .with_num_partitions(*partitions)
-            .with_replication_factor(*replicas)
-            .with_configs(configs(settings));
-        let request = creation(new, *only_validate);
-        let response = self.attempt.send(STEP, by, CREATE, &request).await?;
-        let codes = response.topics.iter().map(|one| one.error_code);
+        let topic = self.qualify(topic);
+        let new = requests::new_topic(&topic, *partitions, *replicas)
+            .with_configs(requests::topic_configs(settings));
+        let request =
+            requests::create_topics(vec![new], TIMEOUT_MS).with_validate_only(*only_validate);
+        let response = self.attempt.send(STEP, broker, versions::CREATE_TOPICS, &request).await?;
+        let codes = response.topics.iter().map(|entry| entry.error_code);
         if !only_validate && codes.clone().all(|code| code == 0) {
             self.attempt.leaders(&topic, *partitions).await?;
         }
-        Ok(all_said(codes))
+        Ok(format_codes(codes))
     }
 
     /// Reassigns a partition and waits until its replicas and ISR match the target.
@@ -110,12 +131,13 @@ impl Player<'_> {
         partition: i32,
         to: &[Broker],
     ) -> Result<String, Abort> {
-        let by = self.attempt.anybody();
+        let broker = self.attempt.any_broker();
         let to = self.ids(&[to.to_vec()]).await?.pop().unwrap_or_default();
-        let request = reassignment(topic, partition, Some(&to));
-        let response = self.attempt.send(STEP, &by, REASSIGN, &request).await?;
+        let request = requests::reassignment(topic, partition, Some(&to));
+        let response =
+            self.attempt.send(STEP, &broker, versions::ALTER_REASSIGNMENTS, &request).await?;
         let codes = response.responses.iter().flat_map(|topic| &topic.partitions);
-        let codes: Vec<i16> = codes.map(|one| one.error_code).collect();
+        let codes: Vec<i16> = codes.map(|entry| entry.error_code).collect();
         if response.error_code == 0 && codes.iter().all(|code| *code == 0) {
             let sorted = |mut ids: Vec<i32>| {
                 ids.sort_unstable();
@@ -123,46 +145,65 @@ impl Player<'_> {
             };
             let expected = Some((to.clone(), sorted(to)));
             let now = async |attempt: &Attempt| {
-                let known = attempt.partition(STEP, &by, (topic, partition)).await?;
+                let known = attempt.partition(STEP, &broker, topic, partition).await?;
                 let ids = |of: &[BrokerId]| of.iter().map(|id| id.0).collect::<Vec<_>>();
-                Ok(known.map(|one| (ids(&one.replica_nodes), sorted(ids(&one.isr_nodes)))))
+                Ok(known.map(|entry| (ids(&entry.replica_nodes), sorted(ids(&entry.isr_nodes)))))
             };
-            self.attempt.await_state("reassignment-completes", &by, &expected, now).await?;
-            self.lead_with_first(topic, partition, &by).await?;
+            self.attempt.await_state("reassignment-completes", &broker, &expected, now).await?;
+            self.elect_preferred(topic, partition, &broker).await?;
         }
-        Ok(with(response.error_code, all_said(codes)))
+        Ok(format_result(response.error_code, format_codes(codes)))
     }
 
     /// Elects the preferred leader (KIP-460). The cluster could otherwise do so at any time, and
     /// later steps depend on which broker leads.
-    async fn lead_with_first(
+    async fn elect_preferred(
         &mut self,
         topic: &str,
         partition: i32,
-        by: &str,
+        broker: &str,
     ) -> Result<(), Abort> {
-        self.attempt.send(STEP, by, ELECT, &topics::election(topic, partition)).await?;
-        for by in self.attempt.addresses.clone() {
+        self.attempt
+            .send(
+                STEP,
+                broker,
+                versions::ELECT_LEADERS,
+                &topics::election_request(topic, partition),
+            )
+            .await?;
+        for broker in self.attempt.addresses.clone() {
             let leads = async |attempt: &Attempt| {
-                let known = attempt.partition(STEP, &by, (topic, partition)).await?;
-                Ok(known.is_some_and(|one| one.replica_nodes.first() == Some(&one.leader_id)))
+                let known = attempt.partition(STEP, &broker, topic, partition).await?;
+                Ok(known.is_some_and(|entry| entry.replica_nodes.first() == Some(&entry.leader_id)))
             };
-            let asked = "elect-after-reassignment";
-            self.attempt.await_state(asked, &by, &true, leads).await?;
+            let check = "elect-after-reassignment";
+            self.attempt.await_state(check, &broker, &true, leads).await?;
         }
-        let place = (topic.to_owned(), partition);
-        let leader = self.leader(&place, false).await?;
-        self.attempt.await_serving(&leader, &place).await
+        let tp = (topic.to_owned(), partition);
+        let leader = self.leader(&tp, false).await?;
+        self.attempt.await_serving(&leader, &tp).await
     }
 
-    async fn describe_topic(&self, by: &str, topic: &str) -> Result<String, Abort> {
-        let topic = self.full(topic);
-        let known = self.attempt.partitions(STEP, by, &topic).await?;
+    async fn describe_topic(&self, broker: &str, topic: &str) -> Result<String, Abort> {
+        let topic = self.qualify(topic);
+        let known = self.attempt.partitions(STEP, broker, &topic).await?;
         let numbers =
-            known.map(|all| all.iter().map(|one| one.partition_index).collect::<Vec<_>>());
-        let response = self.attempt.send(STEP, by, DESCRIBE, &describe_topic(&topic, None)).await?;
-        let codes: Vec<_> = response.results.iter().map(|one| said(one.error_code)).collect();
+            known.map(|all| all.iter().map(|entry| entry.partition_index).collect::<Vec<_>>());
+        let response = self
+            .attempt
+            .send(
+                STEP,
+                broker,
+                versions::DESCRIBE_CONFIGS,
+                &requests::describe_topic_configs(&topic, None),
+            )
+            .await?;
+        let codes: Vec<_> =
+            response.results.iter().map(|entry| format_code(entry.error_code)).collect();
         let codes = codes.join(", ");
-        Ok(format!("partitions {numbers:?}, settings {codes} {:?}", own(response.results)))
+        Ok(format!(
+            "partitions {numbers:?}, settings {codes} {:?}",
+            topic_overrides(response.results)
+        ))
     }
 }

@@ -3,15 +3,15 @@
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::ProduceRequest;
 use kafka_protocol::records::Compression;
+use wire::records::{NO_SEQUENCE, ProducerId};
+use wire::{TopicPartition, requests, versions};
 
 use super::log::payload;
-use super::player::{Player, STEP, all_said};
-use super::question::{Damage, Record};
+use super::player::{Player, STEP, format_codes};
+use super::step::{BatchDefect, Record};
 use crate::conformance::batches::batch;
 use crate::conformance::exchange::TIMEOUT_MS;
 use crate::conformance::observation::Abort;
-use crate::protocol::brokers::TopicPartition;
-use crate::protocol::messages::{NO_SEQUENCE, PRODUCE, ProducerId, produce_batches};
 
 /// Byte position of `magic` in a batch header. The next constants locate the CRC, the attributes
 /// (where CRC coverage starts), and the low bytes of `lastOffsetDelta` and the record count.
@@ -28,23 +28,23 @@ const CONTROL: u8 = 1 << 5;
 impl Player<'_> {
     pub(super) async fn produce_damaged(
         &mut self,
-        place: TopicPartition,
-        damage: Damage,
+        tp: TopicPartition,
+        damage: BatchDefect,
     ) -> Result<String, Abort> {
-        let by = self.leader(&place, false).await?;
+        let broker = self.leader(&tp, false).await?;
         let record = Record { time_ms: 1_000, key: Some(1), value: Some(1) };
         let records = [payload(&record, self.time(record.time_ms))];
         let whole = batch(ProducerId::NONE, NO_SEQUENCE, &records, Compression::None)?;
-        let request = request(&place, damaged(&whole, damage).as_ref());
-        let response = self.attempt.send(STEP, &by, PRODUCE, &request).await?;
-        let said = response.responses.iter().flat_map(|topic| &topic.partition_responses);
-        Ok(all_said(said.map(|one| one.error_code)))
+        let request = request(&tp, damaged(&whole, damage).as_ref());
+        let response = self.attempt.send(STEP, &broker, versions::PRODUCE, &request).await?;
+        let results = response.responses.iter().flat_map(|topic| &topic.partition_responses);
+        Ok(format_codes(results.map(|entry| entry.error_code)))
     }
 }
 
 fn request((topic, partition): &TopicPartition, records: Option<&Bytes>) -> ProduceRequest {
     let batches = [(topic.as_str(), vec![(*partition, records.cloned().unwrap_or_default())])];
-    let mut request = produce_batches(batches, TIMEOUT_MS);
+    let mut request = requests::produce(batches, TIMEOUT_MS);
     for data in request.topic_data.iter_mut().flat_map(|topic| &mut topic.partition_data) {
         data.records = records.cloned();
     }
@@ -52,21 +52,21 @@ fn request((topic, partition): &TopicPartition, records: Option<&Bytes>) -> Prod
 }
 
 /// Returns the batch with `damage` applied, or `None` for a null records field.
-fn damaged(whole: &Bytes, damage: Damage) -> Option<Bytes> {
+fn damaged(whole: &Bytes, damage: BatchDefect) -> Option<Bytes> {
     let mut bytes = BytesMut::from(&whole[..]);
     match damage {
-        Damage::Missing => return None,
-        Damage::Twice => return Some([&whole[..], &whole[..]].concat().into()),
-        Damage::Cut => return Some(whole.slice(..whole.len() / 2)),
-        Damage::Checksum => {
+        BatchDefect::Missing => return None,
+        BatchDefect::Twice => return Some([&whole[..], &whole[..]].concat().into()),
+        BatchDefect::Cut => return Some(whole.slice(..whole.len() / 2)),
+        BatchDefect::Checksum => {
             bytes[CHECKSUM.start] ^= 1;
             return Some(bytes.freeze());
         }
-        Damage::Magic => bytes[MAGIC] = 1,
-        Damage::Control => bytes[FLAGS] |= CONTROL,
-        Damage::Transactional => bytes[FLAGS] |= TRANSACTIONAL,
-        Damage::Count => bytes[COUNT] += 1,
-        Damage::LastOffset => bytes[LAST_OFFSET] += 1,
+        BatchDefect::Magic => bytes[MAGIC] = 1,
+        BatchDefect::Control => bytes[FLAGS] |= CONTROL,
+        BatchDefect::Transactional => bytes[FLAGS] |= TRANSACTIONAL,
+        BatchDefect::Count => bytes[COUNT] += 1,
+        BatchDefect::LastOffset => bytes[LAST_OFFSET] += 1,
     }
     let checksum = crc32c::crc32c(&bytes[ATTRIBUTES..]);
     bytes[CHECKSUM].copy_from_slice(&checksum.to_be_bytes());
@@ -88,11 +88,11 @@ mod tests {
             let mut bytes = damaged(&whole, damage).unwrap();
             RecordBatchDecoder::decode(&mut bytes).map(|read| read.records)
         };
-        assert!(read(Damage::Control).unwrap()[0].control);
-        assert!(read(Damage::Transactional).unwrap()[0].transactional);
-        read(Damage::Checksum).unwrap_err();
-        read(Damage::Cut).unwrap_err();
-        assert_eq!(damaged(&whole, Damage::Missing), None);
-        assert_eq!(damaged(&whole, Damage::Twice).unwrap().len(), whole.len() * 2);
+        assert!(read(BatchDefect::Control).unwrap()[0].control);
+        assert!(read(BatchDefect::Transactional).unwrap()[0].transactional);
+        read(BatchDefect::Checksum).unwrap_err();
+        read(BatchDefect::Cut).unwrap_err();
+        assert_eq!(damaged(&whole, BatchDefect::Missing), None);
+        assert_eq!(damaged(&whole, BatchDefect::Twice).unwrap().len(), whole.len() * 2);
     }
 }

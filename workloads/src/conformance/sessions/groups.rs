@@ -1,31 +1,27 @@
 //! Session steps for group membership and offsets.
 
 use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
 
-use cluster::probe::topic_name;
 use futures_util::future::try_join_all;
-use kafka_protocol::messages::leave_group_request::MemberIdentity;
-use kafka_protocol::messages::offset_commit_request::{
-    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
-};
-use kafka_protocol::messages::offset_delete_request::{
-    OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
-};
 use kafka_protocol::messages::{
-    DeleteGroupsRequest, FindCoordinatorRequest, GroupId, JoinGroupResponse, LeaveGroupRequest,
-    ListGroupsRequest, OffsetCommitRequest, OffsetDeleteRequest,
+    FindCoordinatorRequest, GroupId, JoinGroupResponse, ListGroupsRequest,
 };
 use kafka_protocol::protocol::StrBytes;
+use wire::requests::{Commit, Member, NO_EPOCH};
+use wire::versions::Versions;
+use wire::{requests, versions};
 
-use super::player::{Members, Player, STEP, all_said, listed, said, with};
-use super::question::{GroupQuestion, JoinMistake, Name};
-use crate::conformance::commits::{self, COMMIT, Offset};
-use crate::conformance::groups::{
-    DELETE, LEAVE, LIST, Protocols, SESSION_MS, ask_to_join, await_rebalance, describe, heartbeat,
-    join, leave, members, place, sync, wish_to_join,
+use super::player::{
+    Members, Player, STEP, format_code, format_codes, format_result, format_sorted,
 };
-use crate::conformance::membership::{Group, Membership, OUTSIDE, Who, find_by_name};
+use super::step::{GroupStep, JoinDefect, Name};
+use crate::conformance::commits;
+use crate::conformance::commits::{COMMIT_VERSIONS, Offset};
+use crate::conformance::coordinator::{Group, find_by_name};
+use crate::conformance::groups::{
+    Protocols, SESSION_MS, await_rebalance, describe, heartbeat, join, join_request, joined_member,
+    leave, members, send_join, sync,
+};
 use crate::conformance::observation::{Abort, require_success};
 
 /// Protocol lists for members. All support `common`, but not all prefer it.
@@ -35,93 +31,96 @@ pub(super) const PROTOCOLS: [Protocols; 4] = [
     &[("odd", "the third"), ("common", "the third")],
     &[("common", "the fourth"), ("third", "the fourth")],
 ];
-const SHARES: [&str; 3] = ["a share", "another share", "a third share"];
+const UNKNOWN_MEMBER: &str = "unknown-member";
+/// The recording's text for a group without a leader.
+const NO_LEADER: &str = "nobody";
+const ASSIGNMENTS: [&str; 3] = ["a share", "another share", "a third share"];
 /// `FindCoordinator` versions that support batching (KIP-699).
-const FIND_SEVERAL: RangeInclusive<i16> = 4..=5;
-const OFFSET_DELETE: RangeInclusive<i16> = 0..=0;
+const BATCHED_FIND_VERSIONS: Versions = 4..=5;
 
 impl Player<'_> {
-    pub(super) async fn ask_group(&mut self, question: &GroupQuestion) -> Result<String, Abort> {
-        match question {
-            GroupQuestion::Members { group, protocols } => self.members(group, protocols).await,
-            GroupQuestion::Heartbeat { group, member, late_by } => {
-                let place = self.place(group, Some(*member), *late_by);
+    pub(super) async fn run_group_step(&mut self, step: &GroupStep) -> Result<String, Abort> {
+        match step {
+            GroupStep::Members { group, protocols } => self.members(group, protocols).await,
+            GroupStep::Heartbeat { group, member, late_by } => {
+                let identity = self.identity(group, Some(*member), *late_by);
                 let group = self.group(group).await?;
-                Ok(said(heartbeat(self.attempt, STEP, &group, &place).await?))
+                Ok(format_code(heartbeat(self.attempt, STEP, &group, &identity).await?))
             }
-            GroupQuestion::Commit { group, member, late_by, topic, offset, note } => {
-                let place = self.place(group, *member, *late_by);
-                let topic = self.full(topic);
+            GroupStep::Commit { group, member, late_by, topic, offset, note } => {
+                let identity = self.identity(group, *member, *late_by);
+                let topic = self.qualify(topic);
                 let group = self.group(group).await?;
                 let offset = Offset { topic: &topic, next: *offset, note };
-                Ok(all_said(commits::codes(self.attempt, STEP, (&group, &place), &[offset]).await?))
+                Ok(format_codes(
+                    commits::codes(self.attempt, STEP, &group, &identity, &[offset]).await?,
+                ))
             }
-            GroupQuestion::Committed { group } => {
+            GroupStep::Committed { group } => {
                 let group = self.group(group).await?;
                 Ok(format!("{:?}", commits::fetched(self.attempt, STEP, &group, None).await?))
             }
-            GroupQuestion::CommittedOf { group, topic, partitions } => {
-                let (group, topic) = (self.group(group).await?, self.full(topic));
+            GroupStep::CommittedOf { group, topic, partitions } => {
+                let (group, topic) = (self.group(group).await?, self.qualify(topic));
                 let of = Some((topic.as_str(), partitions.as_slice()));
                 Ok(format!("{:?}", commits::fetched(self.attempt, STEP, &group, of).await?))
             }
-            GroupQuestion::ListGroups { states } => self.list(states).await,
-            GroupQuestion::DeleteOffset { group, topic } => self.delete_offset(group, topic).await,
-            GroupQuestion::DeleteGroup { group } => {
+            GroupStep::ListGroups { states } => self.list(states).await,
+            GroupStep::DeleteOffset { group, topic } => self.delete_offset(group, topic).await,
+            GroupStep::DeleteGroup { group } => {
                 let group = self.group(group).await?;
-                let request =
-                    DeleteGroupsRequest::default().with_groups_names(vec![group.id.clone()]);
-                let response = self.attempt.send(STEP, &group.at, DELETE, &request).await?;
-                Ok(all_said(response.results.iter().map(|one| one.error_code)))
+                let request = requests::delete_group(&group.id);
+                let response = self
+                    .attempt
+                    .send(STEP, &group.coordinator, versions::DELETE_GROUPS, &request)
+                    .await?;
+                Ok(format_codes(response.results.iter().map(|entry| entry.error_code)))
             }
-            GroupQuestion::DescribeGroup { group } => {
+            GroupStep::DescribeGroup { group } => {
                 let group = self.group(group).await?;
                 let actual = describe(self.attempt, STEP, &group).await?;
-                let actual = actual.into_iter().map(|one| {
-                    let members = one.members.into_iter();
-                    let mut members: Vec<_> =
-                        members.map(|one| (one.member_metadata, one.member_assignment)).collect();
+                let actual = actual.into_iter().map(|entry| {
+                    let members = entry.members.into_iter();
+                    let mut members: Vec<_> = members
+                        .map(|entry| (entry.member_metadata, entry.member_assignment))
+                        .collect();
                     members.sort();
-                    let state = (one.group_state, one.protocol_type, one.protocol_data);
-                    with(one.error_code, (state, members))
+                    let state = (entry.group_state, entry.protocol_type, entry.protocol_data);
+                    format_result(entry.error_code, (state, members))
                 });
                 Ok(actual.collect())
             }
-            GroupQuestion::JoinWrongly { group, mistake } => {
-                self.join_wrongly(group, *mistake).await
-            }
-            GroupQuestion::Leave { group, members } => self.leave_together(group, members).await,
-            GroupQuestion::CommitAll { group, offsets } => self.commit_all(group, offsets).await,
-            GroupQuestion::FindCoordinators { names, kind } => {
+            GroupStep::JoinWrongly { group, mistake } => self.join_invalid(group, *mistake).await,
+            GroupStep::Leave { group, members } => self.leave_together(group, members).await,
+            GroupStep::CommitAll { group, offsets } => self.commit_all(group, offsets).await,
+            GroupStep::FindCoordinators { names, kind } => {
                 self.find_coordinators(names, *kind).await
             }
         }
     }
 
     async fn delete_offset(&mut self, group: &str, topic: &str) -> Result<String, Abort> {
-        let partition = OffsetDeleteRequestPartition::default();
-        let topic = OffsetDeleteRequestTopic::default()
-            .with_name(topic_name(&self.full(topic)))
-            .with_partitions(vec![partition]);
         let group = self.group(group).await?;
-        let request =
-            OffsetDeleteRequest::default().with_group_id(group.id.clone()).with_topics(vec![topic]);
-        let response = self.attempt.send(STEP, &group.at, OFFSET_DELETE, &request).await?;
+        let request = requests::offset_delete(&group.id, &self.qualify(topic), 0);
+        let response =
+            self.attempt.send(STEP, &group.coordinator, versions::OFFSET_DELETE, &request).await?;
         let deleted = response.topics.iter().flat_map(|topic| &topic.partitions);
-        let codes = deleted.map(|one| one.error_code);
-        Ok(with(response.error_code, all_said(codes)))
+        let codes = deleted.map(|entry| entry.error_code);
+        Ok(format_result(response.error_code, format_codes(codes)))
     }
 
     async fn find_coordinators(&self, names: &[Name], kind: i8) -> Result<String, Abort> {
-        let keys = names.iter().map(|name| StrBytes::from_string(self.full(name)));
+        let keys = names.iter().map(|name| StrBytes::from_string(self.qualify(name)));
         let request = FindCoordinatorRequest::default()
             .with_key_type(kind)
             .with_coordinator_keys(keys.collect());
-        let by = self.attempt.anybody();
-        let response = self.attempt.send(STEP, &by, FIND_SEVERAL, &request).await?;
+        let broker = self.attempt.any_broker();
+        let response = self.attempt.send(STEP, &broker, BATCHED_FIND_VERSIONS, &request).await?;
         let actual = response.coordinators.iter();
-        let actual = listed(actual.map(|one| (one.key.to_string(), said(one.error_code))));
-        Ok(with(response.error_code, actual))
+        let actual = format_sorted(
+            actual.map(|entry| (entry.key.to_string(), format_code(entry.error_code))),
+        );
+        Ok(format_result(response.error_code, actual))
     }
 
     /// Lists this session's groups across all brokers. Only its coordinator should report a group.
@@ -129,14 +128,16 @@ impl Player<'_> {
         let states = states.iter().cloned().map(StrBytes::from_string).collect();
         let request = ListGroupsRequest::default().with_states_filter(states);
         let mut listed = Vec::new();
-        for by in &self.attempt.addresses {
-            let response = self.attempt.send(STEP, by, LIST, &request).await?;
+        for broker in &self.attempt.addresses {
+            let response = self.attempt.send(STEP, broker, versions::LIST_GROUPS, &request).await?;
             if response.error_code != 0 {
-                return Ok(said(response.error_code));
+                return Ok(format_code(response.error_code));
             }
             let own = response.groups.into_iter();
-            let own = own.filter(|one| one.group_id.starts_with(&self.full("")));
-            listed.extend(own.map(|one| (one.group_id.0, one.group_state, one.protocol_type)));
+            let own = own.filter(|entry| entry.group_id.starts_with(&self.qualify("")));
+            listed.extend(
+                own.map(|entry| (entry.group_id.0, entry.group_state, entry.protocol_type)),
+            );
         }
         listed.sort();
         Ok(format!("{listed:?}"))
@@ -144,57 +145,60 @@ impl Player<'_> {
 
     /// Finds the group's coordinator, waiting until one is available.
     async fn group(&mut self, name: &str) -> Result<Group, Abort> {
-        let name = self.full(name);
+        let name = self.qualify(name);
         find_by_name(self.attempt, &name).await
     }
 
     /// Returns the identity of `member` with its generation reduced by `late_by`. An index out of
     /// range gives an unknown member, and `None` a standalone consumer.
-    fn place(&self, group: &str, member: Option<u8>, late_by: i32) -> Membership {
-        let Some(number) = member else { return OUTSIDE };
-        let stranger = Who { member: StrBytes::from_static_str("nobody"), instance: None };
-        let stranger = Membership { who: stranger, generation: 1 };
+    fn identity(&self, group: &str, member: Option<u8>, late_by: i32) -> Member {
+        let Some(number) = member else { return Member::unjoined() };
+        let unknown_member = Member { id: UNKNOWN_MEMBER.into(), instance: None, generation: 1 };
         let members = self.known.groups.get(group);
-        let place = members.and_then(|members| members.get(usize::from(number))).cloned();
-        let place = place.unwrap_or(stranger);
-        Membership { generation: place.generation - late_by, ..place }
+        let identity = members.and_then(|members| members.get(usize::from(number))).cloned();
+        let identity = identity.unwrap_or(unknown_member);
+        Member { generation: identity.generation - late_by, ..identity }
     }
 
     /// Replaces the group's members: the current ones leave, then the new ones join one at a time.
     async fn members(&mut self, name: &str, protocols: &[u8]) -> Result<String, Abort> {
         let group = self.group(name).await?;
-        for place in self.known.groups.remove(name).unwrap_or_default() {
-            leave(self.attempt, &group, &place).await?;
+        for identity in self.known.groups.remove(name).unwrap_or_default() {
+            leave(self.attempt, &group, &identity).await?;
         }
-        let protocols: Vec<_> =
-            protocols.iter().map(|one| PROTOCOLS[usize::from(*one) % PROTOCOLS.len()]).collect();
+        let protocols: Vec<_> = protocols
+            .iter()
+            .map(|entry| PROTOCOLS[usize::from(*entry) % PROTOCOLS.len()])
+            .collect();
         let mut joined: Vec<JoinGroupResponse> = Vec::new();
         for count in 1..=protocols.len() {
-            let known: Vec<Membership> =
-                joined.iter().map(|response| place(response, None)).collect();
+            let known: Vec<Member> =
+                joined.iter().map(|response| joined_member(response, None)).collect();
             let all = protocols[..count].iter().enumerate();
-            let all = all.map(|(number, can)| self.join(&group, known.get(number), can));
+            let all =
+                all.map(|(number, supported)| self.join(&group, known.get(number), supported));
             joined = try_join_all(all).await?;
             if joined.iter().any(|response| response.error_code != 0) {
-                return Ok(all_said(joined.iter().map(|response| response.error_code)));
+                return Ok(format_codes(joined.iter().map(|response| response.error_code)));
             }
         }
-        let places: Members = joined.iter().map(|response| place(response, None)).collect();
-        self.known.groups.insert(name.to_owned(), places.clone());
-        let Some(leader) = joined.iter().find(|one| one.leader == one.member_id) else {
-            return Ok("nobody".to_owned());
+        let identities: Members =
+            joined.iter().map(|response| joined_member(response, None)).collect();
+        self.known.groups.insert(name.to_owned(), identities.clone());
+        let Some(leader) = joined.iter().find(|entry| entry.leader == entry.member_id) else {
+            return Ok(NO_LEADER.to_owned());
         };
         let protocol = leader.protocol_name.clone().unwrap_or_default();
-        let shares: BTreeMap<_, _> =
-            places.iter().map(|place| place.who.member.clone()).zip(SHARES).collect();
+        let assignments: BTreeMap<_, _> =
+            identities.iter().map(|identity| identity.id.clone()).zip(ASSIGNMENTS).collect();
         let nothing = BTreeMap::new();
-        let given = places.iter().map(|place| {
-            let leads = place.who.member == leader.member_id;
-            let shares = if leads { &shares } else { &nothing };
-            sync(self.attempt, STEP, &group, (place, protocol.clone()), shares)
+        let given = identities.iter().map(|identity| {
+            let leads = identity.id == leader.member_id;
+            let assignments = if leads { &assignments } else { &nothing };
+            sync(self.attempt, STEP, &group, identity, protocol.clone(), assignments)
         });
         let given = try_join_all(given).await?;
-        given.iter().try_for_each(|(code, _)| require_success(STEP, &group.at, *code))?;
+        given.iter().try_for_each(|(code, _)| require_success(STEP, &group.coordinator, *code))?;
         Ok(format!("{protocol}: {:?}, {given:?}", members(leader)))
     }
 
@@ -202,23 +206,17 @@ impl Player<'_> {
     /// member.
     async fn leave_together(&mut self, name: &str, numbers: &[u8]) -> Result<String, Abort> {
         let group = self.group(name).await?;
-        let members = numbers.iter().map(|number| {
-            let who = self.place(name, Some(*number), 0).who;
-            MemberIdentity::default()
-                .with_member_id(who.member)
-                .with_group_instance_id(who.instance)
-        });
-        let request = LeaveGroupRequest::default()
-            .with_group_id(group.id.clone())
-            .with_members(members.collect());
-        let response = self.attempt.send(STEP, &group.at, LEAVE, &request).await?;
-        let left = response.members.iter().filter(|one| one.error_code == 0);
-        let left: Vec<_> = left.map(|one| one.member_id.clone()).collect();
-        if let Some(places) = self.known.groups.get_mut(name) {
-            places.retain(|place| !left.contains(&place.who.member));
+        let members = numbers.iter().map(|number| self.identity(name, Some(*number), 0));
+        let request = requests::leave_group(&group.id, members.collect());
+        let response =
+            self.attempt.send(STEP, &group.coordinator, versions::LEAVE_GROUP, &request).await?;
+        let left = response.members.iter().filter(|entry| entry.error_code == 0);
+        let left: Vec<_> = left.map(|entry| entry.member_id.clone()).collect();
+        if let Some(identities) = self.known.groups.get_mut(name) {
+            identities.retain(|identity| !left.contains(&identity.id));
         }
-        let codes = response.members.iter().map(|one| one.error_code);
-        Ok(with(response.error_code, all_said(codes)))
+        let codes = response.members.iter().map(|entry| entry.error_code);
+        Ok(format_result(response.error_code, format_codes(codes)))
     }
 
     async fn commit_all(
@@ -227,66 +225,67 @@ impl Player<'_> {
         offsets: &[(Name, i32, i64)],
     ) -> Result<String, Abort> {
         let group = self.group(name).await?;
-        let topics = offsets.iter().map(|(topic, partition, offset)| {
-            let partition = OffsetCommitRequestPartition::default()
-                .with_partition_index(*partition)
-                .with_committed_offset(*offset)
-                .with_committed_leader_epoch(-1)
-                .with_committed_metadata(Some(StrBytes::from_static_str("")));
-            OffsetCommitRequestTopic::default()
-                .with_name(topic_name(&self.full(topic)))
-                .with_partitions(vec![partition])
-        });
-        let request = OffsetCommitRequest::default()
-            .with_group_id(group.id.clone())
-            .with_generation_id_or_member_epoch(OUTSIDE.generation)
-            .with_topics(topics.collect());
-        let response = self.attempt.send(STEP, &group.at, COMMIT, &request).await?;
+        let topics: Vec<_> = offsets.iter().map(|(topic, ..)| self.qualify(topic)).collect();
+        let commits: Vec<_> = topics
+            .iter()
+            .zip(offsets)
+            .map(|(topic, &(_, partition, offset))| Commit {
+                topic,
+                partition,
+                offset,
+                leader_epoch: NO_EPOCH,
+                metadata: "",
+            })
+            .collect();
+        let request = requests::offset_commit(&group.id, &Member::unjoined(), &commits);
+        let response =
+            self.attempt.send(STEP, &group.coordinator, COMMIT_VERSIONS, &request).await?;
         let actual = response.topics.iter().flat_map(|topic| {
             let partitions = topic.partitions.iter();
-            partitions
-                .map(|one| (topic.name.0.to_string(), one.partition_index, said(one.error_code)))
+            partitions.map(|entry| {
+                (topic.name.0.to_string(), entry.partition_index, format_code(entry.error_code))
+            })
         });
-        Ok(listed(actual))
+        Ok(format_sorted(actual))
     }
 
     /// Sends an invalid `JoinGroup`, and leaves the group if it is accepted.
-    async fn join_wrongly(&mut self, name: &str, mistake: JoinMistake) -> Result<String, Abort> {
+    async fn join_invalid(&mut self, name: &str, mistake: JoinDefect) -> Result<String, Abort> {
         let group = self.group(name).await?;
-        let right = (SESSION_MS, PROTOCOLS[0]);
-        let mut request = wish_to_join(&group, &Who::default(), right);
+
+        let mut request = join_request(&group, &Member::unjoined(), SESSION_MS, PROTOCOLS[0]);
         match mistake {
-            JoinMistake::NoGroup => request.group_id = GroupId::default(),
-            JoinMistake::NoProtocols => request.protocols.clear(),
-            JoinMistake::NoKind => request.protocol_type = StrBytes::default(),
-            JoinMistake::OtherKind => request.protocol_type = StrBytes::from_static_str("other"),
-            JoinMistake::OtherProtocol => {
+            JoinDefect::NoGroup => request.group_id = GroupId::default(),
+            JoinDefect::NoProtocols => request.protocols.clear(),
+            JoinDefect::NoKind => request.protocol_type = StrBytes::default(),
+            JoinDefect::OtherKind => request.protocol_type = StrBytes::from_static_str("other"),
+            JoinDefect::OtherProtocol => {
                 for protocol in &mut request.protocols {
                     protocol.name = StrBytes::from_static_str("other");
                 }
             }
-            JoinMistake::ShortSession => request.session_timeout_ms = 1,
-            JoinMistake::LongSession => request.session_timeout_ms = i32::MAX,
-            JoinMistake::Stranger => request.member_id = StrBytes::from_static_str("nobody"),
+            JoinDefect::ShortSession => request.session_timeout_ms = 1,
+            JoinDefect::LongSession => request.session_timeout_ms = i32::MAX,
+            JoinDefect::Stranger => request.member_id = UNKNOWN_MEMBER.into(),
         }
-        let response = ask_to_join(self.attempt, STEP, &group, request).await?;
+        let response = send_join(self.attempt, STEP, &group, request).await?;
         if response.error_code == 0 {
-            leave(self.attempt, &group, &place(&response, None)).await?;
+            leave(self.attempt, &group, &joined_member(&response, None)).await?;
         }
-        Ok(said(response.error_code))
+        Ok(format_code(response.error_code))
     }
 
     /// Joins as a new member, or waits for the rebalance and rejoins as `known`.
     async fn join(
         &self,
         group: &Group,
-        known: Option<&Membership>,
+        known: Option<&Member>,
         protocols: Protocols,
     ) -> Result<JoinGroupResponse, Abort> {
-        let Some(place) = known else {
-            return join(self.attempt, STEP, group, &Who::default(), protocols).await;
+        let Some(identity) = known else {
+            return join(self.attempt, STEP, group, &Member::unjoined(), protocols).await;
         };
-        await_rebalance(self.attempt, STEP, group, place).await?;
-        join(self.attempt, STEP, group, &place.who, protocols).await
+        await_rebalance(self.attempt, STEP, group, identity).await?;
+        join(self.attempt, STEP, group, identity, protocols).await
     }
 }

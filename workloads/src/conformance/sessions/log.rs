@@ -2,81 +2,89 @@
 
 use std::collections::BTreeSet;
 
-use cluster::probe::fetches;
-use cluster::{DELETE_RECORDS_VERSIONS, delete_records};
 use kafka_protocol::indexmap::IndexMap;
+use wire::records::{NO_SEQUENCE, Payload, ProducerId};
+use wire::requests::{LATEST, Target};
+use wire::{TopicPartition, requests, versions};
 
-use super::player::{Player, STEP, all_said, said, with};
-use super::question::{LogQuestion, Record};
+use super::player::{Player, STEP, format_code, format_codes, format_result};
+use super::step::{LogStep, Record};
 use crate::conformance::batches::batch;
-use crate::conformance::descriptions::{PRODUCERS, producers_of};
 use crate::conformance::exchange::{TIMEOUT_MS, poll};
 use crate::conformance::observation::Abort;
-use crate::conformance::records::{AT_ONCE, EPOCH_ENDS, MANY_BYTES, OF_PRODUCER, end_of_epoch};
-use crate::protocol::brokers::TopicPartition;
-use crate::protocol::messages::{
-    INIT_PRODUCER_ID, NO_SEQUENCE, PRODUCE, Payload, ProducerId, init_producer_id, produce_batches,
-};
-use crate::protocol::reads::{LATEST, LIST_OFFSETS, by_time, fetch, found, served};
+use crate::conformance::records::{CODECS, FETCH_MAX_BYTES};
+use crate::protocol::reads::{decode_partition, listed_offset};
 
 /// `ListOffsets` sentinel for the local log start offset.
 const EARLIEST_LOCAL: i64 = -4;
 /// acks=1.
-const OF_LEADER: i16 = 1;
+const ACKS_LEADER: i16 = 1;
 /// Maximum number of fetches per read. Exceeds the number of batches in any session.
-const MOST_FETCHES: usize = 100;
+const MAX_FETCHES: usize = 100;
 
 impl Player<'_> {
-    pub(super) async fn ask_log(&mut self, question: &LogQuestion) -> Result<String, Abort> {
-        match question {
-            LogQuestion::InitProducer { producer } => {
-                let by = self.attempt.anybody();
-                let request = init_producer_id();
-                let given = self.attempt.send(STEP, &by, INIT_PRODUCER_ID, &request).await?;
+    pub(super) async fn run_log_step(&mut self, step: &LogStep) -> Result<String, Abort> {
+        match step {
+            LogStep::InitProducer { producer } => {
+                let broker = self.attempt.any_broker();
+                let request = requests::init_producer_id();
+                let given =
+                    self.attempt.send(STEP, &broker, versions::INIT_PRODUCER_ID, &request).await?;
                 let id = ProducerId { id: given.producer_id.0, epoch: given.producer_epoch };
                 self.known.producers.insert(*producer, id);
-                Ok(with(given.error_code, given.producer_epoch))
+                Ok(format_result(given.error_code, given.producer_epoch))
             }
-            LogQuestion::Produce { .. } => self.produce(question).await,
-            LogQuestion::Fetch { topic, partition, from } => {
-                self.read_all((self.full(topic), *partition), *from).await
+            LogStep::Produce { .. } => self.produce(step).await,
+            LogStep::Fetch { topic, partition, from } => {
+                self.read_all((self.qualify(topic), *partition), *from).await
             }
-            LogQuestion::ListOffsets { topic, partition, time_ms, elsewhere } => {
-                let place = (self.full(topic), *partition);
-                let by = self.leader(&place, *elsewhere).await?;
+            LogStep::ListOffsets { topic, partition, time_ms, elsewhere } => {
+                let tp = (self.qualify(topic), *partition);
+                let broker = self.leader(&tp, *elsewhere).await?;
                 // The earliest-local lookup requires version 8.
-                let versions = if *time_ms == EARLIEST_LOCAL { 8..=9 } else { LIST_OFFSETS };
-                let request = by_time(&place, self.time(*time_ms));
-                let response = self.attempt.send(STEP, &by, versions, &request).await?;
+                let versions =
+                    if *time_ms == EARLIEST_LOCAL { 8..=9 } else { versions::LIST_OFFSETS };
+                let request = requests::list_offset(&tp, self.time(*time_ms));
+                let response = self.attempt.send(STEP, &broker, versions, &request).await?;
                 let found = response.topics.iter().flat_map(|topic| &topic.partitions);
-                let actual = found
-                    .map(|one| with(one.error_code, (one.offset, self.told_time(one.timestamp))));
+                let actual = found.map(|entry| {
+                    format_result(
+                        entry.error_code,
+                        (entry.offset, self.format_time(entry.timestamp)),
+                    )
+                });
                 Ok(actual.collect())
             }
-            LogQuestion::DeleteRecords { topic, partition, before } => {
-                let place = (self.full(topic), *partition);
-                let by = self.leader(&place, false).await?;
-                let request = delete_records(&place.0, place.1, *before, TIMEOUT_MS);
+            LogStep::DeleteRecords { topic, partition, before } => {
+                let tp = (self.qualify(topic), *partition);
+                let broker = self.leader(&tp, false).await?;
+                let request = requests::delete_records(&tp.0, tp.1, *before, TIMEOUT_MS);
                 let response =
-                    self.attempt.send(STEP, &by, DELETE_RECORDS_VERSIONS, &request).await?;
-                let said = response.topics.iter().flat_map(|topic| &topic.partitions);
-                Ok(said.map(|one| with(one.error_code, one.low_watermark)).collect())
+                    self.attempt.send(STEP, &broker, versions::DELETE_RECORDS, &request).await?;
+                let results = response.topics.iter().flat_map(|topic| &topic.partitions);
+                Ok(results
+                    .map(|entry| format_result(entry.error_code, entry.low_watermark))
+                    .collect())
             }
-            LogQuestion::EndOfEpoch { topic, partition, epoch } => {
-                let place = (self.full(topic), *partition);
-                let by = self.leader(&place, false).await?;
-                let request = end_of_epoch(&place, fetches::ANY_EPOCH, *epoch);
-                let response = self.attempt.send(STEP, &by, EPOCH_ENDS, &request).await?;
-                let said = response.topics.iter().flat_map(|topic| &topic.partitions);
-                let actual =
-                    said.map(|one| with(one.error_code, (one.leader_epoch, one.end_offset)));
+            LogStep::EndOfEpoch { topic, partition, epoch } => {
+                let tp = (self.qualify(topic), *partition);
+                let broker = self.leader(&tp, false).await?;
+                let request = requests::offset_for_leader_epoch(&[(Target::unfenced(&tp), *epoch)]);
+                let response = self
+                    .attempt
+                    .send(STEP, &broker, versions::OFFSET_FOR_LEADER_EPOCH, &request)
+                    .await?;
+                let results = response.topics.iter().flat_map(|topic| &topic.partitions);
+                let actual = results.map(|entry| {
+                    format_result(entry.error_code, (entry.leader_epoch, entry.end_offset))
+                });
                 Ok(actual.collect())
             }
-            LogQuestion::DescribeProducers { topic, partition } => {
-                self.describe_producers(&(self.full(topic), *partition)).await
+            LogStep::DescribeProducers { topic, partition } => {
+                self.describe_producers(&(self.qualify(topic), *partition)).await
             }
-            LogQuestion::ProduceDamaged { topic, partition, damage } => {
-                self.produce_damaged((self.full(topic), *partition), *damage).await
+            LogStep::ProduceDamaged { topic, partition, damage } => {
+                self.produce_damaged((self.qualify(topic), *partition), *damage).await
             }
         }
     }
@@ -85,48 +93,49 @@ impl Player<'_> {
     /// Returns any broker if the partition does not exist.
     pub(super) async fn leader(
         &self,
-        place: &TopicPartition,
+        tp: &TopicPartition,
         elsewhere: bool,
     ) -> Result<String, Abort> {
-        let by = self.attempt.anybody();
+        let broker = self.attempt.any_broker();
         let brokers = self.attempt.brokers(STEP).await?;
-        let partition = self.attempt.partition(STEP, &by, (&place.0, place.1)).await?;
-        let Some(partition) = partition else { return Ok(by) };
+        let partition = self.attempt.partition(STEP, &broker, &tp.0, tp.1).await?;
+        let Some(partition) = partition else { return Ok(broker) };
         let leader =
-            brokers.get(&partition.leader_id.0).ok_or_else(|| Abort::no_leader(STEP, &by))?;
+            brokers.get(&partition.leader_id.0).ok_or_else(|| Abort::no_leader(STEP, &broker))?;
         let mut others = brokers.values().filter(|other| *other != leader);
         Ok(if elsewhere { others.next().unwrap_or(leader) } else { leader }.clone())
     }
 
-    async fn produce(&mut self, question: &LogQuestion) -> Result<String, Abort> {
-        let LogQuestion::Produce { topic, partition, acks, producer, codec, records, elsewhere } =
-            question
+    async fn produce(&mut self, step: &LogStep) -> Result<String, Abort> {
+        let LogStep::Produce { topic, partition, acks, producer, codec, records, elsewhere } = step
         else {
             return Ok(String::new());
         };
-        let place = (self.full(topic), *partition);
-        let by = self.leader(&place, *elsewhere).await?;
+        let tp = (self.qualify(topic), *partition);
+        let broker = self.leader(&tp, *elsewhere).await?;
         let known =
             producer.and_then(|batch| Some((self.known.producers.get(&batch.producer)?, batch)));
         let (id, sequence) = known.map_or((ProducerId::NONE, NO_SEQUENCE), |(id, batch)| {
             (ProducerId { epoch: id.epoch + batch.epochs_later, ..*id }, batch.sequence)
         });
         let records: Vec<Payload> =
-            records.iter().map(|one| payload(one, self.time(one.time_ms))).collect();
-        let codec = OF_PRODUCER[usize::from(*codec) % OF_PRODUCER.len()];
+            records.iter().map(|entry| payload(entry, self.time(entry.time_ms))).collect();
+        let codec = CODECS[usize::from(*codec) % CODECS.len()];
         let batch = batch(id, sequence, &records, codec)?;
-        let request = produce_batches([(place.0.as_str(), vec![(place.1, batch)])], TIMEOUT_MS);
+        let request = requests::produce([(tp.0.as_str(), vec![(tp.1, batch)])], TIMEOUT_MS);
         let request = request.with_acks(*acks);
-        let response = self.attempt.send(STEP, &by, PRODUCE, &request).await?;
-        let said = response.responses.iter().flat_map(|topic| &topic.partition_responses);
-        if let Some(written) = said.clone().find(|one| *acks == OF_LEADER && one.error_code == 0) {
+        let response = self.attempt.send(STEP, &broker, versions::PRODUCE, &request).await?;
+        let results = response.responses.iter().flat_map(|topic| &topic.partition_responses);
+        if let Some(written) =
+            results.clone().find(|entry| *acks == ACKS_LEADER && entry.error_code == 0)
+        {
             let end = written.base_offset + i64::try_from(records.len()).unwrap_or(0);
-            self.await_replicas(&place, &by, end).await?;
+            self.await_replicas(&tp, &broker, end).await?;
         }
-        let actual = said.map(|one| {
+        let actual = results.map(|entry| {
             // For a duplicate batch, Kafka returns the original timestamp even under CreateTime.
-            let is_logs = self.told_time(one.log_append_time_ms) == "now";
-            with(one.error_code, (one.base_offset, is_logs))
+            let has_append_time = self.format_time(entry.log_append_time_ms) == "now";
+            format_result(entry.error_code, (entry.base_offset, has_append_time))
         });
         Ok(actual.collect())
     }
@@ -134,59 +143,72 @@ impl Player<'_> {
     /// Waits until the high watermark reaches `end`, which an acks=1 response does not guarantee.
     async fn await_replicas(
         &self,
-        place: &TopicPartition,
-        by: &str,
+        tp: &TopicPartition,
+        broker: &str,
         end: i64,
     ) -> Result<(), Abort> {
         let is_replicated = async || {
-            let response =
-                self.attempt.send(STEP, by, LIST_OFFSETS, &by_time(place, LATEST)).await?;
-            Ok(found(&response).is_some_and(|latest| latest >= end))
+            let response = self
+                .attempt
+                .send(STEP, broker, versions::LIST_OFFSETS, &requests::list_offset(tp, LATEST))
+                .await?;
+            Ok(listed_offset(&response).is_some_and(|latest| latest >= end))
         };
-        poll(STEP, by, &true, is_replicated).await.map(drop)
+        poll(STEP, broker, &true, is_replicated).await.map(drop)
     }
 
     /// Fetches from offset `from` to the end of the log. A broker may be configured to return one
     /// batch per Fetch.
-    async fn read_all(&self, place: TopicPartition, from: i64) -> Result<String, Abort> {
-        let by = self.leader(&place, false).await?;
+    async fn read_all(&self, tp: TopicPartition, from: i64) -> Result<String, Abort> {
+        let broker = self.leader(&tp, false).await?;
         let (mut next, mut records) = (from, Vec::new());
-        for _ in 0..MOST_FETCHES {
-            let request = fetch(&[(place.clone(), next)], AT_ONCE, (MANY_BYTES, MANY_BYTES));
-            let response = self.attempt.send(STEP, &by, fetches::VERSIONS, &request).await?;
-            let part =
-                served(&response, &place, next).map_err(|why| Abort::malformed(STEP, &by, why))?;
+        for _ in 0..MAX_FETCHES {
+            let request = requests::fetch_from(&[(tp.clone(), next)], FETCH_MAX_BYTES);
+            let response = self.attempt.send(STEP, &broker, versions::FETCH, &request).await?;
+            let part = decode_partition(&response, &tp, next)
+                .map_err(|error| Abort::malformed(STEP, &broker, error))?;
             let Some(part) = part else { break };
             if part.error != 0 {
-                return Ok(said(part.error));
+                return Ok(format_code(part.error));
             }
             if part.next == next {
                 let (start, end) = (part.log_start, part.high_watermark);
                 return Ok(format!("ok {start} to {end}: {}", records.join(", ")));
             }
             next = part.next;
-            records.extend(part.records.into_iter().map(|one| {
-                let (key, value) = (one.key, one.value);
-                format!("{} at {}: {key:?}={value:?}", one.offset, self.told_time(one.time_ms))
+            records.extend(part.records.into_iter().map(|entry| {
+                let (key, value) = (entry.key, entry.value);
+                format!(
+                    "{} at {}: {key:?}={value:?}",
+                    entry.offset,
+                    self.format_time(entry.time_ms)
+                )
             }));
         }
-        Err(Abort::malformed(STEP, &by, "Fetch responses never reach the end of the log"))
+        Err(Abort::malformed(STEP, &broker, "Fetch responses never reach the end of the log"))
     }
 
-    async fn describe_producers(&self, place: &TopicPartition) -> Result<String, Abort> {
-        let by = self.leader(place, false).await?;
-        let request = producers_of(&place.0, place.1);
-        let response = self.attempt.send(STEP, &by, PRODUCERS, &request).await?;
-        let said: Vec<_> = response.topics.iter().flat_map(|topic| &topic.partitions).collect();
-        let known = said.iter().flat_map(|one| &one.active_producers);
+    async fn describe_producers(&self, tp: &TopicPartition) -> Result<String, Abort> {
+        let broker = self.leader(tp, false).await?;
+        let request = requests::describe_producers(&[tp]);
+        let response =
+            self.attempt.send(STEP, &broker, versions::DESCRIBE_PRODUCERS, &request).await?;
+        let results: Vec<_> = response.topics.iter().flat_map(|topic| &topic.partitions).collect();
+        let known = results.iter().flat_map(|entry| &entry.active_producers);
         let known: BTreeSet<_> = known
-            .map(|one| {
-                let number = self.known.producers.iter().find(|(_, id)| id.id == one.producer_id.0);
+            .map(|entry| {
+                let number =
+                    self.known.producers.iter().find(|(_, id)| id.id == entry.producer_id.0);
                 let number = number.map(|(number, _)| *number);
-                (number, one.producer_epoch, one.last_sequence, self.told_time(one.last_timestamp))
+                (
+                    number,
+                    entry.producer_epoch,
+                    entry.last_sequence,
+                    self.format_time(entry.last_timestamp),
+                )
             })
             .collect();
-        Ok(format!("{} {known:?}", all_said(said.iter().map(|one| one.error_code))))
+        Ok(format!("{} {known:?}", format_codes(results.iter().map(|entry| entry.error_code))))
     }
 }
 

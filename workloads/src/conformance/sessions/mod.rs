@@ -5,11 +5,11 @@
 //!
 //! | part | file | pure |
 //! |---|---|---|
-//! | step types | `question.rs` | yes |
-//! | session generation | `draw.rs`, `draw_several.rs` | yes |
+//! | step types | `step.rs` | yes |
+//! | session generation | `generator.rs`, `generator_multi.rs` | yes |
 //! | step execution | `player.rs` | no |
 //! | admin, log and group steps | `admin.rs`, `log.rs`, `groups.rs` | no |
-//! | multi-topic and multi-partition steps | `several_topics.rs`, `several_logs.rs` | no |
+//! | multi-topic and multi-partition steps | `multi_topic.rs`, `multi_log.rs` | no |
 //! | invalid batches | `damage.rs` | mostly |
 //! | comparison of responses with the recording | `replay.rs` | no |
 //! | recording and loading | `recording.rs` | no |
@@ -17,17 +17,17 @@
 
 mod admin;
 mod damage;
-mod draw;
-mod draw_several;
+mod generator;
+mod generator_multi;
 mod groups;
 mod interrupted;
 mod log;
+mod multi_log;
+mod multi_topic;
 mod player;
-mod question;
 mod recording;
 mod replay;
-mod several_logs;
-mod several_topics;
+mod step;
 
 pub use recording::{differences, record};
 

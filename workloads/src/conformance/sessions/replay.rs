@@ -4,15 +4,15 @@ use cluster::deadline::Deadline;
 use history::Expiry;
 use history::conformance::{Disturbance, Outcome};
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::DescribeConfigsRequest;
 use serde_json::json;
+use wire::requests;
+use wire::requests::resource;
 
 use super::player::{Player, STEP};
-use super::question::{GroupQuestion, Question};
+use super::step::{GroupStep, Step};
 use crate::conformance::attempt::Attempt;
 use crate::conformance::exchange::{WAIT_TIMEOUT, back_off};
 use crate::conformance::observation::{Abort, is_retriable, pending, values};
-use crate::protocol::topic_settings::describe_resource;
 
 /// Errors with which a broker rejects a request that it is not ready to serve.
 const NOT_READY: [&str; 4] = [
@@ -22,12 +22,11 @@ const NOT_READY: [&str; 4] = [
     "CoordinatorLoadInProgress",
 ];
 const MAX_ERROR_CODE: i16 = 255;
-const BROKER_RESOURCE: i8 = 4;
 const GROUP_CLEANUP_CONFIG: &str = "offsets.retention.check.interval.ms";
 const DEFAULT_GROUP_CLEANUP_MS: u64 = 600_000;
 
 /// A step and its recorded response. `None` if the response varied between recordings.
-pub(super) type Exchange = (Question, Option<String>);
+pub(super) type Exchange = (Step, Option<String>);
 
 /// Replays numbered steps up to the first unexpected outcome, since later steps depend on it.
 pub(super) async fn replay<'a>(
@@ -35,17 +34,17 @@ pub(super) async fn replay<'a>(
     session: usize,
     steps: impl Iterator<Item = (usize, &'a Exchange)>,
 ) -> Result<(), Abort> {
-    for (number, (question, expected)) in steps {
+    for (number, (step, expected)) in steps {
         let result = match expected {
-            Some(expected) => Box::pin(compare_step(player, question, expected)).await,
-            None => Box::pin(apply_step(player, question)).await,
+            Some(expected) => Box::pin(compare_step(player, step, expected)).await,
+            None => Box::pin(apply_step(player, step)).await,
         };
         if let Err(mut abort) = result {
-            abort.0.check = question.name();
-            abort.0.subject = format!("session {session}, step {number}, {}", json!(question));
+            abort.0.check = step.name();
+            abort.0.subject = format!("session {session}, step {number}, {}", json!(step));
             return Err(abort);
         }
-        if question.changes_metadata() {
+        if step.changes_metadata() {
             player.attempt.await_metadata().await?;
         }
     }
@@ -53,13 +52,13 @@ pub(super) async fn replay<'a>(
 }
 
 /// Runs a step without a recorded response, for its effect on later steps.
-async fn apply_step(player: &mut Player<'_>, question: &Question) -> Result<(), Abort> {
+async fn apply_step(player: &mut Player<'_>, step: &Step) -> Result<(), Abort> {
     let deadline = Deadline::after(WAIT_TIMEOUT);
     let is_indeterminate = loop {
-        match player.ask(question).await {
-            Ok(response) if is_deferred(&response) && !question.writes() => {
+        match player.execute(step).await {
+            Ok(response) if is_deferred(&response) && !step.writes() => {
                 if deadline.expiry().is_some() {
-                    let broker = player.attempt.anybody();
+                    let broker = player.attempt.any_broker();
                     return Err(Abort::new(STEP, &broker, Outcome::Retriable(response)));
                 }
                 back_off(&deadline).await;
@@ -75,18 +74,14 @@ async fn apply_step(player: &mut Player<'_>, question: &Question) -> Result<(), 
 }
 
 /// Runs a step, and repeats it while that is safe and the response differs from the recording.
-async fn compare_step(
-    player: &mut Player<'_>,
-    question: &Question,
-    expected: &str,
-) -> Result<(), Abort> {
-    let (check, broker) = (question.name(), player.attempt.anybody());
+async fn compare_step(player: &mut Player<'_>, step: &Step, expected: &str) -> Result<(), Abort> {
+    let (check, broker) = (step.name(), player.attempt.any_broker());
     let deadline = Deadline::after(WAIT_TIMEOUT);
     let mut may_be_applied = false;
     loop {
         let expiry = deadline.expiry();
-        let actual = match player.ask(question).await {
-            Err(abort) if abort.is_transient() && question.only_looks() && expiry.is_none() => {
+        let actual = match player.execute(step).await {
+            Err(abort) if abort.is_transient() && step.is_read_only() && expiry.is_none() => {
                 back_off(&deadline).await;
                 continue;
             }
@@ -100,15 +95,15 @@ async fn compare_step(
         if has_new_retriable_error(expected, &actual) {
             seen.actual = Outcome::Retriable(actual.clone());
             // A coordinator also returns its retriable errors after a write that may still commit.
-            may_be_applied = !question.only_looks();
+            may_be_applied = !step.is_read_only();
         } else if may_be_applied {
             player.attempt.disturb(Disturbance::IndeterminateRequest);
-        } else if may_need_empty_group(question) && deletes_empty_groups(player.attempt).await? {
+        } else if may_need_empty_group(step) && deletes_empty_groups(player.attempt).await? {
             let reason = format!("a short {GROUP_CLEANUP_CONFIG} deletes empty groups");
             return Err(Abort::skipped(&check, reason));
         }
         match expiry {
-            None if can_repeat(question, expected, &actual) => back_off(&deadline).await,
+            None if can_repeat(step, expected, &actual) => back_off(&deadline).await,
             Some(Expiry::HardLimit) => return Err(pending(seen, Expiry::HardLimit).into()),
             _ => return Err(seen.into()),
         }
@@ -116,14 +111,14 @@ async fn compare_step(
 }
 
 /// Returns true if the step is read-only or was rejected as a whole.
-fn can_repeat(question: &Question, expected: &str, actual: &str) -> bool {
-    if question.only_looks() {
+fn can_repeat(step: &Step, expected: &str, actual: &str) -> bool {
+    if step.is_read_only() {
         true
-    } else if question.joins() {
+    } else if step.joins() {
         false
     } else if has_new_retriable_error(expected, actual) {
         // A leader that steps down may already have appended the records.
-        is_deferred(actual) && !question.writes()
+        is_deferred(actual) && !step.writes()
     } else {
         !actual.contains("ok")
     }
@@ -146,14 +141,14 @@ fn has_new_retriable_error(expected: &str, actual: &str) -> bool {
 }
 
 /// Returns true if the response can depend on whether an empty group without offsets still exists.
-const fn may_need_empty_group(question: &Question) -> bool {
-    let Question::Group(question) = question else { return false };
+const fn may_need_empty_group(step: &Step) -> bool {
+    let Step::Group(step) = step else { return false };
     !matches!(
-        question,
-        GroupQuestion::Members { .. }
-            | GroupQuestion::Committed { .. }
-            | GroupQuestion::CommittedOf { .. }
-            | GroupQuestion::FindCoordinators { .. }
+        step,
+        GroupStep::Members { .. }
+            | GroupStep::Committed { .. }
+            | GroupStep::CommittedOf { .. }
+            | GroupStep::FindCoordinators { .. }
     )
 }
 
@@ -161,8 +156,8 @@ const fn may_need_empty_group(question: &Question) -> bool {
 async fn deletes_empty_groups(attempt: &Attempt) -> Result<bool, Abort> {
     let Some((id, broker)) = attempt.brokers(STEP).await?.pop_first() else { return Ok(false) };
     let keys = Some(vec![GROUP_CLEANUP_CONFIG.into()]);
-    let resource = describe_resource(BROKER_RESOURCE, &id.to_string(), keys);
-    let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
+    let resource = requests::config_resource(resource::BROKER, &id.to_string(), keys);
+    let request = requests::describe_configs(vec![resource]);
     let results = attempt.describe_configs(STEP, &broker, &request).await?;
     let mut configs = results.iter().flat_map(|result| &result.configs);
     let interval_ms = configs.find_map(|config| config.value.as_ref()?.parse::<u64>().ok());
@@ -182,7 +177,7 @@ mod tests {
 
     #[test]
     fn step_that_may_have_been_applied_is_not_repeated() {
-        let step = |value| serde_json::from_value::<Question>(value).unwrap();
+        let step = |value| serde_json::from_value::<Step>(value).unwrap();
         let delete = step(json!({"delete-group": {"group": "a"}}));
         assert_eq!(delete.name(), "delete-group");
         assert!(can_repeat(&delete, "ok", "CoordinatorLoadInProgress"));

@@ -11,9 +11,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use cluster::probe::ProbeError;
-use cluster::probe::fetches::{self, Asked, NO_EPOCH};
-use cluster::{DELETE_RECORDS_VERSIONS, delete_records};
 use history::{EXTRA, ExtraRecord, ExtraValue, Key, ReadFrom};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::ProduceRequest;
@@ -21,14 +18,17 @@ use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 use serde_json::json;
 use tokio::time::sleep;
+use wire::records::Payload;
+use wire::requests::{LATEST, Target};
+use wire::{Router, TopicPartition, WireError, check_code, requests, versions};
 
 use crate::context::Context;
 use crate::journal::Journal;
-use crate::protocol::brokers::{Brokers, REQUEST_TIMEOUT, TopicPartition, refused};
-use crate::protocol::lane::Lane;
-use crate::protocol::messages::{PRODUCE, Payload, ToWrite, answers, now_ms, produce};
+use crate::protocol::client::{REQUEST_TIMEOUT, new_router};
 use crate::protocol::observe::omitted;
-use crate::protocol::reads::{LATEST, LIST_OFFSETS, Served, by_time_in, fetch, found, served};
+use crate::protocol::produce::{PartitionBatch, batch_outcomes, now_ms, produce};
+use crate::protocol::reads::{FetchedPartition, decode_partition, listed_offset};
+use crate::protocol::window::SendWindow;
 use crate::rng::{Stream, stream};
 use crate::stop::Stop;
 
@@ -58,12 +58,12 @@ pub const fn compacts_expiring(seed: u64) -> bool {
 /// Number of distinct record keys in the compacted topic.
 const KEYS: i64 = 12;
 /// Maximum pause between operations.
-const MOST_PAUSE_MS: u64 = 60;
+const MAX_PAUSE_MS: u64 = 60;
 /// The `timeout_ms` of Produce and `DeleteRecords` requests.
 const TIMEOUT_MS: i32 = 2_000;
 /// Maximum backdating of record timestamps, which makes them non-monotonic within a log.
-const MOST_AGE_MS: i64 = 500;
-const MOST_BYTES: i32 = 64 * 1024;
+const MAX_AGE_MS: i64 = 500;
+const MAX_BYTES: i32 = 64 * 1024;
 
 /// A record that has not been acknowledged yet.
 #[derive(Clone, Copy, Debug)]
@@ -88,7 +88,7 @@ impl Pending {
 /// The writer's state for one partition.
 #[derive(Debug, Default)]
 struct Partition {
-    lane: Lane<Pending>,
+    window: SendWindow<Pending>,
     /// Offset after the last acknowledged record.
     end: i64,
     /// Largest acknowledged timestamp.
@@ -106,12 +106,12 @@ pub(crate) struct LogTopics {
     journal: Arc<Journal>,
     /// Incarnation number, for a topic that gets recreated.
     number: Option<u32>,
-    brokers: Brokers,
+    router: Router,
     rng: Stream,
     partitions: BTreeMap<TopicPartition, Partition>,
     next_value: i64,
     /// Whether any record may be deleted at any time, including in partitions added later.
-    may_go: bool,
+    deletion_allowed: bool,
     keeps_deletions: bool,
     compacts_expiring: bool,
 }
@@ -133,33 +133,33 @@ impl LogTopics {
     /// `last_value`.
     pub(crate) fn remade(
         context: &Context,
-        places: Vec<TopicPartition>,
+        tps: Vec<TopicPartition>,
         seed: u64,
         number: u32,
         last_value: i64,
     ) -> Self {
         let name = format!("remade topic {number}");
-        let topic = Self::of(context, places, seed, &name, last_value);
+        let topic = Self::of(context, tps, seed, &name, last_value);
         Self { number: Some(number), ..topic }
     }
 
     fn of(
         context: &Context,
-        places: Vec<TopicPartition>,
+        tps: Vec<TopicPartition>,
         seed: u64,
         name: &str,
         next_value: i64,
     ) -> Self {
-        let keys: Vec<Key> = places.iter().map(|place| Key::new(&place.0, place.1)).collect();
+        let keys: Vec<Key> = tps.iter().map(|tp| Key::new(&tp.0, tp.1)).collect();
         let rng = stream(seed, &format!("{name}, brokers"));
         Self {
             journal: Arc::clone(&context.journal),
             number: None,
-            brokers: Brokers::new(Arc::clone(&context.bootstrap), &keys, rng),
+            router: new_router(&context.bootstrap, &keys, rng),
             rng: stream(seed, name),
-            partitions: places.into_iter().map(|place| (place, Partition::default())).collect(),
+            partitions: tps.into_iter().map(|tp| (tp, Partition::default())).collect(),
             next_value,
-            may_go: false,
+            deletion_allowed: false,
             keeps_deletions: false,
             compacts_expiring: false,
         }
@@ -171,67 +171,65 @@ impl LogTopics {
     }
 
     /// Records in the history that any record may be deleted from now on.
-    pub(crate) fn all_may_go(&mut self) {
-        self.may_go = true;
-        self.partitions.keys().for_each(|place| self.may_be_emptied(place));
+    pub(crate) fn allow_deleting_all(&mut self) {
+        self.deletion_allowed = true;
+        self.partitions.keys().for_each(|tp| self.allow_emptying(tp));
     }
 
-    fn may_be_emptied(&self, place: &TopicPartition) {
-        self.may_be_deleted(place, i64::MAX);
+    fn allow_emptying(&self, tp: &TopicPartition) {
+        self.allow_deletion_before(tp, i64::MAX);
     }
 
     /// Records that offsets below `before` may be deleted. Call it before sending the request,
     /// which may take effect without a response.
-    fn may_be_deleted(&self, place: &TopicPartition, before: i64) {
-        let (partition, asked_ns) = (self.key(place).to_string(), self.journal.now_ns());
+    fn allow_deletion_before(&self, tp: &TopicPartition, before: i64) {
+        let (partition, asked_ns) = (self.history_name(tp).to_string(), self.journal.now_ns());
         self.observe(&ExtraValue::Deleted { partition, asked_ns, before });
     }
 
     /// Adds a newly created partition to the workload.
-    pub(crate) fn grow(&mut self, place: TopicPartition) {
-        if self.may_go {
-            self.may_be_emptied(&place);
+    pub(crate) fn grow(&mut self, tp: TopicPartition) {
+        if self.deletion_allowed {
+            self.allow_emptying(&tp);
         }
-        self.partitions.entry(place).or_default();
-        self.brokers.forget_leaders();
+        self.partitions.entry(tp).or_default();
+        self.router.invalidate_leaders();
     }
 
     /// A partition's name in the history.
-    fn key(&self, (topic, partition): &TopicPartition) -> Key {
+    fn history_name(&self, (topic, partition): &TopicPartition) -> Key {
         match self.number {
             Some(number) => Key::new(&format!("{topic}.{number}"), *partition),
             None => Key::new(topic, *partition),
         }
     }
 
-    /// Writes, reads and deletes until `limit` has elapsed or `stop` is requested.
-    pub(crate) async fn run(&mut self, limit: Duration, stop: &Stop) {
-        let begun = Instant::now();
-        while begun.elapsed() < limit && !stop.is_stopped() {
+    /// Writes, reads and deletes until `duration` has elapsed or `stop` is requested.
+    pub(crate) async fn run(&mut self, duration: Duration, stop: &Stop) {
+        let started = Instant::now();
+        while started.elapsed() < duration && !stop.is_stopped() {
             self.step().await;
-            sleep(Duration::from_millis(self.rng.random_range(1..=MOST_PAUSE_MS))).await;
+            sleep(Duration::from_millis(self.rng.random_range(1..=MAX_PAUSE_MS))).await;
         }
     }
 
     /// Writes, reads or deletes once.
     pub(crate) async fn step(&mut self) {
-        let places: Vec<TopicPartition> = self.partitions.keys().cloned().collect();
-        let Some(place) = places.choose(&mut self.rng) else { return };
-        let is_ledger = place.0 != COMPACTED;
-        let done = match self.rng.random_range(0..100) {
+        let tps: Vec<TopicPartition> = self.partitions.keys().cloned().collect();
+        let Some(tp) = tps.choose(&mut self.rng) else { return };
+        let is_ledger = tp.0 != COMPACTED;
+        let result = match self.rng.random_range(0..100) {
             // A newly elected leader is the most likely to have a stale high watermark.
-            _ if self.has_new_leader(place) && self.rng.random_bool(0.8) => {
-                self.read_end(place).await
-            }
-            0..=24 if is_ledger => self.read_at_offset(place, false).await,
-            25..=44 if is_ledger => self.read_at_time(place, false).await,
-            45..=49 => self.read_together().await,
-            50..=57 => self.read_end(place).await,
-            58..=60 if is_ledger && place.0 != EXPIRING => self.delete(place).await,
-            _ => self.write(place).await,
+            _ if self.has_new_leader(tp) && self.rng.random_bool(0.8) => self.read_end(tp).await,
+            0..=24 if is_ledger => self.read_at_offset(tp, false).await,
+            25..=44 if is_ledger => self.read_at_time(tp, false).await,
+            45..=49 => self.read_multiple().await,
+            50..=57 => self.read_end(tp).await,
+            58..=60 if is_ledger && tp.0 != EXPIRING => self.delete(tp).await,
+            _ => self.write(tp).await,
         };
-        if let Err(error) = done {
-            tracing::debug!("extra topics: {error}");
+        if let Err(error) = result {
+            tracing::debug!("log workload: {error}");
         }
     }
 
@@ -240,18 +238,18 @@ impl LogTopics {
     }
 
     /// Sends the pending batch, or else a new one.
-    async fn write(&mut self, place: &TopicPartition) -> Result<(), ProbeError> {
-        let producer = self.brokers.producer_id().await?;
-        let is_compacted = place.0 == COMPACTED;
+    async fn write(&mut self, tp: &TopicPartition) -> Result<(), WireError> {
+        let producer = self.router.producer_id().await?;
+        let is_compacted = tp.0 == COMPACTED;
         // In this order, a stall between the two clock reads can only make `expires_ns` earlier.
         let (asked_ns, now_ms) = (self.journal.now_ns(), now_ms());
-        let key = self.key(place).to_string();
-        let Some(partition) = self.partitions.get_mut(place) else { return Ok(()) };
-        let resent = partition.lane.open().next().is_some();
+        let key = self.history_name(tp).to_string();
+        let Some(partition) = self.partitions.get_mut(tp) else { return Ok(()) };
+        let resent = partition.window.pending().next().is_some();
         if !resent {
             let records = (0..self.rng.random_range(1..=3)).map(|_| {
                 self.next_value += 1;
-                let has_own_key = self.compacts_expiring && place.0 == EXPIRING;
+                let has_own_key = self.compacts_expiring && tp.0 == EXPIRING;
                 let deletes = is_compacted && self.rng.random_bool(0.25);
                 Pending {
                     key: if is_compacted {
@@ -260,28 +258,28 @@ impl LogTopics {
                         has_own_key.then_some(self.next_value)
                     },
                     value: (!deletes).then_some(self.next_value),
-                    time_ms: now_ms - self.rng.random_range(0..=MOST_AGE_MS),
+                    time_ms: now_ms - self.rng.random_range(0..=MAX_AGE_MS),
                 }
             });
-            partition.lane.add(records.collect());
+            partition.window.add(records.collect());
         }
         // At most one batch is pending.
-        let Some(batch) = partition.lane.open().next() else { return Ok(()) };
+        let Some(batch) = partition.window.pending().next() else { return Ok(()) };
         let records = batch.records.iter().map(Pending::payload);
-        let batch = ToWrite {
-            topic: &place.0,
-            partition: place.1,
+        let batch = PartitionBatch {
+            topic: &tp.0,
+            partition: tp.1,
             sequence: batch.sequence,
             records: records.collect(),
         };
         let request = produce(producer, [batch], TIMEOUT_MS)?;
-        let limit = Duration::from_millis(TIMEOUT_MS.unsigned_abs().into()) + REQUEST_TIMEOUT;
-        let answer = self.brokers.ask_leader(place, PRODUCE, &request, limit).await?;
-        let leader = self.brokers.known_leader(place);
-        let said = answers(&answer).remove(&(place.0.as_str(), place.1));
-        let acknowledged = partition.lane.answered(said.into_iter().collect());
+        let timeout = Duration::from_millis(TIMEOUT_MS.unsigned_abs().into()) + REQUEST_TIMEOUT;
+        let response = self.router.send_to_leader(tp, versions::PRODUCE, &request, timeout).await?;
+        let leader = self.router.known_leader(tp);
+        let result = batch_outcomes(&response).remove(&(tp.0.as_str(), tp.1));
+        let acknowledged = partition.window.apply_outcomes(result.into_iter().collect());
         if acknowledged.is_empty() {
-            self.brokers.forget_leaders();
+            self.router.invalidate_leaders();
         } else {
             partition.acknowledged_by = leader;
         }
@@ -289,11 +287,11 @@ impl LogTopics {
             partition.last_batch = first_offset.map(|first| (request.clone(), first));
             // Skip a batch that was acknowledged as a duplicate without an offset.
             let Some(first) = first_offset else { continue };
-            let records = (first..).zip(batch.records).map(|(offset, one)| ExtraRecord {
+            let records = (first..).zip(batch.records).map(|(offset, entry)| ExtraRecord {
                 offset,
-                key: one.key,
-                value: one.value,
-                time_ms: one.time_ms,
+                key: entry.key,
+                value: entry.value,
+                time_ms: entry.time_ms,
             });
             let records: Vec<ExtraRecord> = records.collect();
             for record in &records {
@@ -302,7 +300,7 @@ impl LogTopics {
                 partition.oldest_ms.get_or_insert(record.time_ms);
             }
             let oldest_ms = records.iter().map(|record| record.time_ms).min();
-            let expires_ns = oldest_ms.filter(|_| place.0 == EXPIRING).map(|oldest_ms| {
+            let expires_ns = oldest_ms.filter(|_| tp.0 == EXPIRING).map(|oldest_ms| {
                 let left_ms = oldest_ms + EXPIRES_AFTER_MS - now_ms;
                 // `left_ms` is negative if the records had already expired when they were sent.
                 asked_ns.saturating_add_signed(left_ms * 1_000_000)
@@ -314,54 +312,54 @@ impl LogTopics {
     }
 
     /// Returns true if the leader epoch has increased since the last acknowledged batch.
-    fn has_new_leader(&self, place: &TopicPartition) -> bool {
-        let last = self.partitions[place].acknowledged_by.as_ref();
-        let known = self.brokers.known_leader(place);
+    fn has_new_leader(&self, tp: &TopicPartition) -> bool {
+        let last = self.partitions[tp].acknowledged_by.as_ref();
+        let known = self.router.known_leader(tp);
         known.zip(last).is_some_and(|((_, epoch), (_, then))| epoch > *then)
     }
 
     /// Records the latest offset that `ListOffsets` returns to a consumer.
-    async fn read_end(&mut self, place: &TopicPartition) -> Result<(), ProbeError> {
-        self.brokers.leaders().await?;
-        let Some((leader, epoch)) = self.brokers.known_leader(place) else { return Ok(()) };
+    async fn read_end(&mut self, tp: &TopicPartition) -> Result<(), WireError> {
+        self.router.leaders().await?;
+        let Some((leader, epoch)) = self.router.known_leader(tp) else { return Ok(()) };
         let asked_ns = self.journal.now_ns();
-        let request = by_time_in(epoch, place, LATEST);
-        let answer =
-            self.brokers.ask_leader(place, LIST_OFFSETS, &request, REQUEST_TIMEOUT).await?;
+        let request = requests::list_offsets(&[Target::fenced(tp, epoch)], LATEST);
+        let response = self
+            .router
+            .send_to_leader(tp, versions::LIST_OFFSETS, &request, REQUEST_TIMEOUT)
+            .await?;
         // A deposed leader that has not learned of the election may return a stale offset.
-        let is_current = match &self.partitions[place].acknowledged_by {
+        let is_current = match &self.partitions[tp].acknowledged_by {
             Some((last, then)) => *last == leader || epoch > *then,
             None => true,
         };
-        if let Some(end) = found(&answer).filter(|_| is_current) {
-            let partition = self.key(place).to_string();
+        if let Some(end) = listed_offset(&response).filter(|_| is_current) {
+            let partition = self.history_name(tp).to_string();
             self.observe(&ExtraValue::End { partition, asked_ns, end });
         }
-        if is_current && place.0 != EXPIRING && !self.may_go {
-            self.read_behind_last(place, epoch).await?;
+        if is_current && tp.0 != EXPIRING && !self.deletion_allowed {
+            self.fetch_after_last_ack(tp, epoch).await?;
         }
         Ok(())
     }
 
     /// Fetches at the offset after the last acknowledged record. The leader's high watermark may
     /// still be lower, but it must not return `OFFSET_OUT_OF_RANGE` (KIP-207).
-    async fn read_behind_last(
+    async fn fetch_after_last_ack(
         &mut self,
-        place: &TopicPartition,
+        tp: &TopicPartition,
         epoch: i32,
-    ) -> Result<(), ProbeError> {
-        let (end, asked_ns) = (self.partitions[place].end, self.journal.now_ns());
-        let key = Key::new(&place.0, place.1);
-        let asked = Asked { key: &key, leader_epoch: epoch, from: end, last_epoch: NO_EPOCH };
-        let request = fetches::request([asked], MOST_BYTES, MOST_BYTES);
-        let answer =
-            self.brokers.ask_leader(place, fetches::VERSIONS, &request, REQUEST_TIMEOUT).await?;
-        let mut said = answer.responses.iter().flat_map(|topic| &topic.partitions);
-        let is_refused = said.any(|data| {
+    ) -> Result<(), WireError> {
+        let (end, asked_ns) = (self.partitions[tp].end, self.journal.now_ns());
+        let request = requests::fetch(&[Target::fenced(tp, epoch).at(end)], MAX_BYTES);
+        let response =
+            self.router.send_to_leader(tp, versions::FETCH, &request, REQUEST_TIMEOUT).await?;
+        let mut results = response.responses.iter().flat_map(|topic| &topic.partitions);
+        let is_out_of_range = results.any(|data| {
             ResponseError::try_from_code(data.error_code) == Some(ResponseError::OffsetOutOfRange)
         });
-        if is_refused {
-            let partition = self.key(place).to_string();
+        if is_out_of_range {
+            let partition = self.history_name(tp).to_string();
             self.observe(&ExtraValue::OutOfRange { partition, asked_ns, offset: end });
         }
         Ok(())
@@ -371,66 +369,68 @@ impl LogTopics {
     /// empty result is recorded too.
     async fn read_at_offset(
         &mut self,
-        place: &TopicPartition,
+        tp: &TopicPartition,
         settled: bool,
-    ) -> Result<(), ProbeError> {
-        let end = self.partitions[place].end;
+    ) -> Result<(), WireError> {
+        let end = self.partitions[tp].end;
         if end == 0 {
             return Ok(());
         }
         let from = self.rng.random_range(0..end);
         let asked_ns = self.journal.now_ns();
         let mut position = from;
-        let mut served = self.fetch(place, position).await?;
+        let mut served = self.fetch(tp, position).await?;
         while served.is_compacted_gap(position) {
             position = served.next;
-            served = self.fetch(place, position).await?;
+            served = self.fetch(tp, position).await?;
         }
-        self.tell_first(place, asked_ns, ReadFrom::Offset(from), served, settled);
+        self.record_first(tp, asked_ns, ReadFrom::Offset(from), served, settled);
         Ok(())
     }
 
     /// Like `read_at_offset`, for a random timestamp.
-    async fn read_at_time(
-        &mut self,
-        place: &TopicPartition,
-        settled: bool,
-    ) -> Result<(), ProbeError> {
-        let Partition { end, oldest_ms, newest_ms, .. } = self.partitions[place];
+    async fn read_at_time(&mut self, tp: &TopicPartition, settled: bool) -> Result<(), WireError> {
+        let Partition { end, oldest_ms, newest_ms, .. } = self.partitions[tp];
         let Some(oldest_ms) = oldest_ms else { return Ok(()) };
         let time_ms = self.rng.random_range(oldest_ms..=newest_ms.max(oldest_ms));
         let asked_ns = self.journal.now_ns();
-        let offset = Some(self.list_offset(place, time_ms).await?).filter(|offset| *offset >= 0);
+        let offset = Some(self.list_offset(tp, time_ms).await?).filter(|offset| *offset >= 0);
         let is_none = offset.is_none() && settled;
         if offset.is_none() && !is_none {
             return Ok(());
         }
-        let mut served = self.fetch(place, offset.unwrap_or(end - 1)).await?;
+        let mut served = self.fetch(tp, offset.unwrap_or(end - 1)).await?;
         // If the record was deleted or compacted after ListOffsets, the next one is not the result
         // of the lookup.
         served.records.retain(|record| Some(record.offset) == offset);
-        self.tell_first(place, asked_ns, ReadFrom::Time(time_ms), served, is_none);
+        self.record_first(tp, asked_ns, ReadFrom::Time(time_ms), served, is_none);
         Ok(())
     }
 
-    /// Records the first fetched record. An empty result is recorded only if `none_counts` is set.
-    fn tell_first(
+    /// Records the first fetched record. An empty result is recorded only if `record_empty` is set.
+    fn record_first(
         &self,
-        place: &TopicPartition,
+        tp: &TopicPartition,
         asked_ns: u64,
         from: ReadFrom,
-        mut served: Served,
-        none_counts: bool,
+        mut served: FetchedPartition,
+        record_empty: bool,
     ) {
         served.records.truncate(1);
-        if served.error == 0 && (none_counts || !served.records.is_empty()) {
-            self.tell(place, asked_ns, from, served);
+        if served.error == 0 && (record_empty || !served.records.is_empty()) {
+            self.record_read(tp, asked_ns, from, served);
         }
     }
 
-    fn tell(&self, place: &TopicPartition, asked_ns: u64, from: ReadFrom, served: Served) {
-        let Served { log_start, high_watermark, records, .. } = served;
-        let partition = self.key(place).to_string();
+    fn record_read(
+        &self,
+        tp: &TopicPartition,
+        asked_ns: u64,
+        from: ReadFrom,
+        served: FetchedPartition,
+    ) {
+        let FetchedPartition { log_start, high_watermark, records, .. } = served;
+        let partition = self.history_name(tp).to_string();
         self.observe(&ExtraValue::Read {
             partition,
             asked_ns,
@@ -438,17 +438,21 @@ impl LogTopics {
             log_start,
             high_watermark,
             records,
-            keeps_deletions: self.keeps_deletions && place.0 == COMPACTED,
+            keeps_deletions: self.keeps_deletions && tp.0 == COMPACTED,
         });
     }
 
     /// Fetches one partition. `OFFSET_OUT_OF_RANGE` is returned in the result, because lookups
     /// also sample deleted offsets.
-    async fn fetch(&mut self, place: &TopicPartition, from: i64) -> Result<Served, ProbeError> {
-        let mut results = self.fetch_all(&[(place.clone(), from)], MOST_BYTES).await?;
-        let (_, served) = results.pop().ok_or_else(|| omitted(&place.0))?;
+    async fn fetch(
+        &mut self,
+        tp: &TopicPartition,
+        from: i64,
+    ) -> Result<FetchedPartition, WireError> {
+        let mut results = self.fetch_all(&[(tp.clone(), from)], MAX_BYTES).await?;
+        let (_, served) = results.pop().ok_or_else(|| omitted(&tp.0))?;
         if served.error != ResponseError::OffsetOutOfRange.code() {
-            refused(&place.0, served.error).inspect_err(|_| self.brokers.forget_leaders())?;
+            check_code(&tp.0, served.error).inspect_err(|_| self.router.invalidate_leaders())?;
         }
         Ok(served)
     }
@@ -456,70 +460,68 @@ impl LogTopics {
     /// Fetches partitions that share a leader in one request, each from its given offset.
     async fn fetch_all(
         &mut self,
-        asked: &[(TopicPartition, i64)],
-        most_bytes: i32,
-    ) -> Result<Vec<((TopicPartition, i64), Served)>, ProbeError> {
-        let Some((first, _)) = asked.first() else { return Ok(Vec::new()) };
-        let patience = *[(0, 0), (1, 100), (20_000, 50)].choose(&mut self.rng).unwrap_or(&(0, 0));
-        let request = fetch(asked, patience, (MOST_BYTES, most_bytes));
-        let answer =
-            self.brokers.ask_leader(first, fetches::VERSIONS, &request, REQUEST_TIMEOUT).await?;
+        positions: &[(TopicPartition, i64)],
+        max_bytes: i32,
+    ) -> Result<Vec<((TopicPartition, i64), FetchedPartition)>, WireError> {
+        let Some((first, _)) = positions.first() else { return Ok(Vec::new()) };
+        let (min_bytes, max_wait_ms) =
+            *[(0, 0), (1, 100), (20_000, 50)].choose(&mut self.rng).unwrap_or(&(0, 0));
+        let request = requests::fetch_from(positions, MAX_BYTES)
+            .with_max_bytes(max_bytes)
+            .with_min_bytes(min_bytes)
+            .with_max_wait_ms(max_wait_ms);
+        let response =
+            self.router.send_to_leader(first, versions::FETCH, &request, REQUEST_TIMEOUT).await?;
         let mut all = Vec::new();
-        for one in asked {
-            let (place, from) = one;
-            let served = served(&answer, place, *from).map_err(|reason| ProbeError::Garbled {
-                address: self.key(place).to_string(),
-                reason,
-            })?;
-            all.extend(served.map(|served| (one.clone(), served)));
+        for entry in positions {
+            let (tp, from) = entry;
+            let served = decode_partition(&response, tp, *from)
+                .map_err(|reason| WireError::malformed(self.history_name(tp).as_str(), &reason))?;
+            all.extend(served.map(|served| (entry.clone(), served)));
         }
         Ok(all)
     }
 
     /// Fetches the partitions of one leader in one request from random offsets, sometimes with a
     /// `max_bytes` that allows only one batch.
-    async fn read_together(&mut self) -> Result<(), ProbeError> {
-        let leaders = self.brokers.leaders().await?;
-        let of_ledgers = |place: &&TopicPartition| place.0 != COMPACTED;
+    async fn read_multiple(&mut self) -> Result<(), WireError> {
+        let leaders = self.router.leaders().await?;
+        let of_ledgers = |tp: &&TopicPartition| tp.0 != COMPACTED;
         let known: Vec<(TopicPartition, String)> = self
             .partitions
             .keys()
             .filter(of_ledgers)
-            .filter_map(|place| Some((place.clone(), leaders.get(place)?.clone())))
+            .filter_map(|tp| Some((tp.clone(), leaders.get(tp)?.clone())))
             .collect();
         let Some((_, address)) = known.choose(&mut self.rng) else { return Ok(()) };
-        let mut asked = Vec::new();
-        for (place, _) in known.iter().filter(|(_, leader)| leader == address) {
-            let end = self.partitions[place].end;
+        let mut positions = Vec::new();
+        for (tp, _) in known.iter().filter(|(_, leader)| leader == address) {
+            let end = self.partitions[tp].end;
             if end > 0 {
-                asked.push((place.clone(), self.rng.random_range(0..end)));
+                positions.push((tp.clone(), self.rng.random_range(0..end)));
             }
         }
-        let most_bytes = *[1, 1_000, MOST_BYTES].choose(&mut self.rng).unwrap_or(&MOST_BYTES);
+        let max_bytes = *[1, 1_000, MAX_BYTES].choose(&mut self.rng).unwrap_or(&MAX_BYTES);
         let asked_ns = self.journal.now_ns();
-        for ((place, from), served) in self.fetch_all(&asked, most_bytes).await? {
-            self.tell_first(&place, asked_ns, ReadFrom::Offset(from), served, false);
+        for ((tp, from), served) in self.fetch_all(&positions, max_bytes).await? {
+            self.record_first(&tp, asked_ns, ReadFrom::Offset(from), served, false);
         }
         Ok(())
     }
 
-    async fn delete(&mut self, place: &TopicPartition) -> Result<(), ProbeError> {
+    async fn delete(&mut self, tp: &TopicPartition) -> Result<(), WireError> {
         // Keep at least two thirds of the offsets.
-        let before = self.rng.random_range(0..=self.partitions[place].end / 3);
-        self.may_be_deleted(place, before);
-        self.delete_before(place, before).await
+        let before = self.rng.random_range(0..=self.partitions[tp].end / 3);
+        self.allow_deletion_before(tp, before);
+        self.delete_before(tp, before).await
     }
 
-    async fn delete_before(
-        &mut self,
-        place: &TopicPartition,
-        before: i64,
-    ) -> Result<(), ProbeError> {
-        let request = delete_records(&place.0, place.1, before, TIMEOUT_MS);
-        let limit = 2 * REQUEST_TIMEOUT;
-        let answer =
-            self.brokers.ask_leader(place, DELETE_RECORDS_VERSIONS, &request, limit).await?;
-        let mut partitions = answer.topics.iter().flat_map(|topic| &topic.partitions);
-        partitions.try_for_each(|one| refused(&place.0, one.error_code))
+    async fn delete_before(&mut self, tp: &TopicPartition, before: i64) -> Result<(), WireError> {
+        let request = requests::delete_records(&tp.0, tp.1, before, TIMEOUT_MS);
+        let timeout = 2 * REQUEST_TIMEOUT;
+        let response =
+            self.router.send_to_leader(tp, versions::DELETE_RECORDS, &request, timeout).await?;
+        let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+        partitions.try_for_each(|entry| check_code(&tp.0, entry.error_code))
     }
 }

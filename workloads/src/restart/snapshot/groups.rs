@@ -2,44 +2,44 @@
 
 use std::collections::BTreeMap;
 
-use cluster::probe::{Dialogue as Connection, ProbeError};
-use kafka_protocol::messages::{GroupId, ListGroupsRequest, OffsetFetchRequest};
+use kafka_protocol::messages::{GroupId, ListGroupsRequest};
+use wire::{Connection, WireError, check_code, requests, versions};
 
-use super::{GROUP_STATE, Item, Must, Said};
-use crate::conformance::groups::LIST;
-use crate::protocol::brokers::refused;
-use crate::protocol::coordinator::COMMITTED;
+use super::{GROUP_STATE, Item, Reported, Requirement};
 
-/// Reads the state and offsets of each group that broker `by` coordinates. A group without offsets
+/// Reads the state and offsets of each group that `broker` coordinates. A group without offsets
 /// may be deleted later.
-pub(super) async fn ask(
+pub(super) async fn collect(
     connection: &mut Connection,
-    by: &str,
-    said: &mut BTreeMap<Item, Said>,
-) -> Result<(), ProbeError> {
-    let listed = connection.ask(LIST, &ListGroupsRequest::default()).await?;
-    refused(by, listed.error_code)?;
+    broker: &str,
+    items: &mut BTreeMap<Item, Reported>,
+) -> Result<(), WireError> {
+    let listed = connection.send(versions::LIST_GROUPS, &ListGroupsRequest::default()).await?;
+    check_code(broker, listed.error_code)?;
     for group in listed.groups {
         let id: GroupId = group.group_id;
         let item = |check| Item { check, subject: id.0.to_string(), copy_of: None };
         // Members that have left must not reappear, even briefly.
-        let must =
-            if &*group.group_state == "Empty" { Must::StayAllTheTime } else { Must::Nothing };
-        let state = Said::new(by, group.group_state.to_string());
-        said.insert(item(GROUP_STATE), Said { must, ..state });
-        let request = OffsetFetchRequest::default().with_group_id(id.clone()).with_topics(None);
-        let answer = connection.ask(COMMITTED, &request).await?;
-        refused(by, answer.error_code)?;
+        let requirement = if &*group.group_state == "Empty" {
+            Requirement::Always
+        } else {
+            Requirement::Unconstrained
+        };
+        let state = Reported::new(broker, group.group_state.to_string());
+        items.insert(item(GROUP_STATE), Reported { requirement, ..state });
+        let request = requests::offset_fetch(&id, None);
+        let response = connection.send(versions::OFFSET_FETCH, &request).await?;
+        check_code(broker, response.error_code)?;
         let mut offsets = BTreeMap::new();
-        for topic in &answer.topics {
-            for one in &topic.partitions {
-                let note = one.metadata.as_ref().map(ToString::to_string).unwrap_or_default();
-                let partition = format!("{}-{}", topic.name.0, one.partition_index);
-                offsets.insert(partition, (one.committed_offset, note));
+        for topic in &response.topics {
+            for entry in &topic.partitions {
+                let note = entry.metadata.as_ref().map(ToString::to_string).unwrap_or_default();
+                let partition = format!("{}-{}", topic.name.0, entry.partition_index);
+                offsets.insert(partition, (entry.committed_offset, note));
             }
         }
         if !offsets.is_empty() {
-            said.insert(item("group-offsets"), Said::new(by, format!("{offsets:?}")));
+            items.insert(item("group-offsets"), Reported::new(broker, format!("{offsets:?}")));
         }
     }
     Ok(())

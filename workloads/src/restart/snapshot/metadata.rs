@@ -2,132 +2,128 @@
 
 use std::collections::BTreeMap;
 
-use cluster::probe::{Dialogue as Connection, METADATA_VERSIONS, ProbeError};
-use kafka_protocol::messages::{
-    DescribeConfigsRequest, DescribeUserScramCredentialsRequest, MetadataRequest,
+use kafka_protocol::messages::DescribeUserScramCredentialsRequest;
+use wire::requests::resource;
+use wire::{
+    Connection, TopicPartition, WireError, broker_addresses, check_code, requests, versions,
 };
 
-use super::{BROKERS, Item, Said};
-use crate::admin::scram_users::SCRAM;
+use super::{BROKERS, Item, Reported};
 use crate::conformance::canary;
-use crate::protocol::brokers::{TopicPartition, refused};
-use crate::protocol::topic_settings::{
-    DESCRIBE, TOPIC_RESOURCE, describe_resource, from_sources, own, told,
-};
+use crate::protocol::configs::{format_configs, from_sources, topic_overrides};
 
-/// Config resource type of a broker. `OF_BROKERS` lists the dynamic per-broker and cluster-wide
-/// config sources.
-const BROKER_RESOURCE: i8 = 4;
-const OF_BROKERS: [i8; 2] = [2, 3];
+/// The dynamic per-broker and cluster-wide config sources.
+const DYNAMIC_BROKER_SOURCES: [i8; 2] = [2, 3];
 
 /// Leaders and configs of the non-internal topics.
 #[derive(Debug, Default)]
 pub(super) struct Topics {
-    leaders: BTreeMap<TopicPartition, Led>,
-    settings: BTreeMap<String, BTreeMap<String, String>>,
+    leaders: BTreeMap<TopicPartition, LeaderPartition>,
+    configs: BTreeMap<String, BTreeMap<String, String>>,
 }
 
 /// A partition to query on its leader.
 #[derive(Clone, Debug)]
-pub(super) struct Led {
-    pub(super) place: TopicPartition,
+pub(super) struct LeaderPartition {
+    pub(super) tp: TopicPartition,
     /// Leader epoch.
     pub(super) epoch: i32,
     /// Topic config overrides.
-    pub(super) settings: BTreeMap<String, String>,
-    by: String,
+    pub(super) configs: BTreeMap<String, String>,
+    broker: String,
 }
 
 impl Topics {
     /// Groups the partitions by leader address.
-    pub(super) fn by_leader(&self) -> BTreeMap<String, Vec<Led>> {
-        let mut all: BTreeMap<String, Vec<Led>> = BTreeMap::new();
+    pub(super) fn by_leader(&self) -> BTreeMap<String, Vec<LeaderPartition>> {
+        let mut all: BTreeMap<String, Vec<LeaderPartition>> = BTreeMap::new();
         for led in self.leaders.values() {
-            let settings = self.settings.get(&led.place.0).cloned().unwrap_or_default();
-            all.entry(led.by.clone()).or_default().push(Led { settings, ..led.clone() });
+            let configs = self.configs.get(&led.tp.0).cloned().unwrap_or_default();
+            all.entry(led.broker.clone())
+                .or_default()
+                .push(LeaderPartition { configs, ..led.clone() });
         }
         all
     }
 }
 
-/// Adds the metadata of broker `by` to `said` and returns its topics.
-pub(super) async fn ask(
+/// Adds the metadata of `broker` to `items` and returns its topics.
+pub(super) async fn collect(
     connection: &mut Connection,
-    by: &str,
+    broker: &str,
     is_baseline: bool,
-    said: &mut BTreeMap<Item, Said>,
-) -> Result<Topics, ProbeError> {
-    let mut note = |check: &'static str, subject: &str, value: String| {
-        let item = Item { check, subject: subject.to_owned(), copy_of: Some(by.to_owned()) };
-        said.insert(item, Said::new(by, value));
+    items: &mut BTreeMap<Item, Reported>,
+) -> Result<Topics, WireError> {
+    let mut insert = |check: &'static str, subject: &str, value: String| {
+        let item = Item { check, subject: subject.to_owned(), copy_of: Some(broker.to_owned()) };
+        items.insert(item, Reported::new(broker, value));
     };
-    let request = MetadataRequest::default().with_topics(None);
-    let seen = connection.ask(METADATA_VERSIONS, &request).await?;
-    let brokers: BTreeMap<i32, String> = seen
-        .brokers
-        .iter()
-        .map(|one| (one.node_id.0, format!("{}:{}", one.host, one.port)))
-        .collect();
-    note(BROKERS, "", format!("{brokers:?}"));
+    let request = requests::metadata_of_all_topics();
+    let seen = connection.send(versions::METADATA, &request).await?;
+    let brokers = broker_addresses(&seen);
+    insert(BROKERS, "", format!("{brokers:?}"));
     let mut topics = Topics::default();
     for topic in seen.topics.iter().filter(|topic| topic.error_code == 0) {
         let Some(name) = topic.name.as_ref().map(|name| name.0.to_string()) else { continue };
         let replicas: BTreeMap<i32, Vec<i32>> = topic
             .partitions
             .iter()
-            .map(|one| (one.partition_index, one.replica_nodes.iter().map(|id| id.0).collect()))
+            .map(|entry| {
+                (entry.partition_index, entry.replica_nodes.iter().map(|id| id.0).collect())
+            })
             .collect();
-        note("topic-id", &name, topic.topic_id.to_string());
+        insert("topic-id", &name, topic.topic_id.to_string());
         // A pending reassignment changes the replicas once they are in sync.
         let is_in_sync =
-            topic.partitions.iter().all(|one| one.isr_nodes.len() == one.replica_nodes.len());
+            topic.partitions.iter().all(|entry| entry.isr_nodes.len() == entry.replica_nodes.len());
         if is_in_sync || !is_baseline {
-            note("replicas", &name, format!("{replicas:?}"));
+            insert("replicas", &name, format!("{replicas:?}"));
         }
         if topic.is_internal || name == canary::TOPIC {
             continue;
         }
-        topics.settings.insert(name.clone(), BTreeMap::new());
-        for one in &topic.partitions {
-            let Some(by) = brokers.get(&one.leader_id.0).cloned() else { continue };
-            let place = (name.clone(), one.partition_index);
-            let led = Led {
-                place: place.clone(),
-                epoch: one.leader_epoch,
-                settings: BTreeMap::new(),
-                by,
+        topics.configs.insert(name.clone(), BTreeMap::new());
+        for entry in &topic.partitions {
+            let Some(broker) = brokers.get(&entry.leader_id.0).cloned() else { continue };
+            let tp = (name.clone(), entry.partition_index);
+            let led = LeaderPartition {
+                tp: tp.clone(),
+                epoch: entry.leader_epoch,
+                configs: BTreeMap::new(),
+                broker,
             };
-            topics.leaders.insert(place, led);
+            topics.leaders.insert(tp, led);
         }
     }
     let resources =
-        topics.settings.keys().map(|name| describe_resource(TOPIC_RESOURCE, name, None));
-    let request = DescribeConfigsRequest::default().with_resources(resources.collect());
-    for described in connection.ask(DESCRIBE, &request).await?.results {
+        topics.configs.keys().map(|name| requests::config_resource(resource::TOPIC, name, None));
+    let request = requests::describe_configs(resources.collect());
+    for described in connection.send(versions::DESCRIBE_CONFIGS, &request).await?.results {
         let name = described.resource_name.to_string();
-        refused(&name, described.error_code)?;
-        let own = own([described]);
-        note("topic-configs", &name, told(&own));
-        topics.settings.insert(name, own);
+        check_code(&name, described.error_code)?;
+        let own = topic_overrides([described]);
+        insert("topic-configs", &name, format_configs(&own));
+        topics.configs.insert(name, own);
     }
-    if let Some(id) = brokers.iter().find(|(_, at)| *at == by).map(|(id, _)| id.to_string()) {
-        let resource = describe_resource(BROKER_RESOURCE, &id, None);
-        let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
-        let described = connection.ask(DESCRIBE, &request).await?.results;
-        let set = from_sources(described, &OF_BROKERS);
-        note("broker-configs", "", told(&set));
+    if let Some(id) = brokers.iter().find(|(_, at)| *at == broker).map(|(id, _)| id.to_string()) {
+        let resource = requests::config_resource(resource::BROKER, &id, None);
+        let request = requests::describe_configs(vec![resource]);
+        let described = connection.send(versions::DESCRIBE_CONFIGS, &request).await?.results;
+        let set = from_sources(described, &DYNAMIC_BROKER_SOURCES);
+        insert("broker-configs", "", format_configs(&set));
     }
-    note("scram-users", "", users(connection, by).await?);
+    insert("scram-users", "", users(connection, broker).await?);
     Ok(topics)
 }
 
-async fn users(connection: &mut Connection, by: &str) -> Result<String, ProbeError> {
+async fn users(connection: &mut Connection, broker: &str) -> Result<String, WireError> {
     let request = DescribeUserScramCredentialsRequest::default().with_users(None);
     let mut users = BTreeMap::new();
-    let response = connection.ask(SCRAM, &request).await?;
-    refused(by, response.error_code)?;
+    let response = connection.send(versions::SCRAM_CREDENTIALS, &request).await?;
+    check_code(broker, response.error_code)?;
     for user in response.results {
-        let credentials = user.credential_infos.iter().map(|one| (one.mechanism, one.iterations));
+        let credentials =
+            user.credential_infos.iter().map(|entry| (entry.mechanism, entry.iterations));
         users.insert(user.user.to_string(), credentials.collect::<BTreeMap<_, _>>());
     }
     Ok(format!("{users:?}"))

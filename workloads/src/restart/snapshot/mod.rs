@@ -9,22 +9,21 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cluster::deadline::{Deadline, timeout};
-use cluster::probe::{Dialogue as Connection, ProbeError};
 use history::Expiry;
 use history::conformance::{AttemptValue, Observation, Outcome};
 use tokio::time::sleep;
+use wire::{Connection, TopicPartition, WireError};
 
 use self::logs::Log;
 use self::metadata::Topics;
 use crate::conformance::attempt::Attempt;
 use crate::conformance::observation::{Abort, pending, values};
-use crate::protocol::brokers::TopicPartition;
 use crate::rng::stream;
 
 /// Timeout for all snapshot requests on one broker connection.
-const SURVEY_LIMIT: Duration = Duration::from_secs(10);
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Interval between snapshots, so that state that is still changing shows up as a difference.
-const BETWEEN_SURVEYS: Duration = Duration::from_millis(300);
+const SNAPSHOT_INTERVAL: Duration = Duration::from_millis(300);
 
 const BROKERS: &str = "brokers";
 const GROUP_STATE: &str = "group-state";
@@ -42,34 +41,34 @@ struct Item {
 
 /// A value reported by a broker, formatted as text.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Said {
+struct Reported {
     /// The broker's `host:port`.
-    by: String,
-    told: String,
-    must: Must,
+    broker: String,
+    value: String,
+    requirement: Requirement,
 }
 
 /// The requirement that a baseline value places on later snapshots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Must {
+enum Requirement {
     /// The same value must eventually be reported again.
-    Stay,
+    Eventually,
     /// No other value may be reported, even temporarily.
-    StayAllTheTime,
+    Always,
     /// No requirement. The value is only compared with an earlier baseline.
-    Nothing,
+    Unconstrained,
 }
 
-impl Said {
-    fn new(by: &str, told: String) -> Self {
-        Self { by: by.to_owned(), told, must: Must::Stay }
+impl Reported {
+    fn new(broker: &str, value: String) -> Self {
+        Self { broker: broker.to_owned(), value, requirement: Requirement::Eventually }
     }
 }
 
 /// A snapshot of durable cluster state, collected from all brokers.
 #[derive(Clone, Debug, Default)]
 pub struct Snapshot {
-    said: BTreeMap<Item, Said>,
+    items: BTreeMap<Item, Reported>,
     logs: BTreeMap<TopicPartition, Log>,
 }
 
@@ -81,31 +80,31 @@ impl Snapshot {
         loop {
             let attempt = watch(bootstrap).await;
             match Self::steady(&attempt, bootstrap).await {
-                Ok(survey) => return Ok(survey),
+                Ok(snapshot) => return Ok(snapshot),
                 Err(abort) if deadline.expiry().is_some() => {
                     return Err(attempt.finish("baseline", Err(abort)).await);
                 }
-                Err(_) => sleep(BETWEEN_SURVEYS).await,
+                Err(_) => sleep(SNAPSHOT_INTERVAL).await,
             }
         }
     }
 
     async fn steady(attempt: &Attempt, bootstrap: &str) -> Result<Self, Abort> {
         attempt.await_metadata().await?;
-        let mut steady = snapshot(bootstrap, None).await?;
-        sleep(BETWEEN_SURVEYS).await;
-        let again = snapshot(bootstrap, Some(&steady)).await?;
+        let mut steady = take_snapshot(bootstrap, None).await?;
+        sleep(SNAPSHOT_INTERVAL).await;
+        let again = take_snapshot(bootstrap, Some(&steady)).await?;
         // A fenced or lagging broker reports stale state in both snapshots.
         if let Some(disturbance) = attempt.cluster_disturbance().await {
             let actual = Outcome::Retriable(disturbance.to_string());
-            return Err(Abort::new(SNAPSHOT, &attempt.anybody(), actual));
+            return Err(Abort::new(SNAPSHOT, &attempt.any_broker(), actual));
         }
-        steady.said.retain(|item, before| again.said.get(item) == Some(before));
-        steady.logs.retain(|place, before| {
+        steady.items.retain(|item, before| again.items.get(item) == Some(before));
+        steady.logs.retain(|tp, before| {
             let is_equal = |now: &Log| {
-                now.is_committed() && all_match(&before.compare(now, place, &Since::Moment))
+                now.is_committed() && all_match(&before.compare(now, tp, &Since::Moment))
             };
-            again.logs.get(place).is_some_and(is_equal)
+            again.logs.get(tp).is_some_and(is_equal)
         });
         Ok(steady)
     }
@@ -118,8 +117,9 @@ impl Snapshot {
         budget: Duration,
     ) -> AttemptValue {
         let bootstrap = since.there(bootstrap);
-        let observe =
-            async || Ok::<_, Abort>(self.compare(&snapshot(&bootstrap, Some(self)).await?, since));
+        let observe = async || {
+            Ok::<_, Abort>(self.compare(&take_snapshot(&bootstrap, Some(self)).await?, since))
+        };
         let deadline = Deadline::after(budget);
         let mut first = None;
         let (mut result, expiry) = loop {
@@ -131,7 +131,7 @@ impl Snapshot {
             if let Some(expiry) = deadline.expiry() {
                 break (result, Some(expiry));
             }
-            sleep(BETWEEN_SURVEYS).await;
+            sleep(SNAPSHOT_INTERVAL).await;
         };
         let mut attempt = watch(&bootstrap).await;
         if expiry.is_some() {
@@ -162,29 +162,29 @@ impl Snapshot {
     /// Pairs each value that must be preserved with its value in a later snapshot.
     fn compare(&self, now: &Self, since: &Since) -> Vec<Observation> {
         let mut observations = Vec::new();
-        for (item, before) in &self.said {
-            if item.copy_of.as_ref().is_some_and(|broker| since.lacks(broker))
+        for (item, before) in &self.items {
+            if item.copy_of.as_ref().is_some_and(|broker| since.is_down(broker))
                 || matches!(since, Since::Takeover(_)) && item.check == BROKERS
             {
                 continue;
             }
-            let now = now.said.get(item);
-            let is_required = match before.must {
-                Must::Stay => true,
+            let now = now.items.get(item);
+            let is_required = match before.requirement {
+                Requirement::Eventually => true,
                 // The coordinator may delete an empty group.
-                Must::StayAllTheTime => now.is_some_and(|now| now.told != "Dead"),
-                Must::Nothing => false,
+                Requirement::Always => now.is_some_and(|now| now.value != "Dead"),
+                Requirement::Unconstrained => false,
             };
             if is_required {
-                let actual = now.map_or("nothing", |now| &now.told);
-                let seen = values(item.check, &now.unwrap_or(before).by, &before.told, actual);
+                let actual = now.map_or("nothing", |now| &now.value);
+                let seen = values(item.check, &now.unwrap_or(before).broker, &before.value, actual);
                 observations.push(Observation { subject: item.subject.clone(), ..seen });
             }
         }
-        for (place, before) in &self.logs {
+        for (tp, before) in &self.logs {
             // A missing topic shows in the metadata.
-            let Some(now) = now.logs.get(place) else { continue };
-            observations.extend(before.compare(now, place, since));
+            let Some(now) = now.logs.get(tp) else { continue };
+            observations.extend(before.compare(now, tp, since));
         }
         observations
     }
@@ -217,75 +217,77 @@ pub enum Since {
 impl Since {
     /// Returns `bootstrap` without the broker that is down.
     pub(crate) fn there(&self, bootstrap: &str) -> String {
-        bootstrap.split(',').filter(|by| !self.lacks(by)).collect::<Vec<_>>().join(",")
+        bootstrap.split(',').filter(|broker| !self.is_down(broker)).collect::<Vec<_>>().join(",")
     }
 
-    /// Returns true if broker `by` is down.
-    fn lacks(&self, by: &str) -> bool {
-        matches!(self, Self::Takeover(away) if away == by)
+    /// Returns true if `broker` is down.
+    fn is_down(&self, broker: &str) -> bool {
+        matches!(self, Self::Takeover(down) if down == broker)
     }
 }
 
 /// Takes one snapshot. If `before` is given, queries the end offsets of its leader epochs instead
 /// of the current ones.
-async fn snapshot(bootstrap: &str, before: Option<&Snapshot>) -> Result<Snapshot, Abort> {
-    let mut survey = Snapshot::default();
+async fn take_snapshot(bootstrap: &str, before: Option<&Snapshot>) -> Result<Snapshot, Abort> {
+    let mut snapshot = Snapshot::default();
     let mut topics = Topics::default();
-    for by in bootstrap.split(',') {
-        within(by, async {
-            let mut connection = Connection::open_at(by.to_owned()).await?;
-            topics = metadata::ask(&mut connection, by, before.is_none(), &mut survey.said).await?;
-            groups::ask(&mut connection, by, &mut survey.said).await
+    for broker in bootstrap.split(',') {
+        with_timeout(broker, async {
+            let mut connection = Connection::open(broker).await?;
+            topics =
+                metadata::collect(&mut connection, broker, before.is_none(), &mut snapshot.items)
+                    .await?;
+            groups::collect(&mut connection, broker, &mut snapshot.items).await
         })
         .await?;
     }
-    for (by, led) in topics.by_leader() {
-        let logs = within(&by, async {
-            let mut connection = Connection::open_at(by.clone()).await?;
-            logs::ask(&mut connection, &by, led, before.map(|before| &before.logs)).await
+    for (broker, led) in topics.by_leader() {
+        let logs = with_timeout(&broker, async {
+            let mut connection = Connection::open(&broker).await?;
+            logs::collect(&mut connection, &broker, led, before.map(|before| &before.logs)).await
         });
-        survey.logs.extend(logs.await?);
+        snapshot.logs.extend(logs.await?);
     }
-    Ok(survey)
+    Ok(snapshot)
 }
 
-async fn within<T>(
-    by: &str,
-    exchange: impl Future<Output = Result<T, ProbeError>>,
+async fn with_timeout<T>(
+    broker: &str,
+    exchange: impl Future<Output = Result<T, WireError>>,
 ) -> Result<T, Abort> {
-    let result = timeout(SURVEY_LIMIT, Box::pin(exchange)).await;
-    let result = result.map_err(|expiry| Abort::new(SNAPSHOT, by, Outcome::Timeout(expiry)))?;
-    result.map_err(|error| Abort::from_error(SNAPSHOT, by, error))
+    let result = timeout(SNAPSHOT_TIMEOUT, Box::pin(exchange)).await;
+    let result = result.map_err(|expiry| Abort::new(SNAPSHOT, broker, Outcome::Timeout(expiry)))?;
+    result.map_err(|error| Abort::from_error(SNAPSHOT, broker, error))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn survey(items: &[(&'static str, Option<&str>, &str, Must)]) -> Snapshot {
-        let said = items.iter().map(|&(check, copy_of, value, must)| {
+    fn snapshot(items: &[(&'static str, Option<&str>, &str, Requirement)]) -> Snapshot {
+        let items = items.iter().map(|&(check, copy_of, value, requirement)| {
             let item = Item { check, subject: String::new(), copy_of: copy_of.map(str::to_owned) };
-            (item, Said { must, ..Said::new("n1:9092", value.to_owned()) })
+            (item, Reported { requirement, ..Reported::new("n1:9092", value.to_owned()) })
         });
-        Snapshot { said: said.collect(), logs: BTreeMap::new() }
+        Snapshot { items: items.collect(), logs: BTreeMap::new() }
     }
 
     #[test]
     fn only_state_that_must_be_preserved_is_compared() {
-        let before = survey(&[
-            ("users", Some("n1:9092"), "a", Must::Stay),
-            (BROKERS, Some("n2:9092"), "1, 2", Must::Stay),
-            (GROUP_STATE, None, "Empty", Must::StayAllTheTime),
-            ("topic", None, "reassigning", Must::Nothing),
+        let before = snapshot(&[
+            ("users", Some("n1:9092"), "a", Requirement::Eventually),
+            (BROKERS, Some("n2:9092"), "1, 2", Requirement::Eventually),
+            (GROUP_STATE, None, "Empty", Requirement::Always),
+            ("topic", None, "reassigning", Requirement::Unconstrained),
         ]);
         let changed = |now: &Snapshot, since: &Since| {
             let all = before.compare(now, since).into_iter();
-            all.filter(Observation::is_unexpected).map(|one| one.check).collect::<Vec<_>>()
+            all.filter(Observation::is_unexpected).map(|entry| entry.check).collect::<Vec<_>>()
         };
         let takeover = Since::Takeover("n1:9092".to_owned());
         assert_eq!(changed(&Snapshot::default(), &Since::Kill), [BROKERS, "users"]);
         assert_eq!(changed(&Snapshot::default(), &takeover), [""; 0]);
-        let rejoined = survey(&[(GROUP_STATE, None, "Stable", Must::Nothing)]);
+        let rejoined = snapshot(&[(GROUP_STATE, None, "Stable", Requirement::Unconstrained)]);
         assert_eq!(changed(&rejoined, &takeover), [GROUP_STATE]);
     }
 }

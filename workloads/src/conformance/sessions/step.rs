@@ -12,18 +12,18 @@ pub(super) type Broker = u8;
 /// A session step: one request, or a few related ones.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
-pub(super) enum Question {
-    Topic(TopicQuestion),
-    Topics(TopicsQuestion),
-    Log(LogQuestion),
-    Logs(LogsQuestion),
-    Group(GroupQuestion),
+pub(super) enum Step {
+    Topic(TopicStep),
+    Topics(TopicsStep),
+    Log(LogStep),
+    Logs(LogsStep),
+    Group(GroupStep),
 }
 
 /// A step for one topic or user.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum TopicQuestion {
+pub(super) enum TopicStep {
     /// `CreateTopics`.
     CreateTopic {
         topic: Name,
@@ -63,7 +63,7 @@ pub(super) enum TopicQuestion {
 /// A step for multiple topics, config resources or users.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum TopicsQuestion {
+pub(super) enum TopicsStep {
     /// `CreateTopics` with explicit replica assignments.
     CreateTopics { topics: Vec<(Name, Vec<Vec<Broker>>)>, only_validate: bool },
     /// `CreatePartitions` with the new total and the assignments of the new partitions.
@@ -97,7 +97,7 @@ pub(super) type Change = (String, i8, Option<String>);
 /// A step for one partition's log or producers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum LogQuestion {
+pub(super) enum LogStep {
     /// `InitProducerId`. Later steps refer to the ID by the number `producer`.
     InitProducer { producer: u8 },
     /// `Produce`.
@@ -114,7 +114,7 @@ pub(super) enum LogQuestion {
         elsewhere: bool,
     },
     /// Produce with an invalid batch.
-    ProduceDamaged { topic: Name, partition: i32, damage: Damage },
+    ProduceDamaged { topic: Name, partition: i32, damage: BatchDefect },
     /// Fetch, repeated until the end of the log.
     Fetch { topic: Name, partition: i32, from: i64 },
     /// `ListOffsets`. `time_ms` is relative to the session's base time, or a sentinel if negative.
@@ -130,12 +130,12 @@ pub(super) enum LogQuestion {
 /// A step for multiple partitions, sent to the leader of the first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum LogsQuestion {
+pub(super) enum LogsStep {
     /// Produce with one batch per partition.
     ProduceAll { partitions: Vec<(Name, i32, Vec<Record>)> },
     /// Fetch with a start offset per partition.
     FetchAll { partitions: Vec<(Name, i32, i64)> },
-    /// `ListOffsets` with a timestamp per partition, as in [`LogQuestion::ListOffsets`].
+    /// `ListOffsets` with a timestamp per partition, as in [`LogStep::ListOffsets`].
     ListAllOffsets { partitions: Vec<(Name, i32, i64)> },
     /// `DeleteRecords` with an offset per partition.
     DeleteAllRecords { partitions: Vec<(Name, i32, i64)> },
@@ -144,7 +144,7 @@ pub(super) enum LogsQuestion {
 /// A defect in a record batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum Damage {
+pub(super) enum BatchDefect {
     /// The CRC is wrong.
     Checksum,
     /// The magic byte is 1, an older message format.
@@ -168,12 +168,12 @@ pub(super) enum Damage {
 /// A step for a group's membership or offsets.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum GroupQuestion {
+pub(super) enum GroupStep {
     /// `JoinGroup` and `SyncGroup`. Replaces the group's members with one per entry, an index into
     /// `PROTOCOLS`.
     Members { group: Name, protocols: Vec<u8> },
     /// An invalid `JoinGroup`.
-    JoinWrongly { group: Name, mistake: JoinMistake },
+    JoinWrongly { group: Name, mistake: JoinDefect },
     /// `LeaveGroup` by member index. An index out of range denotes an unknown member.
     Leave { group: Name, members: Vec<u8> },
     /// Heartbeat with a generation `late_by` below the member's own.
@@ -201,7 +201,7 @@ pub(super) enum GroupQuestion {
 /// A defect in a `JoinGroup` request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum JoinMistake {
+pub(super) enum JoinDefect {
     NoGroup,
     NoProtocols,
     NoKind,
@@ -230,7 +230,7 @@ pub(super) struct Record {
     pub(super) value: Option<i64>,
 }
 
-impl Question {
+impl Step {
     /// Returns the step's name in the recording, such as `create-topic`.
     pub(super) fn name(&self) -> String {
         match serde_json::json!(self) {
@@ -241,59 +241,54 @@ impl Question {
 
     /// Returns true if the step may write to the metadata log.
     pub(super) const fn changes_metadata(&self) -> bool {
-        matches!(self, Self::Topic(_) | Self::Topics(_)) && !self.only_looks()
+        matches!(self, Self::Topic(_) | Self::Topics(_)) && !self.is_read_only()
     }
 
     /// Returns true if the step produces records, so that a leader change makes its outcome
     /// indeterminate.
     pub(super) const fn writes(&self) -> bool {
-        matches!(
-            self,
-            Self::Log(LogQuestion::Produce { .. }) | Self::Logs(LogsQuestion::ProduceAll { .. })
-        )
+        matches!(self, Self::Log(LogStep::Produce { .. }) | Self::Logs(LogsStep::ProduceAll { .. }))
     }
 
     /// Returns true if the step replaces a group's members.
     pub(super) const fn joins(&self) -> bool {
-        matches!(self, Self::Group(GroupQuestion::Members { .. }))
+        matches!(self, Self::Group(GroupStep::Members { .. }))
     }
 
     /// Returns true if the step is read-only, and can be repeated until earlier changes have
     /// propagated.
-    pub(super) const fn only_looks(&self) -> bool {
+    pub(super) const fn is_read_only(&self) -> bool {
         match self {
-            Self::Topic(question) => matches!(
-                question,
-                TopicQuestion::DescribeTopic { .. } | TopicQuestion::DescribeUser { .. }
+            Self::Topic(step) => {
+                matches!(step, TopicStep::DescribeTopic { .. } | TopicStep::DescribeUser { .. })
+            }
+            Self::Topics(step) => matches!(
+                step,
+                TopicsStep::DescribeTopics { .. }
+                    | TopicsStep::ListPartitions { .. }
+                    | TopicsStep::DescribeSettings { .. }
+                    | TopicsStep::ListResources { .. }
+                    | TopicsStep::DescribeUsers { .. }
+                    | TopicsStep::UnregisterUnknown
             ),
-            Self::Topics(question) => matches!(
-                question,
-                TopicsQuestion::DescribeTopics { .. }
-                    | TopicsQuestion::ListPartitions { .. }
-                    | TopicsQuestion::DescribeSettings { .. }
-                    | TopicsQuestion::ListResources { .. }
-                    | TopicsQuestion::DescribeUsers { .. }
-                    | TopicsQuestion::UnregisterUnknown
+            Self::Log(step) => matches!(
+                step,
+                LogStep::Fetch { .. }
+                    | LogStep::ListOffsets { .. }
+                    | LogStep::EndOfEpoch { .. }
+                    | LogStep::DescribeProducers { .. }
             ),
-            Self::Log(question) => matches!(
-                question,
-                LogQuestion::Fetch { .. }
-                    | LogQuestion::ListOffsets { .. }
-                    | LogQuestion::EndOfEpoch { .. }
-                    | LogQuestion::DescribeProducers { .. }
-            ),
-            Self::Logs(question) => matches!(
-                question,
-                LogsQuestion::FetchAll { .. } | LogsQuestion::ListAllOffsets { .. }
-            ),
-            Self::Group(question) => matches!(
-                question,
-                GroupQuestion::Heartbeat { .. }
-                    | GroupQuestion::Committed { .. }
-                    | GroupQuestion::CommittedOf { .. }
-                    | GroupQuestion::DescribeGroup { .. }
-                    | GroupQuestion::ListGroups { .. }
-                    | GroupQuestion::FindCoordinators { .. }
+            Self::Logs(step) => {
+                matches!(step, LogsStep::FetchAll { .. } | LogsStep::ListAllOffsets { .. })
+            }
+            Self::Group(step) => matches!(
+                step,
+                GroupStep::Heartbeat { .. }
+                    | GroupStep::Committed { .. }
+                    | GroupStep::CommittedOf { .. }
+                    | GroupStep::DescribeGroup { .. }
+                    | GroupStep::ListGroups { .. }
+                    | GroupStep::FindCoordinators { .. }
             ),
         }
     }

@@ -1,10 +1,11 @@
 //! Records a cluster's responses to random request sessions, or compares them with the stored
 //! recording.
 //!
-//! `kafka_answers record BOOTSTRAP COUNT` prints a recording. `kafka_answers compare BOOTSTRAP`
-//! prints the differences and exits with code 1 if there are any. BOOTSTRAP is `host:port,…`. Run
-//! both inside the cluster: `highwater cluster exec -- kafka_answers …`.
-#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a program for people")]
+//! - `record BOOTSTRAP COUNT` prints a recording.
+//! - `compare BOOTSTRAP` prints the differences and exits with code 1 if there are any.
+//!
+//! BOOTSTRAP is `host:port,…`. Run the program with `highwater cluster exec`.
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "command-line output")]
 
 use std::process::ExitCode;
 
@@ -24,7 +25,7 @@ async fn main() -> ExitCode {
             (lines, code)
         }
         _ => {
-            eprintln!("usage: kafka_answers record BOOTSTRAP COUNT | compare BOOTSTRAP");
+            eprintln!("usage: recorded_sessions record BOOTSTRAP COUNT | compare BOOTSTRAP");
             return ExitCode::from(2);
         }
     };
