@@ -95,6 +95,7 @@ fn errors_name_the_line_and_cause() {
         (JSON.join("\n").replacen("value", "message", 1), "`message`, `value`"),
         (JSON.join("\n").replace("\"1234\"}", ""), "line 2: expected a JSON object"),
         (r#"{"name":"records_consumed","count":1}"#.into(), "only with --verbose"),
+        ("event,topic,value\nack,t,1\nread,t,{}".into(), "line 3: the values read are JSON"),
         ("event,topic,value\n".into(), "no row describes a send or a read"),
         ("Partition:0\tOffset:1\tx".into(), "--fill"),
         ("0\t:invoke\t:poll\t[[:poll]]".into(), "history.edn"),

@@ -64,6 +64,7 @@ impl EventName {
             "producer_send_error" => Self::Indeterminate,
             "record_data" => Self::Read,
             "startup_complete"
+            | "shutdown_requested"
             | "shutdown_complete"
             | "tool_data"
             | "records_consumed"

@@ -6,7 +6,7 @@ use super::assemble::assemble;
 use super::configs::LoggedConfigs;
 use super::mapping::is_named;
 use super::parser::RowParser;
-use super::row::{ABSENT, Rows};
+use super::row::{ABSENT, Row, RowKind, Rows};
 use super::table::Header;
 use super::timeline::Timeline;
 use super::{clocks, console, json, table};
@@ -46,6 +46,7 @@ pub(crate) fn read(
         info.files.push(parser.finish()?);
     }
     fill_topic(&mut rows, &info.files)?;
+    reject_whole_payloads(&rows, &info.files)?;
     info.configs = configs.agreed(notes);
     for config in &options.assume {
         config.apply(info);
@@ -64,6 +65,29 @@ fn fill_topic(rows: &mut Rows, files: &[SourceFile]) -> Result<(), ImportError> 
             return Err(ImportError::new(&files[usize::from(row.origin.file)].name, None, reason));
         }
         row.topic = 0;
+    }
+    Ok(())
+}
+
+/// Rejects a file whose reads all have a JSON payload as their id when no send does. Every record
+/// would appear to have been overwritten.
+fn reject_whole_payloads(rows: &Rows, files: &[SourceFile]) -> Result<(), ImportError> {
+    let is_json = |row: &Row| rows.ids.get(row.id).starts_with('{');
+    let mut sends = rows.records.iter().filter(|row| row.kind != RowKind::Read).peekable();
+    if sends.peek().is_none() || sends.any(is_json) {
+        return Ok(());
+    }
+    for file in rows.records.chunk_by(|a, b| a.origin.file == b.origin.file) {
+        let mut reads = file.iter().filter(|row| row.kind == RowKind::Read && !row.is_tombstone);
+        if let Some(first) = reads.next()
+            && is_json(first)
+            && reads.all(is_json)
+        {
+            let reason = "the values read are JSON objects, but the values sent are not; name the \
+                          member that holds the id with --map value=NAME";
+            let name = &files[usize::from(first.origin.file)].name;
+            return Err(ImportError::new(name, u64::from(first.origin.line), reason));
+        }
     }
     Ok(())
 }
