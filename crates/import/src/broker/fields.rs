@@ -2,6 +2,13 @@
 
 use std::str::FromStr;
 
+/// Removes the color codes, non-breaking spaces and line endings that terminals and tickets add.
+pub(super) fn plain(text: &str) -> String {
+    let text = text.replace("\r\n", "\n").replace('\r', "\n").replace('\u{a0}', " ");
+    // Strip each line separately, so that an unterminated escape sequence cannot hide later lines.
+    text.lines().flat_map(|line| anstream::adapter::strip_str(line).chain(["\n"])).collect()
+}
+
 /// Returns the text after the first occurrence of `label`.
 pub(super) fn after<'a>(text: &'a str, label: &str) -> Option<&'a str> {
     text.split_once(label).map(|(_, rest)| rest)

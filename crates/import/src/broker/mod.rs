@@ -95,7 +95,7 @@ pub fn detect(path: &str, bytes: &[u8]) -> Option<FileKind> {
     let name = fields::split_path(path).1;
     let head = String::from_utf8_lossy(&bytes[..bytes.len().min(DETECTION_BYTES)]);
     // The ASCII text of a UTF-16 file is recognizable without its zero bytes.
-    let head = head.replace('\0', "");
+    let head = fields::plain(&head.replace('\0', ""));
     if AUXILIARY_NAMES.iter().any(|known| name.starts_with(known)) {
         Some(FileKind::Auxiliary)
     } else if segments::is_dump(&head) {
@@ -125,7 +125,8 @@ pub fn read(files: &[Input], utc_offset_s: Option<i32>) -> Result<Evidence, Impo
         })?;
         let (used, skipped) = match kind {
             FileKind::ServerLog => {
-                let log = server_log::parse(&file.name, &crate::decode(&file.bytes));
+                let log =
+                    server_log::parse(&file.name, &fields::plain(&crate::decode(&file.bytes)));
                 let counts = (log.used, log.skipped);
                 logs.push(log);
                 counts

@@ -6,7 +6,7 @@ use history::BatchMark;
 use history::broker::{BrokerChange, BrokerEvent};
 
 use super::Evidence;
-use super::fields::{is_partition, number, split_path};
+use super::fields::{is_partition, number, plain, split_path};
 use crate::{ImportError, Input};
 
 /// The length of the zero-padded base offset in a segment's file name.
@@ -106,7 +106,7 @@ fn parse_dumped_batch(line: &str) -> Option<BatchMark> {
 
 /// Adds `kafka-dump-log` output to `evidence`. Returns the numbers of lines used and skipped.
 pub(super) fn read_dump(file: &Input, evidence: &mut Evidence) -> Result<(u64, u64), ImportError> {
-    let text = crate::decode(&file.bytes);
+    let text = plain(&crate::decode(&file.bytes));
     let mut segments: Vec<(&str, Vec<Batch>)> = vec![("", Vec::new())];
     let (mut used, mut skipped) = (0, 0);
     let mut lines = (1..).zip(text.lines()).peekable();

@@ -111,6 +111,8 @@ fn common_layouts_give_the_same_time() {
         format!("[2026-12-20 12:00:00,250] {LEADER}\r\n"),
         format!("2026-12-20T14:00:00.25+02:00 {LEADER}"),
         format!("[2026-12-20 06:30:00,250 -0530] {LEADER}"),
+        format!("\x1b[36mkafka-2 |\x1b[0m [2026-12-20\u{a0}12:00:00,250] {LEADER}"),
+        format!("[2026-12-20 11:00:00,000] INFO idle\r[2026-12-20 12:00:00,250] {LEADER}"),
         format!("kafka-2  | [2026-12-20T12:00:00,250] {LEADER}"),
         format!(r#"{{"log":"[2026-12-20 12:00:00,250] {LEADER}\n","stream":"stdout"}}"#),
         format!(r#"{{"message":"{LEADER}","@timestamp":"2026-12-20T12:00:00.250Z"}}"#),
