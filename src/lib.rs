@@ -1,4 +1,7 @@
 //! Highwater injects faults into Kafka-compatible clusters and checks their guarantees.
+//!
+//! [`main`] is the command-line program. [`Test`] runs a [`Plan`] with your own workloads and
+//! checkers; see `examples/custom_test.rs`.
 
 mod bench;
 mod campaign;
@@ -10,7 +13,9 @@ mod run;
 mod scenario;
 mod systems;
 
-pub use self::cli::main;
+pub use {checkers, history, workloads};
+
+pub use self::cli::{Test, main};
 pub use self::plan::probing::Probing;
 pub use self::plan::system::{BackendKind, SystemKind};
 pub use self::plan::{ClusterPlan, Plan};

@@ -8,10 +8,15 @@ use cluster::namespaces::sandbox;
 
 use super::{Cli, commands, help};
 use crate::campaign;
-use crate::process::exit::Exit;
+use crate::process::exit::{Exit, Failure};
 
 /// Runs the command in the process arguments.
 pub fn main() -> ExitCode {
+    run_process(run_command_line)
+}
+
+/// Runs `program` and prints its failure, unless the driver started this process as a helper.
+pub(super) fn run_process(program: impl FnOnce() -> Result<Exit, Failure>) -> ExitCode {
     if let Some(result) = sandbox::trial() {
         return match result {
             Ok(()) => Exit::Valid.into(),
@@ -23,21 +28,23 @@ pub fn main() -> ExitCode {
     }
     cluster::serve_image_if_told();
     campaign::end_with_parent();
-    let matches = help::command().try_get_matches();
-    let cli = match matches.and_then(|matches| Cli::from_arg_matches(&matches)) {
-        Ok(cli) => cli,
-        Err(error) => {
-            // Clap returns --help and --version as errors, but they should exit successfully.
-            let exit = if error.use_stderr() { Exit::Usage } else { Exit::Valid };
-            let _ = error.print();
-            return exit.into();
-        }
-    };
-    match commands::dispatch(cli) {
+    match program() {
         Ok(exit) => exit.into(),
         Err(failure) => {
             let _ = writeln!(std::io::stderr(), "highwater: {failure}");
             failure.exit.into()
+        }
+    }
+}
+
+pub(super) fn run_command_line() -> Result<Exit, Failure> {
+    let matches = help::command().try_get_matches();
+    match matches.and_then(|matches| Cli::from_arg_matches(&matches)) {
+        Ok(cli) => commands::dispatch(cli),
+        Err(error) => {
+            let _ = error.print();
+            // Clap returns --help and --version as errors, but they should exit successfully.
+            Ok(if error.use_stderr() { Exit::Usage } else { Exit::Valid })
         }
     }
 }

@@ -6,6 +6,7 @@ mod bench;
 mod cluster;
 pub(crate) mod commands;
 mod compare;
+mod custom_test;
 mod entry;
 mod given;
 mod help;
@@ -29,6 +30,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 pub(crate) use self::bench::{AgainstArgs, BenchArgs};
 pub(crate) use self::cluster::{ClusterCommand, ClusterExecArgs, ClusterUpArgs};
 pub(crate) use self::compare::CompareArgs;
+pub use self::custom_test::Test;
 pub use self::entry::main;
 pub(crate) use self::given::given_flags;
 pub(crate) use self::histories::{CheckArgs, ExportArgs, ImportArgs};
@@ -153,7 +155,7 @@ pub(crate) enum Format {
 }
 
 /// Output options.
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 #[command(next_help_heading = "Output")]
 pub(crate) struct OutputArgs {
     /// Print only the verdict.

@@ -71,11 +71,11 @@ pub(crate) struct ClusterArgs {
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Workload")]
 pub(crate) struct WorkloadArgs {
-    /// Workload to run.
+    /// Comma-separated workloads.
     ///
-    /// See `highwater workloads` for the list.
-    #[arg(long, default_value = "queue", value_name = "NAME")]
-    pub(crate) workload: String,
+    /// The queue workload always runs. See `highwater workloads` for the others.
+    #[arg(long, value_delimiter = ',', default_value = "queue", value_name = "NAMES")]
+    pub(crate) workload: Vec<String>,
     /// Duration of the workload and faults.
     #[arg(long, alias = "duration", default_value = "60s", value_name = "TIME", value_parser = duration)]
     pub(crate) time_limit: Duration,
@@ -114,10 +114,7 @@ pub(crate) struct WorkloadArgs {
     /// Unlike librdkafka, they keep five batches in flight in multi-partition Produce requests.
     #[arg(long, default_value_t = 0, value_name = "N")]
     pub(crate) pipelined_producers: u32,
-    /// Also run the log, group and admin workloads.
-    ///
-    /// Adds topics, groups and users, and clients that read from arbitrary offsets and timestamps,
-    /// delete, compact and alter configs.
+    /// Add the log, groups, admin and conformance workloads.
     #[arg(long, num_args = 0..=1, default_value_t = false, default_missing_value = "true", value_name = "BOOL", action = clap::ArgAction::Set)]
     pub(crate) extra_topics: bool,
     /// Number of consumers.
@@ -262,7 +259,7 @@ pub(crate) struct NemesisArgs {
     /// Run a preferred leader election before the final read.
     #[arg(long, num_args = 0..=1, default_value_t = false, default_missing_value = "true", value_name = "BOOL", action = clap::ArgAction::Set)]
     pub(crate) final_election: bool,
-    /// Check that cluster state survives a full restart.
+    /// Add the restart workload.
     ///
     /// Restarts all nodes before the final read, and compares the topics, configs, users, groups
     /// and logs that brokers report before and after.

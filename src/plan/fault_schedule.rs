@@ -76,7 +76,9 @@ impl Plan {
     /// link. Extra topics rule this out, because they have 1 MB records.
     fn has_low_write_rate(&self) -> bool {
         let record_bytes = f64::from(self.queue.producer.value_bytes + RECORD_AND_BATCH_BYTES);
-        !self.queue.extra_topics && self.queue.rate_per_s * record_bytes <= LOW_RATE_BYTES_PER_S
+        self.workload == workloads::registry::QUEUE
+            && !self.queue.extra_topics
+            && self.queue.rate_per_s * record_bytes <= LOW_RATE_BYTES_PER_S
     }
 
     /// Returns the topic override of a config, or else its broker override.

@@ -2,7 +2,6 @@
 
 pub(crate) mod config_validation;
 pub(crate) mod durations;
-pub(crate) mod extra_topics;
 pub(crate) mod fault_schedule;
 pub(crate) mod final_steps;
 pub(crate) mod flag;
@@ -25,7 +24,7 @@ use history::SloLimit;
 use nemesis::{FaultKind, Needs, NemesisPlan, Rhythm};
 use serde::{Deserialize, Serialize};
 use tracing_subscriber::filter::Targets;
-use workloads::{ProducerPlan, QueuePlan};
+use workloads::{ProducerPlan, QueuePlan, Workload, registry};
 
 use crate::plan::final_steps::LastSteps;
 use crate::plan::probing::Probing;
@@ -75,7 +74,7 @@ pub struct Plan {
     /// Seed for all random choices.
     pub seed: u64,
     pub cluster: ClusterPlan,
-    /// Workload name, such as `queue`.
+    /// Comma-separated workload names, such as `queue,admin`.
     pub workload: String,
     /// Client and load parameters.
     pub queue: QueuePlan,
@@ -198,13 +197,28 @@ impl Default for Plan {
 }
 
 impl Plan {
+    /// Returns the workloads that run beside `queue`, including those selected by an alias.
+    pub(crate) fn workloads(&self) -> Vec<&'static dyn Workload> {
+        let mut names: Vec<&str> = self.workload.split(',').collect();
+        if self.queue.extra_topics {
+            names.extend(registry::EXTRA_TOPICS);
+        }
+        names.extend(self.last_steps.compare_after_restart.then_some("restart"));
+        registry::select(&names)
+    }
+
+    /// Adds the broker configs that `workloads` need, keeping the user's overrides.
+    pub(crate) fn add_broker_configs(&mut self, workloads: &[&dyn Workload]) {
+        for &(name, value) in workloads.iter().flat_map(|workload| workload.broker_configs()) {
+            self.cluster.system_config.entry(name.to_owned()).or_insert_with(|| value.to_owned());
+        }
+    }
+
     /// Fills in the fields that derive from others, and validates the plan.
     pub(crate) fn resolve(mut self) -> Result<Self, Failure> {
         self.queue.time_limit_ms = self.time_limit_ms;
         self.validate()?;
-        if self.queue.extra_topics {
-            extra_topics::set_nodes_up(&mut self.cluster.system_config);
-        }
+        self.add_broker_configs(&self.workloads());
         self.cluster.node_needs.extend(self.nemesis.needs().map(|(_, needs)| needs));
         Ok(self)
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use cluster::no_such;
 use nemesis::{Known, Step, StepAction, Target};
 use workloads::QueuePlan;
+use workloads::registry::{QUEUE, REGISTRY};
 
 use super::config_validation::{check_system_settings, check_topic_settings};
 use super::system::BackendKind;
@@ -35,8 +36,10 @@ impl ClusterPlan {
 impl Plan {
     pub(super) fn validate(&self) -> Result<(), Failure> {
         self.cluster.validate()?;
-        if self.workload != "queue" {
-            return Err(Failure::usage(no_such("workload", &self.workload, ["queue"])));
+        let known: Vec<&str> =
+            [QUEUE].into_iter().chain(REGISTRY.iter().map(|workload| workload.name())).collect();
+        if let Some(name) = self.workload.split(',').find(|name| !known.contains(name)) {
+            return Err(Failure::usage(no_such("workload", name, known)));
         }
         self.queue.validate().map_err(|error| match flag_of(error.setting) {
             Some(flag) => Failure::usage(format!("{flag}: {}", error.reason)),

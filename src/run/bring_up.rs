@@ -14,6 +14,7 @@ use history::{Capability, Key};
 use nemesis::Needs;
 use tracing::info;
 
+use super::extensions::Extensions;
 use crate::plan::ClusterPlan;
 use crate::plan::preflight;
 use crate::plan::system::BackendKind;
@@ -27,6 +28,7 @@ pub(crate) struct Prepared {
     pub(crate) installation: Arc<dyn Installation>,
     /// The container image, if the backend is Docker.
     pub(crate) image: Option<ImageChoice>,
+    pub(crate) extensions: Extensions,
 }
 
 /// Checks the host's prerequisites and downloads the system if necessary. Blocks the thread. The
@@ -47,7 +49,7 @@ pub(crate) fn prepare(plan: &ClusterPlan) -> Result<Prepared, Failure> {
     if !in_namespaces && image.is_none() {
         return Err(Failure::usage(format!("{} needs --backend namespaces", plan.system)));
     }
-    Ok(Prepared { installation, image })
+    Ok(Prepared { installation, image, extensions: Extensions::default() })
 }
 
 fn system_options(plan: &ClusterPlan) -> SystemOptions {

@@ -3,18 +3,18 @@
 use std::fs::File;
 use std::path::Path;
 
-use checkers::Verdict;
+use checkers::{CustomChecker, Verdict};
 use history::History;
 
 use crate::process::exit::Failure;
 
-/// Runs the checkers on the history in `path`, which may be compressed.
+/// Runs the built-in and `custom` checkers on the history in `path`, which may be compressed.
 ///
 /// # Errors
 /// Returns a bad-data failure with the file name and, for a parse error, the line number.
-pub(crate) fn judge(path: &Path, allow: &[String]) -> Result<Verdict, Failure> {
+pub(crate) fn judge(path: &Path, custom: &[&dyn CustomChecker]) -> Result<Verdict, Failure> {
     let bad_data = |reason: String| Failure::bad_data(format!("{}: {reason}", path.display()));
     let file = File::open(path).map_err(|error| bad_data(error.to_string()))?;
     let history = History::read(file).map_err(|error| bad_data(error.to_string()))?;
-    Ok(checkers::judge_allowing(&history, allow))
+    Ok(checkers::check_with(&history, custom))
 }

@@ -1,14 +1,15 @@
 //! One run, from the plan to the verdict.
 
 mod bring_up;
-mod comparison;
 mod disks;
+pub(crate) mod extensions;
 pub(crate) mod input;
 mod judge;
 mod observer;
 mod phases;
 mod read_back;
 pub(crate) mod recorder;
+mod recovery;
 pub(crate) mod store;
 
 pub(crate) use bring_up::{BringUp, Prepared, bring_up, prepare, run_id};

@@ -4,43 +4,41 @@
 //! 2. Run the clients and the nemesis until the time limit.
 //! 3. Heal all faults and wait for recovery.
 //! 4. Apply `--final-restart` and `--final-election`, and wait for recovery after each.
-//! 5. Read back the extra topics. With `--compare-after-restart`, then restart nodes and check that
-//!    the cluster state is unchanged.
+//! 5. Finish the workloads other than `queue`, then let them restart nodes.
 //! 6. Send the closing writes.
 //! 7. Do the final reads.
 //! 8. Stop the nodes and read their disks.
 //! 9. Destroy the cluster.
 //! 10. Run the checkers on the stored history.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use checkers::Verdict;
-use client::{QueueClients, Stop};
 use cluster::docker::Lifetime;
 use cluster::probe::{self, TopicSpec};
-use cluster::{Cluster, elect_preferred_leaders, told_by_log};
+use cluster::{Cluster, told_by_log};
 use futures_util::future::join_all;
-use history::wait::Expectation;
 use history::{
-    Capability, Draft, INTERRUPTED, ISR_CHANGE, Key, PROMISE, Process, PromiseValue, RECOVERY,
-    RUN_CONFIG, Record, Resource, SHORTAGE, SLO, SYSTEM, ShortageValue,
+    Capability, Draft, INTERRUPTED, ISR_CHANGE, Key, PROMISE, Process, PromiseValue, RUN_CONFIG,
+    Record, Resource, SHORTAGE, SLO, SYSTEM, ShortageValue,
 };
-use nemesis::{ActiveFaults, Ending, NemesisRunner};
+use nemesis::{ActiveFaults, NemesisRunner};
 use serde_json::json;
 use tokio::sync::{OnceCell, watch};
 use tokio::task::JoinSet;
 use tracing::{info, warn};
+use workloads::{ClusterControl as _, QueueClients, Setup, Stop, Workload};
 
 use super::bring_up::{BringUp, Prepared, bring_up};
-use super::comparison::compare;
 use super::disks;
 use super::judge::judge;
 use super::observer::{Observer, ProbeMethod, watch_cpu_contention, watch_starvation};
 use super::read_back::ReadBack;
+use super::recovery::Recovery;
 use crate::plan::Plan;
-use crate::plan::extra_topics;
 use crate::plan::guarantee::promise;
 use crate::plan::run_config::run_config;
 use crate::plan::system::BackendKind;
@@ -52,18 +50,15 @@ use crate::run::store::{FileCallsSeen, RunDir, TestFile};
 use crate::scenario::{Player, parse_steps};
 
 /// Timeout for writing one record to each partition of a healed cluster, including retries.
-const CLOSING_LIMIT: Duration = Duration::from_secs(60);
+const CLOSING_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout for fetching a ready node's configs.
-const SETTINGS_LIMIT: Duration = Duration::from_secs(5);
+const DESCRIBE_CONFIGS_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for retention to delete expired records, given a 500 ms check interval.
-const EXPIRY_LIMIT: Duration = Duration::from_secs(20);
-/// Timeout for the preferred leader election.
-const ELECTION_LIMIT: Duration = Duration::from_secs(10);
+const RETENTION_TIMEOUT: Duration = Duration::from_secs(20);
+/// Timeout for creating the workloads' topics on a ready cluster.
+const CREATE_TOPICS_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for the final reads of all partitions.
-const FINAL_READS_LIMIT: Duration = Duration::from_secs(120);
-
-/// Check id of the wait that follows a restart by the rig.
-const AFTER_RESTART: &str = "recovery.after-restart";
+const FINAL_READ_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The way in which a run ended.
 #[derive(Debug)]
@@ -89,7 +84,9 @@ pub(crate) async fn run_test(
 ) -> Result<Ended, Failure> {
     let recorder = Recorder::create(run_dir.path())
         .map_err(|error| Failure::internal(format!("{}: {error}", run_dir.path().display())))?;
+    let extensions = prepared.extensions.clone();
     let run = Run {
+        workloads: [plan.workloads(), extensions.workloads].concat(),
         plan,
         stored: run_dir,
         recorder: Arc::new(recorder),
@@ -105,7 +102,7 @@ pub(crate) async fn run_test(
     if let Some(cluster) = run.cluster.get()
         && let Err(error) = cluster.destroy().await
     {
-        warn!("the cluster was not taken down cleanly: {error}");
+        warn!("the cluster did not shut down cleanly: {error}");
     }
     run_dir.remove_program();
     let closed = run.recorder.close();
@@ -116,12 +113,13 @@ pub(crate) async fn run_test(
     closed.map_err(|error| {
         Failure::internal(format!("{error}; free some space and run again with the same --seed"))
     })?;
-    let verdict = judge(&run_dir.history(), &[])?;
+    let verdict = judge(&run_dir.history(), &extensions.checkers)?;
     Ok(Ended::Judged(Box::new(verdict)))
 }
 
 struct Run<'a> {
     plan: &'a Plan,
+    workloads: Vec<&'static dyn Workload>,
     stored: &'a RunDir,
     recorder: Arc<Recorder>,
     interrupts: &'a Interrupts,
@@ -140,7 +138,7 @@ impl Run<'_> {
             () = self.interrupts.stopped() => {
                 return Err(Failure {
                     exit: crate::process::exit::Exit::Unknown,
-                    message: "interrupted before the cluster was ready: nothing to judge".into(),
+                    message: "interrupted before the cluster was ready: nothing to check".into(),
                 });
             }
             cluster = self.bring_up(prepared, test) => cluster?,
@@ -151,7 +149,7 @@ impl Run<'_> {
             &cluster.bootstrap(),
             Arc::clone(&recorder),
         )?;
-        let clients = Arc::new(clients);
+        let clients = Arc::new(clients.with_workloads(self.workloads.clone()));
         let faults = Arc::new(ActiveFaults::default());
         let (phase, watched_phase) = watch::channel("running");
         let time_limit = Duration::from_millis(self.plan.time_limit_ms);
@@ -168,7 +166,7 @@ impl Run<'_> {
         nemesis_runner.set_recovery_timeout(Duration::from_millis(self.plan.recovery_limit_ms));
         let watching = self.observe(&cluster);
         match self.plan.steps() {
-            None => Box::pin(self.disturb(&clients, &mut nemesis_runner)).await?,
+            None => Box::pin(self.run_with_faults(&clients, &mut nemesis_runner)).await?,
             Some(steps) => {
                 let steps = parse_steps(&steps).map_err(Failure::bad_data)?;
                 let recorder: Arc<dyn Record> = Arc::clone(&self.recorder) as Arc<dyn Record>;
@@ -189,9 +187,15 @@ impl Run<'_> {
             warn!("a fault could not be healed: {problem}");
         }
         phase.send_replace("recovering");
-        self.recover_after_faults(&cluster, &mut nemesis_runner).await;
+        let mut recovery = Recovery {
+            cluster: &cluster,
+            nemesis: &mut nemesis_runner,
+            recorder: &*self.recorder,
+            timeout: Duration::from_millis(self.plan.recovery_limit_ms),
+        };
+        self.recover_after_faults(&mut recovery).await;
         phase.send_replace("reading back");
-        let result = self.read_back(&clients, &cluster, &mut nemesis_runner).await;
+        let result = self.read_back(&clients, &mut recovery).await;
         drop(watching);
         phase.send_replace("reading disks");
         self.read_disks(&cluster).await;
@@ -216,14 +220,13 @@ impl Run<'_> {
 
     /// Waits for recovery before the final restart and election as well as after them, because
     /// either may cure a stuck cluster.
-    async fn recover_after_faults(&self, cluster: &Cluster, nemesis_runner: &mut NemesisRunner) {
-        self.recover(cluster, "recovery.after-heal").await;
+    async fn recover_after_faults(&self, recovery: &mut Recovery<'_>) {
+        recovery.wait("recovery.after-heal").await;
         if self.plan.last_steps.final_restart && !self.interrupts.is_stopped() {
-            nemesis_runner.restart_all(Ending::Kill).await;
-            self.recover(cluster, AFTER_RESTART).await;
+            recovery.restart_all(false).await;
         }
         if self.plan.last_steps.final_election && !self.interrupts.is_stopped() {
-            self.elect_preferred_leaders(cluster).await;
+            recovery.elect_preferred_leaders().await;
         }
     }
 
@@ -254,23 +257,34 @@ impl Run<'_> {
             test.settings = json!(cluster.settings());
             self.stored.write_test(test).map_err(Failure::from)
         };
-        let how = BringUp {
+        let options = BringUp {
             plan: &self.plan.cluster,
             seed: self.plan.seed,
             dir,
             topics: &topics,
             lifetime: Lifetime::Driver,
         };
-        let (cluster, took) = bring_up(&how, prepared, written).await?;
-        if self.plan.queue.extra_topics {
-            let system = self.plan.cluster.system;
-            let replicas = self.plan.replication_factor;
-            extra_topics::create(&cluster, system, (replicas, self.plan.seed)).await?;
-        }
+        let (cluster, took) = bring_up(&options, prepared, written).await?;
+        self.create_workload_topics(&cluster).await?;
         test.ready_ms = u64::try_from(took.as_millis()).ok();
         test.effective_settings = effective_settings(&cluster).await;
         self.stored.write_test(test)?;
         Ok(cluster)
+    }
+
+    async fn create_workload_topics(&self, cluster: &Cluster) -> Result<(), Failure> {
+        let setup = Setup {
+            seed: self.plan.seed,
+            replication_factor: i16::try_from(self.plan.replication_factor).unwrap_or(i16::MAX),
+            capabilities: cluster.system().capabilities(),
+        };
+        let mut names = BTreeSet::new();
+        let topics = self.workloads.iter().flat_map(|workload| workload.topics(&setup));
+        let topics: Vec<_> = topics.filter(|topic| names.insert(topic.name.clone())).collect();
+        if !topics.is_empty() {
+            probe::create_topics(cluster.nodes(), &topics, CREATE_TOPICS_TIMEOUT).await?;
+        }
+        Ok(())
     }
 
     /// Spawns the observer tasks. Dropping the returned set stops them.
@@ -293,11 +307,11 @@ impl Run<'_> {
         if self.plan.cluster.backend == BackendKind::Namespaces {
             watching.spawn(watch_cpu_contention(Arc::clone(&self.recorder) as Arc<dyn Record>));
         }
-        let way = ProbeMethod::of(self.plan.cluster.system);
+        let method = ProbeMethod::of(self.plan.cluster.system);
         let keys: Arc<[Key]> = cluster.keys().into();
         for node in cluster.nodes().iter().filter(|node| node.role.is_broker()) {
-            let (node, way, keys) = (node.clone(), way.clone(), Arc::clone(&keys));
-            let observer = Observer::new(node, probing.clone(), way, keys, self.plan.seed);
+            let (node, method, keys) = (node.clone(), method.clone(), Arc::clone(&keys));
+            let observer = Observer::new(node, probing.clone(), method, keys, self.plan.seed);
             let recorder: Arc<dyn Record> = Arc::clone(&self.recorder) as Arc<dyn Record>;
             watching.spawn(observer.observe(recorder));
         }
@@ -305,7 +319,7 @@ impl Run<'_> {
     }
 
     /// Runs the clients and the nemesis concurrently. Stops the nemesis when the clients finish.
-    async fn disturb(
+    async fn run_with_faults(
         &self,
         clients: &QueueClients,
         nemesis_runner: &mut NemesisRunner,
@@ -332,7 +346,7 @@ impl Run<'_> {
         };
         let summary = summary?;
         if summary.given_up_sends > 0 {
-            info!("{} sends were still unanswered at the deadline", summary.given_up_sends);
+            info!("{} sends had no response at the deadline", summary.given_up_sends);
         }
         if summary.lost_consumers > 0 {
             warn!("{} consumers are stuck in their last operation", summary.lost_consumers);
@@ -340,63 +354,31 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Runs a preferred leader election and waits for the cluster to recover from it.
-    async fn elect_preferred_leaders(&self, cluster: &Cluster) {
-        match elect_preferred_leaders(cluster.nodes(), ELECTION_LIMIT).await {
-            Ok(()) => self.recover(cluster, "recovery.after-election").await,
-            Err(error) => warn!("preferred replicas were not elected: {error}"),
-        }
-    }
-
-    /// Waits for the healed cluster and records its state for check `check`.
-    async fn recover(&self, cluster: &Cluster, check: &str) {
-        let limit = Duration::from_millis(self.plan.recovery_limit_ms);
-        let wait = cluster.watch_recovery(limit, |_, report| report.is_recovered()).await;
-        self.recorder.record(wait.event(check, Expectation::Recovered));
-        let report = wait.report;
-        if report.is_recovered() {
-            info!("recovered after {:.1} s", report.waited_ms as f64 / 1000.0);
-        } else {
-            warn!("the cluster did not recover within {} ms: {}", report.waited_ms, json!(report));
-        }
-        let mut value = json!(report);
-        // All faults are healed and all nodes were started, so these nodes exited on their own.
-        value["ended"] = json!(wait.observed.exited);
-        self.recorder.record(Draft::note(Process::Observer, RECOVERY, value));
-    }
-
     async fn read_back(
         &self,
         clients: &QueueClients,
-        cluster: &Cluster,
-        nemesis_runner: &mut NemesisRunner,
+        recovery: &mut Recovery<'_>,
     ) -> Result<(), Failure> {
         // A short `--recovery-limit` also shortens the remaining timeouts.
         let recovery_limit = Duration::from_millis(self.plan.recovery_limit_ms);
-        let closing_limit = CLOSING_LIMIT.min(recovery_limit);
-        let reads_limit = FINAL_READS_LIMIT.min(2 * recovery_limit);
+        let closing_limit = CLOSING_TIMEOUT.min(recovery_limit);
+        let reads_limit = FINAL_READ_TIMEOUT.min(2 * recovery_limit);
         // Kafka runs its first retention check only 30 s after startup.
         let expires = self.plan.cluster.system.supports(Capability::ImmediateRetention);
-        let expiry_limit = expires.then_some(EXPIRY_LIMIT);
+        let expiry_limit = expires.then_some(RETENTION_TIMEOUT);
         let finishing = Box::pin(clients.finish_extra(closing_limit, expiry_limit));
         let reading = ReadBack {
             clients,
-            cluster,
+            cluster: recovery.cluster,
             recorder: &*self.recorder,
             write_timeout: closing_limit,
             read_timeout: reads_limit,
         }
         .run();
-        if self.plan.last_steps.compare_after_restart && !self.interrupts.is_stopped() {
+        if clients.restarts_nodes().await && !self.interrupts.is_stopped() {
             finishing.await;
             // The final read must follow the last fault, which is this restart.
-            let recover = async || self.recover(cluster, AFTER_RESTART).await;
-            // Without a controller, Kafka brokers block in controlled shutdown until they are
-            // killed.
-            let ends_in_order =
-                self.plan.cluster.system.supports(Capability::ShutdownWithoutController);
-            let how = (self.plan.seed, ends_in_order);
-            compare(how, clients, cluster, nemesis_runner, recover).await;
+            clients.restart(recovery).await;
             return tokio::join!(Box::pin(clients.reread_extra(closing_limit)), reading).1;
         }
         tokio::join!(finishing, reading).1
@@ -411,7 +393,7 @@ impl Run<'_> {
         let (cluster, recorder) = (Arc::clone(cluster), Arc::clone(&self.recorder));
         let reading = move || disks::record(cluster.nodes(), cluster.keys(), &*recorder);
         if let Err(error) = tokio::task::spawn_blocking(reading).await {
-            warn!("the disks were not read: {error}");
+            warn!("cannot read the disks: {error}");
         }
     }
 
@@ -428,7 +410,7 @@ impl Run<'_> {
             told_by,
         }));
         for shortage in shortages {
-            info!("{} lacked {} at times: {}", shortage.node, shortage.of, shortage.told_by);
+            info!("{} ran out of {}: {}", shortage.node, shortage.of, shortage.told_by);
             self.recorder.record(Draft::note(Process::Observer, SHORTAGE, json!(shortage)));
         }
     }
@@ -445,14 +427,14 @@ impl Run<'_> {
 
 /// Returns the effective configs that each node reports, or the error for that node.
 async fn effective_settings(cluster: &Cluster) -> serde_json::Value {
-    let asked = cluster.nodes().iter().map(|node| async move {
-        let told = match probe::effective_settings(node, SETTINGS_LIMIT).await {
+    let requests = cluster.nodes().iter().map(|node| async move {
+        let configs = match probe::effective_settings(node, DESCRIBE_CONFIGS_TIMEOUT).await {
             Ok(settings) => json!(settings),
             Err(error) => json!({ "unknown": error.to_string() }),
         };
-        (node.name.to_string(), told)
+        (node.name.to_string(), configs)
     });
-    join_all(asked).await.into_iter().collect::<serde_json::Map<_, _>>().into()
+    join_all(requests).await.into_iter().collect::<serde_json::Map<_, _>>().into()
 }
 
 fn topics(plan: &Plan) -> Vec<TopicSpec> {

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use client::{QueueClients, Stop};
 use cluster::Cluster;
 use cluster::deadline::Deadline;
 use cluster::probe::log_bounds;
 use history::{Draft, Key, LOG_BOUNDS, LogBoundsValue, Process, Record};
 use serde_json::json;
 use tracing::{info, warn};
+use workloads::{QueueClients, Stop};
 
 use crate::process::exit::Failure;
 

@@ -10,7 +10,7 @@ use crate::partitions::PartitionTable;
 
 /// Context shared by all clients of a run.
 #[derive(Clone)]
-pub(crate) struct Context {
+pub struct Context {
     pub(crate) plan: Arc<QueuePlan>,
     pub(crate) bootstrap: Arc<str>,
     pub(crate) journal: Arc<Journal>,
@@ -18,4 +18,16 @@ pub(crate) struct Context {
     pub(crate) closing: BackgroundClose,
     /// While set, producers skip their scheduled sends.
     pub(crate) writes_paused: Arc<AtomicBool>,
+}
+
+impl Context {
+    /// The brokers' client addresses, as `host:port,...`.
+    pub fn bootstrap(&self) -> &str {
+        &self.bootstrap
+    }
+
+    /// Records an observation as the event `custom.NAME`, which checkers find in `History::custom`.
+    pub fn observe(&self, name: &str, value: serde_json::Value) {
+        self.journal.observe(&format!("custom.{name}"), value);
+    }
 }

@@ -1,19 +1,15 @@
-//! Plans and schedules for client workloads. They are deterministic for a seed and use no clocks or
-//! threads.
+//! Workloads: clients that exercise a cluster and record their operations in a history.
 //!
-//! | module | subject |
-//! |---|---|
-//! | [`rng`] | named random streams derived from one seed |
-//! | [`plan`] | [`QueuePlan`], the configuration of the `queue` workload |
-//! | [`queue`] | schedules generated from a plan and a seed |
+//! [`QueueClients`] runs the base workload, `queue`, and hosts any number of others. Each of those
+//! implements [`Workload`] and is listed in [`registry`].
 #![forbid(unsafe_code)]
 
 mod admin;
 pub mod background_close;
+mod compat;
 pub mod config;
 mod conformance;
 mod context;
-mod extra;
 mod groups;
 mod journal;
 mod live;
@@ -24,15 +20,22 @@ mod partitions;
 pub mod plan;
 mod protocol;
 pub mod queue;
+pub mod registry;
 mod restart;
 pub mod rng;
 mod stop;
 pub mod thread;
+mod topics;
 mod values;
+mod workload;
 
 pub use admin::recreated_topic::REMADE;
+pub use async_trait::async_trait;
+pub use compat::*;
 pub use config::check_settings;
 pub use conformance::{differences, record};
+pub use context::Context;
+pub use futures_util::future::BoxFuture;
 pub use live::{Counts, KeyProgress, LiveStats};
 pub use log::topics::{
     COMPACTED, EXPIRES_AFTER_MS, EXPIRING, LEDGER, LEDGER_PARTITIONS, compacts_expiring,
@@ -50,22 +53,4 @@ pub use queue::{ConsumerAction, ConsumerSchedule, PlannedSend, PlannedStep, Send
 pub use restart::snapshot::{Since, Snapshot};
 pub use stop::Stop;
 pub use thread::ClientError;
-
-/// A workload, as listed by `highwater workloads`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct WorkloadInfo {
-    /// The name on the command line.
-    pub name: &'static str,
-    /// A one-sentence description.
-    pub summary: &'static str,
-    /// The reason why the workload cannot run, if any.
-    pub unavailable: Option<&'static str>,
-}
-
-/// All workloads.
-pub const WORKLOADS: &[WorkloadInfo] = &[WorkloadInfo {
-    name: "queue",
-    summary: "Producers write unique integers to the partitions of several topics at an open-loop \
-              rate while consumers read them back by assign and in groups.",
-    unavailable: None,
-}];
+pub use workload::{Clients, ClusterControl, Recovered, Setup, Workload};

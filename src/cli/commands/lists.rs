@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 
 use nemesis::{FaultKind, Needs, PartitionKind, Target, Victims};
+use workloads::registry::{QUEUE, QUEUE_SUMMARY, REGISTRY};
 
 use crate::plan::preflight;
 use crate::plan::system::SystemKind;
@@ -53,9 +54,9 @@ fn availability(can: Result<(), Failure>) -> Result<(), String> {
 
 /// Lists the workloads and their availability on this host.
 pub(crate) fn workloads() -> Result<Exit, Failure> {
-    let mut text = String::new();
-    for workload in workloads::WORKLOADS {
-        let _ = writeln!(text, "{:<10} {}", workload.name, workload.summary);
+    let mut text = format!("{QUEUE:<12} {QUEUE_SUMMARY}\n");
+    for workload in REGISTRY {
+        let _ = writeln!(text, "{:<12} {}", workload.name(), workload.summary());
     }
     text.push_str(&here(&availability(preflight::namespaces())));
     print(&text)?;

@@ -17,7 +17,7 @@ mod report;
 mod scenario;
 mod serve;
 mod stored;
-mod test;
+pub(super) mod test;
 
 use std::process::ExitStatus;
 
@@ -30,6 +30,11 @@ use crate::process::exit::{Exit, Failure};
 
 /// Runs the selected command. On error, the [`Failure`] carries the exit code.
 pub(crate) fn dispatch(cli: Cli) -> Result<Exit, Failure> {
+    if matches!(cli.command, Command::Check(_) | Command::Explain(_) | Command::Import(_)) {
+        // Partly used huge pages add a fifth to the memory of a large history. Other commands keep
+        // them, because the nodes that they start would inherit the setting.
+        let _ = nix::sys::prctl::set_thp_disable(true);
+    }
     match cli.command {
         Command::Test(args) => test::test(&args),
         Command::Broker(args) => broker::broker(&args),

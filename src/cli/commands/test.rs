@@ -9,7 +9,7 @@ use serde_json::Value as Json;
 use tracing::{info, warn};
 
 use crate::cli::plan::swarm_plan;
-use crate::cli::{Format, GivenFlag, TestArgs, given_flags};
+use crate::cli::{Format, GivenFlag, OutputArgs, TestArgs, given_flags};
 use crate::plan::Plan;
 use crate::plan::text::plan_text;
 use crate::process::console::{Console, print};
@@ -18,6 +18,7 @@ use crate::process::interrupt::Interrupts;
 use crate::report::explain::{Diagnosed, diagnose_run};
 use crate::report::page::leave_page;
 use crate::report::terminal::run_report;
+use crate::run::extensions::Extensions;
 use crate::run::store::{RunDir, TestFile, can_store_in};
 use crate::run::{Ended, Prepared, prepare, run_test};
 
@@ -31,9 +32,28 @@ pub(crate) fn test(args: &TestArgs) -> Result<Exit, Failure> {
     if args.print_plan {
         return print_plan(args, &plan);
     }
-    can_store_in(&args.results)?;
+    run_plan(
+        plan,
+        &RunOptions {
+            results: &args.results,
+            output: &args.output,
+            extensions: Extensions::default(),
+        },
+    )
+}
+
+/// The options of a run that are not part of its plan.
+pub(crate) struct RunOptions<'a> {
+    pub(crate) results: &'a Path,
+    pub(crate) output: &'a OutputArgs,
+    pub(crate) extensions: Extensions,
+}
+
+/// Runs `plan`, stores the run and prints its report.
+pub(crate) fn run_plan(plan: Plan, options: &RunOptions<'_>) -> Result<Exit, Failure> {
+    can_store_in(options.results)?;
     let cluster = plan.cluster.clone();
-    super::in_two_processes(cluster.backend, || prepare(&cluster).map(drop), || run(args, plan))
+    super::in_two_processes(cluster.backend, || prepare(&cluster).map(drop), || run(options, plan))
 }
 
 /// Flags that do not change the plan, and so can be combined with `--plan`.
@@ -59,26 +79,26 @@ fn print_plan(args: &TestArgs, plan: &Plan) -> Result<Exit, Failure> {
     Ok(Exit::Valid)
 }
 
-async fn run(args: &TestArgs, plan: Plan) -> Result<Exit, Failure> {
+async fn run(options: &RunOptions<'_>, plan: Plan) -> Result<Exit, Failure> {
     let interrupts = Interrupts::watch()?;
-    let run_dir = RunDir::create(&args.results, &plan.name)?;
-    let ended = run_in(&run_dir, args, plan, &interrupts).await;
+    let run_dir = RunDir::create(options.results, &plan.name)?;
+    let ended = run_in(&run_dir, options, plan, &interrupts).await;
     if ended.as_ref().is_err_and(|failure| failure.exit == Exit::Usage) {
-        run_dir.discard(&args.results);
+        run_dir.discard(options.results);
     }
     ended
 }
 
 async fn run_in(
     run_dir: &RunDir,
-    args: &TestArgs,
+    options: &RunOptions<'_>,
     plan: Plan,
     interrupts: &Interrupts,
 ) -> Result<Exit, Failure> {
-    let console = Console::begin(&args.output, Some(run_dir.path()))
+    let console = Console::begin(options.output, Some(run_dir.path()))
         .map_err(|error| Failure::internal(format!("cannot write driver.log: {error}")))?;
     info!("seed {}; the run is stored in {}", plan.seed, run_dir.path().display());
-    let prepared = prepare(&plan.cluster)?;
+    let prepared = Prepared { extensions: options.extensions.clone(), ..prepare(&plan.cluster)? };
     let mut test = TestFile::begin(plan, versions(&prepared));
     run_dir.write_test(&test)?;
     let plan = test.plan.clone();
@@ -96,12 +116,12 @@ async fn run_in(
     if !plan.keep_data && verdict.valid == Validity::True {
         run_dir.remove_data();
     }
-    match args.output.format {
+    match options.output.format {
         Format::Json => super::stored::print_json(&Diagnosed {
             diagnoses: &diagnose_run(run_dir, &verdict),
             verdict: &verdict,
         })?,
-        Format::Human if args.output.quiet => console.print(&format!("{}", verdict.valid))?,
+        Format::Human if options.output.quiet => console.print(&format!("{}", verdict.valid))?,
         Format::Human => console.print(&run_report(run_dir, &test, &verdict, false))?,
     }
     Ok(verdict.valid.into())

@@ -138,7 +138,8 @@ impl Flags<'_> {
     }
 
     fn apply_workload(self, args: &WorkloadArgs, plan: &mut Plan) -> Result<(), Failure> {
-        self.set("workload", &mut plan.workload, args.workload.clone());
+        let names: Vec<&str> = args.workload.iter().map(|name| name.trim()).collect();
+        self.set("workload", &mut plan.workload, names.join(","));
         self.set_millis("time-limit", &mut plan.time_limit_ms, args.time_limit)?;
         plan.replication_factor =
             args.replication_factor.unwrap_or(plan.replication_factor.min(plan.cluster.brokers));

@@ -66,7 +66,7 @@ fn invalid_flags_are_rejected_with_a_hint() {
     assert!(rejection("--system kafka:").contains("is not a version"));
     assert!(rejection("--system highwater:1").contains("no other version"));
     assert!(rejection("--kafka-image a/b:1").contains("needs --system kafka"));
-    assert!(rejection("--workload bank").contains("expected queue"));
+    assert!(rejection("--workload bank").contains("queue, log, groups"));
     assert!(rejection("--system-config acks").contains("write KEY=VALUE"));
     assert!(rejection("--system-config a=1 --system-config a=2").contains("given twice"));
     assert!(rejection("--target leader:nope-0").contains("its first is `orders-0`"));
@@ -114,4 +114,24 @@ fn randomized_flags_always_form_a_valid_plan() {
             assert!(plan.is_ok(), "seed {seed}: {plan:?}: {drawn:?}");
         }
     }
+}
+
+#[test]
+fn workloads_combine_with_their_aliases() {
+    let names = |flags| -> Vec<_> {
+        plan(flags).unwrap().workloads().iter().map(|workload| workload.name()).collect()
+    };
+    assert!(names("").is_empty());
+    assert_eq!(names("--workload admin,log --workload log"), ["log", "admin"]);
+    assert_eq!(
+        names("--workload log --extra-topics --compare-after-restart"),
+        ["log", "groups", "admin", "conformance", "restart"]
+    );
+}
+
+#[test]
+fn user_configs_override_those_of_a_workload() {
+    let plan = plan("--workload log --system-config log.cleaner.backoff.ms=9").unwrap();
+    assert_eq!(plan.cluster.system_config["log.cleaner.backoff.ms"], "9");
+    assert_eq!(plan.cluster.system_config["log.retention.check.interval.ms"], "500");
 }

@@ -28,6 +28,7 @@ pub(crate) mod suite;
 mod topics;
 mod users;
 mod waiting_fetches;
+pub(crate) mod workload;
 
 use std::sync::Arc;
 use std::time::Duration;

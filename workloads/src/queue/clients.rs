@@ -15,15 +15,15 @@ use super::sender::Sender;
 use crate::admin::scram_users::{MIN_ITERATIONS, ScramUsers};
 use crate::background_close::BackgroundClose;
 use crate::context::Context;
-use crate::extra::Extra;
-use crate::groups::last_member::join_last;
 use crate::journal::Journal;
 use crate::live::LiveStats;
 use crate::partitions::PartitionTable;
+use crate::registry;
 use crate::rng::stream;
 use crate::stop::Stop;
 use crate::thread::{ClientError, on_thread};
 use crate::values::NextValues;
+use crate::workload::{Clients, ClusterControl, Recovered, Workload};
 use crate::{ConsumerSchedule, PlannedSend, QueuePlan, SendSchedule};
 
 /// Timeout for consumers to finish their current operation. Longer than an assign that fetches
@@ -56,8 +56,10 @@ pub struct QueueClients {
     live: Arc<LiveStats>,
     /// Pipelined producers that may still have unacknowledged batches.
     pipelined: Mutex<Vec<PipelinedProducer>>,
-    /// The log, group and admin workloads, kept for their final reads.
-    extra: Mutex<Option<Box<Extra>>>,
+    /// The workloads that run beside the queue clients.
+    workloads: Vec<&'static dyn Workload>,
+    /// Their clients, from the first call to [`run`](Self::run) on.
+    extra: tokio::sync::Mutex<Vec<Box<dyn Clients>>>,
     /// SCRAM users altered by scenario steps.
     users: tokio::sync::Mutex<ScramUsers>,
     /// Whether any consumer failed to close and may still be a group member.
@@ -74,6 +76,8 @@ impl QueueClients {
     ) -> Result<Self, ClientError> {
         plan.producer = plan.producer.settled();
         plan.validate()?;
+        let workloads =
+            registry::select(if plan.extra_topics { &registry::EXTRA_TOPICS } else { &[] });
         let keys = plan.keys();
         let live = Arc::new(LiveStats::new(&keys));
         let context = Context {
@@ -92,9 +96,16 @@ impl QueueClients {
             topics_made: AtomicU32::new(1),
             live,
             pipelined: Mutex::default(),
-            extra: Mutex::default(),
+            workloads,
+            extra: tokio::sync::Mutex::default(),
             has_stuck_clients: AtomicBool::new(false),
         })
+    }
+
+    /// Sets the workloads that run beside the queue clients. Their topics must exist.
+    #[must_use]
+    pub fn with_workloads(self, workloads: Vec<&'static dyn Workload>) -> Self {
+        Self { workloads, ..self }
     }
 
     pub(crate) fn context(&self) -> Context {
@@ -157,29 +168,37 @@ impl QueueClients {
         join_all(settling).await;
     }
 
-    /// Reads back the SCRAM users after recovery. If the log, group and admin workloads ran, also
-    /// reads back each of them within `limit` and checks that a new consumer can join the run's
-    /// group.
+    /// Reads back the SCRAM users after recovery, and finishes the other workloads.
     ///
     /// `expiry_limit` is the time allowed for retention to delete expired records. `None` skips
     /// that check.
     pub async fn finish_extra(&self, limit: Duration, expiry_limit: Option<Duration>) {
         self.users.lock().await.finish(limit).await;
-        let extra = self.extra.lock().unwrap_or_else(PoisonError::into_inner).take();
-        let Some(mut extra) = extra else { return };
-        let context = self.context();
-        let joining = join_last(&context, self.has_stuck_clients.load(Ordering::Relaxed));
-        tokio::join!(Box::pin(extra.finish(limit, expiry_limit)), joining);
-        *self.extra.lock().unwrap_or_else(PoisonError::into_inner) = Some(extra);
+        let recovered = Recovered {
+            timeout: limit,
+            retention_timeout: expiry_limit,
+            has_stuck_consumers: self.has_stuck_clients.load(Ordering::Relaxed),
+        };
+        let mut extra = self.extra.lock().await;
+        join_all(extra.iter_mut().map(|clients| clients.finish(recovered))).await;
     }
 
-    /// Repeats the final reads of the log workload's topics, for a fault injected after
-    /// [`finish_extra`](Self::finish_extra).
-    pub async fn reread_extra(&self, limit: Duration) {
-        let extra = self.extra.lock().unwrap_or_else(PoisonError::into_inner).take();
-        if let Some(mut extra) = extra {
-            Box::pin(extra.read_back(limit)).await;
+    /// Returns true if a workload restarts nodes after [`finish_extra`](Self::finish_extra).
+    pub async fn restarts_nodes(&self) -> bool {
+        self.extra.lock().await.iter().any(|clients| clients.restarts_nodes())
+    }
+
+    /// Lets each workload in turn restart nodes.
+    pub async fn restart(&self, control: &mut dyn ClusterControl) {
+        for clients in self.extra.lock().await.iter_mut() {
+            clients.restart(control).await;
         }
+    }
+
+    /// Repeats the other workloads' final reads after [`restart`](Self::restart).
+    pub async fn reread_extra(&self, limit: Duration) {
+        let mut extra = self.extra.lock().await;
+        join_all(extra.iter_mut().map(|clients| clients.read_back(limit))).await;
     }
 
     /// Counters, kept up to date by all phases.
@@ -191,7 +210,7 @@ impl QueueClients {
     /// waits for in-flight sends for the delivery timeout plus a few seconds. An unreachable
     /// cluster is recorded in the history and is not an error.
     ///
-    /// Later calls send new values and skip the log, group and admin workloads.
+    /// Later calls send new values and skip the other workloads.
     ///
     /// # Errors
     /// Fails if librdkafka rejects the config, or a thread cannot be spawned or panics.
@@ -232,19 +251,16 @@ impl QueueClients {
             }
         });
         let extra = async {
-            let mut extra =
-                (plan.extra_topics && run == 0).then(|| Box::new(Extra::new(&context, seed)));
-            if let Some(extra) = &mut extra {
-                Box::pin(extra.run(time_limit, stop)).await;
+            if run == 0 {
+                let mut extra = self.extra.lock().await;
+                extra
+                    .extend(self.workloads.iter().map(|workload| workload.clients(&context, seed)));
+                join_all(extra.iter_mut().map(|clients| clients.run(time_limit, stop))).await;
             }
-            extra
         };
-        let (sent, pipelined, extra) = tokio::join!(sending.joined(), join_all(pipelined), extra);
+        let (sent, pipelined, ()) = tokio::join!(sending.joined(), join_all(pipelined), extra);
         let given_up_sends = sent?;
         self.pipelined.lock().unwrap_or_else(PoisonError::into_inner).extend(pipelined);
-        if let Some(extra) = extra {
-            *self.extra.lock().unwrap_or_else(PoisonError::into_inner) = Some(extra);
-        }
         let mut lost_consumers = 0;
         let until = tokio::time::Instant::now() + CONSUMER_END_LIMIT;
         for consumer in consuming {

@@ -1,4 +1,4 @@
-//! Compares durable cluster state before and after a full restart or a failover.
+//! The steps of the `restart` workload, for callers that restart the nodes themselves.
 
 use std::time::Duration;
 

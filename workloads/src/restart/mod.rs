@@ -3,3 +3,4 @@
 pub(crate) mod clients;
 pub(crate) mod snapshot;
 pub(crate) mod topic_creation;
+pub(crate) mod workload;

@@ -1,0 +1,70 @@
+//! Restarts and elections after the last planned fault, each followed by a wait for recovery.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use cluster::{Cluster, NodeName, elect_preferred_leaders};
+use history::wait::Expectation;
+use history::{Draft, Process, RECOVERY, Record};
+use nemesis::{Ending, NemesisRunner};
+use serde_json::json;
+use tracing::{info, warn};
+use workloads::{ClusterControl, async_trait};
+
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
+/// Check id of the wait that follows a restart by the rig.
+const AFTER_RESTART: &str = "recovery.after-restart";
+
+pub(super) struct Recovery<'a> {
+    pub(super) cluster: &'a Cluster,
+    pub(super) nemesis: &'a mut NemesisRunner,
+    pub(super) recorder: &'a dyn Record,
+    pub(super) timeout: Duration,
+}
+
+impl Recovery<'_> {
+    pub(super) async fn elect_preferred_leaders(&self) {
+        match elect_preferred_leaders(self.cluster.nodes(), ELECTION_TIMEOUT).await {
+            Ok(()) => self.wait("recovery.after-election").await,
+            Err(error) => warn!("preferred leader election failed: {error}"),
+        }
+    }
+
+    /// Waits for the healed cluster and records its state for check `check`.
+    pub(super) async fn wait(&self, check: &str) {
+        let wait =
+            self.cluster.watch_recovery(self.timeout, |_, report| report.is_recovered()).await;
+        self.recorder.record(wait.event(check, Expectation::Recovered));
+        let report = wait.report;
+        if report.is_recovered() {
+            info!("recovered after {:.1} s", report.waited_ms as f64 / 1000.0);
+        } else {
+            warn!("the cluster did not recover within {} ms: {}", report.waited_ms, json!(report));
+        }
+        let mut value = json!(report);
+        // All faults are healed and all nodes were started, so these nodes exited on their own.
+        value["ended"] = json!(wait.observed.exited);
+        self.recorder.record(Draft::note(Process::Observer, RECOVERY, value));
+    }
+}
+
+#[async_trait(?Send)]
+impl ClusterControl for Recovery<'_> {
+    fn cluster(&self) -> &Cluster {
+        self.cluster
+    }
+
+    async fn kill(&mut self, node: NodeName) {
+        self.nemesis.end(BTreeSet::from([node]), Ending::Kill).await;
+    }
+
+    async fn start_killed(&mut self) {
+        self.nemesis.start_ended().await;
+        self.wait(AFTER_RESTART).await;
+    }
+
+    async fn restart_all(&mut self, graceful: bool) {
+        self.nemesis.restart_all(if graceful { Ending::Stop } else { Ending::Kill }).await;
+        self.wait(AFTER_RESTART).await;
+    }
+}

@@ -1,0 +1,25 @@
+//! The workloads that `--workload` selects.
+
+use crate::workload::Workload;
+
+/// The base workload. It is part of every run, because the ledger needs its acknowledged writes.
+pub const QUEUE: &str = "queue";
+pub const QUEUE_SUMMARY: &str =
+    "Producers send unique values while assigned and subscribed consumers read them. Always runs.";
+
+/// The workloads that a run can add to [`QUEUE`].
+pub static REGISTRY: &[&dyn Workload] = &[
+    &crate::log::Log,
+    &crate::groups::Groups,
+    &crate::admin::Admin,
+    &crate::conformance::workload::ConformanceChecks,
+    &crate::restart::workload::Restart,
+];
+
+/// The workloads that `--extra-topics` selects.
+pub const EXTRA_TOPICS: [&str; 4] = ["log", "groups", "admin", "conformance"];
+
+/// Returns each registered workload in `names` once, in registry order.
+pub fn select(names: &[&str]) -> Vec<&'static dyn Workload> {
+    REGISTRY.iter().copied().filter(|workload| names.contains(&workload.name())).collect()
+}
