@@ -5,6 +5,7 @@
 //! the ISR, returns, and the leader dies during the ISR expansion. Timer-driven faults rarely line
 //! up that way.
 
+mod faults;
 mod isr;
 mod outages;
 
@@ -17,7 +18,7 @@ use rand::RngExt as _;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use workloads::rng::Stream;
 
-use super::moves::{Move, Undo, blows, cut, cut_one_way, down, hold_after_one, message, one};
+use self::faults::{Move, Undo, blows, cut, cut_one_way, down, hold_after_one, message, one};
 
 /// The properties of a run that determine which incidents can be generated.
 #[derive(Clone, Debug)]

@@ -7,15 +7,15 @@
 //! | file format: cluster, steps, expected verdicts | `file.rs` | yes |
 //! | validation of names | `validate.rs` | yes |
 //! | all errors in a file, by line | `problems.rs` | yes |
-//! | lookup by name or path | `named.rs` | reads files |
+//! | lookup by name or path | `lookup.rs` | reads files |
 //! | evaluating a condition on a sample | `condition.rs` | yes |
-//! | polling until a condition holds | `look.rs` | no |
+//! | polling until a condition holds | `poll.rs` | no |
 //! | executing and recording steps | `play.rs` | no |
 //! | admin operations | `play/operations.rs` | no |
 //! | `await` and `expect` steps, and their events | `play/expectations.rs` | no |
 //! | incidents generated from a seed | `incidents.rs` | yes |
 //! | incidents about node outages | `incidents/outages.rs` | yes |
-//! | building blocks of incidents | `moves.rs` | yes |
+//! | building blocks of incidents | `incidents/faults.rs` | yes |
 //! | conversion to a run plan | `plan.rs` | yes |
 //! | comparing the verdict with the expectation | `outcome.rs` | yes |
 
@@ -23,16 +23,15 @@ mod condition;
 mod condition_syntax;
 mod file;
 mod incidents;
-mod look;
-mod moves;
-mod named;
+mod poll;
+mod lookup;
 mod node_names;
 mod outcome;
 mod plan;
 mod play;
 mod problems;
 mod step;
-mod unmet;
+mod step_error;
 mod validate;
 
 pub(crate) use file::{
@@ -40,7 +39,7 @@ pub(crate) use file::{
     written_text,
 };
 pub(crate) use incidents::{Ground, incidents};
-pub(crate) use named::find;
+pub(crate) use lookup::find;
 pub(crate) use node_names::NodeNames;
 pub(crate) use outcome::{Outcome, compare};
 pub(crate) use play::Player;

@@ -6,7 +6,7 @@ use cluster::probe::View;
 use cluster::{Cluster, NodeName};
 use nemesis::{Leadership, Names, Selector, Situation};
 
-use super::unmet::Unmet;
+use super::step_error::Unmet;
 
 /// A selector resolver that holds a scenario's `let` bindings.
 pub(crate) struct NodeNames<'a> {

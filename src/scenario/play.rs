@@ -18,7 +18,7 @@ use tracing::{debug, info, warn};
 
 use super::node_names::NodeNames;
 use super::step::{Action, DEFAULT_LIMIT, Step};
-use super::unmet::Unmet;
+use super::step_error::Unmet;
 use crate::process::exit::Failure;
 
 mod expectations;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use serde::Serialize;
 use tracing::info;
 
-use super::written::toml;
+use super::convert::toml;
 use crate::campaign::{Job, Outcome, RunRecord, Runner, Timeout};
 use crate::process::exit::Failure;
 use crate::process::interrupt::Interrupts;

@@ -11,8 +11,8 @@
 mod attempts;
 mod recorded;
 mod shrink;
-mod smaller;
-mod written;
+mod reduce;
+mod convert;
 
 use history::History;
 
@@ -20,8 +20,8 @@ use crate::plan::Plan;
 use crate::scenario::Scenario;
 pub(crate) use attempts::{Attempts, Tally, write};
 pub(crate) use shrink::{Shrink, shrink};
-pub(crate) use smaller::is_fault;
-pub(crate) use written::toml;
+pub(crate) use reduce::is_fault;
+pub(crate) use convert::toml;
 
 /// Final step, which keeps the load running after the last fault.
 const LAST_PAUSE: &str = "wait 2s";
@@ -39,7 +39,7 @@ pub(crate) fn as_scenario(plan: &Plan, history: &History, key: &str) -> (Scenari
         steps.push(LAST_PAUSE.to_owned());
         (steps, recorded.left_out.into_iter().collect())
     };
-    (written::scenario(plan, &steps), left_out)
+    (convert::scenario(plan, &steps), left_out)
 }
 
 /// Returns the steps that the run reached before its time limit.

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use tracing::info;
 
 use super::attempts::{Attempts, Tally};
-use super::smaller::smaller;
-use super::written::toml;
+use super::reduce::smaller;
+use super::convert::toml;
 use crate::process::exit::Failure;
 use crate::process::interrupt::Interrupts;
 use crate::run::store::write_json;

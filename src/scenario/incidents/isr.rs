@@ -4,7 +4,7 @@
 use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 
-use super::super::moves::{Move, Undo, cut, down, message, one};
+use super::faults::{Move, Undo, cut, down, message, one};
 use super::{Ground, Incident, MOST_LAG_MS};
 
 /// Values of `replica.lag.time.max.ms` that suit the high-latency follower incident: several fetch

@@ -2,7 +2,7 @@
 
 use rand::RngExt as _;
 
-use super::super::moves::{Move, Undo, cut, down, message};
+use super::faults::{Move, Undo, cut, down, message};
 use super::{Ground, Incident};
 
 /// Downtime long enough for segments to be rolled, compacted and deleted.

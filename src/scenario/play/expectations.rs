@@ -14,9 +14,9 @@ use serde_json::{Value as Json, json};
 use tokio::time::sleep;
 
 use super::super::condition_syntax::{Condition, Mark};
-use super::super::look::{Asked, EVERY, Look, Waited};
+use super::super::poll::{Asked, EVERY, Look, Waited};
 use super::super::step::Step;
-use super::super::unmet::Unmet;
+use super::super::step_error::Unmet;
 use super::Player;
 
 impl Player<'_> {

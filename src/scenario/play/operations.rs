@@ -12,7 +12,7 @@ use serde_json::{Value as Json, json};
 use tracing::warn;
 
 use super::super::step::{Action, Step};
-use super::super::unmet::Unmet;
+use super::super::step_error::Unmet;
 use super::Player;
 use crate::plan::guarantee::changed;
 use crate::plan::run_config::retention_change;

@@ -14,7 +14,7 @@ use tokio::time::sleep;
 
 use super::condition::{Backlog, Marks, Seen, closeness, lacking};
 use super::condition_syntax::Condition;
-use super::unmet::Unmet;
+use super::step_error::Unmet;
 use crate::plan::probing::seen;
 
 /// Poll interval.
