@@ -7,20 +7,20 @@ use cluster::probe::{PartitionView, View};
 use history::Key;
 use history::wait::{ObservedState, Response};
 
-use super::condition_syntax::{Condition, Mark};
+use super::condition_syntax::{Condition, OffsetKind};
 
 /// A replica's offsets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Marks {
+pub(super) struct ReplicaOffsets {
     pub(super) log_end: i64,
     pub(super) high_watermark: i64,
 }
 
 /// A sample of cluster state: broker metadata and the offsets of the queried replicas.
 #[derive(Default)]
-pub(super) struct Seen {
+pub(super) struct Sample {
     pub(super) view: View,
-    pub(super) marks: BTreeMap<(NodeName, Key), Marks>,
+    pub(super) marks: BTreeMap<(NodeName, Key), ReplicaOffsets>,
     /// Number of intercepted messages, for `stopped` conditions.
     pub(super) stopped: u64,
     /// Result of the offset lookup by timestamp, for `lookup` conditions.
@@ -29,7 +29,7 @@ pub(super) struct Seen {
     pub(super) backlog: Backlog,
 }
 
-impl Seen {
+impl Sample {
     /// Converts the sample to the form that histories store, restricted to partition `key`.
     pub(super) fn observed(&self, key: &Key) -> ObservedState {
         let mut observed = self.view.observed();
@@ -44,7 +44,7 @@ impl Seen {
     }
 
     /// Returns the offsets that the leader of `key` reported.
-    pub(super) fn leader_marks(&self, key: &Key) -> Option<Marks> {
+    pub(super) fn leader_marks(&self, key: &Key) -> Option<ReplicaOffsets> {
         self.marks.get(&(view_of(self, key)?.leader?, key.clone())).copied()
     }
 }
@@ -60,7 +60,7 @@ pub(super) struct Backlog {
 
 impl Backlog {
     /// Adds a sample. A new leader epoch resets the target, since the log may be shorter now.
-    pub(super) fn update(mut self, leader_epoch: Option<i32>, marks: Option<Marks>) -> Self {
+    pub(super) fn update(mut self, leader_epoch: Option<i32>, marks: Option<ReplicaOffsets>) -> Self {
         if leader_epoch.is_some() && leader_epoch != self.leader_epoch {
             self = Self { leader_epoch, log_end: None, epochs: self.epochs + 1 };
         }
@@ -81,7 +81,7 @@ pub(super) struct Closeness {
 pub(super) fn closeness(
     condition: &Condition,
     nodes: &BTreeSet<NodeName>,
-    seen: &Seen,
+    sample: &Sample,
 ) -> Closeness {
     /// Each new leader gets the whole budget. Beyond this many, leadership is flapping.
     const MAX_EPOCHS: u32 = 4;
@@ -89,15 +89,15 @@ pub(super) fn closeness(
     match condition {
         Condition::IsrIs(key, _) | Condition::IsrHas(key, _) => {
             closeness.isr_members =
-                view_of(seen, key).map_or(0, |view| view.isr.intersection(nodes).count());
+                view_of(sample, key).map_or(0, |view| view.isr.intersection(nodes).count());
         }
         Condition::Reached(mark, key, _, target) => {
-            let offsets = nodes.iter().filter_map(|node| reached(seen, *node, key, *mark));
+            let offsets = nodes.iter().filter_map(|node| reached(sample, *node, key, *mark));
             closeness.offsets = offsets.map(|offset| offset.min(*target)).sum();
         }
         Condition::Commits(key) => {
-            closeness.epochs = seen.backlog.epochs.min(MAX_EPOCHS);
-            closeness.offsets = seen.leader_marks(key).map_or(0, |marks| marks.high_watermark);
+            closeness.epochs = sample.backlog.epochs.min(MAX_EPOCHS);
+            closeness.offsets = sample.leader_marks(key).map_or(0, |marks| marks.high_watermark);
         }
         _ => {}
     }
@@ -106,112 +106,112 @@ pub(super) fn closeness(
 
 /// Returns `None` if the condition holds, or else a description of the actual state. `nodes` holds
 /// the condition's resolved selectors.
-pub(super) fn lacking(
+pub(super) fn mismatch(
     condition: &Condition,
     nodes: &BTreeSet<NodeName>,
-    seen: &Seen,
+    sample: &Sample,
 ) -> Option<String> {
-    (!holds(condition, nodes, seen)).then(|| found(condition, seen))
+    (!holds(condition, nodes, sample)).then(|| found(condition, sample))
 }
 
-fn holds(condition: &Condition, nodes: &BTreeSet<NodeName>, seen: &Seen) -> bool {
+fn holds(condition: &Condition, nodes: &BTreeSet<NodeName>, sample: &Sample) -> bool {
     match condition {
-        Condition::LeaderIs(key, _) => view_of(seen, key).is_some_and(|view| match view.leader {
+        Condition::LeaderIs(key, _) => view_of(sample, key).is_some_and(|view| match view.leader {
             None => nodes.is_empty(),
             Some(leader) => nodes.contains(&leader),
         }),
-        Condition::LeaderIsNot(key, _) => view_of(seen, key)
+        Condition::LeaderIsNot(key, _) => view_of(sample, key)
             .is_some_and(|view| view.leader.is_some_and(|leader| !nodes.contains(&leader))),
-        Condition::IsrIs(key, _) => view_of(seen, key).is_some_and(|view| view.isr == *nodes),
+        Condition::IsrIs(key, _) => view_of(sample, key).is_some_and(|view| view.isr == *nodes),
         Condition::IsrHas(key, _) => {
-            view_of(seen, key).is_some_and(|view| view.isr.is_superset(nodes))
+            view_of(sample, key).is_some_and(|view| view.isr.is_superset(nodes))
         }
         Condition::IsrLacks(key, _) => {
-            view_of(seen, key).is_some_and(|view| view.isr.is_disjoint(nodes))
+            view_of(sample, key).is_some_and(|view| view.isr.is_disjoint(nodes))
         }
         Condition::EpochIs(key, epoch) => {
-            view_of(seen, key).is_some_and(|view| view.leader_epoch == *epoch)
+            view_of(sample, key).is_some_and(|view| view.leader_epoch == *epoch)
         }
-        Condition::Answer(_) => {
-            nodes.iter().all(|node| seen.view.answers.get(node).is_some_and(Result::is_ok))
+        Condition::Respond(_) => {
+            nodes.iter().all(|node| sample.view.answers.get(node).is_some_and(Result::is_ok))
         }
         Condition::Alive(_) => {
-            let known = registered(seen);
+            let known = registered(sample);
             known.clone().next().is_some()
                 && known.clone().all(|brokers| brokers.is_superset(nodes))
         }
-        Condition::Gone(_) => registered(seen).any(|brokers| brokers.is_disjoint(nodes)),
-        Condition::Stopped(_) => seen.stopped > 0,
-        Condition::Finds(_, _, offset) => seen.looked_up == Some(Ok(*offset)),
-        Condition::Commits(key) => seen
+        Condition::Fenced(_) => registered(sample).any(|brokers| brokers.is_disjoint(nodes)),
+        Condition::Intercepted(_) => sample.stopped > 0,
+        Condition::Finds(_, _, offset) => sample.looked_up == Some(Ok(*offset)),
+        Condition::Commits(key) => sample
             .leader_marks(key)
-            .zip(seen.backlog.log_end)
+            .zip(sample.backlog.log_end)
             .is_some_and(|(marks, log_end)| marks.high_watermark >= log_end),
         Condition::Reached(mark, key, _, offset) => nodes
             .iter()
-            .all(|node| reached(seen, *node, key, *mark).is_some_and(|at| at >= *offset)),
+            .all(|node| reached(sample, *node, key, *mark).is_some_and(|at| at >= *offset)),
     }
 }
 
 /// Returns the set of live brokers in each responding broker's metadata.
-fn registered(seen: &Seen) -> impl Iterator<Item = &BTreeSet<NodeName>> + Clone {
-    seen.view.answers.values().filter_map(|answer| Some(&answer.as_ref().ok()?.brokers))
+fn registered(sample: &Sample) -> impl Iterator<Item = &BTreeSet<NodeName>> + Clone {
+    sample.view.answers.values().filter_map(|response| Some(&response.as_ref().ok()?.brokers))
 }
 
-fn view_of<'a>(seen: &'a Seen, key: &Key) -> Option<&'a PartitionView> {
-    seen.view.keys.get(key)
+fn view_of<'a>(sample: &'a Sample, key: &Key) -> Option<&'a PartitionView> {
+    sample.view.keys.get(key)
 }
 
-fn reached(seen: &Seen, node: NodeName, key: &Key, mark: Mark) -> Option<i64> {
-    let marks = seen.marks.get(&(node, key.clone()))?;
+fn reached(sample: &Sample, node: NodeName, key: &Key, mark: OffsetKind) -> Option<i64> {
+    let marks = sample.marks.get(&(node, key.clone()))?;
     Some(match mark {
-        Mark::LogEnd => marks.log_end,
-        Mark::HighWatermark => marks.high_watermark,
+        OffsetKind::LogEnd => marks.log_end,
+        OffsetKind::HighWatermark => marks.high_watermark,
     })
 }
 
 /// Describes the part of the sample that is relevant to `condition`.
-fn found(condition: &Condition, seen: &Seen) -> String {
+fn found(condition: &Condition, sample: &Sample) -> String {
     match condition {
         Condition::LeaderIs(key, _) | Condition::LeaderIsNot(key, _) => {
-            let leader = view_of(seen, key).and_then(|view| view.leader);
-            leader.map_or_else(|| "nobody leads".to_owned(), |leader| format!("{leader} leads"))
+            let leader = view_of(sample, key).and_then(|view| view.leader);
+            leader.map_or_else(|| "the partition has no leader".to_owned(), |leader| format!("the leader is {leader}"))
         }
         Condition::IsrIs(key, _) | Condition::IsrHas(key, _) | Condition::IsrLacks(key, _) => {
-            let isr = view_of(seen, key).map(|view| &view.isr);
+            let isr = view_of(sample, key).map(|view| &view.isr);
             let names: Vec<String> = isr.into_iter().flatten().map(ToString::to_string).collect();
             format!("the ISR is {}", names.join(","))
         }
         Condition::EpochIs(key, _) => {
-            let epoch = view_of(seen, key).map_or(-1, |view| view.leader_epoch);
+            let epoch = view_of(sample, key).map_or(-1, |view| view.leader_epoch);
             format!("the leader epoch is {epoch}")
         }
-        Condition::Answer(_) => {
-            let silent = seen.view.answers.iter().filter(|(_, answer)| answer.is_err());
+        Condition::Respond(_) => {
+            let silent = sample.view.answers.iter().filter(|(_, response)| response.is_err());
             let names: Vec<String> = silent.map(|(node, _)| node.to_string()).collect();
-            format!("{} do not answer", names.join(","))
+            format!("no response from {}", names.join(","))
         }
-        Condition::Alive(_) | Condition::Gone(_) => {
-            let told = seen.view.answers.iter().filter_map(|(node, answer)| {
-                let brokers = &answer.as_ref().ok()?.brokers;
+        Condition::Alive(_) | Condition::Fenced(_) => {
+            let parts = sample.view.answers.iter().filter_map(|(node, response)| {
+                let brokers = &response.as_ref().ok()?.brokers;
                 let names: Vec<String> = brokers.iter().map(ToString::to_string).collect();
-                Some(format!("{node} sees {} alive", names.join(",")))
+                Some(format!("{node} lists {} as alive", names.join(",")))
             });
-            told.collect::<Vec<_>>().join("; ")
+            parts.collect::<Vec<_>>().join("; ")
         }
-        Condition::Stopped(words) => format!("there were no {words}"),
-        Condition::Finds(..) => match &seen.looked_up {
-            Some(Ok(-1)) => "it found nothing".to_owned(),
-            Some(Ok(offset)) => format!("it found {offset}"),
-            Some(Err(why)) => why.clone(),
-            None => "nothing was looked up".to_owned(),
+        Condition::Intercepted(label) => format!("the rule `{label}` intercepted no message"),
+        Condition::Finds(..) => match &sample.looked_up {
+            Some(Ok(-1)) => "ListOffsets found no record".to_owned(),
+            Some(Ok(offset)) => format!("ListOffsets returned {offset}"),
+            Some(Err(reason)) => reason.clone(),
+            None => "no ListOffsets request was sent".to_owned(),
         },
-        Condition::Commits(key) if seen.marks.is_empty() => format!("no leader of {key} responded"),
+        Condition::Commits(key) if sample.marks.is_empty() => format!("no leader of {key} responded"),
         Condition::Commits(_) | Condition::Reached(..) => {
-            let told = seen.marks.iter().map(|((node, key), marks)| {
-                format!("{key} on {node} ends at {}, hw {}", marks.log_end, marks.high_watermark)
+            let parts = sample.marks.iter().map(|((node, key), marks)| {
+                format!("{key} on {node} has log end offset {} and high watermark {}", marks.log_end, marks.high_watermark)
             });
-            told.collect::<Vec<_>>().join("; ")
+            parts.collect::<Vec<_>>().join("; ")
         }
     }
 }
@@ -222,7 +222,7 @@ mod tests {
 
     #[test]
     fn backlog_is_the_first_log_end_of_each_leader_epoch() {
-        let marks = |log_end| Some(Marks { log_end, high_watermark: 0 });
+        let marks = |log_end| Some(ReplicaOffsets { log_end, high_watermark: 0 });
         let unresponsive = Backlog::default().update(Some(3), None);
         assert_eq!(unresponsive.log_end, None);
         let first = unresponsive.update(Some(3), marks(9)).update(None, None);
@@ -233,30 +233,30 @@ mod tests {
     #[test]
     fn flapping_leadership_stops_counting_as_progress() {
         let after = |epochs| {
-            let seen =
-                Seen { backlog: Backlog { epochs, ..Backlog::default() }, ..Seen::default() };
-            closeness(&Condition::Commits(Key::from("t-0")), &BTreeSet::new(), &seen)
+            let sample =
+                Sample { backlog: Backlog { epochs, ..Backlog::default() }, ..Sample::default() };
+            closeness(&Condition::Commits(Key::from("t-0")), &BTreeSet::new(), &sample)
         };
         assert!(after(2) > after(1));
         assert_eq!(after(5), after(4));
     }
 
     fn view(leader: Option<u32>, isr: &[u32]) -> View {
-        let seen = PartitionView {
+        let sample = PartitionView {
             leader: leader.map(NodeName::new),
             isr: isr.iter().copied().map(NodeName::new).collect(),
             ..PartitionView::default()
         };
-        View { keys: [(Key::from("t-0"), seen)].into(), ..View::default() }
+        View { keys: [(Key::from("t-0"), sample)].into(), ..View::default() }
     }
 
-    fn told(condition: &Condition, nodes: &[u32], view: &View) -> Option<String> {
+    fn evaluate(condition: &Condition, nodes: &[u32], view: &View) -> Option<String> {
         let marks = BTreeMap::from([(
             (NodeName::new(2), Key::from("t-0")),
-            Marks { log_end: 9, high_watermark: 7 },
+            ReplicaOffsets { log_end: 9, high_watermark: 7 },
         )]);
         let nodes = nodes.iter().copied().map(NodeName::new).collect();
-        lacking(condition, &nodes, &Seen { view: view.clone(), marks, ..Seen::default() })
+        mismatch(condition, &nodes, &Sample { view: view.clone(), marks, ..Sample::default() })
     }
 
     #[test]
@@ -264,20 +264,20 @@ mod tests {
         let key = || Key::from("t-0");
         let led = view(Some(2), &[1, 2]);
         let leads = Condition::LeaderIs(key(), Vec::new());
-        assert_eq!(told(&leads, &[2], &led), None);
-        assert_eq!(told(&leads, &[1], &led).as_deref(), Some("n2 leads"));
-        assert_eq!(told(&leads, &[], &view(None, &[])), None);
+        assert_eq!(evaluate(&leads, &[2], &led), None);
+        assert_eq!(evaluate(&leads, &[1], &led).as_deref(), Some("the leader is n2"));
+        assert_eq!(evaluate(&leads, &[], &view(None, &[])), None);
         let other = Condition::LeaderIsNot(key(), Vec::new());
-        assert_eq!(told(&other, &[1], &led), None);
-        assert!(told(&other, &[2], &led).is_some());
-        assert!(told(&other, &[2], &view(None, &[])).is_some(), "nobody is nobody else");
+        assert_eq!(evaluate(&other, &[1], &led), None);
+        assert!(evaluate(&other, &[2], &led).is_some());
+        assert!(evaluate(&other, &[2], &view(None, &[])).is_some(), "there must be a leader");
         let has = Condition::IsrHas(key(), Vec::new());
-        assert_eq!(told(&has, &[2], &led), None);
-        assert_eq!(told(&has, &[2, 3], &led).as_deref(), Some("the ISR is n1,n2"));
+        assert_eq!(evaluate(&has, &[2], &led), None);
+        assert_eq!(evaluate(&has, &[2, 3], &led).as_deref(), Some("the ISR is n1,n2"));
         let reached = |mark, at| Condition::Reached(mark, key(), Vec::new(), at);
-        assert_eq!(told(&reached(Mark::LogEnd, 9), &[2], &led), None);
-        assert!(told(&reached(Mark::HighWatermark, 9), &[2], &led).is_some());
-        assert!(told(&reached(Mark::LogEnd, 1), &[3], &led).is_some(), "n3 told nothing");
+        assert_eq!(evaluate(&reached(OffsetKind::LogEnd, 9), &[2], &led), None);
+        assert!(evaluate(&reached(OffsetKind::HighWatermark, 9), &[2], &led).is_some());
+        assert!(evaluate(&reached(OffsetKind::LogEnd, 1), &[3], &led).is_some(), "n3 reported no offsets");
     }
 
     #[test]
@@ -289,7 +289,7 @@ mod tests {
             Condition::IsrIs(key(), Vec::new()),
             Condition::IsrLacks(key(), Vec::new()),
         ] {
-            assert!(told(&condition, &[], &nothing).is_some(), "{condition:?}");
+            assert!(evaluate(&condition, &[], &nothing).is_some(), "{condition:?}");
         }
     }
 }

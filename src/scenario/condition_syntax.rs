@@ -21,19 +21,19 @@ pub(crate) enum Condition {
     /// The partition has this leader epoch.
     EpochIs(Key, i32),
     /// All of these nodes respond to requests.
-    Answer(Vec<Selector>),
+    Respond(Vec<Selector>),
     /// Every responding broker lists these nodes as alive.
     Alive(Vec<Selector>),
     /// At least one responding broker lists none of these nodes as alive.
-    Gone(Vec<Selector>),
+    Fenced(Vec<Selector>),
     /// The partition's replicas on these nodes have reached this offset.
-    Reached(Mark, Key, Vec<Selector>, i64),
+    Reached(OffsetKind, Key, Vec<Selector>, i64),
     /// The leader's high watermark has reached its log end offset as first sampled during the wait.
     Commits(Key),
     /// The leader returns this offset for the first record no older than the given age.
     Finds(Key, Duration, i64),
     /// The fault with this step label has intercepted a message.
-    Stopped(String),
+    Intercepted(String),
 }
 
 impl Condition {
@@ -45,18 +45,18 @@ impl Condition {
             | Self::IsrIs(_, who)
             | Self::IsrHas(_, who)
             | Self::IsrLacks(_, who)
-            | Self::Answer(who)
+            | Self::Respond(who)
             | Self::Alive(who)
-            | Self::Gone(who)
+            | Self::Fenced(who)
             | Self::Reached(_, _, who, _) => who,
-            Self::Stopped(_) | Self::EpochIs(..) | Self::Commits(_) | Self::Finds(..) => &[],
+            Self::Intercepted(_) | Self::EpochIs(..) | Self::Commits(_) | Self::Finds(..) => &[],
         }
     }
 }
 
 /// The replica offset that a condition tests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Mark {
+pub(crate) enum OffsetKind {
     LogEnd,
     HighWatermark,
 }
@@ -65,17 +65,17 @@ pub(crate) enum Mark {
 ///
 /// # Errors
 /// Fails on invalid syntax, or if no anomaly corresponds to a violation of the condition.
-pub(super) fn promise(words: &[&str]) -> Result<Condition, String> {
+pub(super) fn expectable_condition(words: &[&str]) -> Result<Condition, String> {
     match condition(words)? {
         Condition::EpochIs(..)
-        | Condition::Answer(_)
+        | Condition::Respond(_)
         | Condition::Alive(_)
-        | Condition::Gone(_)
-        | Condition::Stopped(_)
-        | Condition::Reached(Mark::LogEnd, ..) => {
-            Err("no anomaly has a name for that; use await".into())
+        | Condition::Fenced(_)
+        | Condition::Intercepted(_)
+        | Condition::Reached(OffsetKind::LogEnd, ..) => {
+            Err("`expect` does not support this condition; use `await`".into())
         }
-        promised => Ok(promised),
+        condition => Ok(condition),
     }
 }
 
@@ -101,8 +101,8 @@ pub(super) fn condition(words: &[&str]) -> Result<Condition, String> {
             Condition::EpochIs(key_of(key)?, number)
         }
         ["hw", "of", key, "reaches", "end"] => Condition::Commits(key_of(key)?),
-        [mark @ ("end" | "hw"), "of", key, "on", on @ .., "reaches", offset] => {
-            let mark = if *mark == "end" { Mark::LogEnd } else { Mark::HighWatermark };
+        [mark @ ("leo" | "end" | "hw"), "of", key, "on", on @ .., "reaches", offset] => {
+            let mark = if *mark == "hw" { OffsetKind::HighWatermark } else { OffsetKind::LogEnd };
             Condition::Reached(mark, key_of(key)?, nodes(on)?, offset_of(offset)?)
         }
         ["lookup", "of", key, "since", age, "finds", offset] => {
@@ -110,15 +110,17 @@ pub(super) fn condition(words: &[&str]) -> Result<Condition, String> {
                 humantime::parse_duration(age).map_err(|error| format!("`{age}`: {error}"))?;
             Condition::Finds(key_of(key)?, age, offset_of(offset)?)
         }
-        [rest @ .., "stopped"] => Condition::Stopped(nemesis::canonical_label(&rest.join(" "))),
+        [rest @ .., "intercepted" | "stopped"] => Condition::Intercepted(nemesis::canonical_label(&rest.join(" "))),
         [rest @ .., "are" | "is", "alive"] => Condition::Alive(nodes(rest)?),
-        [rest @ .., "are" | "is", "gone"] => Condition::Gone(nodes(rest)?),
-        [rest @ .., "answer" | "answers"] => Condition::Answer(nodes(rest)?),
+        [rest @ .., "are" | "is", "fenced" | "gone"] => Condition::Fenced(nodes(rest)?),
+        [rest @ .., "respond" | "responds" | "answer" | "answers"] => Condition::Respond(nodes(rest)?),
         _ => {
             return Err(
-                "expected `leader of KEY is [not] NODES`, `leader of KEY is none`, `isr of \
-                        KEY is|has|lacks NODES`, `epoch of KEY is N`, `hw of KEY reaches end`, `end|hw of KEY on NODES reaches OFFSET`, `lookup of KEY since TIME finds OFFSET` or \
-                        `NODES answer`, `NODES are alive`, `NODES are gone`, `WORDS stopped`"
+                "expected `leader of PARTITION is [not] NODES`, `leader of PARTITION is none`, \
+                 `isr of PARTITION is|has|lacks NODES`, `epoch of PARTITION is N`, \
+                 `hw of PARTITION reaches end`, `leo|hw of PARTITION on NODES reaches OFFSET`, \
+                 `lookup of PARTITION since TIME finds OFFSET`, `NODES respond`, \
+                 `NODES are alive|fenced` or `RULE intercepted`"
                     .into(),
             );
         }

@@ -13,7 +13,7 @@ use super::validate;
 use crate::plan::system::SystemKind;
 use crate::process::exit::Failure;
 
-static OURS: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/scenarios");
+static BUILT_IN: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/scenarios");
 
 /// A named incident.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -209,7 +209,7 @@ impl Scenario {
 
 /// Returns the guide to writing scenarios.
 pub(crate) fn guide() -> &'static str {
-    OURS.get_file("README.md").and_then(include_dir::File::contents_utf8).unwrap_or_default()
+    BUILT_IN.get_file("README.md").and_then(include_dir::File::contents_utf8).unwrap_or_default()
 }
 
 /// Returns the built-in scenarios, sorted by name.
@@ -218,7 +218,7 @@ pub(crate) fn guide() -> &'static str {
 /// Fails if an embedded file is invalid, which the unit tests rule out.
 pub(crate) fn ours() -> Result<Vec<Scenario>, Failure> {
     let mut all = Vec::new();
-    for file in OURS.files() {
+    for file in BUILT_IN.files() {
         let path = file.path();
         if path.extension().is_none_or(|extension| extension != "toml") {
             continue;
@@ -246,7 +246,7 @@ pub(crate) fn written_text(path: &Path) -> Result<String, Failure> {
 /// Returns the TOML source of a built-in scenario.
 pub(crate) fn source_of(name: &str) -> Option<&'static str> {
     let stem = name.split('/').next().unwrap_or_default();
-    OURS.get_file(format!("{stem}.toml")).and_then(include_dir::File::contents_utf8)
+    BUILT_IN.get_file(format!("{stem}.toml")).and_then(include_dir::File::contents_utf8)
 }
 
 #[cfg(test)]
@@ -282,10 +282,10 @@ mod tests {
         for step in &steps {
             parse_steps(step).unwrap();
         }
-        let told: BTreeSet<&str> = steps.iter().filter_map(|step| step.split(' ').next()).collect();
+        let documented: BTreeSet<&str> = steps.iter().filter_map(|step| step.split(' ').next()).collect();
         let verbs = FaultStep::verbs().into_iter().chain(HealStep::verbs());
-        let missing: Vec<&str> = verbs.filter(|verb| !told.contains(verb)).collect();
-        assert!(missing.is_empty(), "scenarios/README.md shows no step of {missing:?}");
+        let missing: Vec<&str> = verbs.filter(|verb| !documented.contains(verb)).collect();
+        assert!(missing.is_empty(), "scenarios/README.md does not document {missing:?}");
         for condition in conditions {
             parse_steps(&format!("await {condition}")).unwrap();
         }
@@ -293,13 +293,13 @@ mod tests {
         Scenario::parse("s", toml).unwrap();
         let toml = guide().split("```toml\n").nth(2).unwrap().split("```").next().unwrap();
         let defaults = format!("title='x'\nabout='y'\nsteps='read t-0'\n{toml}");
-        let (told, mut is) = (
+        let (documented, mut actual) = (
             Scenario::parse("s", &defaults).unwrap(),
             Scenario::parse("s", "title='x'\nabout='y'\nsteps='read t-0'").unwrap(),
         );
-        is.topic.replication_factor = Some(3);
-        is.expect.clone_from(&told.expect);
-        assert_eq!(told, is);
+        actual.topic.replication_factor = Some(3);
+        actual.expect.clone_from(&documented.expect);
+        assert_eq!(documented, actual);
     }
 
     #[test]
@@ -319,10 +319,10 @@ mod tests {
 
     #[test]
     fn invalid_scenario_is_rejected_with_reason() {
-        let told = |text: &str| Scenario::parse("s", text).unwrap_err();
-        assert!(told("title='x'\nabout='y'\nsteps='fly'").contains("unknown step `fly`"));
-        assert!(told("title='x'\nabout='y'\nsteps='read t-0'\nstep='1'").contains("step"));
+        let error = |text: &str| Scenario::parse("s", text).unwrap_err();
+        assert!(error("title='x'\nabout='y'\nsteps='fly'").contains("no step `fly`"));
+        assert!(error("title='x'\nabout='y'\nsteps='read t-0'\nstep='1'").contains("step"));
         let system = "title='x'\nabout='y'\nsteps='read t-0'\nexpect.redpanda='valid'";
-        assert!(told(system).contains("there are highwater and kafka"));
+        assert!(error(system).contains("there are highwater and kafka"));
     }
 }

@@ -12,10 +12,10 @@ use crate::process::exit::Failure;
 ///
 /// # Errors
 /// Fails if a name is unknown or a file is invalid. File errors include line numbers.
-pub(crate) fn find(wanted: &[String]) -> Result<Vec<Scenario>, Failure> {
+pub(crate) fn find(arguments: &[String]) -> Result<Vec<Scenario>, Failure> {
     let ours = ours()?;
     let mut found = Vec::new();
-    for text in wanted {
+    for text in arguments {
         let path = Path::new(text);
         if path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("toml")) {
             found.extend(from_file(path)?.variants());
@@ -33,7 +33,7 @@ pub(crate) fn find(wanted: &[String]) -> Result<Vec<Scenario>, Failure> {
         } else if found.len() == before {
             let names = ours.iter().map(|scenario| scenario.name.as_str());
             return Err(Failure::usage(format!(
-                "{}, and no such file",
+                "{} (no file has that name either)",
                 no_such("scenario", text, names.chain(["all"]))
             )));
         }

@@ -6,7 +6,7 @@ use cluster::probe::View;
 use cluster::{Cluster, NodeName};
 use nemesis::{Leadership, Names, Selector, Situation};
 
-use super::step_error::Unmet;
+use super::step_error::StepError;
 
 /// A selector resolver that holds a scenario's `let` bindings.
 pub(crate) struct NodeNames<'a> {
@@ -37,13 +37,13 @@ impl<'a> NodeNames<'a> {
         &mut self,
         names: &[String],
         nodes: BTreeSet<NodeName>,
-    ) -> Result<(), Unmet> {
+    ) -> Result<(), StepError> {
         if let [name] = names {
             self.names.insert(name.clone(), nodes);
             return Ok(());
         }
         if names.len() != nodes.len() {
-            return Err(Unmet(format!("{} names for {} nodes", names.len(), nodes.len())));
+            return Err(StepError(format!("cannot bind {} names to {} nodes", names.len(), nodes.len())));
         }
         for (name, node) in names.iter().zip(nodes) {
             self.names.insert(name.clone(), BTreeSet::from([node]));
@@ -51,24 +51,24 @@ impl<'a> NodeNames<'a> {
         Ok(())
     }
 
-    pub(super) async fn nodes(&self, who: &[Selector]) -> Result<BTreeSet<NodeName>, Unmet> {
+    pub(super) async fn nodes(&self, who: &[Selector]) -> Result<BTreeSet<NodeName>, StepError> {
         Ok(self.in_order(who).await?.into_iter().collect())
     }
 
     /// Resolves selectors, preserving their order.
-    pub(super) async fn in_order(&self, who: &[Selector]) -> Result<Vec<NodeName>, Unmet> {
+    pub(super) async fn in_order(&self, who: &[Selector]) -> Result<Vec<NodeName>, StepError> {
         let situation = self.situation(who.iter().any(Selector::depends_on_view)).await;
         let mut nodes = Vec::new();
         for one in who {
-            nodes.extend(one.nodes(&situation, &self.names).map_err(Unmet)?);
+            nodes.extend(one.nodes(&situation, &self.names).map_err(StepError)?);
         }
         Ok(nodes)
     }
 
-    /// Returns a snapshot of the nodes. If `look` is set, also queries the brokers for partition
+    /// Returns a snapshot of the nodes. If `query_metadata` is set, also queries the brokers for partition
     /// leaders and the active controller.
-    pub(crate) async fn situation(&self, look: bool) -> Situation {
-        let view = match (look, self.is_quick) {
+    pub(crate) async fn situation(&self, query_metadata: bool) -> Situation {
+        let view = match (query_metadata, self.is_quick) {
             (false, _) => View::default(),
             (true, true) => self.cluster.quick_view().await,
             (true, false) => self.cluster.view().await,

@@ -21,19 +21,19 @@ pub(crate) enum Outcome {
 pub(crate) fn compare(expected: &Expectation, verdict: &Verdict) -> Outcome {
     let found: Vec<&str> = verdict.broken().collect();
     match (expected, verdict.valid) {
-        (Expectation::Unsupported(why), _) => Outcome::Unsupported(why.clone()),
+        (Expectation::Unsupported(reason), _) => Outcome::Unsupported(reason.clone()),
         (_, Validity::Unknown) => Outcome::Unknown(verdict.reasons().join("; ")),
         (Expectation::Valid, Validity::True) => Outcome::AsExpected,
         (Expectation::Valid, Validity::False) => {
             Outcome::Otherwise(format!("expected to be valid, found {}", found.join(", ")))
         }
-        (Expectation::Anomalies(wanted), _) => {
+        (Expectation::Anomalies(required), _) => {
             let missing: Vec<&str> =
-                wanted.iter().map(String::as_str).filter(|name| !found.contains(name)).collect();
+                required.iter().map(String::as_str).filter(|name| !found.contains(name)).collect();
             if missing.is_empty() {
                 return Outcome::AsExpected;
             }
-            let found = if found.is_empty() { "nothing".to_owned() } else { found.join(", ") };
+            let found = if found.is_empty() { "no violations".to_owned() } else { found.join(", ") };
             Outcome::Otherwise(format!("expected {}, found {found}", missing.join(", ")))
         }
     }
@@ -60,7 +60,7 @@ mod tests {
         let allowed = verdict(Validity::True, &[("lost-write", Validity::True)]);
         assert_eq!(compare(&lost, &bad), Outcome::AsExpected);
         assert!(matches!(compare(&lost, &other), Outcome::Otherwise(_)));
-        assert!(matches!(compare(&lost, &allowed), Outcome::Otherwise(_)), "allowed is not found");
+        assert!(matches!(compare(&lost, &allowed), Outcome::Otherwise(_)), "allowed anomalies do not count");
         assert_eq!(compare(&Expectation::Valid, &allowed), Outcome::AsExpected);
         assert!(matches!(compare(&Expectation::Valid, &bad), Outcome::Otherwise(_)));
         let unknown = verdict(Validity::Unknown, &[]);

@@ -17,17 +17,17 @@ use tokio::time::sleep;
 use tracing::{debug, info, warn};
 
 use super::node_names::NodeNames;
-use super::step::{Action, DEFAULT_LIMIT, Step};
-use super::step_error::Unmet;
+use super::step::{Action, DEFAULT_TIMEOUT, Step};
+use super::step_error::StepError;
 use crate::process::exit::Failure;
 
 mod expectations;
 mod operations;
 
 /// Timeout of a `boot` step, per node.
-const BOOT_LIMIT: Duration = Duration::from_secs(60);
+const BOOT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout of a `read` step.
-const READ_LIMIT: Duration = Duration::from_secs(10);
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The executor of scenario steps.
 pub(crate) struct Player<'a> {
@@ -35,18 +35,18 @@ pub(crate) struct Player<'a> {
     clients: &'a Arc<QueueClients>,
     recorder: Arc<dyn Record>,
     nemesis_runner: &'a mut NemesisRunner,
-    /// Current durability guarantee of acknowledged writes. `first_promise` is the initial one.
+    /// Current durability guarantee of acknowledged writes. `initial_promise` is the initial one.
     promise: Option<PromiseValue>,
-    first_promise: Option<PromiseValue>,
+    initial_promise: Option<PromiseValue>,
     /// Specs for recreating deleted topics.
     topics: Vec<TopicSpec>,
     /// Topics that a step tried to delete and none has recreated. True if the deletion was
     /// confirmed.
-    being_remade: BTreeMap<String, bool>,
+    pending_recreation: BTreeMap<String, bool>,
     seed: u64,
     node_names: NodeNames<'a>,
     /// Producers for `send` steps. Replaced when a topic is deleted.
-    hand: Hand,
+    producer: Hand,
     load: Option<Load>,
     faults: u64,
     /// The steps were generated: they end at the first failed expectation or at the time limit.
@@ -76,19 +76,19 @@ impl<'a> Player<'a> {
         promise: Option<PromiseValue>,
         seed: u64,
     ) -> Self {
-        let hand = clients.by_hand();
+        let producer = clients.by_hand();
         Self {
             cluster,
             clients,
             recorder,
             nemesis_runner,
-            first_promise: promise.clone(),
+            initial_promise: promise.clone(),
             promise,
             topics: Vec::new(),
-            being_remade: BTreeMap::new(),
+            pending_recreation: BTreeMap::new(),
             seed,
             node_names: NodeNames::new(cluster),
-            hand,
+            producer,
             load: None,
             faults: 0,
             is_generated: false,
@@ -139,32 +139,32 @@ impl<'a> Player<'a> {
             self.note(number, step, json!({ "phase": "begun" }));
             let done = tokio::select! {
                 biased;
-                () = &mut stopped => Err(Unmet::because("interrupted")),
-                done = self.step(step) => done.or_else(|Unmet(why)| {
-                    if step.may_fail { Ok(json!({ "not": why })) } else { Err(Unmet(why)) }
+                () = &mut stopped => Err(StepError::because("interrupted")),
+                done = self.step(step) => done.or_else(|StepError(reason)| {
+                    if step.may_fail { Ok(json!({ "not": reason })) } else { Err(StepError(reason)) }
                 }),
             };
             match done {
-                Ok(told) => {
-                    held = told.get("not").is_none();
+                Ok(result) => {
+                    held = result.get("not").is_none();
                     let mut value = json!({ "phase": "done" });
-                    if !told.is_null() {
-                        value["found"] = told;
+                    if !result.is_null() {
+                        value["found"] = result;
                     }
                     self.note(number, step, value);
-                    if !held && step.is_promise() && self.is_generated {
+                    if !held && step.is_expectation() && self.is_generated {
                         break;
                     }
                 }
-                Err(Unmet(why)) => {
-                    self.note(number, step, json!({ "phase": "done", "unmet": why }));
+                Err(StepError(reason)) => {
+                    self.note(number, step, json!({ "phase": "done", "unmet": reason }));
                     break;
                 }
             }
         }
         self.nemesis_runner.set_step_timeout(None);
-        self.end_load().await?;
-        self.finish_remaking().await;
+        self.stop_load().await?;
+        self.recreate_deleted_topics().await;
         Ok(())
     }
 
@@ -174,17 +174,17 @@ impl<'a> Player<'a> {
         let word = |field: &str| value[field].as_str().map(str::to_owned);
         match (word("phase").as_deref(), word("unmet"), value["found"]["not"].as_str()) {
             (Some("begun"), ..) => info!(target: "scenario", "step {number}: {step}"),
-            (_, Some(why), _) => {
-                warn!(target: "scenario", "step {number} did not come about: {why}");
+            (_, Some(reason), _) => {
+                warn!(target: "scenario", "step {number} could not be completed: {reason}");
             }
-            (_, _, Some(found)) => info!(target: "scenario", "step {number} did not hold: {found}"),
+            (_, _, Some(found)) => info!(target: "scenario", "step {number} was not satisfied: {found}"),
             _ => {}
         }
         debug!(target: "scenario", "step {value}");
         self.recorder.record(Draft::note(Process::Nemesis, "step", value));
     }
 
-    async fn step(&mut self, step: &Step) -> Result<Json, Unmet> {
+    async fn step(&mut self, step: &Step) -> Result<Json, StepError> {
         match &step.action {
             Action::Wait(time) => {
                 sleep(*time).await;
@@ -197,17 +197,17 @@ impl<'a> Player<'a> {
                 Ok(found)
             }
             Action::Send { count, key, acks, limit, must } => {
-                let sent = self.hand.send(key, *count, *acks, *limit, *must).await;
-                send_result(&sent.map_err(Unmet::because)?, must.then_some(*count))
+                let sent = self.producer.send(key, *count, *acks, *limit, *must).await;
+                send_result(&sent.map_err(StepError::because)?, must.then_some(*count))
             }
             Action::Read(key) => self
                 .clients
-                .read_once(key, READ_LIMIT, &Stop::new())
+                .read_once(key, READ_TIMEOUT, &Stop::new())
                 .await
                 .map(|()| Json::Null)
-                .map_err(Unmet::because),
-            Action::Load(true) => self.begin_load(),
-            Action::Load(false) => self.end_load().await.map_err(Unmet::because),
+                .map_err(StepError::because),
+            Action::Load(true) => self.start_load(),
+            Action::Load(false) => self.stop_load().await.map_err(StepError::because),
             Action::Writes(on) => {
                 self.clients.hold_writes(!on);
                 Ok(Json::Null)
@@ -224,40 +224,40 @@ impl<'a> Player<'a> {
             | Action::Configure(..)
             | Action::DeleteRecords(..) => {
                 if let Action::Configure(key, name, value) = &step.action {
-                    self.promise_otherwise(key, name, value);
+                    self.record_config_change(key, name, value);
                 }
-                let asked = self.operate(&step.action).await?;
-                asked.map(|()| Json::Null).map_err(|why| Unmet(format!("{step}: {why}")))
+                let request = self.operate(&step.action).await?;
+                request.map(|()| Json::Null).map_err(|reason| StepError(format!("{step}: {reason}")))
             }
-            Action::ExpectRefused(asked) => self.expect_refused(step, asked).await,
+            Action::ExpectRejected(request) => self.expect_rejected(step, request).await,
             Action::Delete(topic) => self.delete(topic).await,
             Action::Create(topic) => self.create(topic).await,
             Action::User(name, exists) => self.set_user(name, *exists).await,
             Action::Sync(who) => {
                 let nodes = self.node_names.nodes(who).await?;
                 let synced = nodes.iter().try_for_each(|node| self.cluster.sync(*node));
-                synced.map(|()| Json::Null).map_err(Unmet::because)
+                synced.map(|()| Json::Null).map_err(StepError::because)
             }
             Action::Boot(who) => self.boot_all(who).await,
             Action::HealAll => match &*self.nemesis_runner.heal_all().await.problems {
                 [] => Ok(Json::Null),
-                problems => Err(Unmet(problems.join("; "))),
+                problems => Err(StepError(problems.join("; "))),
             },
             Action::FaultStep(fault_step) => self.inject(step, fault_step).await,
             Action::HealStep(heal_step) => {
-                let situation = self.node_names.situation(needs_look(heal_step)).await;
-                let told = self
+                let situation = self.node_names.situation(needs_metadata(heal_step)).await;
+                let result = self
                     .nemesis_runner
                     .heal_step(heal_step, (&situation, self.node_names.names()))
                     .await;
-                healed(&told.map_err(Unmet)?)
+                healed(&result.map_err(StepError)?)
             }
         }
     }
 
-    fn begin_load(&mut self) -> Result<Json, Unmet> {
+    fn start_load(&mut self) -> Result<Json, StepError> {
         if self.load.is_some() {
-            return Err(Unmet::because("the load is on already"));
+            return Err(StepError::because("the workload is already running"));
         }
         let stop = Stop::new();
         let work = tokio::spawn({
@@ -268,7 +268,7 @@ impl<'a> Player<'a> {
         Ok(Json::Null)
     }
 
-    async fn end_load(&mut self) -> Result<Json, Failure> {
+    async fn stop_load(&mut self) -> Result<Json, Failure> {
         let Some(mut load) = self.load.take() else {
             return Ok(Json::Null);
         };
@@ -280,23 +280,23 @@ impl<'a> Player<'a> {
         Ok(ended.map(|_| Json::Null)?)
     }
 
-    async fn inject(&mut self, step: &Step, fault_step: &FaultStep) -> Result<Json, Unmet> {
-        let looks =
+    async fn inject(&mut self, step: &Step, fault_step: &FaultStep) -> Result<Json, StepError> {
+        let queries_metadata =
             fault_step.key().is_some() || fault_step.who().flatten().any(Selector::depends_on_view);
-        let situation = self.node_names.situation(looks).await;
+        let situation = self.node_names.situation(queries_metadata).await;
         self.faults += 1;
-        self.nemesis_runner.set_step_timeout((!step.may_fail).then_some(DEFAULT_LIMIT));
+        self.nemesis_runner.set_step_timeout((!step.may_fail).then_some(DEFAULT_TIMEOUT));
         let at = (&situation, self.node_names.names());
-        let told = self
+        let result = self
             .nemesis_runner
             .inject_step(self.faults, &step.text, fault_step, self.seed, at)
             .await;
-        let outcome = told.map_err(Unmet)?;
-        let whole = outcome.status == Status::Installed && outcome.problems.is_empty();
-        if whole { Ok(Json::Null) } else { Err(Unmet::because(json!(outcome))) }
+        let outcome = result.map_err(StepError)?;
+        let is_installed = outcome.status == Status::Installed && outcome.problems.is_empty();
+        if is_installed { Ok(Json::Null) } else { Err(StepError::because(json!(outcome))) }
     }
 
-    async fn boot_all(&self, who: &[Selector]) -> Result<Json, Unmet> {
+    async fn boot_all(&self, who: &[Selector]) -> Result<Json, StepError> {
         let mut found = BTreeMap::new();
         for node in self.node_names.nodes(who).await? {
             found.insert(node, self.boot(node).await?);
@@ -304,44 +304,44 @@ impl<'a> Player<'a> {
         Ok(json!(found))
     }
 
-    async fn boot(&self, node: NodeName) -> Result<Json, Unmet> {
-        let spec = self.cluster.spec(node).map_err(Unmet::because)?;
-        self.cluster.ensure_running(node).await.map_err(Unmet::because)?;
+    async fn boot(&self, node: NodeName) -> Result<Json, StepError> {
+        let spec = self.cluster.spec(node).map_err(StepError::because)?;
+        self.cluster.ensure_running(node).await.map_err(StepError::because)?;
         tokio::select! {
-            answers = await_brokers(slice::from_ref(spec), BOOT_LIMIT) => {
-                answers.map(|()| json!("answers")).map_err(Unmet)
+            ready = await_brokers(slice::from_ref(spec), BOOT_TIMEOUT) => {
+                ready.map(|()| json!("answers")).map_err(StepError)
             }
-            ended = self.cluster.backend().wait_exit(node, hard_limit(BOOT_LIMIT)) => {
-                ended.map(|code| json!({ "ended": code })).map_err(Unmet::because)
+            ended = self.cluster.backend().wait_exit(node, hard_limit(BOOT_TIMEOUT)) => {
+                ended.map(|code| json!({ "ended": code })).map_err(StepError::because)
             }
         }
     }
 }
 
-/// Summarizes a batch of sends. Fails if fewer than `wanted` were acknowledged.
-fn send_result(sent: &Sent, wanted: Option<usize>) -> Result<Json, Unmet> {
-    let mut told = json!({ "acknowledged": sent.acknowledged, "unanswered": sent.unanswered });
+/// Summarizes a batch of sends. Fails if fewer than `required` were acknowledged.
+fn send_result(sent: &Sent, required: Option<usize>) -> Result<Json, StepError> {
+    let mut result = json!({ "acknowledged": sent.acknowledged, "unanswered": sent.unanswered });
     if !sent.refused.is_empty() {
-        told["refused"] = json!(sent.refused);
+        result["refused"] = json!(sent.refused);
     }
-    if wanted.is_some_and(|wanted| sent.acknowledged < wanted) {
-        return Err(Unmet::because(told));
+    if required.is_some_and(|required| sent.acknowledged < required) {
+        return Err(StepError::because(result));
     }
-    Ok(told)
+    Ok(result)
 }
 
 /// Returns true if resolving the step's selectors requires current cluster metadata.
-fn needs_look(heal_step: &HealStep) -> bool {
+fn needs_metadata(heal_step: &HealStep) -> bool {
     matches!(&heal_step.what, HealTarget::Nodes(who) if who.iter().any(Selector::depends_on_view))
 }
 
 /// Checks that at least one fault was healed and that no heal failed.
-fn healed(outcomes: &[Outcome]) -> Result<Json, Unmet> {
+fn healed(outcomes: &[Outcome]) -> Result<Json, StepError> {
     if outcomes.is_empty() {
-        return Err(Unmet::because("there is nothing to undo"));
+        return Err(StepError::because("no active fault matches this step"));
     }
     match outcomes.iter().find(|outcome| outcome.status == Status::Failed) {
-        Some(failed) => Err(Unmet::because(json!(failed))),
+        Some(failed) => Err(StepError::because(json!(failed))),
         None => Ok(Json::Null),
     }
 }

@@ -12,18 +12,18 @@ use history::wait::Timing;
 use history::{Key, Record};
 use tokio::time::sleep;
 
-use super::condition::{Backlog, Marks, Seen, closeness, lacking};
+use super::condition::{Backlog, ReplicaOffsets, Sample, closeness, mismatch};
 use super::condition_syntax::Condition;
-use super::step_error::Unmet;
+use super::step_error::StepError;
 use crate::plan::probing::seen;
 
 /// Poll interval.
-pub(super) const EVERY: Duration = Duration::from_millis(100);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Timeout for querying a node's replica offsets.
-const MARKS_LIMIT: Duration = Duration::from_secs(2);
+const OFFSETS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The resolved subject of a condition.
-pub(super) enum Asked {
+pub(super) enum Subject {
     /// The nodes that the condition names.
     Nodes(BTreeSet<NodeName>),
     /// The messages intercepted by the fault with this ID.
@@ -31,7 +31,7 @@ pub(super) enum Asked {
 }
 
 /// A poller for conditions on cluster state.
-pub(super) struct Look<'a> {
+pub(super) struct Poller<'a> {
     pub(super) cluster: &'a Cluster,
     /// Records each replica sample, since the awaited state may be short-lived.
     pub(super) recorder: &'a dyn Record,
@@ -42,28 +42,28 @@ pub(super) struct Waited {
     /// The nodes that the condition names.
     pub(super) nodes: BTreeSet<NodeName>,
     /// The last sample.
-    pub(super) seen: Seen,
+    pub(super) seen: Sample,
     /// A description of that sample, if the condition does not hold in it.
     pub(super) mismatch: Option<String>,
     pub(super) timing: Timing,
 }
 
-impl Look<'_> {
+impl Poller<'_> {
     /// Samples the cluster until the condition holds or the deadline expires.
     pub(super) async fn wait(
         &self,
         condition: &Condition,
-        asked: &Asked,
+        subject: &Subject,
         deadline: &Deadline,
-    ) -> Result<Waited, Unmet> {
-        let nodes = if let Asked::Nodes(nodes) = asked { nodes.clone() } else { BTreeSet::new() };
+    ) -> Result<Waited, StepError> {
+        let nodes = if let Subject::Nodes(nodes) = subject { nodes.clone() } else { BTreeSet::new() };
         let (mut backlog, mut best) = (Backlog::default(), None);
         loop {
             let mut expiry = deadline.expiry();
-            let mut seen = Seen::default();
-            match (condition, asked) {
-                (_, Asked::Messages(id)) => {
-                    seen.stopped = self.cluster.intercepted(*id).map_err(Unmet::because)?.stopped;
+            let mut seen = Sample::default();
+            match (condition, subject) {
+                (_, Subject::Messages(id)) => {
+                    seen.stopped = self.cluster.intercepted(*id).map_err(StepError::because)?.stopped;
                 }
                 (Condition::Reached(_, key, ..), _) => seen.marks = self.marks(&nodes, key).await,
                 (Condition::Finds(key, age, _), _) => {
@@ -82,17 +82,17 @@ impl Look<'_> {
                 deadline.progress();
                 expiry = expiry.and(deadline.expiry());
             }
-            let mismatch = lacking(condition, &nodes, &seen);
+            let mismatch = mismatch(condition, &nodes, &seen);
             if mismatch.is_none() || expiry.is_some() {
                 return Ok(Waited { nodes, seen, mismatch, timing: deadline.timing(expiry) });
             }
-            sleep(EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Samples the offsets of the current leader of `key`.
-    async fn sample_leader(&self, key: &Key, backlog: Backlog) -> Seen {
-        let mut seen = Seen { view: self.cluster.glance().await, ..Seen::default() };
+    async fn sample_leader(&self, key: &Key, backlog: Backlog) -> Sample {
+        let mut seen = Sample { view: self.cluster.glance().await, ..Sample::default() };
         let partition = seen.view.keys.get(key);
         let leader = partition.and_then(|view| view.leader).into_iter().collect();
         let leader_epoch = partition.map(|view| view.leader_epoch);
@@ -104,14 +104,14 @@ impl Look<'_> {
     /// Queries the leader of `key` for the offset of the first record no older than `age`.
     async fn look_up(&self, key: &Key, age: Duration) -> Result<i64, String> {
         let view = self.cluster.glance().await;
-        let leader = view.keys.get(key).and_then(|seen| seen.leader).ok_or("nobody leads")?;
+        let leader = view.keys.get(key).and_then(|seen| seen.leader).ok_or("the partition has no leader")?;
         let spec = self.cluster.spec(leader).map_err(|error| error.to_string())?;
         let since = SystemTime::now().checked_sub(age).unwrap_or(UNIX_EPOCH);
         let since = since.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
-        let asked = LogOffset::Since(i64::try_from(since).unwrap_or(i64::MAX));
-        let told = offsets(spec, [key], asked).await.map_err(|error| error.to_string())?;
-        let told = told.get(key).cloned().unwrap_or_else(|| Err("no answer".to_owned()));
-        told.map_err(|error| format!("{leader}: {error}"))
+        let query = LogOffset::Since(i64::try_from(since).unwrap_or(i64::MAX));
+        let reported = offsets(spec, [key], query).await.map_err(|error| error.to_string())?;
+        let reported = reported.get(key).cloned().unwrap_or_else(|| Err("no response".to_owned()));
+        reported.map_err(|error| format!("{leader}: {error}"))
     }
 
     /// Queries and records the offsets of partition `key` on `nodes`.
@@ -119,26 +119,26 @@ impl Look<'_> {
         &self,
         nodes: &BTreeSet<NodeName>,
         key: &Key,
-    ) -> BTreeMap<(NodeName, Key), Marks> {
+    ) -> BTreeMap<(NodeName, Key), ReplicaOffsets> {
         let keys = slice::from_ref(key);
-        let asked = self.cluster.nodes().iter().filter(|node| nodes.contains(&node.name));
-        let answers = asked.map(|node| async {
+        let queried = self.cluster.nodes().iter().filter(|node| nodes.contains(&node.name));
+        let responses = queried.map(|node| async {
             let asked_ns = self.recorder.now_ns();
-            let told = replicas_by_protocol(node, keys, MARKS_LIMIT).await.unwrap_or_default();
-            for replica in &told {
+            let reported = replicas_by_protocol(node, keys, OFFSETS_TIMEOUT).await.unwrap_or_default();
+            for replica in &reported {
                 self.recorder.record(seen(node, asked_ns, replica.clone()));
             }
-            (node.name, told)
+            (node.name, reported)
         });
-        let told = join_all(answers).await.into_iter().flat_map(|(node, replicas)| {
+        let reported = join_all(responses).await.into_iter().flat_map(|(node, replicas)| {
             replicas.into_iter().map(move |replica| {
-                let marks = Marks {
+                let marks = ReplicaOffsets {
                     log_end: replica.state.log_end,
                     high_watermark: replica.state.high_watermark,
                 };
                 ((node, Key::from(replica.key.as_str())), marks)
             })
         });
-        told.collect()
+        reported.collect()
     }
 }

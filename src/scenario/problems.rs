@@ -40,8 +40,8 @@ pub(crate) fn problems(text: &str) -> Vec<Problem> {
     for (number, line, step) in numbered_steps(&scenario.steps) {
         match step {
             Ok(step) => steps.push((first + number, step)),
-            Err(why) => problems
-                .push(Problem { line: Some(first + number), what: format!("`{line}`: {why}") }),
+            Err(reason) => problems
+                .push(Problem { line: Some(first + number), what: format!("`{line}`: {reason}") }),
         }
     }
     problems.extend(
@@ -58,42 +58,42 @@ pub(crate) fn problems(text: &str) -> Vec<Problem> {
 
 /// Returns the number of the line before the first line of `steps`.
 fn first_line(text: &str) -> usize {
-    let begins = |line: &str| {
+    let starts_steps = |line: &str| {
         line.trim_start()
             .strip_prefix("steps")
             .is_some_and(|rest| rest.trim_start().starts_with('='))
     };
-    let Some(place) = text.lines().position(begins) else { return 0 };
-    let line = text.lines().nth(place).unwrap_or_default().trim_end();
+    let Some(index) = text.lines().position(starts_steps) else { return 0 };
+    let line = text.lines().nth(index).unwrap_or_default().trim_end();
     // TOML drops a newline that directly follows the opening triple quotes.
     let below = line.ends_with("\"\"\"") || line.ends_with("'''");
-    if below { place + 1 } else { place }
+    if below { index + 1 } else { index }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn told(text: &str) -> Vec<(Option<usize>, String)> {
+    fn errors(text: &str) -> Vec<(Option<usize>, String)> {
         problems(text).into_iter().map(|problem| (problem.line, problem.what)).collect()
     }
 
     #[test]
     fn every_step_error_is_reported_with_its_line() {
         let text = "title = \"x\"\nabout = \"y\"\nsteps = \"\"\"\nlet L = leader of t-0\natempt 5 to t-0 within 3s\nkill M\nread zz-0\n\"\"\"\n";
-        let told = told(text);
-        let lines: Vec<_> = told.iter().map(|(line, _)| *line).collect();
-        assert_eq!(lines, [Some(5), Some(6), Some(7)], "{told:?}");
-        assert!(told[0].1.contains("did you mean `attempt`?"), "{told:?}");
-        assert!(told[1].1.contains('M') && told[2].1.contains("zz-0"), "{told:?}");
+        let errors = errors(text);
+        let lines: Vec<_> = errors.iter().map(|(line, _)| *line).collect();
+        assert_eq!(lines, [Some(5), Some(6), Some(7)], "{errors:?}");
+        assert!(errors[0].1.contains("did you mean `attempt`?"), "{errors:?}");
+        assert!(errors[1].1.contains('M') && errors[2].1.contains("zz-0"), "{errors:?}");
     }
 
     #[test]
     fn invalid_toml_and_missing_fields_are_reported() {
-        let broken = told("title = \"x\"\nabout = \nsteps = \"\"");
+        let broken = errors("title = \"x\"\nabout = \nsteps = \"\"");
         assert_eq!(broken[0].0, Some(2), "{broken:?}");
-        let lacking = told("title = \"x\"\nsteps = \"heal\"");
+        let lacking = errors("title = \"x\"\nsteps = \"heal\"");
         assert!(lacking[0].1.contains("about"), "{lacking:?}");
-        assert_eq!(told("title = \"x\"\nabout = \"y\"\nsteps = \"heal\""), []);
+        assert_eq!(errors("title = \"x\"\nabout = \"y\"\nsteps = \"heal\""), []);
     }
 }

@@ -10,10 +10,10 @@ use history::Key;
 use nemesis::{FaultStep, HealStep, Needs, Selector, key_of, names, nodes, spaced};
 use workloads::Acks;
 
-use super::condition_syntax::{Condition, condition, offset_of, promise};
+use super::condition_syntax::{Condition, condition, offset_of, expectable_condition};
 
 /// Timeout of a step without a `within` clause.
-pub(super) const DEFAULT_LIMIT: Duration = Duration::from_secs(30);
+pub(super) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The action of a scenario step.
 #[derive(Clone, Debug, PartialEq)]
@@ -59,7 +59,7 @@ pub(crate) enum Action {
     /// Asserts that the condition holds for the whole duration.
     ExpectFor(Condition, Duration),
     /// Asserts that the cluster rejects the action, regardless of active faults.
-    ExpectRefused(Box<Action>),
+    ExpectRejected(Box<Action>),
     /// Asserts that the cluster fully recovers within the timeout.
     ExpectRecovery(Duration),
     /// Sleeps.
@@ -92,12 +92,12 @@ impl Step {
     }
 
     /// Returns true for `expect` steps.
-    pub(crate) const fn is_promise(&self) -> bool {
+    pub(crate) const fn is_expectation(&self) -> bool {
         matches!(
             self.action,
             Action::Expect(..)
                 | Action::ExpectFor(..)
-                | Action::ExpectRefused(_)
+                | Action::ExpectRejected(_)
                 | Action::ExpectRecovery(_)
         )
     }
@@ -115,11 +115,11 @@ impl fmt::Display for Step {
 /// Reports the first invalid line, or that there are no steps.
 pub(crate) fn parse_steps(text: &str) -> Result<Vec<Step>, String> {
     let steps = numbered_steps(text).map(|(number, line, step)| {
-        step.map_err(|why| format!("step line {number}, `{line}`: {why}"))
+        step.map_err(|reason| format!("step line {number}, `{line}`: {reason}"))
     });
     let steps = steps.collect::<Result<Vec<_>, _>>()?;
     if steps.is_empty() {
-        return Err("there are no steps".into());
+        return Err("`steps` is empty".into());
     }
     Ok(steps)
 }
@@ -139,8 +139,8 @@ impl FromStr for Step {
     fn from_str(text: &str) -> Result<Self, String> {
         let words = spaced(text);
         let mut words: &[&str] = &words.split_whitespace().collect::<Vec<_>>();
-        let mut prefix = |wanted: &str| match words {
-            [first, rest @ ..] if *first == wanted => {
+        let mut prefix = |required: &str| match words {
+            [first, rest @ ..] if *first == required => {
                 words = rest;
                 true
             }
@@ -153,7 +153,7 @@ impl FromStr for Step {
 
 fn parse(words: &[&str]) -> Result<Action, String> {
     if let ["expect", "refused:", rest @ ..] = words {
-        return refusal(rest);
+        return rejected_action(rest);
     }
     let (words, limit) = match words {
         [rest @ .., "within", time] => (
@@ -162,7 +162,7 @@ fn parse(words: &[&str]) -> Result<Action, String> {
         ),
         words => (words, None),
     };
-    let timed = limit.unwrap_or(DEFAULT_LIMIT);
+    let timed = limit.unwrap_or(DEFAULT_TIMEOUT);
     let action = match words {
         ["send", rest @ ..] => send(rest, timed, true)?,
         ["attempt", rest @ ..] => send(rest, timed, false)?,
@@ -170,17 +170,17 @@ fn parse(words: &[&str]) -> Result<Action, String> {
         ["expect", "recovery"] => Action::ExpectRecovery(timed),
         ["expect", rest @ .., "for", time] => {
             let length = humantime::parse_duration(time);
-            Action::ExpectFor(promise(rest)?, length.map_err(|error| format!("`{time}`: {error}"))?)
+            Action::ExpectFor(expectable_condition(rest)?, length.map_err(|error| format!("`{time}`: {error}"))?)
         }
-        ["expect", rest @ ..] => Action::Expect(promise(rest)?, timed),
+        ["expect", rest @ ..] => Action::Expect(expectable_condition(rest)?, timed),
         [verb, ..] if limit.is_some() && verbs().contains(verb) => {
-            return Err("only send, attempt, await and expect have a limit".into());
+            return Err("`within` applies only to send, attempt, await and expect".into());
         }
         ["wait", time] => Action::Wait(
             humantime::parse_duration(time).map_err(|error| format!("`{time}`: {error}"))?,
         ),
         ["let", rest @ ..] => {
-            let at = rest.iter().position(|word| *word == "=").ok_or("`let NAME = NODES`")?;
+            let at = rest.iter().position(|word| *word == "=").ok_or("expected `let NAME = NODES`")?;
             Action::Let(names(&rest[..at])?, nodes(&rest[at + 1..])?)
         }
         ["heal"] => Action::HealAll,
@@ -244,27 +244,27 @@ fn verbs() -> Vec<&'static str> {
 }
 
 fn no_such_step(words: &[&str]) -> String {
-    let Some(verb) = words.first() else { return "a step is missing".into() };
+    let Some(verb) = words.first() else { return "expected a step".into() };
     let verbs = verbs();
     if verbs.contains(verb) {
-        return format!("`{verb}` is not written so; `highwater scenario guide` has its forms");
+        return format!("invalid arguments for `{verb}`; see `highwater scenario guide`");
     }
     no_such("step", verb, verbs)
 }
 
-/// Parses the action that follows `expect refused:`.
-fn refusal(words: &[&str]) -> Result<Action, String> {
+/// Parses the action that follows `expect rejected:`.
+fn rejected_action(words: &[&str]) -> Result<Action, String> {
     match parse(words)? {
         Action::Send { count, key, acks, limit, .. } => {
             let send = Action::Send { count, key, acks, limit, must: false };
-            Ok(Action::ExpectRefused(Box::new(send)))
+            Ok(Action::ExpectRejected(Box::new(send)))
         }
-        asked @ (Action::Reassign(..)
+        request @ (Action::Reassign(..)
         | Action::CancelReassign(_)
         | Action::Elect(_)
         | Action::Configure(..)
-        | Action::DeleteRecords(..)) => Ok(Action::ExpectRefused(Box::new(asked))),
-        _ => Err("only send, reassign, cancel reassign, elect, configure and delete-records can be refused".into()),
+        | Action::DeleteRecords(..)) => Ok(Action::ExpectRejected(Box::new(request))),
+        _ => Err("`expect rejected:` supports only send, reassign, cancel reassign, elect, configure and delete-records".into()),
     }
 }
 
@@ -283,7 +283,7 @@ fn send(words: &[&str], limit: Duration, must: bool) -> Result<Action, String> {
 mod tests {
     use cluster::NodeName;
 
-    use super::super::condition_syntax::Mark;
+    use super::super::condition_syntax::OffsetKind;
     use super::*;
 
     fn action(text: &str) -> Action {
@@ -308,7 +308,7 @@ mod tests {
         assert_eq!(
             action("await hw of t-0 on F reaches 10 within 5s"),
             Action::Await(
-                Condition::Reached(Mark::HighWatermark, key.clone(), named("F"), 10),
+                Condition::Reached(OffsetKind::HighWatermark, key.clone(), named("F"), 10),
                 limit
             )
         );
@@ -326,9 +326,9 @@ mod tests {
         let then: Step = "then expect hw of t-0 reaches end within 5s".parse().unwrap();
         assert!(then.follows && !then.may_fail && !tried.follows);
         assert_eq!(then.action, Action::Expect(Condition::Commits(key.clone()), limit));
-        let refused = action("expect refused: send 5 to t-0 within 5s");
+        let rejected = action("expect refused: send 5 to t-0 within 5s");
         let send = Action::Send { count: 5, key: key.clone(), acks: Acks::All, limit, must: false };
-        assert_eq!(refused, Action::ExpectRefused(Box::new(send)));
+        assert_eq!(rejected, Action::ExpectRejected(Box::new(send)));
         assert_eq!(action("cancel reassign t-0"), Action::CancelReassign(key.clone()));
         assert_eq!(action("delete t"), Action::Delete("t".into()));
         assert_eq!(action("create user alice"), Action::User("alice".into(), true));
@@ -341,7 +341,7 @@ mod tests {
         );
         assert_eq!(
             action("await leader of t-0 is not L"),
-            Action::Await(Condition::LeaderIsNot(key, named("L")), DEFAULT_LIMIT)
+            Action::Await(Condition::LeaderIsNot(key, named("L")), DEFAULT_TIMEOUT)
         );
         let cut = action("cut-one-way L from controllers on controllers");
         assert!(matches!(cut, Action::FaultStep(fault_step) if fault_step.kind().has_shape()));
@@ -357,7 +357,7 @@ mod tests {
 
     #[test]
     fn invalid_step_reports_line_and_reason() {
-        for (text, said) in [
+        for (text, message) in [
             ("jump n1", "unknown step `jump`"),
             ("kill x9", "got `x9`"),
             ("kill clients", "`clients` is valid only"),
@@ -366,13 +366,13 @@ mod tests {
             ("cut n1 from n2 on clients", "`on brokers` or `on controllers`"),
             ("read t", "not a partition"),
             ("send ten to t-0", "not a number of sends"),
-            ("kill n1 within 5s", "have a limit"),
-            ("expect refused: kill n1", "can be refused"),
-            ("await it", "expected `leader of KEY"),
+            ("kill n1 within 5s", "`within` applies only"),
+            ("expect refused: kill n1", "supports only send"),
+            ("await it", "expected `leader of PARTITION"),
             ("await n1 answers within never", "`never`"),
         ] {
-            let told = parse_steps(&format!("# why\n{text}")).unwrap_err();
-            assert!(told.contains(said) && told.contains("line 2"), "{told}");
+            let error = parse_steps(&format!("# why\n{text}")).unwrap_err();
+            assert!(error.contains(message) && error.contains("line 2"), "{error}");
         }
         assert!(parse_steps("# nothing").is_err());
     }

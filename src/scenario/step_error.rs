@@ -4,10 +4,10 @@ use std::fmt;
 
 /// The reason that a step could not be completed. It makes the scenario inconclusive and is not an
 /// anomaly.
-pub(super) struct Unmet(pub(super) String);
+pub(super) struct StepError(pub(super) String);
 
-impl Unmet {
-    pub(super) fn because(why: impl fmt::Display) -> Self {
-        Self(why.to_string())
+impl StepError {
+    pub(super) fn because(reason: impl fmt::Display) -> Self {
+        Self(reason.to_string())
     }
 }

@@ -5,54 +5,54 @@ use workloads::rng::Stream;
 
 /// The pending heal of a fault.
 #[derive(Clone, Debug)]
-pub(super) struct Undo {
+pub(super) struct Heal {
     pub(super) step: String,
     /// The followers that the fault takes out. Empty if it has any other effect.
     pub(super) away: Vec<&'static str>,
 }
 
 /// A fault step and its heal.
-pub(super) struct Move {
+pub(super) struct FaultPair {
     pub(super) fault: &'static str,
     pub(super) step: String,
-    pub(super) undo: Undo,
+    pub(super) undo: Heal,
 }
 
-pub(super) fn one(fault: &'static str, step: String, undo: String) -> Move {
-    Move { fault, step, undo: Undo { step: undo, away: Vec::new() } }
+pub(super) fn one(fault: &'static str, step: String, undo: String) -> FaultPair {
+    FaultPair { fault, step, undo: Heal { step: undo, away: Vec::new() } }
 }
 
-/// Returns the moves that take down the nodes `who`.
-pub(super) fn down(who: &str, away: &[&'static str]) -> [Move; 4] {
+/// Returns the faults that take down the nodes `nodes`.
+pub(super) fn down(nodes: &str, away: &[&'static str]) -> [FaultPair; 4] {
     [("kill", "start"), ("pause", "resume"), ("stop", "start"), ("power-off", "power-on")].map(
-        |(fault, heal)| Move {
+        |(fault, heal)| FaultPair {
             fault,
-            step: format!("{fault} {who}"),
-            undo: Undo { step: format!("{heal} {who}"), away: away.to_vec() },
+            step: format!("{fault} {nodes}"),
+            undo: Heal { step: format!("{heal} {nodes}"), away: away.to_vec() },
         },
     )
 }
 
-pub(super) fn cut(ends: &str) -> Move {
+pub(super) fn cut(ends: &str) -> FaultPair {
     one("partition", format!("cut {ends}"), format!("reconnect {ends}"))
 }
 
-pub(super) fn cut_one_way(ends: &str) -> Move {
+pub(super) fn cut_one_way(ends: &str) -> FaultPair {
     one("partition", format!("cut-one-way {ends}"), format!("reconnect {ends}"))
 }
 
-pub(super) fn message(verb: &str, words: &str) -> Move {
-    one("intercept", format!("{verb} {words}"), format!("let-through {words}"))
+pub(super) fn message(verb: &str, label: &str) -> FaultPair {
+    one("intercept", format!("{verb} {label}"), format!("let-through {label}"))
 }
 
 /// Holds all matching messages except the first.
-pub(super) fn hold_after_one(words: &str) -> Move {
-    one("intercept", format!("hold {words} after 1"), format!("let-through {words}"))
+pub(super) fn hold_after_one(label: &str) -> FaultPair {
+    one("intercept", format!("hold {label} after 1"), format!("let-through {label}"))
 }
 
 /// Returns candidates for an incident's final fault, which hits the leader, a follower or the
 /// leader's links. The flag is true if a leader change is expected.
-pub(super) fn blows(followers: &[&'static str], rng: &mut Stream) -> (Vec<Move>, bool) {
+pub(super) fn final_faults(followers: &[&'static str], rng: &mut Stream) -> (Vec<FaultPair>, bool) {
     let [first, rest @ ..] = followers else {
         return (down("L", &[]).into(), false);
     };

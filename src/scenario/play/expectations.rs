@@ -13,10 +13,10 @@ use history::{Draft, Key, Process, RECOVERY};
 use serde_json::{Value as Json, json};
 use tokio::time::sleep;
 
-use super::super::condition_syntax::{Condition, Mark};
-use super::super::poll::{Asked, EVERY, Look, Waited};
+use super::super::condition_syntax::{Condition, OffsetKind};
+use super::super::poll::{Subject, POLL_INTERVAL, Poller, Waited};
 use super::super::step::Step;
-use super::super::step_error::Unmet;
+use super::super::step_error::StepError;
 use super::Player;
 
 impl Player<'_> {
@@ -34,14 +34,14 @@ impl Player<'_> {
         step: &Step,
         condition: &Condition,
         limit: Duration,
-    ) -> Result<Json, Unmet> {
+    ) -> Result<Json, StepError> {
         let start = if step.may_fail { Deadline::for_attempt } else { Deadline::after };
         let Waited { mismatch, timing, .. } = self.wait(condition, || start(limit)).await?;
         let Timing { waited_ms, starved_ms, .. } = timing;
         match mismatch {
             None => Ok(json!({ "waited_ms": waited_ms })),
-            Some(found) => Err(Unmet(format!(
-                "not within {limit:?} (waited {waited_ms} ms, starved of CPU for {starved_ms} ms): \
+            Some(found) => Err(StepError(format!(
+                "condition not met within {limit:?} (waited {waited_ms} ms, starved of CPU for {starved_ms} ms): \
                  {found}"
             ))),
         }
@@ -52,7 +52,7 @@ impl Player<'_> {
         step: &Step,
         condition: &Condition,
         limit: Duration,
-    ) -> Result<Json, Unmet> {
+    ) -> Result<Json, StepError> {
         let waited = self.wait(condition, || Deadline::after(limit)).await?;
         self.record_condition(step, condition, &waited)
     }
@@ -62,7 +62,7 @@ impl Player<'_> {
         step: &Step,
         condition: &Condition,
         length: Duration,
-    ) -> Result<Json, Unmet> {
+    ) -> Result<Json, StepError> {
         let period = Deadline::after(length);
         loop {
             let mut waited = self.wait(condition, || Deadline::after(Duration::ZERO)).await?;
@@ -71,7 +71,7 @@ impl Player<'_> {
                 waited.timing = Timing { budget_ms: None, ..period.timing(None) };
                 return self.record_condition(step, condition, &waited);
             }
-            sleep(EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -86,15 +86,15 @@ impl Player<'_> {
         &self,
         condition: &Condition,
         start: impl FnOnce() -> Deadline,
-    ) -> Result<Waited, Unmet> {
+    ) -> Result<Waited, StepError> {
         let subject = match condition {
-            Condition::Stopped(label) => {
-                Asked::Messages(self.nemesis_runner.by_label(label).map_err(Unmet)?)
+            Condition::Intercepted(label) => {
+                Subject::Messages(self.nemesis_runner.by_label(label).map_err(StepError)?)
             }
-            _ => Asked::Nodes(self.node_names.nodes(condition.who()).await?),
+            _ => Subject::Nodes(self.node_names.nodes(condition.who()).await?),
         };
-        let look = Look { cluster: self.cluster, recorder: &*self.recorder };
-        look.wait(condition, &subject, &start()).await
+        let poller = Poller { cluster: self.cluster, recorder: &*self.recorder };
+        poller.wait(condition, &subject, &start()).await
     }
 
     fn record_condition(
@@ -102,9 +102,9 @@ impl Player<'_> {
         step: &Step,
         condition: &Condition,
         waited: &Waited,
-    ) -> Result<Json, Unmet> {
+    ) -> Result<Json, StepError> {
         let (key, condition) = resolve(condition, &waited.nodes).ok_or_else(|| {
-            Unmet::because("`expect` does not support this condition; use `await`")
+            StepError::because("`expect` does not support this condition; use `await`")
         })?;
         self.record_wait(step, key, condition, waited.seen.observed(key), waited.timing);
         Ok(match &waited.mismatch {
@@ -148,7 +148,7 @@ fn resolve<'a>(
         Condition::IsrIs(key, _) => (key, PartitionCondition::IsrIs(nodes)),
         Condition::IsrHas(key, _) => (key, PartitionCondition::IsrHas(nodes)),
         Condition::IsrLacks(key, _) => (key, PartitionCondition::IsrLacks(nodes)),
-        Condition::Reached(Mark::HighWatermark, key, _, offset) => {
+        Condition::Reached(OffsetKind::HighWatermark, key, _, offset) => {
             (key, PartitionCondition::HighWatermark { nodes, offset: *offset })
         }
         Condition::Commits(key) => (key, PartitionCondition::Committed),

@@ -1,4 +1,4 @@
-//! Admin steps, such as reassignment, config changes and topic recreation, and `expect refused`.
+//! Admin steps, such as reassignment, config changes and topic recreation, and `expect rejected`.
 
 use std::mem;
 use std::sync::atomic::Ordering;
@@ -12,17 +12,17 @@ use serde_json::{Value as Json, json};
 use tracing::warn;
 
 use super::super::step::{Action, Step};
-use super::super::step_error::Unmet;
+use super::super::step_error::StepError;
 use super::Player;
 use crate::plan::guarantee::changed;
 use crate::plan::run_config::retention_change;
 
 /// Time allowed for the cluster to accept an admin request.
-const OPERATION_LIMIT: Duration = Duration::from_secs(20);
+const OPERATION_TIMEOUT: Duration = Duration::from_secs(20);
 
 impl Player<'_> {
     /// Sends the admin request for `action`. The inner result is the cluster's response.
-    pub(super) async fn operate(&self, action: &Action) -> Result<Result<(), NotDone>, Unmet> {
+    pub(super) async fn operate(&self, action: &Action) -> Result<Result<(), NotDone>, StepError> {
         let (key, operation) = match action {
             Action::Reassign(key, who) => {
                 let replicas = self.node_names.in_order(who).await?;
@@ -38,10 +38,10 @@ impl Player<'_> {
                 (key, Operation::Configure(name.clone(), value.clone()))
             }
             Action::DeleteRecords(key, before) => (key, Operation::DeleteRecords(*before)),
-            _ => return Err(Unmet::because("no broker can be asked for that")),
+            _ => return Err(StepError::because("this step is not an admin request")),
         };
         let asked_ns = self.recorder.now_ns();
-        let done = operation.ask(self.cluster.nodes(), key, OPERATION_LIMIT).await;
+        let done = operation.ask(self.cluster.nodes(), key, OPERATION_TIMEOUT).await;
         // A rejected request cannot explain missing records, but a timed-out one may have been
         // applied.
         if let Operation::DeleteRecords(before) = operation
@@ -55,7 +55,7 @@ impl Player<'_> {
     }
 
     /// Records how a topic config change affects retention and the durability guarantee.
-    pub(super) fn promise_otherwise(&mut self, key: &Key, name: &str, value: &str) {
+    pub(super) fn record_config_change(&mut self, key: &Key, name: &str, value: &str) {
         if let Some(change) = retention_change(&self.clients.key_in_history(key), name, value) {
             self.recorder.record(Draft::note(Process::Observer, RETENTION, json!(change)));
         }
@@ -67,8 +67,8 @@ impl Player<'_> {
     }
 
     /// Restores a topic's initial guarantee, since it is recreated with its original config.
-    fn promise_as_at_first(&mut self, topic: &str) {
-        let first = self.first_promise.as_ref().and_then(|first| first.topics.get(topic));
+    fn restore_initial_guarantee(&mut self, topic: &str) {
+        let first = self.initial_promise.as_ref().and_then(|first| first.topics.get(topic));
         if let (Some(promise), Some(first)) = (&mut self.promise, first)
             && promise.topics.insert(topic.to_owned(), *first) != Some(*first)
         {
@@ -79,99 +79,99 @@ impl Player<'_> {
 
     /// Sends a request that the cluster must reject. A send counts as rejected if no record is
     /// acknowledged.
-    pub(super) async fn expect_refused(
+    pub(super) async fn expect_rejected(
         &mut self,
         step: &Step,
-        asked: &Action,
-    ) -> Result<Json, Unmet> {
-        let (key, refused) = match asked {
+        request: &Action,
+    ) -> Result<Json, StepError> {
+        let (key, error) = match request {
             Action::Send { key, count, acks, limit, .. } => {
-                let sent = self.hand.send(key, *count, *acks, *limit, false).await;
-                let sent = sent.map_err(Unmet::because)?;
-                let refused = sent.refused.first().cloned();
-                let refused = refused.unwrap_or_else(|| "no answer".to_owned());
-                (key, (sent.acknowledged == 0).then_some(refused))
+                let sent = self.producer.send(key, *count, *acks, *limit, false).await;
+                let sent = sent.map_err(StepError::because)?;
+                let error = sent.refused.first().cloned();
+                let error = error.unwrap_or_else(|| "no response".to_owned());
+                (key, (sent.acknowledged == 0).then_some(error))
             }
             Action::Reassign(key, _)
             | Action::CancelReassign(key)
             | Action::Elect(key)
             | Action::Configure(key, ..)
-            | Action::DeleteRecords(key, _) => match self.operate(asked).await? {
+            | Action::DeleteRecords(key, _) => match self.operate(request).await? {
                 Ok(()) => (key, None),
-                Err(NotDone::Refused(said)) => (key, Some(said)),
+                Err(NotDone::Refused(message)) => (key, Some(message)),
                 Err(late @ NotDone::InTime(_)) => {
                     self.record_response(step, key, None);
-                    return Err(Unmet(format!("{step}: {late}")));
+                    return Err(StepError(format!("{step}: {late}")));
                 }
             },
-            _ => return Err(Unmet::because("no broker can refuse that")),
+            _ => return Err(StepError::because("`expect rejected:` does not support this step")),
         };
-        let response = refused.clone().map_or(Response::Accepted, Response::Rejected);
+        let response = error.clone().map_or(Response::Accepted, Response::Rejected);
         self.record_response(step, key, Some(response));
-        if let Some(said) = refused {
-            return Ok(json!({ "refused": said }));
+        if let Some(message) = error {
+            return Ok(json!({ "refused": message }));
         }
-        if let Action::Configure(key, name, value) = asked {
-            self.promise_otherwise(key, name, value);
+        if let Action::Configure(key, name, value) = request {
+            self.record_config_change(key, name, value);
         }
-        Ok(json!({ "not": "it was accepted" }))
+        Ok(json!({ "not": "the request was accepted" }))
     }
 
     /// Deletes a topic. Fails if any send is in flight or indeterminate.
-    pub(super) async fn delete(&mut self, topic: &str) -> Result<Json, Unmet> {
+    pub(super) async fn delete(&mut self, topic: &str) -> Result<Json, StepError> {
         let sends = &self.clients.live().send;
         let open = self.clients.live().outstanding.load(Ordering::Relaxed)
             + sends.info.load(Ordering::Relaxed);
         if open > 0 {
-            return Err(Unmet(format!(
-                "{open} sends have no answer; they could still arrive in the next topic of that name"
+            return Err(StepError(format!(
+                "cannot delete the topic: {open} indeterminate sends could still reach the recreated topic"
             )));
         }
-        self.being_remade.insert(topic.to_owned(), false);
-        let deleted = delete_topic(self.cluster.nodes(), topic, OPERATION_LIMIT).await;
-        deleted.map_err(Unmet)?;
-        self.being_remade.insert(topic.to_owned(), true);
+        self.pending_recreation.insert(topic.to_owned(), false);
+        let deleted = delete_topic(self.cluster.nodes(), topic, OPERATION_TIMEOUT).await;
+        deleted.map_err(StepError)?;
+        self.pending_recreation.insert(topic.to_owned(), true);
         self.clients.topic_deleted(topic);
-        self.promise_as_at_first(topic);
+        self.restore_initial_guarantee(topic);
         // The old producers hold sequence numbers for the deleted partitions.
-        self.hand = self.clients.by_hand();
+        self.producer = self.clients.by_hand();
         Ok(Json::Null)
     }
 
     /// Recreates a deleted topic from its original spec.
-    pub(super) async fn create(&mut self, topic: &str) -> Result<Json, Unmet> {
+    pub(super) async fn create(&mut self, topic: &str) -> Result<Json, StepError> {
         let specs: Vec<TopicSpec> =
             self.topics.iter().filter(|spec| spec.name == topic).cloned().collect();
-        let created = create_topics(self.cluster.nodes(), &specs, OPERATION_LIMIT).await;
-        created.map_err(Unmet::because)?;
-        self.being_remade.remove(topic);
+        let created = create_topics(self.cluster.nodes(), &specs, OPERATION_TIMEOUT).await;
+        created.map_err(StepError::because)?;
+        self.pending_recreation.remove(topic);
         Ok(Json::Null)
     }
 
     /// Recreates the topics that the steps left deleted, since the recovery check covers all
     /// topics. An unconfirmed deletion could still take effect, so it is retried first.
-    pub(super) async fn finish_remaking(&mut self) {
-        if self.being_remade.is_empty() {
+    pub(super) async fn recreate_deleted_topics(&mut self) {
+        if self.pending_recreation.is_empty() {
             return;
         }
         self.nemesis_runner.heal_all().await;
-        for (topic, is_gone) in mem::take(&mut self.being_remade) {
-            if let Err(Unmet(why)) = self.remake(&topic, is_gone).await {
-                warn!(target: "scenario", "{topic} was deleted, and could not be made again: {why}");
+        for (topic, is_deleted) in mem::take(&mut self.pending_recreation) {
+            if let Err(StepError(reason)) = self.recreate(&topic, is_deleted).await {
+                warn!(target: "scenario", "failed to recreate the deleted topic {topic}: {reason}");
             }
         }
     }
 
-    async fn remake(&mut self, topic: &str, is_gone: bool) -> Result<Json, Unmet> {
-        if !is_gone {
+    async fn recreate(&mut self, topic: &str, is_deleted: bool) -> Result<Json, StepError> {
+        if !is_deleted {
             self.delete(topic).await?;
         }
         self.create(topic).await
     }
 
     /// Creates or deletes a SCRAM user. The result is verified on every broker after recovery.
-    pub(super) async fn set_user(&self, name: &str, exists: bool) -> Result<Json, Unmet> {
-        let set = self.clients.set_user(name, exists, OPERATION_LIMIT).await;
-        set.map(|()| Json::Null).map_err(Unmet)
+    pub(super) async fn set_user(&self, name: &str, exists: bool) -> Result<Json, StepError> {
+        let set = self.clients.set_user(name, exists, OPERATION_TIMEOUT).await;
+        set.map(|()| Json::Null).map_err(StepError)
     }
 }
