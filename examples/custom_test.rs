@@ -33,7 +33,7 @@ impl Workload for ClusterId {
     }
 
     fn clients(&self, context: &Context, seed: u64) -> Box<dyn Clients> {
-        let timeout = Timeout::Fixed(Duration::from_secs(1));
+        let timeout = Timeout::wall_clock(Duration::from_secs(1));
         let router = Router::new(context.bootstrap(), &[], stream(seed, "cluster id"), timeout);
         Box::new(Reader { context: context.clone(), router })
     }

@@ -8,6 +8,7 @@
 //! | `scheduler.rs` | which run starts next | yes |
 //! | `throttle.rs` | the concurrency limit for a given CPU pressure | yes |
 //! | `pressure.rs` | measures CPU pressure | no |
+//! | `plan_job.rs` | stores a plan for a child process | no |
 //! | `process.rs` | executes one run in a child process | no |
 //! | `runner.rs` | executes runs concurrently | no |
 //! | `artifacts.rs` | compresses or strips a run directory | no |
@@ -19,6 +20,7 @@ pub(crate) mod comparison;
 pub(crate) mod hunt;
 mod job;
 pub(crate) mod night;
+mod plan_job;
 mod pressure;
 mod process;
 pub(crate) mod prove;
@@ -31,6 +33,7 @@ mod throttle;
 pub(crate) use archive::{Archive, Priority};
 pub(crate) use artifacts::strip;
 pub(crate) use job::{Job, Timeout, command_line, cpus, default_jobs, run_flags};
+pub(crate) use plan_job::{plan_job, write_file};
 pub(crate) use process::{end_with_parent, is_one_of_many};
 #[cfg(test)]
 pub(crate) use record::fixtures;

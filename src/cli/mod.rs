@@ -38,7 +38,7 @@ pub(crate) use self::hunt::HuntArgs;
 pub(crate) use self::input::InputArgs;
 pub(crate) use self::nightly::{NightlyArgs, NightlyCommand};
 pub(crate) use self::prove::ProveArgs;
-pub(crate) use self::replay::{AgainArgs, By, ReplayArgs, ShrinkArgs};
+pub(crate) use self::replay::{By, IncidentArgs, ReplayArgs, ShrinkArgs};
 pub(crate) use self::report::{ExplainArgs, ReportArgs, ServeArgs, ShowArgs};
 pub(crate) use self::scenario::{ScenarioArgs, ScenarioCommand};
 pub(crate) use self::test::{ClusterArgs, TestArgs};

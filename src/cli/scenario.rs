@@ -75,6 +75,9 @@ pub(crate) struct ScenarioArgs {
     /// Defaults to a random seed, which is printed and recorded.
     #[arg(long, value_name = "N")]
     pub(crate) seed: Option<u64>,
+    /// Number of scenarios to run concurrently.
+    #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
+    pub(crate) jobs: u16,
     /// Store the results in DIR/scenario-NAME.
     #[arg(long, default_value = "results", value_name = "DIR")]
     pub(crate) results: PathBuf,

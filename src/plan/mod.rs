@@ -6,6 +6,7 @@ pub(crate) mod fault_schedule;
 pub(crate) mod final_steps;
 pub(crate) mod flag;
 pub(crate) mod guarantee;
+mod portable;
 pub(crate) mod preflight;
 pub(crate) mod probing;
 pub(crate) mod run_config;

@@ -22,8 +22,8 @@ use cluster::probe::{self, TopicSpec};
 use cluster::{Cluster, told_by_log};
 use futures_util::future::join_all;
 use history::{
-    Capability, Draft, INTERRUPTED, ISR_CHANGE, Key, PROMISE, Process, PromiseValue, RUN_CONFIG,
-    Record, Resource, SHORTAGE, SLO, SYSTEM, ShortageValue,
+    Capability, Draft, INTERRUPTED, ISR_CHANGE, Key, PLAN, PROMISE, Process, PromiseValue,
+    RUN_CONFIG, Record, Resource, SHORTAGE, SLO, SYSTEM, ShortageValue,
 };
 use nemesis::{ActiveFaults, NemesisRunner};
 use serde_json::json;
@@ -230,8 +230,13 @@ impl Run<'_> {
         }
     }
 
-    /// Records the run config, durability guarantee and SLOs that the checkers enforce.
+    /// Records the plan, and the run config, durability guarantee and SLOs that the checkers enforce.
     fn record_promises(&self, promise: Option<&PromiseValue>) {
+        self.recorder.record(Draft::note(
+            Process::Observer,
+            PLAN,
+            json!(self.plan.clone().portable()),
+        ));
         self.recorder.record(Draft::note(
             Process::Observer,
             RUN_CONFIG,

@@ -60,7 +60,11 @@ pub(super) struct Backlog {
 
 impl Backlog {
     /// Adds a sample. A new leader epoch resets the target, since the log may be shorter now.
-    pub(super) fn update(mut self, leader_epoch: Option<i32>, marks: Option<ReplicaOffsets>) -> Self {
+    pub(super) fn update(
+        mut self,
+        leader_epoch: Option<i32>,
+        marks: Option<ReplicaOffsets>,
+    ) -> Self {
         if leader_epoch.is_some() && leader_epoch != self.leader_epoch {
             self = Self { leader_epoch, log_end: None, epochs: self.epochs + 1 };
         }
@@ -175,7 +179,10 @@ fn found(condition: &Condition, sample: &Sample) -> String {
     match condition {
         Condition::LeaderIs(key, _) | Condition::LeaderIsNot(key, _) => {
             let leader = view_of(sample, key).and_then(|view| view.leader);
-            leader.map_or_else(|| "the partition has no leader".to_owned(), |leader| format!("the leader is {leader}"))
+            leader.map_or_else(
+                || "the partition has no leader".to_owned(),
+                |leader| format!("the leader is {leader}"),
+            )
         }
         Condition::IsrIs(key, _) | Condition::IsrHas(key, _) | Condition::IsrLacks(key, _) => {
             let isr = view_of(sample, key).map(|view| &view.isr);
@@ -206,10 +213,15 @@ fn found(condition: &Condition, sample: &Sample) -> String {
             Some(Err(reason)) => reason.clone(),
             None => "no ListOffsets request was sent".to_owned(),
         },
-        Condition::Commits(key) if sample.marks.is_empty() => format!("no leader of {key} responded"),
+        Condition::Commits(key) if sample.marks.is_empty() => {
+            format!("no leader of {key} responded")
+        }
         Condition::Commits(_) | Condition::Reached(..) => {
             let parts = sample.marks.iter().map(|((node, key), marks)| {
-                format!("{key} on {node} has log end offset {} and high watermark {}", marks.log_end, marks.high_watermark)
+                format!(
+                    "{key} on {node} has log end offset {} and high watermark {}",
+                    marks.log_end, marks.high_watermark
+                )
             });
             parts.collect::<Vec<_>>().join("; ")
         }
@@ -277,7 +289,10 @@ mod tests {
         let reached = |mark, at| Condition::Reached(mark, key(), Vec::new(), at);
         assert_eq!(evaluate(&reached(OffsetKind::LogEnd, 9), &[2], &led), None);
         assert!(evaluate(&reached(OffsetKind::HighWatermark, 9), &[2], &led).is_some());
-        assert!(evaluate(&reached(OffsetKind::LogEnd, 1), &[3], &led).is_some(), "n3 reported no offsets");
+        assert!(
+            evaluate(&reached(OffsetKind::LogEnd, 1), &[3], &led).is_some(),
+            "n3 reported no offsets"
+        );
     }
 
     #[test]

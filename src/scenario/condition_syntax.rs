@@ -110,10 +110,14 @@ pub(super) fn condition(words: &[&str]) -> Result<Condition, String> {
                 humantime::parse_duration(age).map_err(|error| format!("`{age}`: {error}"))?;
             Condition::Finds(key_of(key)?, age, offset_of(offset)?)
         }
-        [rest @ .., "intercepted" | "stopped"] => Condition::Intercepted(nemesis::canonical_label(&rest.join(" "))),
+        [rest @ .., "intercepted" | "stopped"] => {
+            Condition::Intercepted(nemesis::canonical_label(&rest.join(" ")))
+        }
         [rest @ .., "are" | "is", "alive"] => Condition::Alive(nodes(rest)?),
         [rest @ .., "are" | "is", "fenced" | "gone"] => Condition::Fenced(nodes(rest)?),
-        [rest @ .., "respond" | "responds" | "answer" | "answers"] => Condition::Respond(nodes(rest)?),
+        [rest @ .., "respond" | "responds" | "answer" | "answers"] => {
+            Condition::Respond(nodes(rest)?)
+        }
         _ => {
             return Err(
                 "expected `leader of PARTITION is [not] NODES`, `leader of PARTITION is none`, \

@@ -16,7 +16,7 @@ use crate::process::exit::Failure;
 static BUILT_IN: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/scenarios");
 
 /// A named incident.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub(crate) struct Scenario {
     /// The file's name without `.toml`.
@@ -31,6 +31,7 @@ pub(crate) struct Scenario {
     #[serde(default)]
     pub(crate) rules: Vec<String>,
     /// Description of the incident and the expected behavior.
+    #[serde(alias = "description")]
     pub(crate) about: String,
     /// The steps; see [`super::step`].
     pub(crate) steps: String,
@@ -44,6 +45,9 @@ pub(crate) struct Scenario {
     /// librdkafka config for all producers.
     #[serde(default)]
     pub(crate) producer: BTreeMap<String, String>,
+    /// librdkafka config for all consumers.
+    #[serde(default)]
+    pub(crate) consumer: BTreeMap<String, String>,
     /// Expected verdict, by system.
     #[serde(default)]
     pub(crate) expect: BTreeMap<String, Expectation>,
@@ -60,8 +64,10 @@ pub(crate) struct ClusterShape {
     /// Number of dedicated controllers. With zero, brokers also act as controllers.
     pub(crate) controllers: u32,
     /// Config for every node.
+    #[serde(alias = "config")]
     pub(crate) settings: BTreeMap<String, String>,
     /// Per-system overrides of `settings`.
+    #[serde(alias = "system-config")]
     pub(crate) settings_of: BTreeMap<String, BTreeMap<String, String>>,
 }
 
@@ -81,6 +87,7 @@ pub(crate) struct TopicShape {
     /// Defaults to 3, or to the number of brokers if that is lower.
     pub(crate) replication_factor: Option<u32>,
     /// Config for every topic.
+    #[serde(alias = "config")]
     pub(crate) settings: BTreeMap<String, String>,
 }
 
@@ -128,13 +135,13 @@ pub(crate) struct Variant {
     /// Suffix of the full name, such as `elr-off` in `last-replica-standing/elr-off`.
     pub(crate) name: String,
     /// Overrides of the node config.
-    #[serde(default)]
+    #[serde(default, alias = "config")]
     pub(crate) settings: BTreeMap<String, String>,
     /// Overrides of the per-system node config.
-    #[serde(default)]
+    #[serde(default, alias = "system-config")]
     pub(crate) settings_of: BTreeMap<String, BTreeMap<String, String>>,
     /// Overrides of the topic config.
-    #[serde(default)]
+    #[serde(default, alias = "topic-config")]
     pub(crate) topic_settings: BTreeMap<String, String>,
     /// Overrides of the expected verdict, by system.
     #[serde(default)]
@@ -158,20 +165,25 @@ impl Scenario {
     pub(crate) fn parse(name: &str, text: &str) -> Result<Self, String> {
         let mut scenario: Self = toml::from_str(text).map_err(|error| error.to_string())?;
         name.clone_into(&mut scenario.name);
-        validate::check(&scenario, &scenario.parsed_steps()?)?;
-        let named = |expect: &BTreeMap<String, Expectation>| {
-            expect
-                .keys()
-                .find(|system| !SystemKind::ALL.iter().any(|known| known.name() == *system))
-                .cloned()
-        };
-        let mut expects = std::iter::once(&scenario.expect)
-            .chain(scenario.variant.iter().map(|variant| &variant.expect));
-        if let Some(system) = expects.find_map(named) {
-            let names = SystemKind::ALL.map(SystemKind::name).join(" and ");
-            return Err(format!("`expect.{system}`: there are {names}"));
-        }
+        scenario.validate()?;
         Ok(scenario)
+    }
+
+    /// Checks everything that does not depend on the system under test.
+    pub(crate) fn validate(&self) -> Result<(), String> {
+        let steps = self.parsed_steps()?;
+        self.variants().iter().try_for_each(|variant| validate::check(variant, &steps))
+    }
+
+    pub(super) fn replication_factor(&self) -> u32 {
+        self.topic.replication_factor.unwrap_or(self.cluster.brokers.min(3))
+    }
+
+    /// Returns the configs of the nodes of `system`.
+    pub(super) fn node_configs(&self, system: SystemKind) -> BTreeMap<String, String> {
+        let mut configs = self.cluster.settings.clone();
+        configs.extend(self.cluster.settings_of.get(system.name()).cloned().unwrap_or_default());
+        configs
     }
 
     pub(crate) fn parsed_steps(&self) -> Result<Vec<Step>, String> {
@@ -282,7 +294,8 @@ mod tests {
         for step in &steps {
             parse_steps(step).unwrap();
         }
-        let documented: BTreeSet<&str> = steps.iter().filter_map(|step| step.split(' ').next()).collect();
+        let documented: BTreeSet<&str> =
+            steps.iter().filter_map(|step| step.split(' ').next()).collect();
         let verbs = FaultStep::verbs().into_iter().chain(HealStep::verbs());
         let missing: Vec<&str> = verbs.filter(|verb| !documented.contains(verb)).collect();
         assert!(missing.is_empty(), "scenarios/README.md does not document {missing:?}");
@@ -320,9 +333,9 @@ mod tests {
     #[test]
     fn invalid_scenario_is_rejected_with_reason() {
         let error = |text: &str| Scenario::parse("s", text).unwrap_err();
-        assert!(error("title='x'\nabout='y'\nsteps='fly'").contains("no step `fly`"));
+        assert!(error("title='x'\nabout='y'\nsteps='fly'").contains("step `fly`"));
         assert!(error("title='x'\nabout='y'\nsteps='read t-0'\nstep='1'").contains("step"));
         let system = "title='x'\nabout='y'\nsteps='read t-0'\nexpect.redpanda='valid'";
-        assert!(error(system).contains("there are highwater and kafka"));
+        assert!(error(system).contains("system `redpanda`"));
     }
 }

@@ -18,7 +18,9 @@ use rand::RngExt as _;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use workloads::rng::Stream;
 
-use self::faults::{FaultPair, Heal, final_faults, cut, cut_one_way, down, hold_after_one, message, one};
+use self::faults::{
+    FaultPair, Heal, cut, cut_one_way, down, final_faults, hold_after_one, message, one,
+};
 
 /// The properties of a run that determine which incidents can be generated.
 #[derive(Clone, Debug)]
@@ -158,7 +160,9 @@ impl Incident<'_> {
                 34..=35 if self.config.has("stop") && self.config.has("kill") => {
                     self.dies_while_stopping(follower);
                 }
-                36..=38 if has_quorum && self.config.allows_reassignment() => self.leader_fails_during_reassignment(),
+                36..=38 if has_quorum && self.config.allows_reassignment() => {
+                    self.leader_fails_during_reassignment()
+                }
                 20 if self.config.lag_ms <= MAX_LAG_MS && self.config.has("partition") => {
                     self.leader_is_alone();
                 }
@@ -340,7 +344,8 @@ impl Incident<'_> {
         if !enough || self.undo.iter().any(|undo| undo.away.is_empty()) {
             return;
         }
-        let (partition, others) = (self.partition, ["L"].into_iter().chain(others).collect::<Vec<_>>());
+        let (partition, others) =
+            (self.partition, ["L"].into_iter().chain(others).collect::<Vec<_>>());
         // A replica may still be catching up after the previous incident.
         let others = others.join(",");
         self.steps.push(format!("then try await isr of {partition} has {others} within 3s"));

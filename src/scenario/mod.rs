@@ -5,7 +5,8 @@
 //! | step syntax, except fault and heal steps (see `nemesis`) | `step.rs` | yes |
 //! | condition syntax | `condition_syntax.rs` | yes |
 //! | file format: cluster, steps, expected verdicts | `file.rs` | yes |
-//! | validation of names | `validate.rs` | yes |
+//! | serialization | `write.rs` | yes |
+//! | validation | `validate.rs` | yes |
 //! | all errors in a file, by line | `problems.rs` | yes |
 //! | lookup by name or path | `lookup.rs` | reads files |
 //! | evaluating a condition on a sample | `condition.rs` | yes |
@@ -23,16 +24,17 @@ mod condition;
 mod condition_syntax;
 mod file;
 mod incidents;
-mod poll;
 mod lookup;
 mod node_names;
 mod outcome;
 mod plan;
 mod play;
+mod poll;
 mod problems;
 mod step;
 mod step_error;
 mod validate;
+mod write;
 
 pub(crate) use file::{
     ClusterShape, Expectation, LoadShape, Scenario, TopicShape, guide, ours, source_of,
@@ -42,6 +44,7 @@ pub(crate) use incidents::{Ground, incidents};
 pub(crate) use lookup::find;
 pub(crate) use node_names::NodeNames;
 pub(crate) use outcome::{Outcome, compare};
+pub(crate) use plan::PROBE_INTERVAL;
 pub(crate) use play::Player;
-pub(crate) use problems::problems;
+pub(crate) use problems::{problems, system_problems};
 pub(crate) use step::parse_steps;

@@ -43,7 +43,11 @@ impl<'a> NodeNames<'a> {
             return Ok(());
         }
         if names.len() != nodes.len() {
-            return Err(StepError(format!("cannot bind {} names to {} nodes", names.len(), nodes.len())));
+            return Err(StepError(format!(
+                "cannot bind {} names to {} nodes",
+                names.len(),
+                nodes.len()
+            )));
         }
         for (name, node) in names.iter().zip(nodes) {
             self.names.insert(name.clone(), BTreeSet::from([node]));

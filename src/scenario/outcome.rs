@@ -33,7 +33,8 @@ pub(crate) fn compare(expected: &Expectation, verdict: &Verdict) -> Outcome {
             if missing.is_empty() {
                 return Outcome::AsExpected;
             }
-            let found = if found.is_empty() { "no violations".to_owned() } else { found.join(", ") };
+            let found =
+                if found.is_empty() { "no violations".to_owned() } else { found.join(", ") };
             Outcome::Otherwise(format!("expected {}, found {found}", missing.join(", ")))
         }
     }
@@ -60,7 +61,10 @@ mod tests {
         let allowed = verdict(Validity::True, &[("lost-write", Validity::True)]);
         assert_eq!(compare(&lost, &bad), Outcome::AsExpected);
         assert!(matches!(compare(&lost, &other), Outcome::Otherwise(_)));
-        assert!(matches!(compare(&lost, &allowed), Outcome::Otherwise(_)), "allowed anomalies do not count");
+        assert!(
+            matches!(compare(&lost, &allowed), Outcome::Otherwise(_)),
+            "allowed anomalies do not count"
+        );
         assert_eq!(compare(&Expectation::Valid, &allowed), Outcome::AsExpected);
         assert!(matches!(compare(&Expectation::Valid, &bad), Outcome::Otherwise(_)));
         let unknown = verdict(Validity::Unknown, &[]);

@@ -5,107 +5,85 @@ use std::time::Duration;
 use workloads::{ConsumerPlan, ProducerPlan, QueuePlan};
 
 use super::file::{Expectation, Scenario};
-use super::step::Step;
-use crate::cli::ScenarioArgs;
-use crate::plan::config_validation::check_topic_settings;
-use crate::plan::durations::millis;
-use crate::plan::final_steps::LastSteps;
-use crate::plan::probing::Probing;
-use crate::plan::system::{KafkaHome, SystemChoice};
-use crate::plan::{ClusterPlan, Plan, ScenarioPlan, fresh_seed, node_log, pairs};
+use super::step::{Action, Step, parse_steps};
+use crate::plan::config_validation::{check_system_settings, check_topic_settings};
+use crate::plan::{Plan, ScenarioPlan};
 use crate::process::exit::Failure;
 
 /// Default replica probe interval. Kept low because scenarios are short.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// Maximum duration of the background workload if no step stops it.
-const LOAD_LIMIT_MS: u64 = 600_000;
-/// Time allowed for the cluster to become ready.
-const READY_LIMIT_MS: u64 = 120_000;
+pub(crate) const PROBE_INTERVAL: Duration = Duration::from_millis(500);
+/// Maximum duration of the steps, not counting those with a fixed duration.
+const TIME_LIMIT: Duration = Duration::from_secs(600);
 
-impl Plan {
-    /// Builds the plan for running `scenario` with the given flags.
+impl Scenario {
+    /// Builds the plan for running this scenario. `base` supplies what a scenario file does not
+    /// specify, such as the system, backend and seed. Its node configs override the scenario's.
     ///
     /// # Errors
-    /// Returns a usage error for an invalid flag, or a bad-data error for an invalid scenario.
-    pub(crate) fn of_scenario(scenario: &Scenario, args: &ScenarioArgs) -> Result<Self, Failure> {
-        let home = KafkaHome::from_flag_or_env(args.kafka_home.as_deref());
-        let SystemChoice { system, version, kafka_home } =
-            SystemChoice::for_backend(&args.system, home, args.backend)?;
-        let mut system_config = scenario.cluster.settings.clone();
-        system_config
-            .extend(scenario.cluster.settings_of.get(system.name()).cloned().unwrap_or_default());
-        system_config.extend(pairs("--system-config", &args.system_config)?);
-        let brokers = scenario.cluster.brokers;
-        let bad = |error: String| Failure::bad_data(format!("scenario {}: {error}", scenario.name));
-        let steps = scenario.parsed_steps().map_err(bad)?;
-        let cluster = ClusterPlan {
-            system,
-            version,
-            backend: args.backend,
-            brokers,
-            controllers: scenario.cluster.controllers,
-            system_config,
-            stock_timeouts: false,
-            stock_jvm: false,
-            node_log: node_log(system, args.node_log.as_ref())?,
-            kafka_home,
-            kafka_image: None,
-            ready_limit_ms: READY_LIMIT_MS,
-            node_needs: steps.iter().flat_map(Step::needs).collect(),
-        };
-        let queue = load_of(scenario);
-        queue.validate().map_err(|error| bad(error.to_string()))?;
-        client::check_settings(&queue.producer, &queue.consumer).map_err(bad)?;
-        let expected = scenario.expected(cluster.system);
+    /// Returns a bad-data error if the scenario is invalid for the system.
+    pub(crate) fn plan(&self, base: Plan) -> Result<Plan, Failure> {
+        let mut plan = base;
+        let system = plan.cluster.system;
+        let mut configs = self.node_configs(system);
+        let expected = self.expected(system);
+        plan.queue = self.workload();
+        plan.queue.validate().map_err(|error| Failure::bad_data(error.to_string()))?;
+        client::check_settings(&plan.queue.producer, &plan.queue.consumer)
+            .map_err(Failure::bad_data)?;
         if !matches!(expected, Expectation::Unsupported(_)) {
-            check_topic_settings(Some(cluster.system), &scenario.topic.settings).map_err(bad)?;
+            check_topic_settings(Some(system), &self.topic.settings).map_err(Failure::bad_data)?;
+            check_system_settings(system, &configs).map_err(Failure::bad_data)?;
         }
-        Ok(Self {
-            name: format!("scenario-{}", scenario.name.replace('/', "-")),
-            seed: args.seed.unwrap_or_else(fresh_seed),
-            cluster,
-            workload: "queue".to_owned(),
-            queue,
-            replication_factor: scenario.topic.replication_factor.unwrap_or(brokers.min(3)),
-            topic_config: scenario.topic.settings.clone(),
-            nemesis: nemesis::NemesisPlan {
-                left_out: std::collections::BTreeMap::new(),
-                faults: Vec::new(),
-                targets: Vec::new(),
-                partitions: Vec::new(),
-                interval_ms: 1_000,
-                rhythm: nemesis::Rhythm::Steady,
-                script: Vec::new(),
-            },
-            time_limit_ms: LOAD_LIMIT_MS,
-            probing: Probing::from_args(&args.probing, LOOK_EVERY)?,
-            recovery_limit_ms: millis("--recovery-limit", args.recovery_limit)?,
-            last_steps: LastSteps::default(),
-            slos: Vec::new(),
-            allow: args.allow.names.clone(),
-            keep_data: args.keep_data,
-            drawn: Vec::new(),
-            scenario: Some(ScenarioPlan {
-                name: scenario.name.clone(),
-                steps: scenario.steps.clone(),
-                expected,
-            }),
+        configs.append(&mut plan.cluster.system_config);
+        plan.cluster.system_config = configs;
+        plan.cluster.brokers = self.cluster.brokers;
+        plan.cluster.controllers = self.cluster.controllers;
+        plan.name = format!("scenario-{}", self.name.replace('/', "-"));
+        plan.replication_factor = self.replication_factor();
+        plan.topic_config.clone_from(&self.topic.settings);
+        plan.with_scenario(ScenarioPlan {
+            name: self.name.clone(),
+            steps: self.steps.clone(),
+            expected,
         })
+    }
+
+    /// Returns the workload that `load on` starts.
+    fn workload(&self) -> QueuePlan {
+        QueuePlan {
+            topics: self.topic.names.clone(),
+            partitions_per_topic: self.topic.partitions,
+            producers: self.load.producers,
+            consumers: self.load.consumers,
+            rate_per_s: self.load.rate,
+            poll_share: self.load.poll_share,
+            producer: ProducerPlan { extra: self.producer.clone(), ..ProducerPlan::default() },
+            consumer: ConsumerPlan {
+                mode: self.load.consumer_mode,
+                extra: self.consumer.clone(),
+                ..ConsumerPlan::default()
+            },
+            ..QueuePlan::default()
+        }
     }
 }
 
-/// Returns the workload that `load on` starts.
-fn load_of(scenario: &Scenario) -> QueuePlan {
-    QueuePlan {
-        topics: scenario.topic.names.clone(),
-        partitions_per_topic: scenario.topic.partitions,
-        producers: scenario.load.producers,
-        consumers: scenario.load.consumers,
-        rate_per_s: scenario.load.rate,
-        poll_share: scenario.load.poll_share,
-        time_limit_ms: LOAD_LIMIT_MS,
-        producer: ProducerPlan { extra: scenario.producer.clone(), ..ProducerPlan::default() },
-        consumer: ConsumerPlan { mode: scenario.load.consumer_mode, ..ConsumerPlan::default() },
-        ..QueuePlan::default()
+impl Plan {
+    /// Replaces the fault schedule and the time limit with the steps of `scenario`.
+    pub(crate) fn with_scenario(mut self, scenario: ScenarioPlan) -> Result<Self, Failure> {
+        let steps = parse_steps(&scenario.steps).map_err(Failure::bad_data)?;
+        let limit = steps.iter().fold(TIME_LIMIT, |limit, step| match step.action {
+            Action::Wait(time) | Action::ExpectFor(_, time) => limit.saturating_add(time),
+            _ => limit,
+        });
+        self.time_limit_ms = u32::try_from(limit.as_millis())
+            .map_err(|_| Failure::bad_data("the steps wait for more than 49 days"))?
+            .into();
+        self.queue.time_limit_ms = self.time_limit_ms;
+        self.cluster.node_needs = steps.iter().flat_map(Step::needs).collect();
+        self.nemesis = Self::default().nemesis;
+        self.nemesis.faults.clear();
+        self.scenario = Some(scenario);
+        Ok(self)
     }
 }

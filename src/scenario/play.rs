@@ -177,7 +177,9 @@ impl<'a> Player<'a> {
             (_, Some(reason), _) => {
                 warn!(target: "scenario", "step {number} could not be completed: {reason}");
             }
-            (_, _, Some(found)) => info!(target: "scenario", "step {number} was not satisfied: {found}"),
+            (_, _, Some(found)) => {
+                info!(target: "scenario", "step {number} was not satisfied: {found}")
+            }
             _ => {}
         }
         debug!(target: "scenario", "step {value}");
@@ -227,7 +229,9 @@ impl<'a> Player<'a> {
                     self.record_config_change(key, name, value);
                 }
                 let request = self.operate(&step.action).await?;
-                request.map(|()| Json::Null).map_err(|reason| StepError(format!("{step}: {reason}")))
+                request
+                    .map(|()| Json::Null)
+                    .map_err(|reason| StepError(format!("{step}: {reason}")))
             }
             Action::ExpectRejected(request) => self.expect_rejected(step, request).await,
             Action::Delete(topic) => self.delete(topic).await,

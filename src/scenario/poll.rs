@@ -56,14 +56,16 @@ impl Poller<'_> {
         subject: &Subject,
         deadline: &Deadline,
     ) -> Result<Waited, StepError> {
-        let nodes = if let Subject::Nodes(nodes) = subject { nodes.clone() } else { BTreeSet::new() };
+        let nodes =
+            if let Subject::Nodes(nodes) = subject { nodes.clone() } else { BTreeSet::new() };
         let (mut backlog, mut best) = (Backlog::default(), None);
         loop {
             let mut expiry = deadline.expiry();
             let mut seen = Sample::default();
             match (condition, subject) {
                 (_, Subject::Messages(id)) => {
-                    seen.stopped = self.cluster.intercepted(*id).map_err(StepError::because)?.stopped;
+                    seen.stopped =
+                        self.cluster.intercepted(*id).map_err(StepError::because)?.stopped;
                 }
                 (Condition::Reached(_, key, ..), _) => seen.marks = self.marks(&nodes, key).await,
                 (Condition::Finds(key, age, _), _) => {
@@ -104,7 +106,8 @@ impl Poller<'_> {
     /// Queries the leader of `key` for the offset of the first record no older than `age`.
     async fn look_up(&self, key: &Key, age: Duration) -> Result<i64, String> {
         let view = self.cluster.glance().await;
-        let leader = view.keys.get(key).and_then(|seen| seen.leader).ok_or("the partition has no leader")?;
+        let leader =
+            view.keys.get(key).and_then(|seen| seen.leader).ok_or("the partition has no leader")?;
         let spec = self.cluster.spec(leader).map_err(|error| error.to_string())?;
         let since = SystemTime::now().checked_sub(age).unwrap_or(UNIX_EPOCH);
         let since = since.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
@@ -124,7 +127,8 @@ impl Poller<'_> {
         let queried = self.cluster.nodes().iter().filter(|node| nodes.contains(&node.name));
         let responses = queried.map(|node| async {
             let asked_ns = self.recorder.now_ns();
-            let reported = replicas_by_protocol(node, keys, OFFSETS_TIMEOUT).await.unwrap_or_default();
+            let reported =
+                replicas_by_protocol(node, keys, OFFSETS_TIMEOUT).await.unwrap_or_default();
             for replica in &reported {
                 self.recorder.record(seen(node, asked_ns, replica.clone()));
             }

@@ -1,12 +1,14 @@
 //! Collects all errors in a scenario file with their line numbers, so they can be fixed in one
 //! pass.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
-use super::file::Scenario;
+use super::file::{Expectation, Scenario};
 use super::step::{Step, numbered_steps};
 use super::validate;
-use crate::plan::toml_error;
+use crate::plan::system::SystemKind;
+use crate::plan::{Plan, toml_error};
 
 /// An error in a scenario file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,6 +58,35 @@ pub(crate) fn problems(text: &str) -> Vec<Problem> {
     problems
 }
 
+/// Returns the reasons why `system` would reject a variant that is not marked as unsupported there.
+pub(crate) fn system_problems(scenario: &Scenario, system: SystemKind) -> BTreeSet<String> {
+    let mut base = Plan::default();
+    base.cluster.system = system;
+    let check = |variant: &Scenario| match variant.plan(base.clone()) {
+        Err(failure) => Some(failure.message),
+        Ok(_) if matches!(variant.expected(system), Expectation::Unsupported(_)) => None,
+        Ok(plan) => broker_problem(plan),
+    };
+    scenario.variants().iter().filter_map(check).collect()
+}
+
+/// Validates the node configs of `plan` as its system does before startup.
+fn broker_problem(plan: Plan) -> Option<String> {
+    let mut configs = plan.cluster.system_config;
+    for (name, placeholder) in [
+        ("node.id", "1"),
+        ("process.roles", "broker,controller"),
+        ("listeners", "PLAINTEXT://127.0.0.1:1,CONTROLLER://127.0.0.1:2"),
+        ("inter.broker.listener.name", "PLAINTEXT"),
+        ("controller.listener.names", "CONTROLLER"),
+        ("controller.quorum.voters", "1@127.0.0.1:2"),
+        ("log.dirs", "data"),
+    ] {
+        configs.insert(name.to_owned(), placeholder.to_owned());
+    }
+    plan.cluster.system.definition().check_node_config(configs).err().map(|error| error.to_string())
+}
+
 /// Returns the number of the line before the first line of `steps`.
 fn first_line(text: &str) -> usize {
     let starts_steps = |line: &str| {
@@ -76,6 +107,35 @@ mod tests {
 
     fn errors(text: &str) -> Vec<(Option<usize>, String)> {
         problems(text).into_iter().map(|problem| (problem.line, problem.what)).collect()
+    }
+
+    #[test]
+    fn built_in_scenarios_are_playable_on_every_system() {
+        for scenario in super::super::ours().unwrap() {
+            for system in SystemKind::ALL {
+                assert_eq!(
+                    system_problems(&scenario, system),
+                    BTreeSet::new(),
+                    "{}",
+                    scenario.name
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn invalid_client_and_node_configs_are_found_without_a_cluster() {
+        for (table, expected) in [
+            ("[consumer]\n'auto.offset.reset'='never'", "auto.offset.reset"),
+            ("[producer]\nlingerms='1'", "lingerms"),
+            ("[load]\nrate=0", "rate"),
+            ("[cluster.config]\n'replica.lag.time.max.ms'='x'", "replica.lag.time.max.ms"),
+        ] {
+            let text = format!("title='x'\ndescription='y'\nsteps='heal'\n{table}");
+            let found =
+                system_problems(&Scenario::parse("s", &text).unwrap(), SystemKind::Highwater);
+            assert!(found.iter().any(|problem| problem.contains(expected)), "{found:?}");
+        }
     }
 
     #[test]

@@ -10,7 +10,7 @@ use history::Key;
 use nemesis::{FaultStep, HealStep, Needs, Selector, key_of, names, nodes, spaced};
 use workloads::Acks;
 
-use super::condition_syntax::{Condition, condition, offset_of, expectable_condition};
+use super::condition_syntax::{Condition, condition, expectable_condition, offset_of};
 
 /// Timeout of a step without a `within` clause.
 pub(super) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -152,7 +152,7 @@ impl FromStr for Step {
 }
 
 fn parse(words: &[&str]) -> Result<Action, String> {
-    if let ["expect", "refused:", rest @ ..] = words {
+    if let ["expect", "rejected:" | "refused:", rest @ ..] = words {
         return rejected_action(rest);
     }
     let (words, limit) = match words {
@@ -170,17 +170,21 @@ fn parse(words: &[&str]) -> Result<Action, String> {
         ["expect", "recovery"] => Action::ExpectRecovery(timed),
         ["expect", rest @ .., "for", time] => {
             let length = humantime::parse_duration(time);
-            Action::ExpectFor(expectable_condition(rest)?, length.map_err(|error| format!("`{time}`: {error}"))?)
+            Action::ExpectFor(
+                expectable_condition(rest)?,
+                length.map_err(|error| format!("`{time}`: {error}"))?,
+            )
         }
         ["expect", rest @ ..] => Action::Expect(expectable_condition(rest)?, timed),
         [verb, ..] if limit.is_some() && verbs().contains(verb) => {
             return Err("`within` applies only to send, attempt, await and expect".into());
         }
-        ["wait", time] => Action::Wait(
+        ["sleep" | "wait", time] => Action::Wait(
             humantime::parse_duration(time).map_err(|error| format!("`{time}`: {error}"))?,
         ),
         ["let", rest @ ..] => {
-            let at = rest.iter().position(|word| *word == "=").ok_or("expected `let NAME = NODES`")?;
+            let at =
+                rest.iter().position(|word| *word == "=").ok_or("expected `let NAME = NODES`")?;
             Action::Let(names(&rest[..at])?, nodes(&rest[at + 1..])?)
         }
         ["heal"] => Action::HealAll,
@@ -215,10 +219,11 @@ fn parse(words: &[&str]) -> Result<Action, String> {
 }
 
 /// Step keywords other than the fault and heal verbs.
-const VERBS: [&str; 21] = [
+const VERBS: [&str; 22] = [
     "try",
     "then",
     "wait",
+    "sleep",
     "heal",
     "let",
     "send",

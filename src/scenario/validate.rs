@@ -1,4 +1,4 @@
-//! Validates the names in a scenario, so that a typo is reported before the cluster starts and is
+//! Validates a scenario, so that a mistake is reported before the cluster starts and is
 //! not mistaken for a violation.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,11 +7,16 @@ use checkers::ANOMALIES;
 use cluster::no_such;
 use history::Key;
 use nemesis::{HealTarget, Known as Scope, Selector};
+use workloads::Acks;
 
 use super::condition_syntax::Condition;
 use super::file::{Expectation, Scenario};
 use super::step::{Action, Step};
 use crate::plan::config_validation::check_topic_settings;
+use crate::plan::system::SystemKind;
+
+const MAX_PARTITIONS: u32 = 10_000;
+const MAX_RECORDS: usize = 1_000_000;
 
 /// Validates the cluster and topic parameters, the expected anomalies and all steps.
 ///
@@ -22,6 +27,16 @@ pub(super) fn check(scenario: &Scenario, steps: &[Step]) -> Result<(), String> {
     if brokers == 0 || topic.partitions == 0 {
         return Err("a scenario needs at least one broker and one partition".into());
     }
+    if brokers > 60 || scenario.cluster.controllers > 15 || topic.partitions > MAX_PARTITIONS {
+        return Err(format!(
+            "a scenario can have at most 60 brokers, 15 controllers and {MAX_PARTITIONS} partitions"
+        ));
+    }
+    let systems = SystemKind::ALL.map(SystemKind::name);
+    let mut named = scenario.expect.keys().chain(scenario.cluster.settings_of.keys());
+    if let Some(name) = named.find(|name| !systems.contains(&name.as_str())) {
+        return Err(no_such("system", name, systems));
+    }
     if topic.replication_factor.is_some_and(|replicas| !(1..=brokers).contains(&replicas)) {
         return Err(format!(
             "`replication-factor` must be between 1 and {brokers}, the number of brokers"
@@ -29,8 +44,7 @@ pub(super) fn check(scenario: &Scenario, steps: &[Step]) -> Result<(), String> {
     }
     check_topic_settings(None, &topic.settings)
         .map_err(|reason| format!("`topic.settings`: {reason}"))?;
-    let variants = scenario.variant.iter().flat_map(|variant| variant.expect.values());
-    for expected in scenario.expect.values().chain(variants) {
+    for expected in scenario.expect.values() {
         let Expectation::Anomalies(names) = expected else { continue };
         if let Some(name) = names.iter().find(|name| !ANOMALIES.contains(&name.as_str())) {
             return Err(no_such("anomaly", name, ANOMALIES.iter().copied()));
@@ -62,6 +76,11 @@ pub(super) fn all(scenario: &Scenario, steps: &[(usize, Step)]) -> Vec<(Option<u
 /// The names and state established by the steps validated so far.
 struct Known<'a> {
     scope: Scope,
+    brokers: u32,
+    /// The replication factor, or `None` once a reassignment may have changed it.
+    replicas: Option<u32>,
+    /// Whether `[producer]` sets `enable.idempotence=true`.
+    requires_idempotence: bool,
     /// Labels of earlier fault steps.
     labels: BTreeSet<&'a str>,
     /// Topics that are deleted, with their partitions.
@@ -79,15 +98,22 @@ struct Known<'a> {
 impl<'a> Known<'a> {
     fn new(scenario: &Scenario) -> Self {
         let topics = scenario.topic.names.iter();
-        let partitions = i32::try_from(scenario.topic.partitions).unwrap_or(i32::MAX);
+        let partitions =
+            i32::try_from(scenario.topic.partitions.min(MAX_PARTITIONS)).unwrap_or(i32::MAX);
         let keys = topics.flat_map(|topic| (0..partitions).map(|number| Key::new(topic, number)));
         let scope = Scope {
             keys: keys.collect(),
-            nodes: scenario.cluster.brokers + scenario.cluster.controllers,
+            nodes: scenario.cluster.brokers.saturating_add(scenario.cluster.controllers),
             names: BTreeSet::new(),
         };
         Self {
             scope,
+            brokers: scenario.cluster.brokers,
+            replicas: Some(scenario.replication_factor()),
+            requires_idempotence: scenario
+                .producer
+                .get("enable.idempotence")
+                .is_some_and(|value| value == "true"),
             labels: BTreeSet::new(),
             deleted: BTreeMap::new(),
             deleted_at: BTreeMap::new(),
@@ -119,9 +145,14 @@ impl<'a> Known<'a> {
             Action::FaultStep(fault_step) => drop(self.labels.insert(fault_step.label())),
             Action::Load(true) | Action::ExpectRecovery(_) if !self.deleted.is_empty() => {
                 let topics: Vec<&str> = self.deleted.keys().map(String::as_str).collect();
-                return Err(format!("{} is deleted; recreate it with `create` first", topics.join(", ")));
+                return Err(format!(
+                    "{} is deleted; recreate it with `create` first",
+                    topics.join(", ")
+                ));
             }
-            Action::Load(true) if self.is_loaded => return Err("the workload is already running".into()),
+            Action::Load(true) if self.is_loaded => {
+                return Err("the workload is already running".into());
+            }
             Action::Load(on) => self.is_loaded = *on,
             Action::Delete(_) if self.is_loaded => {
                 return Err("the workload is using the topic; add `load off` first".into());
@@ -133,18 +164,68 @@ impl<'a> Known<'a> {
             Action::Delete(topic) => self.delete(topic)?,
             Action::Create(topic) => {
                 let partitions = self.deleted.remove(topic);
-                let partitions =
-                    partitions.ok_or("`create` only recreates a topic that an earlier step deleted")?;
+                let partitions = partitions
+                    .ok_or("`create` only recreates a topic that an earlier step deleted")?;
                 self.scope.keys.extend(partitions);
             }
+            Action::Reassign(..) => self.replicas = None,
             _ => {}
         }
-        Ok(())
+        if step.may_fail { Ok(()) } else { self.check_feasible(&step.action) }
+    }
+
+    /// Rejects a step that would fail on every cluster.
+    fn check_feasible(&self, action: &Action) -> Result<(), String> {
+        let is_controller = |selector: &Selector| match selector {
+            Selector::Node(node) => node.id() > self.brokers,
+            Selector::Controller | Selector::Controllers | Selector::All => !self.is_combined,
+            _ => false,
+        };
+        Err(match action {
+            Action::Send { acks: Acks::None, must: true, .. } => {
+                "`send` waits for acknowledgements, which acks=0 never gets; use `attempt`".into()
+            }
+            Action::Send { acks: Acks::None | Acks::Leader, .. } if self.requires_idempotence => {
+                "enable.idempotence=true in `[producer]` requires acks=all".into()
+            }
+            Action::Send { count, .. } if *count > MAX_RECORDS => {
+                format!("a step can send at most {MAX_RECORDS} records")
+            }
+            Action::HealStep(_) if self.labels.is_empty() => {
+                "no earlier step injects a fault that this step could heal".into()
+            }
+            Action::Reassign(_, nodes)
+            | Action::Await(Condition::IsrIs(_, nodes) | Condition::IsrHas(_, nodes), _)
+            | Action::Expect(Condition::IsrIs(_, nodes) | Condition::IsrHas(_, nodes), _)
+                if nodes.iter().any(is_controller) =>
+            {
+                "a dedicated controller cannot hold a replica".into()
+            }
+            Action::Let(names, nodes) => match self.count(nodes) {
+                Some(count) if names.len() > 1 && names.len() != count as usize => {
+                    format!("cannot bind {} names to {count} nodes", names.len())
+                }
+                _ => return Ok(()),
+            },
+            _ => return Ok(()),
+        })
+    }
+
+    /// Returns the number of nodes that `selectors` match, if it is known in advance.
+    fn count(&self, selectors: &[Selector]) -> Option<u32> {
+        match selectors {
+            [Selector::Node(_) | Selector::Leader(_) | Selector::Controller] => Some(1),
+            [Selector::Followers(_)] => self.replicas?.checked_sub(1),
+            [Selector::Outsiders(_)] => self.brokers.checked_sub(self.replicas?),
+            [Selector::All] => Some(self.scope.nodes),
+            _ => None,
+        }
     }
 
     fn delete(&mut self, topic: &str) -> Result<(), String> {
         let of_topic = |key: &Key| key.split().is_some_and(|(of, _)| of == topic);
-        let (removed, left): (BTreeSet<Key>, _) = self.scope.keys.iter().cloned().partition(of_topic);
+        let (removed, left): (BTreeSet<Key>, _) =
+            self.scope.keys.iter().cloned().partition(of_topic);
         if removed.is_empty() {
             let topics = left.iter().filter_map(|key: &Key| Some(key.split()?.0));
             let topics: BTreeSet<&str> = topics.collect();
@@ -247,9 +328,25 @@ mod tests {
             ("kill n5", "", "unknown node n5; the cluster has n1 to n4"),
             ("kill L", "", "L is not defined"),
             ("kill L\nlet L = n1", "", "L is not defined"),
-            ("cut n1 from n2\nreconnect n1 from n3", "", "no earlier fault step has the arguments `n1 from n3`"),
+            (
+                "cut n1 from n2\nreconnect n1 from n3",
+                "",
+                "no earlier fault step has the arguments `n1 from n3`",
+            ),
             ("delete u", "", "unknown topic `u`; expected t"),
             ("delete t\nread t-0\ncreate t", "", "unknown partition t-0"),
+            ("send 5 to t-0 acks=0", "", "use `attempt`"),
+            (
+                "send 5 to t-0 acks=1",
+                "[producer]\n'enable.idempotence'='true'",
+                "requires acks=all",
+            ),
+            ("start n1", "", "no earlier step injects"),
+            ("reassign t-0 to n1,n4", "", "dedicated controller"),
+            ("let F,G,H = followers of t-0", "", "3 names to 2 nodes"),
+            ("heal", "[cluster]\nbrokers=61", "at most 60"),
+            ("heal", "[cluster.system-config.kafak]", "system `kafak`"),
+            ("heal", "[[variant]]\nname='v'\ntopic-config={'retention.ms'='x'}", "retention.ms"),
             ("delete t", "", "followed by `create t`"),
             ("create t", "", "an earlier step deleted"),
             ("create user a\ndelete user a\ndelete user a", "", "no earlier step creates user a"),
@@ -274,6 +371,7 @@ mod tests {
     fn references_to_earlier_steps_are_accepted() {
         let steps = "let L,F = leader of t-1, n2\ncut L from F\nreconnect L from F\nkill L";
         parse(steps, "[topic]\npartitions=2").unwrap();
+        parse("attempt 5 to t-0 acks=0\ntry start n1\nlet F,G = followers of t-0", "").unwrap();
         parse("load on\nload off\ndelete t\ncreate t\nread t-0\nload on", "").unwrap();
     }
 }

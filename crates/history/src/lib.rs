@@ -62,7 +62,7 @@ pub use read::{LineError, MAX_LINE_BYTES, decoded};
 pub use read_back::{CLOSING, ClosingValue, LOG_BOUNDS, LogBoundsValue};
 pub use record::Record;
 pub use recovery::{INTERRUPTED, RECOVERY, RecoveryValue};
-pub use run_config::{RETENTION, RUN_CONFIG, Retention, RetentionValue, RunConfigValue};
+pub use run_config::{PLAN, RETENTION, RUN_CONFIG, Retention, RetentionValue, RunConfigValue};
 pub use sequence::{SEQUENCE_REFUSED, SequenceRefusedValue};
 pub use shortage::{BUSY, BusyValue, Resource, SHORTAGE, ShortageValue};
 pub use slo::{Measured, SLO, SloLimit};

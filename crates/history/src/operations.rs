@@ -291,6 +291,8 @@ pub struct History {
     pub probed: Names,
     /// The configuration of the run. `None` in imported histories and those of earlier releases.
     pub run_config: Option<RunConfigValue>,
+    /// The run's plan, without credentials and host-specific settings.
+    pub plan: Option<serde_json::Value>,
     /// Requested changes to the retention of topics.
     pub retention: Vec<RetentionValue>,
     /// Outcomes of the closing writes. The final reads follow the last one.

@@ -4,6 +4,8 @@ use serde::{Deserialize, Serialize};
 
 /// Event name (`f`) recorded once, before the workload starts.
 pub const RUN_CONFIG: &str = "run-config";
+/// Event name (`f`) of the run's plan, which `replay` uses and checkers ignore.
+pub const PLAN: &str = "plan";
 /// Event name (`f`) recorded before a topic's retention is changed.
 pub const RETENTION: &str = "retention";
 

@@ -1,112 +1,123 @@
 //! Repeats a run and counts how often an anomaly reproduces.
 
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::collections::BTreeMap;
+use std::path::Path;
 
-use serde::Serialize;
+use checkers::Validity;
+use serde::{Deserialize, Serialize};
 use tracing::info;
 
-use super::convert::toml;
-use crate::campaign::{Job, Outcome, RunRecord, Runner, Timeout};
+use super::target::Target;
+use crate::campaign::{Outcome, RunRecord, Runner, labels, plan_job};
+use crate::plan::Plan;
 use crate::process::exit::Failure;
 use crate::process::interrupt::Interrupts;
-use crate::scenario::Scenario;
+use crate::report::explain::diagnose_run;
+use crate::run::store;
 
 /// Reproduction counts.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Tally {
-    /// Attempts that reproduced the anomaly.
-    pub(crate) back: u32,
+    #[serde(rename = "back")]
+    pub(crate) reproduced: u32,
     /// Attempts that reproduced the anomaly or had a conclusive verdict.
-    pub(crate) judged: u32,
+    #[serde(rename = "judged")]
+    pub(crate) conclusive: u32,
+    pub(crate) inconclusive: u32,
 }
 
 impl Tally {
     /// Returns the 95% confidence interval of the reproduction rate (Wilson 1927).
     pub(crate) fn interval(self) -> (f64, f64) {
         const Z: f64 = 1.96;
-        let n = f64::from(self.judged);
-        if self.judged == 0 {
+        let n = f64::from(self.conclusive);
+        if self.conclusive == 0 {
             return (0.0, 1.0);
         }
-        let share = f64::from(self.back) / n;
-        let middle = share + Z * Z / (2.0 * n);
-        let half = Z * (share * (1.0 - share) / n + Z * Z / (4.0 * n * n)).sqrt();
-        let whole = 1.0 + Z * Z / n;
-        (((middle - half) / whole).max(0.0), ((middle + half) / whole).min(1.0))
+        let rate = f64::from(self.reproduced) / n;
+        let middle = rate + Z * Z / (2.0 * n);
+        let half = Z * (rate * (1.0 - rate) / n + Z * Z / (4.0 * n * n)).sqrt();
+        let denominator = 1.0 + Z * Z / n;
+        (((middle - half) / denominator).max(0.0), ((middle + half) / denominator).min(1.0))
     }
 }
 
-/// The run to repeat and the anomalies to reproduce.
-#[derive(Clone, Debug)]
-pub(crate) struct Attempts {
-    /// Arguments of each run, without `--results`.
-    pub(crate) words: Vec<String>,
-    /// Anomalies that count as a reproduction. If empty, any violation counts.
-    pub(crate) wanted: Vec<String>,
-    /// Maximum number of attempts.
-    pub(crate) most: u32,
+/// The results of a series of attempts.
+#[derive(Debug, Default)]
+pub(crate) struct Results {
+    pub(crate) tally: Tally,
+    /// The number of reproductions by cause id.
+    pub(crate) causes: BTreeMap<String, u32>,
+    /// The number of other invalid attempts by their findings.
+    pub(crate) other_findings: BTreeMap<String, u32>,
+}
+
+/// Runs plans and compares their results with a target.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Attempts<'a> {
+    pub(crate) target: &'a Target,
     /// Number of concurrent attempts.
     pub(crate) jobs: usize,
-    pub(crate) timeout: Timeout,
+    pub(crate) interrupts: &'a Interrupts,
 }
 
-impl Attempts {
-    /// Writes `scenario` into `dir`, and returns a copy of `self` that runs it.
-    pub(crate) fn of(&self, scenario: &Scenario, dir: &Path) -> Result<Self, Failure> {
-        let file = write(&dir.join("scenario.toml"), &toml(scenario))?;
-        let mut attempts = self.clone();
-        attempts.words.push(file.display().to_string());
-        Ok(attempts)
-    }
-
-    /// Runs the attempts, each in a subdirectory of `dir`. Stops early once `enough` returns true.
+impl Attempts<'_> {
+    /// Runs each plan in a subdirectory of `dir`, until `is_decided` returns true.
     ///
     /// # Errors
     /// Fails if the cluster is unavailable or a run cannot be executed.
     pub(crate) async fn run(
         &self,
+        plans: impl Iterator<Item = Plan>,
         dir: &Path,
-        interrupts: &Interrupts,
-        enough: impl Fn(Tally) -> bool,
-    ) -> Result<Tally, Failure> {
-        let mut tally = Tally::default();
-        let mut jobs = (1..=self.most).map(|number| {
-            (number, Job::new(self.words.clone(), dir.join(number.to_string()), self.timeout))
+        is_decided: impl Fn(Tally) -> bool,
+    ) -> Result<Results, Failure> {
+        let jobs = plans.zip(1_u32..).map(|(plan, number)| {
+            plan_job(&plan, dir.join(number.to_string())).map(|job| (number, job))
         });
-        let mut runner = Runner::fixed(self.jobs, interrupts);
-        while !enough(tally)
+        let mut jobs = jobs.collect::<Result<Vec<_>, _>>()?.into_iter();
+        let mut results = Results::default();
+        let mut runner = Runner::fixed(self.jobs, self.interrupts);
+        while !is_decided(results.tally)
             && let Some((number, record)) = runner.next(|| jobs.next()).await?
         {
             if record.outcome == Outcome::Unavailable {
                 runner.shutdown().await;
                 return Err(Failure::unavailable(record.last_line));
             }
-            info!("attempt {number}: {record}");
-            let reproduced = self.is_reproduced(&record);
-            // An inconclusive or interrupted run does not show that the anomaly is absent.
-            let is_conclusive = record.outcome != Outcome::Unknown && !record.interrupted;
-            tally.judged += u32::from(reproduced || is_conclusive);
-            tally.back += u32::from(reproduced);
+            match self.count(&record, &mut results) {
+                Some(cause) => info!("attempt {number}: {record}; cause: {cause}"),
+                None => info!("attempt {number}: {record}"),
+            }
         }
         runner.shutdown().await;
-        Ok(tally)
+        Ok(results)
     }
 
-    fn is_reproduced(&self, record: &RunRecord) -> bool {
-        let mut findings = record.assessment.findings.iter();
-        findings.any(|finding| self.wanted.is_empty() || self.wanted.contains(&finding.anomaly))
+    /// Adds a run to `results`, and returns its cause id.
+    fn count(&self, record: &RunRecord, results: &mut Results) -> Option<String> {
+        let run = store::newest(&record.dir);
+        let verdict = run.as_ref().and_then(|run| run.read_verdict().ok().flatten());
+        let verdict = verdict.filter(|verdict| verdict.valid == Validity::False);
+        let cause = run.zip(verdict.as_ref()).and_then(|(run, verdict)| {
+            Some(self.target.diagnosis(&diagnose_run(&run, verdict))?.cause.clone())
+        });
+        let tally = &mut results.tally;
+        if verdict.is_some_and(|verdict| self.target.matches(&verdict, cause.as_deref())) {
+            tally.reproduced += 1;
+            if let Some(cause) = &cause {
+                *results.causes.entry(cause.clone()).or_default() += 1;
+            }
+        } else if record.outcome == Outcome::Unknown || record.interrupted {
+            // Such a run does not show that the anomaly is absent.
+            tally.inconclusive += 1;
+            return cause;
+        } else if record.has_findings() {
+            *results.other_findings.entry(labels(&record.assessment.findings)).or_default() += 1;
+        }
+        tally.conclusive += 1;
+        cause
     }
-}
-
-/// Writes a plan or scenario file, creating its parent directories.
-pub(crate) fn write(path: &Path, text: &str) -> Result<PathBuf, Failure> {
-    let broken = |error: std::io::Error| Failure::internal(format!("{}: {error}", path.display()));
-    if let Some(dir) = path.parent() {
-        fs::create_dir_all(dir).map_err(broken)?;
-    }
-    fs::write(path, text).map_err(broken)?;
-    Ok(path.to_owned())
 }
 
 #[cfg(test)]
@@ -116,8 +127,17 @@ mod tests {
     #[test]
     fn wilson_interval_is_wide_for_few_attempts() {
         let round = |(low, high): (f64, f64)| ((low * 100.0).round(), (high * 100.0).round());
-        assert_eq!(round(Tally { back: 0, judged: 0 }.interval()), (0.0, 100.0));
-        assert_eq!(round(Tally { back: 3, judged: 5 }.interval()), (23.0, 88.0));
-        assert_eq!(round(Tally { back: 10, judged: 10 }.interval()), (72.0, 100.0));
+        assert_eq!(
+            round(Tally { reproduced: 0, conclusive: 0, inconclusive: 0 }.interval()),
+            (0.0, 100.0)
+        );
+        assert_eq!(
+            round(Tally { reproduced: 3, conclusive: 5, inconclusive: 0 }.interval()),
+            (23.0, 88.0)
+        );
+        assert_eq!(
+            round(Tally { reproduced: 10, conclusive: 10, inconclusive: 0 }.interval()),
+            (72.0, 100.0)
+        );
     }
 }

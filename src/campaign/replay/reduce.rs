@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use nemesis::{FaultKind, FaultStep, spaced};
+use nemesis::{FaultStep, HealStep, HealTarget};
 
 use crate::scenario::{LoadShape, Scenario};
 
@@ -14,10 +14,20 @@ fn plain(line: &str) -> &str {
 }
 
 /// Returns the fault that a step injects, if any.
-fn fault(line: &str) -> Option<FaultKind> {
-    let words = spaced(plain(line));
-    let words: Vec<&str> = words.split_whitespace().collect();
-    FaultStep::read(&words)?.ok().map(|step| step.kind())
+fn fault(line: &str) -> Option<FaultStep> {
+    plain(line).to_owned().try_into().ok()
+}
+
+/// Returns true if the step on `line` heals exactly `fault`.
+fn heals(line: &str, fault: &FaultStep) -> bool {
+    HealStep::try_from(plain(line).to_owned()).is_ok_and(|heal| match &heal.what {
+        HealTarget::Label(label) => label == fault.label(),
+        HealTarget::Nodes(nodes) => {
+            heal.to_string().split(' ').next() == Some(fault.kind().spec().heal_name)
+                && fault.who().next() == Some(nodes.as_slice())
+        }
+        HealTarget::All(_) => false,
+    })
 }
 
 /// Returns true if a step injects a fault or reassigns a partition.
@@ -29,26 +39,15 @@ pub(crate) fn is_fault(line: &str) -> bool {
 fn units(lines: &[&str]) -> Vec<Vec<usize>> {
     let mut taken = BTreeSet::new();
     let mut units = Vec::new();
-    for (place, line) in lines.iter().enumerate() {
+    for (index, line) in lines.iter().enumerate() {
         // `let` bindings are removed once they are unused, and no anomaly can occur without load.
-        if taken.contains(&place) || plain(line).starts_with("let ") || plain(line) == "load on" {
+        if taken.contains(&index) || plain(line).starts_with("let ") || plain(line) == "load on" {
             continue;
         }
-        let mut unit = vec![place];
+        let mut unit = vec![index];
         if let Some(fault) = fault(line) {
-            let undo = match fault.spec().heal_name {
-                "heal" => "reconnect",
-                name => name,
-            };
-            // The heal step repeats either all of the fault's arguments or only its nodes.
-            let whom = plain(line).split_once(' ').map_or("", |(_, whom)| whom);
-            let nodes = whom.split(' ').next();
-            let heals = |later: &str| {
-                let (verb, healed) = plain(later).split_once(' ').unwrap_or_default();
-                verb == undo && (healed == whom || Some(healed) == nodes)
-            };
-            let healing = (place + 1..lines.len())
-                .find(|later| !taken.contains(later) && heals(lines[*later]));
+            let healing = (index + 1..lines.len())
+                .find(|later| !taken.contains(later) && heals(lines[*later], &fault));
             unit.extend(healing);
         }
         taken.extend(unit.iter().copied());
@@ -57,22 +56,22 @@ fn units(lines: &[&str]) -> Vec<Vec<usize>> {
     units
 }
 
-/// Removes the steps at the indices in `gone`, and any `let` bindings that become unused.
-fn without(lines: &[&str], gone: &BTreeSet<usize>) -> String {
+/// Removes the steps at the indices in `removed`, and any `let` bindings that become unused.
+fn without(lines: &[&str], removed: &BTreeSet<usize>) -> String {
     let mut kept: Vec<&str> = lines
         .iter()
         .enumerate()
-        .filter(|(place, _)| !gone.contains(place))
+        .filter(|(index, _)| !removed.contains(index))
         .map(|(_, line)| *line)
         .collect();
-    while let Some(unused) = (0..kept.len()).rev().find(|place| {
+    while let Some(unused) = (0..kept.len()).rev().find(|index| {
         let Some((names, _)) =
-            plain(kept[*place]).strip_prefix("let ").and_then(|rest| rest.split_once('='))
+            plain(kept[*index]).strip_prefix("let ").and_then(|rest| rest.split_once('='))
         else {
             return false;
         };
         let used = |name: &str| {
-            kept[place + 1..].iter().any(|later| {
+            kept[index + 1..].iter().any(|later| {
                 later.split(|one: char| !one.is_alphanumeric()).any(|word| word == name)
             })
         };
@@ -85,37 +84,37 @@ fn without(lines: &[&str], gone: &BTreeSet<usize>) -> String {
 
 /// Returns reduced candidates, largest step removals first, each with a description of what was
 /// removed.
-pub(crate) fn smaller(scenario: &Scenario) -> Vec<(String, Scenario)> {
+pub(crate) fn reductions(scenario: &Scenario) -> Vec<(String, Scenario)> {
     let lines: Vec<&str> = scenario.steps.lines().filter(|line| !line.trim().is_empty()).collect();
     let units = units(&lines);
     let mut found: Vec<(String, Scenario)> = Vec::new();
     let mut size = units.len() / 2;
     while size > 0 {
         for part in units.chunks(size) {
-            let gone: BTreeSet<usize> = part.iter().flatten().copied().collect();
-            let steps = without(&lines, &gone);
+            let removed: BTreeSet<usize> = part.iter().flatten().copied().collect();
+            let steps = without(&lines, &removed);
             if steps.lines().any(|line| !plain(line).starts_with("let ")) {
-                let what = if size == 1 {
+                let description = if size == 1 {
                     format!("`{}`", plain(lines[part[0][0]]))
                 } else {
-                    format!("{} steps", gone.len())
+                    format!("{} steps from `{}`", removed.len(), plain(lines[part[0][0]]))
                 };
-                found.push((what, Scenario { steps, ..scenario.clone() }));
+                found.push((description, Scenario { steps, ..scenario.clone() }));
             }
         }
         size /= 2;
     }
-    let mut add = |what: String, change: &dyn Fn(&mut Scenario)| {
+    let mut add = |description: String, change: &dyn Fn(&mut Scenario)| {
         let mut one = scenario.clone();
         change(&mut one);
         if one != *scenario {
-            found.push((what, one));
+            found.push((description, one));
         }
     };
-    let usual = LoadShape::default();
-    add("most clients".into(), &|one| {
+    let defaults = LoadShape::default();
+    add("the additional clients".into(), &|one| {
         one.load.producers = 1;
-        one.load.consumers = one.load.consumers.min(usual.consumers);
+        one.load.consumers = one.load.consumers.min(defaults.consumers);
     });
     add("partitions that the steps do not name".into(), &|one| {
         let named = |key: &str| one.steps.contains(key);
@@ -129,37 +128,44 @@ pub(crate) fn smaller(scenario: &Scenario) -> Vec<(String, Scenario)> {
             one.topic.partitions = highest + 1;
         }
     });
-    add("nine tenths of the load".into(), &|one| {
-        one.load.rate = (one.load.rate / 10.0).max(20.0).min(one.load.rate);
-    });
-    add("half of the load".into(), &|one| {
-        one.load.rate = (one.load.rate / 2.0).max(20.0).min(one.load.rate);
+    if scenario.steps.contains("load on") {
+        add("90% of the load".into(), &|one| {
+            one.load.rate = (one.load.rate / 10.0).max(20.0).min(one.load.rate);
+        });
+        add("half of the load".into(), &|one| {
+            one.load.rate = (one.load.rate / 2.0).max(20.0).min(one.load.rate);
+        });
+    }
+    // One trial can replace many when most configs are irrelevant.
+    add("the config overrides".into(), &|one| {
+        one.cluster.settings.retain(|name, _| name == "seeded.bugs");
+        one.topic.settings.clear();
+        one.producer.retain(|name, _| name == "acks");
+        one.consumer.clear();
     });
     for name in scenario.cluster.settings.keys().filter(|name| *name != "seeded.bugs") {
-        add(format!("{name} of the nodes"), &|one| drop(one.cluster.settings.remove(name)));
+        add(format!("the node config {name}"), &|one| drop(one.cluster.settings.remove(name)));
     }
     for name in scenario.topic.settings.keys() {
-        add(format!("{name} of the topics"), &|one| drop(one.topic.settings.remove(name)));
+        add(format!("the topic config {name}"), &|one| drop(one.topic.settings.remove(name)));
     }
     for name in scenario.producer.keys() {
-        add(format!("{name} of the producers"), &|one| drop(one.producer.remove(name)));
+        add(format!("the producer config {name}"), &|one| drop(one.producer.remove(name)));
     }
+    for name in scenario.consumer.keys() {
+        add(format!("the consumer config {name}"), &|one| drop(one.consumer.remove(name)));
+    }
+    found.retain(|(_, candidate)| candidate.validate().is_ok());
     found
 }
 
 #[cfg(test)]
 mod tests {
+    use super::super::fixtures::scenario;
     use super::*;
 
     const STEPS: &str = "let A = leader of t-0\nlet B,C = followers of t-0\nload on\nwait 1000ms\ntry kill C\ntry await isr of t-0 lacks C within 10s\n\
         try slow B to 20kbit\ntry start C\ntry hurry B\ntry kill A\nwait 500ms";
-
-    fn scenario(steps: &str) -> Scenario {
-        let text = format!("title='x'\nabout='y'\nsteps='''\n{steps}\n'''");
-        let mut scenario = Scenario::parse("s", &text).unwrap();
-        scenario.steps = scenario.steps.trim().to_owned();
-        scenario
-    }
 
     #[test]
     fn heal_steps_and_unused_bindings_are_removed_with_their_fault() {
@@ -171,12 +177,12 @@ mod tests {
 
     #[test]
     fn every_candidate_parses_and_differs_from_the_original() {
-        let whole = scenario(STEPS);
-        let found = smaller(&whole);
+        let original = scenario(STEPS);
+        let found = reductions(&original);
         assert!(found.len() > 6, "{found:?}");
-        for (what, one) in found {
-            assert!(one.parsed_steps().is_ok(), "{what}: {}", one.steps);
-            assert_ne!(one, whole, "{what}");
+        for (description, one) in found {
+            assert!(one.parsed_steps().is_ok(), "{description}: {}", one.steps);
+            assert_ne!(one, original, "{description}");
         }
     }
 
@@ -184,8 +190,9 @@ mod tests {
     #[test]
     fn repeated_reduction_removes_all_irrelevant_steps() {
         let mut best = scenario(STEPS);
-        let shows = |one: &Scenario| one.steps.contains("load on") && one.steps.contains("kill A");
-        while let Some((_, next)) = smaller(&best).into_iter().find(|(_, one)| shows(one)) {
+        let reproduces =
+            |one: &Scenario| one.steps.contains("load on") && one.steps.contains("kill A");
+        while let Some((_, next)) = reductions(&best).into_iter().find(|(_, one)| reproduces(one)) {
             best = next;
         }
         assert_eq!(best.steps, "let A = leader of t-0\nload on\ntry kill A");

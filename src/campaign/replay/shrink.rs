@@ -1,122 +1,99 @@
-//! Delta debugging of a scenario: removes parts as long as the anomaly reproduces often enough.
+//! Runs the candidates of `shrink` on real clusters, and stores the results so that it can resume.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
-use tracing::info;
 
 use super::attempts::{Attempts, Tally};
-use super::reduce::smaller;
-use super::convert::toml;
+use super::search::{Trial, Trials};
+use crate::plan::Plan;
+use crate::plan::system::system_text;
 use crate::process::exit::Failure;
-use crate::process::interrupt::Interrupts;
-use crate::run::store::write_json;
+use crate::run::store::{read_json, write_json};
 use crate::scenario::Scenario;
 
-/// The parameters of a minimization.
-#[derive(Clone, Debug)]
-pub(crate) struct Shrink {
-    /// The attempts to run for each candidate.
-    pub(crate) attempts: Attempts,
-    /// Number of attempts that must reproduce the anomaly.
-    pub(crate) needed: u32,
-    /// Time after which no new candidate starts.
-    pub(crate) budget: Duration,
-    /// Directory for the candidates' runs and the resumable search state.
-    pub(crate) dir: PathBuf,
-}
+const STATE_FILE: &str = "shrink.json";
 
-/// The search state, stored as `shrink.json`.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-struct Known {
-    /// TOML source of the smallest scenario that reproduced the anomaly.
+/// The search is deterministic given its trials' results, so those are all that resuming needs.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+struct State {
+    /// The TOML source of the smallest scenario. Only earlier releases store it.
+    #[serde(skip_serializing_if = "Option::is_none")]
     best: Option<String>,
-    /// Whether each tested candidate reproduced the anomaly, by TOML source.
-    tried: BTreeMap<String, bool>,
+    trials: BTreeMap<String, Tally>,
 }
 
-/// Minimizes `whole`. Returns `None` if `whole` itself does not reproduce the anomaly.
-pub(crate) async fn shrink(
-    wanted: &Shrink,
-    whole: Scenario,
-    interrupts: &Interrupts,
-) -> Result<Option<Scenario>, Failure> {
-    let begun = Instant::now();
-    let place = wanted.dir.join("shrink.json");
-    let mut known: Known = fs::read(&place)
-        .ok()
-        .and_then(|text| serde_json::from_slice(&text).ok())
-        .unwrap_or_default();
-    let stored = known.best.as_ref().and_then(|text| Scenario::parse("smallest", text).ok());
-    let mut best = if let Some(best) = stored {
-        info!("going on where the last start ended: {} steps", best.steps.lines().count());
-        best
-    } else if shows(wanted, &whole, &mut known, interrupts).await? {
-        whole
-    } else {
-        return Ok(None);
-    };
-    keep(&place, &mut known, &best)?;
-    // A reduction that failed once rarely succeeds later, so retry it only after all others.
-    let mut refused: BTreeSet<String> = BTreeSet::new();
-    loop {
-        let (again, first): (Vec<_>, Vec<_>) =
-            smaller(&best).into_iter().partition(|(what, _)| refused.contains(what));
-        let mut next = None;
-        for (what, candidate) in first.into_iter().chain(again) {
-            if interrupts.is_stopped() || begun.elapsed() > wanted.budget {
-                info!("stopped; the next start goes on from here");
-                return Ok(Some(best));
-            }
-            let is_new = !known.tried.contains_key(&toml(&candidate));
-            let is_back = shows(wanted, &candidate, &mut known, interrupts).await?;
-            if is_new && !interrupts.is_stopped() {
-                info!("without {what}: {}", if is_back { "it comes back" } else { "it does not" });
-            }
-            if is_back {
-                next = Some(candidate);
-                break;
-            }
-            refused.insert(what);
+/// Runs each candidate as `scenario run` would, so that the result holds for the written file.
+pub(crate) struct ClusterTrials<'a> {
+    attempts: Attempts<'a>,
+    base: Plan,
+    dir: PathBuf,
+    state: State,
+    started: Instant,
+    budget: Duration,
+}
+
+impl<'a> ClusterTrials<'a> {
+    /// Starts or resumes the search in `dir`, on the system and backend of `plan`.
+    pub(crate) fn new(attempts: Attempts<'a>, plan: &Plan, dir: PathBuf, budget: Duration) -> Self {
+        let mut base = Plan {
+            seed: plan.seed,
+            cluster: plan.cluster.clone(),
+            probing: plan.probing.clone(),
+            recovery_limit_ms: plan.recovery_limit_ms,
+            ..Plan::default()
+        };
+        base.cluster.system_config.clear();
+        base.cluster.stock_timeouts = false;
+        let state = read_json(&dir.join(STATE_FILE)).unwrap_or_default();
+        Self { attempts, base, dir, state, started: Instant::now(), budget }
+    }
+
+    /// Returns the scenario at which an earlier release stopped.
+    pub(crate) fn resumed(&self) -> Option<Scenario> {
+        Scenario::parse("replay", self.state.best.as_ref()?).ok()
+    }
+
+    /// Discards the stored results, so that the next search makes new attempts.
+    pub(crate) fn reset(&self) -> Result<(), Failure> {
+        Ok(write_json(&self.dir.join(STATE_FILE), &State::default())?)
+    }
+}
+
+impl Trials for ClusterTrials<'_> {
+    async fn run(&mut self, scenario: &Scenario, trial: Trial) -> Result<Option<Tally>, Failure> {
+        let system = system_text(self.base.cluster.system, &self.base.cluster.version);
+        let id =
+            format!("{} on {system}, {trial:?}\n{}", self.attempts.target, scenario.to_toml()?);
+        if let Some(tally) = self.state.trials.get(&id) {
+            return Ok(Some(*tally));
         }
-        let Some(smaller) = next else { return Ok(Some(best)) };
-        best = smaller;
-        info!("{} steps are left", best.steps.lines().count());
-        keep(&place, &mut known, &best)?;
+        let number = self.state.trials.len() as u64;
+        let dir = self.dir.join(format!("candidate-{number}"));
+        let plan = scenario.plan(self.base.clone())?;
+        // A scenario file has no seed, so it must reproduce with any.
+        let plans = (0..trial.attempts).map(|attempt| Plan {
+            seed: plan.seed ^ ((number << 16) + u64::from(attempt)),
+            ..plan.clone()
+        });
+        let tally = self.attempts.run(plans, &dir, |tally| trial.is_decided(tally)).await?.tally;
+        if !trial.accepts(tally) && tally.inconclusive == 0 {
+            // Leftovers only use disk space.
+            let _ = fs::remove_dir_all(&dir);
+        }
+        if self.attempts.interrupts.is_stopped() {
+            return Ok(None);
+        }
+        self.state.trials.insert(id, tally);
+        write_json(&self.dir.join(STATE_FILE), &self.state)?;
+        Ok(Some(tally))
     }
-}
 
-fn keep(place: &Path, known: &mut Known, best: &Scenario) -> Result<(), Failure> {
-    known.best = Some(toml(best));
-    write_json(place, known).map_err(Failure::from)
-}
-
-/// Returns true if `scenario` reproduces the anomaly. Caches the result in `known`.
-async fn shows(
-    wanted: &Shrink,
-    scenario: &Scenario,
-    known: &mut Known,
-    interrupts: &Interrupts,
-) -> Result<bool, Failure> {
-    let text = toml(scenario);
-    if let Some(result) = known.tried.get(&text) {
-        return Ok(*result);
+    fn is_over_budget(&self) -> bool {
+        self.started.elapsed() > self.budget
     }
-    let dir = wanted.dir.join(format!("candidate-{}", known.tried.len()));
-    let attempts = wanted.attempts.of(scenario, &dir)?;
-    let (most, needed) = (attempts.most, wanted.needed);
-    let decided = |tally: Tally| tally.back >= needed || tally.judged - tally.back > most - needed;
-    let tally = attempts.run(&dir, interrupts, decided).await?;
-    let result = tally.back >= needed;
-    if !interrupts.is_stopped() {
-        known.tried.insert(text, result);
-    }
-    if !result {
-        // Keep only the runs of successful candidates, to save disk space.
-        let _ = fs::remove_dir_all(&dir);
-    }
-    Ok(result)
 }

@@ -1,23 +1,28 @@
 //! `highwater scenario`.
 
 use std::fmt::Write as _;
+use std::fs;
 use std::path::PathBuf;
 
 use serde::Serialize;
 use tracing::info;
 
+use crate::campaign::{Runner, plan_job};
 use crate::cli::{Format, ScenarioArgs, ScenarioCommand};
-use crate::plan::Plan;
-use crate::plan::system::SystemKind;
+use crate::plan::durations::millis;
+use crate::plan::probing::Probing;
+use crate::plan::system::{KafkaHome, SystemChoice, SystemKind};
+use crate::plan::{ClusterPlan, Plan, ScenarioPlan, fresh_seed, node_log, pairs};
 use crate::process::console::{Console, print};
 use crate::process::exit::{Exit, Failure};
 use crate::process::interrupt::Interrupts;
 use crate::report::page::leave_page;
 use crate::report::terminal::run_report;
-use crate::run::store::{RunDir, TestFile, can_store_in};
+use crate::run::store::{RunDir, TestFile, can_store_in, newest};
 use crate::run::{Ended, prepare, run_test};
 use crate::scenario::{
-    Expectation, Outcome, Scenario, compare, find, guide, ours, problems, source_of, written_text,
+    Expectation, Outcome, PROBE_INTERVAL, Scenario, compare, find, guide, ours, problems,
+    source_of, system_problems, written_text,
 };
 
 pub(super) fn dispatch(command: &ScenarioCommand) -> Result<Exit, Failure> {
@@ -34,18 +39,33 @@ pub(super) fn dispatch(command: &ScenarioCommand) -> Result<Exit, Failure> {
 }
 
 fn check(files: &[PathBuf]) -> Result<Exit, Failure> {
-    let mut wrong = 0;
+    let mut exit = Exit::Valid;
     for file in files {
-        let found = problems(&written_text(file)?);
-        wrong += found.len();
-        let found: Vec<String> = found.iter().map(|problem| problem.in_file(file)).collect();
-        if found.is_empty() {
-            print(&format!("{}: can be played", file.display()))?;
+        let text = written_text(file)?;
+        let Ok(scenario) = Scenario::parse("check", &text) else {
+            problems(&text).iter().try_for_each(|problem| print(&problem.in_file(file)))?;
+            exit = Exit::BadData;
+            continue;
+        };
+        let mut playable = Vec::new();
+        for system in SystemKind::ALL {
+            let found = system_problems(&scenario, system);
+            for problem in &found {
+                print(&format!("{}: cannot be played on {system}: {problem}", file.display()))?;
+            }
+            if found.is_empty() && !matches!(scenario.expected(system), Expectation::Unsupported(_))
+            {
+                playable.push(system.name());
+            }
+        }
+        if playable.is_empty() {
+            print(&format!("{}: no system can play this scenario", file.display()))?;
+            exit = Exit::BadData;
         } else {
-            print(&found.join("\n"))?;
+            print(&format!("{}: can be played on {}", file.display(), playable.join(" and ")))?;
         }
     }
-    Ok(if wrong == 0 { Exit::Valid } else { Exit::BadData })
+    Ok(exit)
 }
 
 fn list(format: Format) -> Result<Exit, Failure> {
@@ -68,14 +88,14 @@ fn list(format: Format) -> Result<Exit, Failure> {
             scenario.rules.iter().chain(&scenario.source).map(String::as_str).collect();
         let _ = writeln!(text, "{}\n    {} ({})", scenario.name, scenario.title, from.join(", "));
         for system in SystemKind::ALL {
-            let _ = writeln!(text, "    {system:<10} {}", words(&scenario.expected(system)));
+            let _ = writeln!(text, "    {system:<10} {}", describe(&scenario.expected(system)));
         }
     }
     print(&text)?;
     Ok(Exit::Valid)
 }
 
-fn words(expected: &Expectation) -> String {
+fn describe(expected: &Expectation) -> String {
     match expected {
         Expectation::Valid => "valid".to_owned(),
         Expectation::Anomalies(names) => names.join(", "),
@@ -83,116 +103,196 @@ fn words(expected: &Expectation) -> String {
     }
 }
 
+/// Returns the parts of each scenario's plan that come from the flags.
+fn base_plan(args: &ScenarioArgs) -> Result<Plan, Failure> {
+    let home = KafkaHome::from_flag_or_env(args.kafka_home.as_deref());
+    let choice = SystemChoice::for_backend(&args.system, home, args.backend)?;
+    Ok(Plan {
+        seed: args.seed.unwrap_or_else(fresh_seed),
+        cluster: ClusterPlan {
+            system: choice.system,
+            version: choice.version,
+            kafka_home: choice.kafka_home,
+            backend: args.backend,
+            system_config: pairs("--system-config", &args.system_config)?,
+            node_log: node_log(choice.system, args.node_log.as_ref())?,
+            ..ClusterPlan::default()
+        },
+        probing: Probing::from_args(&args.probing, PROBE_INTERVAL)?,
+        recovery_limit_ms: millis("--recovery-limit", args.recovery_limit)?,
+        allow: args.allow.names.clone(),
+        keep_data: args.keep_data,
+        ..Plan::default()
+    })
+}
+
 fn start(args: &ScenarioArgs) -> Result<Exit, Failure> {
-    let scenarios = find(&args.names)?;
-    let plans = scenarios
-        .iter()
-        .map(|scenario| Plan::of_scenario(scenario, args))
-        .collect::<Result<Vec<_>, _>>()?;
+    let mut plans = Vec::new();
+    for scenario in find(&args.names)? {
+        plans.push(scenario.plan(base_plan(args)?).map_err(|failure| {
+            Failure::bad_data(format!("scenario {}: {failure}", scenario.name))
+        })?);
+    }
     can_store_in(&args.results)?;
-    let first = plans.first().map(|plan| plan.cluster.clone());
-    super::in_two_processes(
-        args.backend,
-        || first.as_ref().map_or(Ok(()), |cluster| prepare(cluster).map(drop)),
-        || play_all(args, plans),
-    )
+    let download = || plans.first().map_or(Ok(()), |plan| prepare(&plan.cluster).map(drop));
+    if args.jobs > 1 {
+        download()?;
+        return super::runtime()?.block_on(play_all(args, &plans));
+    }
+    super::in_two_processes(args.backend, download, || play_all(args, &plans))
 }
 
 /// The result of one scenario.
 #[derive(Serialize)]
-struct Line {
+struct ScenarioResult {
     scenario: String,
     system: SystemKind,
     expected: Expectation,
     outcome: Outcome,
-    /// The run directory, or `None` if the scenario is unsupported.
+    /// The run directory, or `None` if the scenario did not run.
     run: Option<PathBuf>,
 }
 
-async fn play_all(args: &ScenarioArgs, plans: Vec<Plan>) -> Result<Exit, Failure> {
+/// One invocation of `scenario run`.
+struct Batch<'a> {
+    args: &'a ScenarioArgs,
+    plans: &'a [Plan],
+    /// One entry per plan.
+    results: Vec<ScenarioResult>,
+    console: Console,
+    interrupts: Interrupts,
+}
+
+async fn play_all(args: &ScenarioArgs, plans: &[Plan]) -> Result<Exit, Failure> {
     let interrupts = Interrupts::watch()?;
     let console = Console::begin(&args.output, None)
-        .map_err(|error| Failure::internal(format!("nothing can be logged: {error}")))?;
-    let alone = plans.len() == 1;
-    let mut lines = Vec::new();
-    for plan in plans {
-        if interrupts.is_stopped() {
-            break;
+        .map_err(|error| Failure::internal(format!("failed to set up logging: {error}")))?;
+    let mut batch = Batch { args, plans, results: Vec::new(), console, interrupts };
+    let mut supported = Vec::new();
+    for (index, plan) in plans.iter().enumerate() {
+        let ScenarioPlan { name, expected, .. } =
+            plan.scenario.clone().ok_or_else(|| Failure::internal("the plan has no scenario"))?;
+        batch.results.push(ScenarioResult {
+            scenario: name,
+            system: plan.cluster.system,
+            expected: expected.clone(),
+            outcome: Outcome::Unknown("interrupted".to_owned()),
+            run: None,
+        });
+        if let Expectation::Unsupported(reason) = expected {
+            batch.results[index].outcome = Outcome::Unsupported(reason);
+            batch.report(index, None)?;
+        } else {
+            supported.push(index);
         }
-        let (line, report) = play(args, plan, &console, &interrupts).await?;
-        if args.output.format == Format::Human {
-            // With several scenarios, print full reports only for unexpected results.
-            if (alone || line.outcome != Outcome::AsExpected) && !args.output.quiet {
-                console.print(&report)?;
+    }
+    if args.jobs > 1 {
+        batch.play_concurrently(supported).await?;
+    } else {
+        for index in supported {
+            if !batch.interrupts.is_stopped() {
+                batch.play(index).await?;
             }
-            console.print(&summary(&line))?;
         }
-        lines.push(line);
     }
     if args.output.format == Format::Json {
-        super::stored::print_json(&lines)?;
+        super::stored::print_json(&batch.results)?;
     }
-    let is = |wanted: fn(&Outcome) -> bool| lines.iter().any(|line| wanted(&line.outcome));
-    Ok(if is(|outcome| matches!(outcome, Outcome::Otherwise(_))) {
+    let outcomes = || batch.results.iter().map(|result| &result.outcome);
+    Ok(if outcomes().any(|outcome| matches!(outcome, Outcome::Otherwise(_))) {
         Exit::Invalid
-    } else if is(|outcome| matches!(outcome, Outcome::Unknown(_))) || lines.is_empty() {
+    } else if outcomes().any(|outcome| matches!(outcome, Outcome::Unknown(_))) {
         Exit::Unknown
     } else {
         Exit::Valid
     })
 }
 
-fn summary(line: &Line) -> String {
-    let Line { scenario, system, expected, outcome, .. } = line;
+fn summary(result: &ScenarioResult) -> String {
+    let ScenarioResult { scenario, system, expected, outcome, .. } = result;
     match outcome {
-        Outcome::AsExpected => format!("{scenario} on {system}: as expected ({})", words(expected)),
+        Outcome::AsExpected => {
+            format!("{scenario} on {system}: as expected ({})", describe(expected))
+        }
         Outcome::Otherwise(what) => format!("{scenario} on {system}: NOT as expected: {what}"),
         Outcome::Unknown(why) => format!("{scenario} on {system}: unknown: {why}"),
         Outcome::Unsupported(why) => format!("{scenario} on {system}: unsupported: {why}"),
     }
 }
 
-async fn play(
-    args: &ScenarioArgs,
-    plan: Plan,
-    console: &Console,
-    interrupts: &Interrupts,
-) -> Result<(Line, String), Failure> {
-    let Some(scenario) = plan.scenario.clone() else {
-        return Err(Failure::internal("a scenario's plan without a scenario"));
-    };
-    let line = |outcome, run: Option<&RunDir>| Line {
-        scenario: scenario.name.clone(),
-        system: plan.cluster.system,
-        expected: scenario.expected.clone(),
-        outcome,
-        run: run.map(|run| run.path().to_owned()),
-    };
-    if let Expectation::Unsupported(why) = &scenario.expected {
-        return Ok((line(Outcome::Unsupported(why.clone()), None), String::new()));
+impl Batch<'_> {
+    /// Runs one scenario in this process.
+    async fn play(&mut self, index: usize) -> Result<(), Failure> {
+        let (plan, name) = (&self.plans[index], &self.results[index].scenario);
+        let run_dir = RunDir::create(&self.args.results, &plan.name)?;
+        self.console
+            .log_into(run_dir.path())
+            .map_err(|error| Failure::internal(format!("failed to create driver.log: {error}")))?;
+        info!("{name}: seed {}; stored in {}", plan.seed, run_dir.path().display());
+        let prepared = prepare(&plan.cluster)?;
+        let mut test = TestFile::begin(plan.clone(), super::test::versions(&prepared));
+        run_dir.write_test(&test)?;
+        let run = run_test(plan, prepared, &run_dir, &mut test, &self.console, &self.interrupts);
+        let ended = Box::pin(run).await;
+        if ended.as_ref().is_err_and(|failure| failure.exit == Exit::Usage) {
+            run_dir.discard(&self.args.results);
+        }
+        if let Ended::Judged(verdict) = ended? {
+            run_dir.write_verdict(&verdict)?;
+            leave_page(&run_dir, &verdict);
+        }
+        self.report(index, Some(&run_dir))
     }
-    let run_dir = RunDir::create(&args.results, &plan.name)?;
-    console
-        .log_into(run_dir.path())
-        .map_err(|error| Failure::internal(format!("driver.log cannot be written: {error}")))?;
-    info!("{}: seed {}; stored in {}", scenario.name, plan.seed, run_dir.path().display());
-    let prepared = prepare(&plan.cluster)?;
-    let mut test = TestFile::begin(plan.clone(), super::test::versions(&prepared));
-    run_dir.write_test(&test)?;
-    let ended = Box::pin(run_test(&plan, prepared, &run_dir, &mut test, console, interrupts)).await;
-    if ended.as_ref().is_err_and(|failure| failure.exit == Exit::Usage) {
-        run_dir.discard(&args.results);
+
+    /// Runs scenarios in child processes, and moves each run to where [`Self::play`] stores it.
+    async fn play_concurrently(&mut self, indices: Vec<usize>) -> Result<(), Failure> {
+        let store = &self.args.results;
+        let staging = store.join(format!(".scenarios-{}", std::process::id()));
+        let jobs = indices.into_iter().map(|index| {
+            plan_job(&self.plans[index], staging.join(index.to_string())).map(|job| (index, job))
+        });
+        let mut jobs = jobs.collect::<Result<Vec<_>, _>>()?.into_iter();
+        let mut runner = Runner::fixed(self.args.jobs.into(), &self.interrupts);
+        while let Some((index, record)) = runner.next(|| jobs.next()).await? {
+            self.results[index].outcome = Outcome::Unknown(record.last_line);
+            let Some(staged) = newest(&record.dir) else {
+                self.report(index, None)?;
+                continue;
+            };
+            let run_dir = RunDir::create(store, &self.plans[index].name)?;
+            fs::rename(staged.path(), run_dir.path()).map_err(|error| {
+                Failure::internal(format!("failed to move {}: {error}", staged.path().display()))
+            })?;
+            self.report(index, Some(&run_dir))?;
+        }
+        // Leftovers only use disk space.
+        let _ = fs::remove_dir_all(staging);
+        Ok(())
     }
-    let ended = ended?;
-    let Ended::Judged(verdict) = ended else {
-        let outcome = Outcome::Unknown("interrupted".to_owned());
-        return Ok((line(outcome, Some(&run_dir)), String::new()));
-    };
-    run_dir.write_verdict(&verdict)?;
-    leave_page(&run_dir, &verdict);
-    let outcome = compare(&scenario.expected, &verdict);
-    if !plan.keep_data && outcome == Outcome::AsExpected {
-        run_dir.remove_data();
+
+    /// Compares a run's verdict, if it has one, with the expectation, and prints the result.
+    fn report(&mut self, index: usize, run_dir: Option<&RunDir>) -> Result<(), Failure> {
+        let (result, output) = (&mut self.results[index], &self.args.output);
+        result.run = run_dir.map(|run_dir| run_dir.path().to_owned());
+        if let Some(run_dir) = run_dir
+            && let Some(verdict) = run_dir.read_verdict()?
+        {
+            result.outcome = compare(&result.expected, &verdict);
+            let is_expected = result.outcome == Outcome::AsExpected;
+            if is_expected && !self.args.keep_data {
+                run_dir.remove_data();
+            }
+            // With several scenarios, print full reports only for unexpected results.
+            if output.format == Format::Human
+                && !output.quiet
+                && (self.plans.len() == 1 || !is_expected)
+            {
+                self.console.print(&run_report(run_dir, &run_dir.read_test()?, &verdict, false))?;
+            }
+        }
+        if output.format == Format::Human {
+            self.console.print(&summary(result))?;
+        }
+        Ok(())
     }
-    Ok((line(outcome, Some(&run_dir)), run_report(&run_dir, &test, &verdict, false)))
 }

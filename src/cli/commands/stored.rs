@@ -18,56 +18,6 @@ use crate::report::terminal::{Shown, run_report, verdict_report};
 use crate::run::input::Input;
 use crate::run::store::{self, RunDir};
 
-/// Resolves `path`, a history file or a run directory, to an existing history file.
-pub(super) fn history_of(path: &Path) -> Result<PathBuf, Failure> {
-    if !path.exists() {
-        return Err(Failure::bad_data(format!("{}: there is no such file", path.display())));
-    }
-    if !path.is_dir() {
-        return Ok(path.to_owned());
-    }
-    let history = RunDir::open(path.to_owned()).history();
-    if history.exists() {
-        Ok(history)
-    } else {
-        Err(Failure::bad_data(format!(
-            "{}: the folder holds no history.jsonl (nor history.jsonl.zst)",
-            path.display()
-        )))
-    }
-}
-
-/// Reads a history, adding the path to any error.
-pub(super) fn read_history(path: &Path) -> Result<History, Failure> {
-    let wrong = |error: String| Failure::bad_data(format!("{}: {error}", path.display()));
-    let file = File::open(path).map_err(|error| wrong(error.to_string()))?;
-    History::read(file).map_err(|error| wrong(error.to_string()))
-}
-
-/// A stored run with its history and verdict.
-pub(super) struct Recorded {
-    pub(super) run: RunDir,
-    /// Path of the history file.
-    pub(super) path: PathBuf,
-    pub(super) history: History,
-    pub(super) verdict: Verdict,
-}
-
-/// Loads the run named by `text`. Runs the checkers if it has no readable verdict.
-///
-/// # Errors
-/// Returns a bad-data failure if the run is missing or its history is corrupt.
-pub(super) fn recorded(results: &Path, text: &str) -> Result<Recorded, Failure> {
-    let run = store::find(results, text).map_err(bad_data)?;
-    let path = history_of(run.path())?;
-    let history = read_history(&path)?;
-    let verdict = match run.read_verdict() {
-        Ok(Some(verdict)) => verdict,
-        _ => checkers::judge(&history),
-    };
-    Ok(Recorded { run, path, history, verdict })
-}
-
 /// Lists stored runs.
 pub(super) fn runs(args: &RunsArgs) -> Result<Exit, Failure> {
     let runs = store::list(&args.results).map_err(bad_data)?;

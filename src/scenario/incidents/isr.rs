@@ -68,7 +68,10 @@ impl Incident<'_> {
             return None;
         }
         let limit_ms = self.config.session_ms + FENCED_MS;
-        self.attempt(format!("await isr of {} lacks {follower} within {limit_ms}ms", self.partition));
+        self.attempt(format!(
+            "await isr of {} lacks {follower} within {limit_ms}ms",
+            self.partition
+        ));
         // The leader must not wait for a replica that is ineligible for the ISR (R17).
         self.expect_progress(0);
         Some(self.undo.remove(0))
@@ -158,7 +161,8 @@ impl Incident<'_> {
         self.steps.push(format!("then wait {SAMPLING_MS}ms"));
         if self.config.has("kill") {
             self.steps.push(format!("then try kill {leader}"));
-            self.steps.push(format!("then try await leader of {partition} is not {leader} within 3s"));
+            self.steps
+                .push(format!("then try await leader of {partition} is not {leader} within 3s"));
             self.undo.push(Heal { step: format!("start {leader}"), away: Vec::new() });
         }
     }

@@ -69,7 +69,8 @@ impl Incident<'_> {
         self.attempt(format!("await isr of {partition} has {replicas} within 5s"));
         let limit_ms = self.config.session_ms + ELECTION_MS;
         if self.then_inject_one_of(down("L", &[])) {
-            self.steps.push(format!("then expect leader of {partition} is not L within {limit_ms}ms"));
+            self.steps
+                .push(format!("then expect leader of {partition} is not L within {limit_ms}ms"));
             self.wait(500);
         }
     }
@@ -89,8 +90,9 @@ impl Incident<'_> {
         let limit_ms = self.config.session_ms + ELECTION_MS;
         if self.then_inject_one_of(down("C", &[])) {
             for partition in keys {
-                self.steps
-                    .push(format!("then expect leader of {partition} is not C within {limit_ms}ms"));
+                self.steps.push(format!(
+                    "then expect leader of {partition} is not C within {limit_ms}ms"
+                ));
             }
             self.wait(500);
         }
@@ -104,8 +106,10 @@ impl Incident<'_> {
         self.attempt(format!("await isr of {partition} has L,{follower},{others} within 5s"));
         let at_once = |one: &FaultPair| ["kill", "power-off", "pause"].contains(&one.fault);
         let limit_ms = self.config.session_ms + ELECTION_MS;
-        if self.then_inject_one_of(down(&format!("L,{follower}"), &[]).into_iter().filter(at_once)) {
-            self.steps.push(format!("then expect leader of {partition} is {others} within {limit_ms}ms"));
+        if self.then_inject_one_of(down(&format!("L,{follower}"), &[]).into_iter().filter(at_once))
+        {
+            self.steps
+                .push(format!("then expect leader of {partition} is {others} within {limit_ms}ms"));
         }
     }
 

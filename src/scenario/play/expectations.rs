@@ -14,7 +14,7 @@ use serde_json::{Value as Json, json};
 use tokio::time::sleep;
 
 use super::super::condition_syntax::{Condition, OffsetKind};
-use super::super::poll::{Subject, POLL_INTERVAL, Poller, Waited};
+use super::super::poll::{POLL_INTERVAL, Poller, Subject, Waited};
 use super::super::step::Step;
 use super::super::step_error::StepError;
 use super::Player;

@@ -21,7 +21,7 @@ use crate::probe::{PROBE, Probe, ProbeValue};
 use crate::promise::{EXEMPT, PROMISE};
 use crate::read_back::{CLOSING, LOG_BOUNDS};
 use crate::recovery::{INTERRUPTED, RECOVERY};
-use crate::run_config::{RETENTION, RUN_CONFIG};
+use crate::run_config::{PLAN, RETENTION, RUN_CONFIG};
 use crate::sequence::SEQUENCE_REFUSED;
 use crate::shortage::{BUSY, SHORTAGE};
 use crate::slo::SLO;
@@ -43,6 +43,7 @@ const KNOWN_EVENTS: &[&str] = &[
     PROMISE,
     EXEMPT,
     RUN_CONFIG,
+    PLAN,
     RETENTION,
     CLOSING,
     LOG_BOUNDS,
@@ -111,6 +112,7 @@ pub(super) fn take(
         }
         LOG => take_sample(history, at, Sample::Log(read(value, "a list of on-disk batches")?))?,
         RUN_CONFIG => history.run_config = Some(read(value, "a run configuration")?),
+        PLAN => history.plan = Some(read(value, "a plan")?),
         RETENTION => history.retention.push(read(value, "a retention change")?),
         SLO => history.slos.push(read(value, "an SLO")?),
         DELETED => {

@@ -1,0 +1,200 @@
+//! Converts the fault events of a history to timed steps.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use history::{History, Note};
+use nemesis::{FaultKind, FaultStep, HealStep, Step, StepAction};
+use serde_json::Value as Json;
+
+/// The replicas of one partition, starting with its initial leader. Steps call them A, B, C and so
+/// on, because another cluster may give the roles to other nodes.
+#[derive(Default)]
+pub(super) struct Aliases(Vec<String>);
+
+impl Aliases {
+    pub(super) fn new<'a>(leader: &'a str, replicas: impl IntoIterator<Item = &'a str>) -> Self {
+        let followers: BTreeSet<_> = replicas.into_iter().filter(|node| *node != leader).collect();
+        Self([leader].into_iter().chain(followers).map(str::to_owned).collect())
+    }
+
+    /// Returns the alias of `node`, or else its name.
+    pub(super) fn of(&self, node: &str) -> String {
+        let alias = self.0.iter().zip('A'..='Z').find(|(replica, _)| *replica == node);
+        alias.map_or_else(|| node.to_owned(), |(_, alias)| alias.to_string())
+    }
+
+    /// Completes `steps` with the bindings, and with a workload that outlasts them.
+    pub(super) fn under_load(&self, partition: &str, steps: Vec<String>) -> Vec<String> {
+        let mut all = vec!["load on".to_owned()];
+        let aliases: Vec<String> = self.0.iter().map(|node| self.of(node)).collect();
+        if let Some((leader, followers)) = aliases.split_first() {
+            all.push(format!("let {leader} = leader of {partition}"));
+            if !followers.is_empty() {
+                all.push(format!("let {} = followers of {partition}", followers.join(",")));
+            }
+        }
+        all.extend(steps);
+        all.push("wait 2s".to_owned());
+        all
+    }
+}
+
+/// The injections and heals of a history.
+#[derive(Default)]
+pub(super) struct Timeline {
+    /// Each step with its time in the history.
+    pub(super) steps: Vec<(u64, String)>,
+    /// The names of the faults that no step can repeat.
+    pub(super) unsupported: BTreeSet<String>,
+}
+
+impl Timeline {
+    /// Returns the steps as a nemesis script whose time starts at `start_ns`.
+    pub(super) fn script(&self, start_ns: u64) -> Vec<Step> {
+        let steps = self.steps.iter().zip(1..).filter_map(|((time_ns, text), id)| {
+            let at_ms = time_ns.saturating_sub(start_ns) / 1_000_000;
+            Some(Step { at_ms, id, action: parse(text)? })
+        });
+        steps.collect()
+    }
+}
+
+fn parse(step: &str) -> Option<StepAction> {
+    let fault = FaultStep::try_from(step.to_owned()).map(StepAction::FaultStep);
+    let action = fault.or_else(|_| HealStep::try_from(step.to_owned()).map(StepAction::HealStep));
+    action.ok().filter(|_| !step.contains(char::is_control))
+}
+
+/// Returns the time of the first client operation. Before it, the cluster was starting.
+pub(super) fn workload_start_ns(history: &History) -> u64 {
+    history.operations.iter().map(|op| op.invoked_ns).min().unwrap_or(0)
+}
+
+fn strings(value: &Json) -> impl Iterator<Item = &str> {
+    value.as_array().into_iter().flatten().filter_map(Json::as_str)
+}
+
+/// Yields the numbers of the nodes that faults name.
+pub(super) fn fault_nodes(history: &History) -> impl Iterator<Item = u32> {
+    let values = history.nemesis.iter().map(|note| &note.value);
+    let texts = values.flat_map(|value| strings(&value["nodes"]).chain(strings(&value["links"])));
+    let names = texts.flat_map(|text| text.split(['-', '>', ':']));
+    names.filter_map(|name| name.strip_prefix('n')?.parse().ok())
+}
+
+/// Converts the faults of `history`, except those that were skipped.
+pub(super) fn timeline(history: &History, aliases: &Aliases) -> Timeline {
+    let id_of = |note: &Note| Some((note.value["id"].as_u64()?, note.value.get("of").is_some()));
+    let skipped = history.nemesis.iter().filter(|note| note.value["outcome"] == "skipped");
+    let mut handled: BTreeSet<(u64, bool)> = skipped.filter_map(id_of).collect();
+    let mut heals: BTreeMap<u64, Vec<String>> = BTreeMap::new();
+    let mut timeline = Timeline::default();
+    for note in history.nemesis.iter().filter(|note| note.function != "step") {
+        let steps = match id_of(note) {
+            Some(id) if !handled.insert(id) => continue,
+            Some((id, true)) => heals.remove(&id),
+            Some((id, false)) => {
+                let (steps, undo): (Vec<_>, Vec<_>) = convert(note, aliases).into_iter().unzip();
+                if steps.is_empty() || steps.iter().any(|step| parse(step).is_none()) {
+                    timeline.unsupported.insert(note.function.clone());
+                    continue;
+                }
+                // A fault that ends by itself, such as a rolling restart, has no heal step.
+                heals.insert(id, undo.into_iter().filter(|step| parse(step).is_some()).collect());
+                Some(steps)
+            }
+            None => {
+                timeline.unsupported.insert(note.function.clone());
+                continue;
+            }
+        };
+        timeline.steps.extend(steps.into_iter().flatten().map(|step| (note.time_ns, step)));
+    }
+    timeline
+}
+
+/// Returns the steps that inject a recorded fault, each paired with the step that heals it.
+fn convert(note: &Note, aliases: &Aliases) -> Vec<(String, String)> {
+    let value = &note.value;
+    let nodes: Vec<String> = strings(&value["nodes"]).map(|node| aliases.of(node)).collect();
+    let nodes = nodes.join(",");
+    let step = match note.function.as_str() {
+        "partition" => return cuts(value, aliases),
+        "impair" => {
+            let by = value["by"].as_str().unwrap_or_default();
+            let impair = |(cut, heal): (String, String)| {
+                let step = cut.replacen("block", "impair", 1);
+                let heal = heal.replacen("unblock", "repair", 1);
+                (format!("{step} by {by}"), format!("{heal} by {by}"))
+            };
+            return cuts(value, aliases).into_iter().map(impair).collect();
+        }
+        "slow" => format!("throttle {nodes} to {}kbit", value["kbit_per_s"]),
+        "clock" => match value["offset_ms"].as_i64() {
+            Some(offset_ms) => format!("set-clock {nodes} by {offset_ms:+}ms"),
+            None => return Vec::new(),
+        },
+        "crash-at" => format!("kill {nodes}"),
+        "disk-full" => format!("fill-disk {nodes}"),
+        "disk-error" => format!("fail-disk {nodes}"),
+        name => format!("{name} {nodes}"),
+    };
+    let Ok(fault) = note.function.parse::<FaultKind>() else { return Vec::new() };
+    vec![(step, format!("{} {nodes}", fault.spec().heal_name))]
+}
+
+/// Returns the steps that recreate a network partition, each paired with its `unblock` step.
+fn cuts(value: &Json, aliases: &Aliases) -> Vec<(String, String)> {
+    let links = value["links"].as_array().into_iter().flatten().filter_map(Json::as_str);
+    let mut by_listener: BTreeMap<Option<&str>, BTreeSet<(String, String)>> = BTreeMap::new();
+    for (from, to) in links.filter_map(|link| link.split_once("->")) {
+        // `n2:brokers` means the traffic to one listener of n2.
+        let (to, listener) = to.split_once(':').map_or((to, None), |(to, of)| (to, Some(of)));
+        by_listener.entry(listener).or_default().insert((aliases.of(from), aliases.of(to)));
+    }
+    let steps = by_listener.into_iter().flat_map(|(listener, links)| {
+        let on = listener.map_or_else(String::new, |listener| format!(" on {listener}"));
+        cover_links(links)
+            .into_iter()
+            .map(move |(verb, ends)| (format!("{verb} {ends}{on}"), format!("unblock {ends}{on}")))
+    });
+    steps.collect()
+}
+
+/// Greedily covers the directed links with few steps, each returned as a verb and its endpoints.
+fn cover_links(mut remaining: BTreeSet<(String, String)>) -> Vec<(&'static str, String)> {
+    let mut steps = Vec::new();
+    while !remaining.is_empty() {
+        let both = |from: &str| -> Vec<String> {
+            let others = remaining
+                .iter()
+                .filter(|(one, to)| one == from && remaining.contains(&(to.clone(), one.clone())));
+            others.map(|(_, to)| to.clone()).collect()
+        };
+        let sources: BTreeSet<String> = remaining.iter().map(|(from, _)| from.clone()).collect();
+        let widest = sources
+            .iter()
+            .map(|from| (both(from), from.clone()))
+            .max_by_key(|(others, _)| others.len());
+        let (verb, from, others) = match widest {
+            Some((others, from)) if !others.is_empty() => ("block", from, others),
+            _ => {
+                let Some(from) = sources.first().cloned() else { break };
+                let others = remaining
+                    .iter()
+                    .filter(|(one, _)| *one == from)
+                    .map(|(_, to)| to.clone())
+                    .collect();
+                ("block-one-way", from, others)
+            }
+        };
+        for other in &others {
+            remaining.remove(&(from.clone(), other.clone()));
+            if verb == "block" {
+                remaining.remove(&(other.clone(), from.clone()));
+            }
+        }
+        steps.push((verb, format!("{from} from {}", others.join(","))));
+    }
+    steps
+}

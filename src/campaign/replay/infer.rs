@@ -1,0 +1,347 @@
+//! Infers a plan from a history that carries none.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
+
+use history::broker::BrokerChange;
+use history::{Change, History};
+use serde::Serialize;
+use serde_json::json;
+use workloads::{ConsumerMode, QueuePlan};
+
+use super::faults::{Aliases, fault_nodes, timeline, workload_start_ns};
+use super::outages::replicas;
+use crate::plan::Plan;
+use crate::plan::system::SystemKind;
+
+const MIN_ISR: &str = "min.insync.replicas";
+const UNCLEAN: &str = "unclean.leader.election.enable";
+/// Limits that scale a production workload down to one host.
+const MAX_BROKERS: usize = 9;
+const MAX_CLIENTS: usize = 16;
+const MAX_PARTITIONS: usize = 256;
+const MAX_RATE: f64 = 10_000.0;
+const MAX_FAULT_FREE_MS: u64 = 60_000;
+
+/// One part of an inferred plan.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct Parameter {
+    /// The flag of `test` that overrides it.
+    pub(crate) flag: &'static str,
+    pub(crate) value: String,
+    /// The source of the value, or `None` if it is assumed.
+    pub(crate) evidence: Option<&'static str>,
+}
+
+/// An inferred plan and the origin of its parts.
+#[derive(Debug)]
+pub(crate) struct Inference {
+    pub(crate) plan: Plan,
+    pub(crate) parameters: Vec<Parameter>,
+    /// The names of the faults that no step can repeat.
+    pub(crate) unsupported: BTreeSet<String>,
+}
+
+/// A value and its source, if that source has it.
+type Evidence<T> = (Option<T>, &'static str);
+
+/// Infers the plan of `history`. `cause` is the id of its diagnosis, and `defaults` supplies what
+/// the history does not show.
+pub(crate) fn infer(history: &History, cause: &str, defaults: Plan) -> Inference {
+    let mut inference =
+        Inference { plan: defaults, parameters: Vec::new(), unsupported: BTreeSet::new() };
+    inference.system(history);
+    inference.nodes(history);
+    inference.topics(history);
+    inference.topic_configs(history, cause);
+    inference.acks(history, cause);
+    inference.clients(history);
+    inference.schedule(history);
+    inference
+}
+
+/// Returns `None` for 0.
+fn count(len: usize) -> Option<u32> {
+    u32::try_from(len).ok().filter(|count| *count > 0)
+}
+
+impl Inference {
+    /// Records and returns the first value that has evidence, or else `assumed`.
+    fn choose<T: Display>(
+        &mut self,
+        flag: &'static str,
+        candidates: impl IntoIterator<Item = Evidence<T>>,
+        assumed: T,
+    ) -> T {
+        let found = candidates.into_iter().find_map(|(value, source)| Some((value?, Some(source))));
+        let (value, evidence) = found.unwrap_or((assumed, None));
+        self.parameters.push(Parameter { flag, value: value.to_string(), evidence });
+        value
+    }
+
+    fn system(&mut self, history: &History) {
+        let version = history.broker_events.iter().find_map(|at| match &at.value.change {
+            BrokerChange::Version { version } => Some(version),
+            _ => None,
+        });
+        // Vendor builds cannot be downloaded, and the rig needs KRaft.
+        let is_runnable = |version: &&String| {
+            let parts: Result<Vec<u32>, _> = version.split('.').map(str::parse).collect();
+            parts.is_ok_and(|parts| parts >= vec![3, 3])
+        };
+        let logged = version.filter(is_runnable).map(|version| format!("kafka:{version}"));
+        let assumed = match version {
+            Some(_) => format!("kafka:{}", cluster::kafka::DEFAULT_VERSION),
+            None => self.plan.cluster.system.to_string(),
+        };
+        let system = self.choose("system", [(logged, "broker logs")], assumed);
+        if let Some(version) = system.strip_prefix("kafka:") {
+            self.plan.cluster.system = SystemKind::Kafka;
+            version.clone_into(&mut self.plan.cluster.version);
+        }
+    }
+
+    fn nodes(&mut self, history: &History) {
+        let mut placement: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
+        for probe in &history.probes {
+            let nodes = placement.entry(history.probed.get(probe.key)).or_default();
+            nodes.insert(history.probed.get(probe.node).to_owned());
+        }
+        for at in &history.broker_events {
+            if let Some(partition) = &at.value.partition {
+                placement.entry(partition).or_default().extend(replicas(&at.value));
+            }
+        }
+        let source = if history.probes.is_empty() { "broker logs" } else { "replica samples" };
+        let hosts = placement.values().flatten().collect::<BTreeSet<_>>().len();
+        let highest = fault_nodes(history).max().unwrap_or(0);
+        // Recorded faults refer to nodes by number, so such a cluster cannot be scaled down.
+        let hosts = count(hosts).filter(|_| hosts <= MAX_BROKERS || highest > 0);
+        let faulted = (highest >= 3).then_some(highest);
+        let brokers = self.choose("brokers", [(hosts, source), (faulted, "fault targets")], 3);
+        let others = (highest > brokers).then(|| highest - brokers);
+        self.plan.cluster.brokers = brokers;
+        self.plan.cluster.controllers =
+            self.choose("controllers", [(others, "fault targets without replicas")], 0);
+        let used = placement.iter().filter(|(name, _)| history.names.find(name).is_some());
+        let observed = used.filter_map(|(_, nodes)| count(nodes.len())).max();
+        let stated = history.promises.first().and_then(|at| at.value.topics.values().next());
+        let stated = stated.and_then(|topic| count(topic.replicas));
+        let candidates = [(stated, "recorded configs"), (observed, source)]
+            .map(|(factor, source)| (factor.filter(|factor| *factor <= brokers), source));
+        self.plan.replication_factor =
+            self.choose("replication-factor", candidates, brokers.min(3));
+    }
+
+    fn topics(&mut self, history: &History) {
+        let logs = history.names.iter().zip(&history.logs);
+        let used: Vec<&str> =
+            logs.filter(|(_, log)| !log.is_empty()).map(|(name, _)| name).collect();
+        let parsed = used.iter().filter_map(|name| {
+            let (topic, number) = name.rsplit_once('-')?;
+            Some((topic.to_owned(), u32::from(number.parse::<u16>().ok()?) + 1))
+        });
+        let (topics, counts): (BTreeSet<String>, Vec<u32>) = parsed.unzip();
+        let named = QueuePlan {
+            topics: topics.into_iter().collect(),
+            partitions_per_topic: counts.into_iter().max().unwrap_or(0),
+            ..QueuePlan::default()
+        };
+        // Jepsen numbers its partitions without naming topics.
+        let named = Some(named)
+            .filter(|named| named.validate().is_ok() && named.keys().len() <= MAX_PARTITIONS);
+        let (topics, partitions) =
+            named.map(|named| (named.topics.join(","), named.partitions_per_topic)).unzip();
+        let topics = self.choose("topics", [(topics, "operations")], "t".to_owned());
+        self.plan.queue.topics = topics.split(',').map(str::to_owned).collect();
+        let assumed = count(used.len().min(MAX_PARTITIONS)).unwrap_or(1);
+        self.plan.queue.partitions_per_topic =
+            self.choose("partitions", [(partitions, "operations")], assumed);
+    }
+
+    fn topic_configs(&mut self, history: &History, cause: &str) {
+        let topics = self.plan.queue.topics.clone();
+        let stated = history.promises.first().and_then(|at| at.value.topics.values().next());
+        let mut probes = history.probes.iter();
+        let sampled = probes
+            .find(|probe| history.names.find(history.probed.get(probe.key)).is_some())
+            .and_then(|probe| probe.state.min_insync_replicas);
+        let min_isr = stated.map(|topic| topic.min_isr).or(sampled).map(|min| min.to_string());
+        let unclean = stated.map(|topic| topic.unclean.to_string());
+        let is_unclean = cause == "unclean-election";
+        let default_min_isr =
+            if is_unclean || self.plan.replication_factor < 3 { "1" } else { "2" };
+        for (name, recorded, diagnosed, assumed) in [
+            (MIN_ISR, min_isr, None, default_min_isr),
+            // An operator can force an unclean election even though the config forbids it.
+            (UNCLEAN, unclean, is_unclean.then_some("true"), "false"),
+        ] {
+            let imported = topics.iter().find_map(|topic| history.source.topic_config(topic, name));
+            let candidates = [
+                (diagnosed, "the diagnosis"),
+                (recorded.as_deref(), "recorded configs"),
+                (imported, "imported configs"),
+                (logged_config(history, &topics, name), "broker logs"),
+            ]
+            .map(|(value, source)| (value.map(|value| format!("{name}={value}")), source));
+            let chosen = self.choose("topic-config", candidates, format!("{name}={assumed}"));
+            self.plan.topic_config.insert(name.to_owned(), chosen[name.len() + 1..].to_owned());
+        }
+    }
+
+    fn acks(&mut self, history: &History, cause: &str) {
+        let recorded = history.run_config.as_ref().map(|config| config.acks.as_str());
+        let candidates = [
+            (recorded, "recorded configs"),
+            (history.source.config("acks"), "imported configs"),
+            (cause.starts_with("acks-1.").then_some("1"), "the diagnosis"),
+            (history.promises.first().map(|_| "all"), "recorded configs"),
+        ];
+        let acks = self.choose("acks", candidates, "all");
+        self.plan.queue.producer.acks = serde_json::from_value(json!(acks)).unwrap_or_default();
+    }
+
+    fn clients(&mut self, history: &History) {
+        let logs = history.source.info.client_logs.as_ref();
+        let bounded = |len: usize| count(len).filter(|_| len <= MAX_CLIENTS);
+        // One producer serves many logical processes, so only client logs show their number.
+        let producers = (logs.and_then(|logs| bounded(logs.producers)), "client logs");
+        self.plan.queue.producers =
+            self.choose("producers", [producers], self.plan.queue.producers);
+        let consumers = [
+            (logs.and_then(|logs| bounded(logs.consumers)), "client logs"),
+            (bounded(concurrent_consumers(history)), "operations"),
+        ];
+        self.plan.queue.consumers = self.choose("consumers", consumers, self.plan.queue.consumers);
+        // The final reads always assign, so only earlier operations count.
+        let last_send = history.operations.iter().rposition(|op| op.sends > 0).unwrap_or(0);
+        let setups = history.setups.values().flatten().filter(|_| logs.is_none());
+        let setups: Vec<_> = setups.filter(|setup| (setup.op as usize) < last_send).collect();
+        let mode = match (
+            setups.iter().any(|setup| matches!(setup.change, Change::Assign { .. })),
+            setups.iter().any(|setup| matches!(setup.change, Change::Subscribe { .. })),
+        ) {
+            (true, true) => Some("mixed"),
+            (true, false) => Some("assign"),
+            (false, true) => Some("subscribe"),
+            (false, false) => None,
+        };
+        let mode = self.choose("consumer-mode", [(mode, "operations")], "mixed");
+        self.plan.queue.consumer.mode =
+            serde_json::from_value(json!(mode)).unwrap_or(ConsumerMode::Mixed);
+    }
+
+    fn schedule(&mut self, history: &History) {
+        let sends = || history.operations.iter().filter(|op| op.sends > 0);
+        let end_ns = sends().map(|op| op.invoked_ns).max().unwrap_or(0);
+        let span_ms = end_ns.saturating_sub(workload_start_ns(history)) / 1_000_000;
+        let sent: f64 = sends().map(|op| f64::from(op.sends)).sum();
+        let rate = (sent * 1_000.0 / span_ms as f64 / (1.0 - self.plan.queue.poll_share)).round();
+        let rate = (span_ms >= 1_000 && (1.0..=MAX_RATE).contains(&rate)).then_some(rate);
+        self.plan.queue.rate_per_s = self.choose("rate", [(rate, "sends per second")], 200.0);
+
+        let timeline = timeline(history, &Aliases::default());
+        let script = timeline.script(workload_start_ns(history));
+        let last_ms = script.last().map_or(0, |step| step.at_ms);
+        let seconds = span_ms.clamp(last_ms + 2_000, last_ms + MAX_FAULT_FREE_MS).div_ceil(1_000);
+        let limit = format!("{seconds}s");
+        let is_measured = (1_000..=seconds * 1_000).contains(&span_ms);
+        self.choose("time-limit", [(is_measured.then_some(&limit), "operations")], &limit);
+        self.plan.time_limit_ms = seconds * 1_000;
+        if script.is_empty() {
+            self.choose("nemesis", [], "none");
+        } else {
+            let steps = format!("({} steps)", script.len());
+            self.choose("nemesis-script", [(Some(&steps), "fault events")], &steps);
+        }
+        self.plan.nemesis.faults.clear();
+        self.plan.nemesis.script = script;
+        self.unsupported = timeline.unsupported;
+    }
+}
+
+/// Returns the last logged value of a config. A topic's value overrides the broker default.
+fn logged_config<'a>(history: &'a History, topics: &[String], config: &str) -> Option<&'a str> {
+    let values = history.broker_events.iter().filter_map(|at| match &at.value.change {
+        BrokerChange::Config { topic, name, value }
+            if name == config && topic.as_ref().is_none_or(|topic| topics.contains(topic)) =>
+        {
+            Some((topic.is_some(), value.as_str()))
+        }
+        _ => None,
+    });
+    values.max_by_key(|(is_of_topic, _)| *is_of_topic).map(|(_, value)| value)
+}
+
+/// Counts the processes that poll both before and after the middle of the history. The total would
+/// be too high, because a consumer continues as a new process after a crash.
+fn concurrent_consumers(history: &History) -> usize {
+    let poll = history.functions.find("poll");
+    let (first, second) = history.operations.split_at(history.operations.len() / 2);
+    let [first, second] = [first, second].map(|half| -> BTreeSet<u32> {
+        half.iter().filter(|op| Some(op.function) == poll).map(|op| op.process).collect()
+    });
+    first.intersection(&second).count()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::Value;
+    use workloads::Acks;
+
+    use super::super::fixtures::{fault, history, logged, probe, send};
+    use super::*;
+
+    fn inferred(events: impl IntoIterator<Item = Value>, cause: &str) -> Inference {
+        let inference = infer(&history(events), cause, Plan::default());
+        inference.plan.clone().resolve().unwrap();
+        inference
+    }
+
+    #[test]
+    fn empty_history_yields_only_assumptions() {
+        let parameters = inferred([], "").parameters;
+        assert!(parameters.iter().all(|parameter| parameter.evidence.is_none()), "{parameters:?}");
+    }
+
+    #[test]
+    fn topology_rate_and_faults_come_from_the_events() {
+        let mut events = vec![probe(1, 1, true, &[1, 2]), probe(2, 2, false, &[1, 2])];
+        events.extend((0..=90).map(|n| send(5_000 + 100 * n, if n < 9 { "t-0" } else { "a-b-2" })));
+        events.push(fault(15_000, "kill", r#""id":1,"nodes":["n3"]"#));
+        let Plan { cluster, queue, nemesis, replication_factor, .. } = inferred(events, "").plan;
+        assert_eq!((cluster.brokers, cluster.controllers, replication_factor), (2, 1, 2));
+        assert_eq!((queue.topics.join(","), queue.partitions_per_topic), ("a-b,t".into(), 3));
+        assert!((queue.send_rate_per_s() - 10.0).abs() < 0.5);
+        assert_eq!(nemesis.script[0].at_ms, 10_000);
+        assert_eq!(queue.producer.acks, Acks::All);
+    }
+
+    #[test]
+    fn jepsen_history_gets_one_topic_and_the_nodes_of_its_grudges() {
+        let grudge = fault(9, "partition", r#""id":1,"links":["n1->n5"]"#);
+        let plan = inferred([send(1, "7"), send(2, "9"), grudge], "acks-1.isolated-leader").plan;
+        assert_eq!((plan.cluster.brokers, plan.queue.keys().len()), (5, 2));
+        assert_eq!(plan.queue.producer.acks, Acks::Leader);
+    }
+
+    #[test]
+    fn broker_logs_supply_version_and_topic_configs() {
+        let config = |topic: &str, value: u32| {
+            let fields = format!(r#""topic":{topic},"name":"{MIN_ISR}","value":"{value}""#);
+            logged(1, "n0", &format!(r#""kind":"config",{fields}"#))
+        };
+        let version = logged(1, "n0", r#""kind":"version","version":"3.9.1""#);
+        let events =
+            [version, config("\"t\"", 3), config("\"u\"", 2), config("null", 1), send(2, "t-0")];
+        let plan = inferred(events, "").plan;
+        assert_eq!((&*plan.cluster.version, &*plan.topic_config[MIN_ISR]), ("3.9.1", "3"));
+    }
+
+    #[test]
+    fn unusable_partition_names_still_yield_a_valid_plan() {
+        for name in ["t-?", "a b-0", "t-60000", "t-99999999999", "-1", "a,b-0"] {
+            assert_eq!(inferred([send(1, name)], "").plan.queue.topics, ["t"], "{name}");
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! Converts the shutdowns, restarts and fencings in broker logs to scenario steps.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use history::broker::{BrokerChange, BrokerEvent};
+use history::{At, History};
+
+use super::faults::{Aliases, workload_start_ns};
+
+/// Longer gaps are shortened to this, which still exceeds the rig's session and lag timeouts.
+const MAX_GAP_MS: u64 = 10_000;
+
+/// Returns the brokers that `event` shows to be replicas of its partition.
+pub(super) fn replicas(event: &BrokerEvent) -> Vec<String> {
+    match &event.change {
+        BrokerChange::Assigned { replicas: ids }
+        | BrokerChange::Isr { isr: ids }
+        | BrokerChange::Leader { isr: Some(ids), .. } => {
+            ids.iter().map(|id| format!("n{id}")).collect()
+        }
+        BrokerChange::Leader { .. } | BrokerChange::Follower { .. } => vec![event.node.clone()],
+        _ => Vec::new(),
+    }
+}
+
+/// Returns the broker that `event` is about.
+fn subject(event: &BrokerEvent) -> String {
+    match event.change {
+        BrokerChange::Fenced { broker } | BrokerChange::Unfenced { broker } => format!("n{broker}"),
+        _ => event.node.clone(),
+    }
+}
+
+/// Returns the steps that repeat the outages of the replicas of `partition` under load, or `None`
+/// if the logs show none after the clients started.
+pub(super) fn outage_steps(history: &History, partition: &str) -> Option<Vec<String>> {
+    let events = &history.broker_events;
+    let mut previous_ns = workload_start_ns(history);
+    let (before, during) = events.split_at(events.partition_point(|at| at.time_ns < previous_ns));
+    let is_relevant = |at: &&At<BrokerEvent>| at.value.partition.as_deref() == Some(partition);
+    let is_election = |at: &&At<BrokerEvent>| {
+        is_relevant(at) && matches!(at.value.change, BrokerChange::Leader { .. })
+    };
+    let nodes: BTreeSet<String> =
+        events.iter().filter(is_relevant).flat_map(|at| replicas(&at.value)).collect();
+    // Without an earlier election, assume that the first replica to fail was the leader.
+    let leader = before.iter().rfind(is_election).into_iter().chain(during);
+    let leader = leader.map(|at| subject(&at.value)).find(|node| nodes.contains(node))?;
+    let aliases = Aliases::new(&leader, nodes.iter().map(String::as_str));
+    let mut down: BTreeMap<String, &str> = BTreeMap::new();
+    let mut steps = Vec::new();
+    for (index, at) in during.iter().enumerate() {
+        let node = subject(&at.value);
+        let verbs: &[&str] = match (&at.value.change, down.get(&node).copied()) {
+            _ if !nodes.contains(&node) => continue,
+            (BrokerChange::ShuttingDown, None) => &["stop"],
+            (BrokerChange::Fenced { .. }, None) if survives(&node, &during[index..]) => &["pause"],
+            (BrokerChange::Fenced { .. }, None) => &["kill"],
+            (BrokerChange::Unfenced { .. }, Some("pause")) => &["resume"],
+            (BrokerChange::Started, Some(_)) => &["start"],
+            (BrokerChange::Started, None) => &["kill", "start"],
+            _ => continue,
+        };
+        let gap_ms = at.time_ns.saturating_sub(previous_ns) / 1_000_000;
+        steps.push(format!("wait {}ms", gap_ms.min(MAX_GAP_MS)));
+        steps.extend(verbs.iter().map(|verb| format!("{verb} {}", aliases.of(&node))));
+        previous_ns = at.time_ns;
+        match verbs {
+            [verb @ ("stop" | "pause" | "kill")] => down.insert(node, verb),
+            _ => down.remove(&node),
+        };
+    }
+    (!steps.is_empty()).then(|| aliases.under_load(partition, steps))
+}
+
+/// Returns true if a fenced broker is unfenced without a restart.
+fn survives(node: &str, later: &[At<BrokerEvent>]) -> bool {
+    let changes = later.iter().filter(|at| subject(&at.value) == node).map(|at| &at.value.change);
+    let mut until_restart = changes.take_while(|change| **change != BrokerChange::Started);
+    until_restart.any(|change| matches!(change, BrokerChange::Unfenced { .. }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::fixtures::{history, logged, send};
+    use super::*;
+
+    #[test]
+    fn fenced_broker_is_killed_if_it_restarted_and_paused_otherwise() {
+        let events = [
+            logged(0, "n102", r#""kind":"started""#),
+            logged(1, "n102", r#""kind":"leader","epoch":0,"log_end":0,"isr":[101,102]"#),
+            send(1_000, "t-0"),
+            logged(2_000, "n9", r#""kind":"fenced","broker":101"#),
+            logged(3_000, "n9", r#""kind":"fenced","broker":102"#),
+            logged(3_500, "n7", r#""kind":"shutting-down""#),
+            logged(4_000, "n9", r#""kind":"unfenced","broker":101"#),
+            logged(900_000, "n102", r#""kind":"started""#),
+            logged(901_000, "n9", r#""kind":"unfenced","broker":102"#),
+        ];
+        assert_eq!(outage_steps(&history(events[..3].to_vec()), "t-0"), None);
+        assert_eq!(
+            outage_steps(&history(events), "t-0").unwrap().join("; "),
+            "load on; let A = leader of t-0; let B = followers of t-0; wait 1000ms; pause B; \
+             wait 1000ms; kill A; wait 1000ms; resume B; wait 10000ms; start A; wait 2s"
+        );
+    }
+}

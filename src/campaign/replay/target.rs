@@ -1,0 +1,71 @@
+//! Decides whether a run reproduced the incident.
+
+use std::fmt;
+
+use checkers::Verdict;
+
+use crate::report::explain::{Basis, Diagnosis};
+
+/// The result that counts as a reproduction.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Target {
+    /// The run must have one of these anomalies.
+    pub(crate) anomalies: Vec<String>,
+    /// The cause id that the run's first diagnosis of those anomalies must have, if any.
+    pub(crate) cause: Option<String>,
+}
+
+impl Target {
+    /// Returns the first diagnosis that accounts for one of the anomalies.
+    pub(crate) fn diagnosis<'a>(&self, diagnoses: &'a [Diagnosis]) -> Option<&'a Diagnosis> {
+        diagnoses.iter().find(|diagnosis| self.anomalies.contains(&diagnosis.anomaly))
+    }
+
+    /// Narrows the target to the anomaly of `diagnosis`, and to its cause if that is known.
+    pub(crate) fn narrowed(&self, diagnosis: Option<&Diagnosis>) -> Self {
+        let anomaly = diagnosis.map(|diagnosis| &diagnosis.anomaly).or(self.anomalies.first());
+        // A rerun has more evidence than an imported history, so it may explain the unexplained.
+        let explained = diagnosis.filter(|diagnosis| {
+            diagnosis.basis != Basis::Unknown || !diagnosis.cause.ends_with(".unexplained")
+        });
+        Self {
+            anomalies: anomaly.into_iter().cloned().collect(),
+            cause: explained.map(|diagnosis| diagnosis.cause.clone()),
+        }
+    }
+
+    pub(super) fn matches(&self, verdict: &Verdict, cause: Option<&str>) -> bool {
+        verdict.broken().any(|name| self.anomalies.iter().any(|anomaly| anomaly == name))
+            && self.cause.as_deref().is_none_or(|required| cause == Some(required))
+    }
+}
+
+impl fmt::Display for Target {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.anomalies.join(" or "))?;
+        self.cause.iter().try_for_each(|cause| write!(f, " ({cause})"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use checkers::{Anomaly, Validity};
+
+    use super::*;
+
+    #[test]
+    fn same_anomaly_with_another_cause_is_not_a_reproduction() {
+        let anomaly = Anomaly { count: 1, valid: Validity::False, ..Anomaly::default() };
+        let lost = Verdict {
+            anomalies: [("lost-write".to_owned(), anomaly)].into(),
+            ..Verdict::default()
+        };
+        let (isolated, race) = (Some("acks-1.isolated-leader"), Some("acks-1.failover-race"));
+        let target =
+            Target { anomalies: vec!["lost-write".into()], cause: isolated.map(str::to_owned) };
+        assert!(target.matches(&lost, isolated));
+        assert!(!target.matches(&lost, race));
+        assert!(!target.matches(&Verdict::default(), isolated));
+        assert!(Target { cause: None, ..target }.matches(&lost, race));
+    }
+}

@@ -1,0 +1,299 @@
+//! Combines the input of `replay` or `shrink` with the flags that override its plan.
+
+use std::collections::BTreeSet;
+
+use checkers::ANOMALIES;
+use cluster::no_such;
+
+use crate::campaign::replay::{
+    Hypothesis, Parameter, Target, infer, recorded_steps, to_scenario, with_acks,
+};
+use crate::campaign::{cpus, default_jobs};
+use crate::cli::plan::override_plan;
+use crate::cli::{By, GivenFlag, IncidentArgs, given_flags};
+use crate::plan::system::{KafkaHome, SystemChoice, system_text};
+use crate::plan::{Plan, ScenarioPlan};
+use crate::process::exit::Failure;
+use crate::report::explain::{Diagnosis, diagnose};
+use crate::run::input::Input;
+use crate::scenario::{Expectation, Scenario};
+
+/// The flags that apply only to a timed fault schedule.
+const SCHEDULE_FLAGS: [&str; 7] = [
+    "nemesis",
+    "nemesis-script",
+    "nemesis-interval",
+    "nemesis-rhythm",
+    "target",
+    "partition",
+    "time-limit",
+];
+
+/// A history to reproduce.
+pub(super) struct Incident<'a> {
+    pub(super) args: &'a IncidentArgs,
+    given: Vec<GivenFlag>,
+    pub(super) input: Input,
+    pub(super) target: Target,
+    pub(super) diagnosis: Option<Diagnosis>,
+    /// The recorded or inferred plan, without overrides.
+    original: Plan,
+    /// Empty if the plan was recorded.
+    parameters: Vec<Parameter>,
+    /// The faults that an inferred plan omits.
+    unsupported: BTreeSet<String>,
+}
+
+/// One way to reproduce an incident.
+pub(super) struct Replay {
+    pub(super) plan: Plan,
+    /// `None` if the faults follow a timed schedule.
+    pub(super) scenario: Option<Scenario>,
+    pub(super) hypothesis: Option<&'static str>,
+    /// The inferred and assumed values that the plan uses.
+    pub(super) parameters: Vec<Parameter>,
+    pub(super) unsupported: BTreeSet<String>,
+}
+
+impl<'a> Incident<'a> {
+    pub(super) fn load(args: &'a IncidentArgs) -> Result<Self, Failure> {
+        if args.test.swarm || args.test.plan.is_some() {
+            return Err(Failure::usage(
+                "--swarm and --plan replace the whole plan; use them with `highwater test`",
+            ));
+        }
+        let input = args.input.load(&args.test.results)?;
+        let anomalies: Vec<String> = if args.anomaly.is_empty() {
+            input.verdict.broken().map(str::to_owned).collect()
+        } else {
+            args.anomaly.iter().map(|name| parse_anomaly(name)).collect::<Result<_, _>>()?
+        };
+        if anomalies.is_empty() && !args.print_scenario && !args.test.print_plan {
+            return Err(Failure::usage(format!(
+                "{} has no violation to reproduce; select one with --anomaly NAME",
+                input.name
+            )));
+        }
+        let target = Target { anomalies, cause: None };
+        let diagnoses = diagnose(&input.history, &input.verdict);
+        let diagnosis = target.diagnosis(&diagnoses).cloned();
+        let (mut original, parameters, unsupported) = if let Some(plan) = recorded_plan(&input)? {
+            (plan, Vec::new(), BTreeSet::new())
+        } else {
+            let cause = diagnosis.as_ref().or(diagnoses.first()).map_or("", |found| &found.cause);
+            let inferred = infer(&input.history, cause, Plan::default());
+            (inferred.plan, inferred.parameters, inferred.unsupported)
+        };
+        // The name of a scenario's run comes from its file, and may not be valid for `--name`.
+        "replay".clone_into(&mut original.name);
+        let cluster = &mut original.cluster;
+        let home = cluster.kafka_home.take().map(KafkaHome::Inherited);
+        let home = home.or_else(|| KafkaHome::from_flag_or_env(None));
+        // The in-repo broker always comes from this binary, regardless of the recorded version.
+        let system = system_text(cluster.system, &cluster.version);
+        let choice = SystemChoice::for_backend(&system, home, cluster.backend)?;
+        (cluster.version, cluster.kafka_home) = (choice.version, choice.kafka_home);
+        let given = given_flags(std::env::args_os());
+        Ok(Self { args, given, input, target, diagnosis, original, parameters, unsupported })
+    }
+
+    pub(super) fn jobs(&self, plan: &Plan) -> usize {
+        self.args.jobs.map_or_else(|| default_jobs(plan.cluster.system).min(cpus()), usize::from)
+    }
+
+    pub(super) fn default_trigger(&self) -> By {
+        let history = &self.input.history;
+        let has_steps = history.nemesis.iter().any(|note| note.function == "step");
+        let lacks_faults = self.is_inferred() && self.original.nemesis.script.is_empty();
+        if self.schedule_flag().is_some() {
+            By::Time
+        } else if lacks_faults && !has_steps && self.hypothesis().is_some() {
+            By::Diagnosis
+        } else if has_steps || self.args.print_scenario || !history.probes.is_empty() {
+            By::Condition
+        } else {
+            By::Time
+        }
+    }
+
+    pub(super) const fn is_inferred(&self) -> bool {
+        !self.parameters.is_empty()
+    }
+
+    pub(super) fn hypothesis(&self) -> Option<Hypothesis> {
+        let cause = self.diagnosis.as_ref().map_or("", |diagnosis| &diagnosis.cause);
+        Hypothesis::new(&self.input.history, &self.partition(&self.original), cause)
+    }
+
+    pub(super) fn replay(&self, by: By) -> Result<Replay, Failure> {
+        match (by, self.schedule_flag()) {
+            (By::Time, None) if self.original.scenario.is_some() => self.by_condition(),
+            (By::Time, _) => self.by_time(),
+            (_, Some(flag)) => {
+                Err(Failure::usage(format!("--{flag} applies only to `replay --by time`")))
+            }
+            (By::Condition, None) => self.by_condition(),
+            (By::Diagnosis, None) => self.by_diagnosis(),
+        }
+    }
+
+    fn by_time(&self) -> Result<Replay, Failure> {
+        let mut plan = self.original.clone();
+        if self.is_given("nemesis") || self.is_given("nemesis-script") {
+            if plan.scenario.take().is_some() {
+                plan.time_limit_ms = Plan::default().time_limit_ms;
+            }
+        } else if let Some(flag) = self.schedule_flag()
+            && (plan.scenario.is_some() || plan.nemesis.faults.is_empty() && flag != "time-limit")
+        {
+            return Err(Failure::usage(format!(
+                "--{flag} does not apply to recorded steps; add --nemesis to replace them"
+            )));
+        }
+        if self.is_given("time-limit") {
+            let limit_ms = self.args.test.workload.time_limit.as_millis();
+            plan.nemesis.script.retain(|step| u128::from(step.at_ms) <= limit_ms);
+        }
+        Ok(Replay {
+            plan: self.overridden(plan)?,
+            scenario: None,
+            hypothesis: None,
+            parameters: self.parameters_except(&[]),
+            unsupported: self.unsupported.clone(),
+        })
+    }
+
+    fn by_condition(&self) -> Result<Replay, Failure> {
+        let plan = self.overridden(self.original.clone())?;
+        let recorded = recorded_steps(&self.original, &self.input.history, &self.partition(&plan));
+        let mut steps = recorded.steps.join("\n");
+        if self.is_given("acks") || self.overrides_config("producer-config", "acks") {
+            steps = with_acks(&steps, plan.queue.producer.clone().settled().acks);
+        }
+        let replay = self.with_steps(plan, steps, "Recorded faults".to_owned())?;
+        Ok(Replay { unsupported: recorded.unsupported, ..replay })
+    }
+
+    fn by_diagnosis(&self) -> Result<Replay, Failure> {
+        let hypothesis = self.hypothesis().ok_or_else(|| {
+            Failure::usage(
+                "--by diagnosis: neither the diagnosis nor broker logs suggest a scenario; add the \
+                 brokers' server.log files, or choose faults with --nemesis",
+            )
+        })?;
+        let mut plan = self.original.clone();
+        plan.nemesis = Plan::default().nemesis;
+        plan.nemesis.faults.clear();
+        hypothesis.prepare(&mut plan, &self.partition(&self.original));
+        let plan = self.overridden(plan)?;
+        let steps = hypothesis.steps(&plan, &self.partition(&plan));
+        let mut unused = vec!["controllers", "time-limit", "nemesis", "nemesis-script"];
+        if !matches!(hypothesis, Hypothesis::Outages(_)) {
+            unused.extend(["brokers", "topics", "partitions"]);
+            unused.extend(["rate", "producers", "consumers", "consumer-mode"]);
+        }
+        let description = hypothesis.description();
+        let replay = self.with_steps(plan, steps, format!("Hypothesis: {description}"))?;
+        let parameters = self.parameters_except(&unused);
+        Ok(Replay { hypothesis: Some(description), parameters, ..replay })
+    }
+
+    fn with_steps(&self, plan: Plan, steps: String, title: String) -> Result<Replay, Failure> {
+        let about = self.diagnosis.as_ref().map_or_else(String::new, |diagnosis| {
+            format!("Original incident: {}", diagnosis.summary)
+        });
+        let scenario = Scenario { title, about, ..to_scenario(&plan, &steps) };
+        scenario.validate().map_err(|error| {
+            Failure::usage(format!(
+                "the steps do not fit the plan: {error}; try `replay --by time`"
+            ))
+        })?;
+        let name = scenario.name.clone();
+        Ok(Replay {
+            plan: plan.with_scenario(ScenarioPlan { name, steps, expected: Expectation::Valid })?,
+            scenario: Some(scenario),
+            hypothesis: None,
+            parameters: self.parameters_except(&["time-limit"]),
+            unsupported: BTreeSet::new(),
+        })
+    }
+
+    fn overridden(&self, mut plan: Plan) -> Result<Plan, Failure> {
+        // An inferred topic config must not hide a broker default that the user sets.
+        if self.is_inferred() {
+            plan.topic_config.retain(|name, _| !self.overrides_config("system-config", name));
+        }
+        override_plan(plan, &self.args.test, &self.given)
+    }
+
+    /// Returns the parameters that are neither in `unused` nor overridden.
+    fn parameters_except(&self, unused: &[&str]) -> Vec<Parameter> {
+        let is_overridden = |parameter: &Parameter| match parameter.value.split_once('=') {
+            Some((name, _)) => ["topic-config", "system-config"]
+                .iter()
+                .any(|flag| self.overrides_config(flag, name)),
+            None if parameter.flag.starts_with("nemesis") => {
+                self.is_given("nemesis") || self.is_given("nemesis-script")
+            }
+            None => self.is_given(parameter.flag),
+        };
+        let used = self.parameters.iter().filter(|parameter| !unused.contains(&parameter.flag));
+        used.filter(|parameter| !is_overridden(parameter)).cloned().collect()
+    }
+
+    /// Returns the partition with the anomaly if `plan` has it, and otherwise its first one.
+    fn partition(&self, plan: &Plan) -> String {
+        let partitions: Vec<String> = plan.queue.keys().iter().map(ToString::to_string).collect();
+        let diagnosed = self.diagnosis.iter().filter_map(|diagnosis| diagnosis.partition.as_ref());
+        let anomalies = self.target.anomalies.iter();
+        let examples = anomalies.filter_map(|name| {
+            self.input.verdict.anomalies.get(name)?.examples.first()?.key.as_ref()
+        });
+        let found = diagnosed.chain(examples).find(|name| partitions.contains(name));
+        found.or(partitions.first()).cloned().unwrap_or_default()
+    }
+
+    fn is_given(&self, name: &str) -> bool {
+        self.given.iter().any(|flag| flag.name == name)
+    }
+
+    fn overrides_config(&self, flag: &str, config: &str) -> bool {
+        let flags = self.given.iter().filter(|given| given.name == flag);
+        let mut pairs =
+            flags.flat_map(|given| &given.values).filter_map(|pair| pair.split_once('='));
+        pairs.any(|(name, _)| name.trim() == config)
+    }
+
+    fn schedule_flag(&self) -> Option<&'static str> {
+        SCHEDULE_FLAGS.into_iter().find(|flag| self.is_given(flag))
+    }
+}
+
+/// Returns the plan in the run directory, or else the one in the history.
+fn recorded_plan(input: &Input) -> Result<Option<Plan>, Failure> {
+    if let Some(run_dir) = &input.run_dir {
+        let mut test =
+            run_dir.read_test().map_err(|error| Failure::bad_data(format!("{error:#}")))?;
+        // Older plans hold the requested version, even if `KAFKA_HOME` provided a different one.
+        if let Some(version) = test.versions.remove(test.plan.cluster.system.name()) {
+            test.plan.cluster.version = version;
+        }
+        return Ok(Some(test.plan));
+    }
+    let invalid = |error: String| {
+        Failure::bad_data(format!("{}: the `plan` event is invalid: {error}", input.name))
+    };
+    let Some(json) = input.history.plan.clone() else { return Ok(None) };
+    let plan: Plan = serde_json::from_value(json).map_err(|error| invalid(error.to_string()))?;
+    plan.queue.validate().map_err(|error| invalid(error.to_string()))?;
+    Ok(Some(plan.portable()))
+}
+
+/// Returns the canonical name of an anomaly, matching case-insensitively.
+fn parse_anomaly(text: &str) -> Result<String, Failure> {
+    let found = ANOMALIES.iter().find(|name| name.eq_ignore_ascii_case(text.trim()));
+    let known = || ANOMALIES.iter().copied();
+    found
+        .map(|name| (*name).to_owned())
+        .ok_or_else(|| Failure::usage(format!("--anomaly: {}", no_such("anomaly", text, known()))))
+}

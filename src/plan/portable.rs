@@ -1,0 +1,69 @@
+//! The form of a plan that a history carries.
+//!
+//! Histories are shared, so the plan must not reveal credentials, and one that is read back must not
+//! choose the programs, files or hosts that a replay uses. The same filter applies both ways.
+
+use super::system::BackendKind;
+use super::{ClusterPlan, Plan};
+
+/// Parts of a config name that mark a credential, a local path, an address or code to load.
+const LOCAL_WORDS: &str = "address class classes cmd credentials dir dirs file jaas listeners \
+    location password path paths plugin providers reporters sasl secret security servers ssl token \
+    url voters";
+
+fn is_portable(config: &str) -> bool {
+    let config = config.to_ascii_lowercase();
+    let is_local = |part| LOCAL_WORDS.split(' ').any(|word| word == part);
+    config.ends_with(".ms")
+        || !(config.ends_with("key") || config.split(['.', '_', '-']).any(is_local))
+}
+
+impl Plan {
+    /// Returns the plan without credentials and host-specific settings.
+    pub(crate) fn portable(mut self) -> Self {
+        let original = self.cluster;
+        self.cluster = ClusterPlan {
+            system: original.system,
+            version: original.version,
+            brokers: original.brokers,
+            controllers: original.controllers,
+            system_config: original.system_config,
+            stock_timeouts: original.stock_timeouts,
+            stock_jvm: original.stock_jvm,
+            node_needs: original.node_needs,
+            backend: BackendKind::default(),
+            ..ClusterPlan::default()
+        };
+        for configs in [
+            &mut self.cluster.system_config,
+            &mut self.topic_config,
+            &mut self.queue.producer.extra,
+            &mut self.queue.consumer.extra,
+        ] {
+            // A line break would start another entry in a properties file.
+            configs.retain(|name, value| is_portable(name) && !value.contains(['\n', '\r']));
+        }
+        self
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn credentials_and_local_paths_are_removed_and_tuning_is_kept() {
+        let mut expected = Plan::default();
+        expected.queue.producer.extra.insert("batch.size".into(), "9".into());
+        expected.topic_config.insert("file.delete.delay.ms".into(), "9".into());
+        let mut plan = expected.clone();
+        plan.cluster.kafka_home = Some("/opt/kafka".into());
+        for name in ["sasl.password", "ssl.key.pem", "plugin.library.paths", "log.dirs", "API_KEY"]
+        {
+            plan.queue.producer.extra.insert(name.into(), "x".into());
+            plan.queue.consumer.extra.insert(name.into(), "x".into());
+            plan.cluster.system_config.insert(name.into(), "x".into());
+        }
+        assert_eq!(plan.portable(), expected);
+    }
+}
