@@ -5,6 +5,7 @@ mod check_report;
 mod checks;
 mod citations;
 mod class;
+mod compaction;
 mod compat;
 mod cursor;
 mod custom;

@@ -1,9 +1,11 @@
-//! Records and committed offsets that a broker may remove through `DeleteRecords` or retention.
+//! Records and committed offsets that a broker may remove through `DeleteRecords`, retention or
+//! compaction.
 
 use std::collections::BTreeMap;
 
 use history::{At, ExtraValue, History, KeyLog, Operation, Retention, Sent};
 
+use crate::compaction::compactable;
 use crate::faults::clocks_jumped;
 
 /// Record timestamps have millisecond resolution and come from the wall clock, while the history
@@ -24,6 +26,8 @@ pub(crate) struct Removal {
     max_age_ns: Option<u64>,
     /// Offset below which `retention.bytes` may have deleted records.
     oversize_before: i64,
+    /// See [`compactable`].
+    compactable: BTreeMap<u32, u64>,
 }
 
 impl Removal {
@@ -40,6 +44,12 @@ impl Removal {
         self.is_requested(offset, time_ns)
             || self.max_age_ns.is_some_and(|max| age_ns >= max)
             || offset < self.oversize_before
+            || send.is_some_and(|send| self.may_compact(send, time_ns))
+    }
+
+    /// Returns true if compaction may have removed the record of `send` by `time_ns`.
+    pub(crate) fn may_compact(&self, send: &Operation, time_ns: u64) -> bool {
+        self.compactable.get(&send.invoked).is_some_and(|from_ns| *from_ns <= time_ns)
     }
 }
 
@@ -72,12 +82,15 @@ impl<'a> Removals<'a> {
         let changes = self.history.retention.iter().filter(|change| change.topic == topic);
         let retention =
             changes.map(|change| change.retention).fold(config.retention, Retention::shortest);
+        let compactable = config.tombstone_retention_ms.map_or_else(BTreeMap::new, |ms| {
+            compactable(self.history, partition, log, max_age_ns(ms, self.clocks_jumped))
+        });
         let max_age_ns = retention.ms.map(|ms| max_age_ns(ms, self.clocks_jumped));
         let oversize_before = retention.bytes.map_or(0, |bytes| {
             let min_records = bytes / config.max_record_bytes.max(1);
             max_log_end(log).saturating_sub_unsigned(min_records)
         });
-        Removal { deletions, max_age_ns, oversize_before }
+        Removal { deletions, max_age_ns, oversize_before, compactable }
     }
 }
 

@@ -6,7 +6,7 @@
 //!   at the same or a later offset, or a value sent after the record was acknowledged; or
 //! - the current leader reported log bounds that exclude its offset.
 //!
-//! Neither counts where `DeleteRecords` or retention may have removed the record.
+//! Neither counts where `DeleteRecords`, retention or compaction may have removed the record.
 
 use std::cell::OnceCell;
 
@@ -251,6 +251,8 @@ impl<'a> Survival<'a> {
                         && order.removal.permits(offset, Some(send), bounds.time_ns)
                 })
         };
-        order.history.deleted.contains(order.name()) || order.span(value).is_some_and(is_trimmed)
+        order.history.deleted.contains(order.name())
+            || order.span(value).is_some_and(is_trimmed)
+            || order.bounds.iter().any(|bounds| order.removal.may_compact(send, bounds.time_ns))
     }
 }

@@ -233,3 +233,19 @@ fn allow_accepts_named_findings_but_never_missing_evidence() {
     assert_eq!(recorded.headline(), "1 acknowledged write lost, accepted by --allow");
     assert_eq!(imported().read(&[0]).allowing(&["safety", "unseen"]).valid, Unknown);
 }
+
+#[test]
+fn compaction_excuses_only_superseded_records_and_expired_tombstones() {
+    let states = |retention_ms: Option<u64>, tombstone: bool, read: &[i64]| {
+        let keyed = |value, tombstones| json!({"partition": "t-0", "key": "a", "tombstones": tombstones, "values": [value]});
+        let script = native(json!({"tombstone_retention_ms": retention_ms}))
+            .observe("keyed-records", keyed(0, false))
+            .observe("keyed-records", keyed(1, tombstone));
+        script.fault().close().bounds(0..3, &[]).read(read).states()
+    };
+    assert_eq!(states(Some(0), false, &[1, 2]), (True, [2, 1, 0, 0]));
+    assert_eq!(states(None, false, &[1, 2]), (False, [2, 0, 1, 0]));
+    assert_eq!(states(Some(0), false, &[0, 2]), (False, [2, 0, 1, 0]));
+    assert_eq!(states(Some(0), true, &[2]), (True, [1, 2, 0, 0]));
+    assert_eq!(states(Some(3_600_000), true, &[2]), (False, [1, 1, 1, 0]));
+}

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
 use chrono::Utc;
-use cluster::kafka::java_for;
+use cluster::kafka::find_java;
 use tracing::{info, warn};
 
 use super::machine::{Machine, load_1min};
@@ -124,7 +124,7 @@ impl BenchFile {
             ("highwater".to_owned(), env!("CARGO_PKG_VERSION").to_owned()),
             ("librdkafka".to_owned(), client::librdkafka_version()),
         ]);
-        if let Ok((path, version)) = java_for() {
+        if let Ok((path, version)) = find_java() {
             versions.insert("java".to_owned(), format!("{version} ({})", path.display()));
         }
         Self {

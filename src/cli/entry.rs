@@ -26,7 +26,7 @@ pub(super) fn run_process(program: impl FnOnce() -> Result<Exit, Failure>) -> Ex
             }
         };
     }
-    cluster::serve_image_if_told();
+    cluster::serve_disk_image_if_requested();
     campaign::end_with_parent();
     match program() {
         Ok(exit) => exit.into(),

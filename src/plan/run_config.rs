@@ -4,6 +4,7 @@ use history::{Key, Retention, RetentionValue, RunConfigValue};
 use workloads::Acks;
 
 use crate::plan::Plan;
+use crate::scenario::configured_values;
 
 /// Upper bound for what a batch header, record framing and compression add to one value.
 const MAX_RECORD_OVERHEAD_BYTES: u64 = 256;
@@ -32,10 +33,26 @@ pub(crate) fn run_config(plan: &Plan) -> RunConfigValue {
         allow: plan.allow.clone(),
         retention: retention(config, Some(Retention::DEFAULT_MS)),
         max_record_bytes: u64::from(producer.value_bytes) + MAX_RECORD_OVERHEAD_BYTES,
+        tombstone_retention_ms: tombstone_retention_ms(plan),
         offsets_retention_ms: config("offsets.retention.minutes")
             .and_then(|minutes| minutes.trim().parse::<u64>().ok())
             .map(|minutes| minutes.saturating_mul(60_000)),
     }
+}
+
+/// Returns the lowest `delete.retention.ms`, if the plan or any of its steps enables compaction.
+pub(crate) fn tombstone_retention_ms(plan: &Plan) -> Option<u64> {
+    let steps = plan.scenario.as_ref().map_or("", |scenario| &scenario.steps);
+    let values = |name: &str, broker_name: &str, default: &str| {
+        let initial = plan.topic_config.get(name).or(plan.cluster.system_config.get(broker_name));
+        let mut values = configured_values(steps, name);
+        values.push(initial.map_or(default, String::as_str).to_owned());
+        values
+    };
+    let policies = values("cleanup.policy", "log.cleanup.policy", "delete");
+    let retentions = values("delete.retention.ms", "log.cleaner.delete.retention.ms", "86400000");
+    let lowest = retentions.iter().filter_map(|ms| ms.trim().parse().ok()).min();
+    lowest.filter(|_| policies.iter().any(|policy| policy.contains("compact")))
 }
 
 /// Returns the event for setting `name` on the topic of `partition`, if that limits its retention.

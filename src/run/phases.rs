@@ -19,7 +19,7 @@ use std::time::Duration;
 use checkers::Verdict;
 use cluster::docker::Lifetime;
 use cluster::probe::{self, TopicSpec};
-use cluster::{Cluster, told_by_log};
+use cluster::{Cluster, scan_log_for_exhaustion};
 use futures_util::future::join_all;
 use history::{
     Capability, Draft, INTERRUPTED, ISR_CHANGE, Key, PLAN, PROMISE, Process, PromiseValue,
@@ -40,7 +40,7 @@ use super::read_back::ReadBack;
 use super::recovery::Recovery;
 use crate::plan::Plan;
 use crate::plan::guarantee::promise;
-use crate::plan::run_config::run_config;
+use crate::plan::run_config::{run_config, tombstone_retention_ms};
 use crate::plan::system::BackendKind;
 use crate::process::console::{Console, Watched};
 use crate::process::exit::Failure;
@@ -149,6 +149,9 @@ impl Run<'_> {
             &cluster.bootstrap(),
             Arc::clone(&recorder),
         )?;
+        if tombstone_retention_ms(self.plan).is_some() {
+            clients.enable_record_keys();
+        }
         let clients = Arc::new(clients.with_workloads(self.workloads.clone()));
         let faults = Arc::new(ActiveFaults::default());
         let (phase, watched_phase) = watch::channel("running");
@@ -405,7 +408,8 @@ impl Run<'_> {
     /// Records host resource exhaustion that affected the nodes or the driver.
     async fn record_shortages(&self, cluster: &Cluster) {
         let mut shortages = cluster.shortages().await;
-        let own = told_by_log(&self.stored.path().join("driver.log")).unwrap_or_default();
+        let own =
+            scan_log_for_exhaustion(&self.stored.path().join("driver.log")).unwrap_or_default();
         // The driver's log mentions other resources when a fault exhausts them on purpose.
         let own =
             own.into_iter().filter(|(of, _)| matches!(of, Resource::OpenFiles | Resource::Threads));

@@ -198,7 +198,8 @@ impl<'a> Player<'a> {
                 self.node_names.name(names, nodes)?;
                 Ok(found)
             }
-            Action::Send { count, key, acks, limit, must } => {
+            Action::Send { count, key, acks, limit, must, record_key } => {
+                self.producer.set_record_key(record_key.clone());
                 let sent = self.producer.send(key, *count, *acks, *limit, *must).await;
                 send_result(&sent.map_err(StepError::because)?, must.then_some(*count))
             }

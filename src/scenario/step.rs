@@ -8,7 +8,7 @@ use std::time::Duration;
 use cluster::no_such;
 use history::Key;
 use nemesis::{FaultStep, HealStep, Needs, Selector, key_of, names, nodes, spaced};
-use workloads::Acks;
+use workloads::{Acks, RecordKey};
 
 use super::condition_syntax::{Condition, condition, expectable_condition, offset_of};
 
@@ -21,7 +21,14 @@ pub(crate) enum Action {
     /// Binds one name to all selected nodes, or several names to one node each.
     Let(Vec<String>, Vec<Selector>),
     /// Produces `count` records. If `must` is set, all must be acknowledged.
-    Send { count: usize, key: Key, acks: Acks, limit: Duration, must: bool },
+    Send {
+        count: usize,
+        key: Key,
+        acks: Acks,
+        limit: Duration,
+        must: bool,
+        record_key: Option<RecordKey>,
+    },
     /// Reads the partition.
     Read(Key),
     /// Starts or stops the background workload.
@@ -131,6 +138,16 @@ pub(super) fn numbered_steps(
     let without_comment = |line: &str| line.find('#').unwrap_or(line.len());
     let lines = (1..).zip(text.lines().map(move |line| line[..without_comment(line)].trim()));
     lines.filter(|(_, line)| !line.is_empty()).map(|(number, line)| (number, line, line.parse()))
+}
+
+/// Returns the values that `configure` steps give to the topic config `name`.
+pub(crate) fn configured_values(steps: &str, name: &str) -> Vec<String> {
+    numbered_steps(steps)
+        .filter_map(|(_, _, step)| match step.ok()?.action {
+            Action::Configure(_, config, value) if config == name => Some(value),
+            _ => None,
+        })
+        .collect()
 }
 
 impl FromStr for Step {
@@ -260,8 +277,8 @@ fn no_such_step(words: &[&str]) -> String {
 /// Parses the action that follows `expect rejected:`.
 fn rejected_action(words: &[&str]) -> Result<Action, String> {
     match parse(words)? {
-        Action::Send { count, key, acks, limit, .. } => {
-            let send = Action::Send { count, key, acks, limit, must: false };
+        Action::Send { count, key, acks, limit, record_key, .. } => {
+            let send = Action::Send { count, key, acks, limit, record_key, must: false };
             Ok(Action::ExpectRejected(Box::new(send)))
         }
         request @ (Action::Reassign(..)
@@ -274,14 +291,25 @@ fn rejected_action(words: &[&str]) -> Result<Action, String> {
 }
 
 fn send(words: &[&str], limit: Duration, must: bool) -> Result<Action, String> {
-    let (count, key, acks) = match words {
-        [count, "to", key] | [count, "to", key, "acks", "=", "all"] => (count, key, Acks::All),
-        [count, "to", key, "acks", "=", "1"] => (count, key, Acks::Leader),
-        [count, "to", key, "acks", "=", "0"] => (count, key, Acks::None),
-        _ => return Err("expected `N to KEY`, then perhaps acks=all, acks=1 or acks=0".into()),
-    };
+    const USAGE: &str = "expected `N to PARTITION [acks=all|1|0] [key=NAME [tombstone]]`";
+    let [count, "to", key, options @ ..] = words else { return Err(USAGE.into()) };
+    let (mut options, mut acks, mut name, mut is_tombstone) = (options, Acks::All, None, false);
+    while !options.is_empty() {
+        match options {
+            ["acks", "=", "all", rest @ ..] => (acks, options) = (Acks::All, rest),
+            ["acks", "=", "1", rest @ ..] => (acks, options) = (Acks::Leader, rest),
+            ["acks", "=", "0", rest @ ..] => (acks, options) = (Acks::None, rest),
+            ["key", "=", text, rest @ ..] => (name, options) = (Some((*text).to_owned()), rest),
+            ["tombstone", rest @ ..] => (is_tombstone, options) = (true, rest),
+            _ => return Err(USAGE.into()),
+        }
+    }
+    if is_tombstone && name.is_none() {
+        return Err("a tombstone needs `key=NAME`".into());
+    }
+    let record_key = name.map(|name| RecordKey { name, is_tombstone });
     let count = count.parse().map_err(|_| format!("`{count}` is not a number of sends"))?;
-    Ok(Action::Send { count, key: key_of(key)?, acks, limit, must })
+    Ok(Action::Send { count, key: key_of(key)?, acks, limit, must, record_key })
 }
 
 #[cfg(test)]
@@ -296,12 +324,29 @@ mod tests {
     }
 
     #[test]
+    fn tombstone_needs_a_record_key() {
+        let expected = Some(RecordKey { name: "a".into(), is_tombstone: true });
+        let send = action("send 1 to t-0 key=a tombstone acks=1");
+        assert!(
+            matches!(send, Action::Send { record_key, acks: Acks::Leader, .. } if record_key == expected)
+        );
+        assert!("send 1 to t-0 tombstone".parse::<Step>().unwrap_err().contains("key=NAME"));
+    }
+
+    #[test]
     fn valid_steps_parse_to_actions() {
         let (key, limit) = (Key::from("t-0"), Duration::from_secs(5));
         let named = |name: &str| vec![Selector::Named(name.to_owned())];
         assert_eq!(
             action("send 10 to t-0 acks=1 within 5s"),
-            Action::Send { count: 10, key: key.clone(), acks: Acks::Leader, limit, must: true }
+            Action::Send {
+                count: 10,
+                key: key.clone(),
+                acks: Acks::Leader,
+                limit,
+                must: true,
+                record_key: None
+            }
         );
         assert_eq!(
             action("let L,F = leader of t-0, n2"),
@@ -332,7 +377,14 @@ mod tests {
         assert!(then.follows && !then.may_fail && !tried.follows);
         assert_eq!(then.action, Action::Expect(Condition::Commits(key.clone()), limit));
         let rejected = action("expect refused: send 5 to t-0 within 5s");
-        let send = Action::Send { count: 5, key: key.clone(), acks: Acks::All, limit, must: false };
+        let send = Action::Send {
+            count: 5,
+            key: key.clone(),
+            acks: Acks::All,
+            limit,
+            must: false,
+            record_key: None,
+        };
         assert_eq!(rejected, Action::ExpectRejected(Box::new(send)));
         assert_eq!(action("cancel reassign t-0"), Action::CancelReassign(key.clone()));
         assert_eq!(action("delete t"), Action::Delete("t".into()));

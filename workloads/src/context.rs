@@ -3,15 +3,19 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use crate::QueuePlan;
 use crate::background_close::BackgroundClose;
+use crate::driver::api::{ConsumerSpec, Driver, ProducerSpec};
 use crate::journal::Journal;
 use crate::partitions::PartitionTable;
+use crate::{ProducerPlan, QueuePlan};
 
 /// Context shared by all clients of a run.
 #[derive(Clone)]
 pub struct Context {
     pub(crate) plan: Arc<QueuePlan>,
+    pub(crate) driver: &'static dyn Driver,
+    /// The queue's topics may be compacted.
+    pub(crate) is_compacted: bool,
     pub(crate) bootstrap: Arc<str>,
     pub(crate) journal: Arc<Journal>,
     pub(crate) partitions: Arc<PartitionTable>,
@@ -21,6 +25,31 @@ pub struct Context {
 }
 
 impl Context {
+    pub(crate) fn producer_spec(&self, plan: ProducerPlan, client_id: &str) -> ProducerSpec {
+        ProducerSpec {
+            plan,
+            bootstrap: Arc::clone(&self.bootstrap),
+            client_id: client_id.to_owned(),
+        }
+    }
+
+    pub(crate) fn consumer_spec<'a>(
+        &'a self,
+        client_id: &'a str,
+        group: &'a str,
+    ) -> ConsumerSpec<'a> {
+        ConsumerSpec {
+            plan: &self.plan.consumer,
+            bootstrap: &self.bootstrap,
+            client_id,
+            group,
+            instance_id: None,
+            from_beginning: false,
+            journal: &self.journal,
+            partitions: &self.partitions,
+        }
+    }
+
     /// The brokers' client addresses, as `host:port,...`.
     pub fn bootstrap(&self) -> &str {
         &self.bootstrap

@@ -13,6 +13,12 @@ pub(crate) struct Target {
     pub(crate) partition: i32,
 }
 
+impl Target {
+    pub(crate) fn topic_partition(&self) -> wire::TopicPartition {
+        (self.topic.clone(), self.partition)
+    }
+}
+
 /// The partitions of a run, with lookup by index, by topic and partition, or by history name.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PartitionTable {

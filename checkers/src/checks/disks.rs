@@ -7,6 +7,8 @@ use history::{BatchMark, Capability, Fetched, History, NameId, OnDisk, Stored};
 
 use super::checker::{Checker, gray_box};
 use super::vanished::NAME as READ_UNCOMMITTED_HW;
+use crate::class::Class;
+use crate::compaction::may_rewrite;
 use crate::findings::Findings;
 use crate::losses::Losses;
 use crate::order::Orders;
@@ -57,6 +59,18 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
             batches(history, replica, defect, findings);
         }
     }
+    keys.retain(|partition, _| {
+        let name = history.probed.get(*partition);
+        let is_compacted = may_rewrite(history, name);
+        if is_compacted {
+            findings.skipped(
+                "disks.compacted",
+                Class::Safety,
+                format!("{name}: replicas compact independently"),
+            );
+        }
+        !is_compacted
+    });
     for stored in &history.stored {
         let Some((_, starts)) = keys.get_mut(&stored.key) else { continue };
         starts.extend(stored.batches.iter().map(|mark| StoredBatch { mark, event: stored }));

@@ -17,6 +17,7 @@ mod extra_topics;
 mod fetched;
 mod group_member;
 mod isr_change;
+mod keyed_records;
 mod names;
 pub mod observation;
 mod on_disk;
@@ -50,6 +51,7 @@ pub use extra_topics::{EXTRA, ExtraRecord, ExtraValue, ReadFrom};
 pub use fetched::{BatchMark, Edges, FETCH, FetchValue, Fetched, SERVED};
 pub use group_member::{MEMBER, MemberValue};
 pub use isr_change::{ISR_CHANGE, IsrChangeValue};
+pub use keyed_records::{KEYED_RECORDS, KeyedRecordsValue};
 pub use names::{NameId, Names};
 pub use on_disk::{DISK, DiskValue, LOG, LogValue, OnDisk, Stored, UNREAD, Unread, UnreadValue};
 pub use operations::{

@@ -16,6 +16,7 @@ use crate::extra_topics::ExtraValue;
 use crate::fetched::Fetched;
 use crate::group_member::MemberValue;
 use crate::isr_change::IsrChangeValue;
+use crate::keyed_records::KeyedRecordsValue;
 use crate::names::{NameId, Names};
 use crate::observation::Observation;
 use crate::on_disk::{OnDisk, Stored, Unread};
@@ -293,6 +294,7 @@ pub struct History {
     pub run_config: Option<RunConfigValue>,
     /// The run's plan, without credentials and host-specific settings.
     pub plan: Option<serde_json::Value>,
+    pub keyed_records: Vec<KeyedRecordsValue>,
     /// Requested changes to the retention of topics.
     pub retention: Vec<RetentionValue>,
     /// Outcomes of the closing writes. The final reads follow the last one.

@@ -24,6 +24,9 @@ pub struct RunConfigValue {
     /// `offsets.retention.minutes` in milliseconds, if the run sets it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub offsets_retention_ms: Option<u64>,
+    /// The lowest `delete.retention.ms`, if the run enables compaction on the workload's topics.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tombstone_retention_ms: Option<u64>,
 }
 
 /// Retention limits of a topic. `None` means unlimited.

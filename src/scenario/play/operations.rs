@@ -41,7 +41,7 @@ impl Player<'_> {
             _ => return Err(StepError::because("this step is not an admin request")),
         };
         let asked_ns = self.recorder.now_ns();
-        let done = operation.ask(self.cluster.nodes(), key, OPERATION_TIMEOUT).await;
+        let done = operation.execute(self.cluster.nodes(), key, OPERATION_TIMEOUT).await;
         // A rejected request cannot explain missing records, but a timed-out one may have been
         // applied.
         if let Operation::DeleteRecords(before) = operation
@@ -85,7 +85,8 @@ impl Player<'_> {
         request: &Action,
     ) -> Result<Json, StepError> {
         let (key, error) = match request {
-            Action::Send { key, count, acks, limit, .. } => {
+            Action::Send { key, count, acks, limit, record_key, .. } => {
+                self.producer.set_record_key(record_key.clone());
                 let sent = self.producer.send(key, *count, *acks, *limit, false).await;
                 let sent = sent.map_err(StepError::because)?;
                 let error = sent.refused.first().cloned();

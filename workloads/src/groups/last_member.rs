@@ -7,15 +7,11 @@ use std::time::Duration;
 use cluster::deadline::Deadline;
 use history::observation::{Check, ErrorKind, Observed, Pending, RequestError, Unmet};
 use history::{Expiry, Key, RebalanceKind};
-use rdkafka::consumer::Consumer as _;
-use rdkafka::error::KafkaResult;
 
-use crate::config;
 use crate::context::Context;
+use crate::driver::api::DriverError;
 use crate::journal::millis;
 use crate::protocol::observe::CheckLog;
-use crate::queue::group::GroupContext;
-use crate::queue::reader::Reader;
 use crate::thread::{ClientError, on_thread};
 
 /// Timeout for the assignment, in addition to the session timeout that evicts earlier members.
@@ -36,7 +32,10 @@ pub(crate) async fn join_last(context: &Context, has_stuck_clients: bool) {
     }
     let joining = context.clone();
     let joined = async {
-        let settings = |reason| ClientError::Settings { client: "consumer", reason };
+        let settings = |reason: DriverError| ClientError::Settings {
+            client: "consumer",
+            reason: reason.into(),
+        };
         on_thread("last-member", move || join(&joining))?.joined().await?.map_err(settings)
     };
     log.record(joined.await.unwrap_or_else(|error| {
@@ -46,15 +45,13 @@ pub(crate) async fn join_last(context: &Context, has_stuck_clients: bool) {
     }));
 }
 
-fn join(context: &Context) -> KafkaResult<Observed> {
-    let Context { plan, journal, partitions: keys, .. } = context;
+fn join(context: &Context) -> Result<Observed, DriverError> {
+    let Context { plan, partitions: keys, .. } = context;
     let group = plan.consumer.group.as_str();
-    let config =
-        config::consumer(&plan.consumer, &context.bootstrap, "highwater-last-member", group, None);
-    let group_context = GroupContext::new(group, journal, keys, plan.consumer.commits, false);
-    let mut reader = Reader::start(&config, keys, group_context)?;
+    let mut reader =
+        context.driver.consumer(&context.consumer_spec("highwater-last-member", group))?;
     let topics: Vec<&str> = plan.topics.iter().map(String::as_str).collect();
-    reader.consumer().subscribe(&topics)?;
+    reader.subscribe(&topics)?;
     let limit = Duration::from_millis(plan.consumer.session_timeout_ms.into()) + LIMIT;
     let deadline = Deadline::after(limit);
     let mut lacks: BTreeSet<Key> = keys.all().iter().map(|target| target.key.clone()).collect();

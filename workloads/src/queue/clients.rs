@@ -15,6 +15,7 @@ use super::sender::Sender;
 use crate::admin::scram_users::{MIN_ITERATIONS, ScramUsers};
 use crate::background_close::BackgroundClose;
 use crate::context::Context;
+use crate::driver::librdkafka::Librdkafka;
 use crate::journal::Journal;
 use crate::live::LiveStats;
 use crate::partitions::PartitionTable;
@@ -82,6 +83,8 @@ impl QueueClients {
         let live = Arc::new(LiveStats::new(&keys));
         let context = Context {
             plan: Arc::new(plan),
+            driver: &Librdkafka,
+            is_compacted: false,
             bootstrap: bootstrap.into(),
             journal: Arc::new(Journal::new(recorder, Arc::clone(&live))),
             partitions: Arc::new(PartitionTable::new(&keys)),
@@ -106,6 +109,11 @@ impl QueueClients {
     #[must_use]
     pub fn with_workloads(self, workloads: Vec<&'static dyn Workload>) -> Self {
         Self { workloads, ..self }
+    }
+
+    /// Declares that the topics may be compacted. Records then get unique keys by default.
+    pub fn enable_record_keys(&self) {
+        self.context.write().unwrap_or_else(PoisonError::into_inner).is_compacted = true;
     }
 
     pub(crate) fn context(&self) -> Context {
@@ -213,7 +221,7 @@ impl QueueClients {
     /// Later calls send new values and skip the other workloads.
     ///
     /// # Errors
-    /// Fails if librdkafka rejects the config, or a thread cannot be spawned or panics.
+    /// Fails if the driver rejects the config, or a thread cannot be spawned or panics.
     pub async fn run(&self, seed: u64, stop: &Stop) -> Result<QueueSummary, ClientError> {
         let context = self.context();
         let values = Arc::clone(&self.values);
@@ -289,12 +297,12 @@ fn start_clients(
     values: &Arc<NextValues>,
 ) -> Result<(Sender, Vec<Consumer>), ClientError> {
     let sender = Sender::start(context, values)
-        .map_err(|reason| ClientError::Settings { client: "producer", reason })?;
+        .map_err(|reason| ClientError::Settings { client: "producer", reason: reason.into() })?;
     // Without polls a consumer has nothing to do.
     let consumers = if context.plan.poll_rate_per_s() > 0.0 { context.plan.consumers } else { 0 };
     let consumers = (0..consumers)
         .map(|number| Consumer::start(context.clone(), number))
         .collect::<Result<_, _>>()
-        .map_err(|reason| ClientError::Settings { client: "consumer", reason })?;
+        .map_err(|reason| ClientError::Settings { client: "consumer", reason: reason.into() })?;
     Ok((sender, consumers))
 }

@@ -6,14 +6,12 @@ use std::time::{Duration, Instant};
 
 use cluster::deadline::Deadline;
 use history::{CLOSING, ClosingValue, Key};
-use rdkafka::ClientConfig;
-use rdkafka::error::KafkaError;
 use serde_json::json;
 
 use super::clients::QueueClients;
-use super::producer::{Completion, EndedSend, Producer, Queued};
-use crate::config;
+use super::producer::{Completion, EndedSend, Producer};
 use crate::context::Context;
+use crate::driver::api::{DriverError, ProducerSpec, Queued};
 use crate::journal::millis;
 use crate::stop::Stop;
 use crate::thread::{ClientError, on_thread};
@@ -49,7 +47,7 @@ impl QueueClients {
     /// new value until a write is acknowledged, `limit` expires or `stop` is requested.
     ///
     /// # Errors
-    /// Fails if librdkafka rejects the config, or a thread cannot be spawned or panics. Broker
+    /// Fails if the driver rejects the config, or a thread cannot be spawned or panics. Broker
     /// errors and timeouts are reported per partition.
     pub async fn closing_writes(
         &self,
@@ -63,7 +61,7 @@ impl QueueClients {
         on_thread("closing-writes", move || write(&context, &values, &keys, limit, &stop))?
             .joined()
             .await?
-            .map_err(|reason| ClientError::Settings { client: "producer", reason })
+            .map_err(|reason| ClientError::Settings { client: "producer", reason: reason.into() })
     }
 }
 
@@ -101,7 +99,7 @@ fn safe(plan: &ProducerPlan) -> ProducerPlan {
 struct Closer<'a> {
     context: &'a Context,
     values: &'a NextValues,
-    config: ClientConfig,
+    config: ProducerSpec,
     report: mpsc::Sender<EndedSend>,
     pending: BTreeMap<usize, Pending>,
     results: ClosingWrites,
@@ -113,14 +111,14 @@ fn write(
     keys: &[Key],
     limit: Duration,
     stop: &Stop,
-) -> Result<ClosingWrites, KafkaError> {
+) -> Result<ClosingWrites, DriverError> {
     let deadline = Deadline::after(limit);
     let plan = safe(&context.plan.producer);
     let (report, reports) = mpsc::channel();
     let mut closer = Closer {
         context,
         values,
-        config: config::producer(&plan, &context.bootstrap, "highwater-closing"),
+        config: context.producer_spec(plan, "highwater-closing"),
         report,
         pending: BTreeMap::new(),
         results: ClosingWrites::new(),
@@ -172,9 +170,9 @@ impl Closer<'_> {
         }
     }
 
-    fn start(&self) -> Result<Producer, KafkaError> {
+    fn start(&self) -> Result<Producer, DriverError> {
         let completion = Completion::alone(self.context, self.report.clone());
-        Producer::start(&self.config, completion)
+        Producer::start(self.context, &self.config, completion)
     }
 
     /// Sends a new value to each pending partition that has no send in flight and is not backing

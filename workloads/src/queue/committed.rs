@@ -4,15 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use history::{COMMITTED, CommittedValue};
-use rdkafka::TopicPartitionList;
-use rdkafka::consumer::{BaseConsumer, Consumer as _};
-use rdkafka::error::KafkaResult;
 use serde_json::json;
 
 use super::clients::QueueClients;
-use super::group::{COMMITTED_LIMIT, committed_by_key};
-use crate::config;
 use crate::context::Context;
+use crate::driver::api::DriverError;
+use crate::partitions::Target;
 use crate::stop::Stop;
 use crate::thread::{ClientError, on_thread};
 
@@ -71,14 +68,9 @@ fn ask_all(context: &Context, until: Instant, stop: &Stop) -> SilentGroups {
     silent
 }
 
-fn ask(context: &Context, group: &str) -> KafkaResult<BTreeMap<String, Option<i64>>> {
-    let plan = &context.plan.consumer;
-    let config = config::consumer(plan, &context.bootstrap, "highwater-committed", group, None);
+fn ask(context: &Context, group: &str) -> Result<BTreeMap<String, Option<i64>>, DriverError> {
     // This client never subscribes, so it does not join the group.
-    let client: BaseConsumer = config.create()?;
-    let mut list = TopicPartitionList::new();
-    for target in context.partitions.all() {
-        list.add_partition(&target.topic, target.partition);
-    }
-    committed_by_key(&context.partitions, &client.committed_offsets(list, COMMITTED_LIMIT)?)
+    let client = context.driver.consumer(&context.consumer_spec("highwater-committed", group))?;
+    let partitions: Vec<_> = context.partitions.all().iter().map(Target::topic_partition).collect();
+    client.committed(&partitions)
 }

@@ -6,15 +6,10 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use history::{Draft, Function, Key, Kind, MicroOp, Pair, Process, Rebalance, Value};
-use rdkafka::consumer::Consumer as _;
-use rdkafka::error::{KafkaError, KafkaResult};
-use rdkafka::{Offset, TopicPartitionList};
+use wire::TopicPartition;
 
-use super::group::{GroupContext, settle, start_where_committed};
-use super::reader::{Batch, Reader};
-use crate::config;
 use crate::context::Context;
-use crate::outcome::{Aftermath, error_text};
+use crate::driver::api::{self, Aftermath, Batch, ConsumerSpec, DriverError, Position};
 use crate::partitions::PartitionTable;
 use crate::stop::Stop;
 use crate::{ConsumerAction, ConsumerSchedule};
@@ -24,18 +19,18 @@ const SKIP_AFTER_NS: u64 = 1_000_000_000;
 /// Backoff after a consumer loses its position or fails to start, since the cause may persist.
 const REST_NS: u64 = 500_000_000;
 
-/// A logical consumer, which outlives the librdkafka clients that it uses.
+/// A logical consumer, which outlives the clients that it uses.
 pub(crate) struct Consumer {
     context: Context,
     number: u32,
     process: u64,
     /// Number of earlier clients of this consumer.
     incarnation: u32,
-    client: Option<Reader>,
+    client: Option<Box<dyn api::Consumer>>,
     /// Whether the current client has an assignment or a subscription.
     ready: bool,
     /// Next offset to read, by partition index.
-    positions: BTreeMap<usize, Offset>,
+    positions: BTreeMap<usize, Position>,
     /// Partitions for which a `ListOffsets` request may still be in flight.
     asking: BTreeSet<usize>,
     /// The last assign or subscribe, to be repeated by a fresh client.
@@ -50,8 +45,8 @@ pub(crate) struct Consumer {
 }
 
 impl Consumer {
-    /// Creates consumer `number` and its first client. Fails if librdkafka rejects the config.
-    pub(crate) fn start(context: Context, number: u32) -> KafkaResult<Self> {
+    /// Creates consumer `number` and its first client. Fails if the driver rejects the config.
+    pub(crate) fn start(context: Context, number: u32) -> Result<Self, DriverError> {
         let mut consumer = Self {
             process: context.journal.new_process(),
             context,
@@ -71,22 +66,18 @@ impl Consumer {
         Ok(consumer)
     }
 
-    fn fresh_client(&self) -> KafkaResult<Reader> {
+    fn fresh_client(&self) -> Result<Box<dyn api::Consumer>, DriverError> {
         let plan = &self.context.plan.consumer;
         let (number, incarnation) = (self.number, self.incarnation);
         let client_id = format!("highwater-consumer-{number}-{incarnation}");
         let subscribes = plan.subscribes(number);
         let group = plan.group_of(number);
-        let instance = (subscribes && plan.static_membership).then_some(client_id.as_str());
-        let config = config::consumer(plan, &self.context.bootstrap, &client_id, &group, instance);
-        let group_context = GroupContext::new(
-            &group,
-            &self.context.journal,
-            &self.context.partitions,
-            plan.commits,
-            self.from_beginning,
-        );
-        Reader::start(&config, &self.context.partitions, group_context)
+        let instance_id = (subscribes && plan.static_membership).then_some(client_id.as_str());
+        self.context.driver.consumer(&ConsumerSpec {
+            instance_id,
+            from_beginning: self.from_beginning,
+            ..self.context.consumer_spec(&client_id, &group)
+        })
     }
 
     /// Runs `schedule` until it ends or `stop` is requested. Its times are relative to `start_ns`
@@ -175,7 +166,7 @@ impl Consumer {
         };
         let mut event = self.complete(kind, function, value);
         event.seek_to_beginning = seek;
-        event.error = done.err().map(|refused| error_text(&refused.reason));
+        event.error = done.err().map(|refused| refused.reason.code);
         self.context.journal.record(event);
         match kind {
             Kind::Ok => {
@@ -215,31 +206,24 @@ impl Consumer {
                     .filter_map(|topic| self.context.plan.topics.get(*topic))
                     .map(String::as_str)
                     .collect();
-                client.consumer().subscribe(&names).map_err(Refused::midway)
+                client.subscribe(&names).map_err(Refused::midway)
             }
             ConsumerAction::Assign { keys, .. } => {
                 let plan = &self.context.plan.consumer;
-                let next = starts(client, &self.context.partitions, keys, |key| {
+                let next = starts(&**client, &self.context.partitions, keys, |key| {
                     if seek {
-                        Some(Offset::Beginning)
+                        Some(Position::Beginning)
                     } else {
-                        let other = (!plan.commits).then_some(Offset::End);
+                        let other = (!plan.commits).then_some(Position::End);
                         self.positions.get(&key).copied().or(other)
                     }
                 })
                 .map_err(Refused::before)?;
-                client.consumer().assign(&next).map_err(Refused::midway)?;
-                settle(client.consumer());
-                let keys_of = &self.context.partitions;
-                self.positions = next
-                    .elements()
-                    .iter()
-                    .filter_map(|element| {
-                        let index = keys_of.index(element.topic(), element.partition())?;
-                        Some((index, element.offset()))
-                    })
-                    .collect();
-                let known = |offset: &Offset| matches!(offset, Offset::Offset(_));
+                client
+                    .assign(&by_topic_partition(&self.context.partitions, &next))
+                    .map_err(Refused::midway)?;
+                self.positions = next;
+                let known = |position: &Position| matches!(position, Position::Offset(_));
                 let asking = self.positions.iter().filter(|(_, offset)| !known(offset));
                 self.asking = asking.map(|(key, _)| *key).collect();
                 Ok(())
@@ -309,7 +293,7 @@ impl Consumer {
     fn after_records(&mut self, records: &BTreeMap<Key, Vec<Pair>>, rebalances: &[Rebalance]) {
         for (key, pairs) in records {
             if let (Some(index), Some((offset, _))) = (self.index(key), pairs.last()) {
-                self.positions.insert(index, Offset::Offset(offset + 1));
+                self.positions.insert(index, Position::Offset(offset + 1));
                 self.asking.remove(&index);
                 self.uncommitted.insert(index, offset + 1);
             }
@@ -338,11 +322,9 @@ impl Consumer {
             return;
         };
         let uncommitted = std::mem::take(&mut self.uncommitted);
-        let targets = uncommitted.into_iter().filter_map(|(index, offset)| {
-            let target = self.context.partitions.get(index)?;
-            Some((target.topic.as_str(), target.partition, offset))
-        });
-        if let Err(error) = client.commit(targets) {
+        if let Err(error) =
+            client.commit(&by_topic_partition(&self.context.partitions, &uncommitted))
+        {
             tracing::warn!(consumer = self.number, %error, "cannot start an offset commit");
         }
     }
@@ -351,17 +333,17 @@ impl Consumer {
 /// A failed assign or subscribe.
 struct Refused {
     kind: Kind,
-    reason: KafkaError,
+    reason: DriverError,
 }
 
 impl Refused {
     /// A failure before any client state changed.
-    fn before(reason: KafkaError) -> Self {
+    fn before(reason: DriverError) -> Self {
         Self { kind: Kind::Fail, reason }
     }
 
     /// A failure inside the client, which leaves its state unknown.
-    fn midway(reason: KafkaError) -> Self {
+    fn midway(reason: DriverError) -> Self {
         Self { kind: Kind::Info, reason }
     }
 }
@@ -369,29 +351,29 @@ impl Refused {
 /// Builds the assignment for `keys`. Each partition starts at the offset that `start` returns, or
 /// else at the group's committed offset.
 fn starts(
-    client: &Reader,
+    client: &dyn api::Consumer,
     table: &PartitionTable,
     keys: &[usize],
-    start: impl Fn(usize) -> Option<Offset>,
-) -> KafkaResult<TopicPartitionList> {
-    let mut known = TopicPartitionList::new();
-    let mut unknown = TopicPartitionList::new();
-    for key in keys {
-        let Some(target) = table.get(*key) else {
-            continue;
-        };
-        match start(*key) {
-            Some(offset) => known.add_partition_offset(&target.topic, target.partition, offset)?,
-            None => {
-                unknown.add_partition(&target.topic, target.partition);
-            }
-        }
-    }
-    if unknown.count() > 0 {
-        start_where_committed(client.consumer(), &mut unknown, Offset::Beginning)?;
-        for element in unknown.elements() {
-            known.add_partition_offset(element.topic(), element.partition(), element.offset())?;
-        }
-    }
-    Ok(known)
+    start: impl Fn(usize) -> Option<Position>,
+) -> Result<BTreeMap<usize, Position>, DriverError> {
+    let targets = || keys.iter().filter_map(|index| Some((*index, table.get(*index)?)));
+    let unknown = targets().filter(|(index, _)| start(*index).is_none());
+    let unknown: Vec<_> = unknown.map(|(_, target)| target.topic_partition()).collect();
+    let committed =
+        if unknown.is_empty() { BTreeMap::new() } else { client.committed(&unknown)? };
+    let positions = targets().map(|(index, target)| {
+        let committed = committed.get(target.key.as_str()).copied().flatten().map(Position::Offset);
+        (index, start(index).or(committed).unwrap_or(Position::Beginning))
+    });
+    Ok(positions.collect())
+}
+
+fn by_topic_partition<T: Copy>(
+    table: &PartitionTable,
+    values: &BTreeMap<usize, T>,
+) -> Vec<(TopicPartition, T)> {
+    values
+        .iter()
+        .filter_map(|(index, value)| Some((table.get(*index)?.topic_partition(), *value)))
+        .collect()
 }

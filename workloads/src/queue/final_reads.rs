@@ -5,18 +5,12 @@ use std::time::Duration;
 
 use cluster::deadline::Deadline;
 use history::{Draft, Function, Key, Kind, LogBoundsValue, MicroOp, Process, Value};
-use rdkafka::consumer::Consumer as _;
-use rdkafka::error::KafkaResult;
-use rdkafka::{Offset, TopicPartitionList};
 
 use super::clients::QueueClients;
 use super::closing::{ClosingWrite, ClosingWrites};
-use super::group::GroupContext;
-use super::reader::{Batch, Reader};
 use crate::ConsumerPlan;
-use crate::config;
 use crate::context::Context;
-use crate::outcome::{Aftermath, error_text};
+use crate::driver::api::{Aftermath, Batch, Consumer, ConsumerSpec, DriverError, Position};
 use crate::stop::Stop;
 use crate::thread::{ClientError, on_thread};
 
@@ -155,7 +149,7 @@ struct TopicReader<'a> {
     topic: String,
     keys: BTreeMap<i32, Progress>,
     process: u64,
-    client: Option<Reader>,
+    client: Option<Box<dyn Consumer>>,
     incarnation: u32,
     last_error: Option<String>,
 }
@@ -191,7 +185,7 @@ impl<'a> TopicReader<'a> {
         let mut unread = UnreadKeys::new();
         for (partition, progress) in &self.keys {
             let why = match progress.target {
-                _ if progress.unreadable => "it holds a record that is no integer".to_owned(),
+                _ if progress.unreadable => "it has a record that is not an integer".to_owned(),
                 Target::Unknown => "no high watermark or closing write marks its end".to_owned(),
                 _ if progress.is_over() => continue,
                 Target::HighWatermark(end) => format!("offset {end} was not reached: {reason}"),
@@ -242,7 +236,7 @@ impl<'a> TopicReader<'a> {
                 self.client = Some(client);
                 (Kind::Ok, None)
             }
-            Err(error) => (Kind::Fail, Some(error_text(&error))),
+            Err(error) => (Kind::Fail, Some(error.code)),
         };
         let mut event = self.event(kind, Function::Assign, value);
         event.seek_to_beginning = true;
@@ -252,20 +246,16 @@ impl<'a> TopicReader<'a> {
         kind == Kind::Ok
     }
 
-    fn start(&self, partitions: &BTreeSet<i32>) -> KafkaResult<Reader> {
+    fn start(&self, partitions: &BTreeSet<i32>) -> Result<Box<dyn Consumer>, DriverError> {
         let plan = ConsumerPlan { fetch_min_bytes: 1, ..self.context.plan.consumer.clone() };
         let (topic, incarnation) = (&self.topic, self.incarnation);
         let client_id = format!("highwater-final-{topic}-{incarnation}");
         let group = format!("{}-final", plan.group);
-        let config = config::consumer(&plan, &self.context.bootstrap, &client_id, &group, None);
-        let (journal, keys) = (&self.context.journal, &self.context.partitions);
-        let group_context = GroupContext::new(&group, journal, keys, false, true);
-        let client = Reader::start(&config, &self.context.partitions, group_context)?;
-        let mut list = TopicPartitionList::new();
-        for partition in partitions {
-            list.add_partition_offset(topic, *partition, Offset::Beginning)?;
-        }
-        client.consumer().assign(&list)?;
+        let spec = ConsumerSpec { plan: &plan, ..self.context.consumer_spec(&client_id, &group) };
+        let client = self.context.driver.consumer(&spec)?;
+        let starts =
+            partitions.iter().map(|partition| ((topic.clone(), *partition), Position::Beginning));
+        client.assign(&starts.collect::<Vec<_>>())?;
         Ok(client)
     }
 

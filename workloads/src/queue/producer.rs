@@ -3,34 +3,25 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
-use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use history::{Draft, Function, Kind, MicroOp, Process, Value};
-use rdkafka::config::RDKafkaLogLevel;
-use rdkafka::error::{KafkaError, RDKafkaErrorCode};
-use rdkafka::message::{DeliveryResult, Message};
-use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _, ProducerContext};
-use rdkafka::{ClientConfig, ClientContext};
 
 use super::in_flight::InFlight;
-use crate::config::is_acknowledged;
 use crate::context::Context;
+use crate::driver::api::{
+    self, DeliveryReports, DriverError, OpenSend, Outcome, ProducerRecord, ProducerSpec, Queued,
+};
 use crate::journal::{Journal, ProcessPool, send_value};
-use crate::logs;
-use crate::outcome::{self, Outcome};
 use crate::partitions::PartitionTable;
 use crate::values::payload_of;
 
-/// A send that has been invoked.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct OpenSend {
-    pub(crate) process: u64,
-    /// Index of the partition in the `PartitionTable`.
-    pub(crate) key: usize,
-    pub(crate) value: i64,
-    /// Invocation time.
-    pub(crate) since_ns: u64,
+/// The record key of scripted sends.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RecordKey {
+    pub name: String,
+    /// Send a null value, which deletes the key from a compacted topic.
+    pub is_tombstone: bool,
 }
 
 /// A completed send.
@@ -51,8 +42,6 @@ pub(crate) struct Completion {
     report: Option<mpsc::Sender<EndedSend>>,
     /// Minimum size of a record value.
     value_bytes: usize,
-    /// False with acks=0.
-    acknowledged: bool,
     /// In-flight sends, as (invocation time, process).
     open: Mutex<BTreeSet<(u64, u64)>>,
     /// Set when the client is abandoned because a send timed out.
@@ -76,7 +65,6 @@ impl Completion {
             in_flight: Arc::clone(in_flight),
             report,
             value_bytes: 0,
-            acknowledged: true,
             open: Mutex::default(),
             timed_out: AtomicBool::new(false),
             without_broker: AtomicBool::new(false),
@@ -118,21 +106,18 @@ impl Completion {
             let _unheard = report.send(EndedSend { send, result });
         }
     }
+}
 
-    fn acknowledged(&self, send: OpenSend, offset: i64) {
+impl DeliveryReports for Completion {
+    fn all_brokers_down(&self) {
+        self.without_broker.store(true, Ordering::Relaxed);
+    }
+
+    fn acknowledged(&self, send: OpenSend, offset: Option<i64>) {
         let Some(target) = self.keys.get(send.key) else {
             return;
         };
-        if !self.acknowledged {
-            let error = "not-acknowledged".to_owned();
-            let value = send_value(&target.key, send.value);
-            self.record(send, Kind::Info, value, Some(error.clone()));
-            return self.report(send, Err(error));
-        }
         self.without_broker.store(false, Ordering::Relaxed);
-        // The offset is negative if the broker recognized a duplicate sequence number but did not
-        // return the original offset.
-        let offset = Some(offset).filter(|offset| *offset >= 0);
         let value =
             Value::Ops(vec![MicroOp::Sent { key: target.key.clone(), offset, value: send.value }]);
         self.record(send, Kind::Ok, value, None);
@@ -152,83 +137,40 @@ impl Completion {
     }
 }
 
-/// Producer context that handles delivery reports.
-pub(crate) struct DeliveryContext(Completion);
-
-impl ClientContext for DeliveryContext {
-    fn log(&self, level: RDKafkaLogLevel, facility: &str, text: &str) {
-        logs::line(level, facility, text);
-    }
-
-    fn error(&self, error: KafkaError, reason: &str) {
-        if error.rdkafka_error_code() == Some(RDKafkaErrorCode::AllBrokersDown) {
-            self.0.without_broker.store(true, Ordering::Relaxed);
-        }
-        logs::error(&error, reason);
-    }
-}
-
-impl ProducerContext for DeliveryContext {
-    type DeliveryOpaque = Box<OpenSend>;
-
-    fn delivery(&self, result: &DeliveryResult<'_>, send: Box<OpenSend>) {
-        match result {
-            Ok(message) => self.0.acknowledged(*send, message.offset()),
-            Err((error, _)) => self.0.failed(*send, outcome::of_delivery(error)),
-        }
-    }
-}
-
-/// Result of enqueueing a send.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Queued {
-    /// Enqueued. A delivery report will follow.
-    Yes,
-    /// Rejected and recorded as `fail`.
-    Refused,
-    /// Rejected with a fatal error and recorded as `fail`. The client must be replaced.
-    Broken,
-}
-
-/// A producer client and the thread that serves its delivery reports.
+/// A producer whose sends are recorded.
 pub(crate) struct Producer {
-    client: Arc<BaseProducer<DeliveryContext>>,
-    over: Arc<AtomicBool>,
-    poller: Option<JoinHandle<()>>,
+    client: Box<dyn api::Producer>,
+    completion: Arc<Completion>,
+    /// Compacted topics reject records without a key.
+    needs_keys: bool,
 }
 
 impl Producer {
-    /// Creates the client and its polling thread. No broker needs to be reachable.
-    ///
-    /// # Errors
     /// Fails if the config is inconsistent, or the system is out of threads or file descriptors.
     pub(crate) fn start(
-        config: &ClientConfig,
-        mut completion: Completion,
-    ) -> Result<Self, KafkaError> {
-        completion.acknowledged = is_acknowledged(config);
-        let client: BaseProducer<DeliveryContext> =
-            config.create_with_context(DeliveryContext(completion))?;
-        let client = Arc::new(client);
-        let over = Arc::new(AtomicBool::new(false));
-        let poller = thread::Builder::new()
-            .name("producer-reports".to_owned())
-            .spawn({
-                let (client, over) = (Arc::clone(&client), Arc::clone(&over));
-                move || {
-                    while !over.load(Ordering::Acquire) {
-                        client.poll(Duration::from_millis(100));
-                    }
-                }
-            })
-            .map_err(|error| KafkaError::ClientCreation(error.to_string()))?;
-        Ok(Self { client, over, poller: Some(poller) })
+        context: &Context,
+        spec: &ProducerSpec,
+        completion: Completion,
+    ) -> Result<Self, DriverError> {
+        let completion = Arc::new(completion);
+        let client = context.driver.producer(spec, completion.clone())?;
+        Ok(Self { client, completion, needs_keys: context.is_compacted })
     }
 
     /// Records and enqueues a send of `value` to the partition with index `key`. The caller must
     /// hold an `in_flight` slot.
     pub(crate) fn send(&self, key: usize, value: i64, scheduled_ns: Option<u64>) -> Queued {
-        let completion = &self.client.context().0;
+        self.send_with_key(key, value, scheduled_ns, None)
+    }
+
+    pub(crate) fn send_with_key(
+        &self,
+        key: usize,
+        value: i64,
+        scheduled_ns: Option<u64>,
+        record_key: Option<&RecordKey>,
+    ) -> Queued {
+        let completion = &self.completion;
         let Some(target) = completion.keys.get(key) else {
             completion.in_flight.leave();
             return Queued::Refused;
@@ -244,35 +186,30 @@ impl Producer {
         );
         let send = OpenSend { process, key, value, since_ns };
         let payload = payload_of(value, completion.value_bytes);
-        let record: BaseRecord<'_, (), String, Box<OpenSend>> =
-            BaseRecord::with_opaque_to(&target.topic, Box::new(send))
-                .partition(target.partition)
-                .payload(&payload);
-        let Err((error, _)) = self.client.send(record) else {
-            return Queued::Yes;
+        // `#` starts a comment in scenarios, so these keys never collide with scripted ones.
+        let unique_key = self.needs_keys.then(|| format!("#{value}"));
+        let record = ProducerRecord {
+            topic: &target.topic,
+            partition: target.partition,
+            key: record_key.map(|key| key.name.as_str()).or(unique_key.as_deref()),
+            payload: &payload,
+            is_tombstone: record_key.is_some_and(|key| key.is_tombstone),
         };
-        completion.failed(send, outcome::of_enqueue(&error));
-        if error.rdkafka_error_code() == Some(RDKafkaErrorCode::Fatal) {
-            Queued::Broken
-        } else {
-            Queued::Refused
-        }
+        self.client.send(send, &record)
     }
-}
 
-impl Producer {
     /// Returns true if all brokers were down at any time since the last acknowledgement.
     ///
     /// librdkafka 2.12 permanently forgets all brokers if a Metadata response lists a topic but no
     /// brokers (librdkafka issue 5301), which happens while all brokers are fenced.
     pub(crate) fn is_without_broker(&self) -> bool {
-        self.client.context().0.without_broker.load(Ordering::Relaxed)
+        self.completion.without_broker.load(Ordering::Relaxed)
     }
 
     /// Returns true, and marks the producer as timed out, if its oldest in-flight send is older
     /// than `limit`. Dropping it then records pending sends as `info`.
     pub(crate) fn is_overdue(&self, limit: Duration) -> bool {
-        let completion = &self.client.context().0;
+        let completion = &self.completion;
         let limit_ns = u64::try_from(limit.as_nanos()).unwrap_or(u64::MAX);
         let oldest_ns = completion.open().first().map(|(since_ns, _)| *since_ns);
         let overdue = oldest_ns.is_some_and(|since_ns| {
@@ -282,17 +219,5 @@ impl Producer {
             completion.timed_out.store(true, Ordering::Release);
         }
         overdue
-    }
-}
-
-impl Drop for Producer {
-    /// Abandons in-flight sends, which are recorded as `info`.
-    fn drop(&mut self) {
-        self.over.store(true, Ordering::Release);
-        if let Some(poller) = self.poller.take()
-            && poller.join().is_err()
-        {
-            tracing::error!("the thread that serves delivery reports has panicked");
-        }
     }
 }

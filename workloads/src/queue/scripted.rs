@@ -5,14 +5,14 @@ use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use cluster::deadline::Deadline;
-use history::{EXEMPT, ExemptValue, Key};
+use history::{EXEMPT, ExemptValue, KEYED_RECORDS, Key, KeyedRecordsValue};
 use serde_json::json;
 
 use super::clients::QueueClients;
 use super::closing::ClosingWrites;
-use super::producer::{Completion, EndedSend, OpenSend, Producer, Queued};
-use crate::config;
+use super::producer::{Completion, EndedSend, Producer, RecordKey};
 use crate::context::Context;
+use crate::driver::api::{OpenSend, Queued};
 use crate::stop::Stop;
 use crate::thread::{ClientError, on_thread};
 use crate::values::NextValues;
@@ -42,6 +42,7 @@ pub struct ScriptedClient {
     context: Context,
     values: Arc<NextValues>,
     producers: Vec<(Acks, ScriptedProducer)>,
+    record_key: Option<RecordKey>,
 }
 
 struct ScriptedProducer {
@@ -56,13 +57,14 @@ impl QueueClients {
             context: self.context(),
             values: Arc::clone(&self.values),
             producers: Vec::new(),
+            record_key: None,
         }
     }
 
     /// Reads partition `key` from the beginning to its current end.
     ///
     /// # Errors
-    /// Fails if librdkafka rejects the config, or a thread cannot be spawned or panics.
+    /// Fails if the driver rejects the config, or a thread cannot be spawned or panics.
     pub async fn read_once(
         &self,
         key: &Key,
@@ -76,12 +78,17 @@ impl QueueClients {
 }
 
 impl ScriptedClient {
+    /// Sets the record key of the following sends.
+    pub fn set_record_key(&mut self, key: Option<RecordKey>) {
+        self.record_key = key;
+    }
+
     /// Sends `count` new values to partition `key` and waits up to `limit` for the outcomes. If
     /// `must` is set, a client that has permanently lost its brokers is replaced once, and the
     /// replacement sends new values.
     ///
     /// # Errors
-    /// Fails if librdkafka rejects the config, or a thread cannot be spawned or panics. Broker
+    /// Fails if the driver rejects the config, or a thread cannot be spawned or panics. Broker
     /// errors are reported in [`Sent`].
     pub async fn send(
         &mut self,
@@ -92,7 +99,8 @@ impl ScriptedClient {
         must: bool,
     ) -> Result<Sent, ClientError> {
         let Some(index) = self.context.partitions.index_of(key) else {
-            let refused = vec![format!("unknown-key: `{key}` is not a key of this run"); count];
+            let refused =
+                vec![format!("unknown-key: `{key}` is not a partition of this run"); count];
             return Ok(Sent { refused, ..Sent::default() });
         };
         // An attempt is timed against the brokers' own timers, so starvation does not extend it.
@@ -135,8 +143,19 @@ impl ScriptedClient {
             let value = ExemptValue { key: target.key.to_string(), first: *first, last: *last };
             self.context.journal.observe(EXEMPT, json!(value));
         }
-        let sending = on_thread("send-by-hand", move || {
-            let (sent, is_of_use) = producer.send(key, &values, &until, may_give_up);
+        let record_key = self.record_key.clone();
+        if let (Some(record_key), Some(target)) = (&record_key, self.context.partitions.get(key)) {
+            let value = KeyedRecordsValue {
+                partition: target.key.to_string(),
+                key: record_key.name.clone(),
+                tombstones: record_key.is_tombstone,
+                values: values.clone(),
+            };
+            self.context.journal.observe(KEYED_RECORDS, json!(value));
+        }
+        let sending = on_thread("scripted-send", move || {
+            let (sent, is_of_use) =
+                producer.send(key, &values, record_key.as_ref(), &until, may_give_up);
             // Drop an unusable producer on this thread: completing its in-flight sends blocks.
             (is_of_use.then_some(producer), sent)
         })?;
@@ -147,11 +166,12 @@ impl ScriptedClient {
 
     fn start(&self, acks: Acks) -> Result<ScriptedProducer, ClientError> {
         let plan = ProducerPlan { acks, ..self.context.plan.producer.clone() };
-        let config = config::producer(&plan, &self.context.bootstrap, "highwater-by-hand");
+        let config = self.context.producer_spec(plan, "highwater-scripted");
         let (report, reports) = mpsc::channel();
         let completion = Completion::alone(&self.context, report);
-        let producer = Producer::start(&config, completion)
-            .map_err(|reason| ClientError::Settings { client: "producer", reason })?;
+        let producer = Producer::start(&self.context, &config, completion).map_err(|reason| {
+            ClientError::Settings { client: "producer", reason: reason.into() }
+        })?;
         Ok(ScriptedProducer { producer, reports })
     }
 }
@@ -162,14 +182,16 @@ impl ScriptedProducer {
         &mut self,
         key: usize,
         values: &[i64],
+        record_key: Option<&RecordKey>,
         until: &Deadline,
         may_give_up: bool,
     ) -> (Sent, bool) {
         let mut sent = Sent::default();
         // Enqueue failures arrive on `reports` too. Stop at a fatal error, after which every send
         // would fail.
-        let is_broken =
-            values.iter().any(|value| self.producer.send(key, *value, None) == Queued::Broken);
+        let is_broken = values.iter().any(|value| {
+            self.producer.send_with_key(key, *value, None, record_key) == Queued::Broken
+        });
         let is_ours = |send: &OpenSend| values.contains(&send.value);
         let mut without_broker_since = None;
         sent.unanswered = values.len();

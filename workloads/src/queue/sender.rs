@@ -5,16 +5,13 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use rdkafka::ClientConfig;
-use rdkafka::error::KafkaError;
-
 use super::in_flight::{Entry, InFlight};
 use super::pace::{LATE_NS, Pace};
-use super::producer::{Completion, Producer, Queued};
+use super::producer::{Completion, Producer};
 use crate::PlannedSend;
 use crate::background_close::BackgroundClose;
-use crate::config;
 use crate::context::Context;
+use crate::driver::api::{DriverError, ProducerSpec, Queued};
 use crate::journal::{Journal, ProcessPool};
 use crate::partitions::PartitionTable;
 use crate::stop::Stop;
@@ -25,15 +22,16 @@ const SLEEP_MIN: Duration = Duration::from_millis(1);
 /// Interval between checks for overdue sends.
 const CHECK_EVERY: Duration = Duration::from_millis(200);
 
-/// A logical producer, which outlives the librdkafka clients that it uses.
+/// A logical producer, which outlives the clients that it uses.
 struct Slot {
-    config: ClientConfig,
+    config: ProducerSpec,
     pool: Arc<ProcessPool>,
     producer: Producer,
 }
 
 /// Drives all producers of the main workload.
 pub(crate) struct Sender {
+    context: Context,
     journal: Arc<Journal>,
     keys: Arc<PartitionTable>,
     in_flight: Arc<InFlight>,
@@ -52,8 +50,8 @@ pub(crate) struct Sender {
 }
 
 impl Sender {
-    /// Starts the plan's producers. Fails if librdkafka rejects the config.
-    pub(crate) fn start(context: &Context, values: &Arc<NextValues>) -> Result<Self, KafkaError> {
+    /// Starts the plan's producers. Fails if the driver rejects the config.
+    pub(crate) fn start(context: &Context, values: &Arc<NextValues>) -> Result<Self, DriverError> {
         let plan = &context.plan;
         let mut overdue_after = Duration::from_millis(plan.producer.delivery_timeout_ms.into());
         if !plan.producer.is_idempotent() {
@@ -61,6 +59,7 @@ impl Sender {
             overdue_after += Duration::from_secs(3);
         }
         let mut sender = Self {
+            context: context.clone(),
             journal: Arc::clone(&context.journal),
             keys: Arc::clone(&context.partitions),
             in_flight: Arc::new(InFlight::new(plan.max_outstanding as usize)),
@@ -76,9 +75,9 @@ impl Sender {
         };
         for number in 0..plan.producers {
             let client_id = format!("highwater-producer-{number}");
-            let config = config::producer(&plan.producer, &context.bootstrap, &client_id);
+            let config = context.producer_spec(plan.producer.clone(), &client_id);
             let pool = Arc::new(ProcessPool::new(Arc::clone(&context.journal)));
-            let producer = Producer::start(&config, sender.completion(&pool))?;
+            let producer = Producer::start(context, &config, sender.completion(&pool))?;
             sender.slots.push(Slot { config, pool, producer });
         }
         Ok(sender)
@@ -194,7 +193,7 @@ impl Sender {
         let Some(slot) = self.slots.get(number) else {
             return;
         };
-        match Producer::start(&slot.config, self.completion(&slot.pool)) {
+        match Producer::start(&self.context, &slot.config, self.completion(&slot.pool)) {
             Ok(fresh) => {
                 tracing::info!("producer {number}: {why}; its client is replaced");
                 let old = std::mem::replace(&mut self.slots[number].producer, fresh);

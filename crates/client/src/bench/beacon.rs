@@ -8,8 +8,8 @@ use rdkafka::message::DeliveryResult;
 use rdkafka::producer::ProducerContext;
 use tokio::sync::{Notify, oneshot};
 use workloads::Stop;
-use workloads::logs;
-use workloads::outcome;
+use workloads::driver::librdkafka::logs;
+use workloads::driver::librdkafka::outcome;
 use workloads::thread::{ClientError, on_thread};
 
 use super::polled::Polled;

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use rdkafka::message::DeliveryResult;
 use rdkafka::producer::ProducerContext;
 use workloads::Stop;
-use workloads::logs;
-use workloads::outcome;
+use workloads::driver::librdkafka::logs;
+use workloads::driver::librdkafka::outcome;
 
 use super::polled::Polled;
 use super::quantiles::{Latencies, Quantiles, micros};

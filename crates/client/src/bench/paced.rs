@@ -10,8 +10,8 @@ use rdkafka::error::KafkaError;
 use rdkafka::message::{DeliveryResult, Message as _};
 use rdkafka::producer::ProducerContext;
 use workloads::Stop;
-use workloads::logs;
-use workloads::outcome;
+use workloads::driver::librdkafka::logs;
+use workloads::driver::librdkafka::outcome;
 use workloads::thread::ClientError;
 
 use super::polled::Polled;

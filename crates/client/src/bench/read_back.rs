@@ -7,8 +7,8 @@ use rdkafka::consumer::{BaseConsumer, Consumer as _, ConsumerContext};
 use rdkafka::error::KafkaError;
 use rdkafka::{ClientConfig, Offset, TopicPartitionList};
 use workloads::Stop;
-use workloads::logs;
-use workloads::outcome::{self, Aftermath};
+use workloads::driver::librdkafka::logs;
+use workloads::driver::librdkafka::outcome::{self, Aftermath};
 
 use super::{BenchError, BenchTopic, driven, given_up, part_with, refused_settings, settings};
 

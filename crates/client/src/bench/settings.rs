@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use rdkafka::ClientConfig;
-use workloads::config;
+use workloads::driver::librdkafka::config;
 use workloads::{Acks, ConsumerPlan, ProducerPlan};
 
 /// Maximum in-flight payload bytes at full speed. This saturates every broker; a higher limit would

@@ -13,6 +13,7 @@ use crate::extra_topics::EXTRA;
 use crate::fetched::{FETCH, Fetched};
 use crate::group_member::MEMBER;
 use crate::isr_change::ISR_CHANGE;
+use crate::keyed_records::KEYED_RECORDS;
 use crate::names::Names;
 use crate::observation::OBSERVATION;
 use crate::on_disk::{DISK, DiskValue, LOG, OnDisk, Stored, UNREAD, Unread};
@@ -44,6 +45,7 @@ const KNOWN_EVENTS: &[&str] = &[
     EXEMPT,
     RUN_CONFIG,
     PLAN,
+    KEYED_RECORDS,
     RETENTION,
     CLOSING,
     LOG_BOUNDS,
@@ -112,6 +114,7 @@ pub(super) fn take(
         }
         LOG => take_sample(history, at, Sample::Log(read(value, "a list of on-disk batches")?))?,
         RUN_CONFIG => history.run_config = Some(read(value, "a run configuration")?),
+        KEYED_RECORDS => history.keyed_records.push(read(value, "record keys")?),
         PLAN => history.plan = Some(read(value, "a plan")?),
         RETENTION => history.retention.push(read(value, "a retention change")?),
         SLO => history.slos.push(read(value, "an SLO")?),

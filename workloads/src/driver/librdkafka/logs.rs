@@ -34,11 +34,11 @@ macro_rules! forwards_logs {
     ($context:ty) => {
         impl rdkafka::ClientContext for $context {
             fn log(&self, level: rdkafka::config::RDKafkaLogLevel, facility: &str, text: &str) {
-                $crate::logs::line(level, facility, text);
+                $crate::driver::librdkafka::logs::line(level, facility, text);
             }
 
             fn error(&self, error: rdkafka::error::KafkaError, reason: &str) {
-                $crate::logs::error(&error, reason);
+                $crate::driver::librdkafka::logs::error(&error, reason);
             }
         }
     };

@@ -17,23 +17,7 @@
 use history::Kind;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode as Code};
 
-/// The outcome of an unsuccessful operation.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Outcome {
-    /// [`Kind::Fail`] or [`Kind::Info`].
-    pub kind: Kind,
-    /// The kebab-case error code recorded in the history.
-    pub error: String,
-}
-
-/// The state of a consumer after an error event.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Aftermath {
-    /// The consumer recovers and keeps its position, unless it reports a rebalance.
-    GoesOn,
-    /// The consumer has lost its position and must be replaced.
-    Lost,
-}
+pub use crate::driver::api::{Aftermath, Outcome};
 
 /// Error codes that share a classification, with the rationale.
 struct Group<T> {

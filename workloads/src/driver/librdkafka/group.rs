@@ -15,8 +15,8 @@ use rdkafka::types::RDKafkaRespErr;
 use rdkafka::{Offset, TopicPartitionList};
 use serde_json::json;
 
+use super::logs;
 use crate::journal::Journal;
-use crate::logs;
 use crate::partitions::PartitionTable;
 
 /// How long to wait for committed offsets.
@@ -198,7 +198,7 @@ fn start_at_beginning(
 ///
 /// # Errors
 /// Fails without modifying `partitions` if `OffsetFetch` fails.
-pub(crate) fn start_where_committed(
+fn start_where_committed(
     consumer: &BaseConsumer<GroupContext>,
     partitions: &mut TopicPartitionList,
     otherwise: Offset,

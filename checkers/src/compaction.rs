@@ -1,0 +1,71 @@
+//! The records of a partition that log compaction may remove.
+
+use std::collections::BTreeMap;
+
+use history::{History, KeyLog, KeyedRecordsValue, Outcome};
+
+/// Maps the invocation index of each send whose record may be compacted to the time from which that
+/// is permitted: when a later record with its key was sent, or when a tombstone is
+/// `tombstone_age_ns` old.
+pub(crate) fn compactable(
+    history: &History,
+    partition: &str,
+    log: &KeyLog,
+    tombstone_age_ns: u64,
+) -> BTreeMap<u32, u64> {
+    let groups = history.keyed_records.iter().filter(|group| group.partition == partition);
+    let keyed: BTreeMap<i64, &KeyedRecordsValue> =
+        groups.flat_map(|group| group.values.iter().map(move |value| (*value, group))).collect();
+    let polled = log.records.iter().filter(|(_, value)| keyed.contains_key(value));
+    let polled: BTreeMap<i64, i64> = polled.map(|(offset, value)| (*value, *offset)).collect();
+    let mut records = Vec::new();
+    for sent in &log.sends {
+        let send = history.op(sent.op);
+        let Some(group) = keyed.get(&sent.value).filter(|_| send.outcome != Outcome::Fail) else {
+            continue;
+        };
+        // An indeterminate record that was never read cannot have replaced another one.
+        let offset = sent.offset().or(polled.get(&sent.value).copied());
+        if offset.is_some() || send.outcome == Outcome::Ok || group.tombstones {
+            records.push((offset, send, *group));
+        }
+    }
+    // A record with an unknown offset is assumed to follow those that were sent before it.
+    records.sort_by_key(|(_, send, _)| send.invoked);
+    let mut highest = None;
+    let positions = records.into_iter().map(|(offset, send, group)| {
+        highest = highest.max(offset);
+        ((offset.or(highest), send.invoked), (offset.is_some(), send, group))
+    });
+    let by_position: BTreeMap<_, _> = positions.collect();
+
+    let mut superseded_ns: BTreeMap<&str, u64> = BTreeMap::new();
+    let mut removable = BTreeMap::new();
+    for (has_offset, send, group) in by_position.into_values().rev() {
+        let expires_ns = if group.tombstones {
+            send.invoked_ns.saturating_add(tombstone_age_ns)
+        } else {
+            u64::MAX
+        };
+        let next_ns = superseded_ns.entry(&group.key).or_insert(u64::MAX);
+        removable.insert(send.invoked, expires_ns.min(*next_ns));
+        // An indeterminate tombstone leaves no trace only once it has expired.
+        let is_written = has_offset || send.outcome == Outcome::Ok;
+        *next_ns = (*next_ns).min(if is_written { send.invoked_ns } else { expires_ns });
+    }
+    removable.retain(|_, from_ns| *from_ns < u64::MAX);
+    removable
+}
+
+/// Returns true if compaction may have rewritten batches of `partition`, as the brokers name it.
+/// Replicas compact independently, so their batches cannot then be compared.
+pub(crate) fn may_rewrite(history: &History, partition: &str) -> bool {
+    let Some((topic, number)) = partition.rsplit_once('-') else { return false };
+    // Client operations call a recreated topic `TOPIC.N`.
+    let is_topic =
+        |name: &str| name == topic || name.rsplit_once('.').is_some_and(|(base, _)| base == topic);
+    let mut keyed =
+        history.keyed_records.iter().filter_map(|group| group.partition.rsplit_once('-'));
+    history.run_config.as_ref().is_some_and(|config| config.tombstone_retention_ms.is_some())
+        && keyed.any(|(name, index)| index == number && is_topic(name))
+}

@@ -1,0 +1,169 @@
+//! The interface of a Kafka client library. Calls may block, so clients run on their own threads.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use history::{Key, Kind, Pair, Rebalance};
+use wire::TopicPartition;
+
+use crate::journal::Journal;
+use crate::partitions::PartitionTable;
+use crate::{ConsumerPlan, ProducerPlan};
+
+/// Creates clients. No broker needs to be reachable.
+pub(crate) trait Driver: Sync {
+    fn producer(
+        &self,
+        spec: &ProducerSpec,
+        reports: Arc<dyn DeliveryReports>,
+    ) -> Result<Box<dyn Producer>, DriverError>;
+
+    fn consumer(&self, spec: &ConsumerSpec<'_>) -> Result<Box<dyn Consumer>, DriverError>;
+}
+
+/// Dropping a producer abandons its in-flight sends and reports them as indeterminate.
+pub(crate) trait Producer: Send + Sync {
+    /// Enqueues a record. Exactly one delivery report follows, even if the record is rejected.
+    fn send(&self, send: OpenSend, record: &ProducerRecord<'_>) -> Queued;
+}
+
+/// Receives a producer's results, on any thread.
+pub(crate) trait DeliveryReports: Send + Sync {
+    /// `offset` is `None` if the broker did not return one.
+    fn acknowledged(&self, send: OpenSend, offset: Option<i64>);
+
+    fn failed(&self, send: OpenSend, outcome: Outcome);
+
+    fn all_brokers_down(&self);
+}
+
+pub(crate) trait Consumer: Send {
+    fn subscribe(&self, topics: &[&str]) -> Result<(), DriverError>;
+
+    /// Replaces the assignment, and returns once it is in effect.
+    fn assign(&self, partitions: &[(TopicPartition, Position)]) -> Result<(), DriverError>;
+
+    /// Waits up to `wait` for a first record, then takes what else has been fetched, up to
+    /// `max_records`.
+    fn poll(&mut self, wait: Duration, max_records: usize) -> Batch;
+
+    /// Commits the next offsets to read, in the background, and records the commit and its outcome.
+    fn commit(&self, offsets: &[(TopicPartition, i64)]) -> Result<(), DriverError>;
+
+    fn is_committing(&self) -> bool;
+
+    /// Fetches the group's committed offsets, by the partitions' names in the history.
+    fn committed(
+        &self,
+        partitions: &[TopicPartition],
+    ) -> Result<BTreeMap<String, Option<i64>>, DriverError>;
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("{cause}")]
+pub(crate) struct DriverError {
+    /// The error as recorded in the history.
+    pub(crate) code: String,
+    pub(crate) cause: Box<dyn std::error::Error + Send + Sync>,
+}
+
+pub(crate) struct ProducerSpec {
+    pub(crate) plan: ProducerPlan,
+    pub(crate) bootstrap: Arc<str>,
+    pub(crate) client_id: String,
+}
+
+pub(crate) struct ConsumerSpec<'a> {
+    pub(crate) plan: &'a ConsumerPlan,
+    pub(crate) bootstrap: &'a str,
+    pub(crate) client_id: &'a str,
+    pub(crate) group: &'a str,
+    /// The `group.instance.id` of a static member.
+    pub(crate) instance_id: Option<&'a str>,
+    /// Read the first assignment from the log start, ignoring committed offsets.
+    pub(crate) from_beginning: bool,
+    pub(crate) journal: &'a Arc<Journal>,
+    pub(crate) partitions: &'a Arc<PartitionTable>,
+}
+
+pub(crate) struct ProducerRecord<'a> {
+    pub(crate) topic: &'a str,
+    pub(crate) partition: i32,
+    pub(crate) key: Option<&'a str>,
+    pub(crate) payload: &'a str,
+    /// Send a null value, with `payload` in [`VALUE_HEADER`] so that consumers can identify it.
+    pub(crate) is_tombstone: bool,
+}
+
+pub(crate) const VALUE_HEADER: &str = "highwater-value";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Position {
+    Beginning,
+    End,
+    Offset(i64),
+}
+
+/// A send that has been invoked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct OpenSend {
+    pub(crate) process: u64,
+    /// Index of the partition in the `PartitionTable`.
+    pub(crate) key: usize,
+    pub(crate) value: i64,
+    /// Invocation time.
+    pub(crate) since_ns: u64,
+}
+
+/// Result of enqueueing a send.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Queued {
+    /// Enqueued. A delivery report will follow.
+    Yes,
+    /// Rejected and recorded as `fail`.
+    Refused,
+    /// Rejected with a fatal error and recorded as `fail`. The client must be replaced.
+    Broken,
+}
+
+/// The error of a failed poll.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Fault {
+    pub(crate) aftermath: Aftermath,
+    /// The error as recorded in the history: a code and an optional message.
+    pub(crate) error: String,
+    /// The partition with an undecodable record, if that caused the error.
+    pub(crate) unreadable: Option<i32>,
+}
+
+/// The result of one poll.
+#[derive(Debug, Default)]
+pub(crate) struct Batch {
+    pub(crate) records: BTreeMap<Key, Vec<Pair>>,
+    pub(crate) count: usize,
+    /// Partitions that reached EOF after their last record in this batch. EOF events carry no topic
+    /// name, so this is only useful when reading a single topic.
+    pub(crate) at_end: BTreeSet<i32>,
+    pub(crate) rebalances: Vec<Rebalance>,
+    /// Set only if the batch has no records.
+    pub(crate) fault: Option<Fault>,
+}
+
+/// The outcome of an unsuccessful operation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Outcome {
+    /// [`Kind::Fail`] or [`Kind::Info`].
+    pub kind: Kind,
+    /// The kebab-case error code recorded in the history.
+    pub error: String,
+}
+
+/// The state of a consumer after an error event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Aftermath {
+    /// The consumer recovers and keeps its position, unless it reports a rebalance.
+    GoesOn,
+    /// The consumer has lost its position and must be replaced.
+    Lost,
+}

@@ -1,0 +1,155 @@
+//! Wraps a librdkafka consumer so that polls return batches of records.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use rdkafka::consumer::{BaseConsumer, Consumer as _};
+use rdkafka::error::{KafkaError, KafkaResult};
+use rdkafka::message::{BorrowedMessage, Headers as _, Message as _};
+use rdkafka::{Offset, TopicPartitionList};
+use wire::TopicPartition;
+
+use super::group::{COMMITTED_LIMIT, GroupContext, committed_by_key, settle};
+use super::{config, outcome};
+use crate::driver::api::{
+    Aftermath, Batch, Consumer, ConsumerSpec, DriverError, Fault, Position, VALUE_HEADER,
+};
+use crate::partitions::PartitionTable;
+use crate::values::value_in;
+
+/// A consumer client.
+pub(super) struct Client {
+    consumer: Arc<BaseConsumer<GroupContext>>,
+    keys: Arc<PartitionTable>,
+    /// An error that followed records in the previous poll. The next poll returns it.
+    pending: Option<Fault>,
+}
+
+impl Client {
+    pub(super) fn start(spec: &ConsumerSpec<'_>) -> KafkaResult<Self> {
+        let ConsumerSpec { plan, group, journal, partitions, .. } = *spec;
+        let config =
+            config::consumer(plan, spec.bootstrap, spec.client_id, group, spec.instance_id);
+        let context =
+            GroupContext::new(group, journal, partitions, plan.commits, spec.from_beginning);
+        let consumer = Arc::new(config.create_with_context(context)?);
+        Ok(Self { consumer, keys: Arc::clone(partitions), pending: None })
+    }
+
+    fn fill(&self, batch: &mut Batch, until: Instant, max_records: usize) {
+        while batch.count < max_records {
+            let left = if batch.count == 0 {
+                whole_ms(until.saturating_duration_since(Instant::now()))
+            } else {
+                Duration::ZERO
+            };
+            match self.consumer.poll(left) {
+                Some(Ok(message)) => {
+                    if let Err(fault) = self.take(&message, batch) {
+                        batch.fault = Some(fault);
+                        return;
+                    }
+                }
+                Some(Err(KafkaError::PartitionEOF(partition))) => {
+                    batch.at_end.insert(partition);
+                }
+                Some(Err(error)) => {
+                    let aftermath = outcome::of_poll(&error);
+                    let fault =
+                        Fault { aftermath, error: outcome::error_text(&error), unreadable: None };
+                    if aftermath == Aftermath::Lost {
+                        batch.fault = Some(fault);
+                        return;
+                    }
+                    batch.fault.get_or_insert(fault);
+                }
+                None if batch.count > 0 || Instant::now() >= until => return,
+                None => {}
+            }
+        }
+    }
+
+    fn take(&self, message: &BorrowedMessage<'_>, batch: &mut Batch) -> Result<(), Fault> {
+        let (partition, offset) = (message.partition(), message.offset());
+        let key = self.keys.key(message.topic(), partition);
+        let header = || message.headers()?.iter().find(|header| header.key == VALUE_HEADER)?.value;
+        let value = message.payload().or_else(header).and_then(value_in);
+        let Some(value) = value else {
+            return Err(Fault {
+                aftermath: Aftermath::Lost,
+                error: format!("bad-payload: {key} at offset {offset} is not an integer"),
+                unreadable: Some(partition),
+            });
+        };
+        batch.records.entry(key).or_default().push((offset, value));
+        batch.count += 1;
+        batch.at_end.remove(&partition);
+        Ok(())
+    }
+}
+
+impl Consumer for Client {
+    fn subscribe(&self, topics: &[&str]) -> Result<(), DriverError> {
+        Ok(self.consumer.subscribe(topics)?)
+    }
+
+    fn assign(&self, partitions: &[(TopicPartition, Position)]) -> Result<(), DriverError> {
+        let mut list = TopicPartitionList::new();
+        for ((topic, partition), position) in partitions {
+            let offset = match *position {
+                Position::Beginning => Offset::Beginning,
+                Position::End => Offset::End,
+                Position::Offset(offset) => Offset::Offset(offset),
+            };
+            list.add_partition_offset(topic, *partition, offset)?;
+        }
+        self.consumer.assign(&list)?;
+        settle(&self.consumer);
+        Ok(())
+    }
+
+    fn poll(&mut self, wait: Duration, max_records: usize) -> Batch {
+        let mut batch = Batch { fault: self.pending.take(), ..Batch::default() };
+        if batch.fault.is_none() {
+            self.fill(&mut batch, Instant::now() + wait, max_records);
+        }
+        if batch.count > 0 {
+            // Discard recoverable errors if the poll returned records.
+            self.pending = batch.fault.take().filter(|fault| fault.aftermath == Aftermath::Lost);
+        }
+        batch.rebalances = self.consumer.context().take_rebalances();
+        batch
+    }
+
+    fn commit(&self, offsets: &[(TopicPartition, i64)]) -> Result<(), DriverError> {
+        let mut list = TopicPartitionList::new();
+        for ((topic, partition), offset) in offsets {
+            list.add_partition_offset(topic, *partition, Offset::Offset(*offset))?;
+        }
+        GroupContext::commit(&self.consumer, list);
+        Ok(())
+    }
+
+    fn is_committing(&self) -> bool {
+        self.consumer.context().is_commit_open()
+    }
+
+    fn committed(
+        &self,
+        partitions: &[TopicPartition],
+    ) -> Result<BTreeMap<String, Option<i64>>, DriverError> {
+        let mut list = TopicPartitionList::new();
+        for (topic, partition) in partitions {
+            list.add_partition(topic, *partition);
+        }
+        Ok(committed_by_key(&self.keys, &self.consumer.committed_offsets(list, COMMITTED_LIMIT)?)?)
+    }
+}
+
+/// Rounds up to whole milliseconds, because a poll would busy-wait for any fraction.
+fn whole_ms(time: Duration) -> Duration {
+    const NEARLY_ONE_MS: Duration = Duration::from_nanos(999_999);
+    let ms = (time + NEARLY_ONE_MS).as_millis();
+    Duration::from_millis(u64::try_from(ms).unwrap_or(u64::MAX))
+}

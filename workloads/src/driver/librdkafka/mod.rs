@@ -1,0 +1,48 @@
+//! The librdkafka driver.
+
+pub mod config;
+mod consumer;
+mod group;
+pub mod logs;
+pub mod outcome;
+mod producer;
+
+use std::sync::Arc;
+
+use rdkafka::error::KafkaError;
+
+use super::api::{
+    Consumer, ConsumerSpec, DeliveryReports, Driver, DriverError, Producer, ProducerSpec,
+};
+
+pub(crate) struct Librdkafka;
+
+impl Driver for Librdkafka {
+    fn producer(
+        &self,
+        spec: &ProducerSpec,
+        reports: Arc<dyn DeliveryReports>,
+    ) -> Result<Box<dyn Producer>, DriverError> {
+        Ok(Box::new(producer::Client::start(spec, reports)?))
+    }
+
+    fn consumer(&self, spec: &ConsumerSpec<'_>) -> Result<Box<dyn Consumer>, DriverError> {
+        Ok(Box::new(consumer::Client::start(spec)?))
+    }
+}
+
+impl From<KafkaError> for DriverError {
+    fn from(error: KafkaError) -> Self {
+        Self { code: outcome::error_text(&error), cause: Box::new(error) }
+    }
+}
+
+/// `ClientError::Settings` has a `KafkaError` in its public interface.
+impl From<DriverError> for KafkaError {
+    fn from(error: DriverError) -> Self {
+        error
+            .cause
+            .downcast()
+            .map_or_else(|other| Self::ClientCreation(other.to_string()), |error| *error)
+    }
+}

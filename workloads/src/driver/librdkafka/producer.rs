@@ -1,0 +1,124 @@
+//! A librdkafka producer and the thread that serves its delivery reports.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use history::Kind;
+use rdkafka::ClientContext;
+use rdkafka::config::RDKafkaLogLevel;
+use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
+use rdkafka::message::{DeliveryResult, Header, Message, OwnedHeaders};
+use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _, ProducerContext};
+
+use super::{config, logs, outcome};
+use crate::driver::api::{
+    DeliveryReports, OpenSend, Outcome, Producer, ProducerRecord, ProducerSpec, Queued,
+    VALUE_HEADER,
+};
+
+struct DeliveryContext {
+    reports: Arc<dyn DeliveryReports>,
+    /// False with acks=0.
+    is_acknowledged: bool,
+}
+
+impl ClientContext for DeliveryContext {
+    fn log(&self, level: RDKafkaLogLevel, facility: &str, text: &str) {
+        logs::line(level, facility, text);
+    }
+
+    fn error(&self, error: KafkaError, reason: &str) {
+        if error.rdkafka_error_code() == Some(RDKafkaErrorCode::AllBrokersDown) {
+            self.reports.all_brokers_down();
+        }
+        logs::error(&error, reason);
+    }
+}
+
+impl ProducerContext for DeliveryContext {
+    type DeliveryOpaque = Box<OpenSend>;
+
+    fn delivery(&self, result: &DeliveryResult<'_>, send: Box<OpenSend>) {
+        match result {
+            Ok(_) if !self.is_acknowledged => {
+                self.reports.failed(
+                    *send,
+                    Outcome { kind: Kind::Info, error: "not-acknowledged".to_owned() },
+                );
+            }
+            // The offset is negative if the broker recognized a duplicate sequence number but did
+            // not return the original offset.
+            Ok(message) => self
+                .reports
+                .acknowledged(*send, Some(message.offset()).filter(|offset| *offset >= 0)),
+            Err((error, _)) => self.reports.failed(*send, outcome::of_delivery(error)),
+        }
+    }
+}
+
+pub(super) struct Client {
+    producer: Arc<BaseProducer<DeliveryContext>>,
+    closed: Arc<AtomicBool>,
+    poller: Option<JoinHandle<()>>,
+}
+
+impl Client {
+    pub(super) fn start(
+        spec: &ProducerSpec,
+        reports: Arc<dyn DeliveryReports>,
+    ) -> KafkaResult<Self> {
+        let config = config::producer(&spec.plan, &spec.bootstrap, &spec.client_id);
+        let context =
+            DeliveryContext { reports, is_acknowledged: config::is_acknowledged(&config) };
+        let producer: Arc<BaseProducer<DeliveryContext>> =
+            Arc::new(config.create_with_context(context)?);
+        let closed = Arc::new(AtomicBool::new(false));
+        let poller = thread::Builder::new()
+            .name("producer-reports".to_owned())
+            .spawn({
+                let (producer, closed) = (Arc::clone(&producer), Arc::clone(&closed));
+                move || {
+                    while !closed.load(Ordering::Acquire) {
+                        producer.poll(Duration::from_millis(100));
+                    }
+                }
+            })
+            .map_err(|error| KafkaError::ClientCreation(error.to_string()))?;
+        Ok(Self { producer, closed, poller: Some(poller) })
+    }
+}
+
+impl Producer for Client {
+    fn send(&self, send: OpenSend, record: &ProducerRecord<'_>) -> Queued {
+        let mut message: BaseRecord<'_, str, str, _> =
+            BaseRecord::with_opaque_to(record.topic, Box::new(send)).partition(record.partition);
+        message.key = record.key;
+        if record.is_tombstone {
+            let header = Header { key: VALUE_HEADER, value: Some(record.payload) };
+            message.headers = Some(OwnedHeaders::new().insert(header));
+        } else {
+            message.payload = Some(record.payload);
+        }
+        let Err((error, _)) = self.producer.send(message) else { return Queued::Yes };
+        self.producer.context().reports.failed(send, outcome::of_enqueue(&error));
+        if error.rdkafka_error_code() == Some(RDKafkaErrorCode::Fatal) {
+            Queued::Broken
+        } else {
+            Queued::Refused
+        }
+    }
+}
+
+impl Drop for Client {
+    /// Abandons in-flight sends, which are recorded as `info`.
+    fn drop(&mut self) {
+        self.closed.store(true, Ordering::Release);
+        if let Some(poller) = self.poller.take()
+            && poller.join().is_err()
+        {
+            tracing::error!("the thread that serves delivery reports has panicked");
+        }
+    }
+}

@@ -1,0 +1,4 @@
+//! Kafka client libraries. Workloads use them only through the traits in `api`.
+
+pub(crate) mod api;
+pub mod librdkafka;
