@@ -126,6 +126,7 @@ pub(crate) fn cells(text: &str, extra: &[String]) -> Result<Vec<Cell>, Failure> 
         let (line, what) = toml_error::told(text, &error);
         Failure::bad_data(line.map_or(what.clone(), |line| format!("line {line}: {what}")))
     })?;
+    file.without.iter().try_for_each(|without| without.validate(&file))?;
     let settings: Vec<String> =
         extra.iter().map(|setting| format!("--system-config={setting}")).collect();
     let mut cells = tests(&file, &settings)?;
@@ -201,6 +202,29 @@ fn tests(file: &File, settings: &[String]) -> Result<Vec<Cell>, Failure> {
 }
 
 impl Without {
+    /// Rejects a name that the suite does not define, because it would exclude nothing.
+    fn validate(&self, file: &File) -> Result<(), Failure> {
+        let names = |axis: &Axis| {
+            if axis.is_empty() { vec![UNNAMED.to_owned()] } else { axis.keys().cloned().collect() }
+        };
+        // A suite may keep its exclusions for a system that it no longer runs.
+        if let Some(system) = &self.systems {
+            parse_system(system)
+                .map_err(|error| Failure::bad_data(format!("[[without]]: {error}")))?;
+        }
+        for (axis, name, known) in [
+            ("workload", &self.workloads, names(&file.workloads)),
+            ("fault", &self.faults, names(&file.faults)),
+            ("setting", &self.settings, names(&file.settings)),
+        ] {
+            if let Some(name) = name.as_ref().filter(|name| !known.contains(name)) {
+                let error = cluster::no_such(axis, name, known.iter().map(String::as_str));
+                return Err(Failure::bad_data(format!("[[without]]: {error}")));
+            }
+        }
+        Ok(())
+    }
+
     fn fits(&self, names: [&String; 4]) -> bool {
         let wanted = [&self.systems, &self.workloads, &self.faults, &self.settings];
         wanted.into_iter().zip(names).all(|(one, name)| one.as_ref().is_none_or(|one| one == name))
@@ -246,6 +270,16 @@ mod tests {
 
     fn names(text: &str) -> Vec<String> {
         cells(text, &[]).unwrap().into_iter().map(|cell| cell.name).collect()
+    }
+
+    #[test]
+    fn exclusion_with_an_unknown_name_is_rejected() {
+        let suite = "systems=['highwater']\nfaults={a='',b=''}\n[[without]]\n";
+        assert_eq!(names(&format!("{suite}faults='b'")), ["highwater a"]);
+        for axis in ["systems", "workloads", "faults", "settings"] {
+            let error = cells(&format!("{suite}{axis}='B'"), &[]).unwrap_err();
+            assert!(error.message.contains("`B`"), "{error}");
+        }
     }
 
     #[test]
