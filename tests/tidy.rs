@@ -1,5 +1,5 @@
 //! Checks the project structure: crate dependencies, import cycles, licences and doc tables.
-#![allow(clippy::expect_used, reason = "a test may fail loudly")]
+#![allow(clippy::expect_used, reason = "tests panic on failure")]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -89,7 +89,7 @@ fn crates_have_only_allowed_dependencies() {
             .filter(|dependency| names.contains(dependency))
             .collect();
         let extra: Vec<_> = edges.difference(&allowed[name]).collect();
-        assert!(extra.is_empty(), "{name} may not know {extra:?}");
+        assert!(extra.is_empty(), "{name} must not depend on {extra:?}");
     }
 }
 
@@ -151,9 +151,8 @@ fn dependencies_come_from_registry_with_allowed_licences() {
 }
 
 /// Accepted import cycles between closely related files.
-const KNOWN_CIRCLES: &[&str] = &[
+const KNOWN_CYCLES: &[&str] = &[
     "crates/broker/src/replica/housekeeping.rs crates/broker/src/replica/replicas.rs",
-    "checkers/src/order.rs checkers/src/passes.rs",
     "crates/cluster/src/probe/quorum.rs crates/cluster/src/probe/view.rs",
     "crates/history/src/read/chunk.rs crates/history/src/read/fast.rs",
     "src/bench/record.rs src/bench/summary.rs",
@@ -171,16 +170,16 @@ fn sources_have_no_new_import_cycles() {
         files.iter().map(|file| (file, imported_by(file, &files))).collect();
     let reached: BTreeMap<&PathBuf, BTreeSet<&PathBuf>> =
         files.iter().map(|file| (file, reached_from(file, &imports))).collect();
-    let circle_of = |file: &PathBuf| {
+    let cycle_of = |file: &PathBuf| {
         let others = reached[file].iter().filter(|other| reached[**other].contains(file));
         let names = others.map(|other| other.strip_prefix(root()).unwrap_or(other).display());
         names.map(|name| name.to_string()).collect::<Vec<_>>().join(" ")
     };
-    let circles: BTreeSet<String> = files.iter().map(circle_of).filter(|c| !c.is_empty()).collect();
-    let known: BTreeSet<String> = KNOWN_CIRCLES.iter().map(ToString::to_string).collect();
-    let new: Vec<_> = circles.difference(&known).collect();
+    let cycles: BTreeSet<String> = files.iter().map(cycle_of).filter(|c| !c.is_empty()).collect();
+    let known: BTreeSet<String> = KNOWN_CYCLES.iter().map(ToString::to_string).collect();
+    let new: Vec<_> = cycles.difference(&known).collect();
     assert!(new.is_empty(), "files that import each other:\n{new:#?}");
-    assert!(known.is_subset(&circles), "circles that are no more: take them off the list");
+    assert!(known.is_subset(&cycles), "remove resolved cycles from KNOWN_CYCLES");
 }
 
 /// Returns the transitive imports of `file`.
@@ -203,14 +202,14 @@ fn imported_by<'a>(file: &Path, files: &'a BTreeSet<PathBuf>) -> BTreeSet<&'a Pa
     let code = code.lines().filter(|line| !line.trim_start().starts_with("//"));
     let code = code.collect::<Vec<_>>().join("\n");
     let source =
-        file.ancestors().find(|folder| folder.ends_with("src")).expect("it lies in a crate");
+        file.ancestors().find(|directory| directory.ends_with("src")).expect("it lies in a crate");
     let here = file.parent().expect("a folder");
     // `super` is `a` in `a/b.rs`, and the parent of `a` in `a/mod.rs`.
     let above = if file.ends_with("mod.rs") { here.parent().unwrap_or(here) } else { here };
     let mut found = BTreeSet::new();
-    for (start, folder) in [("crate::", source), ("super::", above)] {
+    for (start, directory) in [("crate::", source), ("super::", above)] {
         for path in code.split(start).skip(1) {
-            let mut place = folder.to_owned();
+            let mut place = directory.to_owned();
             for name in path.split("::") {
                 let end =
                     name.find(|c: char| !c.is_ascii_lowercase() && c != '_' && !c.is_ascii_digit());
@@ -247,9 +246,9 @@ fn the_table_of_faults_is_complete() {
     let table = fs::read_to_string(root().join("docs/faults.md")).expect("the table");
     let head = table.lines().skip_while(|line| !line.starts_with("| fault | what it does"));
     let rows = head.skip(2).take_while(|line| line.starts_with('|'));
-    let told: BTreeSet<&str> = rows.filter_map(|row| row.split('`').nth(1)).collect();
+    let documented: BTreeSet<&str> = rows.filter_map(|row| row.split('`').nth(1)).collect();
     let known: BTreeSet<String> = FaultKind::all().map(|fault| fault.to_string()).collect();
-    let changes = changes(&told, &known.iter().map(String::as_str).collect());
+    let changes = changes(&documented, &known.iter().map(String::as_str).collect());
     assert!(changes.is_empty(), "the rows of docs/faults.md should change:\n{changes}");
 }
 
@@ -270,9 +269,9 @@ fn the_table_of_anomalies_is_complete() {
         let names = row.split('|').nth(1).unwrap_or_default();
         names.split('`').skip(1).step_by(2)
     });
-    let told: BTreeSet<&str> = names.collect();
+    let documented: BTreeSet<&str> = names.collect();
     let known: BTreeSet<&str> = checkers::ANOMALIES.iter().copied().collect();
-    let changes = changes(&told, &known);
+    let changes = changes(&documented, &known);
     assert!(changes.is_empty(), "the rows of docs/anomalies.md should change:\n{changes}");
 }
 
@@ -297,13 +296,13 @@ fn documented_broker_configs_match_code() {
 /// Returns the Rust files under each crate's `src/`.
 fn sources() -> Vec<PathBuf> {
     let mut found = Vec::new();
-    let mut folders: Vec<PathBuf> =
+    let mut directories: Vec<PathBuf> =
         EDGES.iter().map(|(name, _)| crate_dir(name).join("src")).collect();
-    while let Some(folder) = folders.pop() {
-        for entry in fs::read_dir(&folder).expect("a folder").flatten() {
+    while let Some(directory) = directories.pop() {
+        for entry in fs::read_dir(&directory).expect("a folder").flatten() {
             let path = entry.path();
             if path.is_dir() {
-                folders.push(path);
+                directories.push(path);
             } else if path.extension().is_some_and(|extension| extension == "rs") {
                 found.push(path);
             }

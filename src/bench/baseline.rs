@@ -24,7 +24,7 @@ pub(crate) fn baseline(path: &Path, plan: &BenchPlan) -> Result<StoredBench, Fai
         return Ok(old);
     }
     Err(Failure::usage(format!(
-        "--against {}: this run would measure nothing that it has (see --systems, --sizes, --only). It has {}",
+        "--against {}: the baseline has none of this run's metrics (see --systems, --sizes, --only). It has {}",
         path.display(),
         old.contents()
     )))

@@ -18,7 +18,7 @@ pub(crate) fn changes(comparison: &Comparison) -> String {
     let mut text = format!("old  {}\n", origin(&comparison.old));
     let _ = writeln!(text, "new  {}", origin(&comparison.new));
     if !comparison.differences.is_empty() {
-        text.push_str("\nconditions differ, so the changes mean less\n");
+        text.push_str("\nconditions differ, so the results may not be comparable\n");
         comparison.differences.iter().for_each(|it| text.push_str(&difference(it)));
     }
     text.push_str(&table(&comparison.changes));
@@ -209,7 +209,7 @@ mod tests {
             "new  this measurement",
             "     3 rounds, load 0.50 before",
             "",
-            "conditions differ, so the changes mean less",
+            "conditions differ, so the results may not be comparable",
             "  machine.cores: 2 -> 4",
             "  machine.cpu_model",
             &cpu,

@@ -294,9 +294,9 @@ pub(super) mod tests {
     }
 
     /// System, metric, old and new median, difference in percent, finding.
-    type Told<'a> = (&'a str, &'a str, f64, f64, Option<f64>, Finding);
+    type Described<'a> = (&'a str, &'a str, f64, f64, Option<f64>, Finding);
 
-    fn told(change: &Change) -> Told<'_> {
+    fn describe(change: &Change) -> Described<'_> {
         let Change { system, metric, old, new, difference_percent, finding, .. } = change;
         (system, metric, old.median, new.median, *difference_percent, *finding)
     }
@@ -318,7 +318,7 @@ pub(super) mod tests {
             ("b", "start", "cold", "cold_start_ms", &[124.0, 125.0, 126.0]),
         ]);
         assert_eq!(
-            compare(&old, &new).changes.iter().map(told).collect::<Vec<_>>(),
+            compare(&old, &new).changes.iter().map(describe).collect::<Vec<_>>(),
             [
                 ("a", "throughput_mb_per_s", 40.0, 50.0, Some(25.0), Finding::Better),
                 ("a", "throughput_mb_per_s", 40.0, 50.0, Some(25.0), Finding::WithinNoise),
@@ -369,7 +369,7 @@ pub(super) mod tests {
         assert_eq!(exit(&old, &slower, 0.0), Exit::Invalid);
         assert_eq!(exit(&old, &slower, 15.0), Exit::Valid);
         assert_eq!(exit(&slower, &old, 0.0), Exit::Valid);
-        assert_eq!(exit(&old, &[200.0], 0.0), Exit::Unknown, "one round tells nothing");
+        assert_eq!(exit(&old, &[200.0], 0.0), Exit::Unknown, "one round is not enough");
         let failed = bench(&[
             ("a", "start", "cold", "cold_start_ms", &old),
             ("b", "start", "cold", "", &old),

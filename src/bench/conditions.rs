@@ -145,9 +145,9 @@ mod tests {
             "versions": { "highwater": "0.2.0" },
             "systems": { "highwater": { "version": "0.2.0", "settings": { "n1": { "a": "2" } } } },
         }));
-        let told: Vec<String> = differences(&old, &new).iter().map(ToString::to_string).collect();
+        let actual: Vec<String> = differences(&old, &new).iter().map(ToString::to_string).collect();
         assert_eq!(
-            told,
+            actual,
             [
                 "versions.highwater: 0.1.0 -> 0.2.0",
                 "machine.cores: 2 -> 4",

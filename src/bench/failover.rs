@@ -18,12 +18,12 @@ use super::schedule::{CONTROLLER, LEADER};
 use super::stats::spread;
 
 /// Time allowed for the partition to acknowledge a send.
-const OUTAGE_LIMIT: Duration = Duration::from_secs(60);
+const OUTAGE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Time allowed for a killed broker to rejoin all its ISRs.
-const RETURN_LIMIT: Duration = Duration::from_secs(120);
+const REJOIN_TIMEOUT: Duration = Duration::from_secs(120);
 /// Time allowed for finding a suitable leader to kill.
-const CHOICE_LIMIT: Duration = Duration::from_secs(10);
-const BETWEEN_LOOKS: Duration = Duration::from_millis(50);
+const SELECTION_TIMEOUT: Duration = Duration::from_secs(10);
+const CONNECTION_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The kind of leader to kill.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -60,23 +60,23 @@ pub(super) async fn failover(
     topic: &BenchTopic,
     kills: u32,
 ) -> BTreeMap<String, Result<Numbers, String>> {
-    let mut taken: BTreeMap<Victim, Vec<Strike>> = BTreeMap::new();
+    let mut taken: BTreeMap<Victim, Vec<Failover>> = BTreeMap::new();
     let mut failed: Option<String> = None;
     let mut failures: BTreeMap<Victim, String> = BTreeMap::new();
     for victim in victims(kills) {
-        let struck = match &failed {
+        let killed = match &failed {
             Some(reason) => Err(format!("an earlier kill failed: {reason}")),
-            None => strike(cluster, topic, victim).await,
+            None => failover(cluster, topic, victim).await,
         };
-        match struck {
-            Ok(strike) => {
+        match killed {
+            Ok(failover) => {
                 info!(
                     "{} killed ({}): {:.0} ms until the next ok send",
-                    strike.node,
+                    failover.node,
                     victim.case(),
-                    strike.time_to_ok_ms
+                    failover.time_to_ok_ms
                 );
-                taken.entry(victim).or_default().push(strike);
+                taken.entry(victim).or_default().push(failover);
             }
             Err(reason) => {
                 failures.entry(victim).or_insert_with(|| reason.clone());
@@ -99,7 +99,7 @@ pub(super) async fn failover(
 
 /// The timings of one leader kill.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-struct Strike {
+struct Failover {
     node: NodeName,
     /// The partition that the node led.
     key: Key,
@@ -113,46 +113,50 @@ struct Strike {
 }
 
 /// Returns the median timings, with each kill as details, or `None` if there were no kills.
-fn numbers(strikes: &[Strike]) -> Option<Result<Numbers, String>> {
-    let median = |pick: fn(&Strike) -> f64| {
-        let times: Vec<f64> = strikes.iter().map(pick).collect();
+fn numbers(failovers: &[Failover]) -> Option<Result<Numbers, String>> {
+    let median = |pick: fn(&Failover) -> f64| {
+        let times: Vec<f64> = failovers.iter().map(pick).collect();
         spread(&times).map(|spread| spread.median)
     };
     let values = [
-        (TIME_TO_OK_MS, median(|strike| strike.time_to_ok_ms)?),
-        (TIME_TO_LEADER_MS, median(|strike| strike.time_to_leader_ms)?),
+        (TIME_TO_OK_MS, median(|failover| failover.time_to_ok_ms)?),
+        (TIME_TO_LEADER_MS, median(|failover| failover.time_to_leader_ms)?),
     ];
-    Some(Ok(Numbers::new(values).with(json!({ "kills": strikes }))))
+    Some(Ok(Numbers::new(values).with(json!({ "kills": failovers }))))
 }
 
-async fn strike(cluster: &Cluster, topic: &BenchTopic, victim: Victim) -> Result<Strike, String> {
+async fn failover(
+    cluster: &Cluster,
+    topic: &BenchTopic,
+    victim: Victim,
+) -> Result<Failover, String> {
     let keys: Vec<Key> =
         (0..topic.partitions).map(|number| Key::new(&topic.name, number)).collect();
-    probe::await_full_isr(cluster.nodes(), &keys, RETURN_LIMIT).await?;
+    probe::await_full_isr(cluster.nodes(), &keys, REJOIN_TIMEOUT).await?;
     let (partition, node) = await_choice(cluster, &keys, victim).await?;
     let key = Key::new(&topic.name, partition);
     let words = |error: client::bench::BenchError| error.to_string();
     let beacon = Beacon::idempotent(topic.clone(), partition).await.map_err(words)?;
-    beacon.next_ok(Instant::now(), OUTAGE_LIMIT).await.map_err(words)?;
-    let struck = Instant::now();
+    beacon.next_ok(Instant::now(), OUTAGE_TIMEOUT).await.map_err(words)?;
+    let killed = Instant::now();
     cluster.kill(node).await.map_err(|error| error.to_string())?;
     // Only sends made after the exit prove a failover. The response to an earlier one may already
     // have been in flight.
     let gone = Instant::now();
-    let (answered, led) =
-        tokio::join!(beacon.next_ok(gone, OUTAGE_LIMIT), next_leader(cluster, &key, node));
+    let (acknowledged, led) =
+        tokio::join!(beacon.next_ok(gone, OUTAGE_TIMEOUT), next_leader(cluster, &key, node));
     drop(beacon);
     cluster.start(node).await.map_err(|error| error.to_string())?;
-    let (answered, led) = (answered.map_err(words)?, led?);
-    probe::await_brokers(cluster.nodes(), RETURN_LIMIT).await?;
-    probe::await_full_isr(cluster.nodes(), &keys, RETURN_LIMIT).await?;
+    let (acknowledged, led) = (acknowledged.map_err(words)?, led?);
+    probe::await_brokers(cluster.nodes(), REJOIN_TIMEOUT).await?;
+    probe::await_full_isr(cluster.nodes(), &keys, REJOIN_TIMEOUT).await?;
     let ms = |time: Duration| time.as_secs_f64() * 1000.0;
-    Ok(Strike {
+    Ok(Failover {
         node,
         key,
-        time_to_ok_ms: ms(answered - struck),
-        time_to_leader_ms: ms(led - struck),
-        back_at_full_isr_ms: ms(answered.elapsed()),
+        time_to_ok_ms: ms(acknowledged - killed),
+        time_to_leader_ms: ms(led - killed),
+        back_at_full_isr_ms: ms(acknowledged.elapsed()),
     })
 }
 
@@ -167,13 +171,13 @@ async fn next_leader(cluster: &Cluster, key: &Key, dead: NodeName) -> Result<Ins
         if leader.is_some_and(|leader| leader != dead) {
             return Ok(Instant::now());
         }
-        if begun.elapsed() > OUTAGE_LIMIT {
+        if begun.elapsed() > OUTAGE_TIMEOUT {
             return Err(format!(
-                "no broker named another leader of {key} within {} s",
-                OUTAGE_LIMIT.as_secs()
+                "no broker reported a new leader of {key} within {} s",
+                OUTAGE_TIMEOUT.as_secs()
             ));
         }
-        sleep(BETWEEN_LOOKS).await;
+        sleep(CONNECTION_CHECK_INTERVAL).await;
     }
 }
 
@@ -187,8 +191,8 @@ async fn await_choice(
         let view = probe::cluster_view(cluster.nodes(), keys).await;
         match choose(&view, keys, victim) {
             Ok(choice) => return Ok(choice),
-            Err(reason) if begun.elapsed() > CHOICE_LIMIT => return Err(reason),
-            Err(_) => sleep(BETWEEN_LOOKS).await,
+            Err(reason) if begun.elapsed() > SELECTION_TIMEOUT => return Err(reason),
+            Err(_) => sleep(CONNECTION_CHECK_INTERVAL).await,
         }
     }
 }
@@ -196,7 +200,7 @@ async fn await_choice(
 /// Returns the index and leader of the first partition whose leader matches `victim`.
 fn choose(view: &View, keys: &[Key], victim: Victim) -> Result<(i32, NodeName), String> {
     let Some(controller) = view.controller else {
-        return Err("nobody says who leads the metadata quorum".to_owned());
+        return Err("no node reports an active controller".to_owned());
     };
     keys.iter()
         .find_map(|key| {
@@ -205,9 +209,9 @@ fn choose(view: &View, keys: &[Key], victim: Victim) -> Result<(i32, NodeName), 
             fits.then_some((key.split()?.1, leader))
         })
         .ok_or_else(|| {
-            let whom = if victim == Victim::Controller { "the" } else { "another node than the" };
+            let which = if victim == Victim::Controller { "the" } else { "a node other than the" };
             format!(
-                "no partition of the topic is led by {whom} controller, {controller}; more \
+                "no partition of the topic is led by {which} controller, {controller}; more \
                  --partitions help"
             )
         })
@@ -235,10 +239,10 @@ mod tests {
 
     #[test]
     fn controller_is_killed_last_and_only_with_multiple_kills() {
-        let told = |kills| victims(kills).map(Victim::case).collect::<Vec<_>>();
-        assert_eq!(told(3), [LEADER, LEADER, CONTROLLER]);
-        assert_eq!(told(1), [LEADER]);
-        assert_eq!(told(0), [""; 0]);
+        let actual = |kills| victims(kills).map(Victim::case).collect::<Vec<_>>();
+        assert_eq!(actual(3), [LEADER, LEADER, CONTROLLER]);
+        assert_eq!(actual(1), [LEADER]);
+        assert_eq!(actual(0), [""; 0]);
     }
 
     #[test]
@@ -250,21 +254,22 @@ mod tests {
         let reason = choose(&seen, &keys, Victim::Controller).unwrap_err();
         assert!(reason.contains("led by the controller, n1"), "{reason}");
         let (seen, keys) = view(None, &[2, 3]);
-        assert!(choose(&seen, &keys, Victim::Leader).unwrap_err().contains("nobody says"));
+        assert!(choose(&seen, &keys, Victim::Leader).unwrap_err().contains("no node reports"));
     }
 
     #[test]
     fn failover_result_is_median_of_kills_or_none() {
-        let strikes = [3.0, 1.0, 2.0].map(|ms| Strike {
+        let failovers = [3.0, 1.0, 2.0].map(|ms| Failover {
             node: NodeName::new(1),
             key: Key::new("t", 0),
             time_to_ok_ms: ms,
             time_to_leader_ms: ms / 2.0,
             back_at_full_isr_ms: 9.0,
         });
-        let numbers = numbers(&strikes).unwrap().unwrap();
-        let told = [TIME_TO_OK_MS, TIME_TO_LEADER_MS].map(|name| numbers.values[name].to_string());
-        assert_eq!(told, ["2", "1"]);
+        let numbers = numbers(&failovers).unwrap().unwrap();
+        let actual =
+            [TIME_TO_OK_MS, TIME_TO_LEADER_MS].map(|name| numbers.values[name].to_string());
+        assert_eq!(actual, ["2", "1"]);
         assert_eq!(numbers.details["kills"][1]["time_to_ok_ms"], 1.0);
         assert_eq!(numbers.details["kills"][2]["node"], "n1");
         assert!(super::numbers(&[]).is_none());

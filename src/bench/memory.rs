@@ -31,7 +31,7 @@ pub(super) async fn of_brokers(cluster: &Cluster) -> Result<Numbers, String> {
         let name = node.name;
         let status = cluster.backend().status(name).await.map_err(|error| error.to_string())?;
         let (Status::Running { pid } | Status::Paused { pid }) = status else {
-            return Err(format!("{name}: it has no process ({status:?})"));
+            return Err(format!("{name}: the node is not running ({status:?})"));
         };
         // Reading smaps_rollup blocks while the kernel walks all mappings.
         let read = spawn_blocking(move || of_node(name, pid)).await;
@@ -75,7 +75,7 @@ fn of_process(pid: i32) -> Result<(u64, u64), String> {
     let read = |file: &str, name: &str| {
         let path = format!("/proc/{pid}/{file}");
         let text = fs::read_to_string(&path).map_err(|error| format!("{path}: {error}"))?;
-        field(&text, name).and_then(kib).ok_or_else(|| format!("{path} does not tell {name}"))
+        field(&text, name).and_then(kib).ok_or_else(|| format!("{path} has no field {name}"))
     };
     Ok((read("status", "VmRSS")?, read("smaps_rollup", "Pss")?))
 }
@@ -92,9 +92,9 @@ mod tests {
             pss_kib,
         };
         let numbers = numbers(&[node(1, 1024, 512), node(2, 3072, 2048)]);
-        let told = [RSS_SUM_MIB, RSS_MAX_MIB, PSS_SUM_MIB, PSS_MAX_MIB]
+        let actual = [RSS_SUM_MIB, RSS_MAX_MIB, PSS_SUM_MIB, PSS_MAX_MIB]
             .map(|name| numbers.values[name].to_string());
-        assert_eq!(told, ["4", "3", "2.5", "2"]);
+        assert_eq!(actual, ["4", "3", "2.5", "2"]);
         assert_eq!(numbers.details["nodes"][1]["node"], "n2");
     }
 

@@ -99,7 +99,7 @@ pub(crate) const METRICS: [Metric; 21] = {
     use Measure::{Consume, Failover, Fetch, Latency, Memory, Produce, Start};
     [
         metric(Start, COLD_START_MS, "first process to acks=all write, ms", Lower),
-        metric(Start, COLD_START_WITH_FORMAT_MS, "the same with formatting disks, ms", Lower),
+        metric(Start, COLD_START_WITH_FORMAT_MS, "including storage formatting, ms", Lower),
         metric(Memory, RSS_SUM_MIB, "RSS of all brokers, MiB", Lower),
         metric(Memory, RSS_MAX_MIB, "RSS of the largest, MiB", Lower),
         metric(Memory, PSS_SUM_MIB, "PSS of all brokers, MiB", Lower),

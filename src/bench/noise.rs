@@ -70,7 +70,7 @@ mod tests {
 
     #[test]
     fn shift_is_reported_only_when_significant() {
-        for (old, new, told) in [
+        for (old, new, expected) in [
             // t = 2.45 and 3.67; the critical value for 4 degrees of freedom is 2.776.
             (&[9.0, 10.0, 11.0][..], &[11.0, 12.0, 13.0][..], Ordering::Equal),
             (&[9.0, 10.0, 11.0], &[12.0, 13.0, 14.0], Ordering::Greater),
@@ -82,7 +82,7 @@ mod tests {
             (&[10.0, 10.0], &[10.0, 10.0, 10.0], Ordering::Equal),
             (&[10.0, 10.0], &[10.5, 10.5], Ordering::Greater),
         ] {
-            assert_eq!(shift(old, new), Some(told), "{old:?} {new:?}");
+            assert_eq!(shift(old, new), Some(expected), "{old:?} {new:?}");
         }
     }
 

@@ -18,7 +18,7 @@ pub(crate) const REPLICATION_FACTOR: i16 = 3;
 /// Record payload size in the latency phase.
 pub(crate) const LATENCY_RECORD_BYTES: u32 = 1024;
 /// Maximum payload size. Leaves space for framing within the broker and client batch size limits.
-const MOST_RECORD_BYTES: u32 = 900_000;
+const MAX_RECORD_BYTES: u32 = 900_000;
 /// Upper bound for duration flags.
 const LONGEST: Duration = Duration::from_secs(3600);
 
@@ -41,8 +41,8 @@ impl RecordSize {
         };
         let bytes = digits.parse::<u32>().ok().and_then(|number| number.checked_mul(unit));
         match bytes {
-            Some(bytes) if (1..=MOST_RECORD_BYTES).contains(&bytes) => Ok(Self(bytes)),
-            _ => Err(format!("from 1B to {MOST_RECORD_BYTES}B are possible")),
+            Some(bytes) if (1..=MAX_RECORD_BYTES).contains(&bytes) => Ok(Self(bytes)),
+            _ => Err(format!("must be from 1B to {MAX_RECORD_BYTES}B")),
         }
     }
 }
@@ -116,7 +116,7 @@ impl BenchPlan {
         ] {
             if !(least..=most).contains(&value) {
                 return Err(Failure::usage(format!(
-                    "{flag} {value}: from {least} to {most} are possible"
+                    "{flag} {value}: must be from {least} to {most}"
                 )));
             }
         }
@@ -204,7 +204,7 @@ fn millis(flag: &str, time: Duration, least_ms: u64) -> Result<u64, Failure> {
     match u64::try_from(time.as_millis()) {
         Ok(ms) if ms >= least_ms && time <= LONGEST => Ok(ms),
         _ => Err(Failure::usage(format!(
-            "{flag}: from {least_ms}ms to {} are possible",
+            "{flag}: must be from {least_ms}ms to {}",
             humantime::format_duration(LONGEST)
         ))),
     }
@@ -228,11 +228,11 @@ pub(super) mod tests {
 
     #[test]
     fn record_sizes_parse_and_format() {
-        for (text, bytes, told) in
+        for (text, bytes, expected) in
             [("100B", 100, "100B"), ("1KiB", 1024, "1KiB"), ("2048", 2048, "2KiB")]
         {
             let size = RecordSize::parse(text).unwrap();
-            assert_eq!((size.bytes(), size.to_string().as_str()), (bytes, told));
+            assert_eq!((size.bytes(), size.to_string().as_str()), (bytes, expected));
         }
         for text in ["", "B", "0B", "1kb", "1MiB", "-1B", "901000B", "99999999KiB"] {
             assert!(RecordSize::parse(text).is_err(), "{text}");
@@ -271,7 +271,7 @@ pub(super) mod tests {
             ("--systems kafka,kafka", "--systems: kafka is given twice"),
             ("--systems kafka --sizes 1KiB,1024B", "--sizes: 1KiB is given twice"),
             ("--systems kafka --rounds 0", "--rounds 0: from 1"),
-            ("--systems kafka --duration 10ms", "--duration: from 100ms to 1h"),
+            ("--systems kafka --duration 10ms", "--duration: must be from 100ms to 1h"),
             ("--systems kafka --kafka-image a/b:1", "needs --backend docker"),
         ] {
             let failure = plan(flags).unwrap_err();

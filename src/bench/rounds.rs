@@ -41,7 +41,7 @@ impl BenchDir {
             path.canonicalize()
         };
         let path = make()
-            .with_context(|| format!("the bench's folder {} cannot be made", path.display()))?;
+            .with_context(|| format!("cannot create the benchmark directory {}", path.display()))?;
         Ok(Self { path, stamp, out: out.map(Path::to_owned) })
     }
 
@@ -112,7 +112,7 @@ pub(crate) async fn run(
         dir.write(&file)?;
     }
     if file.interrupted {
-        warn!("cut short; what was measured until then is in {}", dir.path().display());
+        warn!("interrupted; partial results are in {}", dir.path().display());
     }
     Ok(file)
 }

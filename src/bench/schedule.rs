@@ -129,7 +129,7 @@ mod tests {
     use super::*;
     use crate::bench::plan::tests::plan;
 
-    fn told(flags: &str) -> Vec<String> {
+    fn describe(flags: &str) -> Vec<String> {
         let plan = plan(&format!("--systems kafka {flags}")).unwrap();
         steps(&plan)
             .into_iter()
@@ -152,7 +152,7 @@ mod tests {
     #[test]
     fn full_trial_runs_all_steps_from_start_to_failover() {
         assert_eq!(
-            told("--sizes 100B,1KiB"),
+            describe("--sizes 100B,1KiB"),
             [
                 "start cold",
                 "memory idle",
@@ -172,13 +172,13 @@ mod tests {
     #[test]
     fn prerequisite_steps_run_but_are_not_reported() {
         assert_eq!(
-            told("--sizes 1KiB --only consume"),
+            describe("--sizes 1KiB --only consume"),
             ["(start cold", "(produce 1KiB", "consume 1KiB"]
         );
         assert_eq!(
-            told("--sizes 1KiB --only memory"),
+            describe("--sizes 1KiB --only memory"),
             ["(start cold", "memory idle", "(produce 1KiB", "memory after produce"]
         );
-        assert_eq!(told("--only failover --kills 1"), ["(start cold", "failover leader"]);
+        assert_eq!(describe("--only failover --kills 1"), ["(start cold", "failover leader"]);
     }
 }

@@ -13,7 +13,7 @@ use super::metric::{COLD_START_MS, COLD_START_WITH_FORMAT_MS};
 use super::record::Numbers;
 
 /// Poll interval while waiting for the first process.
-const BETWEEN_LOOKS: Duration = Duration::from_millis(5);
+const CONNECTION_CHECK_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Measures the time until partition 0 of `topic` has a full ISR and has accepted an acks=all
 /// write. Call this just before the disks are formatted and the processes started.
@@ -55,6 +55,6 @@ async fn first_process(cluster: &Cluster, limit: Duration) -> Result<Instant, St
         if begun.elapsed() > limit {
             return Err(format!("no process was started within {} ms", limit.as_millis()));
         }
-        sleep(BETWEEN_LOOKS).await;
+        sleep(CONNECTION_CHECK_INTERVAL).await;
     }
 }

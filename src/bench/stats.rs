@@ -94,15 +94,15 @@ mod tests {
     #[test]
     fn ratio_direction_depends_on_metric() {
         let (ten, five) = (of(&[10.0]), of(&[5.0]));
-        let told = |one, other, better| {
+        let evaluate = |one, other, better| {
             let ratio = ratio(one, other, better).unwrap();
             (ratio.value, ratio.direction)
         };
-        assert_eq!(told(&ten, &five, Better::Higher), (2.0, Direction::Better));
-        assert_eq!(told(&ten, &five, Better::Lower), (2.0, Direction::Worse));
-        assert_eq!(told(&five, &ten, Better::Higher), (0.5, Direction::Worse));
-        assert_eq!(told(&five, &ten, Better::Lower), (0.5, Direction::Better));
-        assert_eq!(told(&ten, &ten, Better::Lower), (1.0, Direction::Equal));
+        assert_eq!(evaluate(&ten, &five, Better::Higher), (2.0, Direction::Better));
+        assert_eq!(evaluate(&ten, &five, Better::Lower), (2.0, Direction::Worse));
+        assert_eq!(evaluate(&five, &ten, Better::Higher), (0.5, Direction::Worse));
+        assert_eq!(evaluate(&five, &ten, Better::Lower), (0.5, Direction::Better));
+        assert_eq!(evaluate(&ten, &ten, Better::Lower), (1.0, Direction::Equal));
     }
 
     #[test]

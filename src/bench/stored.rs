@@ -75,7 +75,7 @@ impl StoredBench {
             let hint = newest_in(path).map_or_else(String::new, |newest| {
                 format!("; the newest one below it is {}", newest.display())
             });
-            return Err(wrong(path, &format!("the folder holds no bench.json{hint}")));
+            return Err(wrong(path, &format!("the directory has no bench.json{hint}")));
         }
         let bytes = fs::read(&file).map_err(|error| wrong(&file, &error))?;
         let bench = parse(&bytes).map_err(|why| wrong(&file, &why))?;
@@ -110,9 +110,9 @@ impl StoredBench {
     /// # Errors
     /// Fails only if the written and stored formats are incompatible, which is a bug.
     pub(crate) fn of(file: &BenchFile) -> Result<Self, Failure> {
-        serde_json::to_value(file)
-            .and_then(serde_json::from_value)
-            .map_err(|error| Failure::internal(format!("the bench cannot be read back: {error}")))
+        serde_json::to_value(file).and_then(serde_json::from_value).map_err(|error| {
+            Failure::internal(format!("cannot parse the benchmark results: {error}"))
+        })
     }
 }
 
@@ -144,10 +144,10 @@ fn parse(bytes: &[u8]) -> Result<StoredBench, String> {
         serde_json::from_str(&text).map_err(|error| format!("it is not JSON: {error}"))?;
     let bench: StoredBench = serde_json::from_value(value).map_err(|error| {
         let version = env!("CARGO_PKG_VERSION");
-        format!("it is JSON, but no bench.json that highwater {version} can read: {error}")
+        format!("not a bench.json that highwater {version} can read: {error}")
     })?;
     if bench.measured().is_empty() {
-        return Err("nothing was measured in this bench; it failed or was cut short".to_owned());
+        return Err("nothing was measured in this bench; it failed or was interrupted".to_owned());
     }
     Ok(bench)
 }
@@ -167,7 +167,7 @@ fn decode(bytes: &[u8]) -> Result<String, String> {
         [1..=255, 0, ..] => utf_16(bytes, u16::from_le_bytes),
         [0, 1..=255, ..] => utf_16(bytes, u16::from_be_bytes),
         [0xef, 0xbb, 0xbf, rest @ ..] | rest => String::from_utf8(rest.to_vec())
-            .map_err(|_| "it is no text, so no bench.json (is it compressed?)".to_owned()),
+            .map_err(|_| "not a text file (is it compressed?)".to_owned()),
     }
 }
 
@@ -207,7 +207,7 @@ mod tests {
             (b"\r\n", "the file is empty"),
             (b"# Title", "it is not JSON: expected value at line 1 column 1"),
             (&SMALL.as_bytes()[..60], "it is not JSON: EOF while parsing"),
-            (b"{\"plan\": {}}", "no bench.json that highwater"),
+            (b"{\"plan\": {}}", "not a bench.json that highwater"),
             (b"{\"plan\": {}}", "missing field `turns`"),
             (b"{\"turns\": []}", "nothing was measured"),
             (&compressed, "is it compressed?"),
@@ -224,7 +224,7 @@ mod tests {
         let path = results.path();
         let failure = StoredBench::read(path).unwrap_err();
         assert_eq!(failure.exit, Exit::BadData);
-        let said = format!("{}: the folder holds no bench.json", path.display());
+        let said = format!("{}: the directory has no bench.json", path.display());
         assert_eq!(failure.message, said);
         for stamp in ["2026", "2025"] {
             let folder = path.join("bench").join(stamp);

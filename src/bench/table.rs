@@ -45,7 +45,7 @@ pub(crate) fn report(file: &BenchFile) -> String {
         let _ = writeln!(text, "  {}", line.replace('\n', "\n    "));
     }
     if file.interrupted {
-        text.push_str("\ninterrupted: there are fewer rounds than were asked for\n");
+        text.push_str("\ninterrupted: fewer rounds than requested were completed\n");
     }
     text
 }
@@ -82,9 +82,9 @@ fn table(rows: &[Row]) -> String {
         }
         let _ = writeln!(text, "{}", out.trim_end());
     }
-    text.push_str("\nmedian (least..greatest) of the rounds");
+    text.push_str("\nmedian (min..max) of the rounds");
     if rows.iter().flat_map(|row| &row.ratios).any(|ratio| ratio.spreads_overlap) {
-        let _ = write!(text, "; {OVERLAP}: the spreads overlap, more rounds may say otherwise");
+        let _ = write!(text, "; {OVERLAP}: the ranges overlap, so the difference may be noise");
     }
     text.push('\n');
     text
@@ -174,7 +174,7 @@ mod tests {
             ]
         );
         assert!(text.contains("0.60 better~"), "less latency is better: {text}");
-        assert!(text.contains("~: the spreads overlap"), "{text}");
+        assert!(text.contains("~: the ranges overlap"), "{text}");
     }
 
     #[test]

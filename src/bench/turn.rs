@@ -32,12 +32,12 @@ use crate::run::{BringUp, Prepared, bring_up};
 /// Quiet period before a ready cluster counts as idle.
 const IDLE_AFTER: Duration = Duration::from_secs(3);
 /// Timeout for creating or deleting a topic, and for it to reach full ISRs.
-const TOPIC_LIMIT: Duration = Duration::from_secs(60);
+const CREATE_TOPIC_TIMEOUT: Duration = Duration::from_secs(60);
 /// Minimum measurement time for reads, regardless of `--duration`. The topic is read repeatedly,
 /// since one pass may take only tens of milliseconds.
 const CONSUME_ENOUGH: Duration = Duration::from_secs(2);
 /// Timeout for one pass over the topic.
-const CONSUME_LIMIT: Duration = Duration::from_secs(120);
+const CONSUME_TIMEOUT: Duration = Duration::from_secs(120);
 /// The topic of the cold start.
 const START_TOPIC: &str = "bench-start";
 
@@ -84,12 +84,12 @@ impl<'a> TurnOf<'a> {
             ended = self.all(prepared) => ended.err().unwrap_or_default(),
         };
         if !reason.is_empty() {
-            warn!("the turn ends here: {reason}");
+            warn!("skipping the remaining measurements on this cluster: {reason}");
         }
         if let Some(cluster) = self.made.get()
             && let Err(error) = cluster.destroy().await
         {
-            warn!("the cluster was not taken down cleanly: {error}");
+            warn!("the cluster did not shut down cleanly: {error}");
         }
         let mut taken = self.taken.into_inner().unwrap_or_else(PoisonError::into_inner);
         for step in steps(self.plan).into_iter().filter(|step| step.reported) {
@@ -126,7 +126,7 @@ impl<'a> TurnOf<'a> {
                     died = cluster.first_exit() => {
                         let cases = step.work.cases(self.plan);
                         self.keep(*step, cases.into_iter().map(|case| (case, Err(died.clone()))));
-                        return Err(once("a broker had died before", step.reported, &died));
+                        return Err(once("a broker exited before this measurement", step.reported, &died));
                     }
                 }
             };
@@ -259,7 +259,7 @@ impl<'a> TurnOf<'a> {
             Ok(produced.acked_bytes as f64 / 1e6 / produced.measured.as_secs_f64())
         })
         .await?;
-        probe::delete_topic(cluster.nodes(), &topic.name, TOPIC_LIMIT).await
+        probe::delete_topic(cluster.nodes(), &topic.name, CREATE_TOPIC_TIMEOUT).await
     }
 
     async fn read(
@@ -271,11 +271,11 @@ impl<'a> TurnOf<'a> {
     ) -> Result<Numbers, String> {
         let topic = self.size_topic(cluster, size);
         let Some(at_least) = acked else {
-            return Err("nothing was produced that could be read".to_owned());
+            return Err("no records were produced to consume".to_owned());
         };
         let enough = self.plan.duration().max(CONSUME_ENOUGH);
         let how =
-            ReadBack { at_least: *at_least, enough, at_most: enough * 5, limit: CONSUME_LIMIT };
+            ReadBack { at_least: *at_least, enough, at_most: enough * 5, limit: CONSUME_TIMEOUT };
         if self.plan.warms_until_steady {
             let look = ReadBack { enough: LOOK, at_most: LOOK * 5, ..how };
             let what = format!("{} {size}, MB/s", work.measure().name());
@@ -318,7 +318,7 @@ impl<'a> TurnOf<'a> {
                 let result = load::latency(topic.clone(), look).await;
                 let seen = result.map_err(|error| error.to_string())?;
                 // A leftover topic would add overhead to every follower fetch.
-                probe::delete_topic(cluster.nodes(), &topic.name, TOPIC_LIMIT).await?;
+                probe::delete_topic(cluster.nodes(), &topic.name, CREATE_TOPIC_TIMEOUT).await?;
                 Ok(1.0 / millis(seen.ack.p50_us))
             })
             .await?;
@@ -363,9 +363,9 @@ impl<'a> TurnOf<'a> {
     async fn make(&self, cluster: &Cluster, topic: &BenchTopic) -> Result<(), String> {
         let spec = self.topic_spec(&topic.name, topic.partitions);
         let keys: Vec<Key> = (0..topic.partitions).map(|n| Key::new(&topic.name, n)).collect();
-        let made = probe::create_topics(cluster.nodes(), &[spec], TOPIC_LIMIT).await;
+        let made = probe::create_topics(cluster.nodes(), &[spec], CREATE_TOPIC_TIMEOUT).await;
         made.map_err(|why| why.to_string())?;
-        probe::await_full_isr(cluster.nodes(), &keys, TOPIC_LIMIT).await
+        probe::await_full_isr(cluster.nodes(), &keys, CREATE_TOPIC_TIMEOUT).await
     }
 
     /// Stores and logs the results of a reported step.
@@ -385,7 +385,7 @@ impl<'a> TurnOf<'a> {
                 measure.name()
             );
             match &result {
-                Ok(numbers) => info!("{whose}: {}", told(numbers)),
+                Ok(numbers) => info!("{whose}: {}", describe(numbers)),
                 Err(reason) => warn!("{whose} failed: {reason}"),
             }
             taken.push(Measurement { measure, case, taken: result.into() });
@@ -394,8 +394,8 @@ impl<'a> TurnOf<'a> {
 }
 
 /// Builds the failure reason for the remaining steps. Omits `details` if already reported.
-fn once(said: &str, is_told: bool, details: &str) -> String {
-    if is_told { said.to_owned() } else { format!("{said}: {details}") }
+fn once(message: &str, is_reported: bool, details: &str) -> String {
+    if is_reported { message.to_owned() } else { format!("{message}: {details}") }
 }
 
 /// Number of acknowledged records, by record size.
@@ -411,7 +411,7 @@ async fn read_back(work: Work, topic: &BenchTopic, how: ReadBack) -> Result<Cons
     };
     let read = read.map_err(|error| error.to_string())?;
     if read.took.is_zero() {
-        return Err(format!("{} records are too few to tell a rate", read.records));
+        return Err(format!("{} records are too few to measure a rate", read.records));
     }
     Ok(read)
 }
@@ -426,7 +426,7 @@ fn seconds(read: &Consumed) -> f64 {
 }
 
 /// Formats the metric values as one log line.
-fn told(numbers: &Numbers) -> String {
+fn describe(numbers: &Numbers) -> String {
     let mut seen = Vec::new();
     for metric in METRICS {
         let Some(value) = numbers.values.get(metric.name) else { continue };

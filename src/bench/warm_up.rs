@@ -65,7 +65,7 @@ pub(super) async fn until_steady(
     while !is_steady(&rates) || compiling > COMPILING {
         if begun.elapsed() > AT_MOST {
             warn!(
-                "{what} still got faster after {} s, or its JVMs compiled ({compiling:.1} processors); it is measured as it is",
+                "{what} did not reach a steady state within {} s (JIT compilation: {compiling:.1} CPUs); measuring anyway",
                 AT_MOST.as_secs()
             );
             return Ok(());
@@ -74,8 +74,8 @@ pub(super) async fn until_steady(
         compiling = compilers.busy();
     }
     let last = &rates[rates.len().saturating_sub(8)..];
-    let told: Vec<String> = last.iter().map(|rate| format!("{rate:.1}")).collect();
-    info!("{what}: steady after {:.0} s ({})", begun.elapsed().as_secs_f64(), told.join(", "));
+    let formatted: Vec<String> = last.iter().map(|rate| format!("{rate:.1}")).collect();
+    info!("{what}: steady after {:.0} s ({})", begun.elapsed().as_secs_f64(), formatted.join(", "));
     Ok(())
 }
 

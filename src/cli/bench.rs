@@ -11,7 +11,7 @@ use crate::plan::system::BackendKind;
 
 /// Arguments of `bench`.
 #[derive(Debug, Args)]
-#[command(after_help = "Each turn of a system has a cluster of its own: three brokers that are \
+#[command(after_help = "Each round starts a new cluster per system: three brokers that are \
                         controllers too, replication factor 3, min.insync.replicas 2. Close other \
                         programs, and build with --release.")]
 pub(crate) struct BenchArgs {

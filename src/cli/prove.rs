@@ -35,7 +35,7 @@ pub(crate) struct ProveArgs {
         value_name = "FILE",
         conflicts_with_all = ["bugs", "budget", "black_box_only", "random", "jobs", "seed"]
     )]
-    pub(crate) go_on: Option<PathBuf>,
+    pub(crate) resume: Option<PathBuf>,
     /// Results directory; runs, proof.json and proof.md are stored under proof/.
     #[arg(long, default_value = "results", value_name = "DIR")]
     pub(crate) results: PathBuf,

@@ -5,7 +5,7 @@ use toml::de::Error;
 
 /// Returns the error's one-based line number, if known, and its message. For an unknown key, the
 /// message suggests only the closest valid key.
-pub(crate) fn told(text: &str, error: &Error) -> (Option<usize>, String) {
+pub(crate) fn describe(text: &str, error: &Error) -> (Option<usize>, String) {
     let line = error
         .span()
         .and_then(|span| text.get(..span.start))
@@ -35,13 +35,14 @@ mod tests {
 
     #[test]
     fn misspelled_key_error_has_line_number_and_suggestion() {
-        let told = |text: &str| super::told(text, &toml::from_str::<Shape>(text).unwrap_err());
+        let describe =
+            |text: &str| super::describe(text, &toml::from_str::<Shape>(text).unwrap_err());
         assert_eq!(
-            told("titel = 'x'\nabout = 'y'"),
+            describe("titel = 'x'\nabout = 'y'"),
             (Some(1), "unknown key `titel`; did you mean `title`?".to_owned())
         );
-        assert_eq!(told("title = 'x'\nabuot = 'y'").0, Some(2));
-        assert_eq!(told("title = 'x'\nabout = ").0, Some(2));
+        assert_eq!(describe("title = 'x'\nabuot = 'y'").0, Some(2));
+        assert_eq!(describe("title = 'x'\nabout = ").0, Some(2));
         let read: Shape = toml::from_str("title = 'x'\nabout = 'y'").unwrap();
         assert_eq!((read.title, read.about), ("x".to_owned(), "y".to_owned()));
     }

@@ -45,7 +45,7 @@ impl Plan {
             Some(flag) => Failure::usage(format!("{flag}: {}", error.reason)),
             None => Failure::usage(error.to_string()),
         })?;
-        client::check_settings(&self.queue.producer, &self.queue.consumer)
+        workloads::check_settings(&self.queue.producer, &self.queue.consumer)
             .map_err(Failure::usage)?;
         self.validate_faults()?;
         let brokers = self.cluster.brokers;

@@ -9,7 +9,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use anstream::{AutoStream, ColorChoice};
-use client::LiveStats;
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
 use nemesis::ActiveFaults;
 use tokio::sync::watch;
@@ -20,6 +19,7 @@ use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
+use workloads::LiveStats;
 
 use crate::cli::{Format, OutputArgs};
 use crate::process::exit::Failure;
@@ -252,7 +252,7 @@ impl Rates {
 
 fn describe(watched: &Watched, elapsed: Duration, rates: &mut Rates) -> Vec<String> {
     let live = &watched.live;
-    let sum = |pick: fn(&client::Counts) -> u64| pick(&live.send) + pick(&live.poll);
+    let sum = |pick: fn(&workloads::Counts) -> u64| pick(&live.send) + pick(&live.poll);
     let counts = [
         sum(|counts| counts.ok.load(Relaxed)),
         sum(|counts| counts.fail.load(Relaxed)),

@@ -4,8 +4,8 @@ use std::fmt;
 use std::process::ExitCode;
 
 use checkers::Validity;
-use client::ClientError;
 use cluster::{BackendError, NotDone};
+use workloads::ClientError;
 
 /// Process exit codes. Scripts rely on these values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

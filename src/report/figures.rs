@@ -32,7 +32,7 @@ pub(crate) struct Figures {
 }
 
 /// Latencies of the sends that were scheduled within some period.
-#[expect(clippy::struct_field_names, reason = "units stand in names, also of what is stored")]
+#[expect(clippy::struct_field_names, reason = "stored field names include their unit")]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Latencies {
@@ -148,7 +148,7 @@ fn longest_gap(acknowledged: &[(u64, u64)], (start, end): (u64, u64)) -> Option<
 }
 
 /// A send with its latencies.
-#[expect(clippy::struct_field_names, reason = "units stand in names")]
+#[expect(clippy::struct_field_names, reason = "field names include their unit")]
 struct Measured {
     asked_ns: u64,
     acknowledged_ns: u64,
@@ -190,7 +190,7 @@ fn latencies<'a>(sends: impl Iterator<Item = &'a Measured>) -> Latencies {
     }
 }
 
-#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a place in a list")]
+#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a list index")]
 fn quantile(sorted: &[u64], share: f64) -> Option<f64> {
     let place = (sorted.len() as f64 * share).ceil() as usize;
     sorted.get(place.saturating_sub(1)).map(|ns| millis(*ns))
@@ -232,7 +232,7 @@ mod tests {
 
     use super::*;
 
-    fn told(lines: &[&str]) -> Figures {
+    fn evaluate(lines: &[&str]) -> Figures {
         let mut text = String::new();
         for (index, line) in lines.iter().enumerate() {
             let _ = writeln!(text, "{{\"index\":{index},{line}}}");
@@ -243,7 +243,7 @@ mod tests {
 
     #[test]
     fn metrics_under_a_fault_are_separate_from_fault_free_metrics() {
-        let figures = told(&[
+        let figures = evaluate(&[
             r#""time":1000000,"process":1,"type":"invoke","f":"send","value":[["send","t-0",1]]"#,
             r#""time":3000000,"process":1,"type":"ok","f":"send","value":[["send","t-0",[0,1]]]"#,
             r#""time":4000000,"process":2,"type":"invoke","f":"poll","value":[["poll"]]"#,
@@ -262,7 +262,7 @@ mod tests {
         let kill = &figures.faults["kill"];
         assert_eq!((kill.times, kill.first_ok_ms), (1, Some(50.0)));
         assert_eq!((kill.longest_gap_ms, kill.latencies.send_p50_ms), (Some(50.0), Some(40.0)));
-        assert_eq!(kill.whole_isr_ms, None, "nobody looked at replicas");
+        assert_eq!(kill.whole_isr_ms, None, "no replica was probed");
         assert_eq!(figures.errors, BTreeMap::from([("send not-leader".to_owned(), 1)]));
     }
 
@@ -276,7 +276,7 @@ mod tests {
         let looks =
             [look(1, 0, "1,2"), look(2, 0, "2,1"), look(3, 0, "1"), look(9_000_000, 2, "1,2")];
         let lines: Vec<&str> = looks.iter().map(String::as_str).collect();
-        let figures = told(&lines);
+        let figures = evaluate(&lines);
         assert_eq!((figures.isr_changes, figures.elections), (2, 2));
     }
 }

@@ -28,7 +28,7 @@ impl Scenario {
         let expected = self.expected(system);
         plan.queue = self.workload();
         plan.queue.validate().map_err(|error| Failure::bad_data(error.to_string()))?;
-        client::check_settings(&plan.queue.producer, &plan.queue.consumer)
+        workloads::check_settings(&plan.queue.producer, &plan.queue.consumer)
             .map_err(Failure::bad_data)?;
         if !matches!(expected, Expectation::Unsupported(_)) {
             check_topic_settings(Some(system), &self.topic.settings).map_err(Failure::bad_data)?;

@@ -5,7 +5,6 @@ use std::slice;
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::{ClientError, Hand, QueueClients, QueueSummary, Sent, Stop};
 use cluster::deadline::{Deadline, hard_limit};
 use cluster::probe::{TopicSpec, await_brokers};
 use cluster::{Cluster, NodeName};
@@ -15,6 +14,7 @@ use serde_json::{Value as Json, json};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 use tracing::{debug, info, warn};
+use workloads::{ClientError, QueueClients, QueueSummary, ScriptedClient, Sent, Stop};
 
 use super::node_names::NodeNames;
 use super::step::{Action, DEFAULT_TIMEOUT, Step};
@@ -46,7 +46,7 @@ pub(crate) struct Player<'a> {
     seed: u64,
     node_names: NodeNames<'a>,
     /// Producers for `send` steps. Replaced when a topic is deleted.
-    producer: Hand,
+    producer: ScriptedClient,
     load: Option<Load>,
     faults: u64,
     /// The steps were generated: they end at the first failed expectation or at the time limit.

@@ -32,7 +32,7 @@ pub(crate) fn problems(text: &str) -> Vec<Problem> {
     let scenario: Scenario = match toml::from_str(text) {
         Ok(scenario) => scenario,
         Err(error) => {
-            let (line, what) = toml_error::told(text, &error);
+            let (line, what) = toml_error::describe(text, &error);
             return vec![Problem { line, what }];
         }
     };

@@ -59,7 +59,7 @@ pub(crate) fn killed_nightly_resumes() {
 
     let ended = highwater(&night);
     assert_eq!(ended.status.code(), Some(0), "{}", output_text(&ended));
-    assert!(output_text(&ended).contains("goes on"), "{}", output_text(&ended));
+    assert!(output_text(&ended).contains("resuming"), "{}", output_text(&ended));
     let after = entries(&dir);
     assert!(after.is_superset(&before), "a completed run was repeated: {before:?} {after:?}");
     let summary: Value =

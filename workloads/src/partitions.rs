@@ -48,7 +48,7 @@ impl PartitionTable {
 
     /// Returns a copy in which the history names of the partitions of `topic` refer to its
     /// incarnation `number`.
-    pub(crate) fn made_again(&self, topic: &str, number: u32) -> Self {
+    pub(crate) fn recreated(&self, topic: &str, number: u32) -> Self {
         let mut table = self.clone();
         let targets = table.targets.iter_mut().enumerate();
         for (index, target) in targets.filter(|(_, target)| target.topic == topic) {
@@ -105,7 +105,7 @@ mod tests {
 
     #[test]
     fn recreated_topic_keeps_indexes_and_gets_new_history_names() {
-        let table = PartitionTable::new(&[Key::new("t", 0), Key::new("u", 0)]).made_again("t", 2);
+        let table = PartitionTable::new(&[Key::new("t", 0), Key::new("u", 0)]).recreated("t", 2);
         assert_eq!(table.index_of(&Key::from("t-0")), Some(0), "as steps name it");
         assert_eq!(table.key("t", 0), Key::from("t.2-0"));
         assert_eq!(table.key("u", 0), Key::from("u-0"));

@@ -396,7 +396,7 @@ impl QueuePlan {
         }
         let keys = self.topics.len() as u64 * u64::from(self.partitions_per_topic);
         require((1..=MAX_KEYS).contains(&keys), "partitions_per_topic", || {
-            format!("1 to {MAX_KEYS} partitions in all are possible, not {keys}")
+            format!("the total number of partitions must be from 1 to {MAX_KEYS}, not {keys}")
         })
     }
 
@@ -421,7 +421,7 @@ impl QueuePlan {
         require(self.time_limit_ms > 0, "time_limit_ms", || "must be above 0".to_owned())?;
         require((1..=100_000).contains(&self.max_outstanding), "max_outstanding", || {
             format!(
-                "must be from 1 to 100,000 (what one client can hold), not {}",
+                "must be from 1 to 100,000 (one client's queue capacity), not {}",
                 self.max_outstanding
             )
         })

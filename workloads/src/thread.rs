@@ -16,7 +16,7 @@ pub enum ClientError {
     #[error(transparent)]
     Plan(#[from] PlanError),
     /// librdkafka rejected the plan's client config.
-    #[error("{client} clients cannot be started with these settings: {reason}")]
+    #[error("cannot start a {client} with this config: {reason}")]
     Settings {
         /// `producer` or `consumer`.
         client: &'static str,

@@ -53,7 +53,7 @@ async fn acknowledged_records_are_counted_and_consumed() {
     assert!(more_often.passes > 1);
     assert_eq!(more_often.records, read.records * u64::from(more_often.passes));
     let more = consume(topic, ReadBack { at_least: u64::MAX, ..once }).await.unwrap_err();
-    assert!(more.to_string().contains("records are there, but"), "{more}");
+    assert!(more.to_string().contains("records were read, but"), "{more}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

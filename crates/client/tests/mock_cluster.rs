@@ -168,7 +168,7 @@ async fn healthy_run_reads_back_every_acknowledged_value() {
     assert_eq!(acked.len(), sent.len());
     let seen = reads(&events);
     for (key, value, offset) in &acked {
-        let offset = offset.expect("the mock answers with offsets");
+        let offset = offset.expect("the mock returns offsets");
         assert!(seen.contains(&(key.clone(), offset, *value)), "{key} {value}");
     }
     for (key, write) in &closing {
@@ -212,7 +212,7 @@ async fn group_members_record_their_rebalances_and_read() {
         .flat_map(|event| &event.rebalance_log)
         .filter(|rebalance| rebalance.event == RebalanceKind::Assign)
         .flat_map(|rebalance| rebalance.keys.iter().cloned());
-    assert!(gained.count() > 0, "no group member gained a key");
+    assert!(gained.count() > 0, "no group member was assigned a partition");
     assert!(!reads(&events).is_empty());
 }
 

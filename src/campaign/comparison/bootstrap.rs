@@ -68,7 +68,7 @@ fn median(values: &[f64]) -> Option<f64> {
 }
 
 /// Returns the 2.5th and 97.5th percentiles.
-#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a place in a list")]
+#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a list index")]
 fn inner(mut drawn: Vec<f64>) -> Option<(f64, f64)> {
     drawn.sort_by(f64::total_cmp);
     let place = (drawn.len() as f64 * TAIL) as usize;
@@ -98,7 +98,7 @@ mod tests {
         assert_eq!(difference(&lower, 1), -1);
         let mixed = [(10.0, 20.0), (20.0, 10.0), (15.0, 15.0), (9.0, 21.0), (21.0, 9.0)];
         assert_eq!(difference(&mixed, 1), 0);
-        assert_eq!(difference(&higher[..2], 1), 0, "too few to know");
+        assert_eq!(difference(&higher[..2], 1), 0, "too few samples");
         let (one, other) = ([1.0, 2.0, 3.0, 2.0], [9.0, 8.0, 7.0]);
         assert_eq!(difference_of_strangers(&one, &other, 1), 1);
         assert_eq!(difference_of_strangers(&other, &one, 1), -1);

@@ -209,8 +209,8 @@ mod tests {
         assert_eq!(valid.values[1].unwrap().median.to_bits(), 75.0_f64.to_bits());
         assert!(row(&comparison.behaviour, "error: send not-leader").is_some());
         assert!(row(&comparison.speed, "recovery after the last heal").is_none(), "never seen");
-        let told = text(&comparison);
-        assert!(told.lines().all(|line| line.chars().count() <= 100), "{told}");
+        let formatted = text(&comparison);
+        assert!(formatted.lines().all(|line| line.chars().count() <= 100), "{formatted}");
         assert!(markdown(&comparison).contains("| no fault: send p99 |"));
     }
 }

@@ -163,7 +163,7 @@ fn group_text(name: &str, group: &Group, evicted: &[PathBuf]) -> String {
     let class = class.map(|class| format!(" [{class}]")).unwrap_or_default();
     let note = if evicted.iter().any(|dir| run.starts_with(dir)) { " (evicted)" } else { "" };
     let mut text = format!(
-        "  {name} x {runs}{class}\n    {example}\n    run    {}{note}\n    again  {}\n",
+        "  {name} x {runs}{class}\n    {example}\n    run    {}{note}\n    rerun  {}\n",
         run.display(),
         first.command
     );
@@ -256,24 +256,24 @@ INVALID
   lost-write x 1 [safety]
     example of lost-write (line 2)
     run    hunt/1
-    again  test 1
+    rerun  test 1
 
 UNCONFIRMED: seen once, not reproduced by a rerun
   stuck-hw x 1 [liveness]
     example of stuck-hw (line 2)
     run    hunt/2
-    again  test 2
+    rerun  test 2
 
 UNKNOWN: most frequent reasons first
   timeout x 2
     killed after 700 s
     run    hunt/4
-    again  test 4
+    rerun  test 4
     seeds  4, 5
   coverage x 1
     no writes
     run    hunt/3 (evicted)
-    again  test 3
+    rerun  test 3
 
 evicted for lack of space (see --keep): seeds 3
 ";

@@ -150,7 +150,7 @@ mod tests {
         Entry { seed, took_ms, ..Entry::example(cell, outcome) }
     }
 
-    fn told(agenda: &mut Agenda, cells: &[Cell], count: usize) -> Vec<(String, u64, Why)> {
+    fn next_runs(agenda: &mut Agenda, cells: &[Cell], count: usize) -> Vec<(String, u64, Why)> {
         let next = (0..count).map_while(|_| agenda.next(1_000_000));
         next.map(|one| (cells[one.cell].name.clone(), one.seed, one.why)).collect()
     }
@@ -164,7 +164,7 @@ mod tests {
         ];
         let before = vec![entry("highwater scenario calm", 1, Outcome::Passed, 8_000)];
         let mut agenda = Agenda::new(&cells, &[last, before], &[], 100);
-        let order = told(&mut agenda, &cells, 7);
+        let order = next_runs(&mut agenda, &cells, 7);
         let expected = [
             ("highwater b", 6, Why::FailedLately),
             ("highwater c", 102, Why::New),
@@ -186,7 +186,7 @@ mod tests {
             entry("highwater b", 101, Outcome::Passed, 30_000),
         ];
         let mut agenda = Agenda::new(&cells, &[], &done, 100);
-        let seeds: Vec<u64> = told(&mut agenda, &cells, 6).iter().map(|one| one.1).collect();
+        let seeds: Vec<u64> = next_runs(&mut agenda, &cells, 6).iter().map(|one| one.1).collect();
         assert_eq!(seeds[..2], [102, 103]);
         assert!(seeds.iter().all(|seed| ![100, 101].contains(seed)), "{seeds:?}");
     }
@@ -197,7 +197,7 @@ mod tests {
         let mut agenda = Agenda::new(&cells, &[], &[], 1);
         assert_eq!(agenda.next(29_999), None);
         agenda.leave_out([0, 1, 3]);
-        let all = told(&mut agenda, &cells, 3);
+        let all = next_runs(&mut agenda, &cells, 3);
         assert!(all.iter().all(|one| one.0 == "highwater c"), "{all:?}");
     }
 }

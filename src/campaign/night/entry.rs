@@ -52,7 +52,8 @@ pub(crate) struct Entry {
     pub(crate) anomalies: Vec<String>,
     /// An example of the most severe finding, or the reason for an inconclusive result.
     #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub(crate) told: String,
+    #[serde(rename = "told")]
+    pub(crate) detail: String,
     /// The command that repeats the run.
     pub(crate) command: String,
     /// The run's directory, relative to the nightly's.
@@ -117,7 +118,7 @@ impl Entry {
             why: Why::Fresh,
             outcome,
             anomalies: if outcome == Outcome::Failed { vec!["lost-write".into()] } else { vec![] },
-            told: String::new(),
+            detail: String::new(),
             command: "highwater test --seed=7".to_owned(),
             run: "runs/x".into(),
             took_ms: 1,
@@ -134,7 +135,7 @@ mod tests {
     use crate::campaign::fixtures::rerun;
 
     /// An entry in the first storage format, which must stay readable for comparisons.
-    const OF_FORMAT_1: &str = r#"{
+    const FORMAT_1: &str = r#"{
         "cell": "kafka drawn", "seed": 7, "why": "failed-lately", "outcome": "failed",
         "anomalies": ["lost-write"], "told": "how", "command": "highwater test --seed=7",
         "run": "runs/kafka-drawn-7", "took_ms": 21000, "ended_ms": 34000,
@@ -151,7 +152,7 @@ mod tests {
 
     #[test]
     fn entries_of_the_first_format_are_read() {
-        let entry: Entry = serde_json::from_str(OF_FORMAT_1).unwrap();
+        let entry: Entry = serde_json::from_str(FORMAT_1).unwrap();
         assert_eq!((entry.outcome, entry.why), (Outcome::Failed, Why::FailedLately));
         let figures = entry.figures.unwrap();
         assert_eq!(figures.faults["kill"].times, 2);

@@ -102,7 +102,7 @@ fn cell_case(summary: &Summary<'_>, line: &CellLine<'_>) -> Case {
             Outcome::Unknown => (Element::Error, "unknown".to_owned()),
             Outcome::Unavailable => (Element::Skipped, String::new()),
         };
-        let mut problem = Problem::new(element, &kind, run.told.clone(), run);
+        let mut problem = Problem::new(element, &kind, run.detail.clone(), run);
         let _ = write!(problem.details, "\nfiles: {}", summary.dir.join(run.evidence()).display());
         Some(problem)
     };
@@ -119,7 +119,7 @@ fn class_case(summary: &Summary<'_>, line: &CellLine<'_>, class: Class) -> Case 
             line.runs.iter().filter(|run| run.assessment.classes.get(&class) == Some(&valid));
         problems.extend(runs.map(|run| {
             if valid == Validity::False {
-                Problem::new(Element::Failure, &run.anomalies.join(", "), run.told.clone(), run)
+                Problem::new(Element::Failure, &run.anomalies.join(", "), run.detail.clone(), run)
             } else {
                 Problem::new(Element::Error, "unknown", run.assessment.reason(), run)
             }

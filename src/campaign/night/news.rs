@@ -15,7 +15,7 @@ const RUNS_FOR_A_MEDIAN: usize = 3;
 /// Factor by which a regression must exceed every earlier nightly's median.
 const BEYOND: f64 = 1.25;
 /// Minimum absolute increase that counts as a regression.
-const LEAST_MS: f64 = 50.0;
+const MIN_MS: f64 = 50.0;
 
 /// Kinds of change, most important first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -56,7 +56,8 @@ impl Change {
 pub(crate) struct News<'a> {
     pub(crate) change: Change,
     /// Description of the change.
-    pub(crate) told: String,
+    #[serde(rename = "told")]
+    pub(crate) detail: String,
     /// The run that shows the change.
     #[serde(flatten)]
     pub(crate) entry: &'a Entry,
@@ -65,7 +66,7 @@ pub(crate) struct News<'a> {
 /// Compares `tonight` with the earlier `nights`, which are ordered newest first.
 pub(crate) fn news<'a>(tonight: &'a [Entry], nights: &[Vec<Entry>]) -> Vec<News<'a>> {
     let mut news = Vec::new();
-    let mut told: BTreeSet<(&str, String)> = BTreeSet::new();
+    let mut reported: BTreeSet<(&str, String)> = BTreeSet::new();
     // Among runs with the same anomalies, prefer one whose seed passed before.
     for seeds_that_passed in [true, false] {
         for entry in tonight.iter().filter(|entry| entry.outcome == Outcome::Failed) {
@@ -84,10 +85,10 @@ pub(crate) fn news<'a>(tonight: &'a [Entry], nights: &[Vec<Entry>]) -> Vec<News<
             // Report at most one newly failing seed per cell.
             let once = if seeds_that_passed { String::new() } else { names.clone() };
             if let Some(change) = change
-                && !told.contains(&(&entry.cell, String::new()))
-                && told.insert((&entry.cell, once))
+                && !reported.contains(&(&entry.cell, String::new()))
+                && reported.insert((&entry.cell, once))
             {
-                news.push(News { change, told: format!("{names}: {}", entry.told), entry });
+                news.push(News { change, detail: format!("{names}: {}", entry.detail), entry });
             }
         }
     }
@@ -99,13 +100,13 @@ pub(crate) fn news<'a>(tonight: &'a [Entry], nights: &[Vec<Entry>]) -> Vec<News<
         if let (true, Some(entry)) =
             (ran, of_cell.iter().find(|entry| entry.outcome == Outcome::Unavailable))
         {
-            news.push(News { change: Change::CannotRun, told: entry.told.clone(), entry });
+            news.push(News { change: Change::CannotRun, detail: entry.detail.clone(), entry });
         }
         let again =
             |entry: &&&Entry| entry.why == Why::FailedLately && entry.outcome == Outcome::Passed;
         if let Some(entry) = of_cell.iter().find(again) {
-            let told = format!("seed {}", entry.seed);
-            news.push(News { change: Change::PassesAgain, told, entry });
+            let detail = format!("seed {}", entry.seed);
+            news.push(News { change: Change::PassesAgain, detail, entry });
         }
         news.extend(slower(&of_cell, cell, nights));
     }
@@ -142,15 +143,15 @@ fn slower<'a>(tonight: &[&'a Entry], cell: &str, nights: &[Vec<Entry>]) -> Optio
         }
         let most = medians.into_iter().fold(0.0, f64::max);
         let now = median(now)?;
-        if now <= most * BEYOND || now - most < LEAST_MS {
+        if now <= most * BEYOND || now - most < MIN_MS {
             return None;
         }
         let worst = tonight.iter().copied().max_by(|one, other| {
             let of = |entry: &Entry| entry.figures.as_ref().and_then(figure).unwrap_or(0.0);
             of(one).total_cmp(&of(other))
         })?;
-        let told = format!("{name}: {now:.0} ms in the middle, at most {most:.0} ms before");
-        Some(News { change: Change::Slower, told, entry: worst })
+        let detail = format!("{name}: {now:.0} ms (median), previously at most {most:.0} ms");
+        Some(News { change: Change::Slower, detail, entry: worst })
     })
 }
 
@@ -201,7 +202,7 @@ mod tests {
         let nights = [night(500.0), night(800.0), night(600.0)];
         assert_eq!(changes(&night(900.0), &nights), []);
         assert_eq!(changes(&night(1_100.0), &nights), [(Change::Slower, 3)]);
-        assert_eq!(changes(&night(1_100.0), &nights[..2]), [], "too few nights to know");
+        assert_eq!(changes(&night(1_100.0), &nights[..2]), [], "too few earlier nights");
     }
 
     #[test]

@@ -145,7 +145,7 @@ fn entry(cell: &Cell, planned: Planned, record: RunRecord) -> Entry {
         why: planned.why,
         outcome: record.outcome,
         anomalies,
-        told: message,
+        detail: message,
         command: cell.command(planned.seed),
         run: run_dir(&cell.name, planned.seed),
         took_ms: as_millis(record.took),

@@ -123,7 +123,7 @@ impl Cell {
 /// flags.
 pub(crate) fn cells(text: &str, extra: &[String]) -> Result<Vec<Cell>, Failure> {
     let file: File = toml::from_str(text).map_err(|error| {
-        let (line, what) = toml_error::told(text, &error);
+        let (line, what) = toml_error::describe(text, &error);
         Failure::bad_data(line.map_or(what.clone(), |line| format!("line {line}: {what}")))
     })?;
     file.without.iter().try_for_each(|without| without.validate(&file))?;
@@ -144,7 +144,7 @@ pub(crate) fn cells(text: &str, extra: &[String]) -> Result<Vec<Cell>, Failure> 
     }
     if !file.bugs.is_empty() && !cfg!(feature = "seeded-bugs") {
         return Err(Failure::usage(
-            "bugs: this build has none; build one with `cargo build --release --features seeded-bugs`",
+            "bugs: this build has no seeded bugs; rebuild with `cargo build --release --features seeded-bugs`",
         ));
     }
     cells.extend(file.bugs.iter().map(|bug| Cell {
@@ -176,8 +176,8 @@ fn tests(file: &File, settings: &[String]) -> Result<Vec<Cell>, Failure> {
                     }
                     let parts = [&file.flags, workload.1, fault.1, setting.1];
                     let flags: Vec<String> = parts.iter().flat_map(|part| part.words()).collect();
-                    let told = names.into_iter().filter(|name| *name != UNNAMED);
-                    let name = told.map(String::as_str).collect::<Vec<_>>().join(" ");
+                    let parts = names.into_iter().filter(|name| *name != UNNAMED);
+                    let name = parts.map(String::as_str).collect::<Vec<_>>().join(" ");
                     let mut words = vec!["test".to_owned(), format!("--system={system}")];
                     // Default to short runs, so that many fit in the budget.
                     for (flag, value) in run_flags(kind) {
@@ -238,7 +238,7 @@ fn plan(name: &str, words: &[String]) -> Result<Plan, Failure> {
     let cli =
         <Cli as clap::Parser>::try_parse_from(line()).map_err(|error| wrong(error.to_string()))?;
     let Command::Test(args) = cli.command else {
-        return Err(wrong("these are no flags of `highwater test`".to_owned()));
+        return Err(wrong("these are not flags of `highwater test`".to_owned()));
     };
     let plan = if args.swarm {
         swarm_plan(&args, &given_flags(line().map(Into::into)))
@@ -327,7 +327,7 @@ mod tests {
 
     #[test]
     fn invalid_suite_is_rejected_before_any_run() {
-        for (text, told) in [
+        for (text, parts) in [
             ("systems = []", "nothing to run"),
             ("systems = [\"redpanda\"]", "unknown system `redpanda`"),
             ("systems = [\"highwater\"]\n[faults]\nx = \"--nemesis jump\"", "highwater x:"),
@@ -335,7 +335,7 @@ mod tests {
             ("systems = [\"highwater\"]\nscenarios = [\"nope\"]", "nope"),
         ] {
             let error = cells(text, &[]).unwrap_err().to_string();
-            assert!(error.contains(told), "{text}: {error}");
+            assert!(error.contains(parts), "{text}: {error}");
         }
     }
 }

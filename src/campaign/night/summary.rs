@@ -144,7 +144,7 @@ impl CellLine<'_> {
     /// Describes why the cell did not pass, with the classes that are invalid.
     fn problem(&self) -> String {
         if self.outcome != Outcome::Failed {
-            return self.worst.told.clone();
+            return self.worst.detail.clone();
         }
         let names: BTreeSet<&str> =
             self.runs.iter().flat_map(|run| &run.anomalies).map(String::as_str).collect();
@@ -220,18 +220,18 @@ pub(crate) fn markdown(summary: &Summary<'_>) -> String {
     text.push_str("\n## New tonight\n\n");
     if summary.new.is_empty() {
         text.push_str(if summary.nights_before == 0 {
-            "Nothing failed; there is no night before to compare with.\n"
+            "Nothing failed; there is no earlier night to compare with.\n"
         } else {
             "Nothing.\n"
         });
     }
-    for News { change, told, entry } in &summary.new {
+    for News { change, detail, entry } in &summary.new {
         let _ = writeln!(
             text,
             "- **{}** {}: {}\n  `{}`\n  `highwater explain {}`",
             plain(&entry.cell),
             change.words(),
-            plain(told),
+            plain(detail),
             entry.command.replace('`', "'"),
             summary.dir.join(entry.evidence()).display()
         );
@@ -249,7 +249,7 @@ pub(crate) fn markdown(summary: &Summary<'_>) -> String {
             summary.explain(entry, finding)
         );
     }
-    text.push_str("\n## All cells\n\n| cell | runs | passed | failed | unknown | what failed | again |\n|---|--:|--:|--:|--:|---|---|\n");
+    text.push_str("\n## All cells\n\n| cell | runs | passed | failed | unknown | findings | rerun |\n|---|--:|--:|--:|--:|---|---|\n");
     for line in &summary.cells {
         let runs = line.passed + line.failed + line.unknown;
         let what = plain(&line.problem());
@@ -279,10 +279,10 @@ pub(crate) fn text(summary: &Summary<'_>) -> String {
     if !summary.new.is_empty() {
         text.push_str("\nnew tonight\n");
     }
-    for News { change, told, entry } in &summary.new {
+    for News { change, detail, entry } in &summary.new {
         let _ = writeln!(
             text,
-            "  {} {}\n    {told}\n    why    highwater explain {}\n    again  {}",
+            "  {} {}\n    {detail}\n    why    highwater explain {}\n    rerun  {}",
             entry.cell,
             change.words(),
             summary.dir.join(entry.evidence()).display(),
@@ -331,8 +331,8 @@ mod tests {
     use crate::campaign::RunRecord;
     use crate::campaign::fixtures::{record, rerun};
 
-    fn entry(cell: &str, outcome: Outcome, told: &str) -> Entry {
-        Entry { told: told.to_owned(), ..Entry::example(cell, outcome) }
+    fn entry(cell: &str, outcome: Outcome, detail: &str) -> Entry {
+        Entry { detail: detail.to_owned(), ..Entry::example(cell, outcome) }
     }
 
     fn entry_of(cell: &str, record: RunRecord) -> Entry {
@@ -399,8 +399,8 @@ mod tests {
             let name = element.tag_name().name();
             let (_, attributes, children) =
                 SCHEMA.iter().find(|(known, ..)| *known == name).unwrap();
-            let told: Vec<&str> = element.attributes().map(|one| one.name()).collect();
-            assert_eq!(told, *attributes, "{name}");
+            let detail: Vec<&str> = element.attributes().map(|one| one.name()).collect();
+            assert_eq!(detail, *attributes, "{name}");
             let inside = element.children().filter(roxmltree::Node::is_element);
             let places: Vec<usize> = inside
                 .map(|child| {

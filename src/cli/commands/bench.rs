@@ -46,7 +46,7 @@ async fn measure(
     let interrupts = Interrupts::watch()?;
     let dir = BenchDir::create(&args.results, args.out.as_deref())?;
     let console = Console::begin(&args.output, Some(dir.path()))
-        .map_err(|error| Failure::internal(format!("driver.log cannot be written: {error}")))?;
+        .map_err(|error| Failure::internal(format!("cannot write driver.log: {error}")))?;
     info!("seed {}; the bench is stored in {}", plan.seed, dir.path().display());
     let file = BenchFile::begin(plan);
     if let Some(old) = old {
@@ -64,7 +64,7 @@ async fn measure(
             super::stored::print_json(&Printed { file: &file, comparison: comparison.as_ref() })?;
         }
         Format::Human => {
-            let changes = comparison.as_ref().map(|it| format!("\n{}", told(it, &args.against)));
+            let changes = comparison.as_ref().map(|it| format!("\n{}", render(it, &args.against)));
             let files = format!("\nfiles  {}", dir.path().display());
             console.print(&format!("{}{}{files}", report(&file), changes.unwrap_or_default()))?;
         }
@@ -96,12 +96,12 @@ fn compare_stored(args: &BenchArgs, old: &Path, new: &Path) -> Result<Exit, Fail
     }
     match args.output.format {
         Format::Json => super::stored::print_json(&comparison)?,
-        Format::Human => print(&told(&comparison, &args.against))?,
+        Format::Human => print(&render(&comparison, &args.against))?,
     }
     Ok(exit(&comparison, &args.against))
 }
 
-fn told(comparison: &Comparison, args: &AgainstArgs) -> String {
+fn render(comparison: &Comparison, args: &AgainstArgs) -> String {
     let regressions = args
         .fail_if_worse
         .map(|percent| regressions(comparison.regressions(percent), percent))

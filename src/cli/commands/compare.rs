@@ -34,7 +34,7 @@ pub(super) fn compare(args: &CompareArgs) -> Result<Exit, Failure> {
         return run_and_compare(args, seed);
     }
     if args.runs.len() < 2 {
-        return Err(Failure::usage("one run alone has nothing to be compared with"));
+        return Err(Failure::usage("a comparison needs at least two runs"));
     }
     let results = &args.test.results;
     let nights: Vec<_> =
@@ -47,7 +47,7 @@ pub(super) fn compare(args: &CompareArgs) -> Result<Exit, Failure> {
     let columns =
         args.runs.iter().map(|run| stored(results, run)).collect::<Result<Vec<_>, _>>()?;
     let comparison = side_by_side(&columns, seed);
-    told(args, &comparison).and_then(|told| print(&told))?;
+    render(args, &comparison).and_then(|render| print(&render))?;
     Ok(Exit::Valid)
 }
 
@@ -81,7 +81,7 @@ fn by_cell(
         let title =
             if args.markdown { format!("\n## {cell}\n") } else { format!("\ncell {cell}\n") };
         all.push_str(&title);
-        all.push_str(&told(args, &comparison)?);
+        all.push_str(&render(args, &comparison)?);
     }
     if !others.is_empty() {
         all.extend(["\nNot run in each night: ", &others.join(", "), "\n"]);
@@ -103,7 +103,7 @@ fn run_and_compare(args: &CompareArgs, seed: u64) -> Result<Exit, Failure> {
         args.test.name.as_deref().unwrap_or("comparison"),
     )?;
     let console = Console::begin(&args.test.output, Some(dir.path()))
-        .map_err(|error| Failure::internal(format!("driver.log cannot be written: {error}")))?;
+        .map_err(|error| Failure::internal(format!("cannot write driver.log: {error}")))?;
     info!("seed {seed}; the runs are stored in {}", dir.path().display());
     let timeout = Timeout::of_plan(&plan);
     let columns = runtime()?.block_on(async {
@@ -141,7 +141,7 @@ fn run_and_compare(args: &CompareArgs, seed: u64) -> Result<Exit, Failure> {
     let page = dir.path().join("comparison.md");
     fs::write(&page, markdown(&comparison))
         .map_err(|error| Failure::internal(format!("{}: {error}", page.display())))?;
-    console.print(&told(args, &comparison)?)?;
+    console.print(&render(args, &comparison)?)?;
     let samples = || columns.iter().flat_map(|column| &column.samples);
     let has = |wanted: Validity| samples().any(|one| one.verdict == wanted.to_string());
     Ok(if has(Validity::False) {
@@ -153,7 +153,7 @@ fn run_and_compare(args: &CompareArgs, seed: u64) -> Result<Exit, Failure> {
     })
 }
 
-fn told(args: &CompareArgs, comparison: &Comparison) -> Result<String, Failure> {
+fn render(args: &CompareArgs, comparison: &Comparison) -> Result<String, Failure> {
     Ok(match args.test.output.format {
         Format::Json => serde_json::to_string_pretty(comparison)
             .map_err(|error| Failure::internal(error.to_string()))?,

@@ -48,7 +48,7 @@ pub(super) fn hunt(args: &HuntArgs) -> Result<Exit, Failure> {
     let dir =
         RunDir::create_beside(&args.test.results, args.test.name.as_deref().unwrap_or("hunt"))?;
     let console = Console::begin(&args.test.output, Some(dir.path()))
-        .map_err(|error| Failure::internal(format!("driver.log cannot be written: {error}")))?;
+        .map_err(|error| Failure::internal(format!("cannot write driver.log: {error}")))?;
     let command = ["test", "--swarm"].map(str::to_owned).into_iter();
     let plan = Hunt {
         seed,

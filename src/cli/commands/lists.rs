@@ -38,10 +38,10 @@ pub(crate) fn nemeses() -> Result<Exit, Failure> {
         }
     }
     let targets: Vec<String> = Target::USUAL.iter().map(ToString::to_string).collect();
-    let struck = FaultKind::scheduled().map(FaultKind::spec);
-    let struck = struck.filter(|fault| fault.victims != Victims::Nobody);
-    let struck: Vec<&str> = struck.map(|fault| fault.name).collect();
-    let _ = writeln!(text, "\ntargets of {}: {}", struck.join(", "), targets.join(", "));
+    let targeted = FaultKind::scheduled().map(FaultKind::spec);
+    let targeted = targeted.filter(|fault| fault.victims != Victims::Nobody);
+    let targeted: Vec<&str> = targeted.map(|fault| fault.name).collect();
+    let _ = writeln!(text, "\ntargets of {}: {}", targeted.join(", "), targets.join(", "));
     text.push_str(&here(&namespaces));
     print(&text)?;
     Ok(Exit::Valid)

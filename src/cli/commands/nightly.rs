@@ -87,8 +87,8 @@ pub(super) fn nightly(args: &NightlyArgs) -> Result<Exit, Failure> {
     write_json(&dir.path().join("night.json"), &begun)?;
     remove_cut_short(dir.path());
     let console = Console::begin(&args.output, Some(dir.path()))
-        .map_err(|error| Failure::internal(format!("driver.log cannot be written: {error}")))?;
-    tell_begin(&begun, &done, dir.path());
+        .map_err(|error| Failure::internal(format!("cannot write driver.log: {error}")))?;
+    log_start(&begun, &done, dir.path());
     let night = Night {
         dir: dir.path().to_owned(),
         kept: kept(&store),
@@ -102,12 +102,12 @@ pub(super) fn nightly(args: &NightlyArgs) -> Result<Exit, Failure> {
     carry_out(args, &console, &night, &begun, done)
 }
 
-fn tell_begin(begun: &Begun, done: &[Entry], dir: &Path) {
+fn log_start(begun: &Begun, done: &[Entry], dir: &Path) {
     let Some(last) = done.last() else {
         return info!("seed {}; the night is stored in {}", begun.seed, dir.display());
     };
     info!(
-        "the night of {} goes on: {} runs are done, and {} min are left; --new begins another one",
+        "resuming the nightly of {}: {} runs done, {} min left; use --new to start over",
         begun.at,
         done.len(),
         begun.budget_ms.saturating_sub(last.ended_ms) / 60_000
@@ -130,8 +130,8 @@ fn carry_out(
             seen.push(entry.clone());
             let names = entry.anomalies.join(", ");
             if entry.outcome != Outcome::Passed {
-                let told = &entry.told;
-                info!("{}, seed {}: {:?} {names} {told}", entry.cell, entry.seed, entry.outcome);
+                let detail = &entry.detail;
+                info!("{}, seed {}: {:?} {names} {detail}", entry.cell, entry.seed, entry.outcome);
             }
             let frame = frame(&night.dir, begun, entry.ended_ms);
             table.send_replace(text(&summary(&night.cells, &seen, &night.nights, frame)));
@@ -148,7 +148,7 @@ fn carry_out(
     match args.output.format {
         Format::Json => super::stored::print_json(&summary)?,
         Format::Human => {
-            let more = if over.interrupted { "\nthe next start goes on from here" } else { "" };
+            let more = if over.interrupted { "\nrun the same command again to resume" } else { "" };
             let dir = near(&night.dir);
             let dir = dir.display();
             console.print(&format!("{}\nfiles  {dir}{more}", text(&summary)))?;
@@ -198,9 +198,7 @@ fn init(file: &Path) -> Result<Exit, Failure> {
         .and_then(|mut file| file.write_all(BUILT_IN.as_bytes()))
         .map_err(wrong)?;
     let file = file.display();
-    print(&format!(
-        "{file} is written; `highwater nightly {file} --dry-run` shows what it would run"
-    ))?;
+    print(&format!("wrote {file}; `highwater nightly {file} --dry-run` shows what it would run"))?;
     Ok(Exit::Valid)
 }
 

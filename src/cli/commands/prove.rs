@@ -19,7 +19,7 @@ use crate::run::store::{RunDir, can_store_in, write_json};
 ///
 /// Fails if the build has no seeded bugs, a bug name is unknown, or the rig itself fails.
 pub(super) fn prove(args: &ProveArgs) -> Result<Exit, Failure> {
-    let earlier = args.go_on.as_deref().map(read).transpose()?;
+    let earlier = args.resume.as_deref().map(read).transpose()?;
     let cases = select_cases(earlier.as_ref().map_or(&args.bugs, |proof| &proof.settings.bugs))?;
     if !cfg!(feature = "seeded-bugs") {
         return Err(Failure::usage(

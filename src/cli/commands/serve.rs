@@ -14,7 +14,7 @@ use crate::report::serve::{exposes, serve as show};
 pub(super) fn serve(args: &ServeArgs) -> Result<Exit, Failure> {
     if !args.results.is_dir() {
         return Err(Failure::usage(format!(
-            "--results: there is no folder {}; `highwater test` makes one",
+            "--results: directory {} does not exist; `highwater test` creates it",
             args.results.display()
         )));
     }
@@ -24,7 +24,7 @@ pub(super) fn serve(args: &ServeArgs) -> Result<Exit, Failure> {
     runtime()?.block_on(async {
         let interrupts = Interrupts::watch()?;
         show(args.results.clone(), args.bind, &interrupts, |bind| {
-            print_notice(&format!("the store is at http://{bind}; Ctrl-C ends this"));
+            print_notice(&format!("serving results at http://{bind}; press Ctrl-C to stop"));
         })
         .await
     })?;

@@ -1,11 +1,9 @@
 //! `highwater runs` and `show`, and helpers for loading stored runs.
 
 use std::fmt::Write as _;
-use std::fs::File;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use checkers::Verdict;
-use history::History;
 use serde::Serialize;
 use serde_json::json;
 

@@ -87,8 +87,8 @@ fn router(site: Arc<Site>) -> Router {
 async fn guard(State(site): State<Arc<Site>>, request: Request, next: Next) -> Response {
     let host = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
     if site.bind.ip().is_loopback() && !host.is_some_and(|host| names_this(host, site.bind)) {
-        let told = "This store is served to this machine alone; open it as http://localhost:PORT.";
-        return (StatusCode::FORBIDDEN, told).into_response();
+        let notice = "This server accepts only local requests. Open http://localhost:PORT.";
+        return (StatusCode::FORBIDDEN, notice).into_response();
     }
     let mut response = next.run(request).await;
     let headers = response.headers_mut();
@@ -189,19 +189,18 @@ async fn shown(make: impl FnOnce() -> Result<String, Failure> + Send + 'static) 
 }
 
 fn gone() -> Response {
-    (StatusCode::NOT_FOUND, Html(pages::told("There is no such run or file in this store.")))
-        .into_response()
+    (StatusCode::NOT_FOUND, Html(pages::notice("Run or file not found."))).into_response()
 }
 
 fn problem(why: &str) -> Response {
-    (StatusCode::INTERNAL_SERVER_ERROR, Html(pages::told(why))).into_response()
+    (StatusCode::INTERNAL_SERVER_ERROR, Html(pages::notice(why))).into_response()
 }
 
 /// Returns a warning if `bind` exposes the results to other hosts.
 pub(crate) fn exposes(bind: SocketAddr, results: &Path) -> Option<String> {
     (!bind.ip().is_loopback()).then(|| {
         format!(
-            "everybody who reaches {bind} can read all that is stored in {}: histories, logs and settings of brokers",
+            "{bind} has no authentication and exposes the histories, logs and broker configs in {}",
             results.display()
         )
     })

@@ -32,7 +32,7 @@ fn page(title: &str, refresh: bool, body: &Markup) -> String {
 }
 
 /// Renders a page with a single message.
-pub(super) fn told(text: &str) -> String {
+pub(super) fn notice(text: &str) -> String {
     page("Nothing to show", false, &html! { p { (text) } })
 }
 
@@ -61,7 +61,7 @@ pub(super) fn runs(rows: &[RunRow], filter: &Filter) -> String {
         }
         p.faint {
             @for (verdict, count) in counts(rows) { span { (count) " " (verdict) } " " }
-            @if rows.is_empty() { "No run fits. `highwater test` stores one." }
+            @if rows.is_empty() { "No matching runs. Create one with `highwater test`." }
         }
         form method="get" action="/compare" {
             div.scroll { table {
@@ -81,7 +81,7 @@ pub(super) fn runs(rows: &[RunRow], filter: &Filter) -> String {
                     }
                 }
             } }
-            @if rows.len() > 1 { button { "Compare what is ticked" } }
+            @if rows.len() > 1 { button { "Compare selected" } }
         }
     };
     page("Runs", rows.iter().any(|row| row.verdict == "running"), &body)
@@ -117,9 +117,9 @@ fn address(view: &str, path: &str) -> String {
 /// Renders the grid of suite cells by nightly.
 pub(super) fn nights(nights: &Nights) -> String {
     let body = html! {
-        @if nights.nights.is_empty() { p { "There is no night yet: `highwater nightly` runs one." } }
+        @if nights.nights.is_empty() { p { "No nightly results yet. Run `highwater nightly`." } }
         @else {
-            p.faint { "A framed cell failed and had not in the night before." }
+            p.faint { "An outlined cell is a new failure since the previous night." }
             div.scroll { table.grid {
                 thead { tr { th { "Cell" } @for night in &nights.nights { th { a href=(address("file", &format!("nightly/{night}"))) { (short(night)) } } } } }
                 tbody { @for row in &nights.cells { tr {
@@ -171,7 +171,7 @@ pub(super) fn comparison(comparison: &Comparison) -> String {
     let body = html! {
         (table("Behaviour", &comparison.behaviour, ""))
         (table("Speed", &comparison.speed, " ms"))
-        p.faint { "Single runs: what differs by chance and what does not, `highwater compare --seeds 5` tells." }
+        p.faint { "Differences between single runs may be noise. Use `highwater compare --seeds 5` for repeated runs." }
     };
     page("Side by side", false, &body)
 }

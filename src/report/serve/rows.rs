@@ -18,9 +18,9 @@ use crate::run::store::{self, RunDir};
 /// A run counts as in progress if its history was modified within this time.
 const FRESH: Duration = Duration::from_secs(15);
 /// Maximum number of runs listed.
-const MOST_ROWS: usize = 500;
+const MAX_ROWS: usize = 500;
 /// Maximum number of nightlies, limited by the width of the grid.
-const MOST_NIGHTS: usize = 30;
+const MAX_NIGHTS: usize = 30;
 
 /// Query parameters of the run list. An empty field matches everything.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -117,7 +117,7 @@ impl Rows {
         let mut runs = store::list(&self.store)?;
         runs.reverse();
         let rows = runs.iter().filter_map(|run| self.row(run)).filter(|row| row.fits(filter));
-        Ok(rows.take(MOST_ROWS).collect())
+        Ok(rows.take(MAX_ROWS).collect())
     }
 
     fn row(&self, run: &RunDir) -> Option<RunRow> {
@@ -165,7 +165,7 @@ impl Rows {
         let mut names = names(&folder);
         names.retain(|name| folder.join(name).join("night.json").exists() && name != "latest");
         names.reverse();
-        names.truncate(MOST_NIGHTS);
+        names.truncate(MAX_NIGHTS);
         let all: Vec<Vec<Entry>> = names.iter().map(|name| entries(&folder.join(name))).collect();
         let mut nights = side_by_side(names, &all);
         for one in nights.cells.iter_mut().flat_map(|row| &mut row.nights).flatten() {
@@ -186,7 +186,7 @@ impl Rows {
     pub(super) fn side_by_side(&self, runs: &[String]) -> Result<Comparison, Failure> {
         let columns = runs.iter().map(|run| {
             let place = self.place(run).filter(|place| place.path.join("test.json").exists());
-            let place = place.ok_or_else(|| Failure::bad_data(format!("there is no run {run}")))?;
+            let place = place.ok_or_else(|| Failure::bad_data(format!("run {run} not found")))?;
             let sample = sample(&RunDir::open(place.path))?;
             Ok(Column { name: run.clone(), samples: vec![sample] })
         });
@@ -276,7 +276,7 @@ mod tests {
             vec![entry("b", failed), entry("c", passed)],
         ];
         let nights = side_by_side(vec!["2".into(), "1".into()], &nights);
-        let told: Vec<(&str, Vec<Option<bool>>)> = nights
+        let actual: Vec<(&str, Vec<Option<bool>>)> = nights
             .cells
             .iter()
             .map(|row| {
@@ -287,7 +287,7 @@ mod tests {
             })
             .collect();
         assert_eq!(
-            told,
+            actual,
             [
                 ("b", vec![Some(false), Some(true)]),
                 ("c", vec![Some(true), Some(false)]),

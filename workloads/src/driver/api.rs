@@ -129,7 +129,7 @@ pub(crate) enum Queued {
 
 /// The error of a failed poll.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Fault {
+pub(crate) struct PollError {
     pub(crate) aftermath: Aftermath,
     /// The error as recorded in the history: a code and an optional message.
     pub(crate) error: String,
@@ -147,7 +147,7 @@ pub(crate) struct Batch {
     pub(crate) at_end: BTreeSet<i32>,
     pub(crate) rebalances: Vec<Rebalance>,
     /// Set only if the batch has no records.
-    pub(crate) fault: Option<Fault>,
+    pub(crate) fault: Option<PollError>,
 }
 
 /// The outcome of an unsuccessful operation.

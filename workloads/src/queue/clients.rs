@@ -29,11 +29,11 @@ use crate::{ConsumerSchedule, PlannedSend, QueuePlan, SendSchedule};
 
 /// Timeout for consumers to finish their current operation. Longer than an assign that fetches
 /// committed offsets can take.
-const CONSUMER_END_LIMIT: Duration = Duration::from_secs(20);
+const CONSUMER_STOP_TIMEOUT: Duration = Duration::from_secs(20);
 /// Backoff between attempts to alter a SCRAM user.
-const BETWEEN_TRIES: Duration = Duration::from_millis(200);
+const RETRY_BACKOFF: Duration = Duration::from_millis(200);
 /// Maximum wait for dropped clients to close.
-const CLOSE_LIMIT: Duration = Duration::from_secs(5);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Operations that had not completed when the workload ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -129,7 +129,7 @@ impl QueueClients {
         let of_topic = context.partitions.all().iter().filter(|target| target.topic == topic);
         let keys = of_topic.map(|target| target.key.to_string()).collect();
         context.journal.observe(DELETED, json!(DeletedValue { keys }));
-        context.partitions = Arc::new(context.partitions.made_again(topic, number));
+        context.partitions = Arc::new(context.partitions.recreated(topic, number));
         // Switch groups, because late commits for the old topic could apply to the new one.
         let consumer = &mut Arc::make_mut(&mut context.plan).consumer;
         consumer.group = format!("{}.{number}", consumer.group);
@@ -155,7 +155,7 @@ impl QueueClients {
             if begun.elapsed() >= limit {
                 return Err(error.to_string());
             }
-            sleep(BETWEEN_TRIES).await;
+            sleep(RETRY_BACKOFF).await;
         }
         Ok(())
     }
@@ -270,7 +270,7 @@ impl QueueClients {
         let given_up_sends = sent?;
         self.pipelined.lock().unwrap_or_else(PoisonError::into_inner).extend(pipelined);
         let mut lost_consumers = 0;
-        let until = tokio::time::Instant::now() + CONSUMER_END_LIMIT;
+        let until = tokio::time::Instant::now() + CONSUMER_STOP_TIMEOUT;
         for consumer in consuming {
             match tokio::time::timeout_at(until, consumer.joined()).await {
                 Ok(ended) => ended?,
@@ -278,14 +278,15 @@ impl QueueClients {
             }
         }
         let closing = context.closing.clone();
-        let undead = on_thread("queue-end", move || closing.wait(CLOSE_LIMIT))?.joined().await?;
-        if undead > 0 {
+        let unclosed =
+            on_thread("queue-end", move || closing.wait(CLOSE_TIMEOUT))?.joined().await?;
+        if unclosed > 0 {
             tracing::info!(
-                clients = undead,
+                clients = unclosed,
                 "some clients are still closing; not waiting for them"
             );
         }
-        if undead > 0 || lost_consumers > 0 {
+        if unclosed > 0 || lost_consumers > 0 {
             self.has_stuck_clients.store(true, Ordering::Relaxed);
         }
         Ok(QueueSummary { given_up_sends, lost_consumers })

@@ -19,7 +19,7 @@ use crate::values::NextValues;
 use crate::{Acks, ProducerPlan};
 
 /// How long one attempt may take before a fresh value is tried.
-const ATTEMPT_LIMIT: Duration = Duration::from_secs(5);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Backoff before retrying a partition after a failed attempt.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 
@@ -126,7 +126,7 @@ fn write(
     closer.take_on(keys);
     let mut producer = closer.start()?;
     while !closer.pending.is_empty() && deadline.expiry().is_none() && !stop.is_stopped() {
-        if closer.attempt(&producer) == Queued::Broken || producer.is_overdue(ATTEMPT_LIMIT) {
+        if closer.attempt(&producer) == Queued::Broken || producer.is_overdue(ATTEMPT_TIMEOUT) {
             // Dropping the old producer records its in-flight sends as `info`.
             producer = closer.start()?;
         }
@@ -164,7 +164,7 @@ impl Closer<'_> {
                 };
                 self.pending.insert(index, pending);
             } else {
-                let error = format!("unknown-key: `{key}` is not a key of this run");
+                let error = format!("unknown-key: `{key}` is not a partition of this run");
                 self.results.insert(key.clone(), Err(error));
             }
         }

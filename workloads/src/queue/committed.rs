@@ -35,13 +35,13 @@ impl QueueClients {
             return Ok(SilentGroups::new());
         }
         let stop = stop.clone();
-        on_thread("committed", move || ask_all(&context, Instant::now() + limit, &stop))?
+        on_thread("committed", move || fetch_all(&context, Instant::now() + limit, &stop))?
             .joined()
             .await
     }
 }
 
-fn ask_all(context: &Context, until: Instant, stop: &Stop) -> SilentGroups {
+fn fetch_all(context: &Context, until: Instant, stop: &Stop) -> SilentGroups {
     let plan = &context.plan;
     let groups: BTreeSet<String> =
         (0..plan.consumers).map(|number| plan.consumer.group_of(number)).collect();
@@ -49,7 +49,7 @@ fn ask_all(context: &Context, until: Instant, stop: &Stop) -> SilentGroups {
     for group in groups {
         loop {
             let asked_ns = context.journal.now_ns();
-            match ask(context, &group) {
+            match fetch(context, &group) {
                 Ok(offsets) => {
                     let value = CommittedValue { group, asked_ns, offsets };
                     context.journal.observe(COMMITTED, json!(value));
@@ -68,7 +68,7 @@ fn ask_all(context: &Context, until: Instant, stop: &Stop) -> SilentGroups {
     silent
 }
 
-fn ask(context: &Context, group: &str) -> Result<BTreeMap<String, Option<i64>>, DriverError> {
+fn fetch(context: &Context, group: &str) -> Result<BTreeMap<String, Option<i64>>, DriverError> {
     // This client never subscribes, so it does not join the group.
     let client = context.driver.consumer(&context.consumer_spec("highwater-committed", group))?;
     let partitions: Vec<_> = context.partitions.all().iter().map(Target::topic_partition).collect();

@@ -17,7 +17,7 @@ use crate::{ConsumerAction, ConsumerSchedule};
 /// Steps that are more than this late are skipped, so a busy consumer does not catch up.
 const SKIP_AFTER_NS: u64 = 1_000_000_000;
 /// Backoff after a consumer loses its position or fails to start, since the cause may persist.
-const REST_NS: u64 = 500_000_000;
+const BACKOFF_NS: u64 = 500_000_000;
 
 /// A logical consumer, which outlives the clients that it uses.
 pub(crate) struct Consumer {
@@ -32,13 +32,13 @@ pub(crate) struct Consumer {
     /// Next offset to read, by partition index.
     positions: BTreeMap<usize, Position>,
     /// Partitions for which a `ListOffsets` request may still be in flight.
-    asking: BTreeSet<usize>,
+    pending_lookups: BTreeSet<usize>,
     /// The last assign or subscribe, to be repeated by a fresh client.
     last_setup: ConsumerAction,
     /// The last position was lost: read from the beginning next.
     from_beginning: bool,
     /// End of the current backoff.
-    rest_until_ns: u64,
+    backoff_until_ns: u64,
     /// Offsets to commit next (last consumed offset + 1), by partition index.
     uncommitted: BTreeMap<usize, i64>,
     next_commit_ns: u64,
@@ -55,10 +55,10 @@ impl Consumer {
             client: None,
             ready: false,
             positions: BTreeMap::new(),
-            asking: BTreeSet::new(),
+            pending_lookups: BTreeSet::new(),
             last_setup: ConsumerAction::Crash,
             from_beginning: false,
-            rest_until_ns: 0,
+            backoff_until_ns: 0,
             uncommitted: BTreeMap::new(),
             next_commit_ns: 0,
         };
@@ -94,7 +94,7 @@ impl Consumer {
             let stale = self.context.journal.now_ns().saturating_sub(scheduled_ns) > SKIP_AFTER_NS;
             match step.action {
                 ConsumerAction::Poll if stale => self.skip_poll(),
-                ConsumerAction::Poll => self.poll_or_rest(scheduled_ns),
+                ConsumerAction::Poll => self.poll_unless_backing_off(scheduled_ns),
                 _ if stale && self.ready => {}
                 ConsumerAction::Crash => self.crash(),
                 setup => {
@@ -110,15 +110,15 @@ impl Consumer {
         Draft::new(Process::Client(self.process), kind, function, value)
     }
 
-    fn bury_client(&mut self) {
+    fn close_client(&mut self) {
         if let Some(client) = self.client.take() {
             self.context.closing.close(client);
         }
-        self.asking.clear();
+        self.pending_lookups.clear();
     }
 
     fn drop_client(&mut self) {
-        self.bury_client();
+        self.close_client();
         self.ready = false;
         self.positions.clear();
         self.uncommitted.clear();
@@ -131,8 +131,8 @@ impl Consumer {
         self.process = self.context.journal.new_process();
     }
 
-    fn rest(&mut self) {
-        self.rest_until_ns = self.context.journal.now_ns() + REST_NS;
+    fn back_off(&mut self) {
+        self.backoff_until_ns = self.context.journal.now_ns() + BACKOFF_NS;
     }
 
     fn crash(&mut self) {
@@ -162,11 +162,11 @@ impl Consumer {
         let done = self.apply_setup(seek);
         let kind = match &done {
             Ok(()) => Kind::Ok,
-            Err(refused) => refused.kind,
+            Err(failure) => failure.kind,
         };
         let mut event = self.complete(kind, function, value);
         event.seek_to_beginning = seek;
-        event.error = done.err().map(|refused| refused.reason.code);
+        event.error = done.err().map(|failure| failure.reason.code);
         self.context.journal.record(event);
         match kind {
             Kind::Ok => {
@@ -175,9 +175,9 @@ impl Consumer {
             }
             Kind::Info => {
                 self.retire();
-                self.rest();
+                self.back_off();
             }
-            Kind::Fail | Kind::Invoke => self.rest(),
+            Kind::Fail | Kind::Invoke => self.back_off(),
         }
     }
 
@@ -186,17 +186,17 @@ impl Consumer {
         Value::Names(targets.map(|target| target.key.as_str().into()).collect())
     }
 
-    fn apply_setup(&mut self, seek: bool) -> Result<(), Refused> {
+    fn apply_setup(&mut self, seek: bool) -> Result<(), SetupError> {
         // If a ListOffsets response arrives after its partition was assigned again, librdkafka 2.12
         // treats it as outdated, retries 500 ms later, and seeks to the result regardless of its
         // position by then (`rd_kafka_toppar_handle_Offset`). Use a new client to avoid that.
-        if !self.asking.is_empty() {
-            self.bury_client();
+        if !self.pending_lookups.is_empty() {
+            self.close_client();
             self.incarnation += 1;
         }
         let client = match self.client.take() {
             Some(client) => client,
-            None => self.fresh_client().map_err(Refused::before)?,
+            None => self.fresh_client().map_err(SetupError::before)?,
         };
         let client = self.client.insert(client);
         match &self.last_setup {
@@ -206,7 +206,7 @@ impl Consumer {
                     .filter_map(|topic| self.context.plan.topics.get(*topic))
                     .map(String::as_str)
                     .collect();
-                client.subscribe(&names).map_err(Refused::midway)
+                client.subscribe(&names).map_err(SetupError::midway)
             }
             ConsumerAction::Assign { keys, .. } => {
                 let plan = &self.context.plan.consumer;
@@ -218,14 +218,14 @@ impl Consumer {
                         self.positions.get(&key).copied().or(other)
                     }
                 })
-                .map_err(Refused::before)?;
+                .map_err(SetupError::before)?;
                 client
                     .assign(&by_topic_partition(&self.context.partitions, &next))
-                    .map_err(Refused::midway)?;
+                    .map_err(SetupError::midway)?;
                 self.positions = next;
                 let known = |position: &Position| matches!(position, Position::Offset(_));
-                let asking = self.positions.iter().filter(|(_, offset)| !known(offset));
-                self.asking = asking.map(|(key, _)| *key).collect();
+                let pending_lookups = self.positions.iter().filter(|(_, offset)| !known(offset));
+                self.pending_lookups = pending_lookups.map(|(key, _)| *key).collect();
                 Ok(())
             }
             ConsumerAction::Poll | ConsumerAction::Crash => Ok(()),
@@ -237,8 +237,8 @@ impl Consumer {
         live.skipped_polls.fetch_add(1, Relaxed);
     }
 
-    fn poll_or_rest(&mut self, scheduled_ns: u64) {
-        if self.context.journal.now_ns() < self.rest_until_ns {
+    fn poll_unless_backing_off(&mut self, scheduled_ns: u64) {
+        if self.context.journal.now_ns() < self.backoff_until_ns {
             self.skip_poll();
         } else {
             self.poll(scheduled_ns);
@@ -257,8 +257,8 @@ impl Consumer {
         };
         let plan = &self.context.plan.consumer;
         let journal = Arc::clone(&self.context.journal);
-        let asked = Value::Ops(vec![MicroOp::Poll]);
-        journal.invoke(self.process, Function::Poll, asked.clone(), Some(scheduled_ns));
+        let invocation = Value::Ops(vec![MicroOp::Poll]);
+        journal.invoke(self.process, Function::Poll, invocation.clone(), Some(scheduled_ns));
         let batch = client.poll(
             Duration::from_millis(plan.max_poll_wait_ms.into()),
             plan.max_poll_records as usize,
@@ -274,7 +274,7 @@ impl Consumer {
                     Aftermath::GoesOn => Kind::Fail,
                     Aftermath::Lost => Kind::Info,
                 };
-                self.complete(kind, Function::Poll, asked).with_error(fault.error.clone())
+                self.complete(kind, Function::Poll, invocation).with_error(fault.error.clone())
             }
         };
         event.rebalance_log.clone_from(&rebalances);
@@ -284,7 +284,7 @@ impl Consumer {
             Some(fault) if fault.aftermath == Aftermath::Lost => {
                 self.from_beginning = true;
                 self.retire();
-                self.rest();
+                self.back_off();
             }
             Some(_) => {}
         }
@@ -294,7 +294,7 @@ impl Consumer {
         for (key, pairs) in records {
             if let (Some(index), Some((offset, _))) = (self.index(key), pairs.last()) {
                 self.positions.insert(index, Position::Offset(offset + 1));
-                self.asking.remove(&index);
+                self.pending_lookups.remove(&index);
                 self.uncommitted.insert(index, offset + 1);
             }
         }
@@ -331,12 +331,12 @@ impl Consumer {
 }
 
 /// A failed assign or subscribe.
-struct Refused {
+struct SetupError {
     kind: Kind,
     reason: DriverError,
 }
 
-impl Refused {
+impl SetupError {
     /// A failure before any client state changed.
     fn before(reason: DriverError) -> Self {
         Self { kind: Kind::Fail, reason }

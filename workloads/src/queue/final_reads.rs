@@ -264,8 +264,8 @@ impl<'a> TopicReader<'a> {
         let Some(client) = &mut self.client else {
             return false;
         };
-        let asked = Value::Ops(vec![MicroOp::Poll]);
-        self.context.journal.invoke(self.process, Function::Poll, asked.clone(), None);
+        let invocation = Value::Ops(vec![MicroOp::Poll]);
+        self.context.journal.invoke(self.process, Function::Poll, invocation.clone(), None);
         let batch = client.poll(POLL_WAIT, POLL_RECORDS);
         self.note(&batch, deadline);
         let Batch { records, fault, .. } = batch;
@@ -279,7 +279,7 @@ impl<'a> TopicReader<'a> {
                     Aftermath::GoesOn => Kind::Fail,
                     Aftermath::Lost => Kind::Info,
                 };
-                self.event(kind, Function::Poll, asked).with_error(fault.error.clone())
+                self.event(kind, Function::Poll, invocation).with_error(fault.error.clone())
             }
         };
         self.context.journal.record(event);

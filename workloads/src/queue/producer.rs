@@ -103,7 +103,7 @@ impl Completion {
     fn report(&self, send: OpenSend, result: Result<Option<i64>, String>) {
         if let Some(report) = &self.report {
             // The receiver is dropped when its phase ends. The event is already recorded.
-            let _unheard = report.send(EndedSend { send, result });
+            let _ignored = report.send(EndedSend { send, result });
         }
     }
 }

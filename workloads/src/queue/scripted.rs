@@ -22,9 +22,9 @@ use crate::{Acks, ProducerPlan};
 const FIRST_VALUE: i64 = 1_000_000;
 
 /// A client that has lost all brokers for this long is assumed never to reconnect.
-const FINDS_BROKERS_WITHIN: Duration = Duration::from_secs(4);
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 /// Interval between checks of whether the client has lost all brokers.
-const BETWEEN_LOOKS: Duration = Duration::from_millis(200);
+const CONNECTION_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Outcomes of a group of scripted sends.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -154,10 +154,10 @@ impl ScriptedClient {
             self.context.journal.observe(KEYED_RECORDS, json!(value));
         }
         let sending = on_thread("scripted-send", move || {
-            let (sent, is_of_use) =
+            let (sent, is_usable) =
                 producer.send(key, &values, record_key.as_ref(), &until, may_give_up);
             // Drop an unusable producer on this thread: completing its in-flight sends blocks.
-            (is_of_use.then_some(producer), sent)
+            (is_usable.then_some(producer), sent)
         })?;
         let (producer, sent) = sending.joined().await?;
         self.producers.extend(producer.map(|producer| (acks, producer)));
@@ -197,7 +197,7 @@ impl ScriptedProducer {
         sent.unanswered = values.len();
         while sent.unanswered > 0 && until.expiry().is_none() {
             let left = until.remaining().max(Duration::from_millis(5));
-            match self.reports.recv_timeout(left.min(BETWEEN_LOOKS)) {
+            match self.reports.recv_timeout(left.min(CONNECTION_CHECK_INTERVAL)) {
                 // A late report from an earlier call.
                 Ok(ended) if !is_ours(&ended.send) => {}
                 Ok(ended) => {
@@ -209,7 +209,7 @@ impl ScriptedProducer {
                 }
                 Err(RecvTimeoutError::Timeout) if self.producer.is_without_broker() => {
                     let since = *without_broker_since.get_or_insert_with(Instant::now);
-                    if may_give_up && since.elapsed() > FINDS_BROKERS_WITHIN {
+                    if may_give_up && since.elapsed() > RECONNECT_TIMEOUT {
                         tracing::info!("client cannot reconnect to the brokers; replacing it");
                         return (sent, false);
                     }

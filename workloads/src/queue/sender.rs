@@ -20,7 +20,7 @@ use crate::values::NextValues;
 /// Minimum sleep. Sends scheduled within this interval go out together, at most this late.
 const SLEEP_MIN: Duration = Duration::from_millis(1);
 /// Interval between checks for overdue sends.
-const CHECK_EVERY: Duration = Duration::from_millis(200);
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A logical producer, which outlives the clients that it uses.
 struct Slot {
@@ -133,7 +133,7 @@ impl Sender {
             if left_ns == 0 {
                 return !stop.is_stopped();
             }
-            let sleep = Duration::from_nanos(left_ns).clamp(SLEEP_MIN, CHECK_EVERY);
+            let sleep = Duration::from_nanos(left_ns).clamp(SLEEP_MIN, CHECK_INTERVAL);
             if stop.wait(sleep) {
                 return false;
             }
@@ -164,7 +164,7 @@ impl Sender {
         if now_ns < self.next_check_ns {
             return;
         }
-        self.next_check_ns = now_ns + u64::try_from(CHECK_EVERY.as_nanos()).unwrap_or(0);
+        self.next_check_ns = now_ns + u64::try_from(CHECK_INTERVAL.as_nanos()).unwrap_or(0);
         for number in 0..self.slots.len() {
             if self.slots[number].producer.is_overdue(self.overdue_after) {
                 self.replace(number, "a send is overdue");

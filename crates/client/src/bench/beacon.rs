@@ -18,9 +18,9 @@ use super::window::Window;
 use super::{BenchError, BenchTopic, StopOnDrop, payload, refused_settings, settings};
 
 /// Send interval, which is also the resolution of the measurement.
-const SEND_EVERY: Duration = Duration::from_millis(5);
+const SEND_INTERVAL: Duration = Duration::from_millis(5);
 /// Maximum number of in-flight sends. Further sends are skipped.
-const MOST_OPEN: usize = 256;
+const MAX_IN_FLIGHT: usize = 256;
 const RECORD_BYTES: usize = 100;
 
 /// A producer that sends a small record to one partition every 5 ms, at acks=all and with the rig's
@@ -55,11 +55,11 @@ impl Beacon {
         on_thread("bench-beacon", {
             let (seen, stop) = (Arc::clone(&seen), over.0.clone());
             move || {
-                let window = Arc::new(Window::of_this_thread(MOST_OPEN));
+                let window = Arc::new(Window::of_this_thread(MAX_IN_FLIGHT));
                 let reports = Reports { seen: Arc::clone(&seen), window: Arc::clone(&window) };
                 match Polled::start(&config, reports) {
                     Ok(producer) => {
-                        let _unheard = started.send(Ok(()));
+                        let _ignored = started.send(Ok(()));
                         send_until(&stop, &topic, partition, &producer, &seen, &window);
                     }
                     Err(error) => drop(started.send(Err(error))),
@@ -112,7 +112,7 @@ fn send_until(
     window: &Window,
 ) {
     let payload = payload::filler(0, RECORD_BYTES);
-    while !stop.wait(SEND_EVERY) {
+    while !stop.wait(SEND_INTERVAL) {
         // The deadline has already passed, so a full window skips the send instead of blocking.
         if !window.enter(Instant::now(), || false) {
             continue;

@@ -15,7 +15,7 @@ use super::window::Window;
 use super::{BenchError, BenchTopic, driven, given_up, payload, refused_settings, settings};
 
 /// Timeout for the acknowledgement of the initial sends, and of those in flight at the end.
-const DRAIN_LIMIT: Duration = Duration::from_secs(20);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Parameters of the produce throughput benchmark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,9 +80,9 @@ fn run(topic: &BenchTopic, how: Full, stop: &Stop) -> Result<Produced, BenchErro
     }
     let tally = reports.tally();
     let acked = tally.acked_in_all;
-    result.map_err(|said| {
-        let said = tally.first_error.as_deref().unwrap_or(&said);
-        BenchError::Cluster(format!("{said} ({acked} records had been acknowledged)"))
+    result.map_err(|message| {
+        let message = tally.first_error.as_deref().unwrap_or(&message);
+        BenchError::Cluster(format!("{message} ({acked} records had been acknowledged)"))
     })?;
     let Some(ack) = tally.latencies.quantiles().filter(|_| tally.acked > 0) else {
         return Err(BenchError::Cluster(format!(
@@ -109,7 +109,7 @@ impl Sender<'_> {
     /// Produces one record to each partition and waits for the acknowledgements, so that the client
     /// has a producer ID and a connection to every leader.
     fn connect(&self, producer: &Polled<Reports>, reports: &Reports) -> Result<(), String> {
-        let until = Instant::now() + DRAIN_LIMIT;
+        let until = Instant::now() + DRAIN_TIMEOUT;
         for partition in 0..self.topic.partitions {
             self.send_one(partition, until, producer, reports)?;
         }
@@ -151,11 +151,11 @@ impl Sender<'_> {
 
     /// Waits for all in-flight sends to complete.
     fn drain(&self, reports: &Reports) -> Result<(), String> {
-        let open = reports.window.drain(Instant::now() + DRAIN_LIMIT, || self.is_over(reports));
+        let open = reports.window.drain(Instant::now() + DRAIN_TIMEOUT, || self.is_over(reports));
         if open == 0 && !reports.has_failed() {
             return Ok(());
         }
-        Err(format!("{open} sends had no answer after {} s", DRAIN_LIMIT.as_secs()))
+        Err(format!("{open} sends had no response after {} s", DRAIN_TIMEOUT.as_secs()))
     }
 
     fn is_over(&self, reports: &Reports) -> bool {

@@ -44,7 +44,7 @@ use workloads::background_close::BackgroundClose;
 use workloads::thread::{ClientError, on_thread};
 
 /// Maximum wait for a client to close before the next one starts.
-const CLOSE_LIMIT: Duration = Duration::from_secs(5);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A failed measurement, classified by whether the driver or the cluster is at fault.
 #[derive(Debug, Error)]
@@ -99,8 +99,8 @@ async fn driven<T: Send + 'static>(
 fn part_with<T: Send + 'static>(client: T) {
     let closing = BackgroundClose::default();
     closing.close(client);
-    if closing.wait(CLOSE_LIMIT) > 0 {
-        tracing::debug!("a client of the bench takes long to end; it is not waited for");
+    if closing.wait(CLOSE_TIMEOUT) > 0 {
+        tracing::debug!("a benchmark client is still closing; not waiting for it");
     }
 }
 
@@ -110,5 +110,5 @@ fn refused_settings(client: &'static str) -> impl Fn(rdkafka::error::KafkaError)
 
 /// Returns the error for a cancelled measurement.
 fn given_up() -> BenchError {
-    BenchError::Cluster("given up before it was done".to_owned())
+    BenchError::Cluster("cancelled before completion".to_owned())
 }

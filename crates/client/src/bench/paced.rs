@@ -206,7 +206,7 @@ fn read_all(
     let consumer = read_back::start(topic, &settings::tail_reader(&topic.bootstrap))?;
     let result = stand_at_end(topic, &consumer, stop).and_then(|()| {
         // If the receiver was dropped, `stop` ends this thread too.
-        let _unheard = ready.send(());
+        let _ignored = ready.send(());
         receive(&consumer, clock, stop)
     });
     part_with(consumer);
@@ -230,7 +230,7 @@ fn stand_at_end(topic: &BenchTopic, consumer: &Reader, stop: &Stop) -> Result<()
         }
         if Instant::now() >= until {
             return Err(BenchError::Cluster(format!(
-                "the consumer stood at the end of only {} of {} partitions after {} s",
+                "the consumer reached the end of only {} of {} partitions after {} s",
                 standing.len(),
                 topic.partitions,
                 PATIENCE.as_secs()
@@ -248,7 +248,7 @@ fn receive(consumer: &Reader, clock: &Clock, stop: &Stop) -> Result<Quantiles, B
             Some(Ok(message)) => {
                 let now_us = clock.now_us();
                 let due_us = message.payload().and_then(payload::stamped).ok_or_else(|| {
-                    BenchError::Cluster("a record came back without its payload".to_owned())
+                    BenchError::Cluster("a consumed record has no payload".to_owned())
                 })?;
                 if clock.is_measured(due_us) {
                     latencies.add(now_us.saturating_sub(due_us));

@@ -5,7 +5,7 @@ use std::time::Duration;
 use hdrhistogram::Histogram;
 
 /// Maximum tracked latency (ten minutes). Larger values saturate.
-const MOST_US: u64 = 600_000_000;
+const MAX_US: u64 = 600_000_000;
 /// Significant decimal digits of the histogram.
 const DIGITS: u8 = 3;
 
@@ -15,7 +15,7 @@ pub(super) struct Latencies(Option<Histogram<u64>>);
 impl Default for Latencies {
     fn default() -> Self {
         // The bounds are constants that the histogram accepts.
-        Self(Histogram::new_with_bounds(1, MOST_US, DIGITS).ok())
+        Self(Histogram::new_with_bounds(1, MAX_US, DIGITS).ok())
     }
 }
 
@@ -66,9 +66,9 @@ mod tests {
         for latency_us in 1..=1000 {
             latencies.add(latency_us);
         }
-        let told = latencies.quantiles().unwrap();
-        assert_eq!((told.count, told.p50_us, told.p99_us), (1000, 500, 990));
-        assert_eq!((told.p999_us, told.max_us), (999, 1000));
+        let actual = latencies.quantiles().unwrap();
+        assert_eq!((actual.count, actual.p50_us, actual.p99_us), (1000, 500, 990));
+        assert_eq!((actual.p999_us, actual.max_us), (999, 1000));
     }
 
     #[test]
@@ -76,6 +76,6 @@ mod tests {
         let mut latencies = Latencies::default();
         assert_eq!(latencies.quantiles(), None);
         latencies.add(u64::MAX);
-        assert!(latencies.quantiles().unwrap().max_us >= MOST_US);
+        assert!(latencies.quantiles().unwrap().max_us >= MAX_US);
     }
 }

@@ -15,7 +15,7 @@ use super::{BenchError, BenchTopic, driven, given_up, part_with, refused_setting
 /// Poll timeout.
 const POLL: Duration = Duration::from_millis(50);
 /// Records between deadline checks. Reading the clock for every record would reduce throughput.
-const LOOK_EVERY: u64 = 1024;
+const POLL_INTERVAL: u64 = 1024;
 
 /// Parameters of the consume and fetch benchmarks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,7 +56,7 @@ impl ReadBack {
     ) -> Result<bool, BenchError> {
         if pass.records < self.at_least {
             return Err(BenchError::Cluster(format!(
-                "{} records are there, but {} were acknowledged",
+                "{} records were read, but {} were acknowledged",
                 pass.records, self.at_least
             )));
         }
@@ -74,7 +74,7 @@ impl ReadBack {
 /// Consumes all of `topic` repeatedly until enough time has been measured.
 ///
 /// # Errors
-/// [`BenchError::Cluster`] if a partition cannot be read, a pass times out, or acknowledged records
+/// [`BenchError::Cluster`] if cannot read a partition, a pass times out, or acknowledged records
 /// are missing, which invalidates the measurement.
 pub async fn consume(topic: BenchTopic, how: ReadBack) -> Result<Consumed, BenchError> {
     driven("bench-consume", move |stop| run(&topic, how, stop)).await
@@ -118,7 +118,7 @@ fn read(
         match consumer.poll(POLL) {
             Some(Ok(message)) => {
                 seen.record(message.payload_len());
-                if !seen.records.is_multiple_of(LOOK_EVERY) {
+                if !seen.records.is_multiple_of(POLL_INTERVAL) {
                     continue;
                 }
             }
@@ -199,7 +199,7 @@ fn from_beginning(topic: &BenchTopic, consumer: &Reader) -> Result<(), BenchErro
 pub(super) fn tolerated(error: &KafkaError) -> Result<String, BenchError> {
     let text = outcome::error_text(error);
     match outcome::of_poll(error) {
-        Aftermath::Lost => Err(BenchError::Cluster(format!("a partition cannot be read: {text}"))),
+        Aftermath::Lost => Err(BenchError::Cluster(format!("cannot read a partition: {text}"))),
         Aftermath::GoesOn => Ok(text),
     }
 }

@@ -82,7 +82,7 @@ fn safe() -> ProducerPlan {
 
 /// Returns each load driver's librdkafka config overrides, to be stored with the results.
 pub fn client_settings() -> BTreeMap<String, BTreeMap<String, String>> {
-    let told = |config: &ClientConfig| {
+    let describe = |config: &ClientConfig| {
         config
             .config_map()
             .into_iter()
@@ -100,7 +100,7 @@ pub fn client_settings() -> BTreeMap<String, BTreeMap<String, String>> {
         ("start", beacon("", false)),
     ]
     .into_iter()
-    .map(|(driver, config)| (driver.to_owned(), told(&config)))
+    .map(|(driver, config)| (driver.to_owned(), describe(&config)))
     .collect()
 }
 

@@ -5,7 +5,7 @@ use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
 
 /// Maximum time the sender parks before rechecking its deadline and cancellation.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A semaphore for in-flight sends, shared by one sender and one delivery report thread. A blocked
 /// sender resumes only when a quarter of the slots are free, because a wakeup per report would cost
@@ -54,7 +54,7 @@ impl Window {
             if left.is_zero() || over() {
                 return false;
             }
-            thread::park_timeout(left.min(LOOK_EVERY));
+            thread::park_timeout(left.min(POLL_INTERVAL));
         }
         true
     }
@@ -80,7 +80,10 @@ mod tests {
         window.leave();
         assert!(window.enter(soon(), || false), "3 of 4 are taken");
         assert_eq!(window.drain(soon(), || false), 4);
-        assert!(!window.enter(Instant::now() + Duration::from_secs(60), || true), "it is over");
+        assert!(
+            !window.enter(Instant::now() + Duration::from_secs(60), || true),
+            "the window is closed"
+        );
     }
 
     #[test]

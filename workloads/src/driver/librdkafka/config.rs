@@ -76,7 +76,7 @@ pub fn check_settings(producer: &ProducerPlan, consumer: &ConsumerPlan) -> Resul
     for name in producer.extra.keys().chain(consumer.extra.keys()) {
         if ["bootstrap.servers", "metadata.broker.list"].contains(&name.as_str()) {
             return Err(format!(
-                "{name} is set by the rig: clients talk to the cluster that it starts"
+                "{name} is set by the rig: clients connect to the cluster that it starts"
             ));
         }
     }
@@ -85,7 +85,7 @@ pub fn check_settings(producer: &ProducerPlan, consumer: &ConsumerPlan) -> Resul
     for (client, config) in [("producer", producer), ("consumer", consumer)] {
         config.create_native_config().map_err(|error| match error {
             KafkaError::ClientConfig(_, why, name, value) => {
-                format!("{client} setting {name}={value}: librdkafka says: {why}")
+                format!("{client} setting {name}={value}: librdkafka rejected it: {why}")
             }
             other => format!("{client} settings: {other}"),
         })?;
@@ -163,22 +163,22 @@ mod tests {
 
     #[test]
     fn invalid_override_error_names_the_config() {
-        let told = |name: &str, value: &str| {
+        let evaluate = |name: &str, value: &str| {
             let extra = [(name.to_owned(), value.to_owned())].into();
             let producer = ProducerPlan { extra, ..ProducerPlan::default() };
             check_settings(&producer, &ConsumerPlan::default())
         };
-        assert_eq!(told("linger.ms", "7"), Ok(()));
-        assert!(told("bootstrap.servers", "b:9092").unwrap_err().contains("set by the rig"));
+        assert_eq!(evaluate("linger.ms", "7"), Ok(()));
+        assert!(evaluate("bootstrap.servers", "b:9092").unwrap_err().contains("set by the rig"));
         for (name, value) in [("linger.msx", "7"), ("linger.ms", "long")] {
-            let why = told(name, value).unwrap_err();
+            let why = evaluate(name, value).unwrap_err();
             assert!(why.starts_with(&format!("producer setting {name}={value}: ")), "{why}");
         }
     }
 
     #[test]
     fn idempotent_producer_disables_message_timeout_despite_overrides() {
-        let told = |settings: &[(&str, &str)]| {
+        let evaluate = |settings: &[(&str, &str)]| {
             let extra = settings.iter().map(|(name, value)| ((*name).into(), (*value).into()));
             let plan = ProducerPlan { extra: extra.collect(), ..ProducerPlan::default() }.settled();
             let config = producer(&plan, "127.0.0.1:1", "p");
@@ -186,9 +186,9 @@ mod tests {
             (plan.delivery_timeout_ms, limit, config.get("message.send.max.retries").is_some())
         };
         let never = Some(i32::MAX.to_string());
-        assert_eq!(told(&[("delivery.timeout.ms", "3000")]), (3_000, never.clone(), false));
-        assert_eq!(told(&[("message.timeout.ms", "4000")]), (4_000, never, false));
-        let once = told(&[("acks", "1"), ("delivery.timeout.ms", "3000")]);
+        assert_eq!(evaluate(&[("delivery.timeout.ms", "3000")]), (3_000, never.clone(), false));
+        assert_eq!(evaluate(&[("message.timeout.ms", "4000")]), (4_000, never, false));
+        let once = evaluate(&[("acks", "1"), ("delivery.timeout.ms", "3000")]);
         assert_eq!(once, (3_000, Some("3000".to_owned()), true));
     }
 

@@ -10,10 +10,10 @@ use rdkafka::message::{BorrowedMessage, Headers as _, Message as _};
 use rdkafka::{Offset, TopicPartitionList};
 use wire::TopicPartition;
 
-use super::group::{COMMITTED_LIMIT, GroupContext, committed_by_key, settle};
+use super::group::{GroupContext, OFFSET_FETCH_TIMEOUT, committed_by_key, settle};
 use super::{config, outcome};
 use crate::driver::api::{
-    Aftermath, Batch, Consumer, ConsumerSpec, DriverError, Fault, Position, VALUE_HEADER,
+    Aftermath, Batch, Consumer, ConsumerSpec, DriverError, PollError, Position, VALUE_HEADER,
 };
 use crate::partitions::PartitionTable;
 use crate::values::value_in;
@@ -23,7 +23,7 @@ pub(super) struct Client {
     consumer: Arc<BaseConsumer<GroupContext>>,
     keys: Arc<PartitionTable>,
     /// An error that followed records in the previous poll. The next poll returns it.
-    pending: Option<Fault>,
+    pending: Option<PollError>,
 }
 
 impl Client {
@@ -56,8 +56,11 @@ impl Client {
                 }
                 Some(Err(error)) => {
                     let aftermath = outcome::of_poll(&error);
-                    let fault =
-                        Fault { aftermath, error: outcome::error_text(&error), unreadable: None };
+                    let fault = PollError {
+                        aftermath,
+                        error: outcome::error_text(&error),
+                        unreadable: None,
+                    };
                     if aftermath == Aftermath::Lost {
                         batch.fault = Some(fault);
                         return;
@@ -70,13 +73,13 @@ impl Client {
         }
     }
 
-    fn take(&self, message: &BorrowedMessage<'_>, batch: &mut Batch) -> Result<(), Fault> {
+    fn take(&self, message: &BorrowedMessage<'_>, batch: &mut Batch) -> Result<(), PollError> {
         let (partition, offset) = (message.partition(), message.offset());
         let key = self.keys.key(message.topic(), partition);
         let header = || message.headers()?.iter().find(|header| header.key == VALUE_HEADER)?.value;
         let value = message.payload().or_else(header).and_then(value_in);
         let Some(value) = value else {
-            return Err(Fault {
+            return Err(PollError {
                 aftermath: Aftermath::Lost,
                 error: format!("bad-payload: {key} at offset {offset} is not an integer"),
                 unreadable: Some(partition),
@@ -143,7 +146,10 @@ impl Consumer for Client {
         for (topic, partition) in partitions {
             list.add_partition(topic, *partition);
         }
-        Ok(committed_by_key(&self.keys, &self.consumer.committed_offsets(list, COMMITTED_LIMIT)?)?)
+        Ok(committed_by_key(
+            &self.keys,
+            &self.consumer.committed_offsets(list, OFFSET_FETCH_TIMEOUT)?,
+        )?)
     }
 }
 

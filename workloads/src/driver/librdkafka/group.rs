@@ -20,10 +20,10 @@ use crate::journal::Journal;
 use crate::partitions::PartitionTable;
 
 /// How long to wait for committed offsets.
-pub(crate) const COMMITTED_LIMIT: Duration = Duration::from_secs(3);
+pub(crate) const OFFSET_FETCH_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Minimum timeout for one watermark query.
-const LEAST_WAIT: Duration = Duration::from_millis(100);
+const MIN_WAIT: Duration = Duration::from_millis(100);
 
 /// Start offset for a group without commits. The run's topics start at offset 0.
 ///
@@ -73,14 +73,19 @@ impl GroupContext {
     /// Records a phase of commit `id` in the history.
     fn record_commit(&self, id: u64, phase: CommitPhase, offsets: &TopicPartitionList) {
         let elements = offsets.elements();
-        let said = elements.iter().filter_map(|element| match element.offset() {
+        let committed_offsets = elements.iter().filter_map(|element| match element.offset() {
             Offset::Offset(offset) => {
                 let key = self.keys.key(element.topic(), element.partition());
                 Some((key.to_string(), offset))
             }
             _ => None,
         });
-        let value = CommitValue { id, group: self.group.clone(), phase, offsets: said.collect() };
+        let value = CommitValue {
+            id,
+            group: self.group.clone(),
+            phase,
+            offsets: committed_offsets.collect(),
+        };
         self.journal.observe(COMMIT, json!(value));
     }
 
@@ -139,7 +144,7 @@ impl GroupContext {
 
     /// Resumes from the committed offsets and records them. The coordinator has just completed a
     /// rebalance, so the offsets cannot come from one that was deposed long ago.
-    fn go_on(
+    fn resume(
         &self,
         consumer: &BaseConsumer<Self>,
         partitions: &mut TopicPartitionList,
@@ -161,7 +166,7 @@ impl GroupContext {
             start_at_beginning(consumer, partitions)?;
         } else if !self.commits {
             partitions.set_all_offsets(FIRST)?;
-        } else if let Err(error) = self.go_on(consumer, partitions) {
+        } else if let Err(error) = self.resume(consumer, partitions) {
             // librdkafka fetches the offsets itself, and reports an error if none is committed.
             tracing::debug!(%error, "cannot fetch committed offsets yet");
         }
@@ -183,9 +188,9 @@ fn start_at_beginning(
         .iter()
         .map(|element| (element.topic().to_owned(), element.partition()))
         .collect();
-    let until = Instant::now() + COMMITTED_LIMIT;
+    let until = Instant::now() + OFFSET_FETCH_TIMEOUT;
     for (topic, partition) in places {
-        let left = until.saturating_duration_since(Instant::now()).max(LEAST_WAIT);
+        let left = until.saturating_duration_since(Instant::now()).max(MIN_WAIT);
         let begins = consumer.fetch_watermarks(&topic, partition, left);
         let first = begins.map_or(FIRST, |(first, _)| Offset::Offset(first));
         partitions.set_partition_offset(&topic, partition, first)?;
@@ -203,7 +208,7 @@ fn start_where_committed(
     partitions: &mut TopicPartitionList,
     otherwise: Offset,
 ) -> KafkaResult<TopicPartitionList> {
-    let committed = consumer.committed_offsets(partitions.clone(), COMMITTED_LIMIT)?;
+    let committed = consumer.committed_offsets(partitions.clone(), OFFSET_FETCH_TIMEOUT)?;
     for element in committed.elements() {
         element.error()?;
     }
