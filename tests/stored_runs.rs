@@ -12,26 +12,32 @@ fn highwater(arguments: &[&str], path: &Path) -> Output {
     Command::new(program).args(arguments).arg(path).output().expect("the command runs")
 }
 
-/// Asserts that `now` has every field of `then` with the same value. New fields are allowed.
-fn says_all(of: &str, now: &Value, then: &Value) {
+/// Asserts that `now` has every field of `then` with the same value. New fields are allowed, and
+/// explanations may be reworded but must keep their numbers.
+fn assert_contains(of: &str, now: &Value, then: &Value) {
+    if let (true, Some(now), Some(then)) = (of.ends_with(", text"), now.as_str(), then.as_str()) {
+        let digits = |text: &str| text.replace(|c: char| !c.is_ascii_digit(), "");
+        return assert_eq!(digits(now), digits(then), "{of}");
+    }
     let Value::Object(then) = then else { return assert_eq!(now, then, "{of}") };
-    then.iter().for_each(|(name, then)| says_all(&format!("{of}, {name}"), &now[name], then));
+    then.iter()
+        .for_each(|(name, then)| assert_contains(&format!("{of}, {name}"), &now[name], then));
 }
 
 #[test]
 fn run_stored_by_b35f487_keeps_its_verdict() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let directory = tempfile::tempdir().expect("a directory");
     let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored/b35f487.tar.gz");
     let unpacked =
-        Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(folder.path()).status();
+        Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(directory.path()).status();
     assert!(unpacked.expect("tar runs").success());
-    let run = folder.path().join("run");
+    let run = directory.path().join("run");
     let then = fs::read(run.join("verdict.json")).expect("a verdict");
     let then: Value = serde_json::from_slice(&then).expect("JSON");
     let output = highwater(&["check", "--format", "json"], &run);
     assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
     let now: Value = serde_json::from_slice(&output.stdout).expect("JSON");
-    says_all("the verdict", &now, &then);
+    assert_contains("the verdict", &now, &then);
     let shown = highwater(&["show"], &run);
     assert_eq!(shown.status.code(), Some(0), "{}", String::from_utf8_lossy(&shown.stderr));
 }

@@ -66,7 +66,7 @@ pub(super) async fn failover(
     for victim in victims(kills) {
         let killed = match &failed {
             Some(reason) => Err(format!("an earlier kill failed: {reason}")),
-            None => failover(cluster, topic, victim).await,
+            None => kill_once(cluster, topic, victim).await,
         };
         match killed {
             Ok(failover) => {
@@ -125,7 +125,7 @@ fn numbers(failovers: &[Failover]) -> Option<Result<Numbers, String>> {
     Some(Ok(Numbers::new(values).with(json!({ "kills": failovers }))))
 }
 
-async fn failover(
+async fn kill_once(
     cluster: &Cluster,
     topic: &BenchTopic,
     victim: Victim,

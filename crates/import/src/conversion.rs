@@ -173,15 +173,15 @@ impl Conversion {
     }
 
     fn set_time_range(&mut self, broker_events: &[BrokerEvent]) -> Result<(), ImportError> {
-        let timed = self.timeline.steps.iter().filter(|step| !step.origin.has(Origin::UNTIMED));
+        let with_time = self.timeline.steps.iter().filter(|step| !step.origin.has(Origin::UNTIMED));
         let broker_times = broker_events.iter().filter_map(|event| event.wall_ns);
-        let times = timed.clone().map(|step| step.time_ns).chain(broker_times);
+        let times = with_time.clone().map(|step| step.time_ns).chain(broker_times);
         self.first_ns = times.clone().min().unwrap_or(0);
         self.last_ns = times.max().unwrap_or(0);
         // Times without a date, and times since a process started, fall into the year 1970.
         let has_date = |time_ns| time_ns > 365 * DAY_NS;
         self.source.info.started_ns = has_date(self.first_ns).then_some(self.first_ns);
-        match timed.into_iter().next() {
+        match with_time.into_iter().next() {
             Some(step) if has_date(self.last_ns) && !has_date(step.time_ns) => {
                 Err(ImportError::new(
                     &self.source.info.files[usize::from(step.origin.file)].name,

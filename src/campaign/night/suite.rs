@@ -176,8 +176,8 @@ fn tests(file: &File, settings: &[String]) -> Result<Vec<Cell>, Failure> {
                     }
                     let parts = [&file.flags, workload.1, fault.1, setting.1];
                     let flags: Vec<String> = parts.iter().flat_map(|part| part.words()).collect();
-                    let parts = names.into_iter().filter(|name| *name != UNNAMED);
-                    let name = parts.map(String::as_str).collect::<Vec<_>>().join(" ");
+                    let labels = names.into_iter().filter(|name| *name != UNNAMED);
+                    let name = labels.map(String::as_str).collect::<Vec<_>>().join(" ");
                     let mut words = vec!["test".to_owned(), format!("--system={system}")];
                     // Default to short runs, so that many fit in the budget.
                     for (flag, value) in run_flags(kind) {
@@ -327,7 +327,7 @@ mod tests {
 
     #[test]
     fn invalid_suite_is_rejected_before_any_run() {
-        for (text, parts) in [
+        for (text, expected) in [
             ("systems = []", "nothing to run"),
             ("systems = [\"redpanda\"]", "unknown system `redpanda`"),
             ("systems = [\"highwater\"]\n[faults]\nx = \"--nemesis jump\"", "highwater x:"),
@@ -335,7 +335,7 @@ mod tests {
             ("systems = [\"highwater\"]\nscenarios = [\"nope\"]", "nope"),
         ] {
             let error = cells(text, &[]).unwrap_err().to_string();
-            assert!(error.contains(parts), "{text}: {error}");
+            assert!(error.contains(expected), "{text}: {error}");
         }
     }
 }

@@ -114,6 +114,8 @@ fn conditions(partition: &str, before: &State, now: &State) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use cluster::{NodeName, Role};
     use history::Key;
     use nemesis::{Leadership, PartitionKind, Situation};

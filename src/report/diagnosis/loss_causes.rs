@@ -4,9 +4,9 @@ use history::Effect;
 use history::broker::{BrokerChange, Election};
 
 use super::acks_one::unreplicated;
-use super::case::{Acks, Case};
 use super::faults::{STOPPING, reassignments, steps};
 use super::finding::{Basis, Conclusion, node_list};
+use super::loss_case::{Acks, Case};
 use super::probes::recreated_name;
 
 /// The first rule that applies determines the cause.
@@ -21,30 +21,32 @@ const RULES: &[fn(&Case) -> Option<Conclusion>] = &[
     elected_from_isr,
 ];
 
-pub(super) fn conclude(case: &Case) -> Conclusion {
-    let conclusion = RULES.iter().find_map(|rule| rule(case)).unwrap_or_else(|| unexplained(case));
-    conclusion.citing(case.loss.events.iter().chain(&case.failover.events).copied())
+pub(super) fn conclude(loss_case: &Case) -> Conclusion {
+    let conclusion =
+        RULES.iter().find_map(|rule| rule(loss_case)).unwrap_or_else(|| unexplained(loss_case));
+    conclusion.citing(loss_case.loss.events.iter().chain(&loss_case.failover.events).copied())
 }
 
-fn log_start_advanced(case: &Case) -> Option<Conclusion> {
-    let Case { history, loss, .. } = case;
+fn log_start_advanced(loss_case: &Case) -> Option<Conclusion> {
+    let Case { history, loss, .. } = loss_case;
     let (_, last) =
-        loss.offsets.filter(|_| case.failover.epoch.is_none() && loss.reused_by.is_none())?;
-    let sampled = case.probes.iter().map(|probe| (probe.index, probe.state.log_start));
+        loss.offsets.filter(|_| loss_case.failover.epoch.is_none() && loss.reused_by.is_none())?;
+    let sampled = loss_case.probes.iter().map(|probe| (probe.index, probe.state.log_start));
     let bounds = history.log_bounds.iter().filter(|it| it.value.partition == loss.partition);
-    let logged = case.logged.iter().filter_map(|event| match event.value.change {
+    let logged = loss_case.logged.iter().filter_map(|event| match event.value.change {
         BrokerChange::LogStart { offset, .. } => Some((event.index, offset)),
         _ => None,
     });
     let mut starts = sampled.chain(bounds.map(|it| (it.index, it.value.log_start))).chain(logged);
     let (index, start) = starts.find(|(_, start)| *start > last)?;
-    let text = format!("The log start offset advanced to {start}, past {}.", case.records());
+    let text = format!("The log start offset advanced to {start}, past {}.", loss_case.records());
     let had_retention = recreated_name(history, loss.partition).is_some()
         && steps(history, "configure ").any(|step| {
             step.time_ns < loss.first_sent_ns
                 && step.value["step"].to_string().contains("retention.")
         });
-    let restart = case.faults.iter().rfind(|it| it.has_any(STOPPING) && it.event.index < index);
+    let restart =
+        loss_case.faults.iter().rfind(|it| it.has_any(STOPPING) && it.event.index < index);
     Some(if let Some(restart) = restart.filter(|_| had_retention) {
         let text = format!(
             "{text} A deleted topic with the same name had a retention override, which the brokers \
@@ -58,22 +60,22 @@ fn log_start_advanced(case: &Case) -> Option<Conclusion> {
 }
 
 /// Requires a log message, or else the config together with a leader that was out of sync.
-pub(super) fn unclean_election(case: &Case) -> Option<Conclusion> {
-    let failover = &case.failover;
+pub(super) fn unclean_election(loss_case: &Case) -> Option<Conclusion> {
+    let failover = &loss_case.failover;
     let is_possible = failover.election.is_none()
-        && case.allows_unclean_election() == Some(true)
-        && (case.was_committed() || case.acks() != Acks::One);
+        && loss_case.allows_unclean_election() == Some(true)
+        && (loss_case.was_committed() || loss_case.acks() != Acks::One);
     // Sampling can miss a short-lived ISR, but acks=all succeeds only without the stopped replica.
-    let was_down = case.acks() == Acks::All
+    let was_down = loss_case.acks() == Acks::All
         && failover.new_leader.is_some()
         && !failover.was_in_elr()
-        && case
+        && loss_case
             .faults_on(
                 failover.new_leader.as_deref(),
                 &[Effect::Crash, Effect::Shutdown, Effect::Pause],
             )
             .any(|it| {
-                it.event.time_ns < case.loss.last_acked_ns
+                it.event.time_ns < loss_case.loss.last_acked_ns
                     && !it.affects(failover.old_leader.as_deref())
             });
     let (basis, evidence) = if failover.election == Some(Election::Unclean) {
@@ -91,32 +93,36 @@ pub(super) fn unclean_election(case: &Case) -> Option<Conclusion> {
     let isr = failover.isr.as_ref().filter(|_| failover.was_in_isr() == Some(false));
     let text = format!(
         "{evidence}: {} was outside the ISR{} and lacked {}{}. {}",
-        case.new_leader(),
+        loss_case.new_leader(),
         isr.map_or_else(String::new, |isr| format!(" {}", node_list(isr))),
-        case.records(),
-        if case.acks() == Acks::One { ", written with acks=1" } else { "" },
-        case.outcome()
+        loss_case.records(),
+        if loss_case.acks() == Acks::One { ", written with acks=1" } else { "" },
+        loss_case.outcome()
     );
     Some(Conclusion::new("unclean-election", basis, text))
 }
 
 /// Returns true if the new leader had the records, or was required to have them.
-fn must_have_had_records(case: &Case) -> bool {
-    let failover = &case.failover;
+fn must_have_had_records(loss_case: &Case) -> bool {
+    let failover = &loss_case.failover;
     let was_reelected = failover.new_leader.is_some() && failover.new_leader == failover.old_leader;
-    failover.had_records || was_reelected || case.was_committed() || case.acks() == Acks::All
+    failover.had_records
+        || was_reelected
+        || loss_case.was_committed()
+        || loss_case.acks() == Acks::All
 }
 
-fn disk_lost_records(case: &Case) -> Option<Conclusion> {
-    let node = case.failover.new_leader.as_deref();
+fn disk_lost_records(loss_case: &Case) -> Option<Conclusion> {
+    let node = loss_case.failover.new_leader.as_deref();
     let effects = [Effect::UnsyncedDataLoss, Effect::DiskLoss, Effect::ReplicaCorruption];
-    let fault = case.faults_on(node, &effects).last().filter(|_| must_have_had_records(case))?;
+    let fault =
+        loss_case.faults_on(node, &effects).last().filter(|_| must_have_had_records(loss_case))?;
     let cause = if fault.event.has_effect(Effect::UnsyncedDataLoss) {
         "disk.unsynced-data-lost"
     } else {
         "disk.replaced-or-corrupted"
     };
-    let (basis, verb) = if case.failover.had_records {
+    let (basis, verb) = if loss_case.failover.had_records {
         (Basis::Observed, "removed")
     } else {
         (Basis::Inferred, "appears to have removed")
@@ -124,30 +130,32 @@ fn disk_lost_records(case: &Case) -> Option<Conclusion> {
     let text = format!(
         "The `{}` fault {verb} {} from the disk of {}{}. {}",
         fault.event.function,
-        case.records(),
-        case.new_leader(),
-        if case.failover.was_in_isr() == Some(true) {
+        loss_case.records(),
+        loss_case.new_leader(),
+        if loss_case.failover.was_in_isr() == Some(true) {
             ", which was in the last known ISR"
         } else {
             ""
         },
-        case.outcome()
+        loss_case.outcome()
     );
     Some(Conclusion::new(cause, basis, text).citing([fault.event.index]))
 }
 
-fn truncated_by_recovery(case: &Case) -> Option<Conclusion> {
-    let (records, outcome) = (case.records(), case.outcome());
-    let node = case.failover.new_leader.as_deref().filter(|_| must_have_had_records(case))?;
-    if let Some(index) = case.logged_by_new_leader(&BrokerChange::RecoveryTruncated) {
+fn truncated_by_recovery(loss_case: &Case) -> Option<Conclusion> {
+    let (records, outcome) = (loss_case.records(), loss_case.outcome());
+    let node =
+        loss_case.failover.new_leader.as_deref().filter(|_| must_have_had_records(loss_case))?;
+    if let Some(index) = loss_case.logged_by_new_leader(&BrokerChange::RecoveryTruncated) {
         let text = format!("Log recovery on {node} discarded {records}. {outcome}");
         return Some(
             Conclusion::new("recovery.truncated-log", Basis::Observed, text).citing([index]),
         );
     }
     let fault =
-        case.faults_on(Some(node), &[Effect::DiskFull, Effect::DiskError]).find(|disk| {
-            case.faults_on(Some(node), &[Effect::Crash])
+        loss_case.faults_on(Some(node), &[Effect::DiskFull, Effect::DiskError]).find(|disk| {
+            loss_case
+                .faults_on(Some(node), &[Effect::Crash])
                 .any(|it| it.overlaps(disk.start_ns, disk.end_ns))
         })?;
     let text = format!(
@@ -161,19 +169,21 @@ fn truncated_by_recovery(case: &Case) -> Option<Conclusion> {
     )
 }
 
-fn elected_from_elr(case: &Case) -> Option<Conclusion> {
-    let (_, start) = case.failover.epoch.filter(|_| case.failover.was_in_elr())?;
-    let node = case.new_leader();
-    let removal = reassignments(case.history, case.loss.partition).into_iter().rfind(|event| {
-        let mut replicas = event.value["to"].as_array().into_iter().flatten();
-        event.time_ns < case.lost_by_ns() && replicas.all(|replica| replica != node)
-    });
+fn elected_from_elr(loss_case: &Case) -> Option<Conclusion> {
+    let (_, start) = loss_case.failover.epoch.filter(|_| loss_case.failover.was_in_elr())?;
+    let node = loss_case.new_leader();
     let removal =
-        removal.map(|it| it.index).or_else(|| case.logged_by_new_leader(&BrokerChange::Deleted));
+        reassignments(loss_case.history, loss_case.loss.partition).into_iter().rfind(|event| {
+            let mut replicas = event.value["to"].as_array().into_iter().flatten();
+            event.time_ns < loss_case.lost_by_ns() && replicas.all(|replica| replica != node)
+        });
+    let removal = removal
+        .map(|it| it.index)
+        .or_else(|| loss_case.logged_by_new_leader(&BrokerChange::Deleted));
     let log = if start == 0 {
         "with an empty log".to_owned()
     } else {
-        format!("without {}", case.records())
+        format!("without {}", loss_case.records())
     };
     let (cause, reason) = match removal {
         Some(_) => {
@@ -181,13 +191,14 @@ fn elected_from_elr(case: &Case) -> Option<Conclusion> {
         }
         None => ("elr.member-lacked-records", ""),
     };
-    let text = format!("{node} was elected from the ELR {log}{reason}. {}", case.outcome());
+    let text = format!("{node} was elected from the ELR {log}{reason}. {}", loss_case.outcome());
     Some(Conclusion::new(cause, Basis::Observed, text).citing(removal))
 }
 
-fn elected_outside_isr(case: &Case) -> Option<Conclusion> {
-    let failover = &case.failover;
-    let (node, records, outcome) = (case.new_leader(), case.records(), case.outcome());
+fn elected_outside_isr(loss_case: &Case) -> Option<Conclusion> {
+    let failover = &loss_case.failover;
+    let (node, records, outcome) =
+        (loss_case.new_leader(), loss_case.records(), loss_case.outcome());
     let had_no_candidate =
         failover.isr.as_ref().is_some_and(Vec::is_empty) && failover.elr.is_empty();
     if had_no_candidate || failover.election == Some(Election::LastKnownLeader) {
@@ -197,7 +208,7 @@ fn elected_outside_isr(case: &Case) -> Option<Conclusion> {
         return Some(Conclusion::new("election.no-eligible-replica", Basis::Observed, text));
     }
     let isr = node_list(failover.isr.as_ref().filter(|_| failover.was_ineligible())?);
-    let config = match case.allows_unclean_election() {
+    let config = match loss_case.allows_unclean_election() {
         Some(enabled) => format!("unclean.leader.election.enable was {enabled}."),
         None => {
             "The input does not show why it was eligible; check the controller's log.".to_owned()
@@ -209,12 +220,12 @@ fn elected_outside_isr(case: &Case) -> Option<Conclusion> {
     Some(Conclusion::new("election.outside-isr", Basis::Observed, text))
 }
 
-fn elected_from_isr(case: &Case) -> Option<Conclusion> {
-    let failover = &case.failover;
+fn elected_from_isr(loss_case: &Case) -> Option<Conclusion> {
+    let failover = &loss_case.failover;
     let isr = failover.isr.as_ref().filter(|_| failover.was_in_isr() == Some(true))?;
-    let spoof = case.faults.iter().find(|fault| {
+    let spoof = loss_case.faults.iter().find(|fault| {
         fault.has_any(&[Effect::ForgedFetches])
-            && fault.overlaps(case.loss.first_sent_ns, case.loss.last_acked_ns)
+            && fault.overlaps(loss_case.loss.first_sent_ns, loss_case.loss.last_acked_ns)
     });
     let (cause, reason) = if spoof.is_some() {
         (
@@ -223,12 +234,13 @@ fn elected_from_isr(case: &Case) -> Option<Conclusion> {
         )
     } else if failover.had_records {
         ("isr.member-lost-records", "it no longer had")
-    } else if must_have_had_records(case) {
+    } else if must_have_had_records(loss_case) {
         ("isr.member-lacked-records", "it lacked the committed")
     } else {
         return None;
     };
-    let (node, records, outcome) = (case.new_leader(), case.records(), case.outcome());
+    let (node, records, outcome) =
+        (loss_case.new_leader(), loss_case.records(), loss_case.outcome());
     let text = format!(
         "{node} was in the last known ISR {}, but {reason} {records}. {outcome}",
         node_list(isr)
@@ -236,17 +248,17 @@ fn elected_from_isr(case: &Case) -> Option<Conclusion> {
     Some(Conclusion::new(cause, Basis::Observed, text).citing(spoof.map(|fault| fault.event.index)))
 }
 
-fn unexplained(case: &Case) -> Conclusion {
-    let missing = if case.probes.is_empty() && case.logged.is_empty() {
+fn unexplained(loss_case: &Case) -> Conclusion {
+    let missing = if loss_case.probes.is_empty() && loss_case.logged.is_empty() {
         "the input has no broker logs or replica samples for this partition"
     } else {
         "the recorded replica state does not show why the records are missing"
     };
-    if case.failover.epoch.is_some() || case.loss.reused_by.is_some() {
-        let text = format!("{} Root cause unknown: {missing}.", case.outcome());
+    if loss_case.failover.epoch.is_some() || loss_case.loss.reused_by.is_some() {
+        let text = format!("{} Root cause unknown: {missing}.", loss_case.outcome());
         Conclusion::new("failover.offsets-reused", Basis::Unknown, text)
     } else {
-        let cause = match case.loss.anomaly {
+        let cause = match loss_case.loss.anomaly {
             "read-uncommitted-hw" => "read-uncommitted-hw.unexplained",
             _ => "lost-write.unexplained",
         };

@@ -56,6 +56,6 @@ impl Clients for ConformanceClients {
     }
 
     async fn finish(&mut self, recovered: Recovered) {
-        self.checks.finish(recovered.timeout).await;
+        Box::pin(self.checks.finish(recovered.timeout)).await;
     }
 }

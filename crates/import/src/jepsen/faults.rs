@@ -62,9 +62,9 @@ struct Fault {
 }
 
 /// Replaces the nemesis operations that have an equivalent fault, and keeps all other entries.
-pub(super) fn translate(entries: Vec<Entry>, notes: &mut Vec<String>) -> Vec<Entry> {
-    let actions = actions(&entries, notes);
-    let names = node_names(&actions, notes);
+pub(super) fn translate(entries: Vec<Entry>, remarks: &mut Vec<String>) -> Vec<Entry> {
+    let actions = actions(&entries, remarks);
+    let names = node_names(&actions, remarks);
     let mut replacements: BTreeMap<usize, Vec<Draft>> = BTreeMap::new();
     for (id, (fault, targets)) in (1_u64..).zip(faults(actions)) {
         let describe = |target: &Target| match &target.sender {
@@ -101,7 +101,7 @@ pub(super) fn translate(entries: Vec<Entry>, notes: &mut Vec<String>) -> Vec<Ent
     for (position, entry) in entries.into_iter().enumerate() {
         match replacements.remove(&position) {
             Some(drafts) => {
-                translated.extend(drafts.into_iter().map(|draft| Entry { draft, ..entry }))
+                translated.extend(drafts.into_iter().map(|draft| Entry { draft, ..entry }));
             }
             None => translated.push(entry),
         }
@@ -110,7 +110,7 @@ pub(super) fn translate(entries: Vec<Entry>, notes: &mut Vec<String>) -> Vec<Ent
 }
 
 /// Pairs invocations with completions and interprets them.
-fn actions(entries: &[Entry], notes: &mut Vec<String>) -> Vec<(Span, Action)> {
+fn actions(entries: &[Entry], remarks: &mut Vec<String>) -> Vec<(Span, Action)> {
     let nemesis = entries.iter().enumerate().filter_map(|(position, Entry { draft, .. })| {
         let Value::Json(value) = &draft.value else { return None };
         let is_ours = value.get("phase").is_some() || value.get("step").is_some();
@@ -131,7 +131,7 @@ fn actions(entries: &[Entry], notes: &mut Vec<String>) -> Vec<(Span, Action)> {
         }
     }
     if !unknown.is_empty() {
-        notes.push(format!(
+        remarks.push(format!(
             "nemesis operations that failed or have no equivalent fault are not on the fault \
              timeline: {}",
             Vec::from_iter(unknown).join(", ")
@@ -197,7 +197,7 @@ fn nodes(value: &Json) -> Vec<String> {
 }
 
 /// Maps host names to `n1`, `n2` and so on, unless they already have that form.
-fn node_names(actions: &[(Span, Action)], notes: &mut Vec<String>) -> BTreeMap<String, String> {
+fn node_names(actions: &[(Span, Action)], remarks: &mut Vec<String>) -> BTreeMap<String, String> {
     let mut hosts: BTreeSet<&String> = BTreeSet::new();
     for (_, action) in actions {
         match action {
@@ -220,7 +220,7 @@ fn node_names(actions: &[(Span, Action)], notes: &mut Vec<String>) -> BTreeMap<S
         hosts.into_iter().zip(1..).map(|(host, id)| (host.clone(), format!("n{id}"))).collect();
     let list: Vec<String> =
         names.iter().map(|(host, name)| format!("{name} is {}", printable(host))).collect();
-    notes.push(format!("nodes were renamed: {}", list.join(", ")));
+    remarks.push(format!("nodes were renamed: {}", list.join(", ")));
     names
 }
 

@@ -38,8 +38,8 @@ impl Mapping {
         let leaf = |column: usize| paths[column].last().map_or("", String::as_str);
         let stated = Field::ALL.map(|field| stated_columns(&names, field, rules));
         let anchor = [Field::Topic, Field::TopicPartition, Field::Event].iter().find_map(|field| {
-            let named = all().filter(|column| field.precedence(leaf(*column)).is_some());
-            let outermost = named.min_by_key(|column| paths[*column].len());
+            let by_name = all().filter(|column| field.precedence(leaf(*column)).is_some());
+            let outermost = by_name.min_by_key(|column| paths[*column].len());
             stated[*field as usize].first().copied().or(outermost)
         });
         let scope = anchor.map_or(&[][..], |column| &paths[column][..paths[column].len() - 1]);

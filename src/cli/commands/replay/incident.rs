@@ -75,12 +75,12 @@ impl<'a> Incident<'a> {
             )));
         }
         let target = Target { anomalies, cause: None };
-        let diagnoses = diagnose(&input.history, &input.verdict);
-        let diagnosis = target.diagnosis(&diagnoses).cloned();
+        let findings = diagnose(&input.history, &input.verdict);
+        let diagnosis = target.diagnosis(&findings).cloned();
         let (mut original, parameters, unsupported) = if let Some(plan) = recorded_plan(&input)? {
             (plan, Vec::new(), BTreeSet::new())
         } else {
-            let cause = diagnosis.as_ref().or(diagnoses.first()).map_or("", |found| &found.cause);
+            let cause = diagnosis.as_ref().or(findings.first()).map_or("", |found| &found.cause);
             let inferred = infer(&input.history, cause, Plan::default());
             (inferred.plan, inferred.parameters, inferred.unsupported)
         };

@@ -28,12 +28,12 @@ use crate::scenario::Expectation;
 pub(super) fn replay(args: &ReplayArgs) -> Result<Exit, Failure> {
     let incident = Incident::load(&args.incident)?;
     let replay = incident.replay(args.by.unwrap_or_else(|| incident.default_trigger()))?;
-    let (test, target) = (&args.incident.test, &incident.target);
+    let (flags, target) = (&args.incident.test, &incident.target);
     if preview(&incident, &replay)? {
         return Ok(Exit::Valid);
     }
-    can_store_in(&test.results)?;
-    let dir = RunDir::create_beside(&test.results, "replay")?;
+    can_store_in(&flags.results)?;
+    let dir = RunDir::create_beside(&flags.results, "replay")?;
     let console = console(&incident, dir.path())?;
     write_file(&dir.path().join("plan.json"), &json!(replay.plan).to_string())?;
     if let Some(text) = scenario_text(&incident, &replay)? {
@@ -46,7 +46,7 @@ pub(super) fn replay(args: &ReplayArgs) -> Result<Exit, Failure> {
         attempts.run(plans, dir.path(), |tally| args.until_reproduced && tally.reproduced > 0).await
     })?;
     let tally = results.tally;
-    if test.output.format == Format::Json {
+    if flags.output.format == Format::Json {
         print_json(&json!({
             "anomalies": target.anomalies,
             "back": tally.reproduced,
@@ -88,7 +88,7 @@ pub(super) fn shrink(args: &ShrinkArgs) -> Result<Exit, Failure> {
         )));
     }
     let incident = Incident::load(&args.incident)?;
-    let test = &args.incident.test;
+    let flags = &args.incident.test;
     let target = &incident.target.narrowed(incident.diagnosis.as_ref());
     let recorded = incident.replay(By::Condition)?;
     // A hypothesis that does not fit the plan is only a lost shortcut.
@@ -96,11 +96,11 @@ pub(super) fn shrink(args: &ShrinkArgs) -> Result<Exit, Failure> {
     if preview(&incident, guided.as_ref().unwrap_or(&recorded))? {
         return Ok(Exit::Valid);
     }
-    can_store_in(&test.results)?;
+    can_store_in(&flags.results)?;
     // A fixed directory per input lets a later invocation resume the search.
     let source = incident.input.run_dir.as_ref().map_or(&*incident.input.path, RunDir::path);
     let source = source.canonicalize().unwrap_or_else(|_| source.to_owned());
-    let dir = test.results.join("shrink").join(source.file_name().unwrap_or_default());
+    let dir = flags.results.join("shrink").join(source.file_name().unwrap_or_default());
     write_file(&dir.join("plan.json"), &json!(recorded.plan).to_string())?;
     let console = console(&incident, &dir)?;
     let plan = &recorded.plan;
@@ -147,7 +147,7 @@ pub(super) fn shrink(args: &ShrinkArgs) -> Result<Exit, Failure> {
             min_rate * 100.0
         )
     };
-    match test.output.format {
+    match flags.output.format {
         Format::Json => print_json(&json!({
             "anomalies": target.anomalies,
             "cause": target.cause,
@@ -161,16 +161,16 @@ pub(super) fn shrink(args: &ShrinkArgs) -> Result<Exit, Failure> {
 
 /// Prints where the plan comes from. Returns true if a flag asks only for the plan or scenario.
 fn preview(incident: &Incident<'_>, replay: &Replay) -> Result<bool, Failure> {
-    let test = &incident.args.test;
-    if !test.output.quiet {
+    let flags = &incident.args.test;
+    if !flags.output.quiet {
         print_notice(&origin_text(incident, replay));
     }
     if incident.args.print_scenario {
         print(&scenario_text(incident, replay)?.ok_or_else(|| {
             Failure::usage("a timed fault schedule is not a scenario; use --print-plan")
         })?)?;
-    } else if test.print_plan {
-        match test.output.format {
+    } else if flags.print_plan {
+        match flags.output.format {
             Format::Json => print_json(&replay.plan)?,
             Format::Human => print(&plan_text(&replay.plan))?,
         }

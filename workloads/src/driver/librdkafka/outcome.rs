@@ -31,9 +31,8 @@ struct Group<T> {
 const DELIVERY: &[Group<Kind>] = &[
     Group {
         means: Kind::Fail,
-        because: "refused before the append, whatever the attempt: it depends on the rights of \
-                  the client, the topic's name, the client's acks or the record itself, and \
-                  nothing in a run changes these",
+        because: "rejected before the append on every attempt: it depends only on ACLs, the topic \
+                  name, acks or the record, which do not change during a run",
         codes: &[
             Code::TopicAuthorizationFailed,
             Code::ClusterAuthorizationFailed,
@@ -44,7 +43,7 @@ const DELIVERY: &[Group<Kind>] = &[
     },
     Group {
         means: Kind::Info,
-        because: "no answer came: the request may have been in flight",
+        because: "no response: the request may have been in flight",
         codes: &[
             Code::MessageTimedOut,
             Code::OperationTimedOut,
@@ -71,13 +70,13 @@ const DELIVERY: &[Group<Kind>] = &[
     },
     Group {
         means: Kind::Info,
-        because: "written, but to too few replicas to be safe",
+        because: "appended, but replicated to too few replicas",
         codes: &[Code::NotEnoughReplicasAfterAppend],
     },
     Group {
         means: Kind::Info,
-        because: "a leader that lost its place may answer so after it appended (KAFKA-13574), and \
-                  one that never had it says nothing about an earlier attempt",
+        because: "a deposed leader may return this after appending (KAFKA-13574), and an earlier \
+                  attempt may have reached the leader",
         codes: &[
             Code::NotLeaderForPartition,
             Code::LeaderNotAvailable,
@@ -100,8 +99,8 @@ const DELIVERY: &[Group<Kind>] = &[
     },
     Group {
         means: Kind::Info,
-        because: "this attempt was not appended, but what it met changes from attempt to attempt \
-                  (the ISR, quotas, clocks, versions of brokers), so an earlier one may have been",
+        because: "this attempt was rejected, but the cause is transient (ISR, quotas, clocks, \
+                  broker versions), so an earlier attempt may have been appended",
         codes: &[
             Code::NotEnoughReplicas,
             Code::ISRInsufficient,
@@ -121,7 +120,7 @@ const DELIVERY: &[Group<Kind>] = &[
     },
     Group {
         means: Kind::Info,
-        because: "said of the batch, and batches are regrouped between attempts: an earlier, \
+        because: "applies to the batch, and batches are regrouped between attempts: an earlier, \
                   smaller one may have been appended",
         codes: &[
             Code::MessageSizeTooLarge,
@@ -154,7 +153,7 @@ const DELIVERY: &[Group<Kind>] = &[
     },
     Group {
         means: Kind::Info,
-        because: "given up by the client; what waits in the queue may wait for its next attempt",
+        because: "abandoned by the client; a queued record may have been waiting for a retry",
         codes: &[
             Code::PurgeInflight,
             Code::PurgeQueue,
@@ -174,7 +173,7 @@ const DELIVERY: &[Group<Kind>] = &[
 const POLL: &[Group<Aftermath>] = &[
     Group {
         means: Aftermath::GoesOn,
-        because: "a connection; the client reconnects",
+        because: "a connection error; the client reconnects",
         codes: &[
             Code::BrokerTransportFailure,
             Code::NetworkException,
@@ -192,7 +191,7 @@ const POLL: &[Group<Aftermath>] = &[
     },
     Group {
         means: Aftermath::GoesOn,
-        because: "the leader moves or catches up; the client asks for metadata and fetches again",
+        because: "leadership is changing; the client refreshes metadata and fetches again",
         codes: &[
             Code::NotLeaderForPartition,
             Code::LeaderNotAvailable,
@@ -225,7 +224,7 @@ const POLL: &[Group<Aftermath>] = &[
     },
     Group {
         means: Aftermath::GoesOn,
-        because: "the group; the client joins again, and says so by a rebalance",
+        because: "a group error; the client rejoins and reports a rebalance",
         codes: &[
             Code::CoordinatorLoadInProgress,
             Code::CoordinatorNotAvailable,
@@ -247,13 +246,13 @@ const POLL: &[Group<Aftermath>] = &[
     },
     Group {
         means: Aftermath::GoesOn,
-        because: "not an error: the end of the partition as it is now",
+        because: "not an error: the consumer reached the end of the partition",
         codes: &[Code::PartitionEOF],
     },
     Group {
         means: Aftermath::Lost,
-        because: "the log no longer holds the position: it was truncated or deleted. \
-                  auto.offset.reset=error makes the client say so and stop, instead of skipping",
+        because: "the position was truncated or deleted. With auto.offset.reset=error the client \
+                  stops instead of skipping",
         codes: &[
             Code::AutoOffsetReset,
             Code::LogTruncation,
@@ -263,7 +262,7 @@ const POLL: &[Group<Aftermath>] = &[
     },
     Group {
         means: Aftermath::Lost,
-        because: "a batch that cannot be read is skipped by the client",
+        because: "the client skips a batch that it cannot decode",
         codes: &[
             Code::BadMessage,
             Code::BadCompression,
@@ -285,7 +284,7 @@ const POLL: &[Group<Aftermath>] = &[
     },
     Group {
         means: Aftermath::Lost,
-        because: "refused for good, or the client is in a state that only a new one gets out of",
+        because: "a permanent error; the client must be replaced",
         codes: &[
             Code::Fatal,
             Code::Fenced,
@@ -461,7 +460,7 @@ mod tests {
             assert_eq!(
                 list.iter().collect::<BTreeSet<_>>().len(),
                 list.len(),
-                "a code stands in two groups: {list:?}"
+                "a code is in two groups: {list:?}"
             );
         }
         let missing: Vec<String> = every_code()

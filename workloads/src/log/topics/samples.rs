@@ -43,7 +43,7 @@ impl LogTopics {
                         taken += 1;
                     }
                     Err(error) if wait.retry(&error, &log).await => {
-                        self.router.invalidate_leaders()
+                        self.router.invalidate_leaders();
                     }
                     Err(_) => break,
                 }

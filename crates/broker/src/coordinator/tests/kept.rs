@@ -125,8 +125,7 @@ async fn commit_only_group_survives_failover() {
 async fn unused_offset_expires_permanently() {
     // The coordinator wakes every simulated second, so the default of a week is slow to simulate.
     let hour = Duration::from_secs(3600);
-    let settings =
-        crate::config::GroupSettings { offsets_retention: hour * 2, ..super::settings() };
+    let settings = GroupSettings { offsets_retention: hour * 2, ..settings() };
     let memory: Arc<Memory> = Arc::default();
     let coordinator = Coordinator::new(settings, Arc::<Memory>::clone(&memory));
     take_over(&coordinator, memory.elect(memory.end())).await;

@@ -51,7 +51,7 @@ async fn handle(
     incoming: &IncomingRequest,
     services: &Arc<Services>,
 ) -> ListOffsetsResponse {
-    let requester = match request.replica_id.0 {
+    let origin = match request.replica_id.0 {
         OBSERVER => Requester::Observer,
         id if id >= 0 => Requester::Follower(FetchedByFollower {
             from: NodeId(id),
@@ -66,7 +66,7 @@ async fn handle(
         let partitions = topic.partitions.iter().map(|requested| {
             let found = services
                 .replica(of, requested.partition_index)
-                .and_then(|replica| find(&replica, requested, &requester));
+                .and_then(|replica| find(&replica, requested, &origin));
             let response = ListOffsetsPartitionResponse::default()
                 .with_partition_index(requested.partition_index);
             match found {
@@ -94,20 +94,20 @@ type TimestampOffset = (i64, Offset, Option<LeaderEpoch>);
 fn find(
     replica: &Partition,
     requested: &ListOffsetsPartition,
-    requester: &Requester,
+    origin: &Requester,
 ) -> Result<TimestampOffset, ResponseError> {
     let known = (requested.current_leader_epoch >= 0)
         .then_some(LeaderEpoch(requested.current_leader_epoch));
     match requested.timestamp {
-        LATEST => replica.latest(requester, known).map(|(offset, epoch)| (-1, offset, Some(epoch))),
+        LATEST => replica.latest(origin, known).map(|(offset, epoch)| (-1, offset, Some(epoch))),
         EARLIEST | EARLIEST_LOCAL => {
-            replica.earliest(requester, known).map(|(offset, epoch)| (-1, offset, epoch))
+            replica.earliest(origin, known).map(|(offset, epoch)| (-1, offset, epoch))
         }
         MAX_TIMESTAMP => replica
-            .offset_of_max_timestamp(requester, known)
+            .offset_of_max_timestamp(origin, known)
             .map(|place| place.unwrap_or((-1, Offset::UNDEFINED, None))),
         timestamp if timestamp >= 0 => replica
-            .offset_for_timestamp(requester, timestamp, known)
+            .offset_for_timestamp(origin, timestamp, known)
             .map(|place| place.unwrap_or((-1, Offset::UNDEFINED, None))),
         _ => Err(ResponseError::UnsupportedVersion),
     }
