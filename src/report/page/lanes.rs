@@ -57,14 +57,14 @@ pub(super) fn lanes(history: &History, cited: &BTreeSet<u64>) -> Lanes {
                 Outcome::Fail => 1,
                 Outcome::Info | Outcome::Open => 2,
             };
-            let line = |index: u32| if index == NEVER { 0 } else { u64::from(index) + 1 };
+            let cite = |index: u32| if index == NEVER { 0 } else { u64::from(index) + 1 };
             lanes.ops.push((
                 first + lane,
                 outcome,
                 rounded(op.invoked_ns as f64 / 1e9),
                 rounded(end_ns as f64 / 1e9),
-                line(op.invoked),
-                line(op.completed),
+                cite(op.invoked),
+                cite(op.completed),
                 history.processes.get(op.process as usize).copied().unwrap_or_default(),
             ));
         }
