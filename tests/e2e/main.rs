@@ -28,6 +28,7 @@ mod manual_cluster;
 mod needs;
 mod nights;
 mod pages;
+mod replay;
 mod runs;
 mod scenarios;
 
@@ -206,6 +207,11 @@ fn others() -> Vec<Trial> {
             pages::selecting_an_anomaly_shows_its_evidence,
         ),
         trial("pages::only_the_store_is_served", &[], pages::only_the_store_is_served),
+        trial(
+            "replay::logged_loss_reproduces_until_acks_is_all",
+            &here,
+            replay::logged_loss_reproduces_until_acks_is_all,
+        ),
         trial("clients::kcat", &[Namespaces, Kcat], clients::kcat),
         trial("clients::compaction", &[Namespaces, Kcat], clients::compaction),
         trial("clients::kafka_tools", &[Namespaces, Kafka, Maven], kafka_tools::all),

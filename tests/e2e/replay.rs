@@ -1,0 +1,29 @@
+//! An incident reproduces from its logs alone, and a history carries its plan.
+
+use std::fs;
+
+use serde_json::Value;
+
+use crate::driver::{highwater, output_text};
+use crate::evidence::TestDir;
+
+const INCIDENT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/examples/incidents/acks1");
+
+pub(crate) fn logged_loss_reproduces_until_acks_is_all() {
+    let dir = TestDir::new();
+    let results = dir.path().display().to_string();
+    let replay = |arguments: &[&str], exit: i32| -> Value {
+        let common = ["replay", "--attempts=1", "--format=json", "--results", &results];
+        let output = highwater(&[&common, arguments].concat());
+        assert_eq!(output.status.code(), Some(exit), "{}", output_text(&output));
+        serde_json::from_slice(&output.stdout).expect("JSON")
+    };
+    let reproduced = replay(&[INCIDENT, "--system=highwater"], 1);
+    assert_eq!(reproduced["causes"]["acks-1.isolated-leader"], 1, "{reproduced}");
+
+    let history = format!("{results}/bare.jsonl");
+    fs::copy(dir.path().join("replay/latest/1/latest/history.jsonl"), &history).expect("a history");
+    let fixed = replay(&[&history, "--acks=all"], 0);
+    assert_eq!(fixed["parameters"], serde_json::json!([]), "the plan was inferred");
+    assert_eq!(fixed["other_findings"], serde_json::json!({}));
+}
