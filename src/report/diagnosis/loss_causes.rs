@@ -4,9 +4,9 @@ use history::Effect;
 use history::broker::{BrokerChange, Election};
 
 use super::acks_one::unreplicated;
+use super::case::{Acks, Case};
 use super::faults::{STOPPING, reassignments, steps};
 use super::finding::{Basis, Conclusion, node_list};
-use super::loss_case::{Acks, Case};
 use super::probes::recreated_name;
 
 /// The first rule that applies determines the cause.

@@ -175,7 +175,7 @@ fn preview(incident: &Incident<'_>, replay: &Replay) -> Result<bool, Failure> {
             Format::Human => print(&plan_text(&replay.plan))?,
         }
     }
-    Ok(incident.args.print_scenario || test.print_plan)
+    Ok(incident.args.print_scenario || flags.print_plan)
 }
 
 fn origin_text(incident: &Incident<'_>, replay: &Replay) -> String {
