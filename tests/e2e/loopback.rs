@@ -112,5 +112,5 @@ pub(crate) fn call<R: Request>(
 ) -> Result<R::Response, ProbeError> {
     let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
     let (ip, port) = (*address.ip(), address.port());
-    runtime.block_on(probe::call(ip, port, version..=version, request, LIMIT))
+    runtime.block_on(probe::send_once(ip, port, version..=version, request, LIMIT))
 }

@@ -5,10 +5,12 @@
 #![forbid(unsafe_code)]
 
 mod admin;
+#[doc(hidden)]
 pub mod background_close;
 mod compat;
 mod conformance;
 mod context;
+#[doc(hidden)]
 pub mod driver;
 mod groups;
 mod journal;
@@ -22,6 +24,7 @@ pub mod registry;
 mod restart;
 pub mod rng;
 mod stop;
+#[doc(hidden)]
 pub mod thread;
 mod topics;
 mod values;

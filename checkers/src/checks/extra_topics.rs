@@ -1,4 +1,4 @@
-//! Checks the reads of the log workload: `violations-lookup`, `violations-compaction`, `violations-deletion`,
+//! Checks the reads of the log workload: `wrong-lookup`, `wrong-compaction`, `wrong-deletion`,
 //! `misplaced-record`, `lost-write` and `inconsistent-offsets`.
 //!
 //! Each partition has a single writer, so every acknowledged record has exactly one offset. A new
