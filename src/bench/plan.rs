@@ -270,7 +270,7 @@ pub(super) mod tests {
             ("--systems rabbit", "unknown system `rabbit`"),
             ("--systems kafka,kafka", "--systems: kafka is given twice"),
             ("--systems kafka --sizes 1KiB,1024B", "--sizes: 1KiB is given twice"),
-            ("--systems kafka --rounds 0", "--rounds 0: from 1"),
+            ("--systems kafka --rounds 0", "--rounds 0: must be from 1"),
             ("--systems kafka --duration 10ms", "--duration: must be from 100ms to 1h"),
             ("--systems kafka --kafka-image a/b:1", "needs --backend docker"),
         ] {

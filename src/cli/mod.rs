@@ -69,7 +69,7 @@ pub(crate) enum Command {
     ///
     /// Shows which replicas had the record, which faults were active, and the root cause.
     Explain(ExplainArgs),
-    /// Rerun a stored run and report how often its anomalies reproduce.
+    /// Rerun an incident and report how often its anomalies reproduce.
     Replay(Box<ReplayArgs>),
     /// Minimize a failing run to the smallest scenario that reproduces it.
     Shrink(Box<ShrinkArgs>),

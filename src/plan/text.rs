@@ -9,7 +9,7 @@ use crate::plan::Plan;
 /// Formats the seed, the randomized options and the fault schedule.
 pub(crate) fn plan_text(plan: &Plan) -> String {
     let mut text = format!(
-        "{} {}, {} brokers, {:.0} operations a second for {:.0} s, seed {}\n",
+        "{} {}, {} brokers, {:.0} operations per second for {:.0} s, seed {}\n",
         plan.cluster.system,
         plan.cluster.version,
         plan.cluster.brokers,
@@ -21,7 +21,7 @@ pub(crate) fn plan_text(plan: &Plan) -> String {
     if let Some(steps) = plan.steps() {
         let _ = write!(
             text,
-            "\n  steps, until the time is over\n    {}\n",
+            "\n  steps (until the time limit)\n    {}\n",
             steps.replace('\n', "\n    ")
         );
         return text;

@@ -297,7 +297,10 @@ mod tests {
         let documented: BTreeSet<&str> =
             steps.iter().filter_map(|step| step.split(' ').next()).collect();
         let verbs = FaultStep::verbs().into_iter().chain(HealStep::verbs());
-        let missing: Vec<&str> = verbs.filter(|verb| !documented.contains(verb)).collect();
+        // Older spellings are listed below the table.
+        let is_synonym = |verb: &str| guide().contains(&format!("`{verb}`"));
+        let missing: Vec<&str> =
+            verbs.filter(|verb| !documented.contains(verb) && !is_synonym(verb)).collect();
         assert!(missing.is_empty(), "scenarios/README.md does not document {missing:?}");
         for condition in conditions {
             parse_steps(&format!("await {condition}")).unwrap();

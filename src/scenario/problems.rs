@@ -80,7 +80,7 @@ fn broker_problem(plan: Plan) -> Option<String> {
         ("inter.broker.listener.name", "PLAINTEXT"),
         ("controller.listener.names", "CONTROLLER"),
         ("controller.quorum.voters", "1@127.0.0.1:2"),
-        ("log.dirs", "data"),
+        ("log.dirs", "/data"),
     ] {
         configs.insert(name.to_owned(), placeholder.to_owned());
     }

@@ -1,7 +1,7 @@
 //! Checks lookups on idle partitions of the log workload. After a full read, a lookup by offset or
 //! timestamp must return the first matching record of that read.
 //!
-//! A mismatch is `violations-lookup`, or `lookup-at-deleted` if a deleted record explains it.
+//! A mismatch is `wrong-lookup`, or `lookup-at-deleted` if a deleted record explains it.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -34,7 +34,7 @@ pub(crate) fn text(comparison: &Comparison) -> String {
     let runs: Vec<String> = comparison.runs.iter().map(usize::to_string).collect();
     let _ = writeln!(
         text,
-        "\nMedians over {} runs. ^ and v: higher or lower than the first column by more than the variation between seeds.",
+        "\nMedians over {} runs. ^ and v: higher or lower than the first column, beyond the noise.",
         runs.join(", ")
     );
     text
