@@ -1,4 +1,4 @@
-//! Recording operations: process numbers, invocations, completions.
+//! Records the invocations and completions of client operations in the history.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -92,7 +92,7 @@ impl ProcessPool {
         Self { journal, free: Mutex::default() }
     }
 
-    /// The lowest free process, or a new one.
+    /// Takes the lowest free process ID from the pool, or allocates a new one.
     pub(crate) fn take(&self) -> u64 {
         let mut free = self.free.lock().unwrap_or_else(PoisonError::into_inner);
         free.pop_first().unwrap_or_else(|| self.journal.new_process())

@@ -53,7 +53,7 @@ pub fn on_thread<T: Send + 'static>(
     thread::Builder::new()
         .name(name.to_owned())
         .spawn(move || {
-            // The caller may have stopped waiting for the result.
+            // Ignore a send error: the caller may have stopped waiting for the result.
             let _unheard = send.send(work());
         })
         .map_err(|source| ClientError::Thread { thread: name.to_owned(), source })?;

@@ -25,7 +25,7 @@ pub(crate) fn compacted(setup: &Setup<'_>) -> TopicSpec {
     let configs = [
         ("cleanup.policy", "compact"),
         ("min.cleanable.dirty.ratio", "0.01"),
-        // Must have no effect without the `delete` policy.
+        // Brokers must ignore this retention time, because the cleanup policy lacks `delete`.
         ("retention.ms", "1000"),
         // Tombstones outlast the run, or expire almost at once.
         ("delete.retention.ms", if keeps_deletions(setup.seed) { "86400000" } else { "200" }),
@@ -49,7 +49,8 @@ pub(crate) fn topic(
     partitions: i32,
     configs: &[(&str, &str)],
 ) -> TopicSpec {
-    // A lookup between two entries of a sparse index takes a different code path.
+    // Vary the index interval by seed, because a lookup between two entries of a sparse index takes
+    // a different code path.
     let index_interval = if setup.seed.is_multiple_of(2) { "100" } else { "1000" };
     let small_segments = setup.capabilities.contains(&Capability::SmallSegments);
     let config = [("segment.ms", "1000"), ("index.interval.bytes", index_interval)]
@@ -69,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn small_segments_need_the_capability() {
+    fn topics_use_small_segments_only_if_the_system_supports_them() {
         let setup =
             Setup { seed: 0, replication_factor: 3, capabilities: &[Capability::SmallSegments] };
         assert_eq!(ledger(&setup).config["segment.bytes"], "3000");

@@ -25,10 +25,10 @@ use crate::stop::Stop;
 /// Topics that no other client or fault alters or reassigns.
 const TOPICS: [&str; 3] = [LEDGER, COMPACTED, EXPIRING];
 const ALTERED: &str = "retention.bytes";
-/// Large enough to have no effect.
+/// The smallest `retention.bytes` that this client sets. It is too large to cause any deletion.
 const MIN_RETENTION_BYTES: i64 = 1 << 50;
 const USERS: usize = 3;
-/// Kafka rejects credentials with more iterations.
+/// The maximum SCRAM iteration count that Kafka accepts.
 const MAX_ITERATIONS: i32 = 16_384;
 const MAX_PAUSE_MS: u64 = 300;
 
@@ -61,7 +61,7 @@ impl MetadataChanges {
     pub(crate) async fn run(&mut self, duration: Duration, stop: &Stop) {
         let started = Instant::now();
         self.record_initial_values().await;
-        // The barrier's topic cannot be created later while a broker is down.
+        // Create the metadata barrier's topic now, because that fails later if a broker is down.
         if let Err(error) = self.barrier.ensure_topic().await {
             tracing::debug!("metadata changes: {error}");
         }

@@ -134,7 +134,8 @@ impl Reassignments {
                 Err(_) => return None,
             };
             if let Some(previous) = &previous {
-                // Conformance checks start reassignments concurrently, which have had less time.
+                // Ignore reassignments that concurrent conformance checks started during this wait,
+                // because they have had less time to complete.
                 pending.retain(|key, _| previous.contains_key(key) || *key == Key::new(NAME, 0));
                 if pending != *previous {
                     wait.progress();

@@ -32,7 +32,7 @@ pub const REMADE: &str = "highwater-remade";
 const FIRST_VALUE: i64 = 1 << 30;
 const MAX_PARTITIONS: i32 = 4;
 const MAX_PAUSE_MS: u64 = 60;
-/// The budget for a barrier while faults are being injected.
+/// Timeout for a metadata barrier while faults are being injected.
 const BARRIER_BUDGET: Duration = Duration::from_secs(1);
 
 /// A `retention.ms` that expires all records almost immediately.
@@ -246,7 +246,8 @@ impl RecreatedTopic {
             if topic.partitions.iter().any(|partition| !partition.offline.is_empty()));
         log.record(Observed::Read { broker: broker.to_owned(), as_of_ns: 0, value });
         if has_offline {
-            // The first read may have seen only some of the records that fence a broker.
+            // Read again after a barrier: the first read may have seen only some of the metadata
+            // records that fence a broker.
             self.barrier.sync(&[broker.to_owned()], BARRIER_BUDGET).await?;
             self.barrier.read(broker, log, Query::Topic).await?;
         }
@@ -286,7 +287,8 @@ impl RecreatedTopic {
         let Some(value) = values.choose(&mut self.rng) else { return Ok(()) };
         self.is_configured = true;
         if *value == MIN_RETENTION_MS {
-            // The change may take effect even if no response arrives.
+            // Record that deletion is allowed before sending the change, which may take effect even
+            // if no response arrives.
             self.allow_deleting_all();
         }
         let code = alter_config(&mut self.router, REMADE, name, Some(value)).await;

@@ -24,11 +24,12 @@ use crate::rng::Stream;
 
 pub(crate) const SHA_256: i8 = 1;
 pub(crate) const SHA_512: i8 = 2;
-/// Kafka rejects credentials with fewer iterations.
+/// The minimum SCRAM iteration count that Kafka accepts.
 pub(crate) const MIN_ITERATIONS: i32 = 4096;
 const SALT: &[u8] = b"highwater-highwater-highwater-32";
 
-/// The only writer of some users. Credentials are distinguished by their iteration counts.
+/// A client that alters SCRAM users which no other client changes. Credentials are distinguished by
+/// their iteration counts.
 pub(crate) struct ScramUsers {
     journal: Arc<Journal>,
     router: Router,

@@ -121,7 +121,8 @@ impl TopicLimits {
         let response = send(&mut connection, versions::PRODUCE, &request).await?;
         let mut partitions = response.responses.iter().flat_map(|topic| &topic.partition_responses);
         let error_code = partitions.next().ok_or_else(|| omitted(TOPIC))?.error_code;
-        // Other errors say nothing about the record.
+        // Treat any other error as a failed request, since it does not show whether the record is
+        // within the limits.
         if !matches!(
             ResponseError::try_from_code(error_code),
             Some(ResponseError::InvalidTimestamp | ResponseError::MessageTooLarge)

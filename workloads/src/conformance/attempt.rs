@@ -30,7 +30,7 @@ pub(crate) struct Attempt {
     pub(crate) name: String,
     /// Broker addresses.
     pub(crate) addresses: Vec<String>,
-    /// How far below the newest API versions this client stays.
+    /// Number of versions below the newest that this client uses for each API.
     older_by: u32,
     pub(crate) rng: Stream,
     observations: Vec<Observation>,
@@ -89,7 +89,8 @@ impl Attempt {
             && !self.observations.iter().any(Observation::is_unexpected)
     }
 
-    /// Returns `None` if no broker has been fenced since [`Attempt::watch_cluster`].
+    /// Checks whether the cluster was stable. Returns `None` if no broker has been fenced since
+    /// [`Attempt::watch_cluster`].
     pub(crate) async fn cluster_disturbance(&self) -> Option<Disturbance> {
         match &self.canary {
             Some(canary) => Box::pin(canary.disturbance()).await,
@@ -189,8 +190,8 @@ impl Attempt {
         Ok(())
     }
 
-    /// Waits for a value that follows from committed metadata. A different value is definite only
-    /// if it is read after a metadata barrier.
+    /// Waits until `read` returns `expected`, a value derived from committed metadata. A mismatch
+    /// counts as a wrong response only if it persists after a metadata barrier.
     pub(crate) async fn eventually<T: PartialEq + Debug>(
         &mut self,
         check: &str,
@@ -215,8 +216,8 @@ impl Attempt {
         Ok(())
     }
 
-    /// Waits for the result of background work, such as a reassignment. A different value is never
-    /// definite.
+    /// Waits for the result of background work, such as a reassignment. A mismatch is recorded as
+    /// still pending, never as a wrong response.
     pub(crate) async fn await_state<T: Debug>(
         &mut self,
         check: &str,

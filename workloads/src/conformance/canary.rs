@@ -17,7 +17,8 @@ use crate::protocol::marker::{Freshness, Marker};
 
 pub(crate) const TOPIC: &str = "highwater-canary";
 const CHECK: &str = "metadata-barrier";
-/// Holds wall-clock microseconds, because sessions are also replayed outside of a run.
+/// The config used as a metadata barrier. It holds wall-clock microseconds rather than run time,
+/// because sessions are also replayed outside of a run.
 const MARKER: Marker = Marker { topic: TOPIC, config: "delete.retention.ms" };
 
 /// The canary topic's state at the start of an attempt.
@@ -66,7 +67,8 @@ impl Canary {
         Ok(())
     }
 
-    /// Returns `None` if no broker has been fenced since the start.
+    /// Checks whether the cluster was stable. Returns `None` if no broker has been fenced since the
+    /// attempt started.
     pub(crate) async fn disturbance(&self) -> Option<Disturbance> {
         let current = async {
             self.barrier().await.ok()?;

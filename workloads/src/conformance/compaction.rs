@@ -42,9 +42,10 @@ const MAX_LAG_CONFIGS: [(&str, &str); 6] = [
     ("max.compaction.lag.ms", "1000"),
     ("min.insync.replicas", "1"),
 ];
-/// Large enough to roll any non-empty segment. With its batch header it must fit in one.
+/// A record size large enough to roll any non-empty segment. The record and its batch header must
+/// still fit in one segment.
 const RECORD_BYTES: usize = 2_900;
-/// Checks are skipped on a broker whose cleaner runs less often.
+/// Maximum wait for the log cleaner. Checks are skipped on a broker whose cleaner runs less often.
 const CLEANER_TIMEOUT: Duration = Duration::from_secs(3);
 const CLEANER_IDLE: &str = "the log cleaner did not run in time";
 /// Number of records in the first two batches. Compaction empties the first batch but keeps its
@@ -107,7 +108,7 @@ async fn compact(
         back_off(&deadline).await;
     }
     let took = deadline.elapsed().min(CLEANER_TIMEOUT);
-    // The last read may have overlapped the cleaner's segment swap.
+    // Read again, because the last read may have overlapped the cleaner's segment swap.
     let after = read(attempt, topic, broker).await?;
     compare(attempt, check, broker, &before, &after);
     let tp = (topic.to_owned(), 0);

@@ -34,7 +34,8 @@ pub(crate) async fn run(attempt: &mut Attempt) -> Result<(), Abort> {
     if let Some(leader) = led.first() {
         producers(attempt, &topic, &leader.address).await?;
     }
-    // Last, because a broker without DescribeTopicPartitions skips the rest of the suite.
+    // Run this check last, because the rest of the suite is skipped if the broker lacks
+    // DescribeTopicPartitions.
     pages(attempt, &topic).await
 }
 

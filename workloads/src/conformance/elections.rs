@@ -23,7 +23,8 @@ pub(super) async fn run(attempt: &mut Attempt) -> Result<(), Abort> {
     let needless =
         results.filter(|entry| entry.error_code == Error::ElectionNotNeeded.code()).count();
     attempt.compare(check, &broker, &0, &needless);
-    // A replica that joined the ISR after the election was not eligible.
+    // Check only partitions that were electable before the request, since a preferred replica may
+    // have joined the ISR afterwards.
     let remaining = async |attempt: &Attempt| {
         let mut remaining = electable(attempt, check, &broker).await?;
         remaining.retain(|partition| before.contains(partition));

@@ -80,7 +80,7 @@ impl Conformance {
         let started = on_thread("recorded-sessions", move || {
             runtime.block_on(sessions::begin(&bootstrap, seed, &journal))
         });
-        // A failure here only means fewer checks after recovery.
+        // Ignore a failure, which only means that fewer checks run after recovery.
         if let Ok(started) = started
             && let Ok(started) = started.joined().await
         {

@@ -21,7 +21,7 @@ impl From<Observation> for Abort {
 }
 
 impl Abort {
-    /// Creates the abort of a request that was expected to succeed.
+    /// Creates an `Abort` for a request that was expected to succeed.
     pub(crate) fn new(check: &str, broker: &str, actual: Outcome) -> Self {
         observation(check, broker, Outcome::Success, actual).into()
     }
@@ -40,7 +40,8 @@ impl Abort {
 
     pub(crate) fn from_error(check: &str, broker: &str, error: WireError) -> Self {
         let actual = match error {
-            // A wall-clock timeout confirms nothing.
+            // Treat a wall-clock timeout as inconclusive, since it does not allow for CPU
+            // starvation.
             WireError::Deadline { .. } => Outcome::Timeout(Expiry::HardLimit),
             WireError::Broken { reason, .. } => Outcome::Transport(reason),
             WireError::Garbled { reason, .. } => Outcome::Malformed(reason),

@@ -21,7 +21,7 @@ const SESSION_MS: i32 = 1_000;
 const REJOIN_DELAY: Duration = Duration::from_millis(1_400);
 /// Rebalance timeout of the other member. The coordinator must use the maximum over all members.
 const SHORT_REBALANCE_TIMEOUT_MS: i32 = 700;
-/// A longer gap between a member's requests may let its session expire.
+/// Maximum time between a member's requests. A longer gap may let its session expire.
 const MAX_GAP: Duration = Duration::from_millis(900);
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -98,7 +98,8 @@ async fn rejoin_late(
     Ok(response)
 }
 
-/// Uses the wall clock, as the coordinator's session timer does.
+/// Marks the attempt as disturbed if `MAX_GAP` has elapsed. Uses the wall clock, as the
+/// coordinator's session timer does.
 fn detect_stall(attempt: &Attempt, since: Instant) {
     if since.elapsed() >= MAX_GAP {
         attempt.disturb(Disturbance::Stall);

@@ -1,4 +1,4 @@
-//! Repeats a suite until the checker has enough attempts to decide it.
+//! Repeats a suite until the checker has enough attempts to reach a verdict.
 
 use std::time::Duration;
 
@@ -12,7 +12,8 @@ use super::observation::Abort;
 use crate::rng::stream;
 
 const INITIAL_BACKOFF: Duration = Duration::from_millis(300);
-/// Each attempt creates topics, so further retries would only add load to an unstable cluster.
+/// Limit on disturbed attempts per suite. Each attempt creates topics, so further retries would
+/// only add load to an unstable cluster.
 const MAX_DISTURBED_ATTEMPTS: usize = 4;
 
 /// A sequence of checks. Each attempt uses new topics and groups.

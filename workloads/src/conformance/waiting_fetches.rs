@@ -81,7 +81,7 @@ async fn read_together(attempt: &mut Attempt) -> Result<(), Abort> {
     let request = requests::fetch_from(&from, FETCH_MAX_BYTES)
         .with_min_bytes(enough)
         .with_max_wait_ms(TIMEOUT_MS);
-    // A broker that keeps waiting runs into the request timeout.
+    // If the broker wrongly keeps waiting for `min_bytes`, this request times out.
     let (code, _) = fetched(attempt, check, broker, &request).await?;
     attempt.code(check, broker, None, code)?;
     Ok(())

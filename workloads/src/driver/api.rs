@@ -22,7 +22,7 @@ pub(crate) trait Driver: Sync {
     fn consumer(&self, spec: &ConsumerSpec<'_>) -> Result<Box<dyn Consumer>, DriverError>;
 }
 
-/// Dropping a producer abandons its in-flight sends and reports them as indeterminate.
+/// A producer client. Dropping it abandons its in-flight sends and reports them as indeterminate.
 pub(crate) trait Producer: Send + Sync {
     /// Enqueues a record. Exactly one delivery report follows, even if the record is rejected.
     fn send(&self, send: OpenSend, record: &ProducerRecord<'_>) -> Queued;
@@ -30,7 +30,7 @@ pub(crate) trait Producer: Send + Sync {
 
 /// Receives a producer's results, on any thread.
 pub(crate) trait DeliveryReports: Send + Sync {
-    /// `offset` is `None` if the broker did not return one.
+    /// Reports a successful send. `offset` is `None` if the broker did not return one.
     fn acknowledged(&self, send: OpenSend, offset: Option<i64>);
 
     fn failed(&self, send: OpenSend, outcome: Outcome);
@@ -146,7 +146,7 @@ pub(crate) struct Batch {
     /// name, so this is only useful when reading a single topic.
     pub(crate) at_end: BTreeSet<i32>,
     pub(crate) rebalances: Vec<Rebalance>,
-    /// Set only if the batch has no records.
+    /// The poll's error. Set only if the batch has no records.
     pub(crate) fault: Option<PollError>,
 }
 

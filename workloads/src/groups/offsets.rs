@@ -28,7 +28,7 @@ const NO_OFFSET: i64 = -1;
 /// Generation of a commit by a standalone consumer.
 const NO_GENERATION: i32 = -1;
 
-/// The only writer of these groups' offsets.
+/// The client that commits and deletes offsets. No other client writes to its groups.
 pub(crate) struct GroupOffsets {
     journal: Arc<Journal>,
     router: Router,

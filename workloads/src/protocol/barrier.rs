@@ -1,7 +1,8 @@
 //! Metadata reads that are provably not stale.
 //!
-//! A read follows a current [`Marker`] on the same connection, which rules out a restart in
-//! between. The marker holds the run time, so checkers can order the read after earlier writes.
+//! Each read first checks that the broker has a recent [`Marker`]. Both requests use the same
+//! connection, which rules out a restart in between. The marker holds the run time, so checkers can
+//! order the read after earlier writes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,7 +36,8 @@ impl Barrier {
         Self { journal: Arc::clone(&context.journal), router, required_ns: 0 }
     }
 
-    /// Requires later reads to reflect every write acknowledged so far, and starts their wait.
+    /// Requires later reads to reflect every write acknowledged so far. Returns a [`Wait`] for
+    /// retrying them within `budget`.
     pub(crate) fn raise(&mut self, budget: Duration) -> Wait {
         self.required_ns = self.journal.now_ns();
         Wait::new(budget)
@@ -83,7 +85,8 @@ impl Barrier {
         Ok(())
     }
 
-    /// Returns the time that the broker has reached, or an error if that is before the barrier.
+    /// Returns the run time up to which the broker has applied metadata writes, or an error if that
+    /// is before the barrier.
     pub(crate) async fn pass(
         &mut self,
         connection: &mut Connection,

@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn only_a_topic_override_at_or_after_the_required_time_passes() {
+    async fn marker_is_fresh_only_if_topic_override_reaches_required_time() {
         const STALE: Freshness = Freshness::Stale { write_error_code: 0 };
         // Config source 1 is a topic override, and 5 is the default.
         for (value, source, expected) in

@@ -46,7 +46,7 @@ impl Query {
                 Metadata::Replicas(partitions(&topic).flat_map(|state| state.replicas).collect())
             }),
             Self::Topic => {
-                // In this order, the configs are at least as recent as the topic id.
+                // Read the topic id first, so that the configs are at least as recent as the id.
                 let topic = topic_metadata(connection, subject).await?;
                 topic.zip(topic_configs(connection, subject).await?).map(|(topic, configs)| {
                     let (id, partitions) =

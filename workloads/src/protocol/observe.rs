@@ -44,7 +44,7 @@ impl CheckLog {
     }
 }
 
-/// Paces the attempts of a wait.
+/// The backoff and deadline of a retry loop.
 ///
 /// The last attempt starts after the deadline, so that a stall of the client cannot turn an old
 /// result into the final one.
@@ -59,7 +59,7 @@ impl Wait {
         Self { deadline: Deadline::after(budget), expiry: None }
     }
 
-    /// Restarts the budget, but not the hard limit.
+    /// Restarts the time budget after progress. The deadline's hard limit is not extended.
     pub(crate) fn progress(&mut self) {
         self.deadline.progress();
         self.expiry = self.expiry.filter(|expiry| *expiry == Expiry::HardLimit);

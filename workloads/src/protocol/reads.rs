@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn empty_response_is_a_compacted_gap_only_if_it_advances_below_the_high_watermark() {
+    fn empty_fetch_is_compacted_gap_only_if_it_advances_below_high_watermark() {
         let empty = |next| FetchedPartition {
             error: 0,
             log_start: 0,

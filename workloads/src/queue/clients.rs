@@ -59,7 +59,7 @@ pub struct QueueClients {
     pipelined: Mutex<Vec<PipelinedProducer>>,
     /// The workloads that run beside the queue clients.
     workloads: Vec<&'static dyn Workload>,
-    /// Their clients, from the first call to [`run`](Self::run) on.
+    /// The clients of `workloads`, created by the first call to [`run`](Self::run).
     extra: tokio::sync::Mutex<Vec<Box<dyn Clients>>>,
     /// SCRAM users altered by scenario steps.
     users: tokio::sync::Mutex<ScramUsers>,
@@ -209,7 +209,7 @@ impl QueueClients {
         join_all(extra.iter_mut().map(|clients| clients.read_back(limit))).await;
     }
 
-    /// Counters, kept up to date by all phases.
+    /// Returns the live counters, which all phases update.
     pub fn live(&self) -> &Arc<LiveStats> {
         &self.live
     }
@@ -235,7 +235,8 @@ impl QueueClients {
         let sending = on_thread("queue-sender", {
             let (schedule, stop) = (SendSchedule::new(plan, seed), stop.clone());
             let values = Arc::clone(&self.values);
-            // The first run already used the schedule's values.
+            // Later runs allocate new values, because the first run already used those in the
+            // schedule.
             let unused = move |send: PlannedSend| match run {
                 0 => send,
                 _ => PlannedSend { value: values.fresh(send.key), ..send },

@@ -33,7 +33,7 @@ enum Target {
     HighWatermark(i64),
     /// The closing write with this value.
     ClosingWrite(i64),
-    /// None, because the leader reported an empty log.
+    /// There is nothing to read, because the leader reported an empty log.
     Empty,
     /// Neither the leader's offsets nor a closing write are available.
     Unknown,
@@ -41,7 +41,8 @@ enum Target {
 
 impl Target {
     fn new(bounds: Option<&LogBoundsValue>, closing: Option<&ClosingWrite>) -> Self {
-        // While a broker is unreachable, the bounds may come from a deposed leader.
+        // Prefer the closing write if a broker was unreachable, because the bounds may then come
+        // from a deposed leader.
         match (bounds.filter(|bounds| bounds.unreachable.is_empty() || closing.is_none()), closing)
         {
             (Some(bounds), _) if bounds.log_start >= bounds.high_watermark => Self::Empty,

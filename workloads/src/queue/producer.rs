@@ -102,7 +102,8 @@ impl Completion {
 
     fn report(&self, send: OpenSend, result: Result<Option<i64>, String>) {
         if let Some(report) = &self.report {
-            // The receiver is dropped when its phase ends. The event is already recorded.
+            // Ignore a send error: the receiver is dropped when its phase ends, and the event is
+            // already in the history.
             let _ignored = report.send(EndedSend { send, result });
         }
     }
@@ -141,12 +142,13 @@ impl DeliveryReports for Completion {
 pub(crate) struct Producer {
     client: Box<dyn api::Producer>,
     completion: Arc<Completion>,
-    /// Compacted topics reject records without a key.
+    /// Whether every record needs a key, as compacted topics require.
     needs_keys: bool,
 }
 
 impl Producer {
-    /// Fails if the config is inconsistent, or the system is out of threads or file descriptors.
+    /// Starts a producer. Fails if the config is inconsistent, or the system is out of threads or
+    /// file descriptors.
     pub(crate) fn start(
         context: &Context,
         spec: &ProducerSpec,

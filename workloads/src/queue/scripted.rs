@@ -103,7 +103,8 @@ impl ScriptedClient {
                 vec![format!("unknown-key: `{key}` is not a partition of this run"); count];
             return Ok(Sent { refused, ..Sent::default() });
         };
-        // An attempt is timed against the brokers' own timers, so starvation does not extend it.
+        // Extend the deadline for CPU starvation only if the sends must succeed. Other sends are
+        // timed relative to the brokers' timers, which keep running.
         let until = Arc::new(if must {
             Deadline::after(limit)
         } else {

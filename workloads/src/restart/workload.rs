@@ -63,7 +63,7 @@ impl Clients for RestartClients {
 }
 
 impl RestartClients {
-    /// Kills one broker, which exposes the state that its followers had replicated.
+    /// Kills one broker and compares the state that its followers then serve with the baseline.
     async fn fail_over(
         &self,
         before: &Snapshot,
@@ -90,7 +90,8 @@ impl RestartClients {
         attempts
     }
 
-    /// A graceful stop tests the state written at shutdown, and a kill tests crash recovery.
+    /// Restarts all nodes and compares their state with `before`. A graceful stop tests the state
+    /// written at shutdown, and a kill tests crash recovery.
     async fn restart_all(
         &self,
         before: &Snapshot,

@@ -155,8 +155,8 @@ impl Player<'_> {
         Ok(format_result(response.error_code, format_codes(codes)))
     }
 
-    /// Elects the preferred leader (KIP-460). The cluster could otherwise do so at any time, and
-    /// later steps depend on which broker leads.
+    /// Elects the preferred leader now (KIP-460). Otherwise the cluster could do so at any time,
+    /// and later steps depend on which broker leads.
     async fn elect_preferred(
         &mut self,
         topic: &str,

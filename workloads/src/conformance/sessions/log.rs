@@ -17,7 +17,7 @@ use crate::protocol::reads::{decode_partition, listed_offset};
 
 /// `ListOffsets` sentinel for the local log start offset.
 const EARLIEST_LOCAL: i64 = -4;
-/// acks=1.
+/// The `acks` value that waits only for the leader's append.
 const ACKS_LEADER: i16 = 1;
 /// Maximum number of fetches per read. Exceeds the number of batches in any session.
 const MAX_FETCHES: usize = 100;

@@ -94,7 +94,8 @@ async fn compare_step(player: &mut Player<'_>, step: &Step, expected: &str) -> R
         }
         if has_new_retriable_error(expected, &actual) {
             seen.actual = Outcome::Retriable(actual.clone());
-            // A coordinator also returns its retriable errors after a write that may still commit.
+            // Assume that the step may have taken effect: a coordinator can return a retriable
+            // error for a write that later commits.
             may_be_applied = !step.is_read_only();
         } else if may_be_applied {
             player.attempt.disturb(Disturbance::IndeterminateRequest);
@@ -169,7 +170,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn retriable_error_counts_unless_it_was_recorded() {
+    fn retriable_error_is_new_only_if_absent_from_recorded_response() {
         assert!(has_new_retriable_error("ok 0, ok 0", "ok 0, RequestTimedOut"));
         assert!(!has_new_retriable_error("NotLeaderOrFollower, ok 0", "NotLeaderOrFollower, ok 1"));
         assert!(!has_new_retriable_error("ok", "UnknownTopicOrPartition"));

@@ -48,7 +48,7 @@ pub(super) enum TopicStep {
     ReplaceSettings { topic: Name, setting: String, value: String, only_validate: bool },
     /// Metadata and `DescribeConfigs`, sent to every broker.
     DescribeTopic { topic: Name },
-    /// `ElectLeaders`: the preferred replica.
+    /// `ElectLeaders` with a preferred election for one partition.
     ElectPreferred { topic: Name, partition: i32 },
     /// `AlterPartitionReassignments`, then waits for the reassignment to complete.
     Move { topic: Name, partition: i32, to: Vec<Broker> },
@@ -80,7 +80,7 @@ pub(super) enum TopicsStep {
     DescribeSettings { kind: i8, names: Vec<Name>, settings: Vec<String> },
     /// `ListConfigResources` for the given resource types.
     ListResources { kinds: Vec<i8> },
-    /// `ElectLeaders`: the preferred replicas.
+    /// `ElectLeaders` with a preferred election for several partitions.
     ElectLeaders { partitions: Vec<(Name, i32)> },
     /// `AlterUserScramCredentials` with (user, mechanism, iterations). `None` deletes the
     /// credential.
@@ -105,7 +105,7 @@ pub(super) enum LogStep {
         topic: Name,
         partition: i32,
         acks: i16,
-        /// `None`: not idempotent.
+        /// `None` for a non-idempotent batch.
         producer: Option<Batch>,
         /// Wire value of the compression codec.
         codec: u8,

@@ -167,7 +167,8 @@ impl GroupContext {
         } else if !self.commits {
             partitions.set_all_offsets(FIRST)?;
         } else if let Err(error) = self.resume(consumer, partitions) {
-            // librdkafka fetches the offsets itself, and reports an error if none is committed.
+            // Assign the partitions anyway. librdkafka then fetches the offsets itself, and reports
+            // an error if none is committed.
             tracing::debug!(%error, "cannot fetch committed offsets yet");
         }
         match consumer.rebalance_protocol() {

@@ -37,7 +37,7 @@ impl From<KafkaError> for DriverError {
     }
 }
 
-/// `ClientError::Settings` has a `KafkaError` in its public interface.
+/// This conversion exists because `ClientError::Settings` exposes a `KafkaError`.
 impl From<DriverError> for KafkaError {
     fn from(error: DriverError) -> Self {
         error

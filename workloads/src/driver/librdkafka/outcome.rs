@@ -477,7 +477,7 @@ mod tests {
     }
 
     #[test]
-    fn every_group_has_a_rationale() {
+    fn every_error_code_group_has_a_rationale() {
         assert!(DELIVERY.iter().all(|group| group.because.len() > 10));
         assert!(POLL.iter().all(|group| group.because.len() > 10));
     }
@@ -528,7 +528,7 @@ mod tests {
     }
 
     #[test]
-    fn a_consumer_survives_outages_but_not_truncation() {
+    fn consumer_keeps_position_after_outage_but_not_after_truncation() {
         let after = |code| of_poll(&KafkaError::MessageConsumption(code));
         assert_eq!(after(Code::AllBrokersDown), Aftermath::GoesOn);
         assert_eq!(after(Code::NotLeaderForPartition), Aftermath::GoesOn);

@@ -20,7 +20,7 @@ use crate::driver::api::{
 
 struct DeliveryContext {
     reports: Arc<dyn DeliveryReports>,
-    /// False with acks=0.
+    /// Whether brokers acknowledge this producer's sends. False with acks=0.
     is_acknowledged: bool,
 }
 

@@ -14,7 +14,8 @@ use crate::protocol::observe::{CheckLog, Wait, not_ready, omitted, request_error
 use crate::protocol::produce::sequence_rejection;
 
 const LOOKUPS_PER_PARTITION: u32 = 16;
-/// Followers advance their log start offset with their next Fetch.
+/// Timeout for `DeleteRecords` to complete. Followers advance their log start offset with their
+/// next Fetch.
 const DELETE_BUDGET: Duration = Duration::from_secs(10);
 
 impl LogTopics {
@@ -23,7 +24,7 @@ impl LogTopics {
     pub(crate) async fn finish(&mut self, budget: Duration, retention_budget: Option<Duration>) {
         let available =
             self.read_partitions(self.partitions.keys().cloned().collect(), budget).await;
-        // Retention would race with lookups.
+        // Skip the expiring topic, where retention would race with lookups.
         for tp in available.iter().filter(|tp| tp.0 != EXPIRING) {
             self.look_up(tp, budget).await;
             self.take_samples(tp, budget).await;
@@ -35,7 +36,7 @@ impl LogTopics {
                 None => log.skip("this system delays its first retention check"),
             }
         }
-        // The checks above wrote more records.
+        // Read the partitions again, because the checks above wrote more records.
         for tp in self.read_partitions(available, budget).await {
             if tp.0 != COMPACTED && tp.0 != EXPIRING {
                 self.delete_all(&tp).await;

@@ -241,7 +241,8 @@ impl LogTopics {
     async fn write(&mut self, tp: &TopicPartition) -> Result<(), WireError> {
         let producer = self.router.producer_id().await?;
         let is_compacted = tp.0 == COMPACTED;
-        // In this order, a stall between the two clock reads can only make `expires_ns` earlier.
+        // Read the run clock first, so that a stall between the two clock reads can only make
+        // `expires_ns` earlier.
         let (asked_ns, now_ms) = (self.journal.now_ns(), now_ms());
         let key = self.history_name(tp).to_string();
         let Some(partition) = self.partitions.get_mut(tp) else { return Ok(()) };

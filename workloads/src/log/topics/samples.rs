@@ -17,7 +17,8 @@ use crate::protocol::produce::{PartitionBatch, batch_outcomes, now_ms, produce};
 use crate::protocol::window::BatchOutcome;
 
 const FETCH_MAX_WAIT_MS: u16 = 3_000;
-/// Lets the Fetch reach the broker first. A client cannot observe that it is waiting there.
+/// Delay that lets the Fetch reach the broker before the Produce. A client cannot observe when its
+/// Fetch starts waiting.
 const PRODUCE_DELAY: Duration = Duration::from_millis(100);
 
 impl LogTopics {
@@ -104,7 +105,8 @@ impl LogTopics {
         Ok(Observed::Sample { broker, sample })
     }
 
-    /// With acks=0, closing the connection is the broker's only way to report an error.
+    /// Produces to a non-leader with acks=0 and observes whether it closes the connection, which is
+    /// its only way to report the error.
     async fn produce_to_non_leader(&mut self, tp: &TopicPartition) -> Result<Observed, WireError> {
         let (leader, epoch) = self.router.leader(tp).await?;
         let mut others = self.router.addresses();
@@ -112,7 +114,8 @@ impl LogTopics {
         let Some(broker) = others.choose(&mut self.rng).cloned() else {
             return Ok(Observed::Skipped("the cluster has only one broker".to_owned()));
         };
-        // An unused key, because a newly elected leader would append this tombstone.
+        // Choose an unused key, because the broker would append this tombstone if it had just
+        // become leader.
         let key = Some(KEYS.to_string().into());
         let records = vec![Payload { key, time_ms: now_ms(), ..Payload::default() }];
         let batch =

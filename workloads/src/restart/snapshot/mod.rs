@@ -135,13 +135,15 @@ impl Snapshot {
         };
         let mut attempt = watch(&bootstrap).await;
         if expiry.is_some() {
-            // Only a snapshot after the deadline and after a barrier is evidence.
+            // Take a final snapshot after a metadata barrier, since earlier differences may only be
+            // propagation delay.
             result = match attempt.await_metadata().await {
                 Ok(()) => observe().await,
                 Err(abort) => Err(abort),
             };
         }
-        // Members that wrongly reappear in a group expire again, so the first snapshot counts.
+        // Also record the group states of the first snapshot, because members that wrongly
+        // reappeared may have expired since.
         for seen in first.into_iter().flatten().filter(|seen| seen.check == GROUP_STATE) {
             attempt.observe(seen);
         }
@@ -151,7 +153,8 @@ impl Snapshot {
                 _ => seen,
             });
         }
-        // After a restart, the recovery checker decides whether the cluster is available.
+        // Report an expired deadline only for a failover. After a restart, the recovery checker
+        // decides whether the cluster is available.
         let (suite, expiry) = match since {
             Since::Takeover(_) => ("failover", expiry),
             _ => ("restart", None),
@@ -182,7 +185,7 @@ impl Snapshot {
             }
         }
         for (tp, before) in &self.logs {
-            // A missing topic shows in the metadata.
+            // Skip a missing log: the metadata comparison already reports a missing topic.
             let Some(now) = now.logs.get(tp) else { continue };
             observations.extend(before.compare(now, tp, since));
         }
