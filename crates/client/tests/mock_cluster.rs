@@ -183,7 +183,7 @@ async fn healthy_run_reads_back_every_acknowledged_value() {
         let (acked, read) = (&progress.acked_end, &progress.read_end);
         assert_eq!(acked.load(Relaxed), read.load(Relaxed), "{}", progress.key);
     }
-    // Both kinds of consumers, and crashes, took part.
+    // The history must include manual assignments, subscriptions and consumer crashes.
     for function in [Function::Assign, Function::Subscribe, Function::Crash] {
         assert!(events.iter().any(|event| event.function == function));
     }
@@ -193,7 +193,7 @@ async fn healthy_run_reads_back_every_acknowledged_value() {
 async fn group_members_record_their_rebalances_and_read() {
     let bench = Bench::new(QueuePlan {
         consumers: 2,
-        // The mock's groups wait three seconds for members.
+        // Allow for the three seconds that the mock coordinator waits for members to join.
         time_limit_ms: 7_000,
         rate_per_s: 200.0,
         consumer: ConsumerPlan {

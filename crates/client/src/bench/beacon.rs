@@ -156,7 +156,7 @@ impl Seen {
 
     fn acknowledged(&self, sent_us: u64) {
         let mut awaited = self.awaited();
-        // A send in the same microsecond may have preceded the cutoff.
+        // Compare strictly, because a send in the same microsecond may have preceded the cutoff.
         if sent_us > awaited.sent_after_us && awaited.acked.is_none() {
             awaited.acked = Some(Instant::now());
             drop(awaited);

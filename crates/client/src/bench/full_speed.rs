@@ -233,13 +233,13 @@ mod tests {
     #[test]
     fn tally_excludes_warm_up_and_drain() {
         let mut tally = Tally::default();
-        // Before anything is measured.
+        // Acknowledged before the measurement period is set.
         tally.acknowledged(1, 2);
         tally.measured_us = Some((100, 200));
-        // Sent and acknowledged in the warm-up; sent in it, acknowledged after it.
+        // Both records are sent during the warm-up. The second is acknowledged after it.
         tally.acknowledged(10, 99);
         tally.acknowledged(90, 100);
-        // Wholly inside; sent inside, acknowledged after the end.
+        // Both records are sent during the measurement period. The second is acknowledged after it.
         tally.acknowledged(100, 150);
         tally.acknowledged(199, 299);
         assert_eq!((tally.acked_in_all, tally.acked), (5, 2));

@@ -205,7 +205,7 @@ fn read_all(
 ) -> Result<Quantiles, BenchError> {
     let consumer = read_back::start(topic, &settings::tail_reader(&topic.bootstrap))?;
     let result = stand_at_end(topic, &consumer, stop).and_then(|()| {
-        // If the receiver was dropped, `stop` ends this thread too.
+        // Ignore a send error: if the receiver was dropped, `stop` will end this thread.
         let _ignored = ready.send(());
         receive(&consumer, clock, stop)
     });

@@ -8,7 +8,8 @@ pub(super) fn filler(seed: u64, bytes: usize) -> Vec<u8> {
     let mut state = seed;
     let mut filler = Vec::with_capacity(bytes + STAMP_BYTES);
     while filler.len() < bytes {
-        // SplitMix64 (Steele, Lea, Flood 2014): every seed gives a full period of its own.
+        // The SplitMix64 generator (Steele, Lea, Flood 2014), which has a full period for every
+        // seed.
         state = state.wrapping_add(0x9E37_79B9_7F4A_7C15);
         let mut word = state;
         word = (word ^ (word >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
@@ -31,7 +32,7 @@ pub(super) fn stamped(payload: &[u8]) -> Option<u64> {
     payload.first_chunk::<STAMP_BYTES>().map(|front| u64::from_be_bytes(*front))
 }
 
-/// The shortest payload that can be stamped.
+/// Returns the minimum payload length that can hold the scheduled send time.
 pub(super) const fn shortest_stamped() -> usize {
     STAMP_BYTES
 }

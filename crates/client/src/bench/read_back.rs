@@ -74,7 +74,8 @@ impl ReadBack {
 /// Consumes all of `topic` repeatedly until enough time has been measured.
 ///
 /// # Errors
-/// [`BenchError::Cluster`] if cannot read a partition, a pass times out, or acknowledged records
+///
+/// [`BenchError::Cluster`] if a partition cannot be read, a pass times out, or acknowledged records
 /// are missing, which invalidates the measurement.
 pub async fn consume(topic: BenchTopic, how: ReadBack) -> Result<Consumed, BenchError> {
     driven("bench-consume", move |stop| run(&topic, how, stop)).await
@@ -173,7 +174,7 @@ impl Seen {
     }
 }
 
-/// A consumer of the load drivers.
+/// The consumer type that the benchmarks use.
 pub(super) type Reader = BaseConsumer<Quiet>;
 
 /// Creates a consumer and assigns all partitions of `topic` from the beginning.
@@ -194,8 +195,8 @@ fn from_beginning(topic: &BenchTopic, consumer: &Reader) -> Result<(), BenchErro
     consumer.assign(&partitions).map_err(refused_settings("consumer"))
 }
 
-/// Returns the message of a poll error that the consumer recovers from, or `Err` if the error loses
-/// its position.
+/// Returns the message of a poll error that the consumer recovers from, or `Err` if the consumer
+/// has lost its position.
 pub(super) fn tolerated(error: &KafkaError) -> Result<String, BenchError> {
     let text = outcome::error_text(error);
     match outcome::of_poll(error) {

@@ -43,7 +43,7 @@ pub(super) fn paced(bootstrap: &str) -> ClientConfig {
     config::producer(&plan, bootstrap, "highwater-bench-latency")
 }
 
-/// The rig's ordinary producer, without linger.
+/// Returns the config of the default workload producer, with linger disabled.
 pub(super) fn beacon(bootstrap: &str, idempotent: bool) -> ClientConfig {
     let plan = ProducerPlan { linger_ms: 0, idempotence: Some(idempotent), ..safe() };
     config::producer(&plan, bootstrap, "highwater-bench-beacon")
@@ -86,7 +86,7 @@ pub fn client_settings() -> BTreeMap<String, BTreeMap<String, String>> {
         config
             .config_map()
             .into_iter()
-            // Differs between clusters.
+            // Omit the bootstrap servers, which differ between clusters.
             .filter(|(key, _)| *key != "bootstrap.servers")
             .map(|(key, value)| (key.to_owned(), value.to_owned()))
             .collect()
