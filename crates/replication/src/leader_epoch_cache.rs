@@ -13,7 +13,7 @@ use crate::types::{LeaderEpoch, Offset};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EpochStart {
     pub epoch: LeaderEpoch,
-    /// The offset of its first record, present or still to come.
+    /// The offset of the epoch's first record, which may not have been appended yet.
     pub start: Offset,
 }
 
@@ -34,7 +34,8 @@ pub struct LeaderEpochCache {
 }
 
 impl LeaderEpochCache {
-    /// A cache of `entries`, as read from a checkpoint. Entries that do not rise are dropped.
+    /// Builds a cache from checkpointed `entries`, dropping any that would break the strictly
+    /// increasing order.
     pub fn from_entries(entries: impl IntoIterator<Item = EpochStart>) -> Self {
         let mut epochs = Self::default();
         for entry in entries {
@@ -69,7 +70,9 @@ impl LeaderEpochCache {
         true
     }
 
-    /// R22: where `epoch` ends in a log that ends at `log_end`; `None` is "undefined".
+    /// R22: returns the end offset of `epoch` in a log that ends at `log_end`. Returns `None`
+    /// (undefined, in Kafka's terms) if the cache is empty, or `epoch` is negative or newer than
+    /// the latest.
     pub fn end_of(&self, epoch: LeaderEpoch, log_end: Offset) -> Option<EpochEnd> {
         let last = self.latest()?;
         let first = self.entries.first()?;
@@ -134,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn r21_a_leader_without_an_append_still_has_its_epoch() {
+    fn r21_epoch_is_recorded_before_its_first_append() {
         let mut two_quick_elections = epochs(&[(1, 0)]);
         assert!(two_quick_elections.assign(LeaderEpoch(2), Offset(5)));
         assert!(two_quick_elections.assign(LeaderEpoch(3), Offset(5)));
@@ -194,7 +197,8 @@ mod tests {
         assert_eq!(log.epoch_of(Offset(30)), Some(LeaderEpoch(7)));
     }
 
-    /// No other log has this epoch, so the leader would report divergence on every fetch.
+    /// If the follower kept this epoch, which no other log has, the leader would report divergence
+    /// on every fetch.
     #[test]
     fn truncation_removes_epoch_starting_at_log_end() {
         let mut log = epochs(&[(1, 0), (3, 10)]);

@@ -41,7 +41,7 @@ number! {
     PartitionEpoch(i32)
 }
 number! {
-    /// One registration of a broker: the index of its record in the metadata log.
+    /// Identifies one registration of a broker. It is the index of that record in the metadata log.
     BrokerEpoch(i64)
 }
 number! {
@@ -94,7 +94,7 @@ impl AddAssign<i64> for Offset {
     }
 }
 
-/// The distance in records.
+/// Subtracting two offsets gives the number of records between them.
 impl Sub for Offset {
     type Output = i64;
 
@@ -148,7 +148,7 @@ impl fmt::Display for PartitionId {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Recovery {
-    /// Holds everything that was committed.
+    /// The leader has all committed records.
     #[default]
     Recovered,
     /// Elected uncleanly; committed records may be missing (R29).

@@ -16,7 +16,7 @@ const FIRST_WITH_INELIGIBLE: i16 = 2;
 pub struct IsrChangeRequest {
     pub id: PartitionId,
     pub leader_epoch: LeaderEpoch,
-    /// The partition epoch on which it builds.
+    /// The partition epoch that the change is based on.
     pub partition_epoch: PartitionEpoch,
     /// The proposed ISR, with each member's broker epoch as known to the leader.
     pub isr: Vec<(NodeId, BrokerEpoch)>,
@@ -59,7 +59,8 @@ pub fn alter(
             requested.id,
             outcome.map(|(state, record)| {
                 if let Some(record) = record {
-                    // The record was built from this image, and partition changes ignore the index.
+                    // This cannot fail, because the record was built from this image. Partition
+                    // changes do not use the log index, so pass 0.
                     let _ = image.apply(0, &record);
                     records.push(record);
                 }
@@ -307,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn r35_a_stale_broker_epoch_is_refused_as_a_whole() {
+    fn r35_stale_broker_epoch_fails_the_whole_request() {
         let cluster = cluster();
         let requested = [call(&cluster, &[(1, -1)])];
         let error = alter(cluster.state(), NodeId(1), BrokerEpoch(0), &requested, 3).unwrap_err();
@@ -315,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn r36_fenced_leaving_unregistered_or_restarted_replicas_stay_out() {
+    fn r36_fenced_stopping_or_restarted_replica_is_ineligible() {
         let mut cluster = cluster();
         let epoch = cluster.image().broker(NodeId(3)).unwrap().epoch.0;
         let expand = |cluster: &Cluster, epoch| {
@@ -329,7 +330,7 @@ mod tests {
         cluster.unfence(3);
         cluster.begin_shutdown(3);
         assert_eq!(expand(&cluster, -1), Some(ErrorKind::IneligibleReplica));
-        // KIP-841 brought the error with version 2.
+        // `INELIGIBLE_REPLICA` was added in request version 2 (KIP-841).
         let in_version = |version| {
             let requested = call(&cluster, &[(1, -1), (2, -1), (3, -1)]);
             validate(cluster.state(), NodeId(1), &requested, version).unwrap_err().kind

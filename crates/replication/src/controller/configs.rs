@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_keeps_a_setting_that_has_no_effect() {
+    fn ignored_broker_config_is_still_stored() {
         let mut cluster = Cluster::of(1).with_topic("t", &[&[1]]);
         let name = "sasl.kerberos.min.time.before.relogin";
         let set = || Operation::Set("58000".to_owned());
@@ -198,7 +198,7 @@ mod tests {
 
     /// As in Kafka, the group does not have to exist.
     #[test]
-    fn a_group_has_settings_of_its_own() {
+    fn configs_can_be_set_on_a_group() {
         let mut cluster = Cluster::of(1);
         let group = Resource::Group("g".to_owned());
         let set = || Operation::Set("50000".to_owned());
@@ -246,7 +246,7 @@ mod tests {
         assert_eq!(error.kind, ErrorKind::InvalidConfig);
     }
 
-    /// Brokers name a topic's setting otherwise, and may give it no other values.
+    /// A topic config has a different name at broker level, but the same valid values.
     #[test]
     fn broker_config_uses_broker_name_and_topic_validation() {
         let cluster = Cluster::of(1);
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn credentials_are_not_set_like_settings() {
+    fn altering_configs_of_a_user_is_rejected() {
         let cluster = Cluster::of(1);
         let set = Operation::Set("1".to_owned());
         let error =

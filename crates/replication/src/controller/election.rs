@@ -241,7 +241,8 @@ pub fn unclean_sweep(cluster: ClusterState<'_>, limit: usize) -> (Vec<Record>, b
     (records, again)
 }
 
-/// Gives leadership back to preferred replicas, as [`unclean_sweep`] bounded by `limit`.
+/// Moves leadership back to preferred replicas. `limit` and the return value are as in
+/// [`unclean_sweep`].
 pub fn preferred_sweep(cluster: ClusterState<'_>, limit: usize) -> (Vec<Record>, bool) {
     let astray = cluster
         .image
@@ -339,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn r30_the_last_member_stays_and_only_it_is_elected() {
+    fn r30_last_isr_member_is_retained_and_is_the_only_candidate() {
         let mut cluster = Cluster::of(3).with_topic("t", &[&[1, 2, 3]]);
         cluster.fence(2);
         cluster.fence(3);
@@ -422,7 +423,7 @@ mod tests {
 
     /// KIP-460: the requested election type overrides the topic config.
     #[test]
-    fn an_unclean_election_is_for_partitions_without_a_leader() {
+    fn unclean_election_applies_only_to_leaderless_partitions() {
         let mut cluster = Cluster::of(3).with_topic("t", &[&[1, 2, 3]]);
         let id = cluster.id("t", 0);
         let rejected =
@@ -454,7 +455,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sweep_gives_leadership_back_where_the_preferred_replica_is_in_sync() {
+    fn preferred_sweep_elects_only_in_sync_preferred_replicas() {
         let mut cluster = Cluster::of(3)
             .with_topic("t", &[&[1, 2], &[1, 2], &[1, 2], &[2, 1], &[1, 2]])
             .with_topic("alone", &[&[1]]);
@@ -514,7 +515,8 @@ mod tests {
         assert_eq!(cluster.partition("t", 0).elr, []);
     }
 
-    /// 3 was away while 1 and 2 had enough replicas to commit.
+    /// Broker 3 may lack committed records, because brokers 1 and 2 could still commit after it
+    /// left the ISR.
     #[test]
     fn replica_that_left_at_min_isr_is_not_electable() {
         let mut cluster = Cluster::of(3).with_elr().with_topic("t", &[&[1, 2, 3]]);
@@ -535,7 +537,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_from_the_elr_is_in_the_isr() {
+    fn leader_elected_from_elr_joins_isr() {
         let mut cluster = Cluster::of(2).with_elr().with_topic("t", &[&[1, 2]]);
         cluster.set("t", "min.insync.replicas", "2");
         cluster.fence(2);
@@ -546,7 +548,7 @@ mod tests {
         assert_eq!(state.isr.clone(), vec![NodeId(2)]);
     }
 
-    /// A partition of one replica would have no leader for ever after a crash.
+    /// Without this rule, a single-replica partition would stay offline permanently after a crash.
     #[test]
     fn the_last_leader_leads_again_after_a_crash() {
         let mut cluster = Cluster::of(1).with_elr().with_topic("t", &[&[1]]);

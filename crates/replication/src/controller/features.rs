@@ -1,4 +1,4 @@
-//! Features of the whole cluster.
+//! Cluster-wide feature levels.
 
 use crate::metadata::{Image, Record};
 
@@ -33,7 +33,7 @@ mod tests {
     }
 
     #[test]
-    fn level_0_is_off() {
+    fn feature_at_level_0_is_disabled() {
         let mut image = Image::default();
         for record in first(&image, false) {
             image.apply(1, &record).unwrap();

@@ -5,8 +5,8 @@ use crate::controller::election::{Leaving, PartitionChangeBuilder};
 use crate::metadata::{PartitionState, Record};
 use crate::types::{NodeId, PartitionId};
 
-/// R27: first the broker leaves ISRs and others are elected, then the fence is recorded. Nothing
-/// for a broker that is fenced, or not registered.
+/// R27: returns the records that remove the broker from ISRs and elect new leaders, followed by the
+/// record that fences it. Returns no records if the broker is already fenced or is not registered.
 pub fn fence(cluster: ClusterState<'_>, broker: NodeId) -> Vec<Record> {
     let Some(known) = cluster.image.broker(broker).filter(|broker| !broker.fenced) else {
         return Vec::new();
@@ -24,7 +24,7 @@ pub fn fence(cluster: ClusterState<'_>, broker: NodeId) -> Vec<Record> {
 /// Removes the broker from every ISR and elects new leaders for its partitions.
 pub fn leave_isrs(cluster: ClusterState<'_>, broker: NodeId, leaving: Leaving) -> Vec<Record> {
     let concerned = |state: &PartitionState| {
-        // A leader is in its ISR.
+        // This also covers the partitions that the broker leads, because a leader is in the ISR.
         state.isr.contains(&broker) || (leaving.unclean && state.elr.contains(&broker))
     };
     cluster
@@ -94,7 +94,8 @@ mod tests {
 
     #[test]
     fn r27_fencing_two_brokers_leaves_neither_as_leader() {
-        // Fencing both over the same image would elect 2, which is dead as well.
+        // If both decisions used the same image, broker 2 would be elected although it is also
+        // down.
         let mut cluster = Cluster::of(3).with_topic("t", &[&[1, 2, 3]]);
         cluster.fence(1);
         assert_eq!(cluster.partition("t", 0).leader, Some(NodeId(2)));
@@ -126,7 +127,8 @@ mod tests {
         assert_eq!(cluster.partition("t", 0).leader, None);
     }
 
-    /// The topic allows an unclean election, and 2 could be elected.
+    /// The topic allows unclean election, so broker 2 must be elected although it is outside the
+    /// ISR.
     #[test]
     fn unclean_election_excludes_broker_being_fenced() {
         let mut cluster = Cluster::of(2).with_elr().with_topic("t", &[&[1, 2]]);

@@ -25,10 +25,11 @@ pub struct Reply {
     pub should_shut_down: bool,
 }
 
-/// Decides what a heartbeat changes.
+/// Handles a `BrokerHeartbeat` request.
 ///
 /// # Errors
-/// `BROKER_ID_NOT_REGISTERED`, or `STALE_BROKER_EPOCH` if it has registered anew since.
+///
+/// `BROKER_ID_NOT_REGISTERED`, or `STALE_BROKER_EPOCH` if the broker has a newer registration.
 pub fn decide(
     cluster: ClusterState<'_>,
     sessions: &mut Sessions,
@@ -93,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_serves_once_it_has_read_its_registration() {
+    fn broker_is_unfenced_once_it_has_applied_its_registration() {
         let mut cluster = Cluster::fenced(1);
         let mut sessions = Sessions::begin(100, cluster.image(), Millis(0));
         let epoch = cluster.image().broker(NodeId(1)).unwrap().epoch.0;

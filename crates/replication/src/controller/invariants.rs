@@ -10,7 +10,7 @@ use crate::types::{BrokerEpoch, NodeId, Recovery};
 
 const BROKERS: i32 = 4;
 
-/// Something that happens to a cluster.
+/// A randomly generated cluster event.
 #[derive(Clone, Debug)]
 enum Step {
     Fence(i32),
@@ -112,7 +112,7 @@ fn holds(image: &Image, state: &PartitionState, with_elr: bool) {
 
 proptest! {
     #[test]
-    fn an_image_is_sound_after_any_steps(
+    fn image_invariants_hold_after_any_steps(
         steps in prop::collection::vec(step(), 1..40),
         with_elr: bool,
         min_isr in 1..=3_i32,

@@ -39,7 +39,7 @@ use crate::metadata::settings::Defaults;
 #[doc(hidden)]
 pub use crate::compat::controller::*;
 
-/// The state of the cluster that decisions are made over.
+/// The cluster state that is the input to every controller decision.
 #[derive(Clone, Copy, Debug)]
 pub struct ClusterState<'a> {
     pub image: &'a Image,
@@ -102,7 +102,7 @@ impl ControllerError {
 mod tests {
     use super::*;
 
-    /// As Kafka's protocol lists them.
+    /// The expected values come from the Kafka protocol's list of error codes.
     #[test]
     fn error_codes_match_kafka() {
         for (kind, code) in [

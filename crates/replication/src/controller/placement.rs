@@ -1,4 +1,4 @@
-//! Replica placement: evenly, and first on brokers that are not fenced.
+//! Spreads replicas evenly across brokers, preferring unfenced ones.
 
 use crate::controller::{ControllerError, ErrorKind};
 use crate::metadata::Image;
@@ -33,8 +33,8 @@ pub fn place(
     Ok((0..partitions)
         .map(|partition| {
             let first = partition % serving.len();
-            // Each round over the brokers shifts the followers, so that one leader's partitions
-            // do not all follow to the same broker.
+            // Shift the followers in each round over the brokers, so that partitions with the same
+            // leader get different followers.
             let shift = partition / serving.len();
             let rest = serving.len() - 1;
             let followers = (0..rest)
@@ -70,7 +70,7 @@ mod tests {
         assert!(leaders.values().all(|count| *count == 4), "{leaders:?}");
         assert!(replicas.values().all(|count| *count == 12), "{replicas:?}");
         assert_eq!(pairs.len(), 20, "each leader's followers must be spread evenly");
-        // Few partitions are spread as evenly.
+        // The first five partitions alone must also be spread evenly.
         for broker in replicas.keys() {
             let held = placed[..5].iter().filter(|partition| partition.contains(broker)).count();
             assert_eq!(held, 3, "{broker}");

@@ -4,7 +4,7 @@ use crate::controller::{ClusterState, ControllerError, ErrorKind};
 use crate::metadata::Record;
 use crate::types::{BrokerEpoch, NodeId};
 
-/// Ids in a block.
+/// Number of producer ids in a block.
 const BLOCK: i64 = 1000;
 
 /// A range of producer ids allocated to a broker.
@@ -14,10 +14,11 @@ pub struct Block {
     pub len: i32,
 }
 
-/// The next block, for `broker` with the broker epoch `epoch`.
+/// Allocates the next block of producer ids to `broker`.
 ///
 /// # Errors
-/// `STALE_BROKER_EPOCH`.
+///
+/// `STALE_BROKER_EPOCH` if `epoch` is not the broker's current epoch.
 pub fn allocate(
     cluster: ClusterState<'_>,
     broker: NodeId,
@@ -40,7 +41,7 @@ mod tests {
     use crate::controller::testing::Cluster;
 
     #[test]
-    fn no_id_is_given_twice() {
+    fn allocated_producer_id_blocks_do_not_overlap() {
         let mut cluster = Cluster::of(2);
         let mut firsts = Vec::new();
         for id in [1, 2, 1] {

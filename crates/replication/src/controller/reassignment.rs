@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn fewer_replicas_need_no_waiting() {
+    fn reassignment_that_only_removes_replicas_completes_immediately() {
         let mut cluster = Cluster::of(3).with_topic("t", &[&[1, 2, 3]]);
         let before = cluster.partition("t", 0).leader_epoch;
         begin(&mut cluster, &[2]);
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn replicas_must_be_known_and_each_once() {
+    fn unknown_or_duplicate_target_replicas_are_rejected() {
         let cluster = Cluster::of(2).with_topic("t", &[&[1]]);
         let kind = |index: i32, target: &[i32]| {
             let id = PartitionId { index, ..cluster.id("t", 0) };
@@ -293,7 +293,7 @@ mod tests {
         assert_eq!(cluster.partition("t", 0).replicas.clone(), ids(&[2, 3]));
     }
 
-    /// The new one is to be the preferred leader.
+    /// The added replica is first in the target, so it must become the preferred leader.
     #[test]
     fn reassignment_preserves_target_order() {
         let mut cluster = Cluster::of(3).with_topic("t", &[&[1, 2]]);
@@ -304,7 +304,7 @@ mod tests {
 
     /// Reordering the replicas changes the preferred leader.
     #[test]
-    fn replicas_are_put_into_another_order() {
+    fn reassignment_can_reorder_existing_replicas() {
         let mut cluster = Cluster::of(2).with_topic("t", &[&[1, 2]]);
         begin(&mut cluster, &[2, 1]);
         assert_eq!(cluster.partition("t", 0).replicas.clone(), ids(&[2, 1]));

@@ -1,4 +1,4 @@
-//! Broker registration: a new broker epoch.
+//! Broker registration, which assigns a new broker epoch.
 
 use crate::controller::election::Leaving;
 use crate::controller::sessions::Sessions;
@@ -8,9 +8,9 @@ use crate::types::{BrokerEpoch, Millis, NodeId};
 
 /// Registers a broker as fenced. Does nothing if this incarnation is already registered.
 ///
-/// A broker whose last shutdown is not known to have been clean (`previous` is not the epoch of
-/// its last registration) may have lost what it had not synced: it leaves every ISR and ELR in
-/// which it alone was trusted (KIP-966), if the cluster has that feature on.
+/// A broker that registers again is removed from its ISRs. If `previous` is not the epoch of its
+/// last registration, its shutdown counts as unclean and it may have lost unflushed records, so it
+/// is also excluded from every ELR (KIP-966), if that feature is enabled.
 ///
 /// The previous process is considered dead once its session expires, or if it is disconnected and
 /// the new one has the same listeners, which two processes cannot share.
@@ -90,7 +90,7 @@ mod tests {
             let requested = requested.clone();
             register(cluster.state(), sessions, requested, BrokerEpoch(-1), Millis(1)).is_ok()
         };
-        // This controller is new, and has not heard of the earlier one.
+        // The controller has just taken over, so the old broker process has not contacted it.
         assert!(is_taken(&sessions, &next) && !is_taken(&sessions, &elsewhere));
         sessions.contact(NodeId(1), Millis(0));
         assert!(!is_taken(&sessions, &next));
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_incarnation_registers_once() {
+    fn repeated_registration_of_same_incarnation_is_noop() {
         let cluster = Cluster::of(3);
         let sessions = Sessions::begin(100, cluster.image(), Millis(0));
         let again =

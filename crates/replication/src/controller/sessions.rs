@@ -21,8 +21,8 @@ struct Session {
 }
 
 impl Sessions {
-    /// A new active controller gives every unfenced broker a fresh session: it cannot know what
-    /// the last one heard.
+    /// Starts a new session for every unfenced broker, because a newly active controller does not
+    /// know when the previous one last received heartbeats.
     pub fn begin(session_ms: u64, image: &Image, now: Millis) -> Self {
         let fresh = Session { last_contact: now, metadata_offset: -1, is_connected: false };
         let brokers = image.brokers().filter(|broker| !broker.fenced);
@@ -40,7 +40,7 @@ impl Sessions {
             .or_insert(Session { last_contact: now, metadata_offset: -1, is_connected: true });
     }
 
-    /// `broker` has read the metadata up to `offset`.
+    /// Records that `broker` has read the metadata log up to `offset`.
     pub fn has_read(&mut self, broker: NodeId, offset: i64) {
         if let Some(session) = self.brokers.get_mut(&broker) {
             session.metadata_offset = offset;

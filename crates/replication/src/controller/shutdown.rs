@@ -47,7 +47,7 @@ mod tests {
     use crate::types::Millis;
 
     #[test]
-    fn r28_the_state_is_recorded_first() {
+    fn r28_shutdown_record_precedes_partition_changes() {
         let cluster = Cluster::of(3).with_topic("t", &[&[1, 2, 3]]);
         let records = begin(cluster.state(), NodeId(1));
         assert!(matches!(

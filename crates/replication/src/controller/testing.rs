@@ -43,7 +43,7 @@ impl Cluster {
         cluster
     }
 
-    /// Brokers 1 to `brokers`, all serving.
+    /// Creates a cluster of brokers 1 to `brokers`, all unfenced.
     pub(super) fn of(brokers: i32) -> Self {
         let mut cluster = Self::fenced(brokers);
         for id in 1..=brokers {
@@ -93,7 +93,7 @@ impl Cluster {
         ClusterState { image: &self.image, defaults: &self.defaults, most_replicas: usize::MAX }
     }
 
-    /// Applies one entry; its index.
+    /// Applies `records` as one log entry and returns its index.
     pub(super) fn apply(&mut self, records: &[Record]) -> i64 {
         self.index += 1;
         for record in records {
@@ -112,7 +112,7 @@ impl Cluster {
         self.apply(&records);
     }
 
-    /// The broker's process was killed and is back, with a new broker epoch.
+    /// Simulates a crash and restart, which gives the broker a new broker epoch.
     pub(super) fn restart_uncleanly(&mut self, broker: i32) {
         let another = BrokerRegistration {
             incarnation: Uuid::from_u128(1_000 + u128::from(broker.unsigned_abs())),

@@ -23,7 +23,7 @@ pub fn is_internal(topic: &str) -> bool {
 /// Replica assignment of a new topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Layout {
-    /// Spread by the controller.
+    /// The controller assigns the replicas.
     Spread {
         partitions: i32,
         /// Replication factor.
@@ -301,10 +301,7 @@ pub fn grow(
     Ok(records)
 }
 
-/// Kafka's rules for names.
-///
-/// # Errors
-/// `INVALID_TOPIC_EXCEPTION`.
+/// Validates a topic name by Kafka's rules. Fails with `INVALID_TOPIC_EXCEPTION`.
 pub fn check_name(name: &str) -> Result<(), ControllerError> {
     let legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
     let reason = if name.is_empty() {
@@ -449,7 +446,7 @@ mod tests {
     }
 
     #[test]
-    fn a_topic_has_its_settings_and_partitions_from_the_start() {
+    fn topic_is_created_together_with_its_configs_and_partitions() {
         let mut cluster = Cluster::of(2).with_topic("ab", &[&[1]]);
         let layout = Layout::Explicit(BTreeMap::from([
             (0, vec![NodeId(1), NodeId(2)]),

@@ -1,4 +1,4 @@
-//! The metadata image: the state that the records of the metadata log add up to.
+//! The metadata image: the state that results from applying the metadata log.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ pub struct Broker {
     #[serde(default)]
     pub rack: Option<String>,
     pub fenced: bool,
-    /// See R28.
+    /// Whether the broker has started a controlled shutdown (R28).
     pub in_controlled_shutdown: bool,
     /// Index of the log entry that started the controlled shutdown (R28).
     #[serde(default)]
@@ -43,23 +43,23 @@ impl Broker {
     }
 }
 
-/// A partition as committed.
+/// The committed state of a partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartitionState {
     /// Assigned replicas, preferred leader first.
     pub replicas: Vec<NodeId>,
     pub isr: Vec<NodeId>,
     pub leader: Option<NodeId>,
-    /// Rises with each leader.
+    /// Incremented by every change that sets the leader.
     pub leader_epoch: LeaderEpoch,
-    /// Rises with each change.
+    /// Incremented by every change to the partition.
     pub partition_epoch: PartitionEpoch,
     #[serde(default)]
     pub recovery: Recovery,
     /// Replicas that a reassignment adds.
     #[serde(default)]
     pub adding: Vec<NodeId>,
-    /// Replicas that it removes.
+    /// Replicas that a reassignment removes.
     #[serde(default)]
     pub removing: Vec<NodeId>,
     /// Eligible leader replicas: outside the ISR, but holding all committed records (KIP-966).
@@ -132,7 +132,7 @@ pub struct Image {
     features: BTreeMap<String, i16>,
 }
 
-/// Topics as a list: ids are in them.
+/// Serializes the topic map as a list, since each topic contains its id.
 mod shared_topics {
     use std::collections::BTreeMap;
     use std::sync::Arc;
@@ -156,7 +156,7 @@ mod shared_topics {
     }
 }
 
-/// Settings as a list of pairs: JSON has no other keys than strings.
+/// Serializes the config map as a list of pairs, because JSON keys must be strings.
 mod settings_as_list {
     use std::collections::BTreeMap;
 
@@ -331,7 +331,7 @@ impl Image {
         self.settings.get(resource) == other.settings.get(resource)
     }
 
-    /// One setting of a resource itself.
+    /// Returns the config `name` if it is set directly on `resource`.
     pub fn setting(&self, resource: &Resource, name: &str) -> Option<&str> {
         self.settings.get(resource)?.get(name).map(String::as_str)
     }
@@ -439,7 +439,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_epoch_rises_whenever_a_leader_is_named() {
+    fn leader_epoch_is_bumped_by_every_change_that_sets_the_leader() {
         let state = partition();
         let epochs = |leader| {
             let after = state.with(&PartitionChange { leader, ..PartitionChange::default() });

@@ -1,4 +1,4 @@
-//! The metadata log: its records, and the image that they add up to.
+//! The records of the metadata log, and the image built from them.
 //!
 //! | subject | module |
 //! |---|---|

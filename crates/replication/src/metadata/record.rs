@@ -1,4 +1,5 @@
-//! The records of the metadata log. They are decisions, never requests.
+//! The records of the metadata log. Each stores the controller's decision, not the request that led
+//! to it.
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -9,9 +10,9 @@ use crate::types::{BrokerEpoch, NodeId, PartitionId, Recovery, TopicId};
 /// A named address of a broker.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Listener {
-    /// `CLIENT`, `BROKER`, …
+    /// The listener name, such as `CLIENT` or `BROKER`.
     pub name: String,
-    /// A name or an address.
+    /// A host name or IP address.
     pub host: String,
     pub port: u16,
 }
@@ -59,7 +60,7 @@ pub struct PartitionChange {
     /// Replicas that a reassignment adds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub adding: Option<Vec<NodeId>>,
-    /// Replicas that it removes.
+    /// Replicas that a reassignment removes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub removing: Option<Vec<NodeId>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -99,29 +100,29 @@ mod named_leader {
     }
 }
 
-/// One fact of the metadata log.
+/// A record in the metadata log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Record {
-    /// A broker has registered; its broker epoch is the index of the entry. It is fenced.
+    /// Registers a broker as fenced. The index of the log entry becomes its broker epoch.
     RegisterBroker(BrokerRegistration),
     /// Changes a broker's fenced or controlled shutdown state.
     ChangeBroker {
         id: NodeId,
         epoch: BrokerEpoch,
-        /// Fenced, if that changes.
+        /// `None` if unchanged.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         fenced: Option<bool>,
         /// `None` if unchanged.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         in_controlled_shutdown: Option<bool>,
     },
-    /// A broker is no part of the cluster any more.
+    /// Removes a broker from the cluster.
     UnregisterBroker {
         id: NodeId,
         epoch: BrokerEpoch,
     },
-    /// A topic; its partitions follow.
+    /// Creates a topic. Separate records create its partitions.
     Topic {
         name: String,
         id: TopicId,
@@ -152,7 +153,7 @@ pub enum Record {
         broker_epoch: BrokerEpoch,
         next: i64,
     },
-    /// A feature of the cluster is at a level; 0 is off.
+    /// Sets the level of a cluster-wide feature. Level 0 disables it.
     Feature {
         name: String,
         level: i16,
@@ -160,7 +161,8 @@ pub enum Record {
 }
 
 impl Record {
-    /// Does it register a broker, so that the index of its entry becomes a broker epoch?
+    /// Returns true if this record registers a broker, so that the index of its entry becomes a
+    /// broker epoch.
     pub const fn is_registration(&self) -> bool {
         matches!(self, Self::RegisterBroker(_))
     }
@@ -172,7 +174,7 @@ mod tests {
 
     /// Existing logs rely on this encoding to distinguish "no leader" from "unchanged".
     #[test]
-    fn a_leader_is_named_by_its_id_and_none_by_minus_one() {
+    fn leader_serializes_as_its_id_and_no_leader_as_minus_one() {
         for (leader, text) in [
             (None, "{}"),
             (Some(None), r#"{"leader":-1}"#),
@@ -186,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_registration_makes_a_broker_epoch() {
+    fn only_register_broker_record_is_a_registration() {
         let registration = BrokerRegistration {
             id: NodeId(1),
             incarnation: Uuid::nil(),

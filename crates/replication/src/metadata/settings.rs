@@ -14,9 +14,9 @@ pub enum Kind {
     Flag,
     /// A number from 0 to 1.
     Share,
-    /// One of these.
+    /// One of the listed values.
     OneOf(&'static [&'static str]),
-    /// Some of these, separated by commas.
+    /// A comma-separated subset of the listed values.
     SomeOf(&'static [&'static str]),
     /// The only supported value, and the reason why others are unsupported.
     Only(&'static str, &'static str),
@@ -374,7 +374,7 @@ impl std::fmt::Display for Setting {
     }
 }
 
-/// Settings in a broker's file, by the names that brokers give them.
+/// Static configs from the broker's config file, by broker-level name.
 pub type Defaults = BTreeMap<String, String>;
 
 /// Returns a topic's effective config on `broker`, or on the controller if `None`. Precedence:
@@ -415,7 +415,8 @@ pub fn values_by_precedence<'a>(
     said.into_iter().filter_map(|(value, source)| Some((value?, source)))
 }
 
-/// The value of a setting that is known to exist, as a number; out of range or not there: 0.
+/// Returns a topic's effective config as an integer, or 0 if `name` is unknown or the value is not
+/// an `i64`.
 pub fn effective_number(
     image: &Image,
     defaults: &Defaults,
@@ -428,7 +429,7 @@ pub fn effective_number(
         .unwrap_or(0)
 }
 
-/// The value of a setting that is known to exist, as a flag.
+/// Returns a topic's effective config as a boolean, or false if `name` is unknown.
 pub fn effective_flag(image: &Image, defaults: &Defaults, topic: &str, name: &str) -> bool {
     find(name).is_some_and(|setting| effective(image, defaults, None, topic, setting).0 == "true")
 }
@@ -471,7 +472,7 @@ mod tests {
     }
 
     #[test]
-    fn values_are_kept_as_stock_kafka_keeps_them() {
+    fn config_values_are_normalized_as_in_kafka() {
         for (name, given, kept) in [
             ("retention.ms", " -1 ", "-1"),
             ("preallocate", "TRUE", "true"),
@@ -523,7 +524,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_and_flags_are_read_as_such() {
+    fn effective_configs_parse_as_numbers_and_booleans() {
         let mut image = Image::default();
         let file = Defaults::from([("message.max.bytes".to_owned(), "77".to_owned())]);
         let number = |name: &str| effective_number(&Image::default(), &file, None, "orders", name);

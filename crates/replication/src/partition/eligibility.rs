@@ -12,7 +12,8 @@ pub fn is_eligible(id: NodeId, stored: Option<BrokerEpoch>, brokers: &impl Broke
     })
 }
 
-/// R3: returns true if both epochs are known and `stored` is -1 (the bypass) or equals `cached`.
+/// R3: returns true if both broker epochs are known, and `stored` either equals `cached` or is -1,
+/// which skips the comparison.
 pub fn epochs_match(stored: Option<BrokerEpoch>, cached: Option<BrokerEpoch>) -> bool {
     match (stored, cached) {
         (Some(stored), Some(cached)) => stored == BrokerEpoch::BYPASS || stored == cached,
@@ -68,8 +69,9 @@ mod tests {
     }
 
     #[test]
-    fn r1_a_fetch_with_a_stale_broker_epoch_does_not_let_a_replica_in() {
-        // The follower bounced: its delayed fetch says epoch 7, the metadata epoch 9 already.
+    fn r1_fetch_with_stale_broker_epoch_does_not_expand_isr() {
+        // The follower restarted: its delayed fetch has broker epoch 7, but the metadata already
+        // has 9.
         let stale = fetched(7, 100);
         let bounced = brokers(BrokerState { epoch: BrokerEpoch(9), ..HEALTHY });
         let at = (Offset(50), Offset(0));
@@ -94,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn r2_fenced_leaving_and_unknown_replicas_stay_out() {
+    fn r2_fenced_stopping_and_unknown_replicas_are_ineligible() {
         let stored = Some(BrokerEpoch(7));
         assert!(is_eligible(NodeId(2), stored, &brokers(HEALTHY)));
         assert!(!is_eligible(NodeId(2), stored, &brokers(BrokerState { fenced: true, ..HEALTHY })));
@@ -104,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn r3_another_broker_epoch_does_not_match_and_minus_one_does() {
+    fn r3_broker_epoch_matches_only_if_equal_or_minus_one() {
         let some = |epoch| Some(BrokerEpoch(epoch));
         assert!(epochs_match(some(7), some(7)));
         assert!(epochs_match(some(-1), some(7)));
@@ -123,8 +125,9 @@ mod tests {
     }
 
     #[test]
-    fn r5_being_close_is_not_being_in_sync() {
-        // One record short, and fetched this very millisecond.
+    fn r5_replica_one_record_behind_is_not_in_sync() {
+        // The follower is one record below the high watermark. The time of its last fetch is
+        // irrelevant.
         assert!(!is_in_sync(Offset(39), Offset(40), Offset(0)));
     }
 }

@@ -36,7 +36,8 @@ pub fn candidate(
     known.chain(unknown).fold(log_end, Offset::min)
 }
 
-/// R18: the leader's high watermark only rises, and never above its log's end.
+/// R18: returns `candidate` as the leader's new high watermark, or `None` if it is not above
+/// `current` or exceeds `log_end`.
 pub fn raised(current: Offset, candidate: Offset, log_end: Offset) -> Option<Offset> {
     (candidate > current && candidate <= log_end).then_some(candidate)
 }
@@ -111,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn r17_a_caught_up_eligible_replica_is_waited_for() {
+    fn r17_high_watermark_waits_for_caught_up_eligible_replica() {
         // The follower caught up to offset 90 at 900 ms. Only the leader is in the ISR.
         assert_eq!(of(&[1], &follower(90, 90, 900), &brokers(false)), 90);
         assert_eq!(

@@ -70,7 +70,7 @@ pub enum AfterError {
     Retry,
 }
 
-/// R14 to R16.
+/// R14 to R16: returns the leader's reaction to an `AlterPartition` error.
 pub fn after_error(error: AlterPartitionError) -> AfterError {
     match error {
         AlterPartitionError::UnknownTopicOrPartition

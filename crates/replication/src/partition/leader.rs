@@ -109,7 +109,7 @@ pub struct FollowerSnapshot {
     /// Log end offset, or `None` before the first fetch.
     pub log_end: Option<Offset>,
     pub log_start: Offset,
-    /// When it last had everything.
+    /// The last time the follower was caught up with the leader.
     pub last_caught_up: Option<Millis>,
     /// The broker epoch of its last fetch.
     pub broker_epoch: Option<BrokerEpoch>,
@@ -407,7 +407,7 @@ impl Leader {
         &self.replicas
     }
 
-    /// R19.
+    /// R19: returns `min.insync.replicas`, capped at the replica count.
     pub fn effective_min_isr(&self) -> usize {
         effective_min_isr(self.settings.min_insync_replicas, self.replicas.len())
     }
@@ -458,7 +458,7 @@ mod tests {
         }
     }
 
-    /// Node 1 leads from offset 10 on, everything before is committed.
+    /// Creates node 1 as leader, with its epoch start and high watermark at offset 10.
     fn leader(isr: &[i32]) -> Leader {
         let settings = Settings { lag_max_ms: 1_000, min_insync_replicas: 1 };
         Leader::elected(NodeId(1), assignment(isr, 7), settings, Offset(10), Offset(10), Millis(0))
@@ -492,7 +492,8 @@ mod tests {
             Err(FetchRefused::StaleBrokerEpoch { cached: BrokerEpoch(12) })
         );
         assert!(leader.followers().all(|follower| follower.log_end.is_none()));
-        // One that the metadata does not know yet is stored, and makes it ineligible for now.
+        // A broker epoch that is newer than the metadata is stored, but the follower is ineligible
+        // until the metadata catches up.
         let newer = FollowerFetch { broker_epoch: BrokerEpoch(99), ..fetch(2, 10, 1) };
         assert!(leader.fetched(newer, &brokers()).is_ok());
         assert!(!leader.has_current_broker_epoch(NodeId(2), &brokers()));

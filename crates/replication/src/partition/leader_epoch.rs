@@ -1,4 +1,4 @@
-//! Requests that name a leader epoch: R31 and R32.
+//! Validation of the leader epoch in requests: R31 and R32.
 
 use crate::types::LeaderEpoch;
 
@@ -32,7 +32,8 @@ pub enum Fenced {
     Retry,
 }
 
-/// R32: fails only if the request was made in the epoch that is still the current one.
+/// R32: handles `FENCED_LEADER_EPOCH`. The fetcher retries if its leader epoch has changed since
+/// the request, and otherwise gives up.
 pub fn on_fenced(request_epoch: LeaderEpoch, current_epoch: LeaderEpoch) -> Fenced {
     if request_epoch == current_epoch { Fenced::Failed } else { Fenced::Retry }
 }
@@ -42,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn r31_older_is_fenced_newer_is_unknown_absent_is_fine() {
+    fn r31_request_epoch_is_rejected_unless_current_or_absent() {
         let check =
             |requested: Option<i32>| check_leader_epoch(LeaderEpoch(5), requested.map(LeaderEpoch));
         assert_eq!(check(Some(4)), Err(EpochMismatch::Fenced));

@@ -43,7 +43,7 @@ pub use visibility::{OffsetNotAvailable, latest_offset, visible_end};
 pub struct BrokerState {
     pub epoch: BrokerEpoch,
     pub fenced: bool,
-    /// See R28.
+    /// Whether the broker has started a controlled shutdown (R28).
     pub in_controlled_shutdown: bool,
 }
 

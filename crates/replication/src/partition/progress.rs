@@ -28,7 +28,7 @@ impl FollowerProgress {
         }
     }
 
-    /// A follower outside the ISR that has not fetched yet: never caught up.
+    /// Creates the state of a follower outside the ISR, which starts as never having caught up.
     pub const fn begin_outside() -> Self {
         Self { last_caught_up: None, ..Self::begin(Millis(0)) }
     }
@@ -75,9 +75,10 @@ mod tests {
     }
 
     #[test]
-    fn r8_steady_small_writes_do_not_make_a_follower_late() {
+    fn r8_follower_stays_caught_up_under_steady_small_writes() {
         let mut progress = FollowerProgress::begin(Millis(0));
-        // Never at the leader's end, always at the end of the fetch before.
+        // Each fetch reaches the leader's log end as of the previous fetch, but never the current
+        // one.
         for step in 1..=100_u64 {
             let offset = i64::try_from(step).unwrap() * 10;
             fetch(&mut progress, offset - 10, offset, step * 500);

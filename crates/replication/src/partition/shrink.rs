@@ -41,7 +41,7 @@ mod tests {
     }
 
     #[test]
-    fn r6_a_slow_replica_leaves_although_it_fetches_all_the_time() {
+    fn r6_lagging_replica_leaves_isr_despite_frequent_fetches() {
         let mut slow = FollowerProgress::begin(Millis(0));
         for second in 1..=31_u64 {
             slow.fetched(

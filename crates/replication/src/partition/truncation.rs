@@ -44,7 +44,8 @@ pub fn on_diverging(
         Some(own) => {
             Truncation::To { offset: own.end.min(leader.end).min(log_end), settled: false }
         }
-        // No epoch here is comparable (R26), or the leader's is newer than all of this log's.
+        // Either the local log has no epochs (R26), or the leader's epoch is newer than all local
+        // ones.
         None if epochs.latest().is_none() => {
             Truncation::To { offset: high_watermark.min(leader.end).min(log_end), settled: true }
         }
@@ -92,14 +93,14 @@ mod tests {
 
     #[test]
     fn r23_follower_truncates_to_lower_epoch_end() {
-        // The leader's epoch 1 ends at 20; this log left epoch 1 at 10 already.
+        // Epoch 1 ends at offset 20 on the leader, but at offset 10 on the follower.
         assert_eq!(cut(&epochs(&[(1, 0), (2, 10)]), 15, end(1, 20)), (10, true));
         assert_eq!(cut(&epochs(&[(1, 0), (2, 10)]), 15, end(1, 7)), (7, true));
     }
 
     #[test]
     fn r23_epoch_missing_on_follower_needs_another_round() {
-        // KIP-279, fast failover: epochs 1 and 3 here, 2 there.
+        // KIP-279, fast failover: the follower has epochs 1 and 3, and the leader returns epoch 2.
         assert_eq!(cut(&epochs(&[(1, 0), (3, 10)]), 15, end(2, 12)), (10, false));
     }
 
@@ -118,7 +119,7 @@ mod tests {
 
     #[test]
     fn r23_epoch_missing_on_leader_is_divergence() {
-        // KIP-279: 8 and 9 are of epoch 2 there, and of epoch 1 here.
+        // KIP-279: offsets 8 and 9 belong to epoch 2 on the follower, but to epoch 1 on the leader.
         let leader = epochs(&[(1, 0), (3, 10)]);
         let response = diverging(&leader, Offset(20), LeaderEpoch(2), Offset(10));
         assert_eq!(response, Some(end(1, 10)));
@@ -126,7 +127,7 @@ mod tests {
 
     #[test]
     fn r24_a_restarted_follower_keeps_a_record_above_its_high_watermark() {
-        // KIP-101, case 1: the record at 9 is committed, this follower's watermark is 9 still.
+        // KIP-101, case 1: offset 9 is committed, but the follower's high watermark is still 9.
         let own = epochs(&[(4, 0)]);
         assert_eq!(on_becoming_follower(&own, Offset(10), Offset(9)), Truncation::Nothing);
         assert_eq!(diverging(&own, Offset(10), LeaderEpoch(4), Offset(10)), None);
@@ -134,7 +135,8 @@ mod tests {
 
     #[test]
     fn r25_divergent_tails_converge() {
-        // KIP-101, case 2: both lost power in epoch 1; the other one leads in epoch 2 from 8 on.
+        // KIP-101, case 2: both replicas lost power in epoch 1. The new leader starts epoch 2 at
+        // offset 8.
         let leader = epochs(&[(1, 0), (2, 8)]);
         let own = epochs(&[(1, 0)]);
         let response = diverging(&leader, Offset(9), LeaderEpoch(1), Offset(10))
@@ -153,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn r26_a_log_without_an_epoch_keeps_nothing_above_what_is_committed() {
+    fn r26_diverging_log_without_epochs_drops_records_above_high_watermark() {
         let none = epochs(&[]);
         let cut = |high_watermark, leader| {
             on_diverging(&none, Offset(10), Offset(high_watermark), end(3, leader))

@@ -2,8 +2,8 @@
 
 use crate::types::Offset;
 
-/// Between an election and the moment when the high watermark reaches the epoch's start, the end
-/// that a consumer could see is not known (KIP-207).
+/// The latest offset is unknown, because a new leader's high watermark has not yet reached the
+/// start of its epoch (KIP-207).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OffsetNotAvailable;
 
@@ -30,12 +30,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn r34_nothing_at_or_above_the_high_watermark_is_seen() {
+    fn r34_consumers_see_only_offsets_below_high_watermark() {
         assert_eq!(visible_end(Offset(7), Offset(9)), Offset(7));
     }
 
     #[test]
-    fn r34_after_an_election_the_end_is_unknown_until_the_epochs_start_is_committed() {
+    fn r34_latest_offset_is_unknown_until_high_watermark_reaches_epoch_start() {
         assert_eq!(latest_offset(Offset(7), Offset(9), Offset(9)), Err(OffsetNotAvailable));
         assert_eq!(latest_offset(Offset(9), Offset(9), Offset(12)), Ok(Offset(9)));
     }

@@ -1,4 +1,4 @@
-//! Which seeded bugs are on: in the whole process, or in one thread.
+//! Switches that enable seeded bugs for the whole process or for one thread.
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_is_on_by_itself() {
+    fn guard_enables_only_its_own_bug_until_dropped() {
         for bug in Bug::ALL {
             let on = bug.on_here();
             assert_eq!(Bug::ALL.into_iter().filter(|bug| bug.is_on()).collect::<Vec<_>>(), [bug]);

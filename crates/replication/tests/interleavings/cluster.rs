@@ -209,7 +209,7 @@ impl Cluster {
         }
     }
 
-    /// A node reads the newest metadata.
+    /// Delivers the latest metadata to node `id`.
     pub(crate) fn metadata(&mut self, id: NodeId) {
         let state = self.image.partition(partition()).unwrap().clone();
         let (brokers, now) = (self.brokers(), self.now);
@@ -295,7 +295,8 @@ impl Cluster {
         }
         let parted = last.and_then(|last| diverging(&from.epochs, log_end, last, offset));
         if parted.is_none() && offset > log_end {
-            // Out of range: without a common epoch the follower takes the leader's end.
+            // The fetch offset is out of range and there is no common epoch, so the follower
+            // truncates to the leader's log end.
             let cut = Truncation::To { offset: log_end, settled: true };
             return self.cut(id, cut);
         }
@@ -481,7 +482,8 @@ impl Cluster {
                     }
                 }
             }
-            // What a consumer could have read never changes.
+            // Records below the high watermark must never change, since a consumer may have read
+            // them.
             for (offset, entry) in node.log.iter().take(at(node.high_watermark)).enumerate() {
                 let offset = Offset(i64::try_from(offset).unwrap());
                 let known = self.seen.entry(offset).or_insert(*entry);
@@ -525,7 +527,7 @@ impl Cluster {
     }
 }
 
-/// `epoch 2 leader 0 isr 0,1; 0: end 5 hw 4; 1: end 4 hw 4; 2: down, end 3 hw 1`.
+/// Formats the state as in `epoch 2 leader 0 isr 0,1; 0: end 5 hw 4; 2: down, end 3 hw 1`.
 impl fmt::Display for Cluster {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let state = self.image.partition(partition()).unwrap();

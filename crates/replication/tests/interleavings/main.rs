@@ -28,7 +28,7 @@ fn run(steps: &[Step]) -> Cluster {
 }
 
 #[test]
-fn nothing_acknowledged_is_lost_and_nothing_seen_changes() {
+fn acknowledged_records_survive_and_committed_records_never_change() {
     let config = Config { failure_persistence: None, ..Config::default() };
     let steps = proptest::collection::vec(step(), 20..250);
     let outcome = TestRunner::new(config).run(&steps, |steps| {
@@ -45,7 +45,7 @@ fn nothing_acknowledged_is_lost_and_nothing_seen_changes() {
 
 /// Replays earlier failures.
 #[test]
-fn saved_cases_hold() {
+fn invariants_hold_in_saved_regression_cases() {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/interleavings/saved");
     let files: Vec<_> = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()).collect();
     assert!(!files.is_empty());
