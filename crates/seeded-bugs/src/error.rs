@@ -13,7 +13,7 @@ pub enum Error {
     /// A source file could not be read or written.
     #[error("{0}: {1}")]
     Io(PathBuf, io::Error),
-    /// Edits no longer apply. Holds one message per edit.
+    /// Some edits no longer match the source code. Holds one message per edit.
     #[error("update these edits in crates/seeded-bugs/bugs:\n{}", .0.join("\n"))]
     Stale(Vec<String>),
 }

@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn checked_in_sources_contain_no_switch() {
+    fn checked_in_sources_contain_no_seeded_bug_switch() {
         for (path, source) in workspace_sources() {
             let defines_switches = path.starts_with("replication/src/seeded");
             assert!(defines_switches || !source.contains(".is_on()"), "{path} contains a switch");
