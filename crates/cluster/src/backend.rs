@@ -174,8 +174,8 @@ pub trait Backend: Send + Sync {
             if ended.is_ok() || left <= SIGTERM_INTERVAL || signalled_at.elapsed() < wait {
                 return ended;
             }
-            // A process that is shutting down ignores the signal. The next iteration detects one
-            // that has exited.
+            // Resending is safe, because a process that is shutting down ignores the signal. Ignore
+            // an error: if the process has exited, the next iteration detects it.
             let _ = self.signal(node, Signal::Term).await;
         }
     }
@@ -226,8 +226,8 @@ pub trait Backend: Send + Sync {
     /// inside its network namespace. Returns `None` if the node currently has no namespace.
     async fn open_udp(&self, node: NodeName, port: u16) -> Result<Option<UdpSocket>, BackendError>;
 
-    /// Injects `then` at the next file system call in the node's directory that matches `calls`,
-    /// and returns that call. Fails if none occurs within `deadline`.
+    /// Injects the fault `then` at the next file system call in the node's directory that matches
+    /// `calls`, and returns that call. Fails if none occurs within `deadline`.
     async fn at_file_call(
         &self,
         node: NodeName,

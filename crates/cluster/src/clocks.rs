@@ -62,8 +62,8 @@ impl Cluster {
 
     /// Returns how far the node's self-reported wall clock is ahead of the driver's, in ms.
     ///
-    /// A node that reports whole seconds reads up to a second low. A JVM's time zone is unknown, so
-    /// only differences between its readings are meaningful.
+    /// The result is up to a second too low if the node reports only whole seconds. A JVM's time
+    /// zone is unknown, so only differences between its readings are meaningful.
     ///
     /// # Errors
     /// Fails if the node does not report its time before the timeout.

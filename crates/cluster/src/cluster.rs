@@ -154,7 +154,7 @@ impl Cluster {
         for (node, cut) in disks.cut_power(nodes) {
             let ended = async {
                 cut?;
-                // The process may already have exited because of an I/O error.
+                // Tolerate a process that has already exited because of an I/O error.
                 let code = match self.kill(node).await {
                     Ok(code) => code,
                     Err(error) => match self.backend.status(node).await? {
@@ -211,7 +211,7 @@ impl Cluster {
             return Err(state_error("the cluster was created without per-node disks".to_owned()));
         };
         let disks = Arc::clone(disks);
-        // The test write may block on a faulty disk.
+        // Run on the blocking thread pool, because the test write may block on a faulty disk.
         let broken = spawn_blocking(move || disks.inject(node, fault)).await;
         broken.map_err(|error| state_error(error.to_string()))?
     }

@@ -130,7 +130,8 @@ impl Disks {
             let disk = Disk { data: node.data_dir(), mounted: false, full: false, slow };
             disks.lock().insert(node.name, disk);
             disks.mount(node.name)?;
-            // Kafka treats every subdirectory of its log directory as a partition.
+            // Remove `lost+found`, because Kafka treats every subdirectory of its log directory as
+            // a partition.
             fs::remove_dir(node.data_dir().join("lost+found"))
                 .map_err(|error| failed(node.name, "remove lost+found", &error))?;
             disks.sync(node.name)?;
@@ -158,16 +159,16 @@ impl Disks {
             };
             match &disk.slow {
                 None => mount(&image(&disk.data))?,
-                // Journal replay after a power loss issues thousands of small reads, which would
-                // take minutes on a slow disk.
+                // Mount without the added latency. Journal replay after a power loss issues
+                // thousands of small reads, which would take minutes on a slow disk.
                 Some(slow) => slow
                     .at_full_speed(|| mount(slow.path()))
                     .map_err(|error| failed(node, "mount its disk", &error))??,
             }
             disk.mounted = true;
             if !disk.full {
-                // The filler may still exist if the fault was healed while the disk was unmounted,
-                // or if a power loss undid its deletion.
+                // Remove the file that filled the disk. It may still exist if the fault was healed
+                // while the disk was unmounted, or if a power loss undid its deletion.
                 remove_filler(&disk.data)
                     .map_err(|error| failed(node, "free disk space", &error))?;
             }
@@ -316,7 +317,8 @@ fn slow_image(image: &Path) -> Result<SlowImage, BackendError> {
     SlowImage::serve(image, &image.with_extension("slow")).map_err(|error| no_slow_disk(&error))
 }
 
-/// Returns false in a user namespace, whose root cannot mount ext4.
+/// Returns true if this process is root on the host. Root in a user namespace does not count,
+/// because it cannot mount ext4.
 fn is_real_root() -> bool {
     let map = fs::read_to_string("/proc/self/uid_map").unwrap_or_default();
     map.split_whitespace().collect::<Vec<_>>() == ["0", "0", "4294967295"]
@@ -389,7 +391,7 @@ fn write(data: &Path, bytes: u64) -> io::Result<()> {
         io::copy(&mut io::repeat(1).take(bytes), &mut file)?;
         file.sync_all()
     });
-    // The file may not have been created.
+    // Ignore an error: the file may not have been created.
     let _ = fs::remove_file(path);
     written
 }

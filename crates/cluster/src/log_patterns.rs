@@ -1,4 +1,5 @@
-//! Log messages of common runtimes, from which a system builds its own list.
+//! Log messages with which common runtimes report resource exhaustion. Each system under test
+//! selects those that apply to its nodes.
 
 use history::{LogMeaning, LogPattern, Resource};
 
@@ -10,7 +11,7 @@ fn exhaustion(messages: &[(&str, Resource)]) -> Vec<LogPattern> {
     messages.iter().map(pattern).collect()
 }
 
-/// Returns the `strerror` messages that any program may log.
+/// Returns the `strerror` messages for resource exhaustion, which any program may log.
 pub fn libc() -> Vec<LogPattern> {
     exhaustion(&[
         ("Too many open files", Resource::OpenFiles),
@@ -20,7 +21,8 @@ pub fn libc() -> Vec<LogPattern> {
     ])
 }
 
-/// Returns the JVM's messages. Heap exhaustion is excluded because it is not a host limit.
+/// Returns the JVM's resource exhaustion messages. Heap exhaustion is excluded because it is not a
+/// host limit.
 pub fn jvm() -> Vec<LogPattern> {
     exhaustion(&[
         ("unable to create native thread", Resource::Threads),
@@ -28,7 +30,8 @@ pub fn jvm() -> Vec<LogPattern> {
     ])
 }
 
-/// Returns the messages of tokio, the Rust standard library and this program.
+/// Returns the messages that tokio, the Rust standard library and this program log when they cannot
+/// spawn a thread.
 pub fn rust() -> Vec<LogPattern> {
     exhaustion(&[
         ("OS can't spawn worker thread", Resource::Threads),
@@ -37,7 +40,7 @@ pub fn rust() -> Vec<LogPattern> {
     ])
 }
 
-/// Returns the messages of every known runtime.
+/// Returns the resource exhaustion messages of every known runtime.
 pub fn all() -> Vec<LogPattern> {
     [jvm(), rust(), libc()].concat()
 }

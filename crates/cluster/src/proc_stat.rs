@@ -12,7 +12,7 @@ pub fn start_ticks(pid: u32) -> Option<u64> {
 
 /// Returns a process's user CPU time in clock ticks, or `None` if it does not exist.
 pub(crate) fn user_ticks(pid: u32) -> Option<u64> {
-    // Field 14 of the file; the state is the third.
+    // `utime` is field 14 of the file, and the fields after the name start at field 3.
     fields_after_name(&read(pid)?)?.split(' ').nth(11)?.parse().ok()
 }
 
@@ -60,7 +60,7 @@ fn fields_after_name(stat: &str) -> Option<&str> {
 fn parse_start_ticks(stat: &str) -> Option<u64> {
     let mut fields = fields_after_name(stat)?.split(' ');
     let state = fields.next()?;
-    // Field 22 of the file; the state is the third.
+    // `starttime` is field 22 of the file, and the iterator is now at field 4.
     let ticks = fields.nth(18)?.parse().ok()?;
     (!matches!(state, "Z" | "X")).then_some(ticks)
 }

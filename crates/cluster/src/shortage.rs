@@ -67,7 +67,7 @@ impl Cluster {
         for node in self.nodes() {
             self.note_killed_by_others(node.name).await;
             let killed = self.killed_by_others().get(&node.name).cloned();
-            // A node that was never started has no log.
+            // Treat an unreadable log as empty: a node that was never started has none.
             let mut excerpts = scan(&node.stdout_log(), &patterns).unwrap_or_default();
             if let Some(killed) = killed {
                 excerpts.entry(Resource::Memory).or_insert(killed);

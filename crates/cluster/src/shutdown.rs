@@ -25,7 +25,8 @@ impl Cluster {
             Err(_) | Ok(Err(BackendError::Deadline { .. })) => {}
             Ok(result) => return result,
         }
-        // A deadline shared by several nodes may have expired before this one was queried.
+        // Check once more for an exit, because a deadline shared by several nodes may have expired
+        // before this node was queried.
         self.backend().wait_exit(node, STATUS_TIMEOUT).await.map_err(|_| BackendError::Deadline {
             node,
             awaited: "its process to exit".into(),

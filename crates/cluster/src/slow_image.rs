@@ -139,7 +139,8 @@ fn serve_until_eof(image: &Path, path: &Path, output: &mut impl Write) -> io::Re
         output.write_all(b"!")?;
         output.flush()?;
     }
-    // The driver unmounts the file system. Pending I/O fails when this process exits.
+    // Leak the session so that it does not unmount the file system, which the driver does. Pending
+    // I/O fails when this process exits.
     std::mem::forget(session);
     Ok(())
 }

@@ -48,13 +48,14 @@ pub trait System: Send + Sync {
     /// Returns the command that runs the node.
     fn launch(&self, node: &NodeSpec, all: &[NodeSpec]) -> Launch;
 
-    /// Returns the optional interfaces and features that the system has. Checks that need any
-    /// other are skipped.
+    /// Returns the optional interfaces and features that the system supports. Checks that need a
+    /// capability not listed here are skipped.
     fn capabilities(&self) -> &[Capability] {
         &[]
     }
 
-    /// Returns the messages to look for in the nodes' logs. The first match in a line counts.
+    /// Returns the messages to look for in the nodes' logs. If several match a line, only the first
+    /// is used.
     fn log_patterns(&self) -> Vec<LogPattern> {
         log_patterns::all()
     }

@@ -35,7 +35,7 @@ type Case = for<'a> fn(&'a Lan) -> Pin<Box<dyn Future<Output = ()> + 'a>>;
 
 fn main() {
     links::play_role();
-    // The sandbox holds one network at a time.
+    // Run the tests serially, because the sandbox holds only one network at a time.
     let arguments = needs::arguments(1);
     let cases: [(&str, Case); 9] = [
         ("links_are_blocked_per_direction_and_fault", |lan| {

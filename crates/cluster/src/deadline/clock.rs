@@ -11,10 +11,11 @@ use super::scheduler::Sample;
 use crate::proc_stat::start_ticks;
 
 const TICK: Duration = Duration::from_millis(100);
-/// The clock stops if the next tick takes longer than this. That covers stalls which scheduler
-/// statistics miss: a suspended VM, a frozen or throttled cgroup, swapping.
+/// The most that the clock advances between two ticks. The cap excludes stalls that scheduler
+/// statistics miss: a suspended VM, a frozen or throttled cgroup, or swapping.
 const MAX_TICK: Duration = Duration::from_millis(150);
-/// A sample reads one small file for each thread of the run.
+/// Interval between samples of the scheduler statistics. Each sample reads one small file per
+/// thread of the run.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
 
 static SHARED: LazyLock<Mutex<Shared>> = LazyLock::new(|| {
@@ -27,9 +28,10 @@ static SHARED: LazyLock<Mutex<Shared>> = LazyLock::new(|| {
 
 struct Shared {
     clock: Clock,
-    /// Sampling is suspended while this is zero, so that it does not disturb benchmarks.
+    /// Number of live stopwatches. Sampling is suspended while there are none, so that it does not
+    /// disturb benchmarks.
     stopwatches: usize,
-    /// Start time by pid, which guards against pid reuse.
+    /// The start time of each watched node process, by pid. It is used to detect pid reuse.
     nodes: BTreeMap<u32, u64>,
 }
 
@@ -39,7 +41,7 @@ fn shared() -> MutexGuard<'static, Shared> {
 
 struct Clock {
     ticked_at: Instant,
-    /// The reading at `ticked_at`.
+    /// The effective time at `ticked_at`.
     effective: Duration,
     /// Effective seconds per wall-clock second, from 0 to 1.
     rate: f64,
@@ -135,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clock_follows_its_rate_and_skips_a_stall_before_the_next_tick() {
+    fn clock_advances_at_its_rate_and_by_at_most_max_tick_during_stall() {
         let start = Instant::now();
         let mut clock = Clock { ticked_at: start, effective: Duration::ZERO, rate: 1.0 };
         assert_eq!(clock.read(start + TICK), TICK);

@@ -19,7 +19,8 @@ pub use history::Expiry;
 use history::wait::Timing;
 
 const HARD_LIMIT_FACTOR: u32 = 4;
-/// Lets a short budget outlast a stall of the whole host.
+/// Time added to the default hard limit, so that a stall of the whole host does not end a wait that
+/// has a short budget.
 const HARD_LIMIT_MARGIN: Duration = Duration::from_secs(20);
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -36,7 +37,7 @@ pub struct Deadline {
     budget: Duration,
     hard_limit: Duration,
     stopwatch: Stopwatch,
-    /// The stopwatch's effective time at the last progress.
+    /// The stopwatch's effective time at the last call to [`Deadline::progress`].
     progress_at: Mutex<Duration>,
 }
 
@@ -59,8 +60,9 @@ impl Deadline {
 
     /// Restarts the budget, but not the hard limit.
     ///
-    /// Report only a state that is better than every earlier one. Otherwise a flapping cluster
-    /// reaches the hard limit and is never reported.
+    /// Call this only when the observed state is better than every earlier one. Otherwise a
+    /// flapping cluster keeps restarting the budget until the hard limit, and is never reported as
+    /// stuck.
     pub fn progress(&self) {
         *self.progress_at.lock().unwrap_or_else(PoisonError::into_inner) =
             self.stopwatch.effective();
@@ -111,7 +113,8 @@ impl Deadline {
         self.stopwatch.starved()
     }
 
-    /// Returns the timing to record for a wait whose last sample was taken after `expiry`.
+    /// Returns the timing of this wait for the history. Pass the value that [`Deadline::expiry`]
+    /// returned before the wait's last sample was taken.
     pub fn timing(&self, expiry: Option<Expiry>) -> Timing {
         let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         Timing {
@@ -149,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_spent_budget_confirms_a_timeout() {
+    fn expiry_is_elapsed_if_budget_is_spent_and_otherwise_hard_limit() {
         let secs = Duration::from_secs;
         let deadline = Deadline::after(secs(10));
         let after = |spent, elapsed| deadline.expiry_after(secs(spent), secs(elapsed));
@@ -160,7 +163,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn completed_future_wins_over_expired_deadline() {
+    async fn ready_future_returns_its_value_even_if_deadline_has_expired() {
         assert_eq!(timeout(Duration::ZERO, ready(7)).await, Ok(7));
         assert_eq!(timeout(Duration::ZERO, pending::<()>()).await, Err(Expiry::Elapsed));
     }

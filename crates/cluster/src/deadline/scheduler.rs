@@ -21,7 +21,8 @@ struct ThreadTimes {
 }
 
 impl ThreadTimes {
-    /// Returns `None` for the zeros of a kernel that does not collect these statistics.
+    /// Parses a `schedstat` file. Returns `None` if it holds zeros, which means that the kernel
+    /// does not collect these statistics.
     fn parse(schedstat: &str) -> Option<Self> {
         let mut fields = schedstat.split_whitespace().map_while(|field| field.parse().ok());
         let times = Self { running_ns: fields.next()?, waiting_ns: fields.next()? };
@@ -61,7 +62,7 @@ impl Host {
 /// Cumulative scheduler statistics at one moment.
 #[derive(Debug, Default)]
 pub(super) struct Sample {
-    /// By thread id. Empty if the kernel has no `schedstat`.
+    /// Running and waiting times by thread id. Empty if the kernel has no `schedstat`.
     threads: BTreeMap<u32, ThreadTimes>,
     host: Host,
 }
@@ -90,7 +91,7 @@ impl Sample {
     fn availability(&self, before: &Self, interval: Duration) -> f64 {
         let cpus = self.host.cpus.max(1);
         if self.threads.is_empty() {
-            // The sampling thread is one of the runnable ones.
+            // Fall back to CPUs per runnable thread, not counting the thread that takes the sample.
             return (cpus as f64 / self.host.runnable.saturating_sub(1).max(1) as f64).min(1.0);
         }
         let (mut running_ns, mut max_waiting_ns) = (0, 0);
@@ -100,8 +101,9 @@ impl Sample {
             max_waiting_ns = now.waiting_ns.saturating_sub(then.waiting_ns).max(max_waiting_ns);
         }
         let share = |ns: u64| ns as f64 / interval.as_nanos().max(1) as f64;
-        // Threads that wait for each other are not starved by the host. Without this lower bound,
-        // a broker that spins on many threads would stop the clock.
+        // Use the CPU share that the run received as a lower bound, because threads that compete
+        // with each other are not starved by the host. Otherwise a broker that spins on many
+        // threads would stop the clock.
         let received = share(running_ns) / cpus.min(REFERENCE_CPUS) as f64;
         (1.0 - share(max_waiting_ns)).max(received).min(1.0)
     }
@@ -124,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn most_delayed_thread_sets_the_rate() {
+    fn clock_rate_is_set_by_thread_with_longest_cpu_wait() {
         assert_eq!(rate(HOST, &[(10, 200); 9]), "1.00");
         assert_eq!(rate(HOST, &[(1, 1), (100, 550)]), "0.50");
         assert_eq!(rate(HOST, &[(1, 1), (50, 950)]), "0.00");

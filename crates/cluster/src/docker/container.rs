@@ -164,7 +164,7 @@ pub(super) async fn remove(engine: &Engine, id: &str) -> Result<(), EngineError>
         Ok(()) => Ok(()),
         Err(error) if error.to_string().contains("already in progress") => Ok(()),
         Err(_) => {
-            // Some engines cannot kill a paused container.
+            // Unpause and retry, because some engines cannot kill a paused container.
             let _ = engine.act(&format!("{path}/unpause"), &[]).await;
             engine.remove(&path, &by_force).await
         }

@@ -85,7 +85,8 @@ impl Engine {
     /// # Errors
     /// [`EngineError::Unreachable`] or [`EngineError::Unsuitable`], each with a remedy.
     pub async fn connect_to(socket: &Path) -> Result<Self, EngineError> {
-        // A pooled connection would stop working when the runtime that opened it shuts down.
+        // Disable pooling, because a pooled connection would stop working when the runtime that
+        // opened it shuts down.
         let client = Client::builder()
             .unix_socket(socket)
             .no_proxy()
@@ -263,7 +264,8 @@ impl Engine {
         Err(EngineError::Refused { request: name, status: status.as_u16(), message })
     }
 
-    /// The host name is only used for the `Host` header: the client connects to the Unix socket.
+    /// Returns the URL for an API path. Its host name is only used for the `Host` header, because
+    /// the client connects to the Unix socket.
     fn url(&self, path: &str) -> String {
         match self.info.api_version.as_str() {
             "" => format!("http://localhost{path}"),

@@ -20,9 +20,9 @@ pub(super) const RECIPE: &str = "highwater.recipe";
 /// The intended lifetime of containers and networks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lifetime {
-    /// Until the creating process exits, after which they are orphans.
+    /// The resources last until the creating process exits, after which they are orphans.
     Driver,
-    /// Until explicitly removed. Used for manually operated clusters.
+    /// The resources last until explicitly removed. Used for manually operated clusters.
     Kept,
 }
 

@@ -139,7 +139,7 @@ async fn remove_network(engine: &Engine, id: &str) -> Result<(), EngineError> {
     let started_at = Instant::now();
     loop {
         match engine.remove(&format!("/networks/{id}"), &[]).await {
-            // "has active endpoints"
+            // Retry on 403 ("has active endpoints"): removed containers detach with a delay.
             Err(EngineError::Refused { status: 403, .. })
                 if started_at.elapsed() < NETWORK_TIMEOUT =>
             {

@@ -269,7 +269,8 @@ impl Backend for Docker {
             Err(error) => Err(error.into()),
         };
         if started.is_err() {
-            // A wrapper script that is stuck at the gate would be reported as a running node.
+            // Remove the container. Otherwise its wrapper script, still blocked on the gate FIFO,
+            // would be reported as a running node.
             let killed = container::remove(&self.engine, &id).await;
             if killed.is_ok() {
                 *lock(&slot.container) = None;
@@ -315,8 +316,8 @@ impl Backend for Docker {
         };
         let (id, status) = self.alive(node, action).await?;
         if let (Status::Paused { pid }, Signal::Term) = (status, signal) {
-            // Signalling through Docker would unpause the container. A direct signal stays pending
-            // until it is resumed.
+            // Signal the process directly, so that the signal stays pending until the node is
+            // resumed. Signalling through Docker would unpause the container.
             return kill(Pid::from_raw(pid), signal::Signal::SIGTERM)
                 .map_err(|error| failed(node, action, &error.to_string()));
         }

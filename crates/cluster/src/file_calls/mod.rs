@@ -241,9 +241,9 @@ pub enum AtCall {
     CutPower(Side, CutPower),
     /// Fails the call without executing it.
     Fail(FileError),
-    /// Delays the call and reports when the delay ends.
+    /// Delays the call, and notifies the caller that armed the fault once the delay has ended.
     Delay(Duration),
-    /// Delays the call and reports when the delay starts.
+    /// Delays the call, and notifies the caller that armed the fault as soon as the delay starts.
     BeginDelay(Duration),
 }
 

@@ -75,7 +75,8 @@ pub(super) fn next(listener: &OwnedFd) -> io::Result<Option<BlockedCall>> {
         id: seen.id,
         thread: seen.pid,
         call: known.call,
-        // The path is unavailable, and irrelevant, if the thread has since died.
+        // Fall back to an empty path. It cannot be read if the thread has since died, and is then
+        // not needed.
         path: path.unwrap_or_default(),
         open,
     }))

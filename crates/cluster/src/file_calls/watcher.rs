@@ -172,8 +172,8 @@ impl FileCallWatcher {
         match then {
             AtCall::Kill(_) => end(process)?,
             AtCall::CutPower(side, cut) => {
-                // Other threads must not run after the file system shuts down. See
-                // `Cluster::power_off`.
+                // Stop all threads first, so that none runs after the file system shuts down.
+                // `Cluster::power_off` explains why.
                 stop(process)?;
                 if let (Side::During, Some(path), Some(synced)) =
                     (side, process.path_of(&stopped), synced)
@@ -275,8 +275,9 @@ fn is_gone(error: &io::Error) -> bool {
 /// For `Side::After`, lets the call execute, stops the node and returns true. Otherwise returns
 /// false.
 ///
-/// There is no way to observe whether a released thread has executed its call, but SIGSTOP only
-/// takes effect when the thread returns to user space.
+/// There is no direct way to observe whether a released thread has executed its call. SIGSTOP takes
+/// effect only when the thread returns to user space, so the call is complete once the thread has
+/// stopped.
 fn pass(
     listener: &OwnedFd,
     process: &Watched,

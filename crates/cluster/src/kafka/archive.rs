@@ -29,7 +29,8 @@ const FORMAT_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The message that Kafka 4.x logs when it is ready.
 const STARTED: &str = "Kafka Server started";
-/// An arbitrary 16-byte id in base64. The training broker has no peers.
+/// Cluster id of the broker that is started to build the archive. It has no peers, so any 16 bytes
+/// in base64 work.
 const CLUSTER_ID: &str = "AAAAAAAAAAAAAAAAAAAAAA";
 
 /// The inputs of a CDS archive.
@@ -113,7 +114,7 @@ impl Recipe<'_> {
                      slowly: {reason}. To retry, remove {}",
                     note.display()
                 ));
-                // If the marker cannot be written, the next run retries the build.
+                // Ignore a write error: without the marker, the next run retries the build.
                 let _ = fs::write(note, reason);
                 None
             }

@@ -57,7 +57,7 @@ pub(super) fn wait(child: &mut Child, deadline: Duration) -> Result<ExitStatus, 
 
 /// Kills and reaps `child`.
 pub(super) fn end(child: &mut Child) {
-    // An error means that it has already exited.
+    // Ignore an error: it means that the child has already exited.
     let _ = child.kill();
     let _ = child.wait();
 }

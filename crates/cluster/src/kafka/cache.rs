@@ -70,7 +70,7 @@ fn remove_scratch(cache: &Path) {
     for entry in fs::read_dir(cache).into_iter().flatten().flatten() {
         let name = entry.file_name();
         if SCRATCH.iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
-            // A failure only wastes disk space.
+            // Ignore an error: a leftover directory only wastes disk space.
             let _ = fs::remove_dir_all(entry.path());
         }
     }
@@ -111,7 +111,7 @@ pub(super) fn jars(
             "expected MAJOR.MINOR.PATCH, such as {DEFAULT_VERSION}"
         )));
     }
-    // Concurrent runs download only once.
+    // Lock the cache, so that only one of several concurrent runs downloads the version.
     let _lock = lock(cache, progress)?;
     if libs.is_dir() {
         return Ok(libs);

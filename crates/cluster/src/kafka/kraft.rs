@@ -159,8 +159,8 @@ fn with_faketime(launch: Launch, node: &NodeSpec, library: &Path) -> Launch {
         ("FAKETIME_CACHE_DURATION", "1".to_owned()),
         ("DONT_FAKE_MONOTONIC", "1".to_owned()),
         ("FAKETIME_DONT_FAKE_MONOTONIC", "1".to_owned()),
-        // Otherwise, with some glibc versions, every timed wait in the JVM returns immediately and
-        // the node spins.
+        // Disable libfaketime's monotonic clock workaround. With some glibc versions, it makes
+        // every timed wait in the JVM return immediately, so the node spins.
         ("FAKETIME_FORCE_MONOTONIC_FIX", "0".to_owned()),
         ("NO_FAKE_STAT", "1".to_owned()),
     ];
@@ -182,7 +182,7 @@ fn cluster_id(seed: u64) -> String {
         })
     };
     let id: String = (0..22).map(|index| char::from(ALPHABET[usize::from(bits(index))])).collect();
-    // Kafka's tools parse an id with a leading dash as a flag.
+    // Derive another id if this one starts with a dash, which Kafka's tools would parse as a flag.
     if id.starts_with('-') { cluster_id(seed.wrapping_add(1 << 63).wrapping_add(1)) } else { id }
 }
 

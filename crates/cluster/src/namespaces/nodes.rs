@@ -115,7 +115,8 @@ impl Namespaces {
         let started_at = Instant::now();
         loop {
             let watched = self.with_process(node, "watch", |process| Ok(process.is_stopped()));
-            // A signal that was pending during the pause may terminate the process on resume.
+            // Treat an exited process as resumed: a signal that was pending during the pause may
+            // have terminated it.
             if !stopped && matches!(watched, Err(BackendError::State { .. })) {
                 return Ok(());
             }
@@ -124,7 +125,7 @@ impl Namespaces {
                 return Ok(());
             }
             if stopped {
-                // A concurrently forked child may have missed the signal.
+                // Resend SIGSTOP, because a concurrently forked child may have missed it.
                 self.with_process(node, "pause", |process| {
                     process.signal_all(signal::Signal::SIGSTOP)
                 })?;
@@ -345,7 +346,7 @@ impl Backend for Namespaces {
         deadline: Duration,
     ) -> Result<CallMet, BackendError> {
         let watcher = self.file_calls(node)?;
-        // A delayed call is reported only after the delay.
+        // Extend the deadline by the delay, because a delayed call is reported only afterwards.
         let deadline = match &then {
             AtCall::Delay(delay) => deadline + *delay,
             _ => deadline,
@@ -367,7 +368,7 @@ impl Backend for Namespaces {
     }
 
     async fn collect(&self, _node: &NodeSpec) -> Result<Vec<PathBuf>, BackendError> {
-        // Nodes write all output directly to their directories.
+        // There is nothing to collect: nodes write all output directly to their directories.
         Ok(Vec::new())
     }
 

@@ -105,7 +105,8 @@ pub fn settle_inside() -> Result<(), BackendError> {
     thread::Builder::new()
         .name("lifeline".into())
         .spawn(|| {
-            // Returns when the outer process exits, even if that happened before `set_pdeathsig`.
+            // Block until the outer process exits and so closes stdin. This also covers an exit
+            // before `set_pdeathsig` was called.
             let _ = io::stdin().lock().read_to_end(&mut Vec::new());
             std::process::exit(70);
         })
@@ -193,7 +194,7 @@ pub(super) fn wait_and_forward(child: Pid, signals: &SigSet) -> io::Result<ExitS
         }
         match signals.wait()? {
             Signal::SIGCHLD => {}
-            // If the child has just exited, the next iteration reaps it.
+            // Ignore an error: if the child has just exited, the next iteration reaps it.
             other => drop(kill(child, other)),
         }
     }

@@ -46,7 +46,7 @@ const NETWORK_HEADER: u32 = 1;
 const TRANSPORT_HEADER: u32 = 2;
 const EQUAL: u32 = 0;
 const NOT_EQUAL: u32 = 1;
-/// Accepts packets if no process is bound to the queue.
+/// Queue flag that makes the kernel accept packets if no process is bound to the queue.
 const QUEUE_BYPASS: u16 = 1;
 
 /// Name of the table of drop rules.
@@ -62,7 +62,7 @@ struct Hook {
 
 const INPUT: Hook = Hook { number: 1, priority: 0, chain_type: "filter" };
 const OUTPUT: Hook = Hook { number: 3, priority: 0, chain_type: "filter" };
-/// Runs before the drop rules, so impairments apply before network partitions.
+/// An output hook that runs before the drop rules, so impairments apply before network partitions.
 const EARLY_OUTPUT: Hook = Hook { number: 3, priority: -150, chain_type: "filter" };
 const PREROUTING: Hook = Hook { number: 0, priority: -100, chain_type: "nat" };
 
@@ -144,7 +144,7 @@ fn replace(table: &str, chains: &[Chain]) -> io::Result<()> {
 
 /// Applies the changes as one atomic transaction.
 fn batch(mut changes: Vec<Message>) -> io::Result<()> {
-    // One ack is enough, because the kernel always reports errors.
+    // Request an ack only for the last change. The kernel reports errors for the others regardless.
     if let Some(last) = changes.last_mut() {
         last.flags |= NLM_F_ACK;
     }

@@ -34,7 +34,8 @@ const TCA_TBF_BURST: u16 = 6;
 const TC_H_ROOT: u32 = u32::MAX;
 /// `TC_LINKLAYER_ETHERNET`, which lets the kernel compute packet transmission times.
 const ETHERNET: u8 = 1;
-/// The burst is one full packet. The backlog is large so that a rate limit causes no packet loss.
+/// Burst and backlog sizes of the token bucket. The burst fits one full packet. The backlog is
+/// large so that a rate limit causes no packet loss.
 const BURST_BYTES: u32 = 2 * 1024;
 const BACKLOG_BYTES: u32 = 4 * 1024 * 1024;
 
@@ -123,7 +124,7 @@ fn token_bucket(kbit_per_s: u32) -> Vec<u8> {
     bucket
 }
 
-/// `struct ifinfomsg`.
+/// Encodes `struct ifinfomsg`, the fixed header of a link request.
 fn link_head(index: u32, is_up: bool) -> Vec<u8> {
     let up = if is_up { IFF_UP } else { 0 };
     [0, index, up, up].iter().flat_map(|number| number.to_ne_bytes()).collect()

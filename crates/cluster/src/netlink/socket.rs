@@ -27,7 +27,8 @@ const REQUEST_BYTES: usize = 4 * 1024 * 1024;
 pub(super) fn execute(protocol: SockProtocol, messages: &[Message]) -> io::Result<()> {
     let socket = socket(AddressFamily::Netlink, SockType::Raw, SockFlag::SOCK_CLOEXEC, protocol)?;
     bind(socket.as_raw_fd(), &NetlinkAddr::new(0, 0))?;
-    // Only the host's root may exceed the kernel's buffer limit, and only large clusters need to.
+    // Try to exceed the kernel's send buffer limit, which requires root on the host. Otherwise
+    // accept the limit, which is too small only for large clusters.
     setsockopt(&socket, sockopt::SndBufForce, &REQUEST_BYTES)
         .or_else(|_| setsockopt(&socket, sockopt::SndBuf, &REQUEST_BYTES))?;
     let mut request = Vec::new();

@@ -155,7 +155,8 @@ pub(crate) fn dropped_at(
                 dropped.arriving.extend([
                     all.on(Protocol::Udp, Port::To(port)),
                     all.on(Protocol::Tcp, Port::To(port)),
-                    // Proxied packets already have the proxy's port when they reach this chain.
+                    // Also match the proxy's port, because packets are redirected to it before the
+                    // drop rules see them.
                     all.on(Protocol::Tcp, Port::To(port + RELAY_DISTANCE)),
                     all.on(Protocol::Tcp, Port::From(port)),
                 ]);

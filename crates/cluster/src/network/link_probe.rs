@@ -110,7 +110,8 @@ async fn exchange(
     let mut arrived = BTreeSet::new();
     while Instant::now() < until && !routes.is_empty() {
         for (index, (_, socket, target)) in routes.iter().enumerate() {
-            // A local send error (EPERM from an output rule) also means that the link is blocked.
+            // Ignore a send error (EPERM from an output rule): nothing arrives, so the link counts
+            // as blocked.
             let _ = socket.try_send_to(&(index as u64).to_be_bytes(), *target);
         }
         let round = (Instant::now() + RESEND_INTERVAL).min(until);

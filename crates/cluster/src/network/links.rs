@@ -169,7 +169,7 @@ impl Network {
     /// # Errors
     /// As [`Network::limit`].
     pub async fn unlimit(&self, node: NodeName) -> Result<Option<f64>, BackendError> {
-        // On a retry, the limit may already be removed.
+        // Skip the removal if an earlier attempt has already removed the limit.
         if self.limits.lock().await.contains_key(&node) {
             self.backend.shape(node, None).await?;
         }

@@ -11,8 +11,9 @@ use wire::WireError;
 use crate::highwater::ADMIN_PORT;
 use crate::node::NodeSpec;
 
-/// Shared by all probes. Nodes are on a private network that a proxy cannot reach. Pooling is off
-/// because a connection to a killed node would stall the first probe after its restart.
+/// The HTTP client shared by all probes. It ignores HTTP proxies, which cannot reach the nodes'
+/// private network. Pooling is off because a connection to a killed node would stall the first
+/// probe after its restart.
 static CLIENT: LazyLock<reqwest::Result<Client>> = LazyLock::new(|| {
     Client::builder()
         .no_proxy()

@@ -14,7 +14,7 @@ use wire::{Api, Call, Connection, Pool, Timeout, WireError};
 use crate::deadline::Deadline;
 use crate::node::{NodeSpec, OBSERVER_PORT};
 
-/// Returns a request timeout that CPU starvation extends.
+/// Returns a request timeout that is extended while the run is starved of CPU.
 pub(super) const fn request_timeout(duration: Duration) -> Timeout {
     Timeout {
         duration,
@@ -66,7 +66,8 @@ pub async fn send_once<R: Request>(
     request_timeout(timeout).run(&address, exchange).await
 }
 
-/// Returns `None` if `partition` does not have the form `topic-index`.
+/// Converts a partition name and leader epoch to a request target. Returns `None` if `partition`
+/// does not have the form `topic-index`.
 pub(crate) fn target(partition: &Key, leader_epoch: i32) -> Option<Target<'_>> {
     partition.split().map(|(topic, partition)| Target { topic, partition, leader_epoch })
 }

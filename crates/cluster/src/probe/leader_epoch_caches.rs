@@ -20,7 +20,8 @@ use wire::{Connection, WireError, requests};
 use super::client::{fetched_partitions, target};
 use super::replicas::EpochStart;
 
-/// Version 12 added the last fetched epoch. Version 13 replaces topic names with ids.
+/// The only usable Fetch version: 12 added the last fetched epoch, and 13 replaces topic names with
+/// ids.
 const VERSIONS: Versions = 12..=12;
 /// Maximum requests per probe, to limit the load on the node. Each covers all partitions.
 const MAX_REQUESTS: usize = 8;
@@ -205,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn error_response_ends_walk() {
+    fn error_response_stops_further_epoch_requests() {
         let mut walk = Walk::from(3);
         walk.advance(EpochLookup::Failed);
         assert_eq!((walk.next, walk.entries()), (None, vec![]));

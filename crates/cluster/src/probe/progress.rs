@@ -1,7 +1,8 @@
 //! Detects whether a recovering cluster is making progress.
 //!
-//! Only a state better than every earlier one counts, and offsets count only up to the first log
-//! end that a leader reported. So neither flapping nor continued writes can extend a wait for ever.
+//! A sample counts as progress only if it is better than every earlier one, and offsets are capped
+//! at the first log end offset that the leader reported. Neither a flapping ISR nor continued
+//! writes can therefore extend a wait forever.
 
 use std::collections::BTreeMap;
 
@@ -87,7 +88,7 @@ mod tests {
     use crate::probe::PartitionView;
 
     #[test]
-    fn flapping_is_progress_only_the_first_time() {
+    fn isr_growth_counts_as_progress_only_above_its_previous_maximum() {
         let mut progress = Progress::default();
         let samples: [&[u32]; 6] = [&[1], &[1, 2], &[], &[2], &[2, 3], &[1, 2, 3]];
         let improved = samples.map(|isr| {
@@ -103,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn catching_up_is_progress_but_following_new_writes_is_not() {
+    fn follower_offset_counts_as_progress_only_up_to_initial_leader_log_end() {
         let (mut progress, key) = (Progress::default(), Key::from("t-0"));
         let samples = [(100, 10), (110, 60), (120, 60), (130, 130), (140, 140)];
         let improved = samples.map(|(leader, follower)| {

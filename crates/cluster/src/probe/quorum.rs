@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn highest_epoch_wins_and_error_responses_are_ignored() {
+    fn quorum_view_uses_highest_epoch_and_ignores_error_responses() {
         let not_leader = 6;
         let responses = [response(1, 3, 0), response(2, 4, 0), response(3, 9, not_leader)];
         let view = newest(responses.into_iter()).unwrap();

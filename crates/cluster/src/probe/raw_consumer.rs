@@ -31,7 +31,8 @@ const MAX_BYTES: i32 = 16 * 1024;
 /// Maximum lag in offsets. Beyond it, the consumer skips to the high watermark, which is the
 /// boundary under test.
 const MAX_LAG: i64 = 200;
-/// An offset distance by which no log can grow between two requests.
+/// Distance to add to an offset to get past the log end. No log grows this much between two
+/// requests.
 const FAR_OFFSET: i64 = 1 << 40;
 const FAR_EPOCH: i32 = 1_000_000;
 
@@ -75,13 +76,15 @@ impl RawConsumer {
             .collect();
         let mut response = send_fetch(connection, &self.positions_of(&epochs), MAX_BYTES).await?;
         if self.reset_out_of_range(connection, &response, &epochs).await? {
-            // Retention could pass the new position before the next poll.
+            // Fetch again now, because retention could delete the records at the new position
+            // before the next poll.
             response = send_fetch(connection, &self.positions_of(&epochs), MAX_BYTES).await?;
         }
         let mut positions = self.positions_of(&epochs);
         let mut served = served(&response, node, &positions);
         positions.retain(|key, _| served.contains_key(*key));
-        // The node served these epochs, so its epochs are at least this high from now on.
+        // Send the invalid fetches. The node has just accepted these leader epochs, and epochs
+        // never decrease, so any lower epoch is certain to be stale.
         for invalid in
             [InvalidFetch::StaleEpoch, InvalidFetch::FutureEpoch, InvalidFetch::PastLogEnd]
         {
@@ -181,7 +184,8 @@ async fn send_fetch(
     connection.send(versions::FETCH, &request).await
 }
 
-/// Converts the partitions without an error. The caller that records them sets the request time.
+/// Converts each successful partition of a Fetch response to a history value. The request time is
+/// left at 0 for the caller to set.
 fn served(
     response: &FetchResponse,
     node: &NodeSpec,
@@ -231,7 +235,8 @@ mod tests {
     use super::*;
     use crate::batches::tests::{batch, mark};
 
-    /// Responds as n2, which leads `t-0` with offsets 50 to 60 and returns `error` for others.
+    /// Mocks broker n2 as the leader of `t-0` with offsets 50 to 60. A fetch at any other offset
+    /// returns `error`.
     fn respond(request: &Received, error: ResponseError) -> anyhow::Result<Reply> {
         let name = topic_name("t");
         match request.api {

@@ -105,7 +105,8 @@ pub async fn watch_recovery(
     let deadline = Deadline::after(budget);
     let (mut targets, mut progress) = (HwTargets::default(), Progress::default());
     loop {
-        // Read first: a sample from before the expiry does not show that the cluster was late.
+        // Check the deadline before sampling. Only a sample taken after it expired proves that the
+        // cluster did not recover in time.
         let mut expiry = deadline.expiry();
         let view = cluster_view(nodes, keys).await;
         let mut report = build_report(&view, keys);
@@ -242,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn full_isr_everywhere_is_recovered() {
+    fn cluster_is_recovered_when_all_brokers_report_full_isr() {
         assert!(build_report(&view(&partition(Some(1), &[1, 2, 3]), &[]), &[key()]).is_recovered());
     }
 
@@ -326,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn leader_without_offsets_is_stuck_unless_unresponsive() {
+    fn high_watermark_is_stuck_if_responsive_leader_reports_no_offsets() {
         let view = view(&partition(Some(1), &[1, 2, 3]), &[]);
         let none = BTreeMap::new();
         let stuck = HwTargets::default().unreached(&view, &none, &BTreeSet::new());

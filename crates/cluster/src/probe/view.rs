@@ -201,14 +201,14 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_leader_epoch_wins() {
+    fn view_uses_response_with_highest_leader_epoch() {
         let silent = Err(WireError::Deadline { address: "n3".into(), waited_ms: 1 });
         let view = merged([Ok(metadata(1, 4, &[1, 2, 3])), Ok(metadata(2, 5, &[2, 3])), silent]);
         assert_eq!((view.leader, view.leader_epoch), (Some(NodeName::new(2)), 5));
     }
 
     #[test]
-    fn leader_response_wins_within_an_epoch() {
+    fn view_prefers_response_of_leader_when_epochs_are_equal() {
         let view = merged(
             [metadata(2, 5, &[1, 2]), metadata(2, 5, &[2]), metadata(2, 5, &[1, 2, 3])].map(Ok),
         );

@@ -212,7 +212,7 @@ impl IsrChanges {
             } else {
                 continue;
             }
-            // The receiver is dropped when the run ends.
+            // Ignore a send error: the receiver is dropped when the run ends.
             let _ = subscriber.send(change);
         }
         Ok(())

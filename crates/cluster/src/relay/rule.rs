@@ -189,7 +189,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn oldest_matching_rule_wins() {
+    fn oldest_rule_is_chosen_when_several_match() {
         let nodes = |ids: &[u32]| ids.iter().copied().map(NodeName::new).collect();
         let rule = |action, side, message: &str| Rule {
             action,

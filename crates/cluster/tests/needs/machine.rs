@@ -122,7 +122,7 @@ fn is_named(variable: &str, need: Need) -> bool {
     let words: Vec<&str> = list.split(',').map(str::trim).filter(|word| !word.is_empty()).collect();
     let known =
         |word: &&str| *word == "everything" || Need::ALL.iter().any(|need| need.name() == *word);
-    // A typo would otherwise hide a missing prerequisite.
+    // Reject unknown names, because a typo would otherwise hide a missing prerequisite.
     if let Some(word) = words.iter().find(|word| !known(word)) {
         panic!("{variable} lists the unknown prerequisite `{word}`");
     }

@@ -27,9 +27,9 @@ use crate::packets::Packets;
 const DUPLICATE_MARK: u32 = 0x4857;
 /// Timeout for the worker thread to open its queue.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
-/// Autocorking holds small writes until earlier data has left the host. That is immediate on a real
-/// link, but here the data waits in the queue, so a request written in two parts would be delayed
-/// twice.
+/// The sysctl for disabling TCP autocorking, which holds small writes until earlier data has left
+/// the host. That is immediate on a real link, but here the data waits in the queue, so a request
+/// written in two parts would be delayed twice.
 const AUTOCORKING: &str = "/proc/sys/net/ipv4/tcp_autocorking";
 /// Minimum size of an IPv4 header.
 const IP_HEADER_BYTES: usize = 20;
@@ -59,7 +59,7 @@ fn lock(counters: &Counters) -> MutexGuard<'_, Done> {
 /// A handle that impairs one sender's packets until it is dropped.
 pub struct Impairer {
     counters: Counters,
-    /// A pipe whose closing stops the thread.
+    /// The write end of a pipe. Closing it stops the worker thread.
     wake: Option<OwnedFd>,
     thread: Option<JoinHandle<()>>,
     namespace: Arc<NetworkNamespace>,
@@ -92,7 +92,7 @@ impl Impairer {
             let worked = worker_namespace.inside_here(|| {
                 fs::write(AUTOCORKING, "0")?;
                 let worker = Worker::open(number, LinkModel::new(impairment, rng), counted)?;
-                // If the caller has stopped waiting, it also stops this thread.
+                // Ignore a send error: a caller that stopped waiting will stop this thread.
                 let _ = ready.send(Ok(()));
                 worker.work(&woken)
             });
@@ -112,7 +112,7 @@ impl Impairer {
         opened.recv_timeout(OPEN_TIMEOUT).map_err(|_| {
             io::Error::new(io::ErrorKind::TimedOut, "timed out opening the netfilter queue")
         })??;
-        // If the thread exits, packets bypass the queue.
+        // Start sending packets to the queue. They bypass it if the worker thread exits.
         impairer.namespace.inside(|| queue_packets(number, packets, DUPLICATE_MARK))?;
         impairer.has_rules = true;
         Ok(impairer)

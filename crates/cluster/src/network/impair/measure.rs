@@ -165,7 +165,7 @@ pub(super) async fn measure(
             datagram.splice(..4, number.to_be_bytes());
             let now = u64::try_from(started_at.elapsed().as_nanos()).unwrap_or(u64::MAX);
             datagram.splice(4..12, now.to_be_bytes());
-            // A local send error counts as packet loss.
+            // Ignore a send error, so that the datagram is counted as lost.
             let _ = from.send_to(&datagram, target).await;
         }
         // Start the timeout after the last send, which may be much delayed on a busy host.

@@ -35,7 +35,7 @@ pub(super) fn matches(
             Endpoint::Clients => Some(driver),
         };
         let Some(there) = address.map(Packets::to) else { continue };
-        // The port distinguishes client traffic from probes.
+        // Match clients by port, because they share the driver's address with the probes.
         let port = match (from, end) {
             (Endpoint::Clients, _) => Port::To(CLIENT_PORT),
             (_, Endpoint::Clients) => Port::From(CLIENT_PORT),

@@ -28,7 +28,7 @@ const NLMSG_ERROR: u16 = 2;
 /// Sizes of the netlink header and of the netfilter header that follows it.
 const HEADER_BYTES: usize = 16;
 const FAMILY_BYTES: usize = 4;
-/// Larger than any message, because the kernel segments queued packets to the MTU.
+/// Read buffer size. Any message fits, because the kernel segments queued packets to the MTU.
 const BUFFER_BYTES: usize = 128 * 1024;
 /// Socket receive buffer size. Packets are dropped when it is full.
 const SOCKET_BYTES: usize = 8 * 1024 * 1024;
