@@ -48,7 +48,8 @@ impl Connection {
         Self::open_with_receive_buffer(address, None)
     }
 
-    /// Like [`Self::open`]. A small buffer makes the broker send a large response in parts.
+    /// Like [`Self::open`], but sets the socket's receive buffer size to `bytes`. A small buffer
+    /// makes the broker send a large response in parts.
     pub fn open_with_receive_buffer(
         address: &str,
         bytes: Option<u32>,
@@ -63,7 +64,7 @@ impl Connection {
                 supported: ApiVersionsResponse::default(),
                 older_by: 0,
             };
-            // Every broker supports version 0.
+            // Send `ApiVersions` in version 0, which every broker supports.
             let request = connection.encode_in(0, &ApiVersionsRequest::default())?;
             connection.supported = connection.round_trip(request).await?.decode()?;
             Ok(connection)
@@ -75,8 +76,8 @@ impl Connection {
         &self.address
     }
 
-    /// Emulates an old client by using API versions `older_by` below the newest common one,
-    /// wrapping around within the common range.
+    /// Emulates an old client: each request is sent `older_by` versions below the newest that both
+    /// sides support. `older_by` is taken modulo the number of common versions.
     #[must_use]
     pub const fn in_older_versions(mut self, older_by: u32) -> Self {
         self.older_by = older_by;

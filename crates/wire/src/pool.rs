@@ -23,7 +23,7 @@ pub struct Pool {
 #[derive(Debug)]
 struct Entry {
     connection: Connection,
-    /// A socket only works while the runtime that opened it is running.
+    /// The runtime that opened the connection. The socket works only while that runtime is running.
     runtime: runtime::Id,
     opened_at: Instant,
 }
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn reused_connection_does_not_keep_an_older_version() {
+    async fn api_version_is_chosen_per_request_on_reused_connection() {
         let (pool, broker, request) = (Pool::new(Duration::MAX), broker(None).await, metadata(&[]));
         for (older_by, version) in [(2, 10), (0, 12), (1, 11)] {
             let response = pool.exchange(broker.address(), 9..=12, older_by, &request).await;

@@ -23,7 +23,7 @@ pub struct ProducerId {
 }
 
 impl ProducerId {
-    /// For a producer that is not idempotent; its sequence numbers are [`NO_SEQUENCE`].
+    /// The ID and epoch of a non-idempotent producer, whose sequence numbers are [`NO_SEQUENCE`].
     pub const NONE: Self = Self { id: -1, epoch: -1 };
 }
 
@@ -91,7 +91,8 @@ pub fn decode_batches(mut bytes: Bytes, from: i64) -> Result<(Vec<Record>, i64),
 /// Splits off the first batch and returns it with the offset after it, or `None` if it is
 /// incomplete.
 pub fn split_batch(bytes: &mut Bytes) -> Option<(Bytes, i64)> {
-    // Base offset, length, leader epoch, magic, CRC, attributes and last offset delta.
+    // Size of the header fields up to the last one needed here: base offset, length, leader epoch,
+    // magic, CRC, attributes and last offset delta.
     const HEADER: usize = 27;
     let mut header = bytes.get(..HEADER)?;
     let base = header.get_i64();

@@ -34,7 +34,8 @@ pub struct Router {
     leaders: BTreeMap<TopicPartition, String>,
     /// Highest leader epoch that any broker has reported for each partition.
     epochs: BTreeMap<TopicPartition, i32>,
-    /// Not pooled: like a real producer's connections, these last until they fail.
+    /// Connections to leaders, by address. They bypass the shared pool so that, like a real
+    /// producer's, they stay open until they fail.
     connections: BTreeMap<String, Connection>,
 }
 
@@ -184,7 +185,8 @@ impl Router {
         Call { exchange: self.timeout.bound(&address, exchange), decode: R::decode_response }
     }
 
-    /// Picks how far below the newest API versions to stay, to cover older clients.
+    /// Randomly picks how many versions below the newest to send requests in, so that the versions
+    /// of older clients are also tested.
     fn older_by(&mut self) -> u32 {
         if self.rng.random_bool(0.5) { 0 } else { self.rng.random() }
     }

@@ -26,7 +26,8 @@ impl Timeout {
         Self { duration, ..self }
     }
 
-    /// Runs an exchange with the broker at `address`. A ready result wins over an expired timeout.
+    /// Runs an exchange with the broker at `address` under this timeout. A result that is ready is
+    /// returned even if the timeout has also expired.
     pub async fn run<T>(
         self,
         address: &str,

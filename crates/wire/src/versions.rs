@@ -46,12 +46,12 @@ pub const OFFSET_FETCH: Versions = 1..=7;
 pub const OFFSET_FOR_LEADER_EPOCH: Versions = 3..=4;
 /// Versions that identify topics by name.
 pub const PRODUCE: Versions = 7..=11;
-/// For both `AlterUserScramCredentials` and `DescribeUserScramCredentials`.
+/// Versions of both `AlterUserScramCredentials` and `DescribeUserScramCredentials`.
 pub const SCRAM_CREDENTIALS: Versions = 0..=0;
 pub const SYNC_GROUP: Versions = 3..=5;
 
-/// Picks the version `older_by` below the newest common one, wrapping around within the common
-/// range.
+/// Picks the API version that is `older_by` below the newest that both client and broker support.
+/// `older_by` is taken modulo the number of common versions.
 pub(crate) fn negotiate(
     address: &str,
     supported: &ApiVersionsResponse,

@@ -38,7 +38,8 @@ const ACKS_ALL: i16 = -1;
 pub struct Target<'a> {
     pub topic: &'a str,
     pub partition: i32,
-    /// A replica in another leader epoch rejects the request, unless this is [`NO_EPOCH`].
+    /// The expected leader epoch. A replica in another epoch rejects the request, unless this is
+    /// [`NO_EPOCH`].
     pub leader_epoch: i32,
 }
 
@@ -51,7 +52,8 @@ impl<'a> Target<'a> {
         Self::fenced(tp, NO_EPOCH)
     }
 
-    /// Returns a fetch position without divergence detection.
+    /// Returns a fetch position at `offset`. It has no last fetched epoch, so the broker does not
+    /// check for log divergence.
     pub const fn at(self, offset: i64) -> FetchPosition<'a> {
         FetchPosition { target: self, offset, last_fetched_epoch: NO_EPOCH }
     }
@@ -100,14 +102,15 @@ pub fn fetch(positions: &[FetchPosition<'_>], max_bytes: i32) -> FetchRequest {
         .with_topics(topics)
 }
 
-/// Like [`fetch`], from pairs of partition and offset, without fencing.
+/// Like [`fetch`], but takes (partition, offset) pairs and sends no leader epoch.
 pub fn fetch_from(offsets: &[(TopicPartition, i64)], max_bytes: i32) -> FetchRequest {
     let positions: Vec<_> =
         offsets.iter().map(|(tp, offset)| Target::unfenced(tp).at(*offset)).collect();
     fetch(&positions, max_bytes)
 }
 
-/// Builds a consumer's lookup of the first record at or after `timestamp` (epoch ms or a sentinel).
+/// Builds a consumer's `ListOffsets` request for the first record at or after `timestamp`, which is
+/// in epoch ms or a special value such as [`LATEST`].
 pub fn list_offsets(targets: &[Target<'_>], timestamp: i64) -> ListOffsetsRequest {
     let partitions = targets.iter().map(|target| {
         let partition = ListOffsetsPartition::default()
@@ -122,7 +125,7 @@ pub fn list_offsets(targets: &[Target<'_>], timestamp: i64) -> ListOffsetsReques
     ListOffsetsRequest::default().with_replica_id(CONSUMER).with_topics(topics)
 }
 
-/// Like [`list_offsets`], for one partition, without fencing.
+/// Like [`list_offsets`], but takes one partition and sends no leader epoch.
 pub fn list_offset(tp: &TopicPartition, timestamp: i64) -> ListOffsetsRequest {
     list_offsets(&[Target::unfenced(tp)], timestamp)
 }
