@@ -85,7 +85,7 @@ impl From<FaultKind> for String {
     }
 }
 
-/// Unlike `FromStr`, also accepts faults that cannot be scheduled.
+/// Parses a fault name. Unlike `FromStr`, this also accepts faults that cannot be scheduled.
 impl TryFrom<String> for FaultKind {
     type Error = String;
 

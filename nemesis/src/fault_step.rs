@@ -76,7 +76,7 @@ impl FaultStep {
     /// Returns the cluster capabilities that the step requires.
     pub fn needs(&self) -> impl Iterator<Item = Needs> + use<> {
         let spec = self.fault.spec();
-        // An optional `CALL of FILE` clause adds a requirement to the fault's own.
+        // A step with the optional `CALL of FILE` clause also needs file system call interception.
         let at_a_call = spec.steps[self.form].names_a_call() && !self.args.words.is_empty();
         [Some(spec.needs), at_a_call.then_some(Needs::FileCalls)].into_iter().flatten()
     }
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn each_synonym_has_a_verb_and_shadows_none() {
+    fn each_synonym_appears_exactly_once_among_step_verbs() {
         let verbs = [FaultStep::verbs(), HealStep::verbs()].concat();
         for (synonym, _) in crate::synonyms::VERBS {
             assert_eq!(verbs.iter().filter(|verb| **verb == synonym).count(), 1, "{synonym}");

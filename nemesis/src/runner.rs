@@ -227,7 +227,8 @@ impl NemesisRunner {
             self.note_outcome(open.kind.spec().heal_name, id, &outcome, &open.heal_fields());
             let problems = outcome.problems.iter();
             report.problems.extend(problems.map(|(target, why)| format!("{target}: {why}")));
-            // The lingering fault, such as a full disk, may have crashed a node again.
+            // Check the nodes again: a fault that was active until now, such as a full disk, may
+            // have crashed one since the last check.
             self.ensure_running(&mut report).await;
         }
         for problem in &report.problems {
@@ -331,7 +332,7 @@ impl NemesisRunner {
         outcomes
     }
 
-    /// Heals every fault of this kind; one outcome for each.
+    /// Heals every fault of this kind and returns one outcome per fault.
     async fn heal_kind(&mut self, kind: FaultKind) -> Vec<Outcome> {
         let open = self.open.iter().filter(|(_, open)| open.kind == kind);
         let ids: Vec<u64> = open.map(|(id, _)| *id).collect();

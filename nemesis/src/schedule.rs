@@ -124,7 +124,7 @@ pub enum StepAction {
 pub struct Step {
     /// Time since the start of the workload.
     pub at_ms: u64,
-    /// Ties a heal to its fault.
+    /// The fault's ID, which its injection and its heal share.
     pub id: u64,
     pub action: StepAction,
 }
@@ -267,7 +267,7 @@ mod tests {
         schedule(plan, 3, limit_ms, &mut ChaCha8Rng::seed_from_u64(seed))
     }
 
-    /// Stored plans use these names.
+    /// The serialized names must not change, because stored plans use them.
     #[test]
     fn scenario_steps_serialize_as_strike_and_undo() {
         for json in [r#"{"strike":"kill n1"}"#, r#"{"undo":"start n1"}"#] {

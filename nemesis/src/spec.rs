@@ -48,7 +48,8 @@ pub enum Victims {
 pub enum HealedBy {
     /// `HEAL-NAME NODES`, which heals individual nodes.
     Nodes,
-    /// This verb, either alone to heal all faults of the kind, or followed by a step label.
+    /// A step that starts with this verb. The verb alone heals all faults of the kind. Followed by
+    /// a step label, it heals only that step's fault.
     Words(&'static str),
     /// There is no heal step. The fault is healed at the end of the run, if at all.
     NoStep,

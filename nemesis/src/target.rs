@@ -1,4 +1,4 @@
-//! Targets: which nodes a fault hits.
+//! Selects the nodes that a scheduled fault affects.
 
 use std::collections::BTreeSet;
 use std::fmt;

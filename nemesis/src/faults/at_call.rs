@@ -44,7 +44,7 @@ pub(super) enum CallAction {
     Fail(FileError),
     /// Delay the call, and wait for the delay to end.
     Delay(Duration),
-    /// Delay the call without waiting. The heal waits instead.
+    /// Delay the call, and return as soon as the delay starts. Healing waits for it to end.
     BeginDelay(Duration),
 }
 
@@ -160,14 +160,16 @@ impl Fault for AtCalls {
             inject_and_verify(cluster, *node, action, second.as_ref(), named)
         });
         for ((node, ..), seen) in actions.iter().zip(join_all(injections).await) {
-            // Regardless of the result, the node may have exited or may exit later.
+            // Mark the node for healing even if the injection failed, because it may have exited or
+            // may exit later.
             self.injected.insert(*node);
             results.add(node, seen);
         }
         if let Some((_, CallAction::BeginDelay(delay))) = self.named {
             self.all_done = Some(Instant::now() + delay);
         }
-        // A node that never made the sampled call was still killed in the attempt.
+        // If the call was sampled, a failed injection is indeterminate rather than skipped, because
+        // a node that never made the call was still killed in the attempt.
         Outcome::of_injection(results, !named && !actions.is_empty())
     }
 
@@ -262,8 +264,8 @@ pub(super) fn choose(
     Ok(AwaitedCalls::OfKinds(least_injected(seen, all.flatten(), rng)))
 }
 
-/// Selects the kinds of call in `seen` with the fewest injections across `all` nodes. The selection
-/// is randomly a half of `seen`, a quarter, and so on down to one kind.
+/// Selects the kinds of call in `seen` with the fewest injections across `all` nodes. The number
+/// selected is random: half of `seen`, a quarter, and so on down to one kind.
 ///
 /// The first matching call triggers the fault, so large selections trigger quickly on frequent
 /// calls, while small ones cover rare calls.
@@ -297,7 +299,7 @@ pub(super) async fn inject_at_named(
     }
     let met = action.while_starting(cluster, node, calls, NAMED_CALL_TIMEOUT).await;
     if met.is_err() {
-        // The node may already have exited.
+        // Ignore an error: the node may already have exited.
         let _ended = cluster.kill(node).await;
     }
     met

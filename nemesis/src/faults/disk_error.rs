@@ -1,4 +1,4 @@
-//! I/O errors on every access to a disk.
+//! Makes every access to a node's disk fail with an I/O error.
 
 use cluster::DiskFault;
 use history::Effect;

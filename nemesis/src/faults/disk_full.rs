@@ -1,4 +1,4 @@
-//! A full disk.
+//! Fills a node's disk. Healed by freeing the space.
 
 use cluster::DiskFault;
 use history::Effect;

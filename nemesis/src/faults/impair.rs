@@ -73,7 +73,8 @@ fn impairs(both: bool, args: &Arguments) -> Result<Constructor, String> {
     }))
 }
 
-/// Impairs `links` under the fault's id.
+/// A fault that impairs `links`. The impairment is registered under the fault's id, by which the
+/// heal removes it.
 pub(crate) struct Impair {
     id: u64,
     links: BTreeSet<Cut>,
@@ -100,7 +101,8 @@ impl Fault for Impair {
             match network.impair(self.id, &self.links, self.impairment, self.seed).await {
                 Ok(measurements) => measurements,
                 Err(error) => {
-                    // A partially applied impairment has already been rolled back.
+                    // Report the fault as skipped: a partially applied impairment has already been
+                    // rolled back.
                     return Outcome::skipped(error.to_string());
                 }
             };

@@ -27,5 +27,5 @@ pub(crate) mod spoof;
 pub(crate) mod stop;
 pub(crate) mod topics;
 
-// The former paths of these types.
+// Re-exported so that the former import paths of these types keep working.
 pub use crate::outcome::{Outcome, Status};

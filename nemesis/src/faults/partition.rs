@@ -90,8 +90,9 @@ impl Fault for Partition {
         match cluster.network().cut(self.id, self.cuts.clone()).await {
             Ok(reports) => {
                 let results = results_of(&reports);
-                // One leaking link makes this a different network partition from the one requested.
-                // A link with a stopped endpoint cannot be verified.
+                // Report the fault as installed only if at least one link was verified and none
+                // failed verification: one open link would make this a different network partition.
+                // Links with a stopped endpoint cannot be verified.
                 let seen = reports.iter().any(|report| report.holds() == Some(true));
                 let status = if seen && results.problems.is_empty() {
                     Status::Installed

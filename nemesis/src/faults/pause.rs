@@ -68,7 +68,8 @@ impl Fault for Pause {
                 Ok(Status::Paused { .. }) => {
                     cluster.backend().resume(*node).await.map(|()| json!({ "runs": true }))
                 }
-                // The node was only partly paused, or has since been killed and restarted.
+                // Resume a running node too, since it may be partly paused. This may fail
+                // harmlessly if it has since been killed and restarted.
                 Ok(Status::Running { .. }) => {
                     let thawed = cluster.backend().resume(*node).await;
                     Ok(json!({ "runs": true, "was not frozen as a whole": thawed.is_ok() }))

@@ -79,7 +79,8 @@ impl PowerOff {
         let injections =
             self.nodes.iter().map(|node| inject_at_named(cluster, *node, action, calls));
         for (node, met) in self.nodes.iter().zip(join_all(injections).await) {
-            // The node may be down even if the power loss was not confirmed.
+            // Mark the node for healing, because it may be down even if the power loss was not
+            // confirmed.
             self.injected.insert(*node);
             results.add(node, met.map(|met| lost_at(*side, met)));
         }

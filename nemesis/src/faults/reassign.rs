@@ -89,8 +89,8 @@ impl Fault for Reassign {
         json!({ "key": self.key, "to": self.to, "back": self.back })
     }
 
-    /// A timeout is indeterminate if the controller accepted the reassignment, which may still
-    /// complete.
+    /// Requests the reassignment and waits for it. If the controller accepts it but the wait times
+    /// out, the outcome is indeterminate, because the reassignment may still complete.
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
         let mut results = TargetResults::default();
         let taken = order(cluster, &self.key, Operation::Reassign(self.to.clone())).await;
@@ -144,7 +144,8 @@ async fn moved(
     }
     let took_ms = millis(deadline.elapsed());
     let mut evidence = json!({ "replicas": to, "took_ms": took_ms });
-    // An out-of-sync preferred replica cannot be elected, but the reassignment still succeeded.
+    // Record a failed election without failing the fault. An out-of-sync preferred replica cannot
+    // be elected, but the reassignment still succeeded.
     if let Err(refused) = order(cluster, key, Operation::ElectPreferred).await {
         evidence["election"] = json!(refused);
     }

@@ -48,7 +48,7 @@ impl Fault for ReplaceDisk {
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
         let mut results = TargetResults::default();
         for node in &self.nodes {
-            // The node may have been killed even if the replacement fails.
+            // Mark the node for healing, because it may be killed even if the replacement fails.
             self.injected.insert(*node);
             results.add(node, cluster.replace_disk(*node).await);
         }

@@ -55,7 +55,7 @@ pub(crate) struct Restart {
 /// A rolling restart running in the background.
 struct Roll {
     keep_going: Arc<AtomicBool>,
-    /// `None` once the task has been joined.
+    /// The background task, or `None` once it has been joined.
     work: Option<JoinHandle<TargetResults>>,
 }
 
@@ -165,7 +165,7 @@ async fn roll(
             }
         };
         if let Some(first) = first.take() {
-            // The receiver is dropped if `inject` has timed out.
+            // Ignore a send error: the receiver is dropped if `inject` has timed out.
             let _ = first.send((*node, evidence.clone()));
         }
         if let Err(error) = start_if_down(cluster, *node).await {
@@ -197,13 +197,15 @@ async fn bring_down(cluster: &Cluster, node: NodeName) -> Result<Value, String> 
         Some(expiry) => {
             json!({ "gone": true, "killed": true, "hung_ms": hung_ms, "expiry": expiry })
         }
-        // The backend failed, which is no evidence of a hung shutdown.
+        // The backend failed before the deadline expired, so record its error instead of a hung
+        // shutdown.
         None => json!({ "gone": true, "killed": true, "error": error.to_string() }),
     })
 }
 
-/// Waits for the node to rejoin its ISRs, and returns the time taken in ms if it did. The result is
-/// recorded because the next node's restart may cure a stuck partition.
+/// Waits for the node to rejoin its ISRs, and returns the time taken in ms if it did. Records the
+/// result in the history now, because restarting the next node may hide a stuck partition by making
+/// it recover.
 async fn await_rejoin(
     cluster: &Cluster,
     context: &Context,

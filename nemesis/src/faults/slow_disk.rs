@@ -1,4 +1,4 @@
-//! A slow disk.
+//! Adds latency to all I/O on a node's disk.
 
 use cluster::DiskFault;
 use history::Effect;

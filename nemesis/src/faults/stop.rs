@@ -52,7 +52,8 @@ impl Stop {
         Self { nodes, injected: BTreeSet::new(), waits: true, step_timeout: None }
     }
 
-    /// Like [`Self::new`], but injection does not wait for the nodes to exit. The heal does.
+    /// Like [`Self::new`], but waits for the nodes to exit when the fault is healed instead of when
+    /// it is injected.
     pub(crate) fn without_waiting(nodes: BTreeSet<NodeName>) -> Self {
         Self { waits: false, ..Self::new(nodes) }
     }

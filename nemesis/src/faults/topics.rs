@@ -18,9 +18,9 @@ use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 const PARTITIONS: i32 = 3;
 const MAX_REPLICAS: usize = 3;
-/// Timeout for `CreateTopics`, and again for all partitions to have leaders.
+/// Timeout for `CreateTopics`. The wait for all partitions to have leaders gets the same time.
 const CREATE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Timeout for `DeleteTopics`, and again for the deletion to reach every broker.
+/// Timeout for `DeleteTopics`. The wait for the deletion to reach every broker gets the same time.
 const DELETE_TIMEOUT: Duration = Duration::from_secs(15);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -131,7 +131,8 @@ impl Fault for Topics {
         json!({})
     }
 
-    /// A failure is indeterminate: the topic may exist anyway, so the heal must delete it.
+    /// Creates the topic. On failure the outcome is indeterminate: the topic may exist anyway, so
+    /// the heal must delete it.
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
         let mut results = TargetResults::default();
         results.add(&self.name, self.make(cluster).await);
