@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::class::Class;
 
-/// The result of a check. If a check is evaluated several times, the greatest status counts.
+/// The result of a check. If a check is evaluated several times, the worst status is kept. The
+/// variants are in order of increasing severity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum CheckStatus {
@@ -35,7 +36,7 @@ impl fmt::Display for CheckStatus {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct CheckReport {
-    /// The greatest status of all evaluations.
+    /// The worst status of all evaluations of the check.
     pub status: CheckStatus,
     /// The class of the anomaly that the check looks for.
     pub class: Class,

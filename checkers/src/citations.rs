@@ -27,7 +27,7 @@ pub(crate) fn cite(verdict: &mut Verdict, history: &History) {
     remove_unmeasured(&mut verdict.stats, history);
 }
 
-/// Removes the statistics that depend on times that the source does not have.
+/// Removes the statistics that need timestamps that the imported files lack.
 fn remove_unmeasured(stats: &mut Stats, history: &History) {
     let is_untimed = |index: u32| history.source.origin(index).has(Origin::UNTIMED);
     let mut functions = BTreeSet::new();

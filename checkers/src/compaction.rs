@@ -24,7 +24,8 @@ pub(crate) fn compactable(
         let Some(group) = keyed.get(&sent.value).filter(|_| send.outcome != Outcome::Fail) else {
             continue;
         };
-        // An indeterminate record that was never read cannot have replaced another one.
+        // Skip an indeterminate record that was never read, unless it is a tombstone. Had it
+        // superseded another record, it would have been read.
         let offset = sent.offset().or(polled.get(&sent.value).copied());
         if offset.is_some() || send.outcome == Outcome::Ok || group.tombstones {
             records.push((offset, send, *group));
@@ -49,7 +50,8 @@ pub(crate) fn compactable(
         };
         let next_ns = superseded_ns.entry(&group.key).or_insert(u64::MAX);
         removable.insert(send.invoked, expires_ns.min(*next_ns));
-        // An indeterminate tombstone leaves no trace only once it has expired.
+        // An indeterminate tombstone that was never read explains missing records only after it
+        // expires. Until then, it would be visible in the log.
         let is_written = has_offset || send.outcome == Outcome::Ok;
         *next_ns = (*next_ns).min(if is_written { send.invoked_ns } else { expires_ns });
     }

@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn rebalance_of_several_partitions_affects_each() {
+    fn rebalance_marks_every_listed_partition_as_rebalanced() {
         let given = json!({"rebalance-log": [{"event": "assign", "keys": ["k-0", "l-0", "m-0"]}]});
         let since = followed(&[("poll", json!({})), ("poll", given)]);
         assert_eq!(since.iter().map(|since| since.rebalanced).collect::<Vec<_>>(), [false, true]);

@@ -150,7 +150,7 @@ impl Findings {
         }
     }
 
-    /// Lowers the validity of each finding to at most `limit(anomaly, class)`.
+    /// Caps the severity of each finding at `limit(anomaly, class)`.
     pub(crate) fn limit(&mut self, limit: impl Fn(&str, Class) -> Validity) {
         for ((anomaly, class), found) in &mut self.found {
             let limit = limit(anomaly, *class);
@@ -327,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn reason_makes_result_unknown_unless_invalid() {
+    fn missing_evidence_makes_result_unknown_unless_already_invalid() {
         let mut findings = found(&[(True, 1)]);
         assert_eq!(findings.valid(), True);
         let mut other = Findings::default();

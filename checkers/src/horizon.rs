@@ -17,7 +17,8 @@ impl Horizon {
     pub(crate) fn new(history: &History) -> Self {
         let final_reads = match history.closing.last() {
             Some(closing) => Some(closing.index),
-            // The driver stopped before its final reads.
+            // A recorded run without a `closing` event stopped before its final reads, so put the
+            // horizon after every event.
             None => history.run_config.is_some().then_some(u64::from(NEVER)),
         };
         let last = history.nemesis.last().map(|note| note.index).max(final_reads);

@@ -32,7 +32,7 @@ pub struct Ledger {
     /// Unacknowledged writes that were read before the last fault ended, as with `acks=0`. They
     /// are not part of the ledger, but they must not vanish either.
     pub exposed_unacknowledged: u64,
-    /// Lost records by the config that permits their loss, such as `acks=1`.
+    /// Counts of lost records, keyed by the config that permits their loss, such as `acks=1`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub expected_losses: BTreeMap<String, u64>,
 }

@@ -23,7 +23,7 @@ pub(crate) struct Read {
     pub(crate) value: ValueId,
 }
 
-/// The fate of an acknowledged record, with the read that shows it.
+/// The final state of an acknowledged record, with the read that proves it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Fate {
     ReadBack,
@@ -71,13 +71,14 @@ struct Evidence<'a> {
     is_compacted: bool,
     /// Sorted by offset, then time.
     reads: Vec<Read>,
-    /// Pairs of reads between which a consumer logged nothing, highest first.
+    /// Pairs of reads between which a consumer skipped offsets, in descending offset order.
     gaps: Vec<[Read; 2]>,
-    /// The times and ends of the gaps that start below the current offset.
+    /// For each gap that starts below the current offset, its time and the read that ends it.
     open_gaps: BinaryHeap<(u64, Read)>,
-    /// The latest send among the records that were read at a reused offset.
+    /// The send time and read of the most recently sent record that was read at a reused offset.
     last_reuse: Option<(u64, Read)>,
-    /// The latest send with a known start among the records that were read.
+    /// The send time and read of the most recently sent record that was read, among those with a
+    /// logged send time.
     last_send: Option<(u64, Read)>,
 }
 
@@ -115,7 +116,8 @@ impl<'a> Evidence<'a> {
             .collect();
         gaps.sort_unstable_by(|a, b| b.cmp(a));
         reads.sort_unstable();
-        // Members of a group leave gaps for each other, but do not read the same records.
+        // Keep a gap only if the offset at one of its ends was read more than once. Otherwise
+        // another member of the same group may have consumed the offsets in between.
         gaps.retain(|gap| gap.iter().any(|end| at(&reads, end.offset).len() > 1));
         let topic = order.name().rsplit_once('-').map_or("", |(topic, _)| topic);
         let policy = order.history.source.topic_config(topic, "cleanup.policy");
@@ -145,7 +147,7 @@ impl<'a> Evidence<'a> {
         };
         let may_be_superseded = !origin.has(Origin::KEYED) || record.offset.is_none();
         match fate {
-            // Compaction never reuses an offset.
+            // Compaction cannot explain a loss that a reused offset proves.
             Fate::Lost(by) if Some(by.offset) <= record.offset => fate,
             Fate::ReadBack => fate,
             _ if !self.is_compacted => fate,
@@ -163,7 +165,8 @@ impl<'a> Evidence<'a> {
         let follows =
             |later: u64, earlier: u64| later > earlier.saturating_add(self.logs.max_skew_ns);
         let seen_ns = own.map(|read| read.time_ns).or(acknowledged_ns);
-        // A later record reused a lower offset, and nothing was read this far since.
+        // Infer a truncation if a later record reused a lower offset and no consumer has reached
+        // `offset` since.
         let truncation = self.last_reuse.filter(|(sent_ns, by)| {
             by.offset < offset
                 && seen_ns.is_some_and(|seen_ns| follows(*sent_ns, seen_ns))
@@ -175,7 +178,8 @@ impl<'a> Evidence<'a> {
         match (own, other, truncation) {
             (Some(own), Some(other), _) if other > own => Fate::Lost(*other),
             (None, ..) if self.order.is_read(value) => Fate::ReadBack,
-            // After a truncation, a running consumer is already past the offsets that are reused.
+            // The other value was read before this record was acknowledged, so it proves no loss: a
+            // running consumer does not reread offsets that are reused after a truncation.
             (None, Some(other), _) if seen_ns.is_some_and(|ns| follows(ns, other.time_ns)) => {
                 Fate::Unread
             }
@@ -202,7 +206,8 @@ impl<'a> Evidence<'a> {
         self.open_gaps.peek().copied()
     }
 
-    /// Returns a read past a record without an offset, if send times put it inside the range read.
+    /// For a record with an unknown offset, returns a read of a later record if send times prove
+    /// that the record lies within the range that consumers read.
     fn skipped_by_time(
         &self,
         record: &Acknowledged<'_>,

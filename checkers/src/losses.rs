@@ -21,7 +21,7 @@ pub(crate) struct Losses {
 struct FirstLoss<'a> {
     by_key: BTreeMap<&'a str, u64>,
     by_node: BTreeMap<&'a str, u64>,
-    /// For faults without a recorded target.
+    /// The time of the first fault without a recorded target, which may affect any partition.
     anywhere: Option<u64>,
 }
 
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn data_loss_without_a_crash_can_spread_immediately() {
+    fn node_that_loses_data_without_crashing_counts_as_running() {
         let until = |effects: Json| {
             may_run_again(&[
                 note(1, "custom", json!({ "id": 7, "phase": "asked", "effects": effects })),

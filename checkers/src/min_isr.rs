@@ -14,7 +14,8 @@ pub(crate) struct MinIsr {
     replicas: usize,
     /// The event index and value of each configuration.
     changes: Vec<(u64, usize)>,
-    /// For each node, probe times with the index in `changes` that the node had at least applied.
+    /// For each node, pairs of a probe time and the index in `changes` of the latest change that
+    /// the node is known to have applied by then.
     observed: BTreeMap<NameId, Vec<(u64, usize)>>,
 }
 
@@ -71,7 +72,8 @@ impl MinIsr {
             let before = of_node.partition_point(|(time_ns, _)| *time_ns <= op.invoked_ns);
             before.checked_sub(1).map_or(0, |last| of_node[last].1)
         });
-        // A replica that reports no value may be the leader and may not have applied any change.
+        // Rule out older values only if every replica reported its value. One that did not may be
+        // the leader and may not have applied any change.
         let all = self.observed.len() == self.replicas;
         let from = observed.min().filter(|_| all).unwrap_or(0).min(count - 1);
         self.changes[from..count].iter().map(|(_, value)| *value).min().unwrap_or(0)

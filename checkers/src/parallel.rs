@@ -5,7 +5,8 @@ use history::History;
 use rayon::prelude::*;
 use rayon::{ThreadBuilder, ThreadPoolBuilder};
 
-/// For fewer events, starting threads takes longer than checking.
+/// The minimum history size for using a thread pool. With fewer events, starting threads takes
+/// longer than checking.
 const MIN_EVENTS: u64 = 2_000;
 
 /// Runs `work` on a temporary pool with one thread per CPU. Runs it on this thread instead if the

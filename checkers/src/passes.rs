@@ -26,11 +26,11 @@ pub(crate) struct Pass {
     pub(crate) first: u32,
     /// The highest rank reached. A duplicated value counts at its lowest rank.
     pub(crate) bound: u32,
-    /// The value that gives `bound`.
+    /// The value that was read at rank `bound`.
     pub(crate) bound_value: u32,
     /// The latest invocation index among the sends of the values read, or 0 if none is known.
     pub(crate) newest: u32,
-    /// The value that gives `newest`.
+    /// The value whose send was invoked at index `newest`.
     pub(crate) newest_value: u32,
     /// When its last poll completed.
     pub(crate) completed_ns: u64,

@@ -8,8 +8,8 @@ use history::{At, ExtraValue, History, KeyLog, Operation, Retention, Sent};
 use crate::compaction::compactable;
 use crate::faults::clocks_jumped;
 
-/// Record timestamps have millisecond resolution and come from the wall clock, while the history
-/// uses the monotonic clock.
+/// The tolerance applied to a record's age. Record timestamps have millisecond resolution and come
+/// from the wall clock, while the history uses the monotonic clock.
 const TIMESTAMP_TOLERANCE_MS: u64 = 100;
 
 #[derive(Clone, Copy, Debug)]
@@ -119,7 +119,8 @@ impl OffsetRetention {
     }
 }
 
-/// Returns the log end offset if every send without a known offset was appended last.
+/// Returns an upper bound on the log end offset, by assuming that every send without a known offset
+/// was appended after the highest known one.
 fn max_log_end(log: &KeyLog) -> i64 {
     let polled = log.records.iter().map(|(offset, _)| *offset);
     let highest = log.sends.iter().filter_map(Sent::offset).chain(polled).max().unwrap_or(-1);

@@ -5,10 +5,11 @@ use std::ops::Range;
 use history::wait::StarvedValue;
 use history::{At, History};
 
-/// An interval normally lasts a second. Losing this much of one can expire a broker's session.
+/// The time lost in one sampling interval (normally a second) that counts as a stall. A stall can
+/// expire a broker's session.
 const MIN_STALL_MS: u64 = 950;
 
-/// Returns true if the run all but stopped during this interval.
+/// Returns true if the run got almost no CPU time during this interval.
 pub(crate) const fn is_stall(interval: &At<StarvedValue>) -> bool {
     interval.value.lost_ms >= MIN_STALL_MS
 }

@@ -15,7 +15,7 @@ use history::{At, LogBoundsValue, NEVER, Operation, Outcome};
 use crate::order::{PartitionOrder, ValueId};
 use crate::passes::{Pass, Start};
 
-/// The fate of a committed record.
+/// The final state of a committed record.
 pub(crate) enum Fate<'a> {
     ReadBack,
     Removed,
@@ -120,7 +120,8 @@ impl<'a> Survival<'a> {
             rereads.extend(seek.map(|seek| (seek.invoked, pass)));
             for &index in &pass.batches {
                 let batch = &order.log.batches[index as usize];
-                // A consumer that was already running may return records that it prefetched.
+                // Count a read as final only if the consumer started or sought after the horizon.
+                // Otherwise it may return records that it prefetched earlier.
                 let is_fresh = seek.is_some_and(|seek| horizon.precedes(seek))
                     || horizon.precedes_process(order.batch_ops[index as usize].process);
                 for id in order.log.ids(batch) {
@@ -163,7 +164,8 @@ impl<'a> Survival<'a> {
         let proof = |pass| self.skipped_by(pass, value, send);
         let Some(read) = self.last_batch(value) else {
             let furthest = self.passes.from(first)?;
-            // After a truncation, a running consumer is already past the offsets that are reused.
+            // Ignore passes that may have gone past this offset before a truncation caused it to be
+            // reused. They would not have seen the new record.
             let may_be_ahead = |pass: &Pass| {
                 pass.start != Start::Unspecified
                     && first.is_some_and(|rank| self.is_reused(rank, send))
@@ -173,7 +175,8 @@ impl<'a> Survival<'a> {
             return passes.chain(self.rereads_after(send.completed)).find_map(proof);
         };
         let first = first?;
-        // If the history does not state the retention, only the disks can rule it out.
+        // A pass that starts after the record proves a loss only if retention can be ruled out,
+        // using the run's config or else the on-disk logs.
         let covers = |pass: &&Pass| {
             pass.first <= first
                 || order.history.run_config.is_some()
@@ -232,7 +235,8 @@ impl<'a> Survival<'a> {
                 let offset = order.offset(last);
                 offset < *log_start && !order.removal.permits(offset, Some(send), bounds.time_ns)
             };
-            // The log end decides, because the high watermark may trail an acks=1 write.
+            // Compare with the log end offset, because the high watermark may lag behind an acks=1
+            // write.
             (order.offset(first) >= *log_end || is_before_start())
                 && unreachable.is_empty()
                 && send.outcome == Outcome::Ok

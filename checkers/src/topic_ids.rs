@@ -23,7 +23,8 @@ impl<'a> TopicIds<'a> {
                 ids.push(probe.topic_id);
             }
         }
-        // The first incarnation may have been deleted before any probe.
+        // Include deleted topics even if probes saw only one id: the first incarnation may have
+        // been deleted before it was probed.
         let may_be_several = seen.iter().filter(|(key, ids)| {
             ids.len() > 1 || history.deleted.contains(history.probed.get(**key))
         });

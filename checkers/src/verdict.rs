@@ -104,7 +104,7 @@ pub struct Verdict {
     pub anomalies: BTreeMap<String, Anomaly>,
     /// The result of each checker, by name.
     pub checkers: BTreeMap<String, CheckerReport>,
-    /// Counts, latencies, faults.
+    /// Operation counts, latencies and fault windows.
     #[serde(default)]
     pub stats: Stats,
     /// The files of an imported history.
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn broken_lists_only_violations_and_reasons_cover_all_checkers() {
+    fn verdict_lists_only_disallowed_anomalies_and_reasons_of_all_checkers() {
         let anomaly = |valid| super::Anomaly { valid, ..super::Anomaly::default() };
         let report = |reason: &str| super::CheckerReport {
             reasons: vec![reason.to_owned()],

@@ -1,4 +1,4 @@
-//! The ledger, the results per class, `--allow` and the headline, on minimal histories.
+//! Tests the ledger, the per-class results, `--allow` and the headline, using minimal histories.
 #![allow(clippy::unwrap_used, reason = "tests may panic")]
 
 use checkers::Validity::{False, True, Unknown};
@@ -130,7 +130,7 @@ fn run_without_final_reads_is_unknown() {
 }
 
 #[test]
-fn only_the_current_leader_proves_a_lost_tail() {
+fn missing_tail_is_lost_only_if_current_leader_reports_shorter_log() {
     let truncated = || native(json!({})).read(&[0, 1, 2]).fault().close().read(&[0]);
     assert_eq!(truncated().bounds(0..1, &[]).states(), (False, [1, 0, 2, 0]));
     assert_eq!(truncated().bounds(0..1, &["n2"]).states(), (Unknown, [1, 0, 0, 2]));
@@ -154,7 +154,7 @@ fn missing_head_is_lost_unless_retention_permits_it() {
 }
 
 #[test]
-fn run_whose_writes_all_follow_the_faults_tested_nothing() {
+fn verdict_is_unknown_if_all_writes_follow_last_fault() {
     let verdict = Script::default().fault().send(&[0]).read(&[0]).verdict();
     assert_eq!(verdict.valid, Unknown);
     assert_eq!(verdict.headline(), "nothing was tested (no write was exposed to a fault)");
@@ -187,7 +187,7 @@ fn rejecting_writes(error: &str, expiry: history::Expiry) -> Script {
 }
 
 #[test]
-fn cluster_that_rejects_writes_has_not_recovered() {
+fn rejecting_closing_writes_is_liveness_violation() {
     use history::Expiry::{Elapsed, HardLimit};
     let verdict = rejecting_writes("not-enough-replicas", Elapsed).verdict();
     assert_eq!(verdict.headline(), "liveness violation (unavailable)");

@@ -1,10 +1,12 @@
-//! A violation and its near misses for each rule on `observation` events.
+//! Tests each rule for `observation` events with a violation and with similar cases that do not
+//! violate it.
 #![cfg(test)]
 
 use checkers::{Class, Verdict};
 use serde_json::{Value, json};
 
-/// Later than every event. The time of an event is its index plus one.
+/// An `as_of_ns` later than every event, which marks a read as up to date. The time of an event is
+/// its index plus one.
 const FRESH: u64 = 1_000;
 
 fn verdict(check: &str, events: &[Value]) -> Verdict {
@@ -105,7 +107,7 @@ fn topic(id: &str, replicas: [i32; 2], offline: &[i32], configs: &Value) -> Valu
 }
 
 #[test]
-fn leftover_configs_need_the_new_topic_id_and_no_delayed_write() {
+fn leftover_config_is_reported_only_for_new_topic_id_without_delayed_write() {
     let configs = json!({"segment.ms": "500"});
     let case = |outcome, id| {
         let altered = write(&json!({"configs": configs}), outcome);
@@ -145,7 +147,7 @@ fn sequence(tries: u32) -> Value {
 }
 
 #[test]
-fn liveness_findings_need_an_elapsed_budget_and_a_recovered_cluster() {
+fn wait_violates_liveness_only_if_deadline_elapsed_on_recovered_cluster() {
     let removing = |id: i32| json!({"reassignment": {"adding": [1], "removing": [id]}});
     let retention = json!({"retention": {"log_start": 0, "expired_before": 9}});
     for (check, pending, anomaly) in [

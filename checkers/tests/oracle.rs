@@ -25,7 +25,9 @@ fn check(case: &Case, length: usize) -> Result<Verdict, String> {
         ("a loss is never VALID", lost == 0 || verdict.valid != Validity::True),
         ("a correct log is never INVALID", !is_correct || verdict.valid != Validity::False),
         ("every record has one state", states == before_cut(&case.acknowledged_at)),
-        // A consumer can skip a rewritten offset, and only the offset shows that it was rewritten.
+        // Exempt cases in which an acknowledgement has no offset. A consumer may skip an offset
+        // that was reused after a truncation, and the checker needs the offset to distinguish that
+        // from a loss.
         ("only lost records count as lost", ledger.lost <= lost || case.lacks_an_offset),
         // Without these two, a checker that always returns UNKNOWN would pass.
         ("complete evidence proves every loss", !is_conclusive || ledger.lost == lost),

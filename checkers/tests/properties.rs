@@ -190,7 +190,8 @@ proptest! {
         let (place, batch) = pick(&batches(&events, 3), which)?;
         let (key, pairs) = polled_mut(&mut events[place]).nth(batch).expect("the batch exists");
         let gone = pairs.remove(1 + record.index(pairs.len() - 2));
-        // This poll may be the only evidence of an unacknowledged record.
+        // Remove only acknowledged records. This poll may be the only evidence of an unacknowledged
+        // one.
         prop_assume!(known.iter().any(|(_, at, offset, value)| {
             *at == key && (*offset, *value) == gone
         }));

@@ -2,8 +2,8 @@
 //! requested state (`wrong-topic`, `leftover-settings`, `wrong-user`), and that reassignments
 //! complete (`stuck-reassignment`, `contradictory-reassignment`).
 //!
-//! Except for producer ids, this checker reads the events of older histories, which hold a
-//! client's conclusion. Current runs are decided in `observations/`.
+//! Except for producer ids, this checker applies only to older histories, in which the client
+//! itself recorded the violation. Current histories are checked in `observations/`.
 
 use std::collections::BTreeMap;
 
@@ -16,11 +16,13 @@ use crate::verdict::{Example, Validity};
 
 pub(crate) const PRODUCER_ID_TWICE: &str = "producer-id-twice";
 pub(crate) const WRONG_TOPIC: &str = "wrong-topic";
-/// Separate from `wrong-topic` because Apache Kafka has this defect; see docs/findings.md.
+/// A known Apache Kafka defect (docs/findings.md). It is named separately so that it cannot mask
+/// other `wrong-topic` findings.
 pub(crate) const LEFTOVER_SETTINGS: &str = "leftover-settings";
 pub(crate) const WRONG_USER: &str = "wrong-user";
 pub(crate) const STUCK_REASSIGNMENT: &str = "stuck-reassignment";
-/// Separate from `stuck-reassignment` because Apache Kafka has this defect.
+/// A known Apache Kafka defect. It is named separately so that it cannot mask other
+/// `stuck-reassignment` findings.
 pub(crate) const CONTRADICTORY_REASSIGNMENT: &str = "contradictory-reassignment";
 
 pub(super) const CHECKER: Checker = overall(

@@ -1,5 +1,5 @@
 //! Checks the log workload after recovery: `unavailable`, `late-fetch`, `silent-failure`, and
-//! `violation-deletion` for expired records that were not deleted.
+//! `wrong-deletion` for expired records that were not deleted.
 
 use history::{At, ExtraValue, History};
 

@@ -6,7 +6,7 @@ use crate::findings::Findings;
 use crate::ledger::Ledger;
 use crate::order::{Orders, PartitionOrder};
 
-/// A checker's entry point, by the input that it needs.
+/// A checker's entry point. The variant determines which input the checker receives.
 pub(super) enum Scope {
     /// One partition. Partitions are checked in parallel.
     Partition(fn(&PartitionOrder<'_>, &mut Findings)),

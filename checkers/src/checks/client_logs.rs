@@ -137,7 +137,7 @@ fn example(order: &PartitionOrder<'_>, record: &Acknowledged<'_>) -> Example {
         )
 }
 
-/// Compares only the sends whose start was logged, and allows for clock skew.
+/// Checks `realtime-order` for the sends whose start time was logged, allowing for clock skew.
 fn realtime_order(order: &PartitionOrder<'_>, findings: &mut Findings) {
     let Some(logs) = &order.history.source.info.client_logs else { return };
     let written = order.log.sends.iter().enumerate().filter_map(|(position, sent)| {

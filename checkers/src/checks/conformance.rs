@@ -49,7 +49,8 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     }
 }
 
-/// Reports each check of the last attempt. Earlier attempts serve as confirmation.
+/// Reports the result of each check in the suite's last attempt. Earlier attempts are used only to
+/// confirm a failure.
 fn check_suite(history: &History, attempts: &[&Attempt], findings: &mut Findings) {
     let Some(last) = attempts.last() else { return };
     let excuse = unhealthy_reason(history, last.index);
@@ -72,7 +73,8 @@ fn check_suite(history: &History, attempts: &[&Attempt], findings: &mut Findings
     }
 }
 
-/// Returns the failure that an unexpected observation of the last attempt proves, if any.
+/// Returns a failure if enough undisturbed attempts confirm `observation`, an unexpected outcome of
+/// the last attempt.
 fn confirm(attempts: &[&Attempt], observation: &Observation) -> Option<Failure> {
     let last = &attempts.last()?.value;
     let shows = |attempt: &Attempt, is_evidence: fn(&Outcome) -> bool| {

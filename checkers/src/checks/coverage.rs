@@ -31,7 +31,8 @@ fn missing_evidence(orders: &Orders<'_>, history: &History) -> Vec<String> {
     // A failed heal is only a warning in the statistics. It affects the verdict if it prevents
     // reads.
     let faults = faults(history);
-    // Jepsen tests need not heal their faults. In one of our runs, it means that the run stopped.
+    // Require healed faults only in Highwater runs, where an unhealed fault means that the run
+    // stopped early. Jepsen tests need not heal theirs.
     let must_heal = history.nemesis.iter().all(|note| note.value.get("jepsen").is_none());
     for fault in faults.iter().filter(|fault| must_heal && fault.ended.is_none()) {
         let (index, _) = fault.installed;

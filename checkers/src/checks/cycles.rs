@@ -139,7 +139,7 @@ impl<'a, 'h> Dependencies<'a, 'h> {
         let mut reads: Vec<(OpId, OpId, Edge)> = Vec::new();
         let mut takes_part = vec![false; history.operations.len()];
         for (key, order) in (0..).zip(&orders.transactional) {
-            // The writer of a value that was sent twice is ambiguous.
+            // Ignore values that were sent more than once, because their writer is ambiguous.
             let resent: FxHashSet<ValueId> = order.resent.iter().copied().collect();
             let sender = |value: ValueId| {
                 let sent = order.writer(value).filter(|_| order.is_committed(value))?;

@@ -21,7 +21,7 @@ pub(super) const CHECKER: Checker =
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     let mut by_partition: BTreeMap<(NameId, NameId), Vec<&Probe>> = BTreeMap::new();
-    // Probes that use only the Kafka protocol have no partition epoch.
+    // Skip probes without a partition epoch, which the Kafka protocol alone does not expose.
     for probe in history.probes.iter().filter(|probe| probe.state.partition_epoch >= 0) {
         by_partition.entry((probe.key, probe.topic_id)).or_default().push(probe);
     }

@@ -1,4 +1,5 @@
-//! A run with faults tests nothing unless some successful write was exposed to them.
+//! Makes the verdict unknown if faults were injected but no successful write started before the
+//! last one ended. Such a run does not test fault tolerance.
 
 use history::History;
 

@@ -1,4 +1,4 @@
-//! The ledger for the partitions of the log workload.
+//! Determines the final state of each acknowledged record of the log workload, for the ledger.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -91,8 +91,8 @@ impl<'a> ExtraLedger<'a> {
     fn state(&self, partition: &str, entry: &Entry) -> RecordState {
         let offset = entry.record.offset;
         let read = self.reads.get(partition).filter(|read| offset < read.high_watermark);
-        // A read that lacks the last record of a key has marked it as lost, so any other missing
-        // record with a key was compacted.
+        // Count a missing keyed record as compacted. If it were the latest record of its key, it
+        // would already be marked as lost.
         let is_cleaned =
             |read: &FinalReads| entry.record.key.is_some() || entry.expires_ns <= read.completed_ns;
         if entry.is_lost {

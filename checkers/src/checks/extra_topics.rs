@@ -93,7 +93,8 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
         let known = partitions.entry(value.partition()).or_default();
         match value {
             ExtraValue::Wrote { partition, records, resent, expires_ns } => {
-                // A delayed copy of a retried batch may reach a recreated topic with the same name.
+                // Exempt retried batches from the `misplaced-record` check: a delayed copy may
+                // reach a recreated topic with the same name.
                 let sent_once = records.iter().filter(|_| !resent);
                 origins.extend(sent_once.filter_map(|record| {
                     Some((record.value?, Origin { partition, index: *index }))
@@ -159,7 +160,7 @@ fn check_reads(
         for Violation { anomaly, what, because, lost } in
             found.chain(misplaced(origins, seen)).chain(early_end(known, seen))
         {
-            // Every later read lacks a lost record too.
+            // Report each lost record only once, although every later read lacks it too.
             if lost.is_some_and(|id| !all_lost.insert(id)) {
                 continue;
             }

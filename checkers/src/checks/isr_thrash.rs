@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn retry_count_is_read_only_from_completed_let_through() {
+    fn retry_count_is_read_only_from_event_that_ends_interception() {
         let of = |function: &str, phase: &str| {
             let value = json!({ "phase": phase, "evidence": { "relays": { "repeated": 3 } } });
             repeated(&Note { index: 0, time_ns: 0, function: function.to_owned(), value })

@@ -1,4 +1,5 @@
-//! `lost-write` and `unseen`, and the ledger of the workload's partitions.
+//! Reports acknowledged records that were lost (`lost-write`) or could not be verified (`unseen`),
+//! and adds the final state of each record to the ledger.
 
 use history::{At, LogBoundsValue, Operation, Outcome};
 
@@ -79,7 +80,8 @@ fn config_permitting_loss(order: &PartitionOrder<'_>, value: ValueId) -> Option<
         || history.exempt.iter().any(|range| {
             range.key == order.name() && (range.first..=range.last).contains(&order.value(value))
         });
-    // A record that a consumer received was committed, whatever its producer waited for.
+    // acks=1 does not excuse the loss of a record that a consumer received, because that record was
+    // committed.
     if is_acks_1 && !order.is_read(value) {
         return Some("acks=1");
     }

@@ -92,7 +92,7 @@ fn within(
 ) {
     let mut before = before;
     for run in order.log.id_ranges(batch) {
-        // Most runs have consecutive ranks, so only the step into the run needs checking.
+        // If the run's records have consecutive ranks, as is usual, check only its first record.
         let ids = if order.is_consecutive(*run) { run.start..run.start + 1 } else { run.ids() };
         for to in ids.map(|id| order.record(id)) {
             if let Some(from) = before {

@@ -1,4 +1,4 @@
-//! `leaderless`, `stuck-replica`, `stuck-hw`, `node-crash`, and the expectations of scenarios.
+//! Reports `leaderless`, `stuck-replica`, `stuck-hw`, `node-crash` and unmet scenario expectations.
 //!
 //! These are decided from `wait` events (`waits.rs`). Older histories have only `recovery` events,
 //! which list the affected partitions by anomaly; this file decides those.
@@ -47,7 +47,8 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
 fn check_summaries(history: &History, findings: &mut Findings) {
     // A scenario's expectation must hold at the time of its step.
     for summary in history.recovery.iter().filter(|summary| summary.value.expected) {
-        // A single condition may be required during a fault, but full recovery may not.
+        // An active fault excuses a failure to recover fully, but not a failure to meet a step's
+        // specific condition.
         let fault = not_healed_by(history, summary.index).filter(|_| summary.value.step.is_none());
         match fault.filter(|_| problems(summary).next().is_some()) {
             None => report(summary, "in a scenario step", findings),
@@ -60,7 +61,7 @@ fn check_summaries(history: &History, findings: &mut Findings) {
             ),
         }
     }
-    // A later recovery does not undo a missed deadline.
+    // Check the earlier waits too: a missed deadline counts even if the cluster recovered later.
     for summary in history.recovery.iter().rev().skip(1).rev() {
         if !summary.value.expected && exemption(history, summary).is_none() {
             report(summary, "without any fault", findings);
@@ -83,7 +84,8 @@ fn check_summaries(history: &History, findings: &mut Findings) {
         let reason = format!("{node} did not respond by the recovery deadline (index {index})");
         findings.unknown(Class::Safety, reason);
     }
-    // A broker with stale metadata has not recovered either, but there is no anomaly for that.
+    // Make the result unknown if a broker has stale metadata: it has not recovered, but no anomaly
+    // covers this case.
     for node in behind {
         let reason = format!("{node} had stale metadata at the recovery deadline (index {index})");
         findings.unknown(Class::Safety, reason);

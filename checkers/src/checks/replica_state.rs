@@ -102,7 +102,7 @@ fn lagging_members(history: &History, probes: &[&Probe], findings: &mut Findings
             .or_default()
             .push(probe);
     }
-    // Probes that use only the Kafka protocol have no partition epoch.
+    // Skip probes without a partition epoch, which the Kafka protocol alone does not expose.
     let known = |probe: &Probe| probe.state.partition_epoch >= 0;
     for member in probes.iter().filter(|probe| !probe.leads && known(probe)) {
         let term = (member.state.leader_epoch, member.state.partition_epoch);

@@ -1,8 +1,8 @@
 //! `sequence-refused`: an idempotent producer retries its batches in order until each is
 //! acknowledged. The leader must recognize duplicates and accept the next sequence number (KIP-98).
 //!
-//! This checker reads the events of older histories, which hold a
-//! client's conclusion. Current runs are decided in `observations/`.
+//! This checker applies only to older histories, in which the client itself recorded the violation.
+//! Current histories are checked in `observations/`.
 
 use history::History;
 
@@ -15,7 +15,8 @@ pub(crate) const SEQUENCE_REFUSED: &str = "sequence-refused";
 
 pub(super) const CHECKER: Checker = overall("sequence-refused", &[SEQUENCE_REFUSED], check);
 
-/// A single rejection may come from a deposed leader with stale metadata.
+/// The number of consecutive rejections required for a finding. A single rejection may come from a
+/// former leader with stale metadata.
 pub(super) const MIN_REJECTIONS: u32 = 3;
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {

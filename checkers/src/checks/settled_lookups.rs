@@ -63,7 +63,8 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
                     findings.passed(Check::Lookup.id(), Class::Conformance);
                     continue;
                 };
-                // A new leader serves nothing above its high watermark until that has caught up.
+                // Accept an empty result if the record is not below the high watermark, which may
+                // lag on a new leader.
                 if records.is_empty() && *high_watermark <= passed.offset {
                     continue;
                 }

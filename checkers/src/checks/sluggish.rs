@@ -246,7 +246,8 @@ fn recoveries(history: &History) -> Vec<Sample> {
 fn compare_with_baseline(history: &History, fault_free: &[(u64, u64)], findings: &mut Findings) {
     let first_fault_ns = history.nemesis.iter().find(|note| note.function != "step");
     let Some(first_fault_ns) = first_fault_ns.map(|note| note.time_ns) else { return };
-    // Avoid copying and sorting every send unless at least half of some interval is slow.
+    // Avoid copying and sorting every send unless, in some interval, at least half of the sends are
+    // slow.
     let mut slow_surplus = vec![None; fault_free.len()];
     for sample in latencies(history, "send") {
         if let Some(index) = interval_of(&sample, fault_free) {
@@ -331,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn calm_intervals_exclude_faults_and_settling_time() {
+    fn fault_free_intervals_exclude_faults_and_settling_time() {
         let mut lines = Vec::new();
         send(&mut lines, 0, 0);
         lines.push(fault(10 * S, 1, "installed"));
@@ -352,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn cpu_contention_is_excluded_from_calm_intervals() {
+    fn cpu_contention_is_excluded_from_fault_free_intervals() {
         let left = |busy: &[(u64, u64)]| {
             let at = |(since, time): &(u64, u64)| At {
                 index: 0,
@@ -373,7 +374,7 @@ mod tests {
     }
 
     #[test]
-    fn starved_intervals_are_excluded_and_a_stall_settles_like_a_fault() {
+    fn fault_free_intervals_exclude_starvation_and_settling_time_after_stall() {
         let starved = |second: u64, lost_ms: u64| {
             let value = json!({"since_ns": second * S, "lost_ms": lost_ms});
             ((second + 1) * S, json!("observer"), "info", "starved", value)
@@ -408,7 +409,7 @@ mod tests {
     }
 
     #[test]
-    fn slowdown_needs_tenfold_median_of_at_least_500_ms() {
+    fn slowdown_is_reported_if_median_grows_tenfold_and_reaches_500_ms() {
         let validity = |usual_ms: u64, later_ms: u64| {
             let mut lines = Vec::new();
             for number in 0..60 {

@@ -1,8 +1,8 @@
 //! `stuck-group`: after recovery, a new member of an otherwise empty group was not assigned every
 //! partition in time, leaving partitions without a consumer.
 //!
-//! This checker reads the events of older histories, which hold a
-//! client's conclusion. Current runs are decided in `observations/`.
+//! This checker applies only to older histories, in which the client itself recorded the violation.
+//! Current histories are checked in `observations/`.
 
 use history::{At, History, MemberValue};
 

@@ -23,7 +23,8 @@ pub(super) const CHECKER: Checker = overall("torn-txn", &[NAME], check);
 fn check(orders: &Orders<'_>, _: &History, findings: &mut Findings) {
     let mut writes: BTreeMap<OpId, Vec<Write<'_, '_>>> = BTreeMap::new();
     for order in &orders.transactional {
-        // No full read covers the transactions that ended after this index.
+        // An unread write can be proven missing only if its transaction ended before this event
+        // index, because no full read covers later transactions.
         let last = order.passes().iter().filter_map(|pass| read_whole(order, pass)).max();
         for sent in &order.log.sends {
             if orders.seen_txns.contains(&sent.op)
@@ -46,7 +47,8 @@ fn check(orders: &Orders<'_>, _: &History, findings: &mut Findings) {
     }
 }
 
-/// Returns a pass from the beginning that started after `op` completed and reached a later send.
+/// Returns a pass that read from the log start, began after `op` completed, and reached a record
+/// sent after `op`.
 fn complete_pass<'a>(order: &'a PartitionOrder<'_>, op: OpId) -> Option<&'a Pass> {
     let op = order.history.op(op);
     if op.completed == NEVER || op.outcome == Outcome::Fail {

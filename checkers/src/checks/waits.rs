@@ -1,5 +1,5 @@
-//! Decides each `wait` event. Every wait counts, because the rig's next restart or election may
-//! cure a stuck cluster.
+//! Checks each `wait` event against its expectation. Checking only the last one is not enough,
+//! because a later restart or election may unblock a stuck cluster.
 
 use history::wait::{Expectation, PartitionCondition, Timing, WaitValue};
 use history::{At, Expiry, History};
@@ -38,7 +38,8 @@ pub(super) fn check(history: &History, wait: &At<WaitValue>, findings: &mut Find
         ..Example::new(key, format!("{key}: {text} (index {index})."))
     };
     let unconfirmed = unconfirmed(history, wait);
-    // Kafka exits when it cannot register in time, so starvation can cause an exit too.
+    // If the wait timed out under CPU starvation, even a node exit is inconclusive: Kafka exits
+    // when it cannot register in time.
     if let Some(reason) = unconfirmed.filter(|_| timing.expiry.is_some() || !crashed) {
         return findings.inconclusive(check, class, format!("{reason} (index {index})"));
     }
@@ -55,7 +56,8 @@ pub(super) fn check(history: &History, wait: &At<WaitValue>, findings: &mut Find
     }
 }
 
-/// Returns the usual class of `anomaly`, or `fallback` if that is safety.
+/// Returns the class for a finding that depends on a timeout: the usual class of `anomaly`, or
+/// `fallback` if the usual class is safety.
 pub(super) fn class_of_timeout(anomaly: &str, fallback: Class) -> Class {
     match Class::of(anomaly) {
         Class::Safety => fallback,
@@ -109,8 +111,9 @@ fn unconfirmed(history: &History, wait: &At<WaitValue>) -> Option<String> {
     if budget_ms.is_some() && expiry.is_none() {
         return Some("the wait ended before its deadline".to_owned());
     }
-    // A stall is a fault that the scenario did not plan. It can move a leader or shrink an ISR, and
-    // waiting does not undo that. Full recovery is required after any fault.
+    // A host stall excuses an unmet partition condition, because it acts as an unplanned fault that
+    // can move a leader or shrink an ISR for good. It does not excuse a failure to recover fully,
+    // which is required after any fault.
     let is_scripted = matches!(wait.value.expectation, Expectation::Partition { .. });
     let start_ns = started_ns(wait);
     let end_ns = budget_ms.map_or(u64::MAX, |_| start_ns.saturating_add(STALL_WINDOW_NS));

@@ -1,4 +1,4 @@
-//! `unavailable`: a healed cluster has not recovered until every partition accepts a write.
+//! Reports `unavailable` if a partition accepts no write after all faults were healed.
 
 use history::{At, Expiry, History};
 
@@ -12,7 +12,8 @@ use crate::verdict::Example;
 
 const CHECK: &str = "recovery.accepts-writes";
 
-/// Errors that reject the record itself, as a topic config may require of a healthy broker.
+/// Errors that reject the record itself. A healthy broker may return them because of a topic
+/// config, so they do not prove unavailability.
 const RECORD_ERRORS: [&str; 5] = [
     "invalid-message-size",
     "invalid-record",

@@ -1,8 +1,8 @@
 //! `wrong-assignment`: the group coordinator must forward the members' subscriptions and the
 //! leader's assignments unchanged.
 //!
-//! This checker reads the events of older histories, which hold a
-//! client's conclusion. Current runs are decided in `observations/`.
+//! This checker applies only to older histories, in which the client itself recorded the violation.
+//! Current histories are checked in `observations/`.
 
 use history::{At, History, MemberValue};
 

@@ -422,7 +422,7 @@ mod tests {
     }
 
     #[test]
-    fn sighting_is_first_completion_with_value_at_offset() {
+    fn first_observation_is_first_completion_with_value_at_offset() {
         let history = history(&[
             ("send", "info", json!([["send", "k-0", 70]])),
             ("send", "ok", json!([["send", "k-0", [9, 80]]])),
@@ -441,7 +441,7 @@ mod tests {
     }
 
     #[test]
-    fn sighting_falls_back_to_indeterminate_polls() {
+    fn first_observation_falls_back_to_indeterminate_polls() {
         let history = history(&[
             ("poll", "info", json!([["poll", {"k-0": [[5, 70]]}]])),
             ("poll", "info", json!([["poll", {"k-0": [[9, 80]]}]])),

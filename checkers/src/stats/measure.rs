@@ -21,7 +21,8 @@ const DIGITS: u8 = 3;
 const MAX_ERROR_CODES: usize = 32;
 /// The delay after its scheduled time beyond which a send counts as late.
 const LATE_NS: u64 = 1_000_000_000;
-/// A longer pause with no send in flight counts as idle time rather than unavailability.
+/// If no send is in flight for longer than this, the pause counts as idle time rather than
+/// unavailability.
 const IDLE_NS: u64 = 1_000_000_000;
 
 /// One partition's contribution to [`Stats`].

@@ -1,4 +1,4 @@
-//! A model of one partition that records a history and knows the truth about it.
+//! A model of one partition that generates a history and tracks which records it actually lost.
 
 use std::collections::BTreeSet;
 
@@ -11,14 +11,15 @@ const PARTITION: &str = "t-0";
 const TICK_MS: usize = 1_000;
 const LIVE_CONSUMER: usize = 0;
 
-/// A history, with the truth as line indices.
+/// A generated history, with the line indices at which the model lost records.
 #[derive(Default)]
 pub(crate) struct Case {
     pub(crate) lines: Vec<String>,
     pub(crate) acknowledged_at: Vec<usize>,
     /// One entry for each acknowledged record that was lost.
     pub(crate) lost_at: Vec<usize>,
-    /// One entry for each time that the log dropped any records without permission.
+    /// One entry for each time that the log dropped records other than by retention or
+    /// `DeleteRecords`.
     pub(crate) damaged_at: Vec<usize>,
     /// The whole history has enough evidence to decide the state of every record.
     pub(crate) is_conclusive: bool,
@@ -36,7 +37,8 @@ struct Record {
 struct Model<'a> {
     rng: &'a mut ChaCha8Rng,
     case: Case,
-    /// False for a history as another tool records it, without observer events.
+    /// True to generate a Highwater history, false to imitate another tool's, which has no observer
+    /// events.
     is_native: bool,
     retention_ticks: Option<usize>,
     log: Vec<Record>,
@@ -157,7 +159,8 @@ impl Model<'_> {
 
     /// Removes a prefix of the log on purpose.
     fn trim(&mut self) {
-        // Once a lost offset is deleted on purpose, no history can show the loss.
+        // Do not trim after a loss: once the lost offset is legitimately deleted, no history can
+        // show the loss.
         if !self.is_native || !self.case.damaged_at.is_empty() {
             return;
         }
@@ -178,7 +181,8 @@ impl Model<'_> {
     fn fault(&mut self, may_lose: bool, max_remaining_ticks: usize) {
         if may_lose && !self.log.is_empty() {
             self.lose(max_remaining_ticks);
-            // A bug can lose records without any fault. Only a marked final read reveals that.
+            // Sometimes record no fault, as when a bug loses records. This is detectable only in
+            // native histories, which mark the start of the final reads.
             if self.is_native && self.rng.random_bool(0.2) {
                 return;
             }
@@ -195,7 +199,8 @@ impl Model<'_> {
             self.retention_ticks.is_some_and(|ticks| ticks <= self.now() + max_remaining_ticks);
         self.case.is_conclusive &= !may_expire;
         let range = match self.rng.random_range(0..3) {
-            // A lost head that has expired by the final reads looks exactly like retention.
+            // Drop the head only if it cannot expire before the final reads. Otherwise the loss
+            // would be indistinguishable from retention.
             0 if !may_expire => {
                 self.log_start = offset + 1;
                 0..index + 1

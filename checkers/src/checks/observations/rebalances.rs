@@ -40,7 +40,8 @@ impl<'a> Member<'a> {
                 "{member} changed its subscription, but the group stayed in generation {generation}"
             ));
         }
-        // An assignment is sent only if all members joined the generation of one leader.
+        // There is nothing more to check without an assignment. The client sends one only if all
+        // members joined the same generation under one group leader.
         let assigned = own.assigned.as_ref()?;
         let mut forwarded = all.iter().filter_map(|leader| leader.subscriptions.get(member));
         if let Some(actual) =

@@ -1,4 +1,4 @@
-//! A topic that is repeatedly deleted and recreated under the same name.
+//! Checks the state of a topic that is repeatedly deleted and recreated under the same name.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -62,8 +62,9 @@ fn wrong_replica_count(topic: &TopicState, factor: usize) -> Option<String> {
     Some(format!("replicas {replicas:?} for a partition with replication factor {factor}"))
 }
 
-/// Finds an offline ISR member in both reads. Fencing a broker takes several metadata records, so
-/// one read may see a part of them. The last member of an ISR may be offline.
+/// Finds a broker that is offline but in the ISR in both reads. One read is not enough: fencing a
+/// broker takes several metadata records, and a read may see only some of them. The last member of
+/// an ISR may be offline.
 fn offline_in_isr(earlier: &TopicState, later: &TopicState) -> Option<String> {
     let pairs = earlier.partitions.iter().zip(&later.partitions);
     pairs.filter(|(earlier, later)| earlier == later).find_map(|(_, partition)| {
@@ -78,7 +79,8 @@ fn leftover_configs(topic: &TopicState, delayed: &BTreeSet<(&String, &String)>) 
     Some(format!("{name}={value} for a topic that was recreated without configs"))
 }
 
-/// Checks that the last topic survived. A delayed `CreatePartitions` may have added partitions.
+/// Checks that the most recently created topic still exists. Extra partitions are accepted, because
+/// a delayed `CreatePartitions` may have added them.
 pub(super) fn check_exists(series: &Series<'_>, findings: &mut Findings) {
     let mut ready = None;
     for event in &series.events {

@@ -1,5 +1,5 @@
-//! Metadata as a single-writer register: a broker that has applied all acknowledged writes must
-//! return the last of them, or the value of an indeterminate write.
+//! Checks each metadata value as a single-writer register: a broker that has applied all
+//! acknowledged writes must return the last of them, or the value of an indeterminate write.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,7 @@ struct Register<'a> {
     indeterminate: BTreeSet<&'a Metadata>,
     /// Values that cancelling a reassignment may restore.
     rollback: BTreeSet<&'a Metadata>,
-    /// An indeterminate cancellation may undo any later reassignment.
+    /// True after an indeterminate cancellation, which may still undo any later reassignment.
     cancel_pending: bool,
 }
 
@@ -50,9 +50,10 @@ impl<'a> Register<'a> {
             WriteOutcome::Ok if self.indeterminate.is_empty() => {
                 self.current.clone_from(&self.rollback);
             }
-            // Ok: the cancelled reassignment may be a delayed one that followed the current one.
-            // Fail: brokers retry forwarded requests, so NO_REASSIGNMENT_IN_PROGRESS may be the
-            // response to a retry of a cancellation that succeeded.
+            // Accept both the current and the rolled-back replicas. A successful request may have
+            // cancelled a delayed reassignment that followed the current one. A failed request may
+            // have taken effect: brokers retry forwarded requests, and the retry then returns
+            // NO_REASSIGNMENT_IN_PROGRESS.
             WriteOutcome::Ok | WriteOutcome::Fail => self.current.extend(&self.rollback),
             WriteOutcome::Info => {
                 self.cancel_pending = true;

@@ -1,5 +1,5 @@
-//! Responses to Produce and Fetch after recovery. One sample may coincide with a leader change, so
-//! a check fails only if all of its samples do.
+//! Checks sampled responses to Produce and Fetch after recovery. One sample may coincide with a
+//! leader change, so a check fails only if all of its samples do.
 
 use history::observation::{FETCH_WAKEUP_MS, Observed, RecordLimits, SAMPLES, Sample};
 use history::{Expiry, History};

@@ -1,4 +1,4 @@
-//! The observations of one check on one subject.
+//! Groups observations by check and by subject (a topic, partition, user or group).
 
 use std::collections::BTreeMap;
 
@@ -68,7 +68,8 @@ impl Series<'_> {
         });
     }
 
-    /// Reports a violation of a guarantee that only a recovered cluster gives.
+    /// Reports a violation if the cluster had recovered when it was observed. Otherwise the check
+    /// is inconclusive.
     pub(super) fn fail_if_recovered(
         &self,
         violation: Violation,

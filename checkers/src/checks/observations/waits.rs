@@ -1,5 +1,6 @@
-//! Waits after recovery. An expired wait is a finding only if its budget elapsed without CPU
-//! starvation and its last state violates liveness. Any other expired wait is inconclusive.
+//! Checks the conditions that clients waited for after recovery. A timeout is a finding only if CPU
+//! starvation does not explain it and the last observed state violates liveness. Any other timeout
+//! is inconclusive.
 
 use history::observation::{Check, ErrorKind, Observed, Pending, Unmet};
 use history::{Expiry, History};
