@@ -9,7 +9,8 @@ use crate::Expiry;
 /// Event name (`f`) of an [`AttemptValue`].
 pub const CONFORMANCE: &str = "conformance";
 
-/// Number of undisturbed attempts that must show a failure of a repeatable suite.
+/// The number of attempts without a [`Disturbance`] that must fail before a failure of a repeatable
+/// suite is reported.
 pub const CONFIRMING_ATTEMPTS: usize = 3;
 
 /// One attempt at a suite.

@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn events_without_effects_get_them_by_name() {
+    fn effects_are_inferred_from_fault_name_if_not_recorded() {
         let named = |name| event(name, Value::Null);
         assert!(named("power-off").has_effect(Effect::UnsyncedDataLoss));
         assert!(!named("kill").has_effect(Effect::UnsyncedDataLoss));

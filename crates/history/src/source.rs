@@ -41,7 +41,7 @@ pub struct SourceInfo {
     pub client_logs: Option<ClientLogs>,
 }
 
-/// The use that was made of one file.
+/// A summary of the rows and columns that were imported from one file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SourceFile {
@@ -68,7 +68,8 @@ pub struct SkippedRows {
 pub struct ClientLogs {
     pub producers: usize,
     pub consumers: usize,
-    /// Timestamps that differ by no more than this imply no order.
+    /// The maximum clock skew. Events whose timestamps differ by no more than this are treated as
+    /// concurrent.
     pub max_skew_ns: u64,
     /// True if the producers' clocks may differ by more than `max_skew_ns`.
     pub skew_is_assumed: bool,

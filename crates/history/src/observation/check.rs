@@ -23,13 +23,13 @@ macro_rules! checks {
 }
 
 checks! {
-    /// An altered topic config has its last value.
+    /// An altered topic config has the value that was last written.
     AlteredConfig = "admin.topic.altered-config",
     /// The other configs of that topic are unchanged.
     OtherConfigs = "admin.topic.other-configs",
     /// A topic that was never reassigned keeps its replicas.
     Replicas = "admin.topic.replicas",
-    /// A SCRAM user has its last credential.
+    /// A SCRAM user has the credential that was last set.
     Credential = "admin.user.credential",
     /// Pending reassignments complete.
     ReassignmentCompletes = "admin.reassignment.completes",
@@ -67,6 +67,6 @@ checks! {
     Rebalance = "group.rebalance",
     /// The only member of a group is assigned every partition.
     LastMember = "group.last-member",
-    /// A group has its last committed offsets.
+    /// Fetching a group's offsets returns those that were last committed.
     GroupOffsets = "group.offsets",
 }

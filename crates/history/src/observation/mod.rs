@@ -22,7 +22,7 @@ pub const OBSERVATION: &str = "observation";
 /// leader change.
 pub const SAMPLES: usize = 3;
 
-/// The budget for a waiting Fetch to return after a record was acknowledged.
+/// The time within which a waiting Fetch must return after a record was acknowledged.
 pub const FETCH_WAKEUP_MS: u64 = 1_500;
 
 /// The value of an `observation` event.
@@ -59,11 +59,12 @@ pub enum Observed {
     Cancel(WriteOutcome),
     /// The controller listed no reassignment of the subject.
     NotReassigning {},
-    /// One broker's value of the subject.
+    /// The subject's value as read from one broker.
     Read {
         /// The broker, as `host:port`.
         broker: String,
-        /// The broker had applied every metadata write acknowledged before this run time.
+        /// The broker had applied every metadata write acknowledged before this time, in
+        /// nanoseconds since the start of the run.
         as_of_ns: u64,
         /// The value returned.
         value: Metadata,
@@ -79,7 +80,7 @@ pub enum Observed {
         /// True if the topic replaces a deleted one and was created without configs.
         recreated: bool,
     },
-    /// A wait after recovery ended.
+    /// A client finished waiting for a condition after the cluster had recovered.
     Waited {
         /// Its wall-clock duration.
         waited_ms: u64,

@@ -1,4 +1,4 @@
-//! The last state of a wait that expired.
+//! Describes what a client last observed when its wait for a condition timed out.
 
 use std::fmt;
 

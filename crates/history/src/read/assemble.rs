@@ -235,7 +235,7 @@ impl Assembly {
         completed_ns: u64,
     ) -> OpId {
         let operations = &mut self.history.operations;
-        // There are fewer operations than lines.
+        // The conversion cannot fail, because there are fewer operations than lines.
         let op = OpId::try_from(operations.len()).unwrap_or(NEVER);
         let sends = invocation.ops.iter().filter(|invoked| **invoked != InvokedOp::Poll).count();
         column::push(

@@ -8,7 +8,8 @@ const LARGE_GROWTH_FACTOR: usize = 16;
 #[inline]
 pub(super) fn push<T>(column: &mut Vec<T>, item: T) {
     if column.len() == column.capacity() && size_of_val(column.as_slice()) >= LARGE_BYTES {
-        // If the address space is limited, `Vec::push` doubles the capacity instead.
+        // Ignore a failure to reserve, as with a limited address space: `Vec::push` then doubles
+        // the capacity as usual.
         let _ = column.try_reserve_exact(column.len().saturating_mul(LARGE_GROWTH_FACTOR - 1));
     }
     column.push(item);

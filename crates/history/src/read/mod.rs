@@ -35,8 +35,8 @@ use chunk::Chunk;
 pub use line::LineError;
 pub use saved::{MAX_LINE_BYTES, decoded};
 
-/// Large enough to amortize the handoff between threads, and small enough to fit in the CPU cache
-/// and keep memory use low.
+/// The target size of a chunk. It is large enough to amortize the handoff between threads, and
+/// small enough to fit in the CPU cache and keep memory use low.
 const CHUNK_BYTES: usize = 1 << 19;
 const MIN_READ_BYTES: usize = 1 << 13;
 /// The number of chunks read ahead for each parser thread.
@@ -63,7 +63,8 @@ impl History {
 fn read_lines(input: impl Read) -> Result<History, ReadError> {
     let mut splitter = Splitter::new(input);
     let mut assembly = Assembly::default();
-    // Starting threads would cost more than parsing a short history.
+    // Parse the first chunks on this thread, because starting threads would cost more than parsing
+    // a short history.
     for _ in 0..3 {
         let Some(text) = splitter.next()? else { return Ok(assembly.finish()) };
         assembly.add(parse(&text)?, text.ends_with(b"\n"))?;
@@ -87,7 +88,7 @@ fn read_parallel(
             && let Some(text) = splitter.next()?
         {
             let (sender, receiver) = mpsc::sync_channel(1);
-            // Sending fails only if an earlier chunk was malformed.
+            // Ignore a send error: the receiver is gone only if an earlier chunk was malformed.
             pool.spawn(move || drop(sender.send((parse(&text), text))));
             pending.push_back(receiver);
         }

@@ -74,7 +74,7 @@ impl Processes {
     }
 
     fn add(&mut self, number: u64) -> u32 {
-        // There are fewer processes than lines.
+        // The conversion cannot fail, because there are fewer processes than lines.
         let position = u32::try_from(self.states.len()).unwrap_or(u32::MAX);
         self.states.push(State::default());
         self.numbers.push(number);

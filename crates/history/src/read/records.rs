@@ -28,7 +28,8 @@ impl Records {
         let start = self.id(&mut log.records, *first);
         let mut run = Run { start, end: start + 1 };
         for pair in rest {
-            // Records are usually reread in the same order.
+            // Try the next record id before a lookup, because records are usually reread in the
+            // same order.
             let is_next = log.records.get(run.end as usize) == Some(pair);
             let id = if is_next { run.end } else { self.id(&mut log.records, *pair) };
             if id != run.end {
@@ -91,7 +92,8 @@ fn extrapolate(known: (i64, RecordId), offset: i64) -> Option<RecordId> {
     offset.checked_sub(known.0)?.checked_add(known.1.into())?.try_into().ok()
 }
 
-/// Converts a count of records or runs, which fits if the history fits in memory.
+/// Converts a count of records or runs to `u32`, which suffices for any history that fits in
+/// memory.
 fn narrow(count: usize) -> u32 {
     u32::try_from(count).unwrap_or(u32::MAX)
 }

@@ -13,7 +13,8 @@ pub(crate) enum Sample {
 }
 
 impl Sample {
-    /// Returns `None` for other events and for malformed values.
+    /// Deserializes the value of an event named `function`. Returns `None` if the event is not a
+    /// sample or the value is malformed.
     pub(super) fn parse(function: &str, value: &str) -> Option<Self> {
         match function {
             PROBE => serde_json::from_str(value).ok().map(Self::Probe),

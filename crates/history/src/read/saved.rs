@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn endless_line_is_rejected() {
+    fn line_longer_than_limit_is_rejected() {
         let (mut input, _) = decoded(io::repeat(b'a')).unwrap();
         let error = io::copy(&mut input, &mut io::sink()).unwrap_err();
         assert_eq!(error.to_string(), "a line exceeds the limit of 64 MiB");
