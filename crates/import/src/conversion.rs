@@ -27,7 +27,8 @@ const CHUNK: usize = 1024;
 /// An imported history. Events are generated on demand, so that they are never all in memory.
 #[derive(Debug, Default)]
 pub struct Conversion {
-    /// Has no origins, because those depend on the event indices.
+    /// The provenance of the history. Its `origins` are empty, because they depend on event indices
+    /// that are not assigned yet.
     source: Provenance,
     notes: Vec<String>,
     timeline: Timeline,
@@ -148,8 +149,9 @@ impl Conversion {
                 |other: &&Entry| operations.peek().is_none_or(|op| other.time_ns < op.time_ns);
             others.next_if(is_due).cloned().or_else(|| operations.next())
         });
-        // The description of client logs selects the checkers, so even a truncated history needs it.
-        // That of a Jepsen history comes last, so that operations keep their indices.
+        // For client logs, write the source description first: it selects the checkers, so even a
+        // truncated history needs it. For a Jepsen history, write it last, so that operations keep
+        // their indices.
         let (before, after) = match self.source.info.client_logs {
             _ if self.has_provenance => (Vec::new(), Vec::new()),
             Some(_) => (self.description(0), Vec::new()),
@@ -178,7 +180,8 @@ impl Conversion {
         let times = with_time.clone().map(|step| step.time_ns).chain(broker_times);
         self.first_ns = times.clone().min().unwrap_or(0);
         self.last_ns = times.max().unwrap_or(0);
-        // Times without a date, and times since a process started, fall into the year 1970.
+        // Treat a time in 1970 as having no date: it is a time of day or the time since a process
+        // started.
         let has_date = |time_ns| time_ns > 365 * DAY_NS;
         self.source.info.started_ns = has_date(self.first_ns).then_some(self.first_ns);
         match with_time.into_iter().next() {

@@ -39,7 +39,8 @@ pub fn is_native(file: &dyn Source, options: &Options) -> Result<bool, ImportErr
 pub(crate) fn detect(file: &dyn Source, options: &Options) -> Result<Detected, ImportError> {
     let (bytes, _) = read_prefix(file, HEAD_BYTES as u64)?;
     let broker = broker::detect(file.name(), &bytes);
-    // Segments and their dumps contain record values, which may look like any other format.
+    // Detect segments and their dumps first, because their record values may look like any other
+    // format.
     if let Some(kind) = broker.filter(|kind| *kind != FileKind::ServerLog) {
         return Ok(Detected::Broker(kind));
     }

@@ -31,7 +31,7 @@ fn quoted(cell: &str) -> String {
 }
 
 #[test]
-fn dialects_and_exports_give_the_same_operations() {
+fn all_input_formats_yield_same_operations() {
     let each = |wrap: fn(&str) -> String, separator: &str| JSON.map(wrap).join(separator);
     let expected = history_of(CSV).unwrap();
     assert_eq!(
@@ -125,7 +125,7 @@ proptest! {
     })]
 
     #[test]
-    fn damaged_input_is_imported_or_rejected_by_name(
+    fn damaged_input_is_imported_or_error_names_the_file(
         sample in 0..4_usize,
         edits in prop::collection::vec((any::<prop::sample::Index>(), "[\\[\\]{}\"\\\\,:#\n0é -]{0,3}"), 1..4),
     ) {
@@ -141,7 +141,7 @@ proptest! {
     }
 
     #[test]
-    fn ids_are_opaque_and_survive_writing(id in "[0-9+]([0-9.,\"é ]{0,20}[0-9])?") {
+    fn record_ids_round_trip_unchanged_through_history_file(id in "[0-9+]([0-9.,\"é ]{0,20}[0-9])?") {
         let file = Input { name: "log".into(), bytes: CSV.replace("1234", &quoted(&id)).into() };
         let conversion = convert(&[&file], &Options::default()).unwrap();
         let mut written = Vec::new();

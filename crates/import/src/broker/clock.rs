@@ -9,7 +9,8 @@ const SECOND_NS: i64 = 1_000_000_000;
 /// Every time zone is a multiple of 15 minutes from UTC.
 const ZONE_STEP_S: i64 = 15 * 60;
 const MAX_OFFSET_S: i64 = 14 * 3600;
-/// The largest accepted difference between a Unix time in a message and the message's own time.
+/// The maximum difference between a Unix time quoted in a message and the line's timestamp, for the
+/// pair to be used to derive the time zone.
 const MAX_ANCHOR_AGE_S: i64 = 120;
 /// The longest prefix, such as a container name, that may precede the timestamp.
 const MAX_PREFIX_BYTES: usize = 160;

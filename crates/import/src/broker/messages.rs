@@ -43,7 +43,7 @@ pub(super) fn parse(message: &str) -> Vec<(Option<String>, BrokerChange)> {
     let change =
         role(message).or_else(|| controller_change(message)).or_else(|| replica_change(message));
     if let Some(change) = change {
-        // The metadata log is replicated by Raft, where truncation is routine.
+        // Ignore the metadata log: it is replicated by Raft, where truncation is routine.
         let partition = partition(message).filter(|name| name != "__cluster_metadata-0");
         return partition.map(|name| (Some(name), change)).into_iter().collect();
     }

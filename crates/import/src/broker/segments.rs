@@ -15,7 +15,7 @@ const OFFSET_DIGITS: usize = 20;
 const HEADER_BYTES: usize = 61;
 /// The position in a batch at which CRC coverage starts.
 const CRC_START: usize = 21;
-/// Splits large segments, to keep the lines of the history short.
+/// A segment with more batches is split across events, to keep the lines of the history short.
 const MAX_BATCHES_PER_EVENT: usize = 2_000;
 /// The partition of a segment whose path does not name one.
 const UNKNOWN_PARTITION: &str = "unknown-0";
@@ -78,7 +78,7 @@ pub(super) fn read_segment(
         batches.push(batch);
         rest = remaining;
     }
-    // A preallocated segment ends with zeros.
+    // Trailing zeros are preallocated space, not a torn write.
     let is_torn = rest.iter().any(|byte| *byte != 0);
     if batches.is_empty() && is_torn && rest.get(16).is_some_and(|magic| *magic != 2) {
         let reason = "expected record batches in message format 2 (Kafka 0.11 or later)";

@@ -106,7 +106,7 @@ fn elections_from_the_elr_or_of_the_last_leader_are_not_unclean() {
 }
 
 #[test]
-fn common_layouts_give_the_same_time() {
+fn common_log_layouts_parse_to_same_timestamp() {
     for line in [
         format!("[2026-12-20 12:00:00,250] {LEADER}\r\n"),
         format!("2026-12-20T14:00:00.25+02:00 {LEADER}"),
@@ -190,7 +190,7 @@ fn dump_yields_batches_and_rejects_a_malformed_one() {
 }
 
 #[test]
-fn truncated_or_corrupted_input_is_read_or_rejected_by_name() {
+fn damaged_input_is_read_or_error_names_the_file() {
     for file in [
         input("server.log", format!("[2026-12-20 12:00:00,250+01:00] {LEADER}")),
         input("dump.txt", DUMP),

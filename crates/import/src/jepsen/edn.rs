@@ -52,7 +52,8 @@ impl<'a> Parser<'a> {
             let (mut items, mut map) = (self.items("}", depth)?.into_iter(), Map::new());
             while let Some(key) = items.next() {
                 let value = items.next().ok_or_else(|| invalid("a map key has no value"))?;
-                // Quotes are dropped because escaping them doubles a key at each level of nesting.
+                // Drop the quotes in a composite map key: escaping them would double the key's
+                // length at each level of nesting.
                 let key = match key {
                     Json::String(key) => key,
                     other => other.to_string().replace(['"', '\\'], ""),

@@ -120,7 +120,7 @@ fn actions(entries: &[Entry], remarks: &mut Vec<String>) -> Vec<(Span, Action)> 
     let (mut actions, mut unknown) = (Vec::new(), BTreeSet::new());
     while let Some(first @ (invoked, draft, value)) = nemesis.next() {
         let name = draft.function.as_str();
-        // An excerpt may lack the invocation.
+        // Recognize a completion by its value, because a partial history may lack the invocation.
         let is_result = value[0] == "isolated"
             || value.as_object().is_some_and(|nodes| nodes.values().any(Json::is_string));
         let second = nemesis.next_if(|(_, next, _)| !is_result && next.function == draft.function);
@@ -154,7 +154,8 @@ fn action(name: &str, result: &Json) -> Option<Action> {
     if result == "network-healed" || name == "stop-partition" {
         return Some(Action::Heal(FaultKind::Partition, Vec::new()));
     }
-    // Older nemeses call every injection :start and every heal :stop, so the result decides.
+    // Infer the kind of fault from the result, because older nemeses call every injection :start
+    // and every heal :stop.
     let status = result.as_object().and_then(|nodes| nodes.values().next());
     let verb = match status.and_then(|status| status.as_str().or(status[0].as_str())) {
         Some("killed") => "kill",
@@ -235,7 +236,8 @@ fn faults(actions: Vec<(Span, Action)>) -> BTreeMap<Fault, Vec<Target>> {
         match action {
             Action::Inject(kind, targets) => {
                 for target in targets {
-                    // Killing a node that is already down changes nothing.
+                    // Keep the first injection: repeating it, such as killing a node that is
+                    // already down, changes nothing.
                     active.entry((kind, target)).or_insert(span);
                 }
             }

@@ -87,7 +87,7 @@ fn timeline(history: &History) -> Vec<String> {
 }
 
 #[test]
-fn nemesis_operations_become_faults_and_survive_export() {
+fn nemesis_operations_become_faults_and_round_trip_through_export() {
     let text = nemesis(&[
         ":kill :majority",
         r#":kill {"a" :killed, "b" :killed}"#,

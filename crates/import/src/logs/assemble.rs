@@ -111,7 +111,8 @@ fn transaction_order(row: &Row) -> (NameId, i64, u32) {
 fn latest_offsets(rows: &[Row]) -> FxHashMap<(NameId, i32, NameId), i64> {
     let mut latest = FxHashMap::default();
     for group in rows.chunk_by(|a, b| (a.id, a.topic) == (b.id, b.topic)) {
-        // Often only the send row has the key, and only the acknowledgement the offset.
+        // Combine the rows of a record: often only the send has the key, and only the
+        // acknowledgement has the offset.
         let Some(keyed) = group.iter().find(|row| row.key != ABSENT) else { continue };
         for row in group.iter().filter(|row| row.position().is_some()) {
             let key = if row.key == ABSENT { keyed.key } else { row.key };
@@ -139,7 +140,8 @@ impl Assembler<'_> {
             self.remark(Remark::Resent, &second.state);
         }
         for reads in matcher.reads.chunk_by(|a, b| a.row.position() == b.row.position()) {
-            // Without a send, copies at different offsets may have been sent separately.
+            // If no send was logged, give the copy at each offset its own value. The copies may
+            // have been sent separately, so they are not duplicates.
             if reads[0].attempt.is_none() {
                 values.push(self.new_value(reads[0].row.id, values.is_empty()));
             }
@@ -150,7 +152,8 @@ impl Assembler<'_> {
         }
     }
 
-    /// Returns a value that is unique in the topic. The first use of an integer id keeps it.
+    /// Allocates a history value for `id` that is unique in the topic. On its first use, an integer
+    /// id is its own value.
     fn new_value(&mut self, id: NameId, is_first: bool) -> i64 {
         let id = self.rows.ids.get(id);
         let is_canonical = id == "0" || !id.trim_start_matches('-').starts_with(['0', '+']);
@@ -163,7 +166,8 @@ impl Assembler<'_> {
         }
     }
 
-    /// Applies the first commit or abort after the attempt, since a `transactional.id` is reused.
+    /// Applies the outcome of the attempt's transaction. This is the first commit or abort after
+    /// the attempt, because transactions reuse a `transactional.id`.
     fn end_transaction(&mut self, attempt: &mut Attempt) {
         let state = attempt.state;
         if state.transaction == ABSENT {

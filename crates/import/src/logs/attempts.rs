@@ -17,7 +17,7 @@ pub(crate) const MAX_UNPLACED: usize = 1000;
 pub(crate) struct Attempt {
     /// The row that logged the start of the send.
     pub(crate) start: Option<Row>,
-    /// The latest row, completed with the position that other rows reveal.
+    /// The attempt's latest row, with its partition and offset filled in from other rows.
     pub(crate) state: Row,
     /// The offset in the acknowledgement, or -1.
     pub(crate) acknowledged_offset: i64,
@@ -55,7 +55,7 @@ impl Matcher {
         self.repeated.clear();
         self.unplaced.clear();
         self.by_position.clear();
-        // Clearing takes time in proportion to the capacity.
+        // Shrink the map, because clearing it for each id takes time proportional to its capacity.
         self.by_position.shrink_to(16);
         for (index, row) in rows.iter().enumerate() {
             let is_copy = |previous: &Row| Row { origin: row.origin, ..*previous } == *row;
@@ -119,7 +119,7 @@ impl Matcher {
             let state = &self.attempts[*index].state;
             state.agrees_with(row) && state.kind != RowKind::Aborted
         };
-        // Without a timestamp, the abort follows the attempts on earlier lines.
+        // If timestamps do not show that an attempt precedes the abort, use line order.
         let precedes = |index: &usize| {
             let state = &self.attempts[*index].state;
             state.time_ns < row.time_ns || state.origin.line < row.origin.line
@@ -151,7 +151,7 @@ impl Matcher {
         Read { row, attempt }
     }
 
-    /// Finds the writer of a record that was read at a position that no acknowledgement has.
+    /// Finds the attempt that wrote a record whose partition and offset match no acknowledgement.
     fn find_writer(&self, row: &Row) -> Option<usize> {
         let unplaced =
             self.best_unplaced(row, |state| Some((doubt(state.kind), state.partition < 0)));
@@ -204,7 +204,8 @@ fn has_result(send: &Row, later: &[Row]) -> bool {
     let next = later.iter().take(MAX_UNPLACED).find(|row| {
         row.kind != RowKind::Read && (row.kind, row.time_ns) != (send.kind, send.time_ns)
     });
-    // Offset 0 may be the default value of a struct field.
+    // Treat offset 0 in `send` as possibly unset, because it may be the default value of a struct
+    // field.
     next.is_some_and(|next| match next.kind {
         RowKind::Acknowledged => send.offset == 0 || next.agrees_with(send),
         RowKind::Failed | RowKind::Indeterminate => send.offset == 0,

@@ -75,14 +75,15 @@ impl Cells {
     fn push_members(&mut self, prefix: &str, object: &Object<'_>, depth: usize) -> Parsed<()> {
         check_depth(depth)?;
         for (Text(name), value) in &object.0 {
-            // Elasticsearch wraps each value under `fields` in an array.
+            // Unwrap single-element arrays, because Elasticsearch wraps each value under `fields`
+            // in one.
             let mut json = value.get();
             if json.starts_with('[')
                 && let Ok([only]) = serde_json::from_str::<[&RawValue; 1]>(json)
             {
                 json = only.get();
             }
-            // Numbers keep their digits, because ids such as 7 and 7.0 differ.
+            // Keep numbers as written, because 7 and 7.0 are different ids.
             let string = json.starts_with('"').then(|| serde_json::from_str(json).ok()).flatten();
             let text = string.map_or(Cow::from(json), |Text(text)| text);
             self.push_nested(prefix, name, &text, depth)?;

@@ -8,7 +8,8 @@ use crate::times::DAY_NS;
 /// The clock skew assumed between hosts unless the user states it.
 const DEFAULT_SKEW_NS: u64 = 1_000_000_000;
 
-/// Describes the clients' clocks, and moves times without a date to the next day after midnight.
+/// Determines the clock skew to allow between clients. If times without a date cross midnight,
+/// moves those after midnight to the next day.
 pub(crate) fn align(rows: &mut Rows, stated_skew_ns: Option<u64>) -> ClientLogs {
     let count_clients = |reads: bool| {
         let mut is_active = vec![false; rows.clients.len()];
@@ -30,8 +31,9 @@ pub(crate) fn align(rows: &mut Rows, stated_skew_ns: Option<u64>) -> ClientLogs 
     }
 }
 
-/// Takes a pause of more than 12 hours between times of day to be the time outside the log. Returns
-/// true if the order of the times is certain, because they are within 12 hours of one day.
+/// Handles times of day that cross midnight, by assuming that the log starts after a gap of more
+/// than 12 hours. Returns true if the order of the times is certain, because they all lie within 12
+/// hours on the same day.
 fn unwrap_midnight(rows: &mut Rows) -> bool {
     let has_no_date = |row: &Row| (0..DAY_NS).contains(&row.time_ns);
     let mut times: Vec<i64> =
@@ -45,6 +47,6 @@ fn unwrap_midnight(rows: &mut Rows) -> bool {
             row.time_ns += DAY_NS;
         }
     }
-    // The log may also have been idle from morning to night.
+    // The order is uncertain: the gap may instead be idle time within a single day.
     false
 }

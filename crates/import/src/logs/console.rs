@@ -34,7 +34,8 @@ pub(crate) fn read(mut lines: Lines<'_>, parser: &mut RowParser<'_>) -> Result<(
 fn split(line: &str, cells: &mut Cells) -> Parsed<()> {
     cells.clear();
     cells.push("event", "read")?;
-    // Marks the top level as the row, in case the value is JSON with a topic of its own.
+    // Add an empty top-level topic, so that the column mapping does not use a `topic` field inside
+    // a JSON record value.
     cells.push("topic", "")?;
     let (labels, value) = line.rsplit_once('\t').unwrap_or((line, ""));
     for label in labels.split('\t').take(3) {

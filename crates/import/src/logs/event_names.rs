@@ -10,7 +10,7 @@ pub(crate) enum EventName {
     /// The name says that the broker did not write the record.
     Rejected,
     Failed,
-    /// The name says that something went wrong, but not that nothing was written.
+    /// The name indicates an error, but the record may still have been written.
     Error,
     Indeterminate,
     Aborted,
@@ -75,7 +75,7 @@ impl EventName {
         })
     }
 
-    /// Returns what a row with this name observed, or `None` if it is to be ignored.
+    /// Returns the kind of a row with this event name, or `None` if the row should be ignored.
     pub(crate) fn row_kind(self, has_offset: bool, error: Option<&str>) -> Option<RowKind> {
         let error = error.map(normalize);
         let mentions = |words: &str| {

@@ -81,7 +81,8 @@ fn push_entry(
         // The prefix may name a host, so it counts as an unused column.
         cells.push("(prefix)", "")?;
     }
-    // A date is used only if the entry has no timestamp of its own.
+    // Add Docker's timestamp as `date`, which is used only if the entry has no timestamp of its
+    // own.
     docker_time
         .filter(|_| object.get("date").is_none())
         .map_or(Ok(()), |time| cells.push("date", time))
@@ -130,7 +131,8 @@ impl Document<'_, '_> {
 }
 
 fn malformed(error: &serde_json::Error) -> ParseError {
-    // The position in serde's message is relative to the fragment that was parsed.
+    // Remove the position from serde's message, because it is relative to the parsed fragment
+    // rather than the file.
     let message = error.to_string();
     let cause = message.rsplit_once(" at line ").map_or(&*message, |(cause, _)| cause);
     ParseError(format!("expected a JSON object: {}", history::source::printable(cause)))

@@ -60,7 +60,8 @@ impl Mapping {
             let top = ranked.iter().map(|(rank, _)| *rank).min();
             let best = ranked.iter().filter(|(rank, _)| Some(*rank) == top);
             let mut best: Vec<usize> = best.map(|(_, column)| *column).collect();
-            // Next to an `order_id`, `message` may be log text and `id` may number the rows.
+            // `message` may be log text and `id` may be a row number, so treat columns such as
+            // `order_id` as equally likely sources of the record id.
             if let (Field::Value, &[only]) = (field, best.as_slice())
                 && matches!(leaf(only), "message" | "id")
             {
@@ -149,7 +150,8 @@ fn rank(field: Field, path: &[String], scope: &[String]) -> Option<(usize, usize
     let precedence = field.precedence(&name)?;
     let exited = &scope[shared..];
     match field {
-        // Host, pod and client id identify a client together.
+        // Rank all client columns equally, because host, pod and client id together identify a
+        // client.
         Field::Client => Some((0, 0)),
         Field::Time | Field::Date => Some((exited.len(), precedence)),
         _ if exited.iter().any(|segment| is_listed(ENVELOPES, segment)) => None,

@@ -51,7 +51,7 @@ pub(crate) struct RowParser<'a> {
     fill: [Option<&'a str>; Field::ALL.len()],
     mappings: FxHashMap<String, Rc<CachedMapping>>,
     events: FxHashMap<String, EventName>,
-    /// The likely cause, should the file turn out to have no usable row.
+    /// The error to report if the file turns out to have no usable row.
     hint: Option<ParseError>,
 }
 
@@ -228,7 +228,8 @@ impl<'a> RowParser<'a> {
         let is_failure = matches!(kind, RowKind::Failed | RowKind::Indeterminate);
         let id = match (kind, value) {
             (RowKind::Aborted | RowKind::Committed, _) if transaction.is_some() => None,
-            // An offset commit, or the commit of a transaction whose records count anyway.
+            // Ignore the commit: it is an offset commit, or it ends a transaction whose records
+            // already count as written.
             (RowKind::Committed, _) => return Ok(None),
             (RowKind::Read, None) if offset < 0 && key.is_none() => return Ok(None),
             _ if is_failure && topic.is_none() && !view.describes_record() => return Ok(None),
@@ -242,7 +243,7 @@ impl<'a> RowParser<'a> {
         if id.is_some() && self.format != CONSOLE {
             view.mapping.require(Field::Topic, topic)?;
         }
-        // kcat prints the record's own timestamp, not the time of the read.
+        // Ignore kcat's timestamp, which is the record's own and not the time of the read.
         let time_ns = if view.mapping.is_kcat { None } else { view.time_ns()? };
         let flags = if time_ns.is_none() { Origin::UNTIMED } else { 0 };
         let client = view.joined(Field::Client, "/");
@@ -251,7 +252,7 @@ impl<'a> RowParser<'a> {
         let rows = &mut *self.rows;
         Ok(Some(Row {
             time_ns: time_ns.unwrap_or(if kind == RowKind::Send { i64::MIN } else { i64::MAX }),
-            // Some clients report offset 0 for a failed send.
+            // Discard the offset of a failed send, for which some clients report 0.
             offset: if is_failure { -1 } else { offset },
             partition,
             topic: intern(&mut rows.topics, topic),

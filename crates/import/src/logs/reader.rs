@@ -57,7 +57,8 @@ pub(crate) fn read(
     Ok(timeline)
 }
 
-/// Gives the console consumer's rows, which name no topic, the only topic of the other files.
+/// Fills in the topic of console consumer rows, which have none. The other files must name exactly
+/// one topic.
 fn fill_topic(rows: &mut Rows, files: &[SourceFile]) -> Result<(), ImportError> {
     for row in rows.records.iter_mut().filter(|row| row.topic == ABSENT) {
         if rows.topics.len() != 1 {
@@ -69,8 +70,8 @@ fn fill_topic(rows: &mut Rows, files: &[SourceFile]) -> Result<(), ImportError> 
     Ok(())
 }
 
-/// Rejects a file whose reads all have a JSON payload as their id when no send does. Every record
-/// would appear to have been overwritten.
+/// Rejects a file whose reads all use a whole JSON payload as the record id when no send does. The
+/// ids would never match, so every record would appear to have been overwritten.
 fn reject_whole_payloads(rows: &Rows, files: &[SourceFile]) -> Result<(), ImportError> {
     let is_json = |row: &Row| rows.ids.get(row.id).starts_with('{');
     let mut sends = rows.records.iter().filter(|row| row.kind != RowKind::Read).peekable();

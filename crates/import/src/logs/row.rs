@@ -3,7 +3,7 @@
 use history::source::Origin;
 use history::{NameId, Names};
 
-/// The observation in a row. Rows with equal timestamps are taken in this order.
+/// The kind of event that a row records. Rows with equal timestamps are sorted in variant order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum RowKind {
     Send,
@@ -17,7 +17,7 @@ pub(crate) enum RowKind {
     Read,
 }
 
-/// The id of a missing text.
+/// The sentinel name id for a field that the row lacks.
 pub(crate) const ABSENT: NameId = NameId::MAX;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

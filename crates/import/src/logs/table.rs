@@ -146,7 +146,7 @@ impl Record {
             {
                 return Ok(start);
             } else {
-                // This quote opens a cell of a later row.
+                // This quote opens a cell of a later row, so the current cell was never closed.
                 break;
             }
         }
