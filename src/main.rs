@@ -1,6 +1,6 @@
 //! The `highwater` program.
 
-/// Returns the memory of large Fetch responses to the OS, which glibc's allocator retains.
+/// The global allocator. Unlike glibc's, it returns the memory of large Fetch responses to the OS.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

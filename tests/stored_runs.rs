@@ -89,7 +89,7 @@ fn kafka_incidents_are_diagnosed_even_with_the_wrong_time_zone() {
 }
 
 #[test]
-fn incomplete_logs_of_an_unclean_election_are_never_blamed_on_acks() {
+fn unclean_election_with_incomplete_logs_is_not_diagnosed_as_acks_1_loss() {
     let directory = incident("unclean");
     for (nodes, cause) in [
         (&["n2", "n3"][..], "unclean-election"),

@@ -94,7 +94,7 @@ fn crates_have_only_allowed_dependencies() {
 }
 
 #[test]
-fn pure_crates_stay_pure() {
+fn pure_crates_have_no_io_dependencies_and_forbid_unsafe_code() {
     for name in ["history", "checkers", "import", "replication"] {
         let manifest = fs::read_to_string(crate_dir(name).join("Cargo.toml")).expect("a manifest");
         for impure in ["tokio", "rdkafka", "reqwest", "nix"] {
@@ -163,7 +163,7 @@ const KNOWN_CYCLES: &[&str] = &[
 /// A file in an import cycle cannot be understood on its own.
 #[test]
 fn sources_have_no_new_import_cycles() {
-    // Modules re-export their old names from compat.rs, which refers back to them.
+    // Exclude compat.rs, which forms a cycle with each module that re-exports old names from it.
     let files: BTreeSet<PathBuf> =
         sources().into_iter().filter(|file| !file.ends_with("compat.rs")).collect();
     let imports: BTreeMap<&PathBuf, BTreeSet<&PathBuf>> =
@@ -242,7 +242,7 @@ fn doc_comments_have_only_text_code_blocks() {
 }
 
 #[test]
-fn the_table_of_faults_is_complete() {
+fn documentation_table_lists_every_fault() {
     let table = fs::read_to_string(root().join("docs/faults.md")).expect("the table");
     let head = table.lines().skip_while(|line| !line.starts_with("| fault | what it does"));
     let rows = head.skip(2).take_while(|line| line.starts_with('|'));
@@ -261,7 +261,7 @@ fn changes(found: &BTreeSet<&str>, wanted: &BTreeSet<&str>) -> String {
 
 /// `checkers/tests/cases.rs` checks that each anomaly has test cases.
 #[test]
-fn the_table_of_anomalies_is_complete() {
+fn documentation_table_lists_every_anomaly() {
     let table = fs::read_to_string(root().join("docs/anomalies.md")).expect("the table");
     let head = table.lines().skip_while(|line| !line.starts_with("| name | it holds when"));
     let rows = head.skip(2).take_while(|line| line.starts_with('|'));

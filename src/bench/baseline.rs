@@ -52,7 +52,7 @@ mod tests {
     use crate::process::exit::Exit;
 
     #[test]
-    fn baseline_without_planned_cases_is_rejected_with_its_contents() {
+    fn baseline_without_planned_cases_is_rejected_and_error_lists_its_cases() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("old.json");
         let measurement = r#"{"measure": "produce", "case": "1KiB", "values": {"a_ms": 1}}"#;

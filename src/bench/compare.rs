@@ -29,14 +29,15 @@ pub(crate) struct Comparison {
     pub(crate) only_new: Vec<String>,
     /// Cases that failed in at least one round.
     pub(crate) failures: Vec<Failures>,
-    /// Metrics written by a newer version. Not compared, since their better direction is unknown.
+    /// Metrics written by a newer version. They are not compared, because this version does not
+    /// know whether higher or lower is better.
     pub(crate) unknown_metrics: BTreeSet<String>,
 }
 
 /// The source of one side of a comparison.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub(crate) struct Origin {
-    /// `None` for the current run.
+    /// The path of the stored benchmark, or `None` for the current run.
     pub(crate) file: Option<PathBuf>,
     /// UTC, RFC 3339.
     pub(crate) started_at: String,
@@ -227,7 +228,7 @@ impl<'a> Side<'a> {
                 found.extend(missing.map(|metric| format!("{system} {measure} {name} {metric}")));
             }
         }
-        // A missing system was pushed once per case.
+        // Remove duplicates: a missing system was added once for each of its cases.
         found.dedup();
         found
     }

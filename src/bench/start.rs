@@ -30,8 +30,8 @@ pub(super) async fn watch(
     let first_process = first_process(&cluster, limit).await?;
     let key = Key::new(&topic.name, 0);
     probe::await_full_isr(cluster.nodes(), &[key], left()).await?;
-    // An idempotent producer retries for its producer ID every 500 ms, which would dominate a fast
-    // start.
+    // Disable idempotence: the producer would retry its producer ID request only every 500 ms,
+    // which would dominate a short start time.
     let beacon = Beacon::not_idempotent(topic, 0).await.map_err(|error| error.to_string())?;
     let written =
         beacon.next_ok(Instant::now(), left()).await.map_err(|error| error.to_string())?;

@@ -29,7 +29,7 @@ pub(crate) fn spread(values: &[f64]) -> Option<Spread> {
     Some(Spread { median, min, max, values: sorted.len() })
 }
 
-/// The standing of the system in a ratio's numerator.
+/// Whether the system in a ratio's numerator did better or worse than the other system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Direction {

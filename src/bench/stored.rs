@@ -117,7 +117,7 @@ impl StoredBench {
 }
 
 impl StoredMeasurement {
-    /// A failure is written without any values.
+    /// Returns true if the measurement failed, in which case it was stored without values.
     pub(crate) fn has_failed(&self) -> bool {
         self.values.is_empty()
     }

@@ -38,7 +38,7 @@ const CREATE_TOPIC_TIMEOUT: Duration = Duration::from_secs(60);
 const CONSUME_ENOUGH: Duration = Duration::from_secs(2);
 /// Timeout for one pass over the topic.
 const CONSUME_TIMEOUT: Duration = Duration::from_secs(120);
-/// The topic of the cold start.
+/// The topic used to measure the cold start time.
 const START_TOPIC: &str = "bench-start";
 
 /// The state of a trial in progress.
@@ -317,7 +317,7 @@ impl<'a> TurnOf<'a> {
                 self.make(cluster, &topic).await?;
                 let result = load::latency(topic.clone(), look).await;
                 let seen = result.map_err(|error| error.to_string())?;
-                // A leftover topic would add overhead to every follower fetch.
+                // Delete the topic, because it would add overhead to every later follower fetch.
                 probe::delete_topic(cluster.nodes(), &topic.name, CREATE_TOPIC_TIMEOUT).await?;
                 Ok(1.0 / millis(seen.ack.p50_us))
             })

@@ -43,7 +43,7 @@ struct Kept {
 #[derive(Debug)]
 pub(crate) struct Archive {
     quota_bytes: u64,
-    /// In eviction order.
+    /// The runs that have not been evicted, in eviction order.
     kept: Vec<Kept>,
     evicted: Vec<PathBuf>,
 }

@@ -5,9 +5,9 @@ use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-/// The files that [`strip`] keeps. Nights are resumed and compared from them.
+/// The files that [`strip`] keeps, because resuming and comparing nightlies needs them.
 const SUMMARY_FILES: [&str; 4] = ["entry.json", "test.json", "verdict.json", "output.log"];
-/// Fast, and reduces a history to about a tenth.
+/// The compression level. Level 3 is fast and reduces a history to about a tenth of its size.
 const ZSTD_LEVEL: i32 = 3;
 /// The unit of `st_blocks`.
 const BLOCK_BYTES: u64 = 512;
@@ -17,7 +17,7 @@ pub(crate) fn strip(dir: &Path) {
     for entry in entries(dir) {
         if is_dir(&entry) {
             strip(&entry.path());
-            // Fails if the directory holds a summary file.
+            // Ignore the error: a directory that still holds a summary file must stay.
             let _ = fs::remove_dir(entry.path());
         } else if is_artifact(&entry) {
             let _ = fs::remove_file(entry.path());
@@ -53,7 +53,7 @@ pub(super) fn compress(dir: &Path) -> io::Result<()> {
     for node in subdirs {
         let image = node.join("data.img");
         if image.is_file() {
-            // Tar skips the holes of the image, which are gigabytes.
+            // Archive the sparse disk image with tar, which skips its gigabytes of holes.
             write_compressed(&node.join("data.img.tar.zst"), |output| {
                 let mut archive = tar::Builder::new(output);
                 archive.append_path_with_name(&image, "data.img")?;
@@ -109,7 +109,7 @@ fn entries(dir: &Path) -> impl Iterator<Item = DirEntry> {
     fs::read_dir(dir).into_iter().flatten().flatten()
 }
 
-/// Does not follow symbolic links such as `latest`.
+/// Returns true if `entry` is a directory, without following symbolic links such as `latest`.
 fn is_dir(entry: &DirEntry) -> bool {
     entry.file_type().is_ok_and(|kind| kind.is_dir())
 }
@@ -154,7 +154,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn holes_in_a_disk_image_are_not_counted_and_survive_compression() {
+    fn sparse_image_holes_are_not_counted_and_are_preserved_by_compression() {
         let root = tempfile::tempdir().unwrap();
         let run = stored_run(root.path(), "a");
         File::create(run.join("n1/data.img")).unwrap().set_len(8 << 20).unwrap();

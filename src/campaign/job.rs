@@ -52,7 +52,8 @@ pub(crate) struct Job {
     pub(crate) timeout: Timeout,
     /// The number of concurrency slots that the run occupies.
     pub(crate) weight: usize,
-    /// A finding that a rerun has confirmed needs no further rerun within the same group.
+    /// The name of the job's group. Once a rerun has confirmed a finding, other jobs of the group
+    /// that report it are not rerun.
     pub(crate) group: String,
 }
 

@@ -9,7 +9,7 @@ use crate::process::exit::Failure;
 
 /// Empties `dir`, stores `plan` in it, and returns the job that runs the plan.
 pub(crate) fn plan_job(plan: &Plan, dir: PathBuf) -> Result<Job, Failure> {
-    // The directory exists only if an interrupted campaign left it behind.
+    // Ignore the error: the directory exists only if an interrupted campaign left it behind.
     let _ = fs::remove_dir_all(&dir);
     let file = dir.join("plan.json");
     write_file(&file, &serde_json::json!(plan).to_string())?;

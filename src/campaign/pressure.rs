@@ -22,7 +22,7 @@ fn runnable_per_cpu(stat: &str) -> Option<f64> {
     let is_cpu = |line: &&str| line.starts_with("cpu") && !line.starts_with("cpu ");
     let cpus = stat.lines().filter(is_cpu).count();
     let runnable = stat.lines().find_map(|line| line.strip_prefix("procs_running "))?;
-    // The thread that reads the file is one of them.
+    // Subtract this thread, which is runnable while it reads the file.
     let others = runnable.trim().parse::<u32>().ok()?.saturating_sub(1);
     (cpus > 0).then(|| f64::from(others) / cpus as f64)
 }
@@ -32,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pressure_excludes_the_reader_and_the_aggregate_cpu_line() {
+    fn pressure_excludes_the_sampling_thread_and_the_aggregate_cpu_line() {
         let stat = "cpu  2 2\ncpu0 1 1\ncpu1 1 1\nprocs_running 41\nprocs_blocked 9\n";
         assert_eq!(runnable_per_cpu(stat), Some(20.0));
         assert_eq!(runnable_per_cpu("cpu  1 1\ncpu0 1 1\n"), None);

@@ -29,13 +29,14 @@ const OUTPUT_FILE: &str = "output.log";
 /// cluster does not outlive the campaign. Call this at the start of `main`.
 pub(crate) fn end_with_parent() {
     let Some(parent) = std::env::var(PARENT).ok().and_then(|pid| pid.parse().ok()) else { return };
-    // The driver inside the namespaces inherits the variable, and has another parent.
+    // Skip the driver process inside the namespaces. It inherits the variable, but the campaign is
+    // not its parent.
     if sandbox::is_inside() {
         return;
     }
     let tied = prctl::set_pdeathsig(Signal::SIGTERM);
     if tied.is_ok() && getppid() != Pid::from_raw(parent) {
-        // The parent exited before the signal was set.
+        // The parent exited before the parent-death signal was set up, so raise the signal here.
         let _ = kill(getpid(), Signal::SIGTERM);
     }
 }
@@ -58,7 +59,7 @@ pub(super) async fn execute(
     let failed = |error: io::Error| {
         Failure::internal(format!("failed to execute the run in {}: {error}", job.dir.display()))
     };
-    // A resumed campaign can reuse a directory.
+    // Count the existing runs, because a resumed campaign can reuse a directory.
     let earlier_runs = store::list(&job.dir)?.len();
     let mut child = spawn(job).map_err(failed)?;
     let pid = child.id();
@@ -106,7 +107,8 @@ fn spawn(job: &Job) -> io::Result<Child> {
         .stdin(Stdio::null())
         .stderr(output.try_clone()?)
         .stdout(output)
-        // Ctrl-C reaches only the campaign, which forwards it like any other signal.
+        // Use a separate process group, so that Ctrl-C reaches only the campaign, which forwards it
+        // like any other signal.
         .process_group(0)
         .kill_on_drop(true)
         .spawn()

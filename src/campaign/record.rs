@@ -76,7 +76,8 @@ pub(crate) struct Assessment {
     /// The violations that make the run fail.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) findings: Vec<Finding>,
-    /// The violations that no second run reproduced. Never of class safety.
+    /// The violations that a second run did not reproduce. Safety violations need no confirmation
+    /// and never appear here.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) unconfirmed: Vec<Finding>,
     /// The inconclusive checks, by check id.
@@ -179,9 +180,10 @@ impl RunRecord {
         !self.assessment.findings.is_empty() || !self.assessment.unconfirmed.is_empty()
     }
 
-    /// Applies the result of a rerun, or of none if the campaign ended first.
+    /// Updates the record with the result of its rerun. `rerun` is `None` if the campaign ended
+    /// before the rerun.
     ///
-    /// A finding of either run stands if `is_trusted` accepts it or if both runs have it. All
+    /// A finding of either run is confirmed if `is_trusted` accepts it or if both runs have it. All
     /// others become unconfirmed, so the result is never [`Outcome::Passed`].
     pub(super) fn confirm(&mut self, rerun: Option<Self>, is_trusted: impl Fn(&Finding) -> bool) {
         // A scenario also fails if an expected anomaly is missing, which leaves no finding.
@@ -286,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn finding_with_valid_rerun_is_unknown() {
+    fn outcome_is_unknown_if_rerun_does_not_reproduce_the_finding() {
         let record = rerun(&["stuck-hw"], &[]);
         assert_eq!(record.outcome, Outcome::Unknown);
         assert_eq!(record.to_string(), "unconfirmed: stuck-hw");
@@ -295,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn different_check_does_not_confirm_a_finding() {
+    fn same_anomaly_from_a_different_check_does_not_confirm_a_finding() {
         let record = rerun(&["wrong-answer/a"], &["wrong-answer/b"]);
         assert_eq!(record.to_string(), "unconfirmed: wrong-answer (a), wrong-answer (b)");
     }

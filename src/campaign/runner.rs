@@ -17,7 +17,8 @@ use crate::process::interrupt::Interrupts;
 
 /// The time for which CPU pressure is measured before the first run starts.
 const INITIAL_PRESSURE_WINDOW: Duration = Duration::from_millis(250);
-/// Long enough that the burst of a starting cluster does not lower the limit.
+/// The duration of each later pressure measurement. It is long enough that the CPU burst of a
+/// cluster's startup does not lower the concurrency limit.
 const PRESSURE_WINDOW: Duration = Duration::from_secs(5);
 
 /// Executes jobs concurrently. Each job has a tag of type `T`, which is returned with its result.
@@ -34,7 +35,8 @@ pub(crate) struct Runner<T> {
 }
 
 impl<T: Send + 'static> Runner<T> {
-    /// Creates a runner with a fixed concurrency that reports each run as it ended.
+    /// Creates a runner with a fixed concurrency that reports results without confirming them by a
+    /// rerun.
     pub(crate) fn fixed(jobs: usize, interrupts: &Interrupts) -> Self {
         Self {
             scheduler: Scheduler::new(false),

@@ -1,4 +1,5 @@
-//! Decides which run starts next: a new job within the concurrency limit, or a rerun alone.
+//! Decides which run starts next. New jobs run concurrently up to a limit, and a rerun runs with no
+//! other job in progress.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -23,11 +24,11 @@ pub(super) struct Scheduler<T> {
     confirms: bool,
     slots_in_use: usize,
     rerun_in_progress: bool,
-    /// A job that was taken from the source but does not fit yet.
+    /// A job that was taken from the source and is waiting for enough free slots.
     waiting: Option<(T, Job)>,
     reruns: VecDeque<Task<T>>,
-    /// The group and label of each confirmed finding. Without this, a frequent bug would
-    /// serialize the whole campaign.
+    /// The group and label of each confirmed finding. These are not rerun again: reruns execute
+    /// alone, so a frequent bug would serialize the whole campaign.
     confirmed: BTreeSet<(String, String)>,
     finished: VecDeque<(T, RunRecord)>,
 }
@@ -171,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn safety_finding_needs_no_rerun_and_survives_one() {
+    fn safety_finding_is_reported_without_rerun_and_despite_a_valid_rerun() {
         let scheduler = &mut Scheduler::new(true);
         run(scheduler, &["lost-write"]);
         assert_eq!(results(scheduler), ["lost-write"]);

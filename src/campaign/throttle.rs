@@ -29,9 +29,10 @@ impl Throttle {
             self.limit = self.max.min(self.limit + 1);
         } else if pressure > HIGH_PRESSURE {
             self.limit = match slots_in_use {
-                // Other programs overload the host by themselves.
+                // No run is in progress, so other programs cause the overload. Drop to the minimum.
                 0 => 1,
-                // Runs are never preempted, so the last decrease has not taken effect yet.
+                // Keep the limit. Runs are never preempted, so the last decrease has not taken
+                // effect yet.
                 slots if slots > self.limit => self.limit,
                 _ => self.limit.div_ceil(2),
             };

@@ -59,7 +59,8 @@ pub(super) fn command() -> Command {
         .mut_subcommand("test", |test| test.after_long_help(TEST_EXAMPLES))
 }
 
-/// Clap lists all subcommands under one heading, so the groups are part of the template.
+/// Builds a help template that lists the subcommands by group. Clap itself can list them under only
+/// one heading.
 fn grouped_template(command: &Command) -> String {
     let (header, literal) = (command.get_styles().get_header(), command.get_styles().get_literal());
     let mut text = "{about}\n\n{usage-heading} {usage}\n".to_owned();

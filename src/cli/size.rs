@@ -1,6 +1,7 @@
 //! Parses sizes in bytes.
 
-/// Parses `500MB` or `10 GiB`. The unit is required, because a misread quota deletes evidence.
+/// Parses a size such as `500MB` or `10 GiB`. The unit is required, because an unintentionally
+/// small quota would delete the files of failed runs.
 pub(super) fn size(text: &str) -> Result<u64, String> {
     let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
     let (number, unit) = text.split_at(digits);

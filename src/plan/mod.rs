@@ -132,7 +132,7 @@ impl ClusterPlan {
 }
 
 impl Default for ClusterPlan {
-    /// Three nodes of the in-repo broker, in namespaces.
+    /// Returns a plan for three nodes of the in-repo broker on the namespaces backend.
     fn default() -> Self {
         Self {
             system: SystemKind::Highwater,

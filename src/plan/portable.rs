@@ -1,7 +1,8 @@
-//! The form of a plan that a history carries.
+//! Filters a plan for embedding in a history.
 //!
-//! Histories are shared, so the plan must not reveal credentials, and one that is read back must not
-//! choose the programs, files or hosts that a replay uses. The same filter applies both ways.
+//! Users share histories, so an embedded plan must not reveal credentials. A plan read from a
+//! history must not control which programs, files or hosts a replay uses. The same filter is
+//! applied when writing and when reading.
 
 use super::system::BackendKind;
 use super::{ClusterPlan, Plan};
@@ -40,7 +41,8 @@ impl Plan {
             &mut self.queue.producer.extra,
             &mut self.queue.consumer.extra,
         ] {
-            // A line break would start another entry in a properties file.
+            // Also drop values with a line break, which could inject another entry into a
+            // properties file.
             configs.retain(|name, value| is_portable(name) && !value.contains(['\n', '\r']));
         }
         self

@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn only_retention_configs_yield_a_change() {
+    fn retention_event_is_created_only_for_retention_configs() {
         let change = |name| retention_change(&Key::from("t.2-0"), name, "9");
         let retention = Retention { ms: None, bytes: Some(9) };
         assert_eq!(

@@ -104,7 +104,8 @@ impl Console {
             .with_writer(log.clone())
             .with_ansi(false)
             .with_filter(targets(LevelFilter::DEBUG));
-        // A second call in one process (tests) keeps the first one's outputs.
+        // Ignore the error if logging is already initialized, as in tests. The first subscriber
+        // stays in effect.
         let _ = tracing_subscriber::registry().with(screen).with(file).try_init();
         let console = Self { panel, quiet: output.quiet, log };
         if let Some(dir) = run_dir {

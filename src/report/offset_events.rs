@@ -60,7 +60,7 @@ pub(crate) struct OffsetEvent {
     source: Option<String>,
     /// Nanoseconds since the start of the run.
     pub(crate) time_ns: u64,
-    /// For example `process 17`, `n2` or `nemesis`.
+    /// The actor of the event, such as `process 17`, `n2` or `nemesis`.
     #[serde(rename = "who")]
     pub(crate) actor: String,
     #[serde(rename = "what")]

@@ -97,7 +97,8 @@ pub(crate) async fn bring_up(
     let options = system_options(plan);
     let system = prepared.installation.configure(Setup { plan, options, dir, seed })?;
     let definition = plan.system.definition();
-    // The planner reads one list and the checkers the other.
+    // The two capability lists must agree: planning uses the definition's, and the checkers use the
+    // system's.
     debug_assert_eq!(system.capabilities(), definition.capabilities());
     let keys = partitions_of(topics);
     let started_at = Instant::now();
@@ -161,7 +162,8 @@ async fn await_ready(
     topics: &[TopicSpec],
     limit: Duration,
 ) -> Result<(), Failure> {
-    // Completing a stage is progress, so each stage has the whole budget.
+    // Give each startup stage the full timeout, because completing a stage shows that the cluster
+    // is making progress.
     let nodes = cluster.nodes();
     probe::await_brokers(nodes, limit).await.map_err(Failure::unavailable)?;
     if !topics.is_empty() {

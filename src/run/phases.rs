@@ -221,8 +221,8 @@ impl Run<'_> {
         }
     }
 
-    /// Waits for recovery before the final restart and election as well as after them, because
-    /// either may cure a stuck cluster.
+    /// Waits for recovery both before and after the final restart and election, because either
+    /// could hide that the cluster was stuck.
     async fn recover_after_faults(&self, recovery: &mut Recovery<'_>) {
         recovery.wait("recovery.after-heal").await;
         if self.plan.last_steps.final_restart && !self.interrupts.is_stopped() {
@@ -371,7 +371,8 @@ impl Run<'_> {
         let recovery_limit = Duration::from_millis(self.plan.recovery_limit_ms);
         let closing_limit = CLOSING_TIMEOUT.min(recovery_limit);
         let reads_limit = FINAL_READ_TIMEOUT.min(2 * recovery_limit);
-        // Kafka runs its first retention check only 30 s after startup.
+        // Wait for retention only if the system applies it promptly. Kafka does not run its first
+        // retention check until 30 s after startup.
         let expires = self.plan.cluster.system.supports(Capability::ImmediateRetention);
         let expiry_limit = expires.then_some(RETENTION_TIMEOUT);
         let finishing = Box::pin(clients.finish_extra(closing_limit, expiry_limit));
@@ -410,7 +411,8 @@ impl Run<'_> {
         let mut shortages = cluster.shortages().await;
         let own =
             scan_log_for_exhaustion(&self.stored.path().join("driver.log")).unwrap_or_default();
-        // The driver's log mentions other resources when a fault exhausts them on purpose.
+        // Count only open files and threads for the driver. Its log also mentions resources that
+        // faults exhaust on purpose.
         let own =
             own.into_iter().filter(|(of, _)| matches!(of, Resource::OpenFiles | Resource::Threads));
         shortages.extend(own.map(|(of, told_by)| ShortageValue {

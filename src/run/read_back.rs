@@ -1,4 +1,5 @@
-//! The evidence for the ledger: closing writes, the leaders' log bounds, and the final reads.
+//! Collects the evidence that the checkers need to account for each acknowledged write: a closing
+//! write to each partition, the leaders' log bounds, and the final reads.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,7 +14,8 @@ use workloads::{QueueClients, Stop};
 
 use crate::process::exit::Failure;
 
-/// A new leader rejects `ListOffsets` only until its high watermark has caught up.
+/// Timeout for querying log bounds. It is short because a new leader rejects `ListOffsets` only
+/// until its high watermark has caught up.
 const BOUNDS_TIMEOUT: Duration = Duration::from_secs(3);
 const BOUNDS_BACKOFF: Duration = Duration::from_millis(200);
 
@@ -42,7 +44,8 @@ impl ReadBack<'_> {
             warn!("{key}: not read to its end: {reason}");
         }
         info!("read {} of {} partitions to their end", keys.len() - unread.len(), keys.len());
-        // Retention may have advanced the log start offsets during the reads.
+        // Record the bounds again, because retention may have advanced the log start offsets during
+        // the reads.
         self.record_bounds().await;
         for (group, reason) in &clients.committed(self.write_timeout, &stop).await? {
             warn!("cannot fetch the committed offsets of group {group}: {reason}");

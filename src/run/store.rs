@@ -131,7 +131,7 @@ impl RunDir {
                 None => fs::remove_file(&link),
             };
         }
-        // Fails if the directory holds other runs.
+        // Remove the parent directory if it is empty. This fails harmlessly if it holds other runs.
         let _ = fs::remove_dir(&parent);
     }
 

@@ -1,4 +1,5 @@
-//! Evaluates a condition on a sample, to end a wait. The checkers decide what the result means.
+//! Evaluates a condition on a sample of cluster state, to decide when a step stops waiting. Only
+//! the checkers decide whether the result is a violation.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -73,7 +74,7 @@ impl Backlog {
     }
 }
 
-/// A measure of how close a condition is to holding. A new maximum is progress.
+/// A measure of how close a condition is to holding. A wait counts each new maximum as progress.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Closeness {
     epochs: u32,
@@ -87,7 +88,8 @@ pub(super) fn closeness(
     nodes: &BTreeSet<NodeName>,
     sample: &Sample,
 ) -> Closeness {
-    /// Each new leader gets the whole budget. Beyond this many, leadership is flapping.
+    /// The number of leader epochs that count as progress and so restart the timeout. More epochs
+    /// indicate that leadership is flapping.
     const MAX_EPOCHS: u32 = 4;
     let mut closeness = Closeness::default();
     match condition {
@@ -233,7 +235,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn backlog_is_the_first_log_end_of_each_leader_epoch() {
+    fn backlog_target_is_first_sampled_log_end_offset_of_each_leader_epoch() {
         let marks = |log_end| Some(ReplicaOffsets { log_end, high_watermark: 0 });
         let unresponsive = Backlog::default().update(Some(3), None);
         assert_eq!(unresponsive.log_end, None);

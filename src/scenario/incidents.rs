@@ -116,7 +116,7 @@ struct Incident<'a> {
     /// Follower names, shuffled.
     followers: Vec<&'static str>,
     rng: &'a mut Stream,
-    /// Lines of a scenario.
+    /// The steps generated so far, in scenario syntax.
     steps: Vec<String>,
     /// Heals for the active faults, oldest first.
     undo: Vec<Heal>,
@@ -206,7 +206,7 @@ impl Incident<'_> {
             }
             self.inject_one_of(down(leader, &[]));
             self.attempt(format!("await leader of {partition} is not {leader} within 1500ms"));
-            // Bring earlier leaders back after the cluster has moved on.
+            // Usually bring an earlier leader back once a later one has been elected.
             if number > 0 && self.rng.random_bool(0.7) {
                 self.one_returns();
             }
@@ -268,7 +268,7 @@ impl Incident<'_> {
         let falls = self.falls_behind(&behind, &away);
         self.inject_one_of(falls);
         self.wait(300);
-        // Pending records must then commit without a new append to trigger it.
+        // Sometimes pause writes, to check that pending records commit without a new append.
         if self.rng.random_bool(0.5) {
             self.steps.push("writes off".to_owned());
         }
@@ -346,7 +346,8 @@ impl Incident<'_> {
         }
         let (partition, others) =
             (self.partition, ["L"].into_iter().chain(others).collect::<Vec<_>>());
-        // A replica may still be catching up after the previous incident.
+        // First wait for the other replicas to be in the ISR, because one may still be catching up
+        // after the previous incident.
         let others = others.join(",");
         self.steps.push(format!("then try await isr of {partition} has {others} within 3s"));
         self.steps.push(format!("then expect hw of {partition} reaches end within {limit_ms}ms"));
@@ -388,7 +389,8 @@ impl Incident<'_> {
         // Clear any fault whose own heal step failed, so that it cannot affect the next incident.
         self.steps.push("heal".to_owned());
         if self.rng.random_bool(0.8) {
-            // On a busy host, replicas may never catch up under continuous load.
+            // Pause writes, because on a busy host replicas may never catch up under continuous
+            // load.
             self.steps.push("writes off".to_owned());
             self.steps.push(format!("expect recovery within {}ms", self.config.recovery_limit_ms));
         }

@@ -37,7 +37,7 @@ pub(super) struct Poller<'a> {
     pub(super) recorder: &'a dyn Record,
 }
 
-/// The end of a wait for a condition.
+/// The result of waiting for a condition.
 pub(super) struct Waited {
     /// The nodes that the condition names.
     pub(super) nodes: BTreeSet<NodeName>,

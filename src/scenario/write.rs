@@ -17,7 +17,8 @@ impl Scenario {
         };
         let steps = format!("{}\n", self.steps.trim_end());
         let mut table = to_table(&Self { steps, ..self.clone() })?;
-        // A table sorts its keys, so these are written one by one.
+        // Serialize the required keys individually to keep their order, because a TOML table sorts
+        // its keys.
         let header = REQUIRED.map(|key| Table::from_iter(table.remove_entry(key)).to_string());
         remove_defaults(&mut table, &to_table(&Self::default())?);
         Ok(format!("{}\n{table}", header.concat()))
@@ -40,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn scenarios_round_trip_with_any_text() {
+    fn scenario_with_arbitrary_text_round_trips_through_toml() {
         for mut scenario in ours().unwrap() {
             scenario.title.push_str("\"\"\" ''' \\ \u{7f}\n[x]");
             scenario.steps.push_str("# \\d \"\"\"\n");

@@ -103,7 +103,8 @@ impl Executable {
         let path = parent.join("highwater");
         fs::create_dir_all(&parent)
             .and_then(|()| match fs::hard_link(&self.0, &path) {
-                // Hard links fail across file systems and for other users' files.
+                // Fall back to copying, because hard links fail across file systems and for other
+                // users' files.
                 Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
                     fs::copy(&self.0, &path).map(drop)
                 }

@@ -5,7 +5,7 @@
 pub(crate) struct Tuning {
     /// `--recovery-limit` of a campaign's short runs.
     pub(crate) recovery_limit: &'static str,
-    /// Expected duration of such a run, until one has been measured.
+    /// Estimated duration of a campaign's short run, used until one has been measured.
     pub(crate) typical_run_ms: u64,
     /// CPU to reserve for one run, as a percentage of one core.
     pub(crate) cpu_percent: usize,

@@ -93,7 +93,8 @@ const COMMAND_LINES: &[Case] = &[
 ];
 
 pub(crate) fn trials() -> Vec<Trial> {
-    // In a build with seeded bugs, `prove` would really run.
+    // Skip this case in a build with seeded bugs, where `prove` would run instead of being
+    // rejected.
     let refuses = |case: &&Case| !cfg!(feature = "seeded-bugs") || case.0 != "bugs_in_a_release";
     let mut trials: Vec<Trial> = COMMAND_LINES
         .iter()
@@ -169,7 +170,7 @@ fn no_docker_engine() {
 }
 
 fn results_not_writable() {
-    // This error takes precedence, whether or not the backend is available.
+    // An unwritable results directory is reported first, whether or not the backend is available.
     for backend in ["namespaces", "docker"] {
         for command in [&["test"][..], &["bench"], &["scenario", "run", "calm"]] {
             let place = ["--backend", backend, "--results", "/proc/nowhere"];

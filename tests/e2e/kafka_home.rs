@@ -10,7 +10,8 @@ use serde_json::Value;
 use crate::driver::{PROGRAM, output_text};
 use crate::needs::{Need, trial};
 
-/// Every command that resolves a distribution itself. The others run one of these.
+/// The commands that resolve a Kafka distribution themselves. Other commands delegate to one of
+/// these.
 const COMMANDS: [&str; 5] = [
     "test --system",
     "scenario run calm --system",

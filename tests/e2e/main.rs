@@ -40,8 +40,7 @@ use needs::Need::{
 };
 use needs::{Need, trial};
 
-/// Slow tests excluded from the default set. Similar tests remain in
-/// it.
+/// Slow tests that do not run by default. The default set has similar tests.
 const LONG: [&str; 4] = [
     "runs::highwater_separate_controllers",
     "runs::highwater_an_unclean_election_loses_acknowledged_writes",

@@ -1,4 +1,5 @@
-//! An incident reproduces from its logs alone, and a history carries its plan.
+//! Tests that `highwater replay` reproduces an incident from its logs alone, and that a history
+//! file includes its run's plan.
 
 use std::fs;
 

@@ -107,7 +107,8 @@ impl Findings {
         is_new
     }
 
-    /// Returns the hunt's verdict. Valid runs outweigh unknown ones, but not unconfirmed ones.
+    /// Returns the hunt's verdict: invalid if any run was invalid, valid if at least one run was
+    /// valid and none had an unconfirmed finding, and unknown otherwise.
     pub(crate) const fn validity(&self) -> Validity {
         if self.invalid_runs > 0 {
             Validity::False

@@ -1,4 +1,5 @@
-//! Many short runs with randomized plans, until the budget is spent or enough has been found.
+//! Executes many short runs with randomized plans, until the time budget is spent or the requested
+//! number of findings is reached.
 //!
 //! | file | purpose | pure |
 //! |---|---|---|

@@ -14,7 +14,7 @@ use crate::process::interrupt::Interrupts;
 use crate::run::store;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(30);
-/// No run starts with less free disk space.
+/// The minimum free disk space required to start a run.
 const MIN_FREE_BYTES: u64 = 256 << 20;
 
 /// The parameters of a hunt.
@@ -22,7 +22,7 @@ const MIN_FREE_BYTES: u64 = 256 << 20;
 pub(crate) struct Hunt {
     /// The seed of the first run.
     pub(crate) seed: u64,
-    /// No run starts that is expected to end later, except for reruns.
+    /// The time budget. Except for reruns, a run starts only if it is expected to end within it.
     pub(crate) budget: Duration,
     /// The maximum number of concurrent runs.
     pub(crate) jobs: usize,
@@ -100,7 +100,8 @@ async fn store_result(
     findings: &mut Findings,
     archive: &mut Archive,
 ) {
-    // An interrupted run says nothing about the cluster by being inconclusive.
+    // Discard an interrupted run that is inconclusive and has no findings, because it gives no
+    // information about the cluster.
     if record.interrupted && record.outcome == Outcome::Unknown && !record.has_findings() {
         let _ = fs::remove_dir_all(&record.dir);
         return;

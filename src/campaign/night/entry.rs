@@ -75,8 +75,8 @@ impl Entry {
         self.outcome == Outcome::Unknown && !self.assessment.unconfirmed.is_empty()
     }
 
-    /// Returns a key that is lowest for the run that determines the result of its cell. A passed
-    /// run outweighs an inconclusive one, but not an unconfirmed finding.
+    /// Returns a sort key. The run with the lowest key determines the result of its cell. A passed
+    /// run sorts before an inconclusive one, but after one with an unconfirmed finding.
     pub(crate) fn precedence(&self) -> u8 {
         match self.outcome {
             Outcome::Failed => 0,
@@ -143,7 +143,7 @@ mod tests {
     }"#;
 
     #[test]
-    fn assessment_survives_a_round_trip() {
+    fn assessment_round_trips_through_stored_entry() {
         let assessment = rerun(&["wrong-answer/a"], &["lost-write"]).assessment;
         let entry = Entry { assessment, ..Entry::example("a", Outcome::Failed) };
         let json = serde_json::to_string(&entry).unwrap();

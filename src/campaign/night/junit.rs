@@ -42,14 +42,14 @@ struct Case {
     classname: String,
     name: String,
     took_ms: u64,
-    /// Most severe first. Empty if the case passed.
+    /// The reasons why the case did not pass, most severe first. Empty if it passed.
     problems: Vec<Problem>,
 }
 
 impl Case {
     fn new(line: &CellLine<'_>, name: String, mut problems: Vec<Problem>) -> Self {
         problems.sort_by_key(|problem| problem.element);
-        // Viewers split a class name into packages at each dot.
+        // Replace dots, because report viewers treat them as package separators.
         Self { classname: line.system.replace('.', "_"), name, took_ms: 0, problems }
     }
 }
@@ -133,7 +133,7 @@ fn check_case(summary: &Summary<'_>, line: &CellLine<'_>, id: &str) -> Case {
         finding_problems(summary, line, |finding| finding.check.as_deref() == Some(id));
     for run in &line.runs {
         let Some(check) = run.assessment.inconclusive.get(id) else { continue };
-        // An error would fail the CI job of a cell that passed.
+        // Report the check as skipped if its class passed, because an error would fail the CI job.
         let class_passed = line.classes.get(&check.class) == Some(&Validity::True);
         let element = if class_passed { Element::Skipped } else { Element::Error };
         let reason = check.reason.clone().unwrap_or_default();

@@ -22,7 +22,7 @@ use crate::process::interrupt::Interrupts;
 use crate::report::figures::Figures;
 use crate::run::store;
 
-/// No run starts with less free disk space. A run can use several hundred MB.
+/// The minimum free disk space required to start a run. A run can use several hundred MB.
 const MIN_FREE_BYTES: u64 = 2 << 30;
 
 /// The parameters of a new or resumed nightly.
@@ -118,7 +118,8 @@ fn prepare_job(night: &Night, planned: Planned) -> Job {
         args: cell.words(planned.seed),
         dir,
         timeout: cell.timeout.unwrap_or_else(|| Timeout::expecting(planned.expected_ms)),
-        // `--jobs` counts runs of the in-repo broker.
+        // `--jobs` is measured in runs of the in-repo broker, so a run of a more expensive system
+        // occupies several slots.
         weight: (default_jobs(SystemKind::Highwater) / default_jobs(cell.system_kind()))
             .clamp(1, night.jobs),
         group: cell.name.clone(),

@@ -207,7 +207,8 @@ impl Without {
         let names = |axis: &Axis| {
             if axis.is_empty() { vec![UNNAMED.to_owned()] } else { axis.keys().cloned().collect() }
         };
-        // A suite may keep its exclusions for a system that it no longer runs.
+        // Accept any valid system, so that a suite can keep exclusions for one that it no longer
+        // runs.
         if let Some(system) = &self.systems {
             parse_system(system)
                 .map_err(|error| Failure::bad_data(format!("[[without]]: {error}")))?;

@@ -1,4 +1,4 @@
-//! A single run, with a seeded bug or as its control.
+//! A single run, either with a seeded bug enabled or without it as a control.
 
 use std::path::PathBuf;
 
@@ -32,9 +32,9 @@ impl TestKind {
 pub(super) struct Context {
     /// Where runs are stored.
     pub(super) results: PathBuf,
-    /// Anomalies that only the observer sees do not count.
+    /// Whether to ignore anomalies that are visible to the observer but not to clients.
     pub(super) black_box_only: bool,
-    /// Passed on to the runs.
+    /// The interrupt signals, which are forwarded to the runs.
     pub(super) interrupts: Interrupts,
 }
 

@@ -14,7 +14,7 @@ use super::trial::Settings;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Proof {
     pub(crate) settings: Settings,
-    /// One for each bug.
+    /// The result for each bug.
     pub(crate) lines: Vec<BugResult>,
 }
 
@@ -22,7 +22,7 @@ pub(crate) struct Proof {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct BugResult {
     pub(crate) bug: String,
-    /// The rule that it breaks.
+    /// The replication rule that the bug violates.
     pub(crate) rule: String,
     /// The bug's description.
     pub(crate) mistake: String,
@@ -30,9 +30,9 @@ pub(crate) struct BugResult {
     pub(crate) unobservable: Option<String>,
     /// Every run with the bug.
     pub(crate) tries: Vec<Attempt>,
-    /// How it was caught.
+    /// How the bug was detected, or `None` if it was not.
     pub(crate) caught: Option<Detection>,
-    /// The run without the bug that followed.
+    /// The control run, which repeats the detecting run with the bug disabled.
     pub(crate) control: Option<Control>,
     /// True if this bug's runs were interrupted.
     pub(crate) cut_short: bool,
@@ -55,15 +55,15 @@ pub(crate) struct Attempt {
 pub(crate) struct Detection {
     /// The anomalies found, client-visible ones first.
     pub(crate) anomalies: Vec<String>,
-    /// Only the observer saw it.
+    /// True if the anomalies were visible only to the observer, and not to clients.
     pub(crate) gray_box: bool,
     /// Time to detection, across all attempts.
     pub(crate) after_ms: u64,
-    /// Seed of the run that caught it.
+    /// Seed of the run that detected the bug.
     pub(crate) seed: u64,
 }
 
-/// The run without the bug.
+/// The result of a control run, in which the bug is disabled.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Control {
     /// True if the run passed.

@@ -26,14 +26,14 @@ const CONTROL_TIMEOUT: Duration = Duration::from_secs(180);
 /// Options of `highwater prove`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Settings {
-    /// The bugs, in their order.
+    /// The names of the bugs to test, in order.
     pub(crate) bugs: Vec<String>,
     pub(crate) seed: u64,
     /// Time limit for catching each bug.
     pub(crate) budget_ms: u64,
     /// Number of concurrent bugs or, with `random`, concurrent runs per bug.
     pub(crate) jobs: usize,
-    /// Anomalies that only the observer sees do not count.
+    /// Whether to ignore anomalies that are visible to the observer but not to clients.
     pub(crate) black_box_only: bool,
     /// Skip scenarios and use randomized runs, as `hunt` does.
     pub(crate) random: bool,

@@ -48,7 +48,8 @@ pub(crate) struct Results {
     pub(crate) tally: Tally,
     /// The number of reproductions by cause id.
     pub(crate) causes: BTreeMap<String, u32>,
-    /// The number of other invalid attempts by their findings.
+    /// The number of attempts that had findings but did not reproduce the target, keyed by those
+    /// findings.
     pub(crate) other_findings: BTreeMap<String, u32>,
 }
 
@@ -109,7 +110,7 @@ impl Attempts<'_> {
                 *results.causes.entry(cause.clone()).or_default() += 1;
             }
         } else if record.outcome == Outcome::Unknown || record.interrupted {
-            // Such a run does not show that the anomaly is absent.
+            // Count the run as inconclusive, because it does not show that the anomaly is absent.
             tally.inconclusive += 1;
             return cause;
         } else if record.has_findings() {

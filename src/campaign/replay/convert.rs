@@ -50,7 +50,7 @@ pub(crate) fn to_scenario(plan: &Plan, steps: &str) -> Scenario {
     };
     if !steps.contains("load on") {
         scenario.load = LoadShape::default();
-        // Send steps state their own acks.
+        // Remove the producer's `acks` config, because each send step specifies its own.
         scenario.producer.remove("acks");
     }
     scenario
@@ -64,8 +64,8 @@ pub(super) const fn acks_text(acks: Acks) -> &'static str {
     }
 }
 
-/// Makes all send steps use `acks`. Changed steps become attempts, because a write that one replica
-/// acknowledged may rightly time out with `acks=all`.
+/// Makes all send steps use `acks`. Changed steps become `attempt` steps, which may fail, because a
+/// write that succeeded with `acks=1` can legitimately time out with `acks=all`.
 pub(crate) fn with_acks(steps: &str, acks: Acks) -> String {
     let option = format!("acks={}", acks_text(acks));
     let rewrite = |line: &str| {
@@ -125,7 +125,7 @@ mod tests {
     use crate::scenario::Expectation;
 
     #[test]
-    fn client_configs_survive_the_scenario_file() {
+    fn client_configs_round_trip_through_scenario_file() {
         let mut plan = Plan::default();
         plan.cluster.brokers = 4;
         plan.queue.producer.acks = Acks::Leader;

@@ -23,7 +23,8 @@ impl Aliases {
         alias.map_or_else(|| node.to_owned(), |(_, alias)| alias.to_string())
     }
 
-    /// Completes `steps` with the bindings, and with a workload that outlasts them.
+    /// Prefixes `steps` with `load on` and the `let` bindings of the aliases, and appends a wait so
+    /// that the workload continues after the last step.
     pub(super) fn under_load(&self, partition: &str, steps: Vec<String>) -> Vec<String> {
         let mut all = vec!["load on".to_owned()];
         let aliases: Vec<String> = self.0.iter().map(|node| self.of(node)).collect();
@@ -74,7 +75,7 @@ fn strings(value: &Json) -> impl Iterator<Item = &str> {
     value.as_array().into_iter().flatten().filter_map(Json::as_str)
 }
 
-/// Yields the numbers of the nodes that faults name.
+/// Yields the numbers of the nodes that the history's fault events refer to.
 pub(super) fn fault_nodes(history: &History) -> impl Iterator<Item = u32> {
     let values = history.nemesis.iter().map(|note| &note.value);
     let texts = values.flat_map(|value| strings(&value["nodes"]).chain(strings(&value["links"])));

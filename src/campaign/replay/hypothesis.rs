@@ -13,7 +13,7 @@ use crate::plan::Plan;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Hypothesis {
     IsolatedLeader,
-    /// `stop` is the step that takes the leader down.
+    /// An out-of-sync replica is elected after the step `stop` takes the leader down.
     UncleanElection {
         stop: &'static str,
     },
@@ -33,7 +33,8 @@ impl Hypothesis {
             "unclean-election" => Some(Self::UncleanElection {
                 stop: if has_shutdown && !has_crash { "stop" } else { "kill" },
             }),
-            // Cutting replication widens the window that these causes hit by chance.
+            // These losses need the leader to fail before replicating a write. Isolate the leader,
+            // so that this does not depend on chance.
             _ if cause.starts_with("acks-1.") && history.nemesis.is_empty() => {
                 Some(Self::IsolatedLeader)
             }
@@ -53,7 +54,8 @@ impl Hypothesis {
 
     /// Adapts the cluster and topics of `plan` to the steps.
     pub(crate) fn prepare(&self, plan: &mut Plan, partition: &str) {
-        // Combined nodes would lose the controller quorum along with the replicas.
+        // Use a dedicated controller, so that taking replicas down does not break the controller
+        // quorum.
         plan.cluster.controllers = 1;
         if matches!(self, Self::Outages(_)) {
             return;
@@ -80,7 +82,8 @@ impl Hypothesis {
             Self::UncleanElection { stop } => {
                 let min_isr = plan.topic_config.get("min.insync.replicas");
                 let min_isr = min_isr.or(plan.cluster.system_config.get("min.insync.replicas"));
-                // One follower lags. The others stay in sync if the write needs them.
+                // Make one follower lag. Keep the others in sync if `min.insync.replicas` may
+                // require them.
                 let followers = (1..plan.replication_factor).map(|number| format!("F{number}"));
                 let followers: Vec<String> = followers.collect();
                 let (names, lagging, in_sync) = match followers.split_first() {

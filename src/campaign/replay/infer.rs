@@ -26,7 +26,7 @@ const MAX_FAULT_FREE_MS: u64 = 60_000;
 /// One part of an inferred plan.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Parameter {
-    /// The flag of `test` that overrides it.
+    /// The flag of `highwater test` that overrides this value.
     pub(crate) flag: &'static str,
     pub(crate) value: String,
     /// The source of the value, or `None` if it is assumed.
@@ -42,7 +42,7 @@ pub(crate) struct Inference {
     pub(crate) unsupported: BTreeSet<String>,
 }
 
-/// A value and its source, if that source has it.
+/// A candidate value and the name of its source. The value is `None` if the source lacks it.
 type Evidence<T> = (Option<T>, &'static str);
 
 /// Infers the plan of `history`. `cause` is the id of its diagnosis, and `defaults` supplies what
@@ -60,7 +60,7 @@ pub(crate) fn infer(history: &History, cause: &str, defaults: Plan) -> Inference
     inference
 }
 
-/// Returns `None` for 0.
+/// Converts `len` to a count, or returns `None` if it is 0.
 fn count(len: usize) -> Option<u32> {
     u32::try_from(len).ok().filter(|count| *count > 0)
 }
@@ -84,7 +84,8 @@ impl Inference {
             BrokerChange::Version { version } => Some(version),
             _ => None,
         });
-        // Vendor builds cannot be downloaded, and the rig needs KRaft.
+        // Accept only versions that the rig can run: it cannot download vendor builds, and it
+        // requires KRaft.
         let is_runnable = |version: &&String| {
             let parts: Result<Vec<u32>, _> = version.split('.').map(str::parse).collect();
             parts.is_ok_and(|parts| parts >= vec![3, 3])
@@ -147,7 +148,8 @@ impl Inference {
             partitions_per_topic: counts.into_iter().max().unwrap_or(0),
             ..QueuePlan::default()
         };
-        // Jepsen numbers its partitions without naming topics.
+        // Use the history's topic names only if they form a valid plan. Jepsen histories, for
+        // example, have partition numbers but no topic names.
         let named = Some(named)
             .filter(|named| named.validate().is_ok() && named.keys().len() <= MAX_PARTITIONS);
         let (topics, partitions) =
@@ -204,7 +206,8 @@ impl Inference {
     fn clients(&mut self, history: &History) {
         let logs = history.source.info.client_logs.as_ref();
         let bounded = |len: usize| count(len).filter(|_| len <= MAX_CLIENTS);
-        // One producer serves many logical processes, so only client logs show their number.
+        // Take the producer count from client logs. Counting logical processes would overestimate
+        // it, because one producer serves many.
         let producers = (logs.and_then(|logs| bounded(logs.producers)), "client logs");
         self.plan.queue.producers =
             self.choose("producers", [producers], self.plan.queue.producers);
@@ -213,7 +216,8 @@ impl Inference {
             (bounded(concurrent_consumers(history)), "operations"),
         ];
         self.plan.queue.consumers = self.choose("consumers", consumers, self.plan.queue.consumers);
-        // The final reads always assign, so only earlier operations count.
+        // Ignore operations after the last send, because the final reads always use manual
+        // assignment.
         let last_send = history.operations.iter().rposition(|op| op.sends > 0).unwrap_or(0);
         let setups = history.setups.values().flatten().filter(|_| logs.is_none());
         let setups: Vec<_> = setups.filter(|setup| (setup.op as usize) < last_send).collect();
@@ -299,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn empty_history_yields_only_assumptions() {
+    fn all_parameters_are_assumed_for_an_empty_history() {
         let parameters = inferred([], "").parameters;
         assert!(parameters.iter().all(|parameter| parameter.evidence.is_none()), "{parameters:?}");
     }
@@ -318,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn jepsen_history_gets_one_topic_and_the_nodes_of_its_grudges() {
+    fn jepsen_history_yields_one_topic_and_broker_count_from_its_faults() {
         let grudge = fault(9, "partition", r#""id":1,"links":["n1->n5"]"#);
         let plan = inferred([send(1, "7"), send(2, "9"), grudge], "acks-1.isolated-leader").plan;
         assert_eq!((plan.cluster.brokers, plan.queue.keys().len()), (5, 2));

@@ -40,7 +40,8 @@ fn units(lines: &[&str]) -> Vec<Vec<usize>> {
     let mut taken = BTreeSet::new();
     let mut units = Vec::new();
     for (index, line) in lines.iter().enumerate() {
-        // `let` bindings are removed once they are unused, and no anomaly can occur without load.
+        // Skip `let` bindings, which are removed once they are unused, and `load on`, without which
+        // no anomaly can occur.
         if taken.contains(&index) || plain(line).starts_with("let ") || plain(line) == "load on" {
             continue;
         }
@@ -136,7 +137,7 @@ pub(crate) fn reductions(scenario: &Scenario) -> Vec<(String, Scenario)> {
             one.load.rate = (one.load.rate / 2.0).max(20.0).min(one.load.rate);
         });
     }
-    // One trial can replace many when most configs are irrelevant.
+    // Try removing all config overrides at once, which saves many trials if they are irrelevant.
     add("the config overrides".into(), &|one| {
         one.cluster.settings.retain(|name, _| name == "seeded.bugs");
         one.topic.settings.clear();

@@ -15,7 +15,7 @@ use crate::scenario::Scenario;
 /// The fraction of the initial reproduction rate that a reduction must keep.
 const RETAINED_RATE: f64 = 0.9;
 
-/// The evidence that a candidate needs.
+/// The attempt counts and the minimum reproduction rate for accepting a candidate.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Criteria {
     pub(crate) screening_attempts: u32,
@@ -23,7 +23,8 @@ pub(crate) struct Criteria {
     pub(crate) min_rate: f64,
 }
 
-/// A series of attempts with one candidate. It may end as soon as `required` is out of reach.
+/// A series of attempts with one candidate. It may end as soon as too few attempts remain to reach
+/// `required` reproductions.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Trial {
     pub(super) purpose: Purpose,
@@ -34,7 +35,8 @@ pub(crate) struct Trial {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
     Baseline,
-    /// Unlike the others, this measures no rate, so it ends once `required` is reached.
+    /// A quick test of a reduced candidate. It does not measure a rate, so it ends after `required`
+    /// reproductions.
     Screening,
     Confirmation,
 }
@@ -57,7 +59,8 @@ impl Trial {
 
 /// Runs the candidates of a search.
 pub(crate) trait Trials {
-    /// Returns `None` if the user interrupted the search.
+    /// Runs the attempts of `trial` on `scenario`. Returns `None` if the user interrupted the
+    /// search.
     async fn run(&mut self, scenario: &Scenario, trial: Trial) -> Result<Option<Tally>, Failure>;
 
     /// Returns true if there is no time for another reduction.
@@ -180,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn lucky_candidate_falls_back_to_the_last_one_that_is_confirmed() {
+    fn search_falls_back_to_larger_candidate_if_confirmation_fails() {
         let found = search(&[RECORDED], |steps, purpose| {
             Some(if purpose != Purpose::Confirmation || steps.contains("pause") { 100 } else { 80 })
         });

@@ -17,7 +17,8 @@ use crate::scenario::Scenario;
 
 const STATE_FILE: &str = "shrink.json";
 
-/// The search is deterministic given its trials' results, so those are all that resuming needs.
+/// The stored state of a search. The trial results are enough to resume it, because the search is
+/// otherwise deterministic.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 struct State {
@@ -53,7 +54,8 @@ impl<'a> ClusterTrials<'a> {
         Self { attempts, base, dir, state, started: Instant::now(), budget }
     }
 
-    /// Returns the scenario at which an earlier release stopped.
+    /// Returns the smallest scenario so far, if the search was started by an earlier release that
+    /// stored it.
     pub(crate) fn resumed(&self) -> Option<Scenario> {
         Scenario::parse("replay", self.state.best.as_ref()?).ok()
     }
@@ -75,14 +77,15 @@ impl Trials for ClusterTrials<'_> {
         let number = self.state.trials.len() as u64;
         let dir = self.dir.join(format!("candidate-{number}"));
         let plan = scenario.plan(self.base.clone())?;
-        // A scenario file has no seed, so it must reproduce with any.
+        // Vary the seed between attempts. A scenario file stores no seed, so it must reproduce the
+        // anomaly with any seed.
         let plans = (0..trial.attempts).map(|attempt| Plan {
             seed: plan.seed ^ ((number << 16) + u64::from(attempt)),
             ..plan.clone()
         });
         let tally = self.attempts.run(plans, &dir, |tally| trial.is_decided(tally)).await?.tally;
         if !trial.accepts(tally) && tally.inconclusive == 0 {
-            // Leftovers only use disk space.
+            // Ignore errors: leftover files only use disk space.
             let _ = fs::remove_dir_all(&dir);
         }
         if self.attempts.interrupts.is_stopped() {

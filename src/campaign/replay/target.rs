@@ -24,7 +24,8 @@ impl Target {
     /// Narrows the target to the anomaly of `diagnosis`, and to its cause if that is known.
     pub(crate) fn narrowed(&self, diagnosis: Option<&Diagnosis>) -> Self {
         let anomaly = diagnosis.map(|diagnosis| &diagnosis.anomaly).or(self.anomalies.first());
-        // A rerun has more evidence than an imported history, so it may explain the unexplained.
+        // Do not require an `.unexplained` cause to match. A rerun records more evidence than an
+        // imported history, so it may find the actual cause.
         let explained = diagnosis.filter(|diagnosis| {
             diagnosis.basis != Basis::Unknown || !diagnosis.cause.ends_with(".unexplained")
         });

@@ -25,8 +25,8 @@ pub(super) fn broker(args: &BrokerArgs) -> Result<Exit, Failure> {
         .with_ansi(std::io::stdout().is_terminal())
         .with_writer(std::io::stdout);
     tracing_subscriber::registry().with(lines).with(logged()).init();
-    // A huge page stays resident while any part of it is in use, which triples the memory use of a
-    // loaded node.
+    // Disable transparent huge pages. A huge page stays resident while any part of it is in use,
+    // which triples the memory use of a node under load.
     if let Err(error) = set_thp_disable(true) {
         tracing::warn!(%error, "cannot disable transparent huge pages; the node will use more memory");
     }

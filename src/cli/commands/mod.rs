@@ -31,8 +31,9 @@ use crate::process::exit::{Exit, Failure};
 /// Runs the selected command. On error, the [`Failure`] carries the exit code.
 pub(crate) fn dispatch(cli: Cli) -> Result<Exit, Failure> {
     if matches!(cli.command, Command::Check(_) | Command::Explain(_) | Command::Import(_)) {
-        // Partly used huge pages add a fifth to the memory of a large history. Other commands keep
-        // them, because the nodes that they start would inherit the setting.
+        // Disable transparent huge pages, which add about 20% to the memory used for a large
+        // history. Other commands leave them enabled, because the nodes that they start would
+        // inherit the setting.
         let _ = nix::sys::prctl::set_thp_disable(true);
     }
     match cli.command {

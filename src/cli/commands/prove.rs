@@ -62,7 +62,8 @@ pub(super) fn prove(args: &ProveArgs) -> Result<Exit, Failure> {
     })?;
     write_json(&stored, &proof)?;
     for path in [Some(&dir.path().join("proof.md")), args.page.as_ref()].into_iter().flatten() {
-        // Keep the other mode's section.
+        // Read the existing file to preserve its section for the other mode (scenarios or random
+        // runs).
         let before = fs::read_to_string(path).unwrap_or_default();
         fs::write(path, page(&before, &proof))
             .map_err(|error| Failure::internal(format!("{}: {error}", path.display())))?;

@@ -265,7 +265,7 @@ impl Batch<'_> {
             })?;
             self.report(index, Some(&run_dir))?;
         }
-        // Leftovers only use disk space.
+        // Ignore errors: leftover files only use disk space.
         let _ = fs::remove_dir_all(staging);
         Ok(())
     }

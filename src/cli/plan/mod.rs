@@ -157,7 +157,8 @@ impl Flags<'_> {
     }
 
     fn apply_producer(self, args: &ProducerArgs, plan: &mut ProducerPlan) -> Result<(), Failure> {
-        // A config such as `acks=1` in `extra` would otherwise take precedence over its flag.
+        // First move configs such as `acks=1` from `extra` to their fields, so that flags can
+        // override them.
         *plan = plan.clone().settled();
         let acks = match args.acks.as_str() {
             "0" => Acks::None,

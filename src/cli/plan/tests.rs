@@ -117,7 +117,7 @@ fn randomized_flags_always_form_a_valid_plan() {
 }
 
 #[test]
-fn workloads_combine_with_their_aliases() {
+fn workload_flag_and_its_alias_flags_select_the_union_of_workloads() {
     let names = |flags| -> Vec<_> {
         plan(flags).unwrap().workloads().iter().map(|workload| workload.name()).collect()
     };

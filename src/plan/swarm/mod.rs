@@ -111,8 +111,8 @@ const SNAPSHOTS_AFTER: [&str; 2] =
 
 /// Defaults for incident runs, so that each partition gets a few writes between two steps.
 const INCIDENT_DEFAULTS: &[(&str, &str)] = &[("topics", "orders"), ("partitions", "2")];
-/// A low rate allows many concurrent runs: each write costs the cluster about 1 ms of CPU, and a
-/// large one several.
+/// Operations per second in incident runs. The rate is low to allow many concurrent runs: a write
+/// costs the cluster about 1 ms of CPU, and a large write several ms.
 const INCIDENT_RATE: &str = "100";
 const MAX_INCIDENT_VALUE_BYTES: u32 = 1000;
 
@@ -173,7 +173,8 @@ pub(crate) fn draw(seed: u64, environment: &Environment, given: &[GivenFlag]) ->
     let is_fast = tuning.tolerates_short_timeouts;
     for (share, settings) in if is_fast { SHORT_TIMEOUTS } else { SHORT_JVM_TIMEOUTS } {
         let is_drawn = draw.rng.random_bool(*share);
-        // Incidents wait until a dead broker is fenced.
+        // Always shorten the broker session in incident runs, because incidents wait for dead
+        // brokers to be fenced.
         if is_drawn || (incidents && settings[0].starts_with("broker.session")) {
             draw.settings(settings);
         }
@@ -207,7 +208,8 @@ pub(crate) fn draw(seed: u64, environment: &Environment, given: &[GivenFlag]) ->
     draw.fsync(seed, incidents, &faults, given);
     let mut drawn = draw.drawn;
     if drawn.iter().any(is_large) {
-        // Each large record would roll a segment, which makes crash recovery slow.
+        // Drop the small segment size: each large record would roll a segment, which makes crash
+        // recovery slow.
         drawn.retain(|flag| !flag.values.iter().any(|value| value.starts_with("segment.bytes=")));
     }
     drawn.retain(|flag| !is_given(flag, given));
@@ -397,9 +399,9 @@ impl Draw {
         }
     }
 
-    /// May confine all faults to one node, and returns true if it does. Another replica then has
-    /// every acknowledged record, so fsync can stay off. This produces torn logs, which synced runs
-    /// never have.
+    /// Randomly decides whether to confine all faults to one node, and returns true if so. Another
+    /// replica then has every acknowledged record, so fsync can stay off. This tests recovery from
+    /// partially written logs, which runs with fsync never produce.
     fn target_single_node(&mut self, seed: u64, given: &[GivenFlag]) -> bool {
         let is_set = |flag: &GivenFlag| {
             matches!(flag.name.as_str(), "target" | "nemesis-script")

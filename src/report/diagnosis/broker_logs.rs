@@ -43,7 +43,8 @@ pub(super) fn truncations<'a>(events: &[&'a Event]) -> Vec<Truncation<'a>> {
                     (truncation.log_end, truncation.follower) = (Some(log_end), Some(*earlier));
                     break;
                 }
-                // Kafka logs a truncation below the high watermark twice.
+                // Skip the duplicate message: Kafka logs a truncation below the high watermark
+                // twice.
                 Change::Truncated { offset: same, .. } if same == offset => return None,
                 Change::Leader { .. } => break,
                 _ => {}
@@ -130,7 +131,8 @@ pub(super) fn before_truncation(events: &[&Event], truncation: &Truncation) -> O
                 ))
             })?
     };
-    // After a restart the high watermark comes from a checkpoint, which may be seconds old.
+    // Treat the high watermark as stalled only if the node did not restart. After a restart it
+    // comes from a checkpoint, which may be seconds old.
     let kept_running = own_term.is_some_and(|term| {
         let mut since = events.iter().filter(|it| is_own(it) && it.index > term.event.index);
         !since.any(|it| matches!(it.value.change, Change::Started | Change::Loaded { .. }))

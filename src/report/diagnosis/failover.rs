@@ -11,7 +11,8 @@ use super::faults::broker_id;
 pub(super) enum Replication {
     #[default]
     Unknown,
-    /// The old leader's high watermark was still at this offset after it acknowledged them.
+    /// The old leader's high watermark was still at this offset after it acknowledged the lost
+    /// records.
     StalledAt(i64),
     Committed,
 }
@@ -43,7 +44,8 @@ impl Failover {
         broker_id(self.new_leader.as_ref()?)
     }
 
-    /// Returns whether the new leader was in the last known ISR. `None` if that was empty.
+    /// Returns whether the new leader was in the last known ISR, or `None` if that ISR is unknown
+    /// or empty.
     pub(super) fn was_in_isr(&self) -> Option<bool> {
         let isr = self.isr.as_ref().filter(|isr| !isr.is_empty())?;
         Some(isr.contains(&self.new_leader_id()?))

@@ -11,9 +11,10 @@ pub(crate) const STOPPING: &[Effect] = &[Effect::Crash, Effect::Shutdown, Effect
 pub(crate) struct Fault<'a> {
     /// The event that completed the injection.
     pub(crate) event: &'a Note,
-    /// The time of the request. A fault takes effect before it is confirmed.
+    /// The time at which the injection was requested. The fault takes effect before its completion
+    /// is recorded.
     pub(crate) start_ns: u64,
-    /// The time of the heal, or `u64::MAX`.
+    /// The time at which the fault was healed, or `u64::MAX` if it never was.
     pub(crate) end_ns: u64,
 }
 

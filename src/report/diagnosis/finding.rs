@@ -12,12 +12,13 @@ pub(crate) enum Basis {
     Observed,
     /// The cause fits the evidence, but part of it was not recorded.
     Inferred,
-    /// The cause id only names the symptom.
+    /// The cause was not determined, so the cause id describes only the symptom.
     #[default]
     Unknown,
 }
 
-/// One lost range of a partition, or one cause of other anomalies.
+/// The diagnosis of one range of lost records in a partition, or of other anomalies that share a
+/// cause.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub(crate) struct Diagnosis {
     pub(crate) anomaly: String,
@@ -34,7 +35,7 @@ pub(crate) struct Diagnosis {
     pub(crate) acknowledged_ns: Option<(u64, u64)>,
     pub(crate) old_leader: Option<String>,
     pub(crate) new_leader: Option<String>,
-    /// Complete sentences, which state what was inferred.
+    /// A description of the cause in complete sentences, which says which parts were inferred.
     pub(crate) summary: String,
     /// Other anomalies that this finding explains, with their counts in the whole history.
     pub(crate) consequences: BTreeMap<String, u64>,

@@ -59,13 +59,15 @@ fn log_start_advanced(loss_case: &Case) -> Option<Conclusion> {
     })
 }
 
-/// Requires a log message, or else the config together with a leader that was out of sync.
+/// Attributes the loss to an unclean election if a broker logged one, or if the config allowed one
+/// and the new leader was out of sync.
 pub(super) fn unclean_election(loss_case: &Case) -> Option<Conclusion> {
     let failover = &loss_case.failover;
     let is_possible = failover.election.is_none()
         && loss_case.allows_unclean_election() == Some(true)
         && (loss_case.was_committed() || loss_case.acks() != Acks::One);
-    // Sampling can miss a short-lived ISR, but acks=all succeeds only without the stopped replica.
+    // The samples can miss a brief ISR shrink. If an acks=all write succeeded while the new leader
+    // was down, infer that it had left the ISR.
     let was_down = loss_case.acks() == Acks::All
         && failover.new_leader.is_some()
         && !failover.was_in_elr()

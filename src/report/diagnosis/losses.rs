@@ -23,7 +23,7 @@ pub(super) struct Loss<'a> {
     pub(super) last_acked_ns: u64,
     /// True if a consumer received any of the records.
     pub(super) was_read: bool,
-    /// The first send of another record that got one of the offsets.
+    /// The first send of a different record that was assigned one of the lost offsets.
     pub(super) reused_by: Option<&'a Operation>,
     pub(super) events: Vec<u64>,
 }

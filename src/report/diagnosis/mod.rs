@@ -115,7 +115,8 @@ fn explains(diagnosis: &Diagnosis, anomaly: &str, example: &Example) -> bool {
     match anomaly {
         "lost-write" => diagnosis.lost_writes > 0,
         "wrong-leader" => is_bad_election,
-        // With acks=1 the loss is permitted, but a violated replication invariant is not.
+        // Report these anomalies separately: acks=1 permits the loss, but does not explain a
+        // violated replication invariant.
         "ack-under-replicated" | "hw-violation" | "isr-invalid"
             if diagnosis.cause.starts_with("acks-1") =>
         {
@@ -161,8 +162,8 @@ fn add_other_anomalies(
     }
 }
 
-/// Adds what broker files show by themselves. Truncations are routine, so they are reported only if
-/// client records do not settle the verdict.
+/// Adds the findings that are based only on imported broker logs and segments. Truncations are
+/// routine, so they are reported only if the verdict is unknown.
 fn add_broker_findings(history: &History, verdict: &Verdict, found: &mut Vec<Diagnosis>) {
     use history::broker::BrokerChange::{Contents, Truncated};
     let notable = history

@@ -126,7 +126,8 @@ impl Symptom<'_> {
 
     fn failed_follower(&self) -> Option<Conclusion> {
         let state = self.partition_state()?;
-        // A restart resumes a failed partition, so the full disk must be the node's later fault.
+        // Attribute this to a full disk only if the node was not restarted afterwards, because a
+        // restart resumes fetching for a failed partition.
         let full_disk = |node: &String| {
             let last = self.faults.iter().rfind(|fault| {
                 (fault.has_any(STOPPING) || fault.has_any(&[Effect::DiskFull]))

@@ -5,7 +5,8 @@ use history::{History, Probe};
 use super::failover::{Failover, Replication};
 use super::losses::Loss;
 
-/// Returns the brokers' name for a partition of a recreated topic, which clients call `t.2-0`.
+/// Maps the name that clients record for a partition of a recreated topic, such as `t.2-0`, to the
+/// name that brokers use, such as `t-0`.
 pub(super) fn recreated_name(history: &History, partition: &str) -> Option<String> {
     let (topic, index) = partition.rsplit_once('-')?;
     let name = format!("{}-{index}", topic.rsplit_once('.')?.0);
@@ -58,7 +59,8 @@ pub(super) fn failover(history: &History, probes: &[&Probe], loss: &Loss) -> Opt
         |epoch| all.clone().filter(move |it| it.leads && it.state.leader_epoch == epoch);
     let (old, new) = (leader_of(written).next_back(), leader_of(epoch).next());
     let before = all.clone().filter(|probe| probe.state.leader_epoch < epoch);
-    // The previous leader may never have been sampled, but followers get the ISR from the controller.
+    // Include follower samples, in case the previous leader was never sampled. Followers learn the
+    // ISR from the controller.
     let latest = before
         .clone()
         .filter(|probe| new.is_none_or(|new| probe.index < new.index))

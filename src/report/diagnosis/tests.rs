@@ -70,7 +70,7 @@ impl Fixture {
 }
 
 #[test]
-fn isolated_leader_is_one_finding_with_its_range_and_consequences() {
+fn loss_on_isolated_leader_yields_one_diagnosis_with_range_and_consequences() {
     let mut fixture = start("1", false);
     let found = fixture.fault("partition", "n1->n2").write(&[1, 2]).heal().fail_over();
     assert_eq!((&*found.cause, found.basis), ("acks-1.isolated-leader", Basis::Observed));
@@ -82,7 +82,7 @@ fn isolated_leader_is_one_finding_with_its_range_and_consequences() {
 }
 
 #[test]
-fn acks_1_mechanism_depends_on_the_fault_and_its_target() {
+fn cause_of_acks_1_loss_depends_on_the_fault_and_its_target() {
     for (fault, target, cause) in [
         ("kill", "n1", "acks-1.failover-race"),
         ("partition", "n1->clients", "acks-1.failover-race"),
@@ -96,7 +96,7 @@ fn acks_1_mechanism_depends_on_the_fault_and_its_target() {
 }
 
 #[test]
-fn empty_isr_is_not_an_unclean_election() {
+fn election_from_empty_isr_is_not_diagnosed_as_unclean() {
     for acks in ["1", "unknown"] {
         let found = start(acks, false).write(&[1, 2]).follower(2, 1, 1, &[]).fail_over();
         assert!(
@@ -133,7 +133,7 @@ fn follower_sample_supplies_the_elr_of_an_unsampled_leader() {
 }
 
 #[test]
-fn disk_faults_count_only_on_the_new_leader() {
+fn disk_fault_explains_a_loss_only_if_it_targeted_the_new_leader() {
     for (fault, node, cause) in [
         ("power-off", "n2", "disk.unsynced-data-lost"),
         ("replace-disk", "n2", "disk.replaced-or-corrupted"),
@@ -148,7 +148,7 @@ fn disk_faults_count_only_on_the_new_leader() {
 }
 
 #[test]
-fn client_records_alone_support_an_inference_only_with_a_fault() {
+fn cause_is_inferred_from_client_records_only_if_a_fault_was_recorded() {
     let diagnose = |fixture: &mut Fixture| {
         fixture.send(0, 10).send(1, 11).heal().overwrite().diagnoses().remove(0)
     };
@@ -189,7 +189,7 @@ fn record_fate_reports_survival_divergence_and_missing_samples() {
 }
 
 #[test]
-fn stuck_replica_causes_need_their_trigger_and_their_symptom() {
+fn stuck_replica_is_explained_only_if_fault_and_state_match_a_known_defect() {
     let cause = |fixture: &mut Fixture, replicas: &[&str]| {
         let state = json!({ "partitions": { "t-0": { "replicas": replicas, "isr": ["n1"] } } });
         fixture.wait(&state).cause_of("stuck-replica")
@@ -210,7 +210,7 @@ fn stuck_replica_causes_need_their_trigger_and_their_symptom() {
 }
 
 #[test]
-fn defects_of_restarts_and_deletions_need_their_trigger() {
+fn known_defects_are_diagnosed_only_with_matching_fault_and_response() {
     let after = |fault| Fixture::default().fault(fault, "n1").heal().cause_of("sequence-refused");
     assert_eq!(after("kill"), "producer.retry-rejected-after-restart");
     assert_eq!(after("pause"), "sequence-refused.unexplained");
@@ -227,7 +227,7 @@ fn defects_of_restarts_and_deletions_need_their_trigger() {
 }
 
 #[test]
-fn segments_diverge_at_the_first_differing_batch_but_not_by_lagging() {
+fn divergence_is_reported_at_first_differing_batch_but_not_for_shorter_log() {
     let compare = |other: Value| {
         let mut fixture = Fixture::default();
         for (node, batches) in [("a", json!([[0, 2, 0, 7], [3, 4, 1, 8]])), ("b", other)] {
@@ -250,7 +250,7 @@ fn segments_diverge_at_the_first_differing_batch_but_not_by_lagging() {
 }
 
 #[test]
-fn selector_names_an_offset_id_anomaly_or_cause() {
+fn explain_selector_accepts_offset_record_id_anomaly_or_cause() {
     let mut fixture = start("1", false);
     let diagnoses = [fixture.write(&[1, 2]).fail_over()];
     let history = fixture.history();

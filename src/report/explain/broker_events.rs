@@ -5,7 +5,7 @@ use history::broker::{BrokerChange as Change, Election};
 
 use crate::report::diagnosis::{node_list, offset_range};
 
-/// Returns `None` for events that would only clutter a timeline.
+/// Describes `change` for a timeline. Returns `None` for events that are too minor to show.
 pub(super) fn describe(change: &Change) -> Option<String> {
     let field = |name: &str, value: &Option<i64>| {
         value.map_or_else(String::new, |value| format!(", {name} {value}"))

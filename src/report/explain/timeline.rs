@@ -59,12 +59,12 @@ pub(crate) struct Entry {
     /// File and line, such as `history.jsonl:12`.
     #[serde(rename = "place")]
     pub(crate) location: String,
-    /// For example `process 17`, `n2` or `nemesis`.
+    /// The actor of the event, such as `process 17`, `n2` or `nemesis`.
     #[serde(rename = "who")]
     pub(crate) actor: String,
     #[serde(rename = "what")]
     pub(crate) description: String,
-    /// True if the finding rests on this event.
+    /// True if the finding cites this event as evidence.
     pub(crate) cited: bool,
 }
 
@@ -126,8 +126,8 @@ pub(super) fn timeline(context: &Context, subject: &Subject) -> Vec<Entry> {
     entries
 }
 
-/// Returns the time from the first of the closely spaced faults before `events` until just after the
-/// last event.
+/// Returns the time range of a timeline. It ends shortly after the last of `events`, and extends
+/// back over preceding faults that are at most [`GAP_NS`] apart.
 fn window(
     history: &History,
     events: &[u64],

@@ -90,7 +90,7 @@ struct Finding<'a> {
     #[serde(flatten)]
     diagnosis: &'a Diagnosis,
     extent: String,
-    /// Present for the first finding of each cause.
+    /// The explanation with its timeline. Only the first finding of each cause has one.
     explanation: Option<&'a Explanation>,
 }
 
@@ -230,7 +230,8 @@ fn anomalies<'a>(
         let explanation = explanations.iter().find(|it| it.subject.text == example.text);
         let times_of =
             |events: &'a [u64]| events.iter().filter_map(|index| times.get(index).copied());
-        // The time of the cause is more useful than that of the last poll that missed the record.
+        // Prefer the time from the diagnosis, which is more useful than the time of the last poll
+        // that missed the record.
         let diagnosis = explanation.and_then(|it| it.subject.diagnoses.first());
         let span = times_of(diagnosis.map_or(&example.ops, |it| &it.events));
         // Verdicts stored by older releases have no `time_ns`.

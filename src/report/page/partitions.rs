@@ -16,7 +16,8 @@ const MAX_PROBES_PER_REPLICA: usize = 800;
 /// Maximum number of leader, ISR or consumer changes shown per partition.
 const MAX_CHANGES: usize = 2_000;
 
-/// Samples further apart than this many median intervals, and than [`MIN_GAP_NS`], are not joined.
+/// The chart shows a gap between two samples if their distance exceeds both this many median
+/// sampling intervals and [`MIN_GAP_NS`].
 const GAP_INTERVALS: u64 = 4;
 const MIN_GAP_NS: u64 = 1_000_000_000;
 
@@ -51,7 +52,7 @@ pub(super) struct Replica {
     pub(super) end: Vec<i64>,
     /// High watermarks.
     pub(super) hw: Vec<i64>,
-    /// Positions of the samples that must not be joined to their predecessor.
+    /// Indices of the samples that follow a gap in the chart's line.
     pub(super) gaps: Vec<usize>,
 }
 
@@ -273,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn outage_of_the_sampled_node_leaves_a_gap() {
+    fn chart_has_gap_while_sampled_node_is_down() {
         for (killed, gaps, spans) in [("n1", vec![2], 2), ("n2", vec![], 1)] {
             let mut fixture = crate::report::diagnosis::fixture::Fixture::default();
             fixture.leader(1, 0, 5, &[1]).leader(1, 0, 6, &[1]).fault("kill", killed).heal();

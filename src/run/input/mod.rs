@@ -21,7 +21,7 @@ pub(crate) struct Input {
     /// The history file, or the first imported file.
     pub(crate) path: PathBuf,
     pub(crate) history: History,
-    /// The stored verdict of a run if it has one, and otherwise a fresh one.
+    /// The run's stored verdict if there is one, and otherwise a verdict computed from the history.
     pub(crate) verdict: Verdict,
     /// Present if the input is a stored run.
     pub(crate) run_dir: Option<RunDir>,
@@ -49,7 +49,7 @@ pub(crate) fn load(paths: &[PathBuf], results: &Path, options: &Options) -> Resu
 /// The files that make up one history.
 pub(crate) struct HistoryFiles {
     pub(crate) name: String,
-    /// Never empty.
+    /// The input files. There is always at least one.
     files: Vec<InputFile>,
     is_native: bool,
     run_dir: Option<RunDir>,
@@ -57,7 +57,8 @@ pub(crate) struct HistoryFiles {
 }
 
 impl HistoryFiles {
-    /// Resolves `paths`. Each run or Highwater history stands alone, and all other files are merged.
+    /// Resolves `paths` to histories. Each run or Highwater history file is a separate history, and
+    /// all other files are merged into one.
     pub(crate) fn all(
         paths: &[PathBuf],
         results: &Path,

@@ -37,7 +37,7 @@ const LOST: &str = "invalid lost-write:1";
 
 #[rustfmt::skip]
 const CASES: &[(&[&str], &str, &str)] = &[
-    // Coverage.
+    // Cases in which the logs cover only some of the sends or reads.
     (&[HOLE], "", "valid"),
     (&[HOLE, "2 ack 0 1 b"], "", LOST),
     (&[HOLE, "2 produce 0 1 b"], "", LOST),
@@ -73,7 +73,7 @@ const CASES: &[(&[&str], &str, &str)] = &[
     (&[READ, "30 read 0 0 a - z, 31 read 0 2 c - z"], "", "unknown"),
     (&[READ, "20 ack 0 1 d, 30 read 0 1 d"], "", "invalid inconsistent-offsets:1 lost-write:2"),
     (&[READ, "20 ack 0 1 d, 16 read 0 2 c"], "", "invalid inconsistent-offsets:1 unseen:1"),
-    // Clocks.
+    // Cases with clock differences between clients.
     (&[HOLE, "7 read 0 1 b, 6 ack 0 1 b"], "", "valid"),
     (&[HOLE, "7 read 0 1 b, 3.5 send 0 - b"], "", "invalid realtime-order:1"),
     (&[HOLE, "7 read 0 1 b, 3.5 send 0 - b - other"], "", "valid"),
@@ -93,7 +93,7 @@ fn rows_give_the_expected_verdict_in_either_order() {
 }
 
 #[test]
-fn findings_cite_ids_and_lines_and_latency_needs_a_logged_start() {
+fn findings_cite_record_ids_and_lines_and_latency_requires_send_rows() {
     let verdict = check(&format!("2 ack 0 1 ord-b2, {HOLE}"), "acks=1");
     let example = &verdict.anomalies["lost-write"].examples[0];
     assert!(example.text.starts_with("t-0: ord-b2 at offset 1"), "{}", example.text);

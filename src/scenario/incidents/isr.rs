@@ -124,7 +124,8 @@ impl Incident<'_> {
     /// It may have lost data, so neither the leader (R3) nor the controller (R36) may rely on state
     /// from its previous broker epoch.
     fn follower_restarts(&mut self, follower: &'static str) {
-        // New records would reveal to the leader that the follower is lagging.
+        // Pause writes, because new records would reveal to the leader that the follower is
+        // lagging.
         self.steps.push("writes off".to_owned());
         self.inject_one_of([cut(&format!("{follower} from L on brokers"))]);
         let ways = [("power-off", "power-on"), ("stop", "start"), ("kill", "start")];

@@ -114,8 +114,8 @@ impl Incident<'_> {
     }
 
     /// Makes two successive leaders write different records at the same offsets. The first leader's
-    /// reach one follower and the second's reach none. When the second returns, truncation needs
-    /// several rounds of epoch comparison (R21 to R23, KIP-279).
+    /// records reach one follower, and the second leader's records reach none. When the second
+    /// leader returns, truncation needs several rounds of epoch comparison (R21 to R23, KIP-279).
     pub(super) fn two_tails(&mut self, second: &'static str) {
         let partition = self.partition;
         // Replica order decides the next leader. If it is not `second`, this is just another
@@ -134,10 +134,11 @@ impl Incident<'_> {
         self.attempt(format!("await leader of {partition} is not {second} within 3s"));
     }
 
-    /// Kills a node during controlled shutdown, as an impatient supervisor would. It must then
-    /// restart normally.
+    /// Kills a node during controlled shutdown, as a process supervisor does after a timeout. The
+    /// node must then restart normally.
     pub(super) fn dies_while_stopping(&mut self, follower: &'static str) {
-        // Unless heartbeat responses are held, the shutdown completes within milliseconds.
+        // Hold heartbeat responses to prolong the shutdown, which otherwise completes within
+        // milliseconds.
         let is_heard = !self.inject_one_of([message(
             "hold",
             &format!("answers BrokerHeartbeat from controllers to {follower}"),

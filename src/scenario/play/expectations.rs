@@ -66,7 +66,8 @@ impl Player<'_> {
         let period = Deadline::after(length);
         loop {
             let mut waited = self.wait(condition, || Deadline::after(Duration::ZERO)).await?;
-            // Wall-clock time, because the brokers' own timers may rightly end the condition later.
+            // Measure the period in wall-clock time. If CPU starvation extended it, a broker
+            // timeout could expire and legitimately make the condition false.
             if waited.mismatch.is_some() || period.elapsed() >= length {
                 waited.timing = Timing { budget_ms: None, ..period.timing(None) };
                 return self.record_condition(step, condition, &waited);

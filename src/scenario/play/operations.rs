@@ -134,7 +134,8 @@ impl Player<'_> {
         self.pending_recreation.insert(topic.to_owned(), true);
         self.clients.topic_deleted(topic);
         self.restore_initial_guarantee(topic);
-        // The old producers hold sequence numbers for the deleted partitions.
+        // Replace the producers, because the old ones hold sequence numbers for the deleted
+        // partitions.
         self.producer = self.clients.by_hand();
         Ok(Json::Null)
     }

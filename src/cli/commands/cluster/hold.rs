@@ -101,7 +101,7 @@ async fn start_cluster(
     dir: &Path,
     lifetime: Lifetime,
 ) -> Result<Arc<Cluster>, Failure> {
-    // A failure here only loses log output.
+    // Ignore the error: a failure here only loses log output.
     let _ = Console::begin(&args.output, None);
     let prepared = prepare(plan)?;
     let mut created = None;

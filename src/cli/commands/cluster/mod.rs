@@ -111,7 +111,8 @@ fn end(holder: state::Holder) -> Result<(), Failure> {
     let started_at = Instant::now();
     while holder.is_alive() {
         if started_at.elapsed() > SHUTDOWN_TIMEOUT {
-            // The kernel removes everything in its namespaces.
+            // Killing the holder is enough, because the kernel then removes everything in its
+            // namespaces.
             kill(pid, Signal::SIGKILL).map_err(failed)?;
         }
         thread::sleep(Duration::from_millis(50));

@@ -26,7 +26,8 @@ pub(super) fn status() -> Result<Exit, Failure> {
 
 fn print_status(state: &ClusterState, faults: Option<&str>) -> Result<Exit, Failure> {
     let nodes: Vec<NodeSpec> = state.nodes.iter().map(|node| node.spec.clone()).collect();
-    // After joining a pid namespace, a process can spawn children but not threads.
+    // Use a single-threaded runtime: a process that has joined a pid namespace cannot spawn
+    // threads.
     let runtime = Builder::new_current_thread()
         .enable_all()
         .build()

@@ -38,7 +38,7 @@ pub(super) struct Incident<'a> {
     pub(super) diagnosis: Option<Diagnosis>,
     /// The recorded or inferred plan, without overrides.
     original: Plan,
-    /// Empty if the plan was recorded.
+    /// The inferred and assumed values of the plan. Empty if the plan was recorded.
     parameters: Vec<Parameter>,
     /// The faults that an inferred plan omits.
     unsupported: BTreeSet<String>,
@@ -47,7 +47,7 @@ pub(super) struct Incident<'a> {
 /// One way to reproduce an incident.
 pub(super) struct Replay {
     pub(super) plan: Plan,
-    /// `None` if the faults follow a timed schedule.
+    /// The scenario to run, or `None` if the faults follow a timed schedule.
     pub(super) scenario: Option<Scenario>,
     pub(super) hypothesis: Option<&'static str>,
     /// The inferred and assumed values that the plan uses.
@@ -219,7 +219,7 @@ impl<'a> Incident<'a> {
     }
 
     fn overridden(&self, mut plan: Plan) -> Result<Plan, Failure> {
-        // An inferred topic config must not hide a broker default that the user sets.
+        // Drop inferred topic configs that would take precedence over the user's `--system-config`.
         if self.is_inferred() {
             plan.topic_config.retain(|name, _| !self.overrides_config("system-config", name));
         }

@@ -91,7 +91,8 @@ pub(super) fn shrink(args: &ShrinkArgs) -> Result<Exit, Failure> {
     let flags = &args.incident.test;
     let target = &incident.target.narrowed(incident.diagnosis.as_ref());
     let recorded = incident.replay(By::Condition)?;
-    // A hypothesis that does not fit the plan is only a lost shortcut.
+    // Ignore the error: a scenario derived from the diagnosis only speeds up the search, which can
+    // also start from the recorded steps.
     let guided = incident.replay(By::Diagnosis).ok();
     if preview(&incident, guided.as_ref().unwrap_or(&recorded))? {
         return Ok(Exit::Valid);
