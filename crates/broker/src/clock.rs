@@ -52,7 +52,7 @@ pub fn follow_offset(path: PathBuf) -> std::io::Result<()> {
 
 fn reload_offset(path: &Path) {
     let Ok(text) = fs::read_to_string(path) else { return };
-    // A file that is being written is empty for a moment.
+    // Keep the current offset if parsing fails: the file is briefly empty while it is rewritten.
     let Some(offset_ms) = offset_ms(&text) else { return };
     let before_ms = OFFSET_MS.swap(offset_ms, Ordering::Relaxed);
     if before_ms != offset_ms {

@@ -36,7 +36,7 @@ impl Fatal {
             if let Some(reason) = first.borrow_and_update().clone() {
                 return reason;
             }
-            // The sender lives as long as `self`.
+            // This cannot fail, because `self` owns the sender.
             if first.changed().await.is_err() {
                 std::future::pending::<()>().await;
             }

@@ -1,4 +1,4 @@
-//! A broker and the active controller: registration, heartbeats, fencing, controlled shutdown.
+//! The broker's side of registration, heartbeats, fencing and controlled shutdown.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,7 +25,7 @@ const HEARTBEAT_VERSION: i16 = 1;
 /// promptly.
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
-/// The state of a broker, as the controller has it.
+/// A broker's lifecycle stage, based on the controller's responses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
     /// Not registered yet.

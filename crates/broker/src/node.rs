@@ -84,7 +84,7 @@ async fn run_until(config: Config, stop: BoxFuture<'static, ()>) -> Result<(), N
             // Skip the clean shutdown, so that the next start runs full recovery.
             return Err(NodeError::Broken(reason));
         }
-        // Otherwise the node would keep serving with permanently stale metadata.
+        // Stop if Raft fails, or the node would keep serving with permanently stale metadata.
         reason = node.services.quorum.broken() => {
             return Err(NodeError::Broken(format!("metadata log failed: {reason}")));
         }

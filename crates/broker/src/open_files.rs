@@ -11,9 +11,9 @@ const LOW_FILE_LIMIT: usize = 4096;
 /// Capacities derived from the file descriptor limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OpenFiles {
-    /// Connections of clients.
+    /// Maximum number of client connections.
     pub connections: usize,
-    /// Replicas. Each has one file open, and one more for each older segment.
+    /// Maximum number of replicas. Each keeps one file open per segment.
     pub replicas: usize,
 }
 

@@ -45,7 +45,7 @@ pub async fn serve(listener: TcpListener, admin: Admin, mut stop: watch::Receive
         .route("/v1/metadata", get(metadata))
         .with_state(admin);
     let until = async move {
-        // An error means that the node has already shut down.
+        // Ignore the error: it means that the node has already shut down.
         let _ = stop.wait_for(|stop| *stop).await;
     };
     if let Err(error) = axum::serve(listener, router).with_graceful_shutdown(until).await {

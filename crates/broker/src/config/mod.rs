@@ -1,5 +1,5 @@
-//! A node's configuration: Java properties under Kafka's names, so that both systems of a
-//! comparison read the same lines.
+//! A node's configuration. It uses Java properties and Kafka's config names, so that a comparison
+//! can give this broker and Kafka the same settings.
 //!
 //! | subject | module |
 //! |---|---|

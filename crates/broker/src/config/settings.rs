@@ -84,7 +84,7 @@ settings! {
     besides {
         /// Timeouts and intervals.
         times: Times = Times::take;
-        /// Limits that protect memory.
+        /// Size and count limits that bound memory use.
         limits: Limits = Limits::take;
         /// Replication between brokers.
         fetching: Fetching = Fetching::take;
@@ -148,7 +148,7 @@ settings! {
 const MIB: u32 = 1024 * 1024;
 
 settings! {
-    /// Limits that protect memory.
+    /// Size and count limits that bound memory use.
     Limits {
         /// maximum size of a request
         request_bytes: u32 = "socket.request.max.bytes", number(100 * MIB, 1024);
@@ -250,7 +250,7 @@ fn file(text: &str) -> Result<Option<PathBuf>, &'static str> {
     Ok(Some(PathBuf::from(text)))
 }
 
-/// The setting exists only in builds that have such bugs.
+/// Parses `seeded.bugs`, which is accepted only in builds with the `seeded-bugs` feature.
 fn seeded_bugs(reader: &mut Reader) -> Vec<replication::seeded::Bug> {
     if !cfg!(feature = "seeded-bugs") {
         return Vec::new();

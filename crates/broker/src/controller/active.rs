@@ -26,7 +26,7 @@ const SESSION_TICK: Duration = Duration::from_millis(100);
 pub struct ActiveSettings {
     /// `broker.session.timeout.ms`.
     pub session: Duration,
-    /// `leader.imbalance.check.interval.seconds`, if leaders are balanced.
+    /// `leader.imbalance.check.interval.seconds`, or `None` if automatic leader rebalancing is off.
     pub imbalance_check: Option<Duration>,
     /// `unclean.leader.election.interval.ms`.
     pub leaderless_check: Duration,
@@ -96,9 +96,9 @@ fn reject(command: Command) {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Lost {
-    /// Another node leads, or none does.
+    /// This node is no longer the quorum leader.
     Leadership,
-    /// The node stops.
+    /// The node is shutting down.
     Stopping,
 }
 

@@ -1,4 +1,4 @@
-//! The metadata log's state is the image; an entry is a batch of records.
+//! Metadata log entries, which are batches of records, and the image built by applying them.
 
 use replication::metadata::{Image, Record};
 use serde::{Deserialize, Serialize};
@@ -10,7 +10,7 @@ pub struct Entry {
     pub records: Vec<Record>,
 }
 
-/// The image as the state of the metadata log.
+/// The metadata image that results from applying the log's entries.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Metadata(pub Image);
@@ -20,7 +20,8 @@ impl Metadata {
     pub fn apply(&mut self, index: i64, change: &Entry) {
         for record in &change.records {
             if let Err(rejected) = self.0.apply(index, record) {
-                // This is a bug, but all nodes skip the same record, so their images stay equal.
+                // Log and skip the record. A rejection is a bug, but every node skips the same
+                // record, so their images stay equal.
                 error!(index, %rejected, "committed metadata record does not apply to the image");
             }
         }

@@ -1,5 +1,5 @@
-//! The active controller: turns requests into decisions, and decisions into entries of the
-//! metadata log. What is decided is pure and lies in `replication::controller`.
+//! The active controller, which handles requests by appending entries to the metadata log. The
+//! decision logic does no I/O and is in `replication::controller`.
 //!
 //! | subject | module |
 //! |---|---|
@@ -109,7 +109,7 @@ impl Controller {
         let command = Command(Box::new(move |deciding| {
             let ControllerResult { records, answer: response } = decide(deciding);
             let complete: Complete = Box::new(move |written| {
-                // The caller may have dropped the receiver.
+                // Ignore a send error: the caller may have stopped waiting.
                 let _ = sender.send(written.map(|index| (response, index)));
             });
             (records, complete)

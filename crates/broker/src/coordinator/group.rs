@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GroupState {
-    /// Without members; it may have offsets.
+    /// The group has no members, but may have committed offsets.
     Empty,
     /// Waits for its members to join.
     PreparingRebalance,
@@ -43,7 +43,7 @@ pub struct Joined {
     pub leader: String,
     /// Each member's ID, instance ID and subscription. Sent only to the leader.
     pub members: Vec<(String, Option<String>, Bytes)>,
-    /// The leader has nothing to assign (KIP-814).
+    /// True if the group leader must skip computing an assignment (KIP-814).
     pub skips_assignment: bool,
 }
 
@@ -118,7 +118,7 @@ pub struct NewMember {
 
 #[derive(Debug)]
 pub struct Group {
-    /// For example, `consumer`.
+    /// The group's protocol type, such as `consumer`.
     pub protocol_type: String,
     pub state: GroupState,
     /// Incremented by each rebalance.
@@ -231,7 +231,7 @@ impl Group {
         self.state = GroupState::PreparingRebalance;
         for member in self.members.values_mut() {
             if let Some(syncing) = member.syncing.take() {
-                // The receiver may have been dropped.
+                // Ignore a send error: the client may have disconnected.
                 let _ = syncing.send(Err(ResponseError::RebalanceInProgress));
                 member.expires = now + member.session_timeout;
             }
@@ -298,7 +298,7 @@ impl Group {
             let Some(member) = self.members.get_mut(&id) else { continue };
             member.expires = now + member.session_timeout;
             if let Some(joining) = member.joining.take() {
-                // If the receiver was dropped, the member's session will expire.
+                // Ignore a send error: if the client has disconnected, its session will expire.
                 let _ = joining.send(Ok(joined));
             }
         }
@@ -358,7 +358,7 @@ impl Group {
                 .unwrap_or_default();
             member.expires = now + member.session_timeout;
             if let Some(syncing) = member.syncing.take() {
-                // The receiver may have been dropped.
+                // Ignore a send error: the client may have disconnected.
                 let _ = syncing.send(Ok(member.assignment.clone()));
             }
         }
@@ -368,7 +368,7 @@ impl Group {
     pub fn not_assigned(&mut self, error: ResponseError, now: Instant) {
         for member in self.members.values_mut() {
             if let Some(syncing) = member.syncing.take() {
-                // The receiver may have been dropped.
+                // Ignore a send error: the client may have disconnected.
                 let _ = syncing.send(Err(error));
             }
         }
@@ -379,7 +379,7 @@ impl Group {
     pub fn remove(&mut self, member: &str, now: Instant) {
         let Some(gone) = self.members.remove(member) else { return };
         if let Some(joining) = gone.joining {
-            // The receiver may have been dropped.
+            // Ignore a send error: the client may have disconnected.
             let _ = joining.send(Err(ResponseError::UnknownMemberId));
         }
         match self.state {
@@ -396,7 +396,7 @@ impl Group {
     pub fn dismiss(&mut self, error: ResponseError) {
         for member in self.members.values_mut() {
             if let Some(joining) = member.joining.take() {
-                // The receiver may have been dropped.
+                // Ignore a send error: the client may have disconnected.
                 let _ = joining.send(Err(error));
             }
             if let Some(syncing) = member.syncing.take() {

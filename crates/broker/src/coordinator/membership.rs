@@ -35,9 +35,9 @@ fn optional(text: Option<&StrBytes>) -> Option<String> {
 pub(super) enum Join {
     /// The response waits for the other members to join.
     Waits(String, oneshot::Receiver<Result<Joined, ResponseError>>),
-    /// Nothing has changed.
+    /// No rebalance is needed, so the member gets the current generation's result.
     Is(String, Joined),
-    /// An id, to be used in a second join.
+    /// The new member was assigned this ID and must send `JoinGroup` again with it.
     IdGiven(String),
     /// A static member resumes its assignment once the group metadata is committed.
     Rejoined { member: String, joined: Joined, written: Written },
@@ -280,7 +280,8 @@ impl Coordinator {
     }
 
     fn on_store_failure(&self, request: &SyncGroupRequest, error: ResponseError) {
-        // If the shard has moved, its pending requests have already failed.
+        // Ignore the error: if the shard has moved to another node, its pending requests have
+        // already failed.
         let _ = self.with_shard(&request.group_id, |_, shard| {
             not_assigned(shard, request, error);
             Ok(())
@@ -357,7 +358,7 @@ impl Coordinator {
 enum Identity {
     Member(String),
     Given(String),
-    /// A static member under a new id.
+    /// A static member has rejoined, and member ID `id` replaces `old`.
     Rejoined {
         id: String,
         old: String,
@@ -371,7 +372,7 @@ fn unchanged(group: &Group, id: &str, protocols: &[(String, Bytes)]) -> Option<J
     let leads = group.leader.as_deref() == Some(id);
     match group.state {
         GroupState::CompletingRebalance if same => Some(group.joined(id)),
-        // A leader that joins again wants a rebalance.
+        // Exclude the group leader, which rejoins in order to trigger a rebalance.
         GroupState::Stable if same && !leads => Some(group.joined(id)),
         _ => None,
     }
@@ -447,8 +448,8 @@ pub(super) async fn watch_deadlines(coordinator: Weak<Coordinator>) {
         let now = Instant::now();
         let mut next: Option<Instant> = None;
         for (partition, shard) in this.lock().iter_mut() {
-            // Apply committed changes that no request awaits. A shard that has moved is unloaded
-            // soon.
+            // Apply committed changes that no request awaits. Ignore the error: it means that the
+            // shard has moved to another node and will be unloaded soon.
             let _ = this.settle(*partition, shard);
             for group in shard.groups.values_mut() {
                 if group.next_deadline().is_some_and(|deadline| deadline <= now) {

@@ -146,7 +146,7 @@ pub struct Coordinator {
     settings: GroupSettings,
     store: Arc<dyn OffsetsTopic>,
     shards: Mutex<BTreeMap<i32, Shard>>,
-    /// Deadlines have changed.
+    /// Wakes the timer task when a session or rebalance deadline changes.
     changed: Notify,
 }
 

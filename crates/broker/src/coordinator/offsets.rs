@@ -194,7 +194,8 @@ impl Coordinator {
                 .get(request.group_id.as_str())
                 .ok_or(ResponseError::GroupIdNotFound)?;
             if group.state != GroupState::Empty && group.protocol_type != CONSUMERS {
-                // The subscriptions of other protocol types are opaque.
+                // Reject the request: only consumer subscriptions can be parsed to see which topics
+                // are in use.
                 return Err(ResponseError::NonEmptyGroup);
             }
             let errors: Vec<Option<ResponseError>> =

@@ -27,10 +27,10 @@ pub enum Key {
     Unknown(i16),
 }
 
-/// A group as it was stored.
+/// Group metadata decoded from `__consumer_offsets`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StoredGroup {
-    /// `consumer`.
+    /// The group's protocol type, such as `consumer`.
     pub protocol_type: String,
     pub generation: i32,
     /// The selected assignment protocol.
@@ -42,7 +42,7 @@ pub struct StoredGroup {
     pub members: Vec<StoredMember>,
 }
 
-/// A member as it was stored.
+/// A member's entry in the stored group metadata.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StoredMember {
     pub id: String,
@@ -57,7 +57,7 @@ pub struct StoredMember {
 }
 
 fn put_text(buffer: &mut BytesMut, text: &str) {
-    // Names are limited to far less before they come here.
+    // Truncation is not expected: callers enforce much lower length limits.
     let length = i16::try_from(text.len()).unwrap_or(i16::MAX);
     buffer.put_i16(length);
     buffer.put_slice(&text.as_bytes()[..usize::try_from(length).unwrap_or(0)]);
@@ -122,7 +122,7 @@ fn taken(bytes: &mut Bytes, length: u64) -> Option<Bytes> {
     Some(bytes.split_to(length))
 }
 
-/// The key of an offset (OffsetCommitKey v1).
+/// Encodes a committed-offset record key (`OffsetCommitKey` v1).
 pub fn offset_key(group: &str, topic: &str, partition: i32) -> Bytes {
     let mut key = BytesMut::new();
     key.put_i16(OFFSET_KEY);
@@ -132,7 +132,8 @@ pub fn offset_key(group: &str, topic: &str, partition: i32) -> Bytes {
     key.freeze()
 }
 
-/// An offset (OffsetCommitValue v4; v3 where the topic's id is not known).
+/// Encodes a committed-offset record value (`OffsetCommitValue` v4, or v3 if the topic ID is
+/// unknown).
 pub fn offset_value(committed: &Committed) -> Bytes {
     let mut value = BytesMut::new();
     if let Some(topic) = committed.topic {
@@ -142,7 +143,7 @@ pub fn offset_value(committed: &Committed) -> Bytes {
         put_varint(&mut value, committed.metadata.len() + 1);
         value.put_slice(committed.metadata.as_bytes());
         value.put_i64(committed.timestamp_ms);
-        // One tagged field: its tag, its length, the id.
+        // Write the topic ID as the only tagged field: count 1, tag 0, length 16.
         value.put_slice(&[1, 0, 16]);
         value.put_slice(topic.0.as_bytes());
         return value.freeze();
@@ -155,7 +156,7 @@ pub fn offset_value(committed: &Committed) -> Bytes {
     value.freeze()
 }
 
-/// The key of a group (GroupMetadataKey v2).
+/// Encodes a group metadata record key (`GroupMetadataKey` v2).
 pub fn group_key(group: &str) -> Bytes {
     let mut key = BytesMut::new();
     key.put_i16(GROUP_KEY);
@@ -163,7 +164,8 @@ pub fn group_key(group: &str) -> Bytes {
     key.freeze()
 }
 
-/// A group (GroupMetadataValue v3), with the assignments that its leader gives.
+/// Encodes a group metadata record value (`GroupMetadataValue` v3) with the group leader's
+/// `assignments`.
 pub fn group_value(group: &Group, assignments: &[(String, Bytes)], now_ms: i64) -> Bytes {
     let mut value = BytesMut::new();
     value.put_i16(GROUP_VALUE);
@@ -211,7 +213,7 @@ pub fn read_key(mut key: Bytes) -> Option<Key> {
     }
 }
 
-/// An offset of any version up to 4.
+/// Parses a committed-offset record value, schema versions 0 to 4.
 pub fn read_offset(mut value: Bytes) -> Option<Committed> {
     let version = value.try_get_i16().ok().filter(|version| (0..=4).contains(version))?;
     let offset = value.try_get_i64().ok()?;
@@ -228,7 +230,8 @@ pub fn read_offset(mut value: Bytes) -> Option<Committed> {
     Some(Committed { offset, leader_epoch, metadata, timestamp_ms, topic })
 }
 
-/// The topic's id among tagged fields; a nil one is none.
+/// Reads the topic ID from the tagged fields. Returns `Some(None)` if it is absent or nil, and
+/// `None` if the input is malformed.
 #[expect(clippy::option_option, reason = "distinguishes truncated input from an absent tag")]
 fn tagged_topic(value: &mut Bytes) -> Option<Option<TopicId>> {
     let mut topic = None;
@@ -243,7 +246,7 @@ fn tagged_topic(value: &mut Bytes) -> Option<Option<TopicId>> {
     Some(topic)
 }
 
-/// A group of any version up to 3.
+/// Parses a group metadata record value, schema versions 0 to 3.
 pub fn read_group(mut value: Bytes) -> Option<StoredGroup> {
     let version = value.try_get_i16().ok().filter(|version| (0..=3).contains(version))?;
     let mut group = StoredGroup {
@@ -310,7 +313,7 @@ mod tests {
         #[test]
         fn decoding_arbitrary_bytes_does_not_panic(bytes: Vec<u8>) {
             let bytes = Bytes::from(bytes);
-            // Any result is acceptable.
+            // Any result is acceptable except a panic.
             let _ = (read_key(bytes.clone()), read_offset(bytes.clone()), read_group(bytes));
         }
     }

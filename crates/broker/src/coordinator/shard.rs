@@ -94,7 +94,7 @@ impl Offsets {
     }
 }
 
-/// Appended, and not committed yet.
+/// A write that has been appended to the log but is not committed yet.
 #[derive(Debug)]
 struct Pending {
     /// Log end offset after the append.
@@ -102,12 +102,12 @@ struct Pending {
     changes: Vec<Change>,
 }
 
-/// The groups of one partition of the topic.
+/// The groups and offsets stored in one `__consumer_offsets` partition.
 #[derive(Debug)]
 pub(super) struct Shard {
     /// This node's leader epoch for the partition.
     pub(super) epoch: LeaderEpoch,
-    /// Whether its log was read.
+    /// True once the partition's log has been replayed.
     pub(super) loaded: bool,
     pub(super) groups: BTreeMap<String, Group>,
     pub(super) offsets: Offsets,
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn group_deletion_covers_pending_offsets() {
+    async fn group_deletion_also_deletes_pending_offsets() {
         let mut shard = Shard::new(LeaderEpoch(1));
         shard.wrote(Offset(1), vec![commits(10)]);
         assert_eq!(shard.topic_partitions("g"), [topic_partition()]);
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn a_commit_leaves_the_offsets_of_other_partitions() {
+    fn commit_does_not_change_offsets_of_other_partitions() {
         let mut offsets = Offsets::default();
         for index in 0..2 {
             let committed = Committed { timestamp_ms: i64::from(index), ..committed(7) };

@@ -1,4 +1,5 @@
-//! Static members (KIP-345): one that comes back with its `group.instance.id` keeps its assignment.
+//! Static membership (KIP-345): a member that rejoins with the same `group.instance.id` keeps its
+//! assignment.
 
 use bytes::Bytes;
 use kafka_protocol::ResponseError;
@@ -26,7 +27,7 @@ impl Group {
         let Some(mut member) = self.members.remove(old) else { return };
         id.clone_into(&mut member.id);
         if let Some(joining) = member.joining.take() {
-            // The receiver has probably been dropped.
+            // Ignore a send error: the replaced client has probably disconnected.
             let _ = joining.send(Err(ResponseError::FencedInstanceId));
         }
         if let Some(syncing) = member.syncing.take() {

@@ -1,4 +1,5 @@
-//! The topics in a consumer's subscription, whose other bytes the coordinator does not read.
+//! Extracts the topic names from a consumer's subscription. The coordinator ignores its other
+//! fields.
 
 use std::collections::BTreeSet;
 
@@ -6,8 +7,8 @@ use bytes::{Buf as _, Bytes};
 
 use super::records::text;
 
-/// The topics in a consumer's subscription (`ConsumerProtocolSubscription`, of which later versions only
-/// add to the end); `None` where it cannot be read.
+/// Parses the topic names of a `ConsumerProtocolSubscription`, or returns `None` if it is
+/// malformed. Works for every version, because later versions only append fields.
 pub(super) fn topics(subscription: &Bytes) -> Option<BTreeSet<String>> {
     let mut bytes = subscription.clone();
     bytes.try_get_i16().ok().filter(|version| *version >= 0)?;

@@ -333,13 +333,13 @@ pub(crate) mod tests {
 
     proptest! {
         #[test]
-        fn arbitrary_bytes_are_walked_without_a_panic(bytes: Vec<u8>) {
+        fn iterating_over_arbitrary_bytes_does_not_panic(bytes: Vec<u8>) {
             let walked: usize = batches(&bytes).flatten().map(|(_, batch)| batch.bytes).sum();
             prop_assert!(walked <= bytes.len());
         }
 
         #[test]
-        fn mutated_batches_are_walked_without_a_panic(at in 0..61_usize, with: u8) {
+        fn iterating_over_mutated_batches_does_not_panic(at in 0..61_usize, with: u8) {
             let mut bytes = [batch(0, 0, 2), batch(2, 0, 3)].concat();
             bytes[at] = with;
             let walked: usize = batches(&bytes).flatten().map(|(_, batch)| batch.bytes).sum();

@@ -1,5 +1,5 @@
-//! Compresses records as Kafka's clients do: those that compaction retains, and those of topics with a
-//! `compression.type` of their own.
+//! Compresses records in the formats that Kafka clients use. This is needed when compaction
+//! rewrites a batch and when a topic sets `compression.type`.
 
 use std::io::{self, Write as _};
 
@@ -8,7 +8,7 @@ use lz4_flex::frame::{BlockMode, FrameEncoder, FrameInfo};
 use crate::log::batch::{Batch, Contents, HEADER_BYTES, reseal};
 use crate::log::records::{RecordsError, each_record, put_length};
 
-// The codecs' numbers in a batch's attributes; 0: not compressed.
+// Codec IDs in a batch's attributes. 0 means uncompressed.
 const GZIP: i16 = 1;
 const SNAPPY: i16 = 2;
 const LZ4: i16 = 3;

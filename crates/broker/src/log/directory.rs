@@ -137,7 +137,7 @@ impl LogDirectory {
             if !entry.path().join(PARTITION).exists() {
                 continue;
             }
-            // The longest topic names are too long to take a suffix.
+            // Shorten the name, so that it stays within the file name limit with the suffix added.
             let short: String = name.chars().take(MAX_NAME_PREFIX).collect();
             let aside = path.join(format!("{short}.{}{STRAY_SUFFIX}", Uuid::new_v4()));
             warn!(
@@ -223,7 +223,7 @@ fn belongs_to(dir: &Path, id: PartitionId) -> Result<bool, LogError> {
         Ok(text) => {
             let found = text.lines().find_map(|line| line.strip_prefix("topic_id: "));
             let found = found.and_then(topic_id_from_text);
-            // A mismatch deletes the log, so corruption must not count as one.
+            // Fail on a corrupt file. Reporting it as a topic ID mismatch would delete the log.
             if found.is_none() && !bases(dir)?.is_empty() {
                 let reason = "missing or invalid topic_id".to_owned();
                 return Err(LogError::Damaged { path, position: 0, reason });
@@ -256,7 +256,7 @@ fn write_partition(dir: &Path, id: PartitionId) -> Result<(), LogError> {
     write_atomically(&dir.join(PARTITION), &text)
 }
 
-/// Kafka writes ids in URL-safe base64 without padding.
+/// Encodes a topic ID as Kafka does, in URL-safe base64 without padding.
 fn topic_id_text(id: Uuid) -> String {
     const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     let number = id.as_u128();
@@ -299,7 +299,7 @@ fn take_clean_marker(path: &Path) -> Result<Option<BrokerEpoch>, LogError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(LogError::disk(&marker)(error)),
     };
-    // From now on a stop is unclean until the next close.
+    // Remove the marker, so that a later crash is detected as an unclean shutdown.
     fs::remove_file(&marker).map_err(LogError::disk(&marker))?;
     let read: Option<CleanShutdown> = serde_json::from_str(&text).ok();
     Ok(read.map(|marker| BrokerEpoch(marker.broker_epoch)))

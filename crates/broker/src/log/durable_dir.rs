@@ -35,7 +35,7 @@ pub(crate) fn create_all(dir: &Path) -> io::Result<()> {
 /// Removes `dir` and its contents. It is renamed first, so that a crash cannot leave some of its
 /// files under the original name.
 pub(super) fn remove_all(dir: &Path) -> io::Result<()> {
-    // The original name may be too long to take a suffix.
+    // Use a random name, because the original plus the suffix may exceed the file name limit.
     let renamed = dir.with_file_name(format!("{}{DELETED_SUFFIX}", Uuid::new_v4()));
     fs::rename(dir, &renamed)?;
     sync_parent(dir)?;

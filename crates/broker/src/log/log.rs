@@ -33,8 +33,8 @@ pub struct Log {
     /// Segments by base offset. Never empty; the last is the active segment.
     pub(super) segments: BTreeMap<Offset, Segment>,
     pub(super) epochs: LeaderEpochCache,
-    /// True if the cache has epochs that are not checkpointed. Recovery finds them in the batches
-    /// only until those are synced.
+    /// True if the cache has epochs that are not checkpointed. They must be checkpointed before the
+    /// next sync, because recovery scans only unsynced batches for epochs.
     pub(super) epochs_unwritten: bool,
     pub(super) start: Offset,
     pub(super) end: Offset,
@@ -69,7 +69,7 @@ impl SyncTicket {
     pub fn run(&self) -> io::Result<()> {
         self.files.iter().try_for_each(|file| file.sync_data())?;
         match self.dir.as_deref().map_or(Ok(()), durable_dir::sync) {
-            // The log has been deleted.
+            // Ignore a missing directory: the log has been deleted.
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             result => result,
         }
@@ -205,7 +205,8 @@ impl Log {
         let old = segment
             .first_timestamp
             .is_some_and(|first| next.max_timestamp.saturating_sub(first) > age);
-        // Indexes count offsets from the segment's base in 32 bits.
+        // Roll before the offset overflows the indexes, which store it in 32 bits relative to the
+        // base offset.
         let far = next.last_offset() - segment.base > i64::from(i32::MAX);
         let is_index_full = segment.index_bytes() + MAX_INDEX_ENTRY > max_index;
         if segment.size > 0 && (full || old || far || is_index_full) {
@@ -327,7 +328,8 @@ impl Log {
             }
         }
         if !beyond.is_empty() {
-            // A segment that reappeared would overlap the records that are appended next.
+            // Make the removal durable: a segment that reappeared after a power loss would overlap
+            // later appends.
             self.sync_dir()?;
         }
         Ok(bytes)
@@ -361,7 +363,8 @@ impl Log {
         let bases: Vec<Offset> = self.segments.keys().copied().collect();
         let removes_segments = bases.get(1).is_some_and(|second| *second <= offset);
         if removes_segments && self.is_dir_dirty() {
-            // Otherwise a power loss could leave no segment at all, and offsets would be reused.
+            // Make new segments durable before deleting old ones. Otherwise a power loss could
+            // leave no segment at all, and offsets would be reused.
             self.sync_dir()?;
         }
         for pair in bases.windows(2) {

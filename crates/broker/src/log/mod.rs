@@ -85,9 +85,9 @@ pub struct LogSettings {
     pub retention_ms: Option<i64>,
     /// `retention.bytes`, or `None` if unlimited.
     pub retention_bytes: Option<u64>,
-    /// `cleanup.policy` has delete.
+    /// True if `cleanup.policy` includes `delete`.
     pub deletes: bool,
-    /// `cleanup.policy` has compact.
+    /// True if `cleanup.policy` includes `compact`.
     pub compacts: bool,
     /// `min.cleanable.dirty.ratio`.
     pub min_dirty_ratio: f64,
@@ -146,7 +146,7 @@ pub enum LogError {
     /// A batch starts below the log end offset.
     #[error("cannot append at offset {found}: the log end offset is {expected}")]
     Gap {
-        /// The log's end.
+        /// The log end offset.
         expected: Offset,
         /// The batch's base offset.
         found: Offset,

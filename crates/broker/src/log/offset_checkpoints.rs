@@ -37,7 +37,7 @@ impl OffsetCheckpoint {
     }
 }
 
-/// Topic and partition, as the files name them.
+/// The key of a checkpoint entry: topic name and partition index.
 type TopicPartition = (String, i32);
 
 /// A checkpoint file and its cached entries.

@@ -56,7 +56,7 @@ impl<'a> Record<'a> {
     }
 }
 
-/// Bytes, or null.
+/// A nullable byte field of a record.
 struct Nullable<'a>(Option<&'a [u8]>);
 
 /// Reads length-prefixed bytes. A length of -1 means null.
@@ -70,7 +70,7 @@ fn bytes<'a>(rest: &mut &'a [u8]) -> Option<Nullable<'a>> {
     Some(Nullable(Some(found)))
 }
 
-/// A zigzag varint of at most 64 bits.
+/// Reads a zigzag varint of at most 64 bits.
 fn varint(rest: &mut &[u8]) -> Option<i64> {
     decode_varint(|| {
         let (byte, behind) = rest.split_first()?;
@@ -91,7 +91,7 @@ fn decode_varint(mut next: impl FnMut() -> Option<u8>) -> Option<i64> {
     None
 }
 
-/// A length as a zigzag varint.
+/// Writes `length` as a zigzag varint.
 pub(super) fn put_length(out: &mut Vec<u8>, length: usize) {
     put_varint(out, i64::try_from(length).unwrap_or(i64::MAX));
 }
@@ -346,7 +346,7 @@ pub(crate) mod tests {
     /// The fixture is one record compressed by the reference library with the options Kafka clients
     /// use.
     #[test]
-    fn lz4_of_the_reference_library_is_read() {
+    fn lz4_frame_from_reference_library_is_decoded() {
         let compressed = [
             0x04, 0x22, 0x4d, 0x18, 0x60, 0x40, 0x82, 0x16, 0x00, 0x00, 0x00, 0xbf, 0xe6, 0x04,
             0x00, 0x00, 0x00, 0x01, 0xd8, 0x04, 0x61, 0x62, 0x63, 0x03, 0x00, 0xff, 0x13, 0x50,

@@ -61,7 +61,8 @@ impl Log {
             cleaned_to: Offset::ZERO,
             cuts: 0,
             unsynced: Vec::new(),
-            // A killed process may have left entries unsynced, and recovery rewrites index files.
+            // Start with the directory marked as needing an fsync: a killed process may have left
+            // entries unsynced, and recovery rewrites index files.
             dir_version: 1,
             synced_dir_version: 0,
         };

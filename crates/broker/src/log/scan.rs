@@ -30,7 +30,7 @@ pub(super) fn bases(dir: &Path) -> Result<Vec<Offset>, LogError> {
 }
 
 pub(super) struct Scanned {
-    /// The offset after its last good batch.
+    /// The offset after the segment's last valid batch.
     pub(super) end: Option<Offset>,
     /// Position and description of the first invalid batch.
     pub(super) bad: Option<(u64, String)>,

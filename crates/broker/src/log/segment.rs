@@ -31,20 +31,21 @@ pub struct Segment {
     dir: PathBuf,
     /// The `.log` file, shared with readers and pending fsyncs.
     pub file: Arc<File>,
-    /// Bytes of records.
+    /// Total size of the segment's batches, in bytes.
     pub size: u64,
     /// Number of truncations.
     pub(super) cuts: Arc<AtomicU64>,
     index: Vec<(u32, u32)>,
     times: Vec<(i64, u32)>,
     bytes_since_index: u64,
-    /// The greatest timestamp, and the offset of its batch's last record; -1: no record yet.
+    /// The largest timestamp and the last offset of the batch that has it. The timestamp is -1
+    /// while the segment is empty.
     pub max_timestamp: (i64, Offset),
     /// Timestamp of the first record, for `segment.ms`.
     pub first_timestamp: Option<i64>,
 }
 
-/// `00000000000000000042.log`
+/// Returns the path of a segment file, such as `00000000000000000042.log`.
 pub(super) fn path(dir: &Path, base: Offset, extension: &str) -> PathBuf {
     dir.join(format!("{:020}.{extension}", base.0))
 }
@@ -137,7 +138,7 @@ impl Segment {
         rises && times_rise && within && is_whole
     }
 
-    /// Bytes of the larger index.
+    /// Returns the size in bytes of the offset index or the time index, whichever is larger.
     pub(super) fn index_bytes(&self) -> usize {
         (self.index.len() * INDEX_ENTRY).max(self.times.len() * TIME_ENTRY)
     }
@@ -185,7 +186,7 @@ impl Segment {
         self.remove_index_files()
     }
 
-    /// Writes bytes of whole batches at the end.
+    /// Appends complete batches to the `.log` file.
     pub(super) fn append(&mut self, bytes: &[u8]) -> Result<(), LogError> {
         self.file.write_all_at(bytes, self.size).map_err(LogError::disk(self.log_path()))?;
         self.size += bytes.len() as u64;
@@ -208,7 +209,8 @@ impl Segment {
     fn note_entries(&mut self, last_offset: Offset, position: u64) {
         let relative = |offset: Offset| u32::try_from(offset - self.base).ok();
         let (Some(offset), Ok(position)) = (relative(last_offset), u32::try_from(position)) else {
-            // Segments roll long before this overflows. A missing entry only lengthens scans.
+            // Skip an entry that does not fit in 32 bits. Segments roll long before that, and a
+            // missing entry only lengthens scans.
             return;
         };
         self.index.push((offset, position));
@@ -227,7 +229,7 @@ impl Segment {
     /// Returns a file position at or before the batch containing `offset`.
     pub(super) fn floor(&self, offset: Offset) -> u64 {
         let requested = u32::try_from(offset - self.base).unwrap_or(0);
-        // An entry names the last offset of the batch that lies at its position.
+        // Each index entry pairs a batch's last offset with the position at which the batch starts.
         let next = self.index.partition_point(|(last, _)| *last < requested);
         let at = next.checked_sub(1).and_then(|entry| self.index.get(entry));
         at.map_or(0, |(_, position)| u64::from(*position))
@@ -276,12 +278,12 @@ impl Segment {
         self.file.sync_data().map_err(LogError::disk(self.log_path()))
     }
 
-    /// Removes its files.
+    /// Deletes the segment's log and index files.
     pub(super) fn remove(self) -> Result<(), LogError> {
         remove_files(&self.dir, self.base)
     }
 
-    /// The header of the batch at `position`; `None` at the end.
+    /// Reads the batch header at `position`. Returns `None` at the end of the segment.
     pub(super) fn header_at(&self, position: u64) -> Result<Option<Batch>, LogError> {
         if position + HEADER_BYTES as u64 > self.size {
             return Ok(None);

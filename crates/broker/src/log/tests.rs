@@ -113,7 +113,8 @@ fn retention_skips_empty_segment() {
     assert_eq!((log.start(), log.size()), (Offset(8), 0));
 }
 
-/// Regression test: the segment remained until other records expired.
+/// Regression test: a segment whose records were all deleted stayed on disk until later records
+/// expired.
 #[test]
 fn retention_removes_active_segment_below_log_start() {
     let dir = tempfile::tempdir().unwrap();
@@ -347,7 +348,7 @@ proptest! {
     ) {
         let dir = tempfile::tempdir().unwrap();
         let mut log = open(dir.path(), true, 0);
-        // Whole batches: base offset, count, epoch.
+        // The model lists each batch as (base offset, record count, leader epoch).
         let mut model: Vec<(i64, i32, i32)> = Vec::new();
         let mut epoch = 1;
         for step in steps {
@@ -378,7 +379,7 @@ proptest! {
                     file.set_len(length.saturating_sub(u64::from(bytes))).unwrap();
                     log = open(dir.path(), false, 0);
                     model.retain(|(base, count, _)| base + i64::from(*count) <= log.end().0);
-                    // A batch is there as a whole, or not at all; older segments are untouched.
+                    // Recovery must drop a torn batch entirely and leave older segments unchanged.
                     let name = path.file_stem().unwrap().to_str().unwrap();
                     prop_assert!(log.end().0 >= name.parse::<i64>().unwrap());
                 }

@@ -25,7 +25,7 @@ pub enum ValidationError {
     /// A control batch, a transactional batch, or more than one batch for a partition.
     #[error("{0}")]
     NotAllowed(&'static str),
-    /// The header contradicts itself.
+    /// The header's record count does not match its last offset delta.
     #[error("record count {records} is inconsistent with last offset delta {last_offset_delta}")]
     Counts { records: i32, last_offset_delta: i32 },
     /// The records contradict the header or cannot be decompressed.
@@ -100,7 +100,8 @@ fn checked(records: &Bytes, settings: &LogSettings, now_ms: i64) -> Result<Batch
     let (_, batch) = found.next().ok_or(ValidationError::Empty)??;
     fits(&batch, settings)?;
     if found.next().transpose()?.is_some() {
-        // Batches could have different outcomes, but the response has only one per partition.
+        // Reject multiple batches: they could have different outcomes, but the response has only
+        // one result per partition.
         return Err(ValidationError::NotAllowed("only one batch per partition is allowed"));
     }
     if batch.is_control() {
@@ -249,7 +250,7 @@ mod tests {
         let settings = LogSettings { compacts: true, ..LogSettings::default() };
         let keyless = rejected(&records, &settings, NOW_MS);
         assert_eq!(keyless, (ResponseError::InvalidRecord, vec![1, 3]));
-        // A key takes a byte.
+        // Only the records with a one-byte key exceed this limit.
         let settings = LogSettings { max_unpacked_bytes: 6, ..LogSettings::default() };
         let large = rejected(&records, &settings, NOW_MS);
         assert_eq!(large, (ResponseError::InvalidRecord, vec![0, 2]));

@@ -160,7 +160,8 @@ impl Connection {
         })
     }
 
-    /// `head` begins with four bytes left for the length.
+    /// Sends a request and reads the response. The first four bytes of `head` are reserved for the
+    /// frame length.
     async fn exchange(
         &mut self,
         mut head: BytesMut,

@@ -11,10 +11,10 @@ use crate::net::connection::RequestError;
 use crate::net::peers::Peers;
 use crate::quorum::{Transport, TransportError};
 
-/// An API key beyond all of Kafka's: what follows is a message of the metadata log.
+/// The API key that marks metadata quorum messages. It is outside the range that Kafka uses.
 pub const QUORUM_KEY: i16 = 0x7000;
 
-/// Messages of the metadata log as frames under [`QUORUM_KEY`].
+/// A transport that sends metadata quorum messages as frames with API key [`QUORUM_KEY`].
 #[derive(Debug)]
 pub struct QuorumLink {
     peers: Arc<Peers>,

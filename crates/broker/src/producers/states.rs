@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_is_out_of_order() {
+    fn sequence_gap_is_rejected_as_out_of_order() {
         let mut states = ProducerStates::default();
         append(&mut states, facts(0, 0, 10, 0));
         assert!(matches!(

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use super::types::LogId;
 
-/// The time-outs of a quorum, and this voter's rank in it.
+/// Derives a voter's timeouts from the configured election timeout and its rank among the voters.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ElectionTiming {
     /// `controller.quorum.election.timeout.ms`.

@@ -14,7 +14,7 @@
 
 use super::types::RaftEntry;
 
-/// A disk writes a sector whole or not at all.
+/// Size of a disk sector in bytes. A sector is written atomically.
 const SECTOR: usize = 512;
 
 /// Encodes `json` as a line of the write that starts at file position `write`.
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flipped_bit_in_the_last_line_is_damage_and_not_a_torn_write() {
+    fn flipped_bit_in_last_line_is_reported_as_corruption() {
         let (bytes, begins) = file(&[2, 1]);
         for at in begins[1]..bytes.len() {
             for bit in 0..8 {
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_sectors_of_the_last_write_are_torn_even_before_whole_lines() {
+    fn zeroed_sector_in_last_write_truncates_log_even_if_valid_lines_follow() {
         let (mut bytes, begins) = file(&[1, 40]);
         let last = begins[1];
         assert!(bytes.len() > 3 * SECTOR);
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_sectors_of_an_earlier_write_are_damage() {
+    fn zeroed_sector_in_earlier_write_is_reported_as_corruption() {
         let (mut bytes, _) = file(&[40, 1]);
         bytes[SECTOR..2 * SECTOR].fill(0);
         assert!(read(&bytes).is_err());
@@ -219,7 +219,7 @@ mod tests {
 
     /// Simulates a crash while writing the second entry.
     #[test]
-    fn a_log_ends_before_an_entry_that_was_not_written_completely() {
+    fn partially_written_last_entry_is_dropped() {
         let (bytes, _) = file(&[1, 1]);
         let written = &bytes[..bytes.len() - 3];
         assert_eq!(read(written).map(|lines| lines.entries.len()), Ok(1));

@@ -112,7 +112,7 @@ pub struct QuorumView {
     pub leader: Option<NodeId>,
     /// The Raft term.
     pub leader_epoch: u64,
-    /// The last entry that is committed.
+    /// Index of the last committed entry.
     pub high_watermark: i64,
     pub voters: Vec<QuorumNode>,
     /// Nodes that replicate the log without voting.
@@ -123,7 +123,7 @@ pub struct QuorumView {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QuorumNode {
     pub id: NodeId,
-    /// The index after the last entry that it has.
+    /// The index after the node's last log entry.
     pub log_end: i64,
     /// Time of last contact, in Unix milliseconds.
     pub last_contact_ms: Option<i64>,

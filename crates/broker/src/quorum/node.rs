@@ -32,7 +32,7 @@ pub struct QuorumConfig {
     pub my_address: String,
     /// Voter addresses by node id.
     pub voters: BTreeMap<NodeId, String>,
-    /// The least time without a leader before a voter stands for election.
+    /// Minimum time without a leader before a voter starts an election.
     pub election_timeout_ms: u64,
     /// Entries between two snapshots.
     pub snapshot_after_entries: u64,
@@ -84,7 +84,7 @@ impl Quorum {
             enable_tick: false,
             heartbeat_interval: millis(timing.request_timeout()),
             election_timeout_min: config.election_timeout_ms,
-            // How long a voter that heard a leader refuses to vote for another.
+            // How long after its last leader contact a voter rejects other candidates.
             election_timeout_max: config.election_timeout_ms + 1,
             install_snapshot_timeout: config.election_timeout_ms * 2,
             snapshot_max_chunk_size: SNAPSHOT_CHUNK,
@@ -281,7 +281,7 @@ impl Quorum {
 
 /// Bootstrap delay that lets the other nodes of a new cluster start.
 const START_TOGETHER: Duration = Duration::from_millis(100);
-/// Bytes of a snapshot that go into one message.
+/// Maximum number of snapshot bytes per message.
 const SNAPSHOT_CHUNK: u64 = 512 * 1024;
 
 fn millis(duration: Duration) -> u64 {

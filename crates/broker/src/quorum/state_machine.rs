@@ -47,7 +47,7 @@ struct Inner {
 /// Last log id of the newest durable snapshot, or the error that stopped snapshotting.
 pub(super) type InSnapshot = Result<Option<LogId>, String>;
 
-/// A snapshot's file: its checksum in hex, a space, and JSON.
+/// Formats a snapshot file: the checksum in hex, a space, then `json`.
 fn sealed(json: &str) -> String {
     format!("{:08x} {json}", crc32c::crc32c(json.as_bytes()))
 }

@@ -1,5 +1,5 @@
-//! The log of the quorum on disk: the entries in a file of lines, the vote and the last entry that
-//! was purged in small files of their own.
+//! On-disk storage for the Raft log. One file holds the entries, one per line. Separate files hold
+//! the vote and the ID of the last purged entry.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -122,7 +122,7 @@ impl LogStore {
         Ok(Self { inner: Arc::new(Mutex::new(inner)), in_snapshot })
     }
 
-    /// The last entry.
+    /// Returns the log ID of the last entry.
     pub(super) fn last(&self) -> Option<LogId> {
         self.lock().last()
     }

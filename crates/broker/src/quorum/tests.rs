@@ -186,7 +186,7 @@ fn ids_to(next: i64) -> Entry {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_quorum_elects_one_leader_and_all_apply_what_it_writes() {
+async fn new_quorum_elects_one_leader_and_replicates_its_writes() {
     let cluster = Cluster::start().await;
     let (leader, term) = cluster.leader(None).await;
     cluster.node(leader).write(ids_to(1000), term).await.unwrap();
@@ -248,7 +248,7 @@ async fn leader_that_cannot_receive_is_replaced() {
 
 /// A timed-out write may commit later, and the next decision must see it.
 #[tokio::test(start_paused = true)]
-async fn ready_leader_has_applied_timed_out_write() {
+async fn leader_applies_timed_out_write_before_reporting_ready() {
     let cluster = Cluster::start().await;
     let (leader, term) = cluster.leader(None).await;
     let node = cluster.node(leader);
@@ -375,7 +375,8 @@ impl StoreBuilder<Types, LogStore, Machine, TempDir> for Stores {
     async fn build(&self) -> Result<(TempDir, LogStore, Machine), StorageError> {
         let dir = tempfile::tempdir().unwrap();
         let machine = Machine::open(dir.path()).unwrap();
-        // The suite purges without snapshots.
+        // Pretend that a snapshot covers every entry, because openraft's test suite purges without
+        // taking one.
         let last = LogId::new(openraft::CommittedLeaderId::new(u64::MAX, 0), u64::MAX);
         let store =
             LogStore::open(dir.path(), watch::Sender::new(Ok(Some(last))).subscribe()).unwrap();

@@ -19,7 +19,7 @@ pub(super) struct Proposal {
 pub(super) struct WasApplied(pub(super) bool);
 
 openraft::declare_raft_types!(
-    /// Openraft's types, filled in.
+    /// The openraft type configuration for the metadata log.
     pub(super) Types:
         D = Proposal,
         R = WasApplied,

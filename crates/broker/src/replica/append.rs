@@ -145,7 +145,8 @@ impl Partition {
                 match leader.acked(end) {
                     Acked::Yes => Ok(()),
                     Acked::NotEnoughAfterAppend => Err(ResponseError::NotEnoughReplicasAfterAppend),
-                    // The high watermark never falls within an epoch (R18).
+                    // Not expected: the high watermark has already reached `end` and never
+                    // decreases within an epoch (R18).
                     Acked::NotYet => Err(ResponseError::UnknownServerError),
                 }
             }

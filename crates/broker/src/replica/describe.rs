@@ -20,7 +20,7 @@ pub struct Description {
     pub leader: Option<NodeId>,
     pub leader_epoch: i32,
     pub partition_epoch: i32,
-    /// The ISR as committed.
+    /// The ISR that the controller has committed.
     pub isr: Vec<NodeId>,
     /// Eligible leader replicas (KIP-966). `None` if the metadata has a different partition epoch.
     pub elr: Option<Vec<NodeId>>,
@@ -28,7 +28,7 @@ pub struct Description {
     pub maximal_isr: Option<Vec<NodeId>>,
     /// The ISR proposed to the controller; leaders only.
     pub pending_isr: Option<Vec<NodeId>>,
-    /// `min.insync.replicas`, as this replica has it.
+    /// The `min.insync.replicas` value in effect on this replica.
     pub min_insync_replicas: usize,
     pub high_watermark: Offset,
     pub log_end: Offset,

@@ -148,7 +148,8 @@ struct PartitionFetch {
     from: FetchFrom,
 }
 
-/// Fetches from one source for as long as the process lives; without partitions it sleeps.
+/// Runs the fetch loop for one source broker until the process exits. Sleeps while there are no
+/// partitions to fetch.
 async fn run(source: Arc<Source>, context: FetcherContext) {
     let mut connection: Option<Connection> = None;
     let mut turn = 0_usize;

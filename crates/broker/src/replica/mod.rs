@@ -1,4 +1,5 @@
-//! Replicas: drives the pure state of `replication` with logs, requests and time.
+//! Partition replicas. Connects the state machines of the `replication` crate to logs, requests and
+//! timers.
 //!
 //! | subject | module |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! `__consumer_offsets`, as the coordinator reads and writes it.
+//! Gives the group coordinator read and write access to `__consumer_offsets`.
 
 use std::sync::Arc;
 use std::time::Duration;

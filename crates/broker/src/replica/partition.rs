@@ -69,9 +69,8 @@ pub(super) struct Follower {
 /// The topic config that replicas use.
 #[derive(Clone, Debug)]
 pub struct TopicSettings {
-    /// For the ISR and the high watermark.
+    /// Settings that govern the ISR and the high watermark.
     pub replication: Settings,
-    /// For the log.
     pub log: LogSettings,
 }
 
@@ -154,7 +153,8 @@ impl Partition {
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, State> {
-        // A panic in a handler leaves a log that was either appended to or not.
+        // Ignore lock poisoning: after a handler panics, its append has either happened or not, so
+        // the log is still usable.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -171,7 +171,7 @@ impl Partition {
             }
             role => {
                 let high_watermark = role.high_watermark();
-                // R21: before any append.
+                // Persist the new leader epoch before accepting any append (R21).
                 state.store.begin_epoch(epoch)?;
                 if self.fsync {
                     state.store.sync_now()?;

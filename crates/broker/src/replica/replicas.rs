@@ -119,7 +119,7 @@ impl Replicas {
         &self.context
     }
 
-    /// The replica of a partition.
+    /// Returns this node's replica of the partition, if any.
     pub fn get(&self, id: PartitionId) -> Option<Arc<Partition>> {
         self.read().get(&id).cloned()
     }
@@ -128,13 +128,13 @@ impl Replicas {
         self.read().values().cloned().collect()
     }
 
-    /// The replica of a partition, by the topic's name.
+    /// Looks up a local replica by topic name and partition index.
     pub fn by_name(&self, topic: &str, index: i32) -> Option<Arc<Partition>> {
         let id = self.image().0.topic_by_name(topic)?.id;
         self.get(PartitionId { topic: id, index })
     }
 
-    /// The id of the topic that has this name, if it has this partition.
+    /// Returns the ID of topic `name`, or `None` if the topic or the partition does not exist.
     pub fn topic_id(&self, name: &str, partition: i32) -> Option<TopicId> {
         let image = self.image();
         let topic = image.0.topic_by_name(name)?;
@@ -214,8 +214,8 @@ impl Replicas {
 
     fn apply_topic(&self, image: &Image, topic: &Topic, changes: &mut Vec<LeadershipChange>) {
         if topic.name == METADATA_LOG {
-            // Earlier versions let clients create this topic, but its directory holds the quorum's
-            // log.
+            // Skip this topic. Earlier versions let clients create it, but its directory holds the
+            // quorum's log.
             return;
         }
         let me = self.context.config.node;

@@ -57,7 +57,7 @@ impl Admission {
     ) -> Option<Slot> {
         let is_node = match listener_kind {
             ListenerKind::Clients => false,
-            // Clients may also connect to the inter-broker listener.
+            // Check who is connecting, because clients may also use the inter-broker listener.
             ListenerKind::Brokers => timeout(TIMEOUT, is_from_node(stream)).await == Ok(true),
             ListenerKind::Controllers => true,
         };

@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_version_is_one_that_the_library_knows() {
+    fn protocol_library_supports_every_served_version() {
         for api in SERVED_APIS {
             let (oldest, newest) = api.versions;
             let known = &api.request;

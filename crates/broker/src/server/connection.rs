@@ -68,7 +68,8 @@ pub(super) async fn run(
         services.lost(NodeId(broker)).await;
     }
     match end {
-        // Finish responding to the requests already read. The writer does not panic.
+        // Finish responding to the requests already read. Ignore the join result, because the
+        // writer task does not panic.
         Ok(()) => drop(writer.await),
         Err(End::Idle) => {
             debug!(%peer, "closing idle connection");
@@ -83,7 +84,7 @@ pub(super) async fn run(
 }
 
 async fn stopped(stop: &mut watch::Receiver<bool>) {
-    // An error means that the node has shut down.
+    // Ignore the error: it means that the node has already shut down.
     drop(stop.wait_for(|stop| *stop).await);
 }
 

@@ -109,8 +109,8 @@ pub(super) fn error_codes<T: Decodable>(
     T::decode(&mut body.clone(), version).map(read).unwrap_or_default()
 }
 
-/// Builds a [`Handler`] that decodes the request, calls an `async fn(request, &Arrived,
-/// &Arc<Services>)` and encodes the response.
+/// Builds a [`Handler`] that decodes the request, calls the given async function and encodes its
+/// response. The function takes the decoded request, `&IncomingRequest` and `&Arc<Services>`.
 macro_rules! handled_by {
     ($reply:path) => {
         |incoming, services| {

@@ -59,7 +59,7 @@ pub struct Services {
     pub replicas: Arc<Replicas>,
     pub coordinator: Arc<Coordinator>,
     pub producer_ids: Arc<ProducerIds>,
-    /// Memory for responses.
+    /// Memory budget for unsent responses.
     pub responses: Budget,
     pub metrics: Arc<Metrics>,
 }
@@ -165,7 +165,7 @@ impl Services {
             deciding.volatile.sessions.lost(broker, deciding.now, grace_ms);
             ControllerResult::nothing(())
         });
-        // Only the active controller tracks sessions.
+        // Ignore the error: an inactive controller has no session to shorten.
         let _ = result.await;
     }
 

@@ -8,10 +8,10 @@ use kafka_protocol::protocol::Request as LibraryRequest;
 #[cfg(test)]
 use super::library::Library;
 
-/// A version that no request reaches: "never".
+/// A sentinel greater than every real API version.
 const NEVER: i16 = i16::MAX;
 
-/// A request of one API in all its versions.
+/// The request schema of one API, covering all its versions.
 #[derive(Clone, Copy, Debug)]
 pub struct Request {
     /// The API's key.
@@ -34,7 +34,7 @@ pub struct Field {
     pub name: &'static str,
     /// The field's type, or the element type of an array.
     pub value: Value,
-    /// Whether it is an array of such values.
+    /// True if the field is an array with elements of type `value`.
     pub is_array: bool,
     /// The tag of a tagged field (KIP-482), or `None` for a positional field.
     pub tag: Option<u32>,
@@ -46,13 +46,13 @@ pub struct Field {
 /// The type of a field or array element.
 #[derive(Clone, Copy, Debug)]
 pub enum Value {
-    /// A byte that is zero or not.
+    /// One byte, where any non-zero value means true.
     Boolean,
-    /// A number or an id of this many bytes.
+    /// A fixed-width number or UUID of this many bytes.
     Fixed(usize),
-    /// Text: a length and that many bytes.
+    /// A length-prefixed string.
     String,
-    /// Bytes or records: a length and that many bytes.
+    /// A length-prefixed byte array or record set.
     Bytes,
     /// A struct's fields and its decoded size in bytes.
     Struct(&'static [Field], usize),
@@ -75,7 +75,7 @@ impl Request {
         }
     }
 
-    /// The API's name, as Kafka has it.
+    /// Returns Kafka's name for the API.
     pub fn name(&self) -> String {
         ApiKey::try_from(self.key).map_or_else(|()| self.key.to_string(), |key| format!("{key:?}"))
     }
@@ -120,13 +120,13 @@ impl Field {
         version >= self.nullable_since
     }
 
-    /// New in `version`.
+    /// Marks the field as added in `version`.
     pub(crate) const fn since(mut self, version: i16) -> Self {
         self.since = version;
         self
     }
 
-    /// Removed after `version`.
+    /// Marks the field as removed after `version`.
     pub(crate) const fn until(mut self, version: i16) -> Self {
         self.until = version;
         self
@@ -149,13 +149,14 @@ impl Field {
         self
     }
 
-    /// The fields of the struct, or of each struct in the array; the library decodes it as `T`.
+    /// Sets the fields of a struct or of an array's elements. `T` is the type that the library
+    /// decodes the struct into.
     pub(crate) const fn of<T>(mut self, fields: &'static [Self]) -> Self {
         self.value = Value::Struct(fields, size_of::<T>());
         self
     }
 
-    /// The fewest bytes that the field takes on the wire.
+    /// Returns the field's minimum encoded size in bytes.
     fn least_bytes(&self, version: i16, flexible: bool) -> usize {
         match self.value {
             _ if self.is_array => Value::Bytes.least_bytes(version, flexible),
@@ -166,7 +167,7 @@ impl Field {
 }
 
 impl Value {
-    /// The fewest bytes that such a value takes on the wire.
+    /// Returns the minimum encoded size of a value of this type, in bytes.
     pub fn least_bytes(&self, version: i16, flexible: bool) -> usize {
         match self {
             Self::Fixed(bytes) => *bytes,
@@ -182,8 +183,8 @@ impl Value {
         }
     }
 
-    /// At least what such a value takes in memory as an element of a decoded array, without what
-    /// it points to. Text and bytes point into the frame and copy nothing.
+    /// Returns an upper bound on the in-memory size of one decoded array element, excluding the
+    /// data it points to. Strings and bytes reference the frame without copying.
     pub fn decoded_bytes(&self) -> usize {
         match self {
             Self::Boolean => 1,

@@ -1,9 +1,9 @@
-//! The header in front of each request.
+//! Parses request headers.
 //!
-//! Version 1 has the key, the version, the correlation id and the client id; version 2 has tagged
-//! fields besides (KIP-482). Which one it is follows from the API and its version; the client id is
-//! never compact. Version 0, without a client id, belonged to `ControlledShutdown` alone and went
-//! with it in Kafka 4.0.
+//! Header version 1 has the API key, API version, correlation ID and client ID. Version 2 adds
+//! tagged fields (KIP-482). The API key and version determine the header version. The client ID is
+//! never a compact string. Version 0, which has no client ID, was used only by `ControlledShutdown`
+//! and was removed with it in Kafka 4.0.
 
 use bytes::{Buf, Bytes};
 use kafka_protocol::messages::ApiKey;
@@ -27,7 +27,7 @@ pub struct Header {
 /// is unknown.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HeaderError {
-    /// The frame ends before the API's key and version do.
+    /// The frame is too short to hold the API key and version.
     #[error("a request of {length} bytes is too short for a header")]
     Short {
         /// The frame's length, in bytes.
@@ -42,7 +42,7 @@ pub enum HeaderError {
         /// The correlation id, if the frame is long enough.
         correlation_id: Option<i32>,
     },
-    /// The rest of the header is broken.
+    /// A field after the API key and version is malformed.
     #[error("{api_key:?} v{api_version}: the header's {field} at byte {position} {what}")]
     Malformed {
         api_key: ApiKey,
@@ -50,7 +50,7 @@ pub enum HeaderError {
         api_version: i16,
         /// The correlation id, if it could be read.
         correlation_id: Option<i32>,
-        /// The field that is broken.
+        /// Name of the malformed field.
         field: &'static str,
         /// Byte position in the frame.
         position: usize,
@@ -59,7 +59,7 @@ pub enum HeaderError {
 }
 
 impl HeaderError {
-    /// The correlation id of the request, as far as it is known.
+    /// Returns the request's correlation ID, if it could be read.
     pub const fn correlation_id(&self) -> Option<i32> {
         match self {
             Self::Short { .. } => None,
@@ -107,8 +107,8 @@ fn client_id(reader: &mut Reader<'_>) -> Result<Option<std::ops::Range<usize>>, 
     Ok(Some(start..reader.position()))
 }
 
-/// No tag of the header has a meaning yet. Each takes two bytes at least, so a count that is too
-/// high ends with the frame.
+/// Skips the header's tagged fields, since none is defined yet. Each consumes at least two bytes,
+/// so an inflated count fails at the end of the frame.
 fn skip_tags(reader: &mut Reader<'_>) -> Result<(), FieldError> {
     for _ in 0..reader.count()? {
         let _tag = reader.varint()?;
@@ -118,7 +118,7 @@ fn skip_tags(reader: &mut Reader<'_>) -> Result<(), FieldError> {
     Ok(())
 }
 
-/// A copy: the client id outlives the frame, and should not keep all of it.
+/// Copies the client ID, so that holding it does not keep the whole frame in memory.
 fn text(bytes: &[u8]) -> StrBytes {
     StrBytes::from_string(String::from_utf8_lossy(bytes).into_owned())
 }
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_key_still_has_its_correlation_id() {
+    fn unknown_api_key_error_includes_correlation_id() {
         let mut bytes = Bytes::from_static(&[0x03, 0xe7, 0, 1, 0, 0, 0, 9, 0xff, 0xff]);
         let before = bytes.clone();
         let error = read_header(&mut bytes).unwrap_err();
@@ -229,7 +229,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_bytes_are_a_header_or_an_error(bytes in prop::collection::vec(any::<u8>(), 0..64)) {
+        fn parsing_arbitrary_bytes_as_header_does_not_panic(bytes in prop::collection::vec(any::<u8>(), 0..64)) {
             let mut frame = Bytes::from(bytes);
             let before = frame.clone();
             if read_header(&mut frame).is_ok() {

@@ -1,4 +1,4 @@
-//! Kafka's protocol as bytes: from a connection to a request that is safe to decode, and back.
+//! Kafka's wire protocol: framing, request validation and response encoding.
 //!
 //! | subject | module |
 //! |---|---|
@@ -9,8 +9,9 @@
 //! | request schemas | [`field`] |
 //! | decoding integers and lengths | `reader` |
 //!
-//! The way of a request: [`frame::read_frame`], [`header::read_header`], [`shape::check`], then the library's `decode`. The third step is what makes the last one safe:
-//! the library reserves memory for as many elements as a frame claims.
+//! A request passes through [`frame::read_frame`], [`header::read_header`], [`shape::check`] and
+//! then the protocol library's `decode`. The check must precede decoding, because the library
+//! preallocates as many elements as a frame declares.
 
 pub mod field;
 pub mod frame;

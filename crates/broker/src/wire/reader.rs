@@ -1,6 +1,6 @@
 //! Zero-copy reader for integers and lengths in untrusted input.
 
-/// The longest text that Kafka accepts, in bytes, compact or not.
+/// Kafka's maximum string length in bytes, for both compact and plain strings.
 const MAX_STRING_BYTES: usize = 32_767;
 
 /// The reason a frame is malformed.
@@ -15,32 +15,32 @@ pub enum FieldError {
         /// Bytes remaining in the frame.
         left: usize,
     },
-    /// A length below zero that does not say "null".
+    /// A negative length other than -1, which means null.
     #[error("has the negative length {0}")]
     Negative(i32),
     /// A null in a non-nullable field.
     #[error("is null but not nullable")]
     Null,
-    /// A number of variable length that does not end, or is beyond 32 bits.
+    /// A varint that is unterminated or exceeds 32 bits.
     #[error("has a varint beyond 32 bits")]
     Varint,
     /// A string longer than Kafka's limit.
     #[error("is a string of {0} bytes, the maximum is 32767")]
     LongString(usize),
-    /// An array whose elements cannot all be in what is left of the frame.
+    /// An array declares more elements than fit in the rest of the frame.
     #[error("claims {claimed} elements of at least {least_bytes} bytes, {left} bytes are left")]
     Elements {
         /// The declared element count.
         claimed: usize,
-        /// The fewest bytes of an element.
+        /// Minimum encoded size of one element.
         least_bytes: usize,
         /// Bytes remaining in the frame.
         left: usize,
     },
-    /// More elements in the whole request than the broker decodes.
+    /// The request's total element count exceeds the limit.
     #[error("brings the request to {elements} elements, the maximum is {most}")]
     TooManyElements {
-        /// Elements of all arrays up to here.
+        /// Total number of elements counted so far.
         elements: usize,
         /// The limit.
         most: usize,
@@ -53,12 +53,12 @@ pub enum FieldError {
         /// The limit for a frame of this length, in bytes.
         most: usize,
     },
-    /// A tagged field that is longer or shorter than it says.
+    /// A tagged field whose actual size differs from its declared size.
     #[error("is a tagged field that declares {said} bytes but has {takes}")]
     TagLength {
-        /// The length in front of it, in bytes.
+        /// The declared size in bytes.
         said: usize,
-        /// The length of what it holds, in bytes.
+        /// The actual size in bytes.
         takes: usize,
     },
     /// A known tag that is not valid in this version.
@@ -89,7 +89,7 @@ impl<'a> Reader<'a> {
         self.bytes.len().saturating_sub(self.position)
     }
 
-    /// The next `needs` bytes.
+    /// Consumes and returns the next `needs` bytes.
     pub(super) fn take(&mut self, needs: usize) -> Result<&'a [u8], FieldError> {
         let rest = self.bytes.get(self.position..).unwrap_or_default();
         let taken = rest.get(..needs).ok_or(FieldError::Cut { needs, left: rest.len() })?;
@@ -115,8 +115,8 @@ impl<'a> Reader<'a> {
         Ok(i32::from_be_bytes(self.array()?))
     }
 
-    /// An unsigned number of one to five bytes. A form longer than needed is accepted, as Kafka
-    /// and the library do; bits beyond the 32nd, which both drop, are not.
+    /// Reads an unsigned varint of one to five bytes. Accepts non-minimal encodings, as Kafka and
+    /// the protocol library do. Rejects values over 32 bits, which both of them truncate.
     pub(super) fn varint(&mut self) -> Result<u32, FieldError> {
         let mut value = 0;
         for shift in [0, 7, 14, 21, 28] {
@@ -138,7 +138,7 @@ impl<'a> Reader<'a> {
         Ok(self.varint()?.checked_sub(1).map(widen))
     }
 
-    /// The length of bytes, or how many elements an array claims; `None` is null.
+    /// Reads the length of a byte field or the element count of an array. Returns `None` for null.
     pub(super) fn length(&mut self, flexible: bool) -> Result<Option<usize>, FieldError> {
         if flexible {
             return self.compact_length();
@@ -149,7 +149,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// The length of a text, in bytes; `None` is null.
+    /// Reads a string's length in bytes. Returns `None` for null.
     pub(super) fn string_length(&mut self, flexible: bool) -> Result<Option<usize>, FieldError> {
         if flexible {
             let length = self.compact_length()?;
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn a_varint_may_be_longer_than_needed_but_must_end() {
+    fn non_minimal_varint_is_accepted_and_unterminated_one_is_rejected() {
         assert_eq!(varint(&[0x81, 0x80, 0x00]), Ok(1));
         assert_eq!(varint(&[0x81, 0x80]), Err(FieldError::Cut { needs: 1, left: 0 }));
     }

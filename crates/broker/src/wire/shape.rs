@@ -1,19 +1,20 @@
-//! Whether a request's body can be decoded safely.
+//! Validates that a request body is safe to decode.
 //!
-//! The library reserves memory for as many elements as an array claims before it reads the first,
-//! so a frame of 20 bytes can ask for gigabytes and end the process. [`check`] walks the body along
-//! the fields that its API has declared first. It touches lengths and counts only, never records.
+//! The protocol library preallocates an array for its declared element count, so a 20-byte frame
+//! can allocate gigabytes and abort the process. To prevent this, [`check`] first traverses the
+//! body using the API's schema. It reads only lengths and counts, never records.
 //!
-//! A request that passes has these properties:
-//! - every length fits in what is left, and is null only where the version allows it;
-//! - an array's elements, each at its smallest, fit in what is left;
-//! - all arrays and unknown tagged fields of a request have at most [`MAX_ELEMENTS`] elements;
-//! - in memory the request takes at most [`MAX_DECODED_BYTES`], and at most
-//!   [`DECODED_BYTES_PER_BYTE`] times its length and [`DECODED_BYTES_FOR_ANY`];
-//! - a tagged field takes as many bytes as it says. The library does not look at what it says.
+//! In a request that passes:
 //!
-//! Bytes after the body are no error: Kafka does not look at them either.
-//! Text may still not be UTF-8; the library says so with an error and no harm.
+//! - every length fits in the remaining bytes, and is null only where the version allows it;
+//! - each array's elements, at their minimum size, fit in the remaining bytes;
+//! - array elements and unknown tagged fields total at most [`MAX_ELEMENTS`];
+//! - the decoded size is at most [`MAX_DECODED_BYTES`], and at most [`DECODED_BYTES_PER_BYTE`]
+//!   times the body's length plus [`DECODED_BYTES_FOR_ANY`];
+//! - each tagged field has its declared size, which the library does not verify.
+//!
+//! Trailing bytes are ignored, as in Kafka. UTF-8 validation is left to the library, which safely
+//! returns an error.
 
 use super::field::{Field, Request, Value};
 use super::reader::{FieldError, Reader};
@@ -21,9 +22,9 @@ use super::reader::{FieldError, Reader};
 #[doc(hidden)]
 pub use crate::compat::shape::*;
 
-/// The most elements of a request: of all arrays, and unknown tagged fields.
+/// Maximum total number of array elements and unknown tagged fields in a request.
 pub const MAX_ELEMENTS: usize = 1_000_000;
-/// The most memory that a decoded request takes beside its frame, in bytes.
+/// Maximum memory for a decoded request in bytes, excluding its frame.
 pub const MAX_DECODED_BYTES: usize = 64 << 20;
 /// Maximum ratio of decoded size to encoded size. Only long arrays of empty names approach it.
 pub const DECODED_BYTES_PER_BYTE: usize = 32;
@@ -76,13 +77,14 @@ pub struct Malformed {
 pub struct Measure {
     /// Number of frame bytes consumed.
     pub used_bytes: usize,
-    /// Elements of all arrays, and unknown tagged fields.
+    /// Total number of array elements and unknown tagged fields.
     pub elements: usize,
-    /// At least what decoding it allocates, in bytes. Text and records stay in the frame.
+    /// Upper bound on the bytes that decoding allocates. Strings and records are not copied out of
+    /// the frame.
     pub decoded_bytes: usize,
 }
 
-/// Whether the library can decode `body`, what follows the request header, without harm.
+/// Checks that the protocol library can safely decode `body`, the bytes after the request header.
 pub fn check(request: &Request, api_version: i16, body: &[u8]) -> Result<(), ShapeError> {
     measure(request, api_version, body).map(|_| ())
 }
@@ -112,7 +114,7 @@ enum Step {
     UnknownTag(u32),
 }
 
-/// An error on its way up; the path grows from the inside out.
+/// A field error being propagated. Each enclosing field adds itself to the path, innermost first.
 #[derive(Debug)]
 struct Broken {
     what: FieldError,
@@ -180,7 +182,7 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Reads with `read`; an error is placed where the reading began.
+    /// Calls `read` and reports any error at the position where the read started.
     fn read<T>(
         &mut self,
         read: impl FnOnce(&mut Reader<'a>) -> Result<T, FieldError>,
@@ -266,7 +268,7 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Counts what the library would allocate.
+    /// Adds to the element and memory totals. Fails if either exceeds its limit.
     fn charge(&mut self, elements: usize, decoded_bytes: usize, position: usize) -> Walked {
         self.elements = self.elements.saturating_add(elements);
         self.decoded_bytes = self.decoded_bytes.saturating_add(decoded_bytes);
@@ -281,8 +283,8 @@ impl<'a> Walk<'a> {
         Err(Broken::new(what, position))
     }
 
-    /// The tagged fields at the end of a struct: those that the table knows, and others, which the
-    /// library keeps in a map.
+    /// Checks the tagged fields at the end of a struct. Tags that are not in the schema count
+    /// toward the limits, because the library stores them in a map.
     fn tagged_fields(&mut self, fields: &'static [Field]) -> Walked {
         let count = self.read(Reader::count)?;
         let mut tag_bytes = FIRST_TAG_BYTES;

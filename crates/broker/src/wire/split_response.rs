@@ -8,15 +8,16 @@ use kafka_protocol::messages::fetch_response::FetchableTopicResponse;
 use kafka_protocol::messages::{FetchResponse, ResponseHeader};
 use kafka_protocol::protocol::{Encodable, HeaderVersion};
 
-/// From here on lengths are varints, and each structure ends with its tagged fields (KIP-482).
+/// First Fetch version with varint lengths and tagged fields (KIP-482).
 const FIRST_FLEXIBLE: i16 = 12;
-/// From here on a response begins with an error and a session, not with the throttle time alone.
+/// First Fetch version whose response has an error code and a session ID after the throttle time.
 const FIRST_WITH_SESSION: i16 = 7;
 
 /// Records that are sent separately from the encoded pieces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Outside {
-    /// Index of the topic in the response, and of the partition in the topic. Its records are empty there, and it has no tagged fields.
+    /// Index of the topic in the response, and of the partition in the topic. That partition's
+    /// entry must have empty records and no tagged fields.
     pub place: (usize, usize),
     pub bytes: usize,
 }
@@ -61,7 +62,7 @@ pub fn encode_split(
 struct Frame {
     version: i16,
     pieces: Vec<BytesMut>,
-    /// The last piece.
+    /// The piece currently being written.
     open: BytesMut,
 }
 
@@ -125,7 +126,8 @@ impl Frame {
     }
 }
 
-/// Seven bits a byte, the lowest first; all but the last have the highest bit set.
+/// Writes an unsigned varint: seven bits per byte, least significant first, with the high bit set
+/// on all but the last byte.
 fn put_varint(bytes: &mut BytesMut, mut value: u32) {
     while value >= 0x80 {
         bytes.put_u8(value.to_le_bytes()[0] | 0x80);
@@ -188,7 +190,7 @@ mod tests {
         }
     }
 
-    /// Before version 12 the length is a number of four bytes, the last of the piece.
+    /// Before version 12, the records' length is the last four bytes of the preceding piece.
     #[test]
     fn length_prefix_covers_separately_sent_records() {
         let outside = [Outside { place: (0, 0), bytes: 5 }];

@@ -16,7 +16,7 @@ use crate::node::{Cluster, TIMEOUT, eventually};
 pub(crate) struct Client {
     runtime: Runtime,
     bootstrap: String,
-    /// For topics, groups and settings.
+    /// Admin client for topics, groups and configs.
     pub(crate) admin: AdminClient<DefaultClientContext>,
     producer: FutureProducer,
 }
@@ -113,7 +113,7 @@ impl Client {
         result.map(drop).map_err(|(error, _)| code(&error))
     }
 
-    /// Writes `count` records at once, dated now.
+    /// Produces `count` records at once, with the current time as their timestamp.
     pub(crate) fn write_many(&self, topic: &str, count: usize) {
         let one = || FutureRecord::<str, str>::to(topic).key("k").payload("v");
         let sent: Vec<_> =
@@ -156,7 +156,7 @@ impl Client {
         })
     }
 
-    /// Keys and values in a topic, from its beginning to its end.
+    /// Consumes the whole topic and returns its keys and values.
     pub(crate) fn contents(&self, topic: &str) -> Vec<(String, Option<String>)> {
         let consumer = self.consumer("looks", &[("enable.partition.eof", "true")]);
         let mut from = TopicPartitionList::new();

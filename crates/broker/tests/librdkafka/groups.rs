@@ -85,7 +85,7 @@ pub(crate) fn static_member_can_rejoin_during_rebalance() {
         shares.iter().all(|share| *share > 0).then_some(())
     });
     drop(first);
-    // The rebalance that this begins waits for all members, the one that is gone among them.
+    // Adding a member starts a rebalance that waits for all members, including the stopped one.
     let third = named("c");
     for _ in 0..10 {
         let _ = third.poll(Duration::from_millis(50));

@@ -13,7 +13,7 @@ mod topics;
 
 use libtest_mimic::{Arguments, Trial};
 
-/// Functions with their names.
+/// Builds an array of (name, function) pairs from test function paths.
 macro_rules! cases {
     ($($module:ident::$case:ident,)*) => {
         [$((stringify!($case), $module::$case as fn()),)*]

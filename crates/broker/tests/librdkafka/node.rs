@@ -19,7 +19,7 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 
 /// First argument that makes this binary run a node. The second is its config.
 pub(crate) const RUN_NODE: &str = "be-a-node";
-/// The longest wait for anything.
+/// Timeout for every wait in these tests.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Runs a node until it is signalled to stop.
@@ -58,7 +58,6 @@ pub(crate) fn eventually<T>(what: &str, mut is_so: impl FnMut() -> Option<T>) ->
 
 /// A cluster whose nodes are stopped on drop.
 pub(crate) struct Cluster {
-    /// One per node, besides the folder's other files.
     nodes: Vec<Node>,
     /// Arguments for `ulimit`, applied before each node starts.
     file_limit: Option<&'static str>,
@@ -134,7 +133,7 @@ impl Cluster {
         cluster
     }
 
-    /// Starts a node that does not run.
+    /// Starts the process of a stopped node.
     pub(crate) fn begin(&mut self, node: usize) {
         let node = &mut self.nodes[node - 1];
         assert!(node.process.is_none());
@@ -168,7 +167,7 @@ impl Cluster {
         });
     }
 
-    /// SIGKILL.
+    /// Kills the node with SIGKILL.
     pub(crate) fn kill(&mut self, node: usize) {
         self.end(node, Signal::SIGKILL);
     }
@@ -205,7 +204,7 @@ impl Cluster {
         format!("{}:9092", self.nodes[node - 1].address)
     }
 
-    /// The first segment of the first partition of `topic` on a node, as it lies on its disk.
+    /// Reads the first segment file of partition 0 of `topic` from the node's disk.
     pub(crate) fn segment(&self, node: usize, topic: &str) -> Vec<u8> {
         let data = self.nodes[node - 1].config.with_file_name("data");
         fs::read(data.join(format!("{topic}-0/00000000000000000000.log"))).unwrap()

@@ -14,7 +14,7 @@ use crate::node::{Cluster, eventually};
 
 /// A session timeout long enough to detect a node that waits for it.
 const LONG_SESSION: (&str, &str) = ("broker.session.timeout.ms", "60000");
-/// Much less than that, and much more than a node needs.
+/// A time limit well below `LONG_SESSION`, but ample for a node to start or stop.
 const SOON: Duration = Duration::from_secs(20);
 
 /// Regression: the node was rejected as a duplicate until its previous session expired.
@@ -50,7 +50,8 @@ pub(crate) fn connection_limit_does_not_block_replication() {
     let mut cluster = Cluster::start(3, &settings);
     let client = Client::of(&cluster);
     eventually("three active brokers", || (client.serving() == 3).then_some(()));
-    // Node 1 leads from the beginning, so the producer is connected to it before the crowd is.
+    // Make node 1 the leader, so that the producer connects to it before other clients use up the
+    // connection limit.
     client.create_on("t", &[1, 2, 3]).unwrap();
     client.write_many("t", 1);
     cluster.stop(3);
@@ -88,7 +89,7 @@ pub(crate) fn client_over_connection_limit_gets_an_error() {
     });
 }
 
-/// Regression: the whole node shut down.
+/// Regression: running out of file descriptors shut down the whole node.
 pub(crate) fn open_file_limit_rejects_new_topics() {
     let cluster = Cluster::start_limited(1, &[], Some("-n 256"));
     let client = Client::of(&cluster);

@@ -17,7 +17,7 @@ pub(crate) fn batches_use_topic_compression_type() {
     for (codec, name) in (0..).zip(["uncompressed", "gzip", "snappy", "lz4", "zstd"]) {
         client.create_with_retry(name, 1, &[("compression.type", name)]);
         client.write(name, "k", Some(&value), 1).unwrap();
-        // This build of the library does without zstd.
+        // Skip zstd, which this librdkafka build does not support.
         if name != "zstd" {
             assert_eq!(client.contents(name), [("k".to_owned(), Some(value.clone()))]);
         }
@@ -48,7 +48,7 @@ pub(crate) fn alter_configs_replaces_all_configs() {
     assert_eq!(now("retention.ms"), ("7200000".to_owned(), "StaticBroker".to_owned()));
 }
 
-/// A broker setting without effect here is stored when a client sets it, and described afterwards, as in Kafka.
+/// A client can set and describe a broker config as in Kafka, even if this broker ignores it.
 pub(crate) fn ignored_broker_config_is_stored() {
     let cluster = Cluster::start(1, &[]);
     let client = Client::of(&cluster);
@@ -65,7 +65,7 @@ pub(crate) fn ignored_broker_config_is_stored() {
     });
 }
 
-/// Otherwise an unsupported topic config would be silently ignored.
+/// Accepting an unsupported topic config would hide that it has no effect.
 pub(crate) fn unsupported_configs_are_rejected() {
     let cluster = Cluster::start(1, &[]);
     let client = Client::of(&cluster);

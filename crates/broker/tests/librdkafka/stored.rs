@@ -31,7 +31,7 @@ pub(crate) fn data_written_by_b35f487_is_readable() {
 
 fn is_there(client: &Client, was_killed: bool, end: i64) {
     assert_eq!(client.ends("plain"), (7, 80));
-    // This build of the library cannot read them.
+    // Check only the offsets, because this librdkafka build cannot decompress zstd.
     assert_eq!(client.ends("zstd"), (0, end));
     let plain = client.contents("plain");
     let compressed = ["none", "gzip", "snappy", "lz4"];

@@ -45,7 +45,8 @@ pub(crate) fn offline_replica_discards_log_of_deleted_topic() {
     client.write_many("r", 200);
     assert_eq!(client.delete_records("r", Offset::Offset(100)), Ok(Offset::Offset(100)));
     cluster.stop(3);
-    // librdkafka keeps using the last reported controller, even after it has stopped.
+    // Create a new client, because librdkafka keeps using the last reported controller even after
+    // it has stopped.
     let client = Client::of(&cluster);
     client.delete("r").unwrap();
     client.create_on("r", &[1, 3]).unwrap();
@@ -56,7 +57,7 @@ pub(crate) fn offline_replica_discards_log_of_deleted_topic() {
     assert_eq!(client.ends("r"), (0, 50));
 }
 
-/// Regression: deleting such a topic also deleted the metadata log.
+/// Regression: creating and deleting `__cluster_metadata` deleted the metadata log.
 pub(crate) fn metadata_topic_cannot_be_created() {
     let mut cluster = Cluster::start(1, &[]);
     let client = Client::of(&cluster);

@@ -149,7 +149,7 @@ async fn heartbeat_after_session_timeout() -> i16 {
     beat(&coordinator, &joined).await
 }
 
-/// Otherwise its partitions would never be reassigned.
+/// If a dead static member stayed in the group, its partitions would never be reassigned.
 #[tokio::test(start_paused = true)]
 async fn static_member_is_removed_after_session_timeout() {
     assert_eq!(heartbeat_after_session_timeout().await, UNKNOWN);
@@ -177,7 +177,8 @@ async fn sync_group_returns_assignment_of_current_generation() {
     assert_eq!(sync_before_leader().await, &b"c"[..]);
 }
 
-/// The new leader has the commit, but its high watermark does not cover it yet.
+/// Returns the committed offset after failover to a leader that has the commit above its high
+/// watermark.
 async fn is_known_to_the_next_leader() -> Option<i64> {
     let memory: Arc<Memory> = Arc::default();
     let coordinator = coordinator(&memory).await;
@@ -235,7 +236,7 @@ async fn commits_before_it_joins_again() -> i16 {
     commit(&coordinator, joined.generation_id, &joined.member_id, 7).await
 }
 
-/// Otherwise the partitions' next owner would consume the records again.
+/// If the commit were rejected, the partitions' next owner would consume the records again.
 #[tokio::test(start_paused = true)]
 async fn member_can_commit_before_rejoining() {
     assert_eq!(commits_before_it_joins_again().await, 0);
@@ -295,7 +296,8 @@ async fn assignment_after_rejoin() -> Bytes {
     sync(&coordinator, &back, &[]).await.unwrap()
 }
 
-/// Otherwise its partitions would have no consumer until the next rebalance.
+/// If the member lost its assignment, its partitions would have no consumer until the next
+/// rebalance.
 #[tokio::test(start_paused = true)]
 async fn rejoined_static_member_keeps_assignment() {
     assert_eq!(assignment_after_rejoin().await, &b"b"[..]);
@@ -313,7 +315,7 @@ async fn deleted_group_has_no_committed_offsets() {
     assert_eq!(committed_after_a_deletion().await, None);
 }
 
-/// The partition of the group moves while its commit is replicated.
+/// Returns the error code of a commit whose coordinator changes while it is being replicated.
 async fn commits_while_the_group_moves() -> i16 {
     let memory: Arc<Memory> = Arc::default();
     let coordinator = coordinator(&memory).await;
@@ -325,7 +327,8 @@ async fn commits_while_the_group_moves() -> i16 {
     commits.await.unwrap()
 }
 
-/// Otherwise the client would retry the same broker without rediscovering the coordinator.
+/// Without this error, the client would retry the same broker instead of finding the new
+/// coordinator.
 #[tokio::test(start_paused = true)]
 async fn commit_during_failover_returns_not_coordinator() {
     assert_eq!(commits_while_the_group_moves().await, ResponseError::NotCoordinator.code());
@@ -359,7 +362,7 @@ async fn recreated_topic_has_no_committed_offsets() {
     assert_eq!(committed_after_its_topic_was_recreated().await, None);
 }
 
-/// The error code for deleting a group, after a failover, whose only member had left before.
+/// Lets a group's only member leave, fails over, then deletes the group and returns the error code.
 async fn deletes_a_group_that_was_left() -> i16 {
     let memory: Arc<Memory> = Arc::default();
     let coordinator = coordinator(&memory).await;

@@ -65,7 +65,7 @@ async fn timed_out_commit_applies_once_replicated() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn deletion_covers_pending_commits() {
+async fn group_deletion_also_deletes_pending_commits() {
     let (memory, coordinator) = slow().await;
     memory.is_slow.store(false, Ordering::Relaxed);
     assert_eq!(commit(&coordinator, -1, "", 1).await, 0);
@@ -150,9 +150,9 @@ enum Step {
     Delete,
     /// The client of the previous write disconnects.
     Abort,
-    /// The log commits everything, or nothing for now.
+    /// All records appended so far become committed.
     CommitAll,
-    /// Too few replicas, or enough again.
+    /// Starts (`true`) or stops rejecting appends, as if too few replicas were in sync.
     Refuse(bool),
     /// Time advances until pending writes time out.
     TimeOut,

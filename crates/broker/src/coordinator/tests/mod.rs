@@ -50,7 +50,7 @@ impl Memory {
         self.progress.send_modify(|(_, committed)| *committed = end);
     }
 
-    /// Another leader is elected whose log has `end` records; what is beyond is lost.
+    /// Simulates the election of a leader whose log ends at `end`. Later records are lost.
     fn elect(&self, end: Offset) -> LeaderEpoch {
         self.records.lock().unwrap().truncate(usize::try_from(end.0).unwrap());
         self.progress.send_modify(|(epoch, _)| *epoch = LeaderEpoch(epoch.0 + 1));
@@ -176,7 +176,7 @@ fn join_request(member: &str, instance: Option<&str>) -> JoinGroupRequest {
         ])
 }
 
-/// Both rounds of a join (KIP-394).
+/// Joins the group, repeating `JoinGroup` with the assigned member ID if required (KIP-394).
 async fn join(coordinator: &Arc<Coordinator>, member: &str) -> JoinGroupResponse {
     let mut member = member.to_owned();
     if member.is_empty() {
@@ -218,7 +218,7 @@ async fn leave(coordinator: &Arc<Coordinator>, joined: &JoinGroupResponse) -> i1
     let request = LeaveGroupRequest::default()
         .with_group_id(GroupId(text("g")))
         .with_member_id(joined.member_id.clone());
-    // Later versions name several members.
+    // Use version 1, which takes one member ID. Later versions take a list.
     let old = Caller { api_version: 1, ..caller() };
     coordinator.leave_group(request, &old).await.error_code
 }
@@ -237,7 +237,7 @@ async fn commit_at(
     commit_at_once(coordinator, &[partition], generation, member, offset).await[0]
 }
 
-/// Commits the same offset for several partitions in one request; the error code of each.
+/// Commits the same offset for several partitions in one request and returns their error codes.
 async fn commit_at_once(
     coordinator: &Arc<Coordinator>,
     partitions: &[i32],
@@ -288,7 +288,7 @@ async fn fetch_both(coordinator: &Arc<Coordinator>) -> [Option<i64>; 2] {
 
 #[test]
 fn group_partition_matches_kafka() {
-    // "abc".hashCode() is 96354 in Java, "polygenelubricants" has the least of all.
+    // In Java, "abc" hashes to 96354 and "polygenelubricants" to `Integer.MIN_VALUE`.
     assert_eq!(partition_for("abc", 50), 96354 % 50);
     assert_eq!(partition_for("polygenelubricants", 50), 0);
 }
@@ -305,7 +305,7 @@ async fn group_rebalances_when_member_joins_and_leaves() {
 
     let other = Arc::clone(&coordinator);
     let joining = tokio::spawn(async move { join(&other, "").await });
-    // The first hears of it by its heartbeat, and joins again.
+    // The first member learns of the rebalance from a heartbeat response and rejoins.
     while beat(&coordinator, &first).await != ResponseError::RebalanceInProgress.code() {
         tokio::task::yield_now().await;
     }

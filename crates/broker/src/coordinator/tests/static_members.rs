@@ -73,7 +73,8 @@ async fn static_member_rejoining_during_rebalance_gets_assignment() {
     let coordinator = coordinator(&memory).await;
     let [first, second] = pair(&coordinator).await;
     let id = first.member_id.to_string();
-    // A leader that joins again wants a rebalance; the other one joins and goes away.
+    // The leader rejoins to trigger a rebalance. The second member rejoins too, then restarts
+    // before the assignment is sent.
     let other = (Arc::clone(&coordinator), second.member_id.to_string());
     let rejoins = tokio::spawn(async move { join_as(&other.0, &other.1, "i2", 5).await });
     let joined = join_as(&coordinator, &id, "i1", 5).await;
@@ -116,7 +117,7 @@ async fn emptied_group_stays_empty_after_failover() {
     );
 }
 
-/// Ten consumers that were started together went through ten rebalances.
+/// Regression: starting ten consumers together caused ten rebalances.
 #[tokio::test(start_paused = true)]
 async fn the_first_rebalance_waits_for_late_members() {
     let memory: Arc<Memory> = Arc::default();

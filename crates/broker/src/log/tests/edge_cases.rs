@@ -174,7 +174,7 @@ fn retention_stops_at_first_unexpired_segment() {
     assert_eq!(log.start(), Offset(0));
 }
 
-/// A leftover marker would skip recovery of segments that lost records.
+/// A leftover clean shutdown marker would make startup skip recovery of segments that lost records.
 #[test]
 fn crash_after_clean_restart_is_detected() {
     let dir = tempfile::tempdir().unwrap();
@@ -204,7 +204,7 @@ fn read_from_middle_of_batch_returns_that_batch() {
     assert_eq!(first.base_offset, Offset(0));
 }
 
-/// A power loss has taken the records of the second of three segments.
+/// Simulates a power loss that empties the second of three segments.
 #[test]
 fn recovery_truncates_at_lost_segment() {
     let dir = tempfile::tempdir().unwrap();
@@ -243,13 +243,13 @@ fn segments_under(settings: LogSettings) -> usize {
     log.segment_starts().count()
 }
 
-/// Otherwise continuous writes would postpone retention and compaction.
+/// If age counted from the last record, continuous writes would postpone retention and compaction.
 #[test]
 fn segment_rolls_when_first_record_exceeds_segment_ms() {
     assert_eq!(segments_under(LogSettings { segment_ms: 500, ..settings() }), 2);
 }
 
-/// The active segment is never compacted.
+/// The segment must roll to meet the lag limit, because the active segment is never compacted.
 #[test]
 fn segment_rolls_after_max_compaction_lag_ms() {
     assert_eq!(
@@ -289,7 +289,7 @@ fn clean_restart_preserves_log_end_offset() {
 
 /// Age is relative to the current time rather than to the last write.
 #[test]
-fn newest_record_also_expires() {
+fn retention_deletes_newest_record_once_expired() {
     assert_eq!(start_of_an_old_log(), Offset(3));
 }
 

@@ -46,7 +46,7 @@ async fn first_ids() -> [Result<i64, DecisionError>; 2] {
 
 /// Two brokers ask for producer ids at the same moment.
 #[tokio::test(start_paused = true)]
-async fn no_producer_id_is_given_twice() {
+async fn concurrent_allocations_get_distinct_producer_ids() {
     assert_eq!(first_ids().await, [Ok(1_000), Ok(2_000)]);
 }
 
@@ -84,7 +84,7 @@ async fn startup_loads_newest_snapshot() {
     assert_eq!(begins_with().await, Some(10));
 }
 
-/// All nodes are stopped after a snapshot, and started again.
+/// Restarts all nodes after a snapshot and returns true if they elect a leader.
 async fn has_a_leader_after_a_restart() -> bool {
     let cluster = Cluster::start().await;
     let (leader, term) = cluster.leader(None).await;
@@ -110,7 +110,7 @@ async fn voters_are_known_after_a_restart() {
     assert!(has_a_leader_after_a_restart().await);
 }
 
-/// The next producer id on a node that got a snapshot in which it is 1000.
+/// Installs a snapshot whose next producer ID is 1000 and returns the node's resulting value.
 async fn next_id_after_a_snapshot() -> i64 {
     let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let [mut leader, mut follower] = dirs.each_ref().map(|dir| Machine::open(dir.path()).unwrap());

@@ -85,7 +85,7 @@ fn producer_continues_after_its_records_are_deleted() {
     assert_eq!(send(&replica, 2), Ok(Offset(2)));
 }
 
-/// Followers fetch with the new epoch.
+/// The leader must adopt the new epoch, because its followers send that epoch in their fetches.
 #[test]
 fn reelected_leader_adopts_new_epoch() {
     let leader = new(1);
@@ -229,7 +229,7 @@ async fn unreplicated_write_times_out() {
     assert_eq!(timed_out_write_result().await, Err(ResponseError::RequestTimedOut));
 }
 
-/// The first 10^12 milliseconds ended in 2001.
+/// A Unix timestamp exceeds 10^12 ms for any date after 2001.
 #[test]
 fn log_append_time_is_unix_time() {
     let leader = leader_with(1);

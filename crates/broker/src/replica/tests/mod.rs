@@ -382,7 +382,8 @@ fn high_watermark_stays_within_log_after_failed_truncation() {
     assert_eq!(ends(&follower), (5, 5));
 }
 
-/// Records appended after a truncation are neither synced nor compacted.
+/// Stale checkpoints would mark records appended after the truncation as already synced and
+/// compacted.
 #[test]
 fn truncation_clamps_checkpoints() {
     let replica = new(1);

@@ -119,7 +119,8 @@ async fn topic_recreated_in_one_image_gets_fresh_persistent_log() {
     assert_eq!(node.partition().progress().log_end, Offset(3));
 }
 
-/// Create, write 200, delete the first 100, restart, delete, create again, write 50.
+/// Writes 200 records, deletes the first 100 and restarts. Then recreates the topic and writes 50
+/// records.
 #[tokio::test]
 async fn recreated_topic_does_not_inherit_log_start_offset() {
     let disk = tempfile::tempdir().unwrap();
@@ -192,7 +193,7 @@ async fn unlimited_retention_deletes_nothing() {
     assert_eq!(node.partition().describe().log_start, Offset(0));
 }
 
-/// As in Kafka.
+/// As in Kafka, the limit is not divided among the topic's partitions.
 #[tokio::test]
 async fn retention_bytes_applies_per_partition() {
     let disk = tempfile::tempdir().unwrap();

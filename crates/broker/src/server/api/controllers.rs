@@ -356,7 +356,8 @@ fn isr_change_request(topic: TopicId, partition: &RequestedPartition) -> IsrChan
         .new_isr_with_epochs
         .iter()
         .map(|member| (NodeId(member.broker_id.0), BrokerEpoch(member.broker_epoch)));
-    // Version 2 has no broker epochs for ISR members, so it uses the bypass of R3.
+    // Version 2 has no broker epochs for ISR members, so use the sentinel that skips the epoch
+    // check (R3).
     let without = partition.new_isr.iter().map(|member| (NodeId(member.0), BrokerEpoch::BYPASS));
     IsrChangeRequest {
         id: PartitionId { topic, index: partition.partition_index },

@@ -20,7 +20,7 @@ use crate::server::served_api::{ServedApi, handled_by};
 use crate::server::services::{Services, TopicRef};
 use crate::wire::field::{Request, array, int32, int64, string};
 
-/// Sentinel for the high watermark.
+/// The offset that requests deletion up to the high watermark.
 const ALL_COMMITTED: i64 = -1;
 
 pub(in crate::server) static DELETE_RECORDS: ServedApi = ServedApi::by_brokers(

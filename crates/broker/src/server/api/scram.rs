@@ -358,7 +358,7 @@ mod tests {
         assert!(requested(vec![upsertion("a", 1, 4096)], &[]).1["a"].is_ok());
     }
 
-    /// As in Kafka, this applies even to changes of different mechanisms.
+    /// As in Kafka, both are rejected even if they are for different mechanisms.
     #[test]
     fn two_upserts_for_one_user_are_both_rejected() {
         let (records, _) = requested([1, 2].map(|kind| upsertion("a", kind, 4096)).into(), &[]);

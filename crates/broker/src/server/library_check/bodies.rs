@@ -65,7 +65,7 @@ fn produce() -> ProduceRequest {
 }
 
 #[test]
-fn a_frame_of_a_few_bytes_cannot_claim_two_billion_topics() {
+fn tiny_frame_declaring_two_billion_topics_is_rejected() {
     let body = [0x7f, 0xff, 0xff, 0xff, 0, 0, 0, 0];
     assert_eq!(
         check(METADATA, 1, &body).unwrap_err().to_string(),
@@ -102,7 +102,7 @@ fn unsupported_version_is_distinct_from_malformed_body() {
 }
 
 #[test]
-fn null_is_accepted_only_in_versions_that_have_it() {
+fn null_is_accepted_only_in_versions_where_field_is_nullable() {
     let null_topics = [0xff; 4];
     assert_eq!(what(METADATA, 0, &null_topics), FieldError::Null);
     assert_eq!(check(METADATA, 1, &null_topics), Ok(()));
@@ -145,7 +145,7 @@ fn ambiguous_nullable_struct_marker_is_rejected() {
 }
 
 #[test]
-fn elements_are_limited_however_long_the_frame_is() {
+fn element_limit_applies_regardless_of_frame_size() {
     let names = |count: u32| {
         let mut body = vec![0, 0, 0, 0];
         body[..4].copy_from_slice(&count.to_be_bytes());

@@ -133,7 +133,7 @@ fn corrupt_length_is_rejected() {
 
 proptest! {
     #[test]
-    fn a_mutated_body_that_passes_is_decoded(
+    fn library_decodes_mutated_body_that_passes_validation(
         AnyVersion(request, version) in any_version(),
         seed in any::<u64>(),
         changes in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..4),
@@ -152,7 +152,7 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_that_pass_are_decoded(
+    fn library_decodes_arbitrary_bytes_that_pass_validation(
         AnyVersion(request, version) in any_version(),
         body in prop::collection::vec(prop_oneof![Just(0u8), Just(1), Just(2), any::<u8>()], 0..96),
     ) {

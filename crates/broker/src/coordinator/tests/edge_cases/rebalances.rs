@@ -15,14 +15,14 @@ fn rebalance_uses_longest_member_timeout() {
 
 /// A new member is assigned an ID and rejoins with it (KIP-394).
 #[test]
-fn rebalance_does_not_wait_for_used_pending_id() {
+fn pending_member_id_stops_delaying_rebalance_once_member_joins() {
     let (mut group, now) = (Group::default(), Instant::now());
     group.given_ids.insert("first".to_owned(), now + Duration::from_secs(10));
     joins(&mut group, "first", now);
     assert_eq!(group.generation, 1);
 }
 
-/// Otherwise the member would not rejoin, which stalls the rebalance.
+/// A member left waiting for its `SyncGroup` response would not rejoin, which stalls the rebalance.
 #[test]
 fn new_rebalance_fails_pending_sync_group() {
     let (mut group, now) = (Group::default(), Instant::now());
@@ -33,7 +33,7 @@ fn new_rebalance_fails_pending_sync_group() {
     assert_eq!(share.try_recv().ok(), Some(Err(ResponseError::RebalanceInProgress)));
 }
 
-/// Otherwise the member would be removed before it rejoins.
+/// A member that is not notified of the rebalance would be removed before it rejoins.
 #[tokio::test(start_paused = true)]
 async fn heartbeat_reports_rebalance_in_progress() {
     let coordinator = coordinator(&Arc::default()).await;

@@ -86,7 +86,7 @@ fn read_skips_compaction_gaps() {
 }
 
 #[test]
-fn a_deleted_key_stays_deleted() {
+fn compaction_does_not_restore_deleted_key() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = compacted(dir.path());
     write(&mut log, &[(1, Some(7)), (1, None)]);
@@ -221,7 +221,7 @@ fn empty_value_is_not_a_tombstone() {
     assert!(has_batch_at(&log, Offset(0)));
 }
 
-/// Otherwise a retry would be appended as a duplicate.
+/// Without the batch header, the producer's retry would be appended as a duplicate.
 #[test]
 fn compaction_keeps_empty_last_batch_of_producer() {
     let dir = tempfile::tempdir().unwrap();

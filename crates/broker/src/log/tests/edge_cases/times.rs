@@ -87,7 +87,7 @@ fn timestamp_lookup_uses_log_append_time() {
     assert_eq!(log.offset_for_timestamp(5_000).unwrap(), Some((9_000, Offset(0))));
 }
 
-/// Compaction keeps the last batch of a producer, if need be without a record.
+/// Empty batches exist because compaction keeps the header of each producer's last batch.
 #[test]
 fn timestamp_lookup_skips_empty_batch() {
     let dir = tempfile::tempdir().unwrap();
