@@ -212,7 +212,7 @@ fn stats_report(stats: &Stats) -> String {
     if let Some(gap) = &stats.availability {
         let _ = writeln!(
             text,
-            "\n  longest gap between send acks    {} (from {:.1} s)",
+            "\n  longest stall of pending sends   {} (from {:.1} s)",
             duration(gap.longest_gap_ns),
             seconds(gap.start_ns)
         );

@@ -161,3 +161,42 @@ proptest! {
         prop_assert_eq!(file.used + skipped, rows.len() as u64);
     }
 }
+
+/// Returns the reasons for which the importer makes the verdict of `files` unknown.
+fn unresolved(files: &[&str], options: &Options) -> String {
+    let files: Vec<_> =
+        files.iter().map(|text| Input { name: "log".into(), bytes: (*text).into() }).collect();
+    let sources: Vec<_> = files.iter().map(|file| file as &dyn crate::Source).collect();
+    let history = convert(&sources, options).unwrap().into_history().unwrap();
+    history.source.info.client_logs.unwrap().unresolved.join("\n")
+}
+
+#[test]
+fn window_without_an_acknowledged_send_makes_the_verdict_unknown() {
+    let until = |time| Options { until_ns: crate::time_of(time).ok(), ..Options::default() };
+    assert!(unresolved(&[CSV], &until("10:00:20")).contains("--until"));
+    assert_eq!(unresolved(&[CSV], &until("2026-12-20T10:00:20Z")), "");
+    let offsets =
+        |range: &str| Options { offsets: vec![range.parse().unwrap()], ..Options::default() };
+    assert!(unresolved(&[CSV], &offsets("orders-0@1008..2000")).contains("--offsets"));
+    assert_eq!(unresolved(&[CSV], &offsets("orders-0@1007..2000")), "");
+}
+
+#[test]
+fn acknowledged_record_beyond_the_log_end_of_a_dump_makes_the_verdict_unknown() {
+    let with_end = |offset| {
+        let dump =
+            format!("{}\n% Reached end of topic orders [0] at offset {offset}: exiting", JSON[2]);
+        unresolved(&[CSV, &dump], &Options::default())
+    };
+    assert!(with_end(1007).contains("beyond the log end"));
+    assert_eq!(with_end(1008), "");
+}
+
+#[test]
+fn failed_send_is_indeterminate_if_its_error_may_be_in_an_unmapped_column() {
+    let failed = CSV.replace("acknowledged,orders,0,1007", "failed,orders,0,");
+    assert_eq!(unresolved(&[&failed], &Options::default()), "");
+    let with_note = failed.replace("value", "value,message").replace("1234", "1234,Timeout");
+    assert!(unresolved(&[&with_note], &Options::default()).contains("--map error"));
+}

@@ -10,6 +10,7 @@ use super::attempts::{Attempt, MAX_UNPLACED, Matcher, Read};
 use super::parser::skip;
 use super::row::{ABSENT, Row, RowKind, Rows};
 use super::timeline::{Action, Step, Timeline};
+use super::window::empty_windows;
 use crate::error::{ImportError, ParseError};
 use crate::options::Options;
 
@@ -20,6 +21,8 @@ enum Remark {
     OpenTransaction,
     AbortedRead,
     UnmatchedRead,
+    BeyondLogEnd,
+    FailedWithoutError,
 }
 
 impl Remark {
@@ -35,6 +38,14 @@ impl Remark {
             Self::AbortedRead => {
                 "aborted records that were read, which only read_uncommitted permits (use --assume \
                  isolation.level=LEVEL)"
+            }
+            Self::BeyondLogEnd => {
+                "acknowledged records beyond the log end that kcat reported, which were either \
+                 truncated or written after the dump"
+            }
+            Self::FailedWithoutError => {
+                "failed sends that were read and may have timed out (name the column that has \
+                 their error with --map error=COLUMN)"
             }
             Self::UnmatchedRead => {
                 "reads without a partition or offset that match no send that may have succeeded"
@@ -199,6 +210,14 @@ impl Assembler<'_> {
             }
             return;
         }
+        let topic = self.rows.log_ends.get(self.rows.topics.get(state.topic));
+        let log_end = topic.and_then(|ends| ends.get(&state.partition));
+        if state.kind == RowKind::Acknowledged
+            && log_end.is_some_and(|end| state.offset >= *end)
+            && self.is_in_window(&step)
+        {
+            self.remark(Remark::BeyondLogEnd, state);
+        }
         self.attempts += 1;
         if let Some(Row { time_ns, origin, .. }) = attempt.start {
             self.timeline.steps.push(Step { time_ns, origin, ..step });
@@ -225,6 +244,14 @@ impl Assembler<'_> {
                     Kind::Info
                 }
             },
+            RowKind::Failed
+                if attempt.is_read
+                    && attempt.state.error == ABSENT
+                    && self.rows.has_unused_columns =>
+            {
+                self.remark(Remark::FailedWithoutError, &attempt.state);
+                Kind::Info
+            }
             RowKind::Aborted | RowKind::Failed => Kind::Fail,
             _ => Kind::Info,
         }
@@ -291,6 +318,9 @@ impl Assembler<'_> {
 
     fn report(&mut self, notes: &mut Vec<String>) {
         let info = &mut self.source.info;
+        for reason in empty_windows(self.rows, self.options) {
+            info.client_logs.get_or_insert_default().unresolved.push(reason);
+        }
         for (remark, (count, row)) in &self.remarks {
             let text = format!(
                 "{}: {count}, starting with {} ({}:{})",
@@ -301,7 +331,10 @@ impl Assembler<'_> {
             );
             match remark {
                 Remark::Resent | Remark::OpenTransaction => notes.push(text),
-                Remark::AbortedRead | Remark::UnmatchedRead => {
+                Remark::AbortedRead
+                | Remark::UnmatchedRead
+                | Remark::BeyondLogEnd
+                | Remark::FailedWithoutError => {
                     info.client_logs.get_or_insert_default().unresolved.push(text);
                 }
             }

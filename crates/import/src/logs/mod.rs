@@ -20,3 +20,4 @@ pub(crate) mod reader;
 mod row;
 pub(crate) mod table;
 pub(crate) mod timeline;
+mod window;

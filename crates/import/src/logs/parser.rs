@@ -34,6 +34,13 @@ pub(crate) fn skip(file: &mut SourceFile, line: u32, reason: &str) {
     skipped.first_line = Some(skipped.first_line.map_or(line, |first| first.min(line)));
 }
 
+/// Parses `% Reached end of topic orders [0] at offset 104`.
+fn kcat_log_end(text: &str) -> Option<(&str, i32, i64)> {
+    let (topic, rest) = text.trim().strip_prefix("% Reached end of topic ")?.split_once(" [")?;
+    let (partition, offset) = rest.trim_end_matches(": exiting").split_once("] at offset ")?;
+    Some((topic, partition.parse().ok()?, offset.parse().ok()?))
+}
+
 struct CachedMapping {
     mapping: Mapping,
     is_reported: Cell<bool>,
@@ -86,6 +93,16 @@ impl<'a> RowParser<'a> {
     /// Handles a line of unstructured log output.
     pub(crate) fn add_text(&mut self, line: u32, text: &str) {
         if self.configs.scan(text) {
+            self.file.used += 1;
+        } else if let Some((topic, partition, offset)) = kcat_log_end(text) {
+            let end = self
+                .rows
+                .log_ends
+                .entry(topic.to_owned())
+                .or_default()
+                .entry(partition)
+                .or_default();
+            *end = offset.max(*end);
             self.file.used += 1;
         } else if !text.trim().is_empty() {
             skip(&mut self.file, line, "unstructured text");

@@ -1,5 +1,7 @@
 //! The compact form of a log line: one observation of one record, with all text interned.
 
+use std::collections::BTreeMap;
+
 use history::source::Origin;
 use history::{NameId, Names};
 
@@ -63,6 +65,8 @@ pub(crate) struct Rows {
     pub(crate) records: Vec<Row>,
     /// Commits and aborts that name a transaction.
     pub(crate) transaction_ends: Vec<Row>,
+    /// The log end offsets that kcat reported, by topic and partition.
+    pub(crate) log_ends: BTreeMap<String, BTreeMap<i32, i64>>,
     pub(crate) ids: Names,
     pub(crate) topics: Names,
     pub(crate) clients: Names,
