@@ -2,7 +2,7 @@
 
 use history::{History, NEVER, Note, Operation};
 
-/// The end of the last fault or, if the history marks it, the start of the final reads.
+/// The point from which reads are final: the start of the final reads, or else the last fault's end.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Horizon {
     /// Index of the first event after the horizon.

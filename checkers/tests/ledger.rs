@@ -138,7 +138,7 @@ fn missing_tail_is_lost_only_if_current_leader_reports_shorter_log() {
 }
 
 #[test]
-fn missing_head_is_lost_unless_retention_permits_it() {
+fn records_missing_from_log_start_are_lost_unless_retention_removed_them() {
     let run = |retention: Json| native(json!({"retention": retention, "max_record_bytes": 100}));
     let trimmed = |script: Script| script.close().read(&[2]).bounds(2..3, &[]).states();
     let (removed, lost) = ((True, [1, 2, 0, 0]), (False, [1, 0, 2, 0]));

@@ -8,7 +8,7 @@ use super::plan::{BenchPlan, RecordSize};
 pub(crate) struct Turn {
     /// One-based round number.
     pub(crate) round: u32,
-    /// Index of the system in the plan.
+    /// Index into the benchmark plan's list of systems.
     pub(crate) system: usize,
 }
 

@@ -76,10 +76,7 @@ pub(crate) fn can_store_in(results: &Path) -> Result<(), Failure> {
     let writable =
         || access(results, AccessFlags::W_OK | AccessFlags::X_OK).map_err(io::Error::from);
     fs::create_dir_all(results).and_then(|()| writable()).map_err(|error| {
-        Failure::usage(format!(
-            "--results: cannot write to {}: {error}",
-            results.display()
-        ))
+        Failure::usage(format!("--results: cannot write to {}: {error}", results.display()))
     })
 }
 
@@ -206,7 +203,9 @@ impl RunDir {
 pub(crate) fn list(results: &Path) -> Result<Vec<RunDir>> {
     let mut runs = Vec::new();
     for name in subdirectories(results)? {
-        runs.extend(subdirectories(&name)?.into_iter().filter(|run| run.join("test.json").exists()));
+        runs.extend(
+            subdirectories(&name)?.into_iter().filter(|run| run.join("test.json").exists()),
+        );
     }
     runs.sort_by(|a, b| a.file_name().cmp(&b.file_name()));
     Ok(runs.into_iter().map(RunDir).collect())
@@ -222,11 +221,8 @@ pub(crate) fn newest(results: &Path) -> Option<RunDir> {
 pub(crate) fn find(results: &Path, text: &str) -> Result<RunDir> {
     let (here, stored) = (PathBuf::from(text), results.join(text));
     let candidates = [here.clone(), stored.clone(), stored.join("latest"), here.join("latest")];
-    candidates
-        .into_iter()
-        .find(|dir| dir.join("test.json").exists())
-        .map(RunDir)
-        .with_context(|| {
+    candidates.into_iter().find(|dir| dir.join("test.json").exists()).map(RunDir).with_context(
+        || {
             if list(results).is_ok_and(|runs| runs.is_empty()) {
                 return format!(
                     "run `{text}` not found: {} has no runs; create one with `highwater test`",
@@ -237,7 +233,8 @@ pub(crate) fn find(results: &Path, text: &str) -> Result<RunDir> {
                 "run `{text}` not found as a path or in {}; see `highwater runs`",
                 results.display()
             )
-        })
+        },
+    )
 }
 
 /// Makes `path` relative to the working directory for display, if it is inside it.

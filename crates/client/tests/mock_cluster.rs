@@ -217,7 +217,7 @@ async fn group_members_record_their_rebalances_and_read() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn non_integer_record_makes_poll_info_and_partition_unread() {
+async fn non_integer_record_makes_poll_indeterminate_and_final_read_incomplete() {
     let bench = Bench::new(QueuePlan {
         topics: vec!["orders".to_owned()],
         time_limit_ms: 300,

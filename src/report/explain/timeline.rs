@@ -5,8 +5,8 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 
 use checkers::{FaultWindow, Verdict, times_of};
+use history::History;
 use history::source::Origin;
-use history::{History};
 use serde::Serialize;
 
 use super::subject::Subject;

@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn sequence_errors_count_only_for_oldest_batch() {
+    fn sequence_error_is_reported_only_for_oldest_in_flight_batch() {
         let mut window = window();
         let out = || BatchOutcome::OutOfSequence("OUT_OF_ORDER_SEQUENCE_NUMBER".into());
         // Sequence errors are expected for batches that follow a rejected one.

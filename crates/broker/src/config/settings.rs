@@ -86,7 +86,7 @@ settings! {
         times: Times = Times::take;
         /// Size and count limits that bound memory use.
         limits: Limits = Limits::take;
-        /// Replication between brokers.
+        /// Configs for followers' fetches from their leaders.
         fetching: Fetching = Fetching::take;
         /// Settings of the group coordinator.
         groups: GroupSettings = GroupSettings::take;
@@ -166,7 +166,7 @@ settings! {
 }
 
 settings! {
-    /// Replication between brokers.
+    /// Configs for followers' fetches from their leaders.
     Fetching {
         /// maximum time that a follower fetch waits for records
         wait_max: Duration = "replica.fetch.wait.max.ms", millis(500, 1);

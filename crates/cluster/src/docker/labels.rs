@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn current_owner_round_trips_and_is_alive() {
+    fn owner_label_round_trips_and_identifies_this_process_as_alive() {
         let owner = Owner::current(Lifetime::Driver);
         assert_eq!(Owner::parse(&owner.to_string()), owner);
         assert!(!owner.has_exited());

@@ -214,7 +214,7 @@ fn remedy(is_root: bool) -> String {
     };
     let allow = match SETTINGS.iter().find(forbids) {
         Some((name, bad, good)) if !is_root => {
-            format!("{name} is {bad}. As root: sysctl -w {name}={good}; or run this as root")
+            format!("{name} is {bad}. Run `sudo sysctl -w {name}={good}`, or run Highwater as root")
         }
         _ if is_root => {
             "Inside a container, run it with --privileged, or with --cap-add SYS_ADMIN \

@@ -550,7 +550,7 @@ mod tests {
 
     /// Without this rule, a single-replica partition would stay offline permanently after a crash.
     #[test]
-    fn the_last_leader_leads_again_after_a_crash() {
+    fn last_known_leader_is_reelected_after_its_crash() {
         let mut cluster = Cluster::of(1).with_elr().with_topic("t", &[&[1]]);
         cluster.restart_uncleanly(1);
         cluster.unfence(1);

@@ -142,7 +142,7 @@ async fn create_topic(
     }
 }
 
-/// Returns the effective configs of a topic with the overrides `own`.
+/// Returns a topic's effective configs: the broker defaults, overridden by `own`.
 fn effective(own: &BTreeMap<String, String>, services: &Services) -> Vec<CreatableTopicConfigs> {
     let metadata = services.image();
     let config = &services.config;
