@@ -54,10 +54,10 @@ impl Clients for Reader {
                 interval.tick().await;
                 match self.router.send_to_any(versions::METADATA, &request).await {
                     Ok(response) => {
-                        self.context.observe("cluster-id", json!(response.cluster_id.as_deref()))
+                        self.context.observe("cluster-id", json!(response.cluster_id.as_deref()));
                     }
                     Err(error) => {
-                        self.context.observe("cluster-id-error", json!(error.to_string()))
+                        self.context.observe("cluster-id-error", json!(error.to_string()));
                     }
                 }
             }

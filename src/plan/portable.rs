@@ -15,7 +15,7 @@ const LOCAL_WORDS: &str = "address class classes cmd credentials dir dirs file j
 fn is_portable(config: &str) -> bool {
     let config = config.to_ascii_lowercase();
     let is_local = |part| LOCAL_WORDS.split(' ').any(|word| word == part);
-    config.ends_with(".ms")
+    config.rsplit('.').next() == Some("ms")
         || !(config.ends_with("key") || config.split(['.', '_', '-']).any(is_local))
 }
 

@@ -161,7 +161,7 @@ impl Incident<'_> {
                     self.dies_while_stopping(follower);
                 }
                 36..=38 if has_quorum && self.config.allows_reassignment() => {
-                    self.leader_fails_during_reassignment()
+                    self.leader_fails_during_reassignment();
                 }
                 20 if self.config.lag_ms <= MAX_LAG_MS && self.config.has("partition") => {
                     self.leader_is_alone();

@@ -178,7 +178,7 @@ impl<'a> Player<'a> {
                 warn!(target: "scenario", "step {number} could not be completed: {reason}");
             }
             (_, _, Some(found)) => {
-                info!(target: "scenario", "step {number} was not satisfied: {found}")
+                info!(target: "scenario", "step {number} was not satisfied: {found}");
             }
             _ => {}
         }

@@ -35,7 +35,7 @@ pub(crate) fn trials() -> Vec<Trial> {
         .map(|(system, name, needs)| {
             let needs = [&[Need::Namespaces], *needs].concat();
             trial(&format!("scenarios::{system}_{name}"), &needs, || {
-                has_expected_outcome(system, name)
+                has_expected_outcome(system, name);
             })
         })
         .collect();

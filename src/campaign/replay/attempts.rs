@@ -86,10 +86,8 @@ impl Attempts<'_> {
                 runner.shutdown().await;
                 return Err(Failure::unavailable(record.last_line));
             }
-            match self.count(&record, &mut results) {
-                Some(cause) => info!("attempt {number}: {record}; cause: {cause}"),
-                None => info!("attempt {number}: {record}"),
-            }
+            let cause = self.count(&record, &mut results).map(|cause| format!("; cause: {cause}"));
+            info!("attempt {number}: {record}{}", cause.unwrap_or_default());
         }
         runner.shutdown().await;
         Ok(results)

@@ -56,7 +56,9 @@ pub(super) fn diverged_segments(partition: &str, events: &[&Event]) -> Option<Di
             replicas.entry(&event.value.node).or_default().extend(listed);
         }
     }
-    replicas.values_mut().for_each(|batches| batches.sort_unstable());
+    for batches in replicas.values_mut() {
+        batches.sort_unstable();
+    }
     let pairs = replicas
         .values()
         .enumerate()
