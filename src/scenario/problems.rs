@@ -65,26 +65,11 @@ pub(crate) fn system_problems(scenario: &Scenario, system: SystemKind) -> BTreeS
     let check = |variant: &Scenario| match variant.plan(base.clone()) {
         Err(failure) => Some(failure.message),
         Ok(_) if matches!(variant.expected(system), Expectation::Unsupported(_)) => None,
-        Ok(plan) => broker_problem(plan),
+        Ok(plan) => {
+            system.definition().check_plan(&plan.cluster).err().map(|error| error.to_string())
+        }
     };
     scenario.variants().iter().filter_map(check).collect()
-}
-
-/// Validates the node configs of `plan` as its system does before startup.
-fn broker_problem(plan: Plan) -> Option<String> {
-    let mut configs = plan.cluster.system_config;
-    for (name, placeholder) in [
-        ("node.id", "1"),
-        ("process.roles", "broker,controller"),
-        ("listeners", "PLAINTEXT://127.0.0.1:1,CONTROLLER://127.0.0.1:2"),
-        ("inter.broker.listener.name", "PLAINTEXT"),
-        ("controller.listener.names", "CONTROLLER"),
-        ("controller.quorum.voters", "1@127.0.0.1:2"),
-        ("log.dirs", "/data"),
-    ] {
-        configs.insert(name.to_owned(), placeholder.to_owned());
-    }
-    plan.cluster.system.definition().check_node_config(configs).err().map(|error| error.to_string())
 }
 
 /// Returns the number of the line before the first line of `steps`.

@@ -47,6 +47,11 @@ pub(crate) trait Definition: Sync {
         Ok(())
     }
 
+    /// Validates the node configs that `plan` would produce, without installing the system.
+    fn check_plan(&self, _plan: &ClusterPlan) -> Result<(), ConfigError> {
+        Ok(())
+    }
+
     /// Validates a node's complete config before the node starts.
     fn check_node_config(&self, _config: BTreeMap<String, String>) -> Result<(), ConfigError> {
         Ok(())

@@ -9,7 +9,7 @@ use broker::config::Config;
 use broker::topic_settings::{SETTINGS, find};
 use cluster::docker::{Engine, ImageChoice, ImageInfo, build_broker_images};
 use cluster::highwater::{Highwater, Program};
-use cluster::{BackendError, System, no_such};
+use cluster::{BackendError, NodeSpec, System, SystemOptions, no_such};
 use history::Capability;
 use nemesis::Needs;
 use tokio::runtime::Runtime;
@@ -62,6 +62,28 @@ impl Definition for InRepoBroker {
         let names = SETTINGS.iter().map(|config| config.name);
         let config = find(name).ok_or_else(|| no_such("topic config", name, names));
         config.and_then(|config| config.check(value)).map_err(ConfigError::Rejected)
+    }
+
+    fn check_plan(&self, plan: &ClusterPlan) -> Result<(), ConfigError> {
+        let options = SystemOptions {
+            overrides: plan.system_config.clone(),
+            stock_timeouts: plan.stock_timeouts,
+            ..SystemOptions::default()
+        };
+        let system = Highwater::new(Program::InImage, &plan.version, options, 0);
+        // The backend assigns the real addresses and directories.
+        let nodes: Vec<_> = plan
+            .roles()
+            .into_iter()
+            .zip(1..)
+            .map(|((name, role), host)| NodeSpec {
+                name,
+                role,
+                address: [127, 0, 0, host].into(),
+                dir: "/node".into(),
+            })
+            .collect();
+        nodes.iter().try_for_each(|node| self.check_node_config(system.settings(node, &nodes)))
     }
 
     fn check_node_config(&self, config: BTreeMap<String, String>) -> Result<(), ConfigError> {
