@@ -19,8 +19,9 @@ impl Interrupts {
     /// Installs the signal handlers. Must be called inside a tokio runtime.
     pub(crate) fn watch() -> Result<Self, Failure> {
         let listen = |kind| {
-            signal(kind)
-                .map_err(|error| Failure::internal(format!("cannot install signal handlers: {error}")))
+            signal(kind).map_err(|error| {
+                Failure::internal(format!("cannot install signal handlers: {error}"))
+            })
         };
         let mut signals = [
             listen(SignalKind::interrupt())?,

@@ -49,7 +49,8 @@ impl Queue {
     /// Waits for the next batch and swaps it into the empty `events`. Returns false if it is the
     /// last.
     fn next(&self, events: &mut Vec<Event>) -> bool {
-        let waited = self.closed.wait_timeout_while(self.lock(), WRITE_INTERVAL, |state| state.open);
+        let waited =
+            self.closed.wait_timeout_while(self.lock(), WRITE_INTERVAL, |state| state.open);
         let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
         std::mem::swap(&mut state.events, events);
         state.open

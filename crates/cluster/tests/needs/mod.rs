@@ -143,10 +143,7 @@ pub(crate) fn run(arguments: &Arguments, mut trials: Vec<Trial>) -> ! {
         let is_left =
             |trial: &&Trial| !arguments.is_filtered_out(trial) && arguments.is_ignored(trial);
         for trial in trials.iter().filter(is_left) {
-            not_run(
-                "slow tests: run them with `cargo test -- --include-ignored`",
-                trial.name(),
-            );
+            not_run("slow tests: run them with `cargo test -- --include-ignored`", trial.name());
         }
     }
     let conclusion = libtest_mimic::run(arguments, trials);
