@@ -5,6 +5,7 @@
 //! faults.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use history::{Effect, History, Note};
 use serde_json::Value as Json;
@@ -36,6 +37,22 @@ pub(crate) fn disk_may_be_full(history: &History) -> bool {
 pub(crate) fn clocks_jumped(history: &History) -> bool {
     let mut installed = history.nemesis.iter().filter(|note| note.value["outcome"] == "installed");
     installed.any(|note| note.has_effect(Effect::ClockSkew))
+}
+
+/// Returns the ranges of event indices in which a fault held back client requests. A broker may
+/// receive such a request at any later time, even after it has acknowledged a retry.
+pub(crate) fn reordered_requests(history: &History) -> Vec<Range<u64>> {
+    let mut windows = BTreeMap::new();
+    for note in &history.nemesis {
+        let Some(id) = note.value["id"].as_u64() else { continue };
+        if note.value["reorders_requests"] == true {
+            windows.entry(id).or_insert(note.index..u64::MAX);
+        }
+        if note.value["outcome"] == "healed" {
+            windows.entry(id).and_modify(|window| window.end = note.index);
+        }
+    }
+    windows.into_values().collect()
 }
 
 /// Returns a fault that was active at event `index`, whatever its target. Any node that is down may

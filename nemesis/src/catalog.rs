@@ -31,6 +31,7 @@ pub(crate) static CATALOG: &[&FaultSpec] = &[
     &f::replace_disk::FAULT,
     &f::corrupt::FAULT,
     &f::spoof::FAULT,
+    &f::intercept_clients::FAULT,
 ];
 
 /// An entry in the fault catalog. Serialized by name.
@@ -50,6 +51,11 @@ impl FaultKind {
 
     pub fn spec(self) -> &'static FaultSpec {
         CATALOG[self.0]
+    }
+
+    /// Returns true if the fault needs proxies between clients and brokers.
+    pub fn intercepts_clients(self) -> bool {
+        self.spec().name == f::intercept_clients::FAULT.name
     }
 
     /// Returns true if the fault takes a network partition shape.
@@ -105,9 +111,12 @@ mod tests {
     fn fault_names_and_step_verbs_are_unique() {
         let names: BTreeSet<&str> = FaultKind::all().map(|fault| fault.spec().name).collect();
         assert_eq!(names.len(), CATALOG.len());
-        let forms = || FaultKind::all().flat_map(|fault| fault.spec().steps);
-        let verbs: BTreeSet<&str> = forms().map(crate::form::StepForm::verb).collect();
-        assert_eq!(verbs.len(), forms().count());
+        let mut verbs = BTreeSet::new();
+        for fault in FaultKind::all() {
+            for form in fault.spec().steps {
+                assert!(verbs.insert((form.verb(), fault.intercepts_clients())), "{form:?}");
+            }
+        }
     }
 
     #[test]

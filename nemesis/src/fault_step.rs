@@ -1,5 +1,6 @@
 //! Parsing of scenario steps that inject or heal faults.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use history::Key;
@@ -7,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::catalog::FaultKind;
 use crate::fault::Fault;
+use crate::faults::intercept_clients::check_error_is_transient;
 use crate::form::{Arguments, StepContext, StepForm};
 use crate::selector::{Names, Selector, endpoints, nodes};
 use crate::situation::Situation;
@@ -49,10 +51,14 @@ impl FaultStep {
         let written_verb = step.first()?;
         let step = &canonical_step(step);
         let verb = step.first()?;
-        let (fault, index) = FaultKind::all().find_map(|fault| {
+        let forms = FaultKind::all().filter_map(|fault| {
             let index = fault.spec().steps.iter().position(|form| form.verb() == *verb)?;
             Some((fault, index))
-        })?;
+        });
+        // Steps that intercept clients share their verbs with other faults.
+        let names_clients = step.contains(&"clients");
+        let (fault, index) =
+            forms.min_by_key(|(fault, _)| fault.intercepts_clients() != names_clients)?;
         let form = &fault.spec().steps[index];
         let args = form.args(step).unwrap_or_else(|| {
             Err(format!("expected `{}`", form.pattern.replacen(verb, written_verb, 1)))
@@ -66,7 +72,16 @@ impl FaultStep {
     /// Returns the verbs that start a fault step.
     pub fn verbs() -> Vec<&'static str> {
         let forms = FaultKind::all().flat_map(|fault| fault.spec().steps);
-        with_synonyms(forms.map(StepForm::verb).collect())
+        let mut seen = BTreeSet::new();
+        with_synonyms(forms.map(StepForm::verb).filter(|verb| seen.insert(*verb)).collect())
+    }
+
+    /// Checks that the step may be used in a run that gets a verdict.
+    ///
+    /// # Errors
+    /// Fails if the step could make a correct cluster appear to violate its guarantees.
+    pub fn check_for_verdict(&self) -> Result<(), String> {
+        if self.fault.intercepts_clients() { check_error_is_transient(&self.args) } else { Ok(()) }
     }
 
     pub const fn kind(&self) -> FaultKind {
@@ -82,13 +97,13 @@ impl FaultStep {
     }
 
     /// Returns the label by which later steps refer to this one: its text without the verb and any
-    /// trailing `after N`.
+    /// trailing `after N` and `first N`.
     pub fn label(&self) -> &str {
         let label = self.text.split_once(' ').map_or("", |(_, label)| label);
-        match label.rsplit_once(" after ") {
-            Some((before, spared)) if !spared.contains(' ') => before,
+        [" first ", " after "].iter().fold(label, |label, clause| match label.rsplit_once(clause) {
+            Some((before, count)) if !count.contains(' ') => before,
             _ => label,
-        }
+        })
     }
 
     /// Returns the selectors of each `NODES` or `ENDS` placeholder, in order.
@@ -253,6 +268,30 @@ mod tests {
     }
 
     #[test]
+    fn shared_verb_intercepts_clients_only_if_step_names_them() {
+        let delay = step("delay requests EndTxn from clients to L by 1s after 2 first 1").unwrap();
+        assert!(delay.kind().intercepts_clients());
+        assert_eq!(delay.label(), "requests EndTxn from clients to L by 1s");
+        for other in ["delay L sync of *.log by 1s", "block L from clients"] {
+            assert!(!step(other).unwrap().kind().intercepts_clients(), "{other}");
+        }
+    }
+
+    #[test]
+    fn run_with_verdict_accepts_only_errors_of_a_correct_broker() {
+        for (rule, is_accepted) in [
+            ("Produce from clients to L with NOT_ENOUGH_REPLICAS", true),
+            ("Produce from clients to L with INVALID_RECORD", false),
+            ("responses Produce from L to clients with NOT_ENOUGH_REPLICAS", false),
+            ("responses Produce from L to clients with REQUEST_TIMED_OUT", true),
+            ("Fetch from clients to L with OFFSET_OUT_OF_RANGE", false),
+        ] {
+            let checked = step(&format!("reject {rule}")).unwrap().check_for_verdict();
+            assert_eq!(checked.is_ok(), is_accepted, "{rule}");
+        }
+    }
+
+    #[test]
     fn invalid_fault_step_reports_reason() {
         for (text, error) in [
             ("jump n1", "not a fault step"),
@@ -263,6 +302,11 @@ mod tests {
             ("cut n1 from clients on brokers", "does not apply to clients"),
             ("cut n1 from n2 on clients", "`on brokers` or `on controllers`"),
             ("refuse Fetch from n1 to n2 with FENCED_LEADER_EPOCH", "only AlterPartition"),
+            ("hold responses Fetch from clients to n1", "`responses API from NODES to clients`"),
+            ("hold requests endtxn from clients to n1", "did you mean `EndTxn`?"),
+            ("drop requests Fetch from clients to n1 first 0", "positive number"),
+            ("detach responses Fetch from n1 to clients", "only requests"),
+            ("reject any from clients to n1 with NOT_COORDINATOR", "only these APIs"),
             ("spoil t-0 on n1 by fire", "expected flip-bit"),
             ("spoil t-0 on n1 by cut-tail", "`cut-tail` takes a number"),
             ("impair n1 from n2 by magic=1", "magic"),

@@ -44,9 +44,16 @@ pub(crate) struct Arguments {
     pub(crate) key: Option<Key>,
     /// Unparsed, fault-specific arguments for all other placeholders.
     pub(crate) words: Vec<String>,
+    /// The placeholder of each entry of `words`.
+    placeholders: Vec<String>,
 }
 
 impl Arguments {
+    /// Returns the fault-specific argument for `placeholder`, unless its clause was omitted.
+    pub(crate) fn named(&self, placeholder: &str) -> Option<&str> {
+        self.placeholders.iter().position(|name| name == placeholder).map(|index| self.word(index))
+    }
+
     /// Returns the fault-specific argument at `index`, or an empty string if it is absent.
     pub(crate) fn word(&self, index: usize) -> &str {
         self.words.get(index).map_or("", String::as_str)
@@ -119,17 +126,17 @@ impl StepForm {
     /// A placeholder consumes all tokens up to the next literal. If another placeholder follows, it
     /// consumes one token, or a whole selector list in the case of `NODES`.
     pub(crate) fn args(&self, words: &[&str]) -> Option<Result<Arguments, String>> {
-        let Some((before, rest)) = self.pattern.split_once(" [") else {
-            return args(self.pattern, words);
-        };
-        let (optional, after) = rest.split_once(']').unwrap_or((rest, ""));
-        // Try the optional clause first, or the preceding placeholder would consume its tokens.
-        args(&format!("{before} {optional}{after}"), words)
-            .or_else(|| args(&format!("{before}{after}"), words))
+        args(self.pattern, words)
     }
 }
 
 fn args(pattern: &str, words: &[&str]) -> Option<Result<Arguments, String>> {
+    if let Some((before, rest)) = pattern.split_once(" [") {
+        let (optional, after) = rest.split_once(']').unwrap_or((rest, ""));
+        // Try the optional clause first, or the preceding placeholder would consume its tokens.
+        return args(&format!("{before} {optional}{after}"), words)
+            .or_else(|| args(&format!("{before}{after}"), words));
+    }
     let mut found = Vec::new();
     let mut rest = words;
     let mut pattern = pattern.split(' ').peekable();
@@ -168,7 +175,10 @@ fn parse_args(found: &[(&str, &[&str])]) -> Result<Arguments, String> {
             "NODES" => args.who.push(nodes(words)?),
             "ENDS" => args.who.push(ends(words)?),
             "KEY" => args.key = Some(key_of(&words.join(" "))?),
-            _ => args.words.push(words.join(" ")),
+            _ => {
+                args.words.push(words.join(" "));
+                args.placeholders.push((*placeholder).to_owned());
+            }
         }
     }
     Ok(args)

@@ -334,7 +334,9 @@ impl NemesisRunner {
 
     /// Heals every fault of this kind and returns one outcome per fault.
     async fn heal_kind(&mut self, kind: FaultKind) -> Vec<Outcome> {
-        let open = self.open.iter().filter(|(_, open)| open.kind == kind);
+        // Kinds that share a heal verb are healed together.
+        let healed_by = kind.spec().healed_by;
+        let open = self.open.iter().filter(|(_, open)| open.kind.spec().healed_by == healed_by);
         let ids: Vec<u64> = open.map(|(id, _)| *id).collect();
         let mut outcomes = Vec::new();
         for id in ids {

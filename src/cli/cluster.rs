@@ -83,6 +83,11 @@ pub(crate) struct ClusterUpArgs {
     /// May be repeated. Other topics are created on first use.
     #[arg(long, value_name = "NAME[:N]")]
     pub(crate) topic: Vec<String>,
+    /// Proxy all connections, so that steps can hold, delay, drop or reject messages.
+    ///
+    /// Example: `highwater cluster step drop responses Produce from all to clients first 1`.
+    #[arg(long)]
+    pub(crate) intercept: bool,
     /// Seed for the cluster ID.
     #[arg(long, default_value_t = 0)]
     pub(crate) seed: u64,

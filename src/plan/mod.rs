@@ -64,6 +64,9 @@ pub struct ClusterPlan {
     /// compatibility with stored runs.
     #[serde(default, rename = "fittings")]
     pub(crate) node_needs: BTreeSet<Needs>,
+    /// Proxy the client connections, so that faults can intercept their messages.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) client_proxies: bool,
 }
 
 /// The complete description of a run.
@@ -148,6 +151,7 @@ impl Default for ClusterPlan {
             node_log: None,
             ready_limit_ms: 120_000,
             node_needs: BTreeSet::new(),
+            client_proxies: false,
         }
     }
 }
@@ -221,6 +225,8 @@ impl Plan {
         self.validate()?;
         self.add_broker_configs(&self.workloads());
         self.cluster.node_needs.extend(self.nemesis.needs().map(|(_, needs)| needs));
+        self.cluster.client_proxies |=
+            self.nemesis.needs().any(|(fault, _)| fault.intercepts_clients());
         Ok(self)
     }
 }

@@ -32,6 +32,7 @@ impl Plan {
             stock_timeouts: original.stock_timeouts,
             stock_jvm: original.stock_jvm,
             node_needs: original.node_needs,
+            client_proxies: original.client_proxies,
             backend: BackendKind::default(),
             ..ClusterPlan::default()
         };

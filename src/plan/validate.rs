@@ -141,7 +141,7 @@ fn check_script(script: &[Step], cluster: &ClusterPlan, queue: &QueuePlan) -> Re
                 let keys = fault_step.key().into_iter().map(|key| known.key(key));
                 let who = fault_step.who().flatten().map(|who| known.who(who));
                 let checked = keys.chain(who).collect::<Result<(), String>>();
-                checked.map_err(|why| {
+                checked.and_then(|()| fault_step.check_for_verdict()).map_err(|why| {
                     Failure::usage(format!("--nemesis-script: `{fault_step}`: {why}"))
                 })?;
                 continue;

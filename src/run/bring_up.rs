@@ -119,6 +119,9 @@ pub(crate) async fn bring_up(
     if plan.node_needs.contains(&Needs::Relays) {
         cluster.give_relays().await?;
     }
+    if plan.client_proxies {
+        cluster.install_client_proxies().await?;
+    }
     let cluster = Arc::new(cluster);
     on_created(&cluster)?;
     info!(

@@ -81,6 +81,9 @@ impl Plan {
             .into();
         self.queue.time_limit_ms = self.time_limit_ms;
         self.cluster.node_needs = steps.iter().flat_map(Step::needs).collect();
+        self.cluster.client_proxies = steps.iter().any(|step| {
+            matches!(&step.action, Action::FaultStep(step) if step.kind().intercepts_clients())
+        });
         self.nemesis = Self::default().nemesis;
         self.nemesis.faults.clear();
         self.scenario = Some(scenario);

@@ -226,7 +226,9 @@ fn parse(words: &[&str]) -> Result<Action, String> {
         ["sync", rest @ ..] => Action::Sync(nodes(rest)?),
         ["boot", rest @ ..] => Action::Boot(nodes(rest)?),
         words => {
-            let fault_step = FaultStep::read(words).map(|read| read.map(Action::FaultStep));
+            let fault_step = FaultStep::read(words).map(|read| {
+                read.and_then(|step| step.check_for_verdict().map(|()| Action::FaultStep(step)))
+            });
             let read =
                 fault_step.or_else(|| HealStep::read(words).map(|read| read.map(Action::HealStep)));
             read.unwrap_or_else(|| Err(no_such_step(words)))?

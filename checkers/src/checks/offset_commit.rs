@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use history::{At, CommitPhase, CommitValue, CommittedValue, History};
 
 use super::checker::{Checker, overall};
+use crate::faults::reordered_requests;
 use crate::findings::Findings;
 use crate::order::Orders;
 use crate::removal::OffsetRetention;
@@ -29,6 +30,8 @@ struct Commit {
     sent_ns: u64,
     /// The time and event index of the acknowledgement.
     acknowledged: Option<(u64, u64)>,
+    /// True if a fault may deliver an earlier attempt after the acknowledged one.
+    may_repeat: bool,
 }
 
 pub(super) const CHECKER: Checker = overall("offset-commit", &[LOST, AHEAD], check);
@@ -53,6 +56,7 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
 /// Returns the commits for each group and partition, in send order.
 fn commits(history: &History) -> BTreeMap<(&str, &str), Vec<Commit>> {
     let mut per_partition: BTreeMap<(&str, &str), Vec<Commit>> = BTreeMap::new();
+    let reordered = reordered_requests(history);
     let mut sent: BTreeMap<u64, Vec<CommitRef<'_>>> = BTreeMap::new();
     for At { index, time_ns, value: CommitValue { id, group, phase, offsets } } in &history.commits
     {
@@ -67,6 +71,7 @@ fn commits(history: &History) -> BTreeMap<(&str, &str), Vec<Commit>> {
                         sent: *index,
                         sent_ns: *time_ns,
                         acknowledged: None,
+                        may_repeat: false,
                     });
                 }
             }
@@ -77,6 +82,9 @@ fn commits(history: &History) -> BTreeMap<(&str, &str), Vec<Commit>> {
                             per_partition.get_mut(at).and_then(|all| all.get_mut(*position))
                     {
                         commit.acknowledged = Some((*time_ns, *index));
+                        commit.may_repeat = reordered
+                            .iter()
+                            .any(|window| window.start < *index && commit.sent < window.end);
                     }
                 }
             }
@@ -107,8 +115,9 @@ fn check_fetch(
         return;
     };
     // `last` supersedes every commit that was acknowledged before `last` was sent.
-    let may_hold =
-        |commit: &&Commit| commit.acknowledged.is_none_or(|(_, index)| index >= last.sent);
+    let may_hold = |commit: &&Commit| {
+        commit.may_repeat || commit.acknowledged.is_none_or(|(_, index)| index >= last.sent)
+    };
     let Some(found) = found else {
         if !retention.may_have_expired(last.sent_ns, fetch.time_ns) {
             lost(fetch, key, None, (last, last_index), findings);

@@ -97,7 +97,7 @@ pub enum BackendError {
 }
 
 /// Error reason for a backend that cannot proxy traffic between nodes.
-const NO_PROXIES: &str = "it does not support proxies between nodes";
+const NO_PROXIES: &str = "it does not support intercepting messages";
 
 /// Error reason for a backend that cannot intercept file system calls.
 const NO_FILE_CALLS: &str = "it does not support intercepting file system calls";

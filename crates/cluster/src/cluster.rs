@@ -21,7 +21,7 @@ use crate::file_calls::{AtCall, AwaitedCalls, CallMet, CutPower, Side};
 use crate::network::Network;
 use crate::node::{NodeName, NodeSpec, Role};
 use crate::probe::{self, RecoveryReport, RecoveryWait, View};
-use crate::relay::{Relays, Rule, Stopped};
+use crate::relay::{ClientProxies, ClientRules, Relays, Rule, Stopped};
 use crate::system::{System, SystemError};
 
 /// Timeout for a killed process to exit. Tearing down a large address space takes time.
@@ -40,8 +40,16 @@ pub struct Cluster {
     keys: Vec<Key>,
     disks: Option<Arc<Disks>>,
     relays: Option<Relays>,
+    client_proxies: Option<ClientProxies>,
     /// Nodes that had a process killed externally, with a description of each incident.
     killed_by_others: Mutex<BTreeMap<NodeName, String>>,
+}
+
+fn no_proxies() -> BackendError {
+    BackendError::Failed {
+        context: "cannot intercept messages".to_owned(),
+        reason: "the cluster has no proxies; start it with `cluster up --intercept`".to_owned(),
+    }
 }
 
 impl Cluster {
@@ -74,7 +82,17 @@ impl Cluster {
         let network = Network::new(Arc::clone(&backend), by_name, driver);
         let killed_by_others = Mutex::default();
         let (disks, relays) = (None, None);
-        Ok(Self { system, backend, nodes, network, keys, disks, relays, killed_by_others })
+        Ok(Self {
+            system,
+            backend,
+            nodes,
+            network,
+            keys,
+            disks,
+            relays,
+            client_proxies: None,
+            killed_by_others,
+        })
     }
 
     /// Gives every node a dedicated disk for power loss faults. If `slowed` is set, the disks also
@@ -98,6 +116,20 @@ impl Cluster {
         Ok(())
     }
 
+    /// Installs proxies between clients and brokers. Call it before any client connects.
+    ///
+    /// # Errors
+    /// Returns [`BackendError::Unsupported`] if the backend cannot proxy traffic.
+    pub async fn install_client_proxies(&mut self) -> Result<(), BackendError> {
+        self.client_proxies = Some(ClientProxies::install(&self.backend, &self.nodes).await?);
+        Ok(())
+    }
+
+    /// Returns the interception rules for client connections. Fails if they are not proxied.
+    pub fn client_rules(&self) -> Result<&ClientRules, BackendError> {
+        self.client_proxies.as_ref().map(|proxies| &*proxies.rules).ok_or_else(no_proxies)
+    }
+
     /// Subscribes to the controller's responses to ISR changes. Supports one subscriber. Returns
     /// `None` if no proxies are installed.
     pub fn isr_changes(&self) -> Option<UnboundedReceiver<IsrChangeValue>> {
@@ -113,7 +145,10 @@ impl Cluster {
     /// Returns the number of messages that rule `id` has intercepted. Fails if no proxies are
     /// installed.
     pub fn intercepted(&self, id: u64) -> Result<Stopped, BackendError> {
-        Ok(self.relays()?.stopped(id))
+        match self.client_rules().ok().and_then(|rules| rules.intercepted(id)) {
+            Some(stopped) => Ok(Stopped { stopped, repeated: 0 }),
+            None => Ok(self.relays()?.stopped(id)),
+        }
     }
 
     /// Removes rule `id` and returns the number of messages it intercepted. Fails if no proxies are
@@ -127,10 +162,7 @@ impl Cluster {
     }
 
     fn relays(&self) -> Result<&Relays, BackendError> {
-        self.relays.as_ref().ok_or_else(|| BackendError::Failed {
-            context: "cannot intercept messages".to_owned(),
-            reason: "the cluster was created without proxies between its nodes".to_owned(),
-        })
+        self.relays.as_ref().ok_or_else(no_proxies)
     }
 
     /// Simulates a simultaneous power loss on `nodes`: discards their unsynced writes and kills

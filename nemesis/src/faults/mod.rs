@@ -12,6 +12,7 @@ pub(crate) mod disk_error;
 pub(crate) mod disk_full;
 pub(crate) mod impair;
 pub(crate) mod intercept;
+pub(crate) mod intercept_clients;
 pub(crate) mod io_error_at;
 pub(crate) mod kill;
 pub(crate) mod partition;

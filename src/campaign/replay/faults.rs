@@ -130,6 +130,7 @@ fn convert(note: &Note, aliases: &Aliases) -> Vec<(String, String)> {
             };
             return cuts(value, aliases).into_iter().map(impair).collect();
         }
+        "intercept-clients" => return interception(value, aliases).into_iter().collect(),
         "slow" => format!("throttle {nodes} to {}kbit", value["kbit_per_s"]),
         "clock" => match value["offset_ms"].as_i64() {
             Some(offset_ms) => format!("set-clock {nodes} by {offset_ms:+}ms"),
@@ -142,6 +143,14 @@ fn convert(note: &Note, aliases: &Aliases) -> Vec<(String, String)> {
     };
     let Ok(fault) = note.function.parse::<FaultKind>() else { return Vec::new() };
     vec![(step, format!("{} {nodes}", fault.spec().heal_name))]
+}
+
+/// Returns the step that recreates an interception rule, paired with its `release` step.
+fn interception(value: &Json, aliases: &Aliases) -> Option<(String, String)> {
+    let rule = nemesis::spaced(value["messages"].as_str()?);
+    let step = rule.split_whitespace().map(|word| aliases.of(word)).collect::<Vec<_>>().join(" ");
+    let release = format!("release {}", FaultStep::try_from(step.clone()).ok()?.label());
+    Some((step, release))
 }
 
 /// Returns the steps that recreate a network partition, each paired with its `unblock` step.

@@ -162,10 +162,10 @@ pub(crate) fn dropped_at(
                 ]);
             }
             (Endpoint::Clients, to) if to == here => {
-                dropped.arriving.extend(of_clients(Port::To(CLIENT_PORT)));
+                dropped.arriving.extend(of_clients(Port::To));
             }
             (from, Endpoint::Clients) if from == here => {
-                dropped.leaving.extend(of_clients(Port::From(CLIENT_PORT)));
+                dropped.leaving.extend(of_clients(Port::From));
             }
             _ => {}
         }
@@ -173,8 +173,11 @@ pub(crate) fn dropped_at(
     dropped
 }
 
-fn of_clients(port: Port) -> impl Iterator<Item = Packets> {
-    Protocol::ALL.into_iter().map(move |protocol| Packets::default().on(protocol, port))
+/// Matches a node's client listener and its proxy, whose port the node's filters see after NAT.
+pub(super) fn of_clients(port: fn(u16) -> Port) -> impl Iterator<Item = Packets> {
+    let direct = Protocol::ALL.map(|protocol| Packets::default().on(protocol, port(CLIENT_PORT)));
+    let proxied = Packets::default().on(Protocol::Tcp, port(CLIENT_PORT + RELAY_DISTANCE));
+    direct.into_iter().chain([proxied])
 }
 
 #[cfg(test)]
@@ -251,8 +254,14 @@ mod tests {
     fn client_cut_matches_client_port_in_both_directions() {
         let cuts = BTreeSet::from(Cut::both(Endpoint::Clients, Endpoint::Node(NodeName::new(3))));
         let dropped = dropped_at(NodeName::new(3), &cuts, &addresses());
-        assert_eq!(words(&dropped.arriving), ["tcp to port 9092", "udp to port 9092"]);
-        assert_eq!(words(&dropped.leaving), ["tcp from port 9092", "udp from port 9092"]);
+        assert_eq!(
+            words(&dropped.arriving),
+            ["tcp to port 9092", "udp to port 9092", "tcp to port 9192"]
+        );
+        assert_eq!(
+            words(&dropped.leaving),
+            ["tcp from port 9092", "udp from port 9092", "tcp from port 9192"]
+        );
         assert_eq!(dropped_at(NodeName::new(1), &cuts, &addresses()), Dropped::default());
     }
 }

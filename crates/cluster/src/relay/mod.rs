@@ -5,8 +5,11 @@
 //! controller listeners to a proxy in the driver. The proxy forwards whole messages in order, so a
 //! held message blocks its connection, as a lost packet would. A node's connections to itself
 //! bypass the proxy, and traffic that does not come from a node is forwarded unchanged.
+//! `clients/` does the same for the client listeners.
 
+mod clients;
 mod isr_changes;
+mod listener;
 mod reject;
 mod rule;
 
@@ -14,7 +17,6 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use bytes::Bytes;
 use history::IsrChangeValue;
@@ -22,25 +24,21 @@ use kafka_protocol::messages::ApiKey;
 use serde::Serialize;
 use tokio::io::{AsyncWriteExt, BufReader, copy_bidirectional};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
-use tokio::time::sleep;
 use tracing::debug;
 use wire::frame;
 
 use crate::backend::{Backend, BackendError};
-use crate::node::{BROKER_PORT, CONTROLLER_PORT, NodeName, NodeSpec, RELAY_DISTANCE};
+use crate::node::{BROKER_PORT, CONTROLLER_PORT, NodeName, NodeSpec};
 use isr_changes::{IsrChanges, TrackedRequest};
+use listener::{Accepted, MAX_FRAME_BYTES, ProxyListener, write_frame};
 use rule::{Envelope, matching_rule};
 
+pub(crate) use clients::ClientProxies;
+pub use clients::{ClientAction, ClientApi, ClientRule, ClientRules, ErrorCode, Released};
 pub use rule::{Message, Refusal, RelayAction, Rule, Side};
-
-const MAX_FRAME_BYTES: u32 = 256 * 1024 * 1024;
-const BACKLOG: u32 = 128;
-/// Backoff after `accept` fails, typically because too many connections are open.
-const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
 /// The proxies of all nodes in a cluster.
 pub(crate) struct Relays {
@@ -49,7 +47,6 @@ pub(crate) struct Relays {
 }
 
 struct Shared {
-    backend: Arc<dyn Backend>,
     names: BTreeMap<Ipv4Addr, NodeName>,
     rules: watch::Sender<BTreeMap<u64, Rule>>,
     /// Counters by rule id.
@@ -139,7 +136,6 @@ impl Relays {
         nodes: &[NodeSpec],
     ) -> Result<Self, BackendError> {
         let shared = Arc::new(Shared {
-            backend: Arc::clone(backend),
             names: nodes.iter().map(|node| (node.address, node.name)).collect(),
             rules: watch::Sender::new(BTreeMap::new()),
             counters: Mutex::default(),
@@ -150,10 +146,8 @@ impl Relays {
             let broker = node.role.is_broker().then_some(BROKER_PORT);
             let controller = node.role.is_controller().then_some(CONTROLLER_PORT);
             for port in broker.into_iter().chain(controller) {
-                let listener = listen(&**backend, node, port + RELAY_DISTANCE).await?;
-                backend.redirect(node.name, port, port + RELAY_DISTANCE).await?;
-                let upstream = Upstream { node: node.name, address: (node.address, port).into() };
-                tasks.spawn(accept_loop(Arc::clone(&shared), listener, upstream));
+                let listener = ProxyListener::bind(backend, node, port).await?;
+                tasks.spawn(listener.serve(Arc::clone(&shared), proxy_connection));
             }
         }
         Ok(Self { shared, _tasks: tasks })
@@ -186,66 +180,15 @@ impl Relays {
     }
 }
 
-/// The upstream listener of a proxy.
-#[derive(Clone, Copy)]
-struct Upstream {
-    node: NodeName,
-    address: SocketAddr,
-}
-
-async fn listen(
-    backend: &dyn Backend,
-    node: &NodeSpec,
-    port: u16,
-) -> Result<TcpListener, BackendError> {
-    let socket = backend.open_tcp(node.name).await?;
-    let bound = socket
-        .set_reuseaddr(true)
-        .and_then(|()| socket.bind((node.address, port).into()))
-        .and_then(|()| socket.listen(BACKLOG));
-    bound.map_err(|error| BackendError::Failed {
-        context: format!("cannot start a proxy for port {port} of {}", node.name),
-        reason: error.to_string(),
-    })
-}
-
-async fn accept_loop(shared: Arc<Shared>, listener: TcpListener, upstream: Upstream) {
-    let mut connections = JoinSet::new();
-    loop {
-        tokio::select! {
-            accepted = listener.accept() => match accepted {
-                Ok((stream, from)) => {
-                    connections.spawn(proxy_connection(Arc::clone(&shared), stream, from, upstream));
-                }
-                Err(error) => {
-                    debug!(%error, "proxy failed to accept a connection");
-                    sleep(ACCEPT_BACKOFF).await;
-                }
-            },
-            Some(_) = connections.join_next() => {}
-        }
-    }
-}
-
 /// Proxies one connection until both sides have closed it.
-async fn proxy_connection(
-    shared: Arc<Shared>,
-    mut client: TcpStream,
-    from: SocketAddr,
-    upstream: Upstream,
-) {
+async fn proxy_connection(shared: Arc<Shared>, accepted: Accepted) {
+    let Accepted { mut client, from, mut server, node } = accepted;
     let SocketAddr::V4(peer) = from else { return };
-    // If the node is down, connecting fails and the incoming connection is closed.
-    let Ok(socket) = shared.backend.open_tcp(upstream.node).await else { return };
-    let Ok(mut server) = socket.connect(upstream.address).await else { return };
-    if client.set_nodelay(true).and_then(|()| server.set_nodelay(true)).is_err() {
-        return;
-    }
     let Some(peer) = shared.names.get(peer.ip()).copied() else {
         // Rules apply only between nodes. Other connections, such as probes of a controller, are
         // forwarded unchanged.
         let result = copy_bidirectional(&mut client, &mut server).await;
-        debug!(%from, node = %upstream.node, ?result, "pass-through connection closed");
+        debug!(%from, %node, ?result, "pass-through connection closed");
         return;
     };
     let (client_read, client_write) = client.into_split();
@@ -253,7 +196,7 @@ async fn proxy_connection(
     let connection = ProxiedConnection {
         shared,
         peer,
-        node: upstream.node,
+        node,
         in_flight: Mutex::default(),
         client: tokio::sync::Mutex::new(client_write),
     };
@@ -263,7 +206,7 @@ async fn proxy_connection(
         connection.forward_responses(BufReader::new(server_read))
     );
     if let Err(error) = result {
-        debug!(%peer, node = %upstream.node, %error, "proxied connection failed");
+        debug!(%peer, %node, %error, "proxied connection failed");
     }
 }
 
@@ -353,10 +296,6 @@ fn parse_request_header(frame: &Bytes) -> io::Result<(i16, i32)> {
         Some(&[a, b, _, _, n @ ..]) => Ok((i16::from_be_bytes([a, b]), i32::from_be_bytes(n))),
         None => Err(io::Error::other("truncated request header")),
     }
-}
-
-async fn write_frame(to: &mut OwnedWriteHalf, frame: &Bytes) -> io::Result<()> {
-    to.write_all(&frame::encode(frame)?).await
 }
 
 #[cfg(test)]

@@ -147,7 +147,14 @@ fn summary(step: &str, outcomes: &[Outcome]) -> Result<String, String> {
     let succeeded =
         |outcome: &&Outcome| matches!(outcome.status, Status::Installed | Status::Healed);
     match outcomes.iter().find(|outcome| !succeeded(outcome)) {
-        None => Ok(step.to_owned()),
+        None => {
+            let evidence = outcomes.iter().flat_map(|outcome| outcome.evidence.values());
+            let counts = evidence.filter_map(|evidence| evidence["intercepted"].as_u64());
+            Ok(match counts.reduce(u64::saturating_add) {
+                Some(count) => format!("{step} (client messages intercepted: {count})"),
+                None => step.to_owned(),
+            })
+        }
         Some(other) => {
             let problems = other.problems.iter().map(|(target, why)| match target.as_str() {
                 "all" => why.clone(),

@@ -9,6 +9,7 @@ use cluster::docker::Lifetime;
 use cluster::namespaces::sandbox;
 use cluster::probe::TopicSpec;
 use cluster::{Cluster, Status};
+use nemesis::Needs;
 use tracing::info;
 
 use super::control;
@@ -72,6 +73,15 @@ pub(super) fn keep_in_docker(
 pub(super) fn manual_plan(args: &ClusterUpArgs) -> Result<ClusterPlan, Failure> {
     let mut plan = ClusterPlan::from_args(&args.cluster)?;
     topics(&args.topic, plan.brokers)?;
+    if args.intercept {
+        if plan.backend != BackendKind::Namespaces {
+            return Err(Failure::usage("--intercept needs --backend namespaces"));
+        }
+        plan.client_proxies = true;
+        if plan.system.definition().check_prerequisite(Needs::Relays).is_ok() {
+            plan.node_needs.insert(Needs::Relays);
+        }
+    }
     let on_first_use = "auto.create.topics.enable".to_owned();
     plan.system_config.entry(on_first_use).or_insert_with(|| "true".to_owned());
     Ok(plan)

@@ -15,11 +15,11 @@ pub use impairer::{Done, Impairer};
 pub use impairment::Impairment;
 pub use measure::Measured;
 
-use super::cut::{Cut, Endpoint};
+use super::cut::{Cut, Endpoint, of_clients};
 use super::link_probe::{self, ProbeSocket};
 use crate::backend::{Backend, BackendError};
 use crate::node::{CLIENT_PORT, NodeName};
-use crate::packets::{Packets, Port, Protocol};
+use crate::packets::{Packets, Port};
 
 /// Returns the filters that match a sender's packets to these endpoints.
 pub(super) fn matches(
@@ -37,14 +37,14 @@ pub(super) fn matches(
         let Some(there) = address.map(Packets::to) else { continue };
         // Match clients by port, because they share the driver's address with the probes.
         let port = match (from, end) {
-            (Endpoint::Clients, _) => Port::To(CLIENT_PORT),
-            (_, Endpoint::Clients) => Port::From(CLIENT_PORT),
+            (Endpoint::Clients, _) => Port::To,
+            (_, Endpoint::Clients) => Port::From,
             _ => {
                 all.push(there);
                 continue;
             }
         };
-        all.extend(Protocol::ALL.map(|protocol| there.on(protocol, port)));
+        all.extend(of_clients(port).map(|packets| Packets { port: packets.port, ..there }));
     }
     all
 }
@@ -93,11 +93,20 @@ mod tests {
         let (one, two) = (Endpoint::Node(node(1)), Endpoint::Node(node(2)));
         assert_eq!(
             of(one, &[two, Endpoint::Clients]),
-            ["to 10.0.0.12", "to 10.0.0.1, tcp from port 9092", "to 10.0.0.1, udp from port 9092"]
+            [
+                "to 10.0.0.12",
+                "to 10.0.0.1, tcp from port 9092",
+                "to 10.0.0.1, udp from port 9092",
+                "to 10.0.0.1, tcp from port 9192"
+            ]
         );
         assert_eq!(
             of(Endpoint::Clients, &[one]),
-            ["to 10.0.0.11, tcp to port 9092", "to 10.0.0.11, udp to port 9092"]
+            [
+                "to 10.0.0.11, tcp to port 9092",
+                "to 10.0.0.11, udp to port 9092",
+                "to 10.0.0.11, tcp to port 9192"
+            ]
         );
     }
 }

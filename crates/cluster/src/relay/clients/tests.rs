@@ -1,0 +1,195 @@
+use std::num::NonZeroU64;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use kafka_protocol::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::{
+    EndTxnRequest, OffsetCommitRequest, OffsetCommitResponse, ProduceRequest, ProduceResponse,
+    RequestHeader, ResponseHeader, TopicName, TransactionalId,
+};
+use kafka_protocol::protocol::{Decodable as _, Encodable as _, Request, StrBytes};
+use tokio::io::{AsyncWriteExt as _, BufReader};
+use tokio::net::{TcpListener, TcpStream};
+use wire::frame;
+
+use super::connection::ClientConnection;
+use super::error_response;
+use super::request::ClientRequest;
+use super::rule::{ClientAction, ClientRule};
+use super::rule_set::{ClientRules, Released};
+use crate::node::NodeName;
+use crate::relay::rule::Side;
+
+const BROKER: NodeName = NodeName::new(1);
+
+struct Peer(BufReader<TcpStream>);
+
+impl Peer {
+    async fn send(&mut self, payload: &[u8]) {
+        self.0.write_all(&frame::encode(payload).unwrap()).await.unwrap();
+    }
+
+    async fn receive(&mut self) -> Option<Bytes> {
+        let read = frame::read(&mut self.0, u32::MAX);
+        tokio::time::timeout(Duration::from_secs(60), read).await.unwrap().unwrap()
+    }
+}
+
+/// Proxies the next connection to the returned address. Also returns the broker's side of it.
+async fn proxy(rules: &Arc<ClientRules>) -> (String, Peer) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let server = TcpStream::connect(address).await.unwrap();
+    let broker = Peer(BufReader::new(listener.accept().await.unwrap().0));
+    let rules = Arc::clone(rules);
+    tokio::spawn(async move {
+        let client = listener.accept().await.unwrap().0;
+        ClientConnection { rules: &rules, broker: BROKER }.run(client, server).await
+    });
+    (address.to_string(), broker)
+}
+
+async fn connect(rules: &Arc<ClientRules>) -> (Peer, Peer) {
+    let (address, broker) = proxy(rules).await;
+    (Peer(BufReader::new(TcpStream::connect(address).await.unwrap())), broker)
+}
+
+/// Returns one rule, with ID 1, that intercepts one message after `skip`.
+fn rules(action: ClientAction, side: Side, api: &str, skip: u64) -> Arc<ClientRules> {
+    let (api, brokers, limit) = (api.parse().unwrap(), [BROKER].into(), NonZeroU64::new(1));
+    let rules = ClientRules::default();
+    rules.add(1, ClientRule { action, side, api, brokers, skip, limit });
+    Arc::new(rules)
+}
+
+fn encode<R: Request>(request: &R, version: i16) -> Bytes {
+    let mut bytes = BytesMut::new();
+    let header = RequestHeader::default().with_request_api_key(R::KEY).with_correlation_id(9);
+    header
+        .with_request_api_version(version)
+        .encode(&mut bytes, R::header_version(version))
+        .unwrap();
+    request.encode(&mut bytes, version).unwrap();
+    bytes.freeze()
+}
+
+fn produce(acks: i16) -> Bytes {
+    let partitions = vec![PartitionProduceData::default().with_index(4)];
+    let topics = vec![TopicProduceData::default().with_partition_data(partitions)];
+    encode(&ProduceRequest::default().with_acks(acks).with_topic_data(topics), 9)
+}
+
+fn timed_out() -> ClientAction {
+    ClientAction::Reject("REQUEST_TIMED_OUT".parse().unwrap())
+}
+
+fn assert_timed_out(mut response: Bytes) {
+    assert_eq!(ResponseHeader::decode(&mut response, 1).unwrap().correlation_id, 9);
+    let response = ProduceResponse::decode(&mut response, 9).unwrap();
+    let partition = &response.responses[0].partition_responses[0];
+    assert_eq!((partition.index, partition.error_code), (4, 7));
+}
+
+#[tokio::test]
+async fn detached_request_is_delivered_after_its_retry() {
+    let rules = rules(ClientAction::Detach, Side::Requests, "EndTxn", 0);
+    let request = encode(&EndTxnRequest::default(), 3);
+    let (mut client, mut first) = connect(&rules).await;
+    client.send(&request).await;
+    assert_eq!(client.receive().await, None);
+    drop(client);
+
+    let (mut client, mut second) = connect(&rules).await;
+    client.send(&request).await;
+    assert_eq!(second.receive().await.unwrap(), request);
+    assert!(first.0.get_ref().try_read(&mut [0]).is_err(), "the original is still held");
+
+    let (released, ()) = tokio::join!(rules.release(1), async {
+        assert_eq!(first.receive().await.unwrap(), request);
+        first.send(b"late").await;
+    });
+    assert_eq!(released, Released { intercepted: 1, pending: 0 });
+    assert_eq!(first.receive().await, None);
+}
+
+#[tokio::test]
+async fn delayed_request_is_delivered_after_client_disconnects() {
+    let rules = rules(ClientAction::Delay(Duration::from_millis(20)), Side::Requests, "any", 0);
+    let (mut client, mut broker) = connect(&rules).await;
+    client.send(&produce(1)).await;
+    drop(client);
+    assert_eq!(broker.receive().await, Some(produce(1)));
+    assert_eq!(rules.intercepted(1), Some(1));
+}
+
+#[tokio::test]
+async fn rejection_follows_earlier_responses_and_skips_acks_zero() {
+    let (mut client, mut broker) = connect(&rules(timed_out(), Side::Requests, "Produce", 2)).await;
+    for acks in [0, 1, -1, 0] {
+        client.send(&produce(acks)).await;
+    }
+    for acks in [0, 1, 0] {
+        assert_eq!(broker.receive().await, Some(produce(acks)));
+    }
+    broker.send(b"earlier").await;
+    assert_eq!(client.receive().await.unwrap(), "earlier");
+    assert_timed_out(client.receive().await.unwrap());
+}
+
+#[tokio::test]
+async fn response_is_replaced_or_dropped_after_broker_handled_request() {
+    for action in [timed_out(), ClientAction::Drop] {
+        let (mut client, mut broker) = connect(&rules(action, Side::Answers, "Produce", 0)).await;
+        client.send(&produce(1)).await;
+        assert_eq!(broker.receive().await, Some(produce(1)));
+        broker.send(b"written").await;
+        match client.receive().await {
+            Some(response) => assert_timed_out(response),
+            None => assert_eq!(action, ClientAction::Drop),
+        }
+    }
+}
+
+#[tokio::test]
+async fn wire_client_is_exempt() {
+    let rules = rules(ClientAction::Drop, Side::Requests, "any", 0);
+    let (address, mut broker) = proxy(&rules).await;
+    tokio::spawn(async move { wire::Connection::open(&address).await.map(drop) });
+    assert!(broker.receive().await.is_some());
+    assert_eq!(rules.intercepted(1), Some(0));
+}
+
+#[test]
+fn offset_commit_v10_is_rejected_by_topic_id() {
+    // With its length, a name of 15 bytes takes the place of a topic ID.
+    let topic = OffsetCommitRequestTopic::default()
+        .with_name(TopicName("fifteen-letters".into()))
+        .with_partitions(vec![OffsetCommitRequestPartition::default().with_partition_index(4)]);
+    let commit =
+        OffsetCommitRequest::default().with_member_id("m".into()).with_topics(vec![topic; 2]);
+    let mut request = ClientRequest::parse(&encode(&commit, 9)).unwrap();
+    request.header.request_api_version = 10;
+    let mut response = error_response::build(&request, 16).unwrap();
+    ResponseHeader::decode(&mut response, 1).unwrap();
+    let topic = &OffsetCommitResponse::decode(&mut response, 10).unwrap().topics[1];
+    assert_eq!(topic.topic_id.as_bytes(), b"\x10fifteen-letters");
+    assert_eq!((topic.partitions[0].partition_index, topic.partitions[0].error_code), (4, 16));
+}
+
+#[test]
+fn acks_is_found_after_any_transactional_id() {
+    for version in 3..=13 {
+        for length in [None, Some(0), Some(5), Some(300)] {
+            for acks in [-1, 0, 1] {
+                let id = length.map(|n| TransactionalId(StrBytes::from_string("x".repeat(n))));
+                let request = ProduceRequest::default().with_transactional_id(id).with_acks(acks);
+                let parsed = ClientRequest::parse(&encode(&request, version)).unwrap();
+                assert_eq!(parsed.expects_response(), acks != 0, "v{version}, {length:?}");
+            }
+        }
+    }
+}

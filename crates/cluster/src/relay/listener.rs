@@ -1,0 +1,105 @@
+//! Accepts the connections for one of a node's ports, and connects each to the node itself.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::io::AsyncWriteExt as _;
+use tokio::net::tcp::OwnedWriteHalf;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+use tracing::debug;
+use wire::frame;
+
+use crate::backend::{Backend, BackendError};
+use crate::node::{NodeName, NodeSpec, RELAY_DISTANCE};
+
+pub(super) const MAX_FRAME_BYTES: u32 = 256 * 1024 * 1024;
+const BACKLOG: u32 = 128;
+/// Backoff after `accept` fails, typically because too many connections are open.
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
+
+/// Both sides of a proxied connection.
+pub(super) struct Accepted {
+    pub(super) client: TcpStream,
+    pub(super) from: SocketAddr,
+    pub(super) server: TcpStream,
+    pub(super) node: NodeName,
+}
+
+pub(super) struct ProxyListener {
+    listener: TcpListener,
+    upstream: Upstream,
+}
+
+#[derive(Clone)]
+struct Upstream {
+    backend: Arc<dyn Backend>,
+    node: NodeName,
+    address: SocketAddr,
+}
+
+impl ProxyListener {
+    /// Listens in the node's network namespace and redirects new connections for `port` there.
+    pub(super) async fn bind(
+        backend: &Arc<dyn Backend>,
+        node: &NodeSpec,
+        port: u16,
+    ) -> Result<Self, BackendError> {
+        let socket = backend.open_tcp(node.name).await?;
+        let listener = socket
+            .set_reuseaddr(true)
+            .and_then(|()| socket.bind((node.address, port + RELAY_DISTANCE).into()))
+            .and_then(|()| socket.listen(BACKLOG))
+            .map_err(|error| BackendError::Failed {
+                context: format!("cannot start a proxy for port {port} of {}", node.name),
+                reason: error.to_string(),
+            })?;
+        backend.redirect(node.name, port, port + RELAY_DISTANCE).await?;
+        let (backend, address) = (Arc::clone(backend), (node.address, port).into());
+        Ok(Self { listener, upstream: Upstream { backend, node: node.name, address } })
+    }
+
+    /// Runs `proxy` for each connection, until the future is dropped.
+    pub(super) async fn serve<S, F>(self, state: Arc<S>, proxy: fn(Arc<S>, Accepted) -> F)
+    where
+        S: Send + Sync + 'static,
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let mut connections = JoinSet::new();
+        loop {
+            match self.listener.accept().await {
+                Ok((client, from)) => {
+                    let (upstream, state) = (self.upstream.clone(), Arc::clone(&state));
+                    connections.spawn(async move {
+                        if let Some(accepted) = upstream.connect(client, from).await {
+                            proxy(state, accepted).await;
+                        }
+                    });
+                }
+                Err(error) => {
+                    debug!(%error, "proxy failed to accept a connection");
+                    sleep(ACCEPT_BACKOFF).await;
+                }
+            }
+            while connections.try_join_next().is_some() {}
+        }
+    }
+}
+
+impl Upstream {
+    /// Returns `None`, which closes `client`, if the node is down.
+    async fn connect(&self, client: TcpStream, from: SocketAddr) -> Option<Accepted> {
+        let socket = self.backend.open_tcp(self.node).await.ok()?;
+        let server = socket.connect(self.address).await.ok()?;
+        client.set_nodelay(true).and_then(|()| server.set_nodelay(true)).ok()?;
+        Some(Accepted { client, from, server, node: self.node })
+    }
+}
+
+pub(super) async fn write_frame(to: &mut OwnedWriteHalf, frame: &Bytes) -> io::Result<()> {
+    to.write_all(&frame::encode(frame)?).await
+}

@@ -1,0 +1,179 @@
+//! Holds, delays, drops or rejects selected messages between clients and brokers.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use cluster::Cluster;
+use cluster::relay::{ClientAction, ClientApi, ClientRule, Side};
+use history::Effect;
+use rand::RngExt as _;
+use serde_json::{Value, json};
+
+use crate::fault::Fault;
+use crate::form::{Arguments, Constructor, StepForm, constructor};
+use crate::outcome::{Outcome, TargetResults};
+use crate::selector::Selector;
+use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Sampler, Victims};
+use crate::target::TargetError;
+
+pub(crate) static FAULT: FaultSpec = FaultSpec {
+    name: "intercept-clients",
+    heal_name: "let-through",
+    sentence: "Hold, delay, drop or reject the clients' Produce, Fetch or OffsetCommit requests, or \
+        their responses (namespaces only). Healed by releasing them.",
+    effects: &[Effect::InterceptedRequests],
+    needs: Needs::Namespaces,
+    victims: Victims::Target,
+    healed_by: HealedBy::Words("let-through"),
+    steps: &[
+        StepForm {
+            pattern: "hold MESSAGES from ENDS to ENDS [after N] [first COUNT]",
+            read: |args| step(parse(ClientAction::Hold, args)?),
+        },
+        StepForm {
+            pattern: "detach MESSAGES from ENDS to ENDS [after N] [first COUNT]",
+            read: |args| step(parse(ClientAction::Detach, args)?),
+        },
+        StepForm {
+            pattern: "lose MESSAGES from ENDS to ENDS [after N] [first COUNT]",
+            read: |args| step(parse(ClientAction::Drop, args)?),
+        },
+        StepForm {
+            pattern: "delay MESSAGES from ENDS to ENDS by TIME [after N] [first COUNT]",
+            read: |args| {
+                let time = args.named("TIME").unwrap_or_default();
+                let time = humantime::parse_duration(time)
+                    .map_err(|_| format!("expected a duration such as 300ms, got `{time}`"))?;
+                step(parse(ClientAction::Delay(time), args)?)
+            },
+        },
+        StepForm {
+            pattern: "refuse MESSAGES from ENDS to ENDS with ERROR [after N] [first COUNT]",
+            read: |args| {
+                let error = args.named("ERROR").unwrap_or_default().parse()?;
+                step(parse(ClientAction::Reject(error), args)?)
+            },
+        },
+    ],
+    by_schedule: Some(sample),
+    heal_fallback: HealFallback::Nothing,
+};
+
+/// Produce is listed twice because its retries can violate the most guarantees.
+const RANDOM_APIS: [ClientApi; 4] =
+    [ClientApi::PRODUCE, ClientApi::PRODUCE, ClientApi::FETCH, ClientApi::OFFSET_COMMIT];
+
+fn sample(sampler: &mut Sampler<'_>) -> Result<Box<dyn Fault>, TargetError> {
+    let brokers = sampler.nodes()?;
+    let rng = &mut *sampler.rng;
+    let api = RANDOM_APIS[rng.random_range(0..RANDOM_APIS.len())];
+    let side = if rng.random_bool(0.5) { Side::Requests } else { Side::Answers };
+    let errors = api.transient_errors(side);
+    let action = match rng.random_range(0..5) {
+        0 if side == Side::Requests => ClientAction::Detach,
+        0 | 1 => ClientAction::Hold,
+        2 => ClientAction::Delay(Duration::from_millis(rng.random_range(50..=1500))),
+        3 => ClientAction::Drop,
+        _ => ClientAction::Reject(errors[rng.random_range(0..errors.len())]),
+    };
+    // With a limit, retries succeed and overtake the held messages.
+    let limit = rng.random_range(1..=5_u64).try_into().ok().filter(|_| rng.random_bool(0.5));
+    let rule = ClientRule { action, side, api, brokers, skip: 0, limit };
+    Ok(Box::new(InterceptClients { id: sampler.id, rule }))
+}
+
+/// Parses a step's arguments into a rule without brokers, which are resolved when the step runs.
+fn parse(action: ClientAction, args: &Arguments) -> Result<ClientRule, String> {
+    let messages = args.word(0);
+    let (side, api) = match messages.split_once(' ') {
+        None => (Side::Requests, messages),
+        Some(("requests", api)) => (Side::Requests, api),
+        Some(("answers", api)) => (Side::Answers, api),
+        Some((other, _)) => {
+            return Err(format!("expected `requests` or `responses`, got `{other}`"));
+        }
+    };
+    match (side, args.who.as_slice()) {
+        (Side::Requests, [clients, brokers]) | (Side::Answers, [brokers, clients])
+            if *clients == [Selector::Clients] && !brokers.contains(&Selector::Clients) => {}
+        _ => {
+            return Err("expected `requests API from clients to NODES` or `responses API from \
+                        NODES to clients`"
+                .into());
+        }
+    }
+    let api = api.parse()?;
+    if matches!(action, ClientAction::Reject(_)) && ClientApi::rejectable().all(|it| it != api) {
+        return Err(format!("only these APIs can be rejected: {}", list(ClientApi::rejectable())));
+    }
+    if action == ClientAction::Detach && side == Side::Answers {
+        return Err("only requests can be detached; use `drop` for responses".into());
+    }
+    let skip = args.named("N").map_or(Ok(0), str::parse);
+    let skip = skip.map_err(|_| "`after` takes a number of messages")?;
+    let limit = args.named("COUNT").map(str::parse).transpose();
+    let limit = limit.map_err(|_| "`first` takes a positive number and must end the step")?;
+    Ok(ClientRule { action, side, api, brokers: BTreeSet::new(), skip, limit })
+}
+
+fn step(rule: ClientRule) -> Result<Constructor, String> {
+    constructor(move |step| {
+        let brokers = &step.nodes_at(0) | &step.nodes_at(1);
+        InterceptClients { id: step.id, rule: ClientRule { brokers, ..rule } }
+    })
+}
+
+/// Fails if the step injects an error that a correct broker would not return.
+pub(crate) fn check_error_is_transient(args: &Arguments) -> Result<(), String> {
+    let Some(error) = args.named("ERROR").map(str::parse).transpose()? else { return Ok(()) };
+    let ClientRule { api, side, .. } = parse(ClientAction::Reject(error), args)?;
+    let transient = api.transient_errors(side);
+    if transient.contains(&error) {
+        return Ok(());
+    }
+    Err(format!(
+        "the checkers would blame the broker for {error}, so only `highwater cluster step` accepts \
+         it; use one of {}",
+        list(transient)
+    ))
+}
+
+fn list(items: impl IntoIterator<Item = impl ToString>) -> String {
+    items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(", ")
+}
+
+struct InterceptClients {
+    id: u64,
+    rule: ClientRule,
+}
+
+#[async_trait]
+impl Fault for InterceptClients {
+    fn victims(&self) -> Value {
+        json!({
+            "messages": self.rule.to_string(),
+            "reorders_requests": self.rule.reorders_requests(),
+        })
+    }
+
+    async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
+        let mut brokers = cluster.nodes().iter().filter(|node| node.role.is_broker());
+        if !brokers.any(|node| self.rule.brokers.contains(&node.name)) {
+            return Outcome::skipped("none of the nodes is a broker");
+        }
+        let added = cluster.client_rules().map(|rules| rules.add(self.id, self.rule.clone()));
+        let mut results = TargetResults::default();
+        let installed = results.add(&"clients", added.map(|()| json!("active")));
+        Outcome::of_injection(results, installed)
+    }
+
+    async fn heal(&mut self, cluster: &Arc<Cluster>) -> Outcome {
+        let released = async { Ok(json!(cluster.client_rules()?.release(self.id).await)) };
+        let released: Result<Value, cluster::BackendError> = released.await;
+        let mut results = TargetResults::default();
+        results.add(&"clients", released);
+        Outcome::of_heal(results)
+    }
+}
