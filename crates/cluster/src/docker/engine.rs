@@ -11,11 +11,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::time::timeout;
 
+use super::endpoint::DockerEnv;
 use super::engine_error::EngineError;
 use super::stream::Lines;
 
-/// Socket used if `DOCKER_HOST` is unset.
-const DEFAULT_SOCKET: &str = "/var/run/docker.sock";
 /// Minimum supported API version (Docker 20.10).
 const OLDEST_API: (u32, u32) = (1, 41);
 /// Newest API version that this client was written for. A newer one is used only if the engine
@@ -72,12 +71,12 @@ struct Security {
 }
 
 impl Engine {
-    /// Connects to the engine at `DOCKER_HOST` (`unix://…`) or `/var/run/docker.sock`.
+    /// Connects to the engine at `DOCKER_HOST` (`unix://…`), or that of the Docker context.
     ///
     /// # Errors
     /// [`EngineError::Unreachable`] or [`EngineError::Unsuitable`], each with a remedy.
     pub async fn connect() -> Result<Self, EngineError> {
-        Self::connect_to(&socket_path(std::env::var("DOCKER_HOST").ok())?).await
+        Self::connect_to(&DockerEnv::current().socket()?).await
     }
 
     /// Connects to the engine at `socket`.
@@ -294,21 +293,6 @@ impl Engine {
     }
 }
 
-/// Parses `DOCKER_HOST` into a socket path.
-fn socket_path(docker_host: Option<String>) -> Result<PathBuf, EngineError> {
-    match docker_host.filter(|host| !host.is_empty()) {
-        None => Ok(DEFAULT_SOCKET.into()),
-        Some(host) => match host.strip_prefix("unix://") {
-            Some(path) if path.starts_with('/') => Ok(path.into()),
-            _ => Err(EngineError::Unsuitable {
-                reason: format!("DOCKER_HOST is `{host}`"),
-                remedy: "Only a local Docker engine is supported: set DOCKER_HOST=unix:///path, or unset it."
-                    .into(),
-            }),
-        },
-    }
-}
-
 /// Negotiates the API version.
 fn negotiate_api(found: &Version) -> Result<String, EngineError> {
     let newest_there = parse_api(&found.newest_api);
@@ -427,18 +411,6 @@ mod tests {
         let error = negotiate_api(&version("1.39", "1.12")).unwrap_err();
         assert!(error.to_string().contains("Docker 20.10"), "{error}");
         assert!(negotiate_api(&version("", "")).is_err());
-    }
-
-    #[test]
-    fn docker_host_must_be_a_unix_socket() {
-        assert_eq!(socket_path(None).unwrap(), Path::new(DEFAULT_SOCKET));
-        assert_eq!(socket_path(Some(String::new())).unwrap(), Path::new(DEFAULT_SOCKET));
-        assert_eq!(
-            socket_path(Some("unix:///run/d.sock".into())).unwrap(),
-            Path::new("/run/d.sock")
-        );
-        let error = socket_path(Some("tcp://10.0.0.1:2375".into())).unwrap_err();
-        assert!(error.to_string().contains("tcp://10.0.0.1:2375"), "{error}");
     }
 
     #[tokio::test]

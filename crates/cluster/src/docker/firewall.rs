@@ -1,7 +1,7 @@
 //! Operations inside a container's network namespace. They require root.
 
-use std::io;
 use std::net::{Ipv4Addr, UdpSocket};
+use std::{fs, io};
 
 use nix::unistd::geteuid;
 use tokio::task::spawn_blocking;
@@ -78,9 +78,24 @@ impl ContainerNetwork<'_> {
             return Ok(None);
         };
         let opened = NetworkNamespace::of_process(pid);
+        let read = |file| fs::read_to_string(format!("/proc/{pid}/{file}")).unwrap_or_default();
+        let is_local = is_in_container(self.container, &read("cgroup"), &read("mountinfo"));
         // Check again, because the pid may have been reused before the namespace was opened.
         if self.pid().await? != Some(pid) {
             return Ok(None);
+        }
+        if !is_local {
+            return Err(BackendError::Unsupported {
+                backend: "docker",
+                reason: format!(
+                    "Docker reports pid {pid} for {}, but no process of that container has this \
+                     pid here",
+                    self.node
+                ),
+                remedy: "The engine must share this host and pid namespace, unlike Docker Desktop \
+                         or a forwarded socket. Run on its host, or use --backend namespaces."
+                    .into(),
+            });
         }
         opened.map(Some).map_err(|error| {
             let reason = format!("cannot open the namespace of container process {pid}: {error}");
@@ -97,6 +112,34 @@ impl ContainerNetwork<'_> {
     }
 }
 
+/// Returns true if a process with these `/proc` files belongs to container `id`. The engine's pids
+/// may be those of another host, and packet filters must never reach an unrelated namespace.
+fn is_in_container(id: &str, cgroup: &str, mountinfo: &str) -> bool {
+    // Check the mount point, because the host's own mounts also mention container IDs.
+    let is_own_hostname = |mount: &str| {
+        let mut fields = mount.split(' ').skip(3);
+        fields.next().is_some_and(|root| root.contains(id))
+            && fields.next() == Some("/etc/hostname")
+    };
+    cgroup.contains(id) || mountinfo.lines().any(is_own_hostname)
+}
+
 fn failed(node: NodeName, action: &str, reason: &str) -> BackendError {
     BackendError::Failed { context: format!("{node}: cannot {action}"), reason: reason.to_owned() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn process_is_in_container_only_with_its_cgroup_or_hostname_file() {
+        let hostname = "9 8 8:1 /docker/containers/c0ffee/hostname /etc/hostname rw";
+        assert!(is_in_container("c0ffee", "0::/system.slice/docker-c0ffee.scope", ""));
+        assert!(is_in_container("c0ffee", "0::/", hostname));
+        assert!(!is_in_container("decade", "0::/docker/c0ffee", hostname), "another container");
+        let of_host = "9 8 0:5 / /docker/containers/c0ffee/mounts/shm rw";
+        assert!(!is_in_container("c0ffee", "0::/init.scope", of_host));
+        assert!(!is_in_container("c0ffee", "", ""), "no such process");
+    }
 }

@@ -10,6 +10,7 @@
 mod base;
 mod container;
 mod context;
+mod endpoint;
 mod engine;
 mod engine_error;
 mod firewall;
