@@ -47,7 +47,7 @@ pub(crate) fn parse_system(text: &str) -> Result<(SystemKind, String), Failure> 
         )));
     }
     let version = version.unwrap_or(default_version);
-    let legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-');
+    let legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_' | '+');
     if version.is_empty() || !version.chars().all(legal) {
         return Err(Failure::usage(format!(
             "--system {text}: `{version}` is not a version; use for example {system}:{default_version}"

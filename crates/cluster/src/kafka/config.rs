@@ -7,6 +7,8 @@ use crate::node::NodeSpec;
 use crate::server_properties;
 use crate::system::SystemOptions;
 
+const ADVERTISED: &str = "advertised.listeners";
+
 /// Returns the configs for `node` in a cluster of `all` nodes.
 pub(super) fn settings(
     node: &NodeSpec,
@@ -17,7 +19,18 @@ pub(super) fn settings(
         .iter()
         .filter(|default| !(default.is_timeout && options.stock_timeouts))
         .map(|default| (default.key.to_owned(), default.rig.to_owned()));
-    server_properties::settings(node, all, defaults, options)
+    let mut settings = server_properties::settings(node, all, defaults, options);
+    // Kafka before 3.9 rejects an advertised controller listener. Later releases default to the
+    // address in `listeners`.
+    if !options.overrides.contains_key(ADVERTISED)
+        && let Some(listeners) = settings.remove(ADVERTISED)
+        && node.role.is_broker()
+    {
+        let of_broker =
+            listeners.split(',').filter(|listener| !listener.starts_with("CONTROLLER:"));
+        settings.insert(ADVERTISED.to_owned(), of_broker.collect::<Vec<_>>().join(","));
+    }
+    settings
 }
 
 #[cfg(test)]

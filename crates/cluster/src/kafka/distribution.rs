@@ -10,7 +10,8 @@ use super::error::DistributionError;
 use super::java::find_java;
 use crate::namespaces::sandbox;
 
-const JAR_PREFIX: &str = "kafka_2.13-";
+/// Classifiers of the jars that Kafka's build produces beside the broker's.
+const CLASSIFIERS: [&str; 6] = ["test", "tests", "fixtures", "sources", "javadoc", "scaladoc"];
 
 /// Kafka's jars and a JVM, with paths as the nodes see them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -87,14 +88,17 @@ impl Distribution {
         };
         let libs =
             libs.canonicalize().map_err(|error| missing(format!("{}: {error}", libs.display())))?;
-        let found = version_in(&libs)
-            .ok_or_else(|| missing(format!("no {JAR_PREFIX}*.jar found in {}", libs.display())))?;
-        Ok((libs, found))
+        let found = match versions_in(&libs).as_slice() {
+            [found] => return Ok((libs, found.clone())),
+            [] => "no kafka_2.13-*.jar or kafka_2.12-*.jar".to_owned(),
+            several => format!("several broker jars ({})", several.join(", ")),
+        };
+        Err(missing(format!("{found} found in {}", libs.display())))
     }
 
     /// Returns the version of the unpacked distribution at `kafka_home`, if it has a broker jar.
     pub fn version_at(kafka_home: &Path) -> Option<String> {
-        version_in(&kafka_home.join("libs"))
+        versions_in(&kafka_home.join("libs")).pop()
     }
 
     /// The distribution inside an image: jars in `/opt/kafka/libs`, `java` on the PATH.
@@ -139,13 +143,17 @@ fn jars_in(libs: &Path) -> Vec<PathBuf> {
     jars
 }
 
-fn version_in(libs: &Path) -> Option<String> {
-    fs::read_dir(libs).ok()?.flatten().find_map(|entry| {
-        let name = entry.file_name().into_string().ok()?;
-        let version = name.strip_prefix(JAR_PREFIX)?.strip_suffix(".jar")?;
-        // Skip jars with a classifier, such as `kafka_2.13-4.1.1-test.jar`.
-        version.chars().all(|c| c.is_ascii_digit() || c == '.').then(|| version.to_owned())
-    })
+fn versions_in(libs: &Path) -> Vec<String> {
+    let version = |jar: &PathBuf| Some(broker_version(jar.file_name()?.to_str()?)?.to_owned());
+    jars_in(libs).iter().filter_map(version).collect()
+}
+
+/// Extracts the version from the name of the broker's jar, `kafka_SCALA-VERSION.jar`.
+fn broker_version(jar: &str) -> Option<&str> {
+    let (scala, version) = jar.strip_prefix("kafka_")?.strip_suffix(".jar")?.split_once('-')?;
+    let is_number = |text: &str| text.starts_with(|c: char| c.is_ascii_digit());
+    let has_classifier = CLASSIFIERS.contains(&version.rsplit('-').next()?);
+    (is_number(scala) && is_number(version) && !has_classifier).then_some(version)
 }
 
 #[cfg(test)]
@@ -158,7 +166,15 @@ mod tests {
         for name in ["kafka-clients-9.9.jar", "kafka_2.13-4.1.1-test.jar", "kafka_2.13-4.1.1.jar"] {
             fs::write(dir.path().join(name), "").unwrap();
         }
-        assert_eq!(version_in(dir.path()).as_deref(), Some("4.1.1"));
+        assert_eq!(versions_in(dir.path()), ["4.1.1"]);
+    }
+
+    #[test]
+    fn snapshot_and_vendor_versions_are_accepted_without_classifier() {
+        for version in ["3.7.2", "4.5.0-SNAPSHOT", "7.6.1-ccs", "3.7.0.redhat-00007"] {
+            assert_eq!(broker_version(&format!("kafka_2.12-{version}.jar")), Some(version));
+            assert_eq!(broker_version(&format!("kafka_2.13-{version}-test-sources.jar")), None);
+        }
     }
 
     #[test]

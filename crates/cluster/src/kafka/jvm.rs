@@ -22,3 +22,5 @@ pub(super) const STOCK: [&str; 9] = [
 ];
 /// The log4j2 configuration of all nodes.
 pub(super) const LOG_CONFIG: &str = include_str!("../../docker/kafka/log4j2.properties");
+/// The same configuration for Log4j 1.
+pub(super) const LOG4J1_CONFIG: &str = include_str!("../../docker/kafka/log4j.properties");

@@ -9,7 +9,7 @@ use history::{Capability, LogPattern};
 use crate::backend::BackendError;
 use crate::kafka::config::settings;
 use crate::kafka::distribution::Distribution;
-use crate::kafka::jvm::{HEAP, JVM, LOG_CONFIG, STOCK};
+use crate::kafka::jvm::{HEAP, JVM, LOG_CONFIG, LOG4J1_CONFIG, STOCK};
 use crate::log_patterns;
 use crate::node::{Launch, NodeSpec};
 use crate::server_properties::{self, config_file};
@@ -54,12 +54,20 @@ impl Kafka {
         node.config_dir().join("log4j2.properties")
     }
 
+    fn log4j1_config_file(node: &NodeSpec) -> PathBuf {
+        node.config_dir().join("log4j.properties")
+    }
+
     fn java(&self, node: &NodeSpec, flags: &[&str], class: &str, arguments: &[&str]) -> Launch {
         let mut argv = vec![self.distribution.java.clone()];
         argv.extend(flags.iter().map(|flag| (*flag).to_owned()));
         argv.extend(self.distribution.jvm_flags.iter().cloned());
         argv.push(format!("-Djava.io.tmpdir={}", node.dir.join("tmp").display()));
         argv.push(format!("-Dlog4j2.configurationFile={}", Self::log_config_file(node).display()));
+        argv.push(format!(
+            "-Dlog4j.configuration=file:{}",
+            Self::log4j1_config_file(node).display()
+        ));
         argv.push("-cp".to_owned());
         argv.push(self.distribution.classpath.clone());
         argv.push(class.to_owned());
@@ -89,12 +97,15 @@ impl System for Kafka {
 
     fn write_config(&self, node: &NodeSpec, all: &[NodeSpec]) -> Result<(), SystemError> {
         server_properties::write(node, &self.settings(node, all))?;
-        let path = Self::log_config_file(node);
-        fs::write(&path, LOG_CONFIG).map_err(|reason| SystemError::Write {
-            node: node.name,
-            path,
-            reason,
-        })
+        let write = |path: PathBuf, text| {
+            fs::write(&path, text).map_err(|reason| SystemError::Write {
+                node: node.name,
+                path,
+                reason,
+            })
+        };
+        write(Self::log_config_file(node), LOG_CONFIG)?;
+        write(Self::log4j1_config_file(node), LOG4J1_CONFIG)
     }
 
     fn capabilities(&self) -> &[Capability] {
