@@ -18,6 +18,7 @@ use crate::corruption::Corruption;
 use crate::deadline::{hard_limit, watch_process};
 use crate::disk::{DiskFault, Disks};
 use crate::file_calls::{AtCall, AwaitedCalls, CallMet, CutPower, Side};
+use crate::log_excerpt::excerpt;
 use crate::network::Network;
 use crate::node::{NodeName, NodeSpec, Role};
 use crate::probe::{self, RecoveryReport, RecoveryWait, View};
@@ -317,10 +318,15 @@ impl Cluster {
         for launch in self.system.prepare(node, &self.nodes) {
             let output = self.backend.exec(node, &launch, hard_limit(FORMAT_TIMEOUT)).await?;
             if output.code != 0 {
+                let printed = format!("{}\n{}", output.stdout, output.stderr);
+                let mut lines = excerpt(&printed);
+                let path = node.logs_dir().join("format.log");
+                let location = format!("(full output in {})", path.display());
+                lines.extend(std::fs::write(&path, &printed).is_ok().then_some(location.as_str()));
                 return Err(SystemError::Prepare {
                     node: node.name,
                     code: output.code,
-                    said: format!("{}{}", output.stdout, output.stderr),
+                    said: format!("  {}", lines.join("\n  ")),
                 });
             }
         }

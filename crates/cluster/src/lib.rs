@@ -15,6 +15,7 @@ mod file_calls;
 pub mod highwater;
 mod impostor;
 pub mod kafka;
+mod log_excerpt;
 pub mod log_patterns;
 pub mod namespaces;
 mod netlink;

@@ -93,7 +93,7 @@ pub enum SystemError {
         node: NodeName,
         /// Exit code.
         code: i32,
-        /// The command's stdout and stderr.
+        /// An excerpt of the command's stdout and stderr.
         said: String,
     },
     #[error(transparent)]

@@ -11,13 +11,10 @@ use tokio::time::sleep;
 use super::offsets::{LogOffset, offsets};
 use super::view::{View, cluster_view};
 use crate::deadline::Deadline;
+use crate::log_excerpt::excerpt;
 use crate::node::{NodeName, NodeSpec};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// Number of trailing log lines to include in an error.
-const TAIL_LINES: usize = 12;
-/// Maximum number of earlier error lines to include before the tail.
-const ERROR_LINES: usize = 4;
 
 /// Waits until every broker's metadata lists all brokers.
 ///
@@ -187,21 +184,6 @@ pub(crate) fn log_tail(nodes: &[NodeSpec], node: NodeName) -> String {
     format!("\nlast lines of {}:\n  {}", path.display(), excerpt(&log).join("\n  "))
 }
 
-/// Returns the last lines of a log, preceded by the most recent earlier error lines.
-fn excerpt(log: &str) -> Vec<&str> {
-    let lines: Vec<&str> = log.lines().collect();
-    let (before, tail) = lines.split_at(lines.len().saturating_sub(TAIL_LINES));
-    let is_error =
-        |line: &str| ["ERROR", "FATAL", "Exception", "Error:"].iter().any(|w| line.contains(w));
-    let errors: Vec<&str> = before.iter().copied().filter(|line| is_error(line)).collect();
-    let mut selected = errors[errors.len().saturating_sub(ERROR_LINES)..].to_vec();
-    if !selected.is_empty() {
-        selected.push("…");
-    }
-    selected.extend(tail);
-    selected
-}
-
 #[cfg(test)]
 mod tests {
     use std::net::Ipv4Addr;
@@ -268,16 +250,5 @@ mod tests {
         fs::write(node.stdout_log(), "starting\nstopped\n").unwrap();
         let result = await_brokers(&[node], deadline).await.unwrap_err();
         assert!(result.ends_with("starting\n  stopped"), "{result}");
-    }
-
-    #[test]
-    fn earlier_error_lines_precede_log_tail() {
-        let mut log: Vec<String> = (0..40).map(|n| format!("line {n}")).collect();
-        log[3] = "ERROR: address already in use".into();
-        let log = log.join("\n");
-        let selected = excerpt(&log);
-        assert_eq!(&selected[..3], ["ERROR: address already in use", "…", "line 28"]);
-        assert_eq!(selected.len(), 14);
-        assert_eq!(excerpt("one\ntwo"), ["one", "two"]);
     }
 }
