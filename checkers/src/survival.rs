@@ -237,7 +237,7 @@ impl<'a> Survival<'a> {
             };
             // Compare with the log end offset, because the high watermark may lag behind an acks=1
             // write.
-            (order.offset(first) >= *log_end || is_before_start())
+            (log_end.is_some_and(|end| order.offset(first) >= end) || is_before_start())
                 && unreachable.is_empty()
                 && send.outcome == Outcome::Ok
                 && *requested_ns > seen_ns()

@@ -132,7 +132,7 @@ async fn kill_once(
 ) -> Result<Failover, String> {
     let keys: Vec<Key> =
         (0..topic.partitions).map(|number| Key::new(&topic.name, number)).collect();
-    probe::await_full_isr(cluster.nodes(), &keys, REJOIN_TIMEOUT).await?;
+    cluster.await_partitions(&keys, REJOIN_TIMEOUT).await?;
     let (partition, node) = await_choice(cluster, &keys, victim).await?;
     let key = Key::new(&topic.name, partition);
     let words = |error: client::bench::BenchError| error.to_string();
@@ -149,7 +149,7 @@ async fn kill_once(
     cluster.start(node).await.map_err(|error| error.to_string())?;
     let (acknowledged, led) = (acknowledged.map_err(words)?, led?);
     probe::await_brokers(cluster.nodes(), REJOIN_TIMEOUT).await?;
-    probe::await_full_isr(cluster.nodes(), &keys, REJOIN_TIMEOUT).await?;
+    cluster.await_partitions(&keys, REJOIN_TIMEOUT).await?;
     let ms = |time: Duration| time.as_secs_f64() * 1000.0;
     Ok(Failover {
         node,

@@ -29,7 +29,7 @@ pub(super) async fn watch(
     let left = || limit.saturating_sub(began.elapsed());
     let first_process = first_process(&cluster, limit).await?;
     let key = Key::new(&topic.name, 0);
-    probe::await_full_isr(cluster.nodes(), &[key], left()).await?;
+    cluster.await_partitions(&[key], left()).await?;
     // Disable idempotence: the producer would retry its producer ID request only every 500 ms,
     // which would dominate a short start time.
     let beacon = Beacon::not_idempotent(topic, 0).await.map_err(|error| error.to_string())?;

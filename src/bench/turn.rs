@@ -365,7 +365,7 @@ impl<'a> TurnOf<'a> {
         let keys: Vec<Key> = (0..topic.partitions).map(|n| Key::new(&topic.name, n)).collect();
         let made = probe::create_topics(cluster.nodes(), &[spec], CREATE_TOPIC_TIMEOUT).await;
         made.map_err(|why| why.to_string())?;
-        probe::await_full_isr(cluster.nodes(), &keys, CREATE_TOPIC_TIMEOUT).await
+        cluster.await_partitions(&keys, CREATE_TOPIC_TIMEOUT).await
     }
 
     /// Stores and logs the results of a reported step.

@@ -171,7 +171,7 @@ async fn await_ready(
     probe::await_brokers(nodes, limit).await.map_err(Failure::unavailable)?;
     if !topics.is_empty() {
         probe::create_topics(nodes, topics, limit).await?;
-        probe::await_full_isr(nodes, keys, limit).await.map_err(Failure::unavailable)?;
+        cluster.await_partitions(keys, limit).await.map_err(Failure::unavailable)?;
         if cluster.system().capabilities().contains(&Capability::ReplicaProbes) {
             probe::await_open_replicas(nodes, keys, limit).await.map_err(Failure::unavailable)?;
         }

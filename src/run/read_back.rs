@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use cluster::Cluster;
 use cluster::deadline::Deadline;
-use cluster::probe::log_bounds;
-use history::{Draft, Key, LOG_BOUNDS, LogBoundsValue, Process, Record};
+use cluster::probe::{epoch_bumps, log_bounds};
+use history::{Capability, Draft, Key, LOG_BOUNDS, LogBoundsValue, Process, Record};
 use serde_json::json;
 use tracing::{info, warn};
 use workloads::{QueueClients, Stop};
@@ -38,7 +38,8 @@ impl ReadBack<'_> {
                 warn!("{key}: no closing write was acknowledged: {reason}");
             }
         }
-        let bounds = self.record_bounds().await;
+        let bounds = self.query_bounds().await;
+        self.record(&bounds);
         let unread = clients.read_back(keys, &closing, &bounds, self.read_timeout, &stop).await?;
         for (key, reason) in &unread {
             warn!("{key}: not read to its end: {reason}");
@@ -46,19 +47,26 @@ impl ReadBack<'_> {
         info!("read {} of {} partitions to their end", keys.len() - unread.len(), keys.len());
         // Record the bounds again, because retention may have advanced the log start offsets during
         // the reads.
-        self.record_bounds().await;
+        let mut bounds = self.query_bounds().await;
+        if !self.cluster.system().capabilities().contains(&Capability::KafkaDiskFormat) {
+            for (key, value) in &mut bounds {
+                value.epoch_bumps = epoch_bumps(self.cluster.nodes(), key, value).await;
+            }
+        }
+        self.record(&bounds);
         for (group, reason) in &clients.committed(self.write_timeout, &stop).await? {
             warn!("cannot fetch the committed offsets of group {group}: {reason}");
         }
         Ok(())
     }
 
-    async fn record_bounds(&self) -> BTreeMap<Key, LogBoundsValue> {
+    async fn query_bounds(&self) -> BTreeMap<Key, LogBoundsValue> {
         let deadline = Deadline::after(BOUNDS_TIMEOUT);
         let mut bounds = BTreeMap::new();
         let mut pending = self.cluster.keys().to_vec();
+        let (nodes, replication) = (self.cluster.nodes(), self.cluster.replication());
         loop {
-            bounds.extend(log_bounds(self.cluster.nodes(), &pending, self.recorder.now_ns()).await);
+            bounds.extend(log_bounds(nodes, &pending, replication, self.recorder.now_ns()).await);
             pending.retain(|key| bounds.get(key).is_none_or(|known| !known.unreachable.is_empty()));
             if pending.is_empty() || deadline.expiry().is_some() {
                 break;
@@ -67,8 +75,13 @@ impl ReadBack<'_> {
         }
         for (key, value) in &mut bounds {
             value.partition = self.clients.key_in_history(key).to_string();
-            self.recorder.record(Draft::note(Process::Observer, LOG_BOUNDS, json!(value)));
         }
         bounds
+    }
+
+    fn record(&self, bounds: &BTreeMap<Key, LogBoundsValue>) {
+        for value in bounds.values() {
+            self.recorder.record(Draft::note(Process::Observer, LOG_BOUNDS, json!(value)));
+        }
     }
 }

@@ -5,7 +5,10 @@
 //! for all partitions when one has a sequence gap. Duplicates across an epoch bump are therefore
 //! allowed.
 
-use super::checker::{Checker, per_partition};
+use history::Capability;
+
+use super::checker::{Checker, lacks, per_partition};
+use crate::class::Class;
 use crate::findings::Findings;
 use crate::order::{PartitionOrder, ValueId};
 use crate::verdict::{Example, Validity};
@@ -19,6 +22,13 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
     for value in order.value_ids() {
         if order.span(value).is_none_or(|(first, last)| first == last) {
             continue;
+        }
+        if lacks(order.history, Capability::KafkaDiskFormat)
+            && order.bounds.iter().all(|bounds| bounds.value.epoch_bumps.is_none())
+        {
+            let text = example(order, value, false).text;
+            let reason = format!("{text} The producer epochs that may allow this were not read.");
+            return findings.unknown(Class::Safety, reason);
         }
         let renumbered = renumbered.get_or_insert_with(|| epoch_bump_offsets(order));
         let is_allowed = !renumbered.is_empty() && spans_epoch_bumps(order, value, renumbered);
@@ -45,10 +55,11 @@ fn spans_epoch_bumps(order: &PartitionOrder<'_>, value: ValueId, renumbered: &[i
     })
 }
 
-/// Returns the offsets of the producer epoch bumps found on disk.
+/// Returns the offsets of the producer epoch bumps found on disk or with Fetch.
 fn epoch_bump_offsets(order: &PartitionOrder<'_>) -> Vec<i64> {
     let disks = order.history.disks.iter().filter(|disk| disk.value.key == order.name());
-    disks.flat_map(|disk| disk.value.renumbered.iter().copied()).collect()
+    let fetched = order.bounds.iter().filter_map(|bounds| bounds.value.epoch_bumps.as_ref());
+    disks.map(|disk| &disk.value.renumbered).chain(fetched).flatten().copied().collect()
 }
 
 fn example(order: &PartitionOrder<'_>, value: ValueId, is_allowed: bool) -> Example {

@@ -96,9 +96,10 @@ fn out_of_bounds(
     bounds: &At<LogBoundsValue>,
 ) -> Example {
     let LogBoundsValue { leader, leader_epoch, log_start, log_end, .. } = &bounds.value;
+    let log_end = log_end.map_or_else(String::new, |end| format!(" and log end offset {end}"));
     let text = format!(
         "{}: {} was acknowledged (index {}), but leader {leader} later reported log start offset \
-         {log_start} and log end offset {log_end} in epoch {leader_epoch} (index {}).",
+         {log_start}{log_end} in epoch {leader_epoch} (index {}).",
         order.name(),
         describe(order, value),
         send.completed,

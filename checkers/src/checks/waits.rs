@@ -2,9 +2,10 @@
 //! because a later restart or election may unblock a stuck cluster.
 
 use history::wait::{Expectation, PartitionCondition, Timing, WaitValue};
-use history::{At, Expiry, History};
+use history::{At, Capability, Expiry, History};
 
-use super::expectation::{Comparison, NODE_CRASH, Violation};
+use super::checker::lacks;
+use super::expectation::{Comparison, NODE_CRASH, STUCK_REPLICA, Violation};
 use super::stuck_shutdown::restart_was_disturbed;
 use crate::class::Class;
 use crate::faults::not_healed_by;
@@ -18,7 +19,13 @@ const STALL_WINDOW_NS: u64 = 3_000_000_000;
 pub(super) fn check(history: &History, wait: &At<WaitValue>, findings: &mut Findings) {
     let WaitValue { check, expectation, observed, timing, .. } = &wait.value;
     let (index, class) = (wait.index, class_of(&wait.value));
-    let Comparison { violations, unobserved } = Comparison::of(&wait.value);
+    let Comparison { mut violations, unobserved } = Comparison::of(&wait.value);
+    if lacks(history, Capability::ReplicaProbes)
+        && !matches!(expectation, Expectation::Partition { .. })
+    {
+        // Without an ISR, the list in Metadata responses does not show whether a node has recovered.
+        violations.retain(|violation| violation.anomaly != STUCK_REPLICA);
+    }
     let is_recovery = *expectation == Expectation::Recovered;
     let crashed = is_recovery && !observed.exited.is_empty();
     if violations.is_empty() && unobserved.is_empty() && !crashed {

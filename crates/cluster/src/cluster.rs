@@ -21,7 +21,7 @@ use crate::file_calls::{AtCall, AwaitedCalls, CallMet, CutPower, Side};
 use crate::log_excerpt::excerpt;
 use crate::network::Network;
 use crate::node::{NodeName, NodeSpec, Role};
-use crate::probe::{self, RecoveryReport, RecoveryWait, View};
+use crate::probe::{self, RecoveryReport, RecoveryWait, Replication, View};
 use crate::relay::{ClientProxies, ClientRules, Relays, Rule, Stopped};
 use crate::system::{System, SystemError};
 
@@ -439,13 +439,27 @@ impl Cluster {
         ended
     }
 
+    pub fn replication(&self) -> Replication {
+        Replication::of(self.system.capabilities())
+    }
+
+    /// Waits until `keys` have leaders and, if the system has ISRs, all their replicas are in sync.
+    pub async fn await_partitions(&self, keys: &[Key], timeout: Duration) -> Result<(), String> {
+        match self.replication() {
+            Replication::Isr => probe::await_full_isr(&self.nodes, keys, timeout).await,
+            Replication::Opaque => probe::await_leaders(&self.nodes, keys, timeout).await,
+        }
+    }
+
     /// Runs [`probe::watch_recovery`], and adds the nodes that have exited to its last sample.
     pub async fn watch_recovery(
         &self,
         budget: Duration,
         is_done: impl Fn(&View, &RecoveryReport) -> bool,
     ) -> RecoveryWait {
-        let mut wait = probe::watch_recovery(&self.nodes, &self.keys, budget, is_done).await;
+        let mut wait =
+            probe::watch_recovery(&self.nodes, &self.keys, self.replication(), budget, is_done)
+                .await;
         let exited = self.ended().await.into_iter();
         wait.observed.exited = exited.map(|(node, how)| (node.to_string(), how)).collect();
         wait

@@ -41,6 +41,10 @@ pub struct LogBoundsValue {
     pub log_start: i64,
     /// The high watermark.
     pub high_watermark: i64,
-    /// The log end offset.
-    pub log_end: i64,
+    /// The log end offset, or `None` if the system does not report it.
+    pub log_end: Option<i64>,
+    /// Base offsets of the batches in which a producer bumped its epoch, if the log was scanned with
+    /// Fetch. Systems with Kafka's disk format have them in `disk` events instead.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub epoch_bumps: Option<Vec<i64>>,
 }

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use futures_util::future::join_all;
 use history::{Key, LogBoundsValue};
 
-use super::offsets::{LogOffset, offsets_in_epochs};
-use super::view::{View, cluster_view};
+use super::offsets::{LogOffset, Offsets, offsets_in_epochs};
+use super::view::{Replication, View, cluster_view};
 use crate::node::NodeSpec;
 
 /// The `ListOffsets` timestamp that selects the log start offset.
 const EARLIEST: LogOffset = LogOffset::Since(-2);
 
-/// Requests the bounds of `partitions` once. Partitions whose leader does not return all three
+/// Requests the bounds of `partitions` once. Partitions whose leader does not return the requested
 /// offsets are absent from the result. `now_ns` is the current time of the history.
 ///
 /// A deposed leader would report a stale log end, so the requests are fenced with the highest
@@ -20,10 +20,11 @@ const EARLIEST: LogOffset = LogOffset::Since(-2);
 pub async fn log_bounds(
     nodes: &[NodeSpec],
     partitions: &[Key],
+    replication: Replication,
     now_ns: u64,
 ) -> BTreeMap<Key, LogBoundsValue> {
     let view = cluster_view(nodes, partitions).await;
-    let requests = nodes.iter().map(|node| led_by(node, &view, partitions, now_ns));
+    let requests = nodes.iter().map(|node| led_by(node, &view, partitions, replication, now_ns));
     join_all(requests).await.into_iter().flatten().collect()
 }
 
@@ -31,6 +32,7 @@ async fn led_by(
     node: &NodeSpec,
     view: &View,
     partitions: &[Key],
+    replication: Replication,
     requested_ns: u64,
 ) -> Vec<(Key, LogBoundsValue)> {
     let led: Vec<(&Key, i32)> = partitions
@@ -40,8 +42,10 @@ async fn led_by(
         .map(|(key, partition)| (key, partition.leader_epoch))
         .collect();
     let list = |offset| offsets_in_epochs(node, led.clone(), offset);
+    let has_ends = replication == Replication::Isr;
+    let ends = async { if has_ends { list(LogOffset::End).await } else { Ok(Offsets::new()) } };
     let Ok((starts, watermarks, ends)) =
-        tokio::try_join!(list(EARLIEST), list(LogOffset::HighWatermark), list(LogOffset::End))
+        tokio::try_join!(list(EARLIEST), list(LogOffset::HighWatermark), ends)
     else {
         return Vec::new();
     };
@@ -58,7 +62,8 @@ async fn led_by(
             unreachable: unreachable.clone(),
             log_start: log_start?,
             high_watermark: high_watermark?,
-            log_end: log_end?,
+            log_end: if has_ends { Some(log_end?) } else { None },
+            epoch_bumps: None,
         };
         Some((key.clone(), value))
     };

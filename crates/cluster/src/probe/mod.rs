@@ -5,6 +5,7 @@ mod by_protocol;
 pub(crate) mod client;
 pub(crate) mod compat;
 mod configs;
+mod epoch_bumps;
 mod leader_epoch_caches;
 mod log_bounds;
 mod offsets;
@@ -25,16 +26,18 @@ pub use client::send_once;
 #[doc(hidden)]
 pub use compat::*;
 pub use configs::{EffectiveConfig, effective_configs};
+pub use epoch_bumps::epoch_bumps;
 pub use log_bounds::log_bounds;
 pub use offsets::{LogOffset, Offsets, offsets};
 pub use quorum::{QuorumView, quorum_view};
 pub use raw_consumer::RawConsumer;
 pub(crate) use ready::log_tail;
-pub use ready::{await_brokers, await_full_isr, await_open_replicas};
+pub use ready::{await_brokers, await_full_isr, await_leaders, await_open_replicas};
 pub use recovery::{RecoveryReport, RecoveryWait, StuckHw, await_recovery, watch_recovery};
 pub use replicas::{EpochStart, Replica, replicas};
 pub use topics::{TopicSpec, create_topics, delete_topic};
 pub use view::{
-    BrokerMetadata, PartitionView, View, cluster_view, metadata_request, partition_view, quick_view,
+    BrokerMetadata, PartitionView, Replication, View, cluster_view, metadata_request,
+    partition_view, quick_view,
 };
 pub use wire::WireError as ProbeError;

@@ -11,7 +11,7 @@ use wire::versions::Versions;
 use wire::{WireError, requests};
 
 use super::client::{send, target};
-use super::view::{REQUEST_TIMEOUT, View};
+use super::view::{REQUEST_TIMEOUT, Replication, View};
 use crate::node::{NodeName, NodeSpec};
 
 const VERSIONS: Versions = 1..=7;
@@ -79,8 +79,12 @@ pub(super) struct LeaderEnds {
 }
 
 /// Queries the leaders in `view` for log end offsets and high watermarks. Omits partitions whose
-/// leader does not respond.
-pub(super) async fn leader_ends(nodes: &[NodeSpec], view: &View) -> BTreeMap<Key, LeaderEnds> {
+/// leader does not respond. With opaque replication, the log ends at the high watermark.
+pub(super) async fn leader_ends(
+    nodes: &[NodeSpec],
+    view: &View,
+    replication: Replication,
+) -> BTreeMap<Key, LeaderEnds> {
     let mut led: BTreeMap<NodeName, BTreeSet<&Key>> = BTreeMap::new();
     for (key, partition) in &view.keys {
         if let Some(leader) = partition.leader {
@@ -89,6 +93,10 @@ pub(super) async fn leader_ends(nodes: &[NodeSpec], view: &View) -> BTreeMap<Key
     }
     let leaders = nodes.iter().filter_map(|node| Some((node, led.get(&node.name)?)));
     let responses = join_all(leaders.map(|(node, keys)| async {
+        if replication == Replication::Opaque {
+            let watermarks = offsets(node, keys.iter().copied(), LogOffset::HighWatermark).await;
+            return (watermarks.clone(), watermarks);
+        }
         tokio::join!(
             offsets(node, keys.iter().copied(), LogOffset::End),
             offsets(node, keys.iter().copied(), LogOffset::HighWatermark),

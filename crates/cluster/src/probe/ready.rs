@@ -51,6 +51,18 @@ pub async fn await_full_isr(
     .await
 }
 
+/// Like [`await_full_isr`], but requires only a leader for each partition.
+pub async fn await_leaders(
+    nodes: &[NodeSpec],
+    keys: &[Key],
+    timeout: Duration,
+) -> Result<(), String> {
+    await_view(nodes, keys, timeout, "every partition to have a leader", |view| {
+        unready(&view.clone().ignoring_isr(), keys)
+    })
+    .await
+}
+
 /// Waits until every broker has opened its replicas of these partitions. They appear in metadata
 /// immediately, but creating hundreds of logs takes time.
 ///

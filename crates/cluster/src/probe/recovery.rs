@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use super::offsets::{LeaderEnds, leader_ends};
 use super::progress::{Progress, lagging_log_ends};
 use super::ready::unready;
-use super::view::{View, cluster_view};
+use super::view::{Replication, View, cluster_view};
 use crate::deadline::Deadline;
 use crate::node::{NodeName, NodeSpec};
 
@@ -70,7 +70,9 @@ pub async fn await_recovery(
     keys: &[Key],
     deadline: Duration,
 ) -> RecoveryReport {
-    watch_recovery(nodes, keys, deadline, |_, report| report.is_recovered()).await.report
+    watch_recovery(nodes, keys, Replication::Isr, deadline, |_, report| report.is_recovered())
+        .await
+        .report
 }
 
 /// The result of [`watch_recovery`].
@@ -99,6 +101,7 @@ impl RecoveryWait {
 pub async fn watch_recovery(
     nodes: &[NodeSpec],
     keys: &[Key],
+    replication: Replication,
     budget: Duration,
     is_done: impl Fn(&View, &RecoveryReport) -> bool,
 ) -> RecoveryWait {
@@ -109,8 +112,10 @@ pub async fn watch_recovery(
         // cluster did not recover in time.
         let mut expiry = deadline.expiry();
         let view = cluster_view(nodes, keys).await;
+        let mut observed = view.observed();
+        let view = if replication == Replication::Isr { view } else { view.ignoring_isr() };
         let mut report = build_report(&view, keys);
-        let ends = leader_ends(nodes, &view).await;
+        let ends = leader_ends(nodes, &view, replication).await;
         report.stuck_hw = targets.unreached(&view, &ends, &report.silent);
         if progress.update(&view, &ends, &lagging_log_ends(nodes, &view).await) {
             deadline.progress();
@@ -120,7 +125,6 @@ pub async fn watch_recovery(
             let timing = deadline.timing(expiry);
             report.deadline_ms = timing.budget_ms.unwrap_or_default();
             report.waited_ms = timing.waited_ms;
-            let mut observed = view.observed();
             observed.stale = report.behind.keys().map(ToString::to_string).collect();
             for key in keys {
                 let state = observed.partitions.entry(key.to_string()).or_default();
@@ -255,6 +259,14 @@ mod tests {
         assert!(silent.stuck_replica.is_empty());
         assert_eq!(silent.silent, [NodeName::new(3)].into());
         assert!(!silent.is_recovered());
+    }
+
+    #[test]
+    fn system_without_isr_needs_only_a_leader() {
+        for leader in [Some(1), None] {
+            let view = view(&partition(leader, &[]), &[]).ignoring_isr();
+            assert_eq!(build_report(&view, &[key()]).is_recovered(), leader.is_some());
+        }
     }
 
     #[test]

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use history::Key;
 use history::wait::{ObservedState, PartitionState};
+use history::{Capability, Key};
 use kafka_protocol::messages::{BrokerId, MetadataRequest, MetadataResponse};
 use serde::Serialize;
 use wire::{WireError, requests, versions};
@@ -72,7 +72,32 @@ pub struct View {
     pub answers: BTreeMap<NodeName, Result<BrokerMetadata, WireError>>,
 }
 
+/// What a system reveals about its replication.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Replication {
+    /// Metadata reports ISRs, and replicas report their log end offsets.
+    Isr,
+    /// Only leaders and high watermarks are meaningful.
+    Opaque,
+}
+
+impl Replication {
+    pub fn of(capabilities: &[Capability]) -> Self {
+        if capabilities.contains(&Capability::ReplicaProbes) { Self::Isr } else { Self::Opaque }
+    }
+}
+
 impl View {
+    /// Treats every replica as in sync, for waiting on a system that has no ISR.
+    pub(super) fn ignoring_isr(mut self) -> Self {
+        let reported = self.answers.values_mut().flatten().flat_map(|it| it.keys.values_mut());
+        for partition in reported.chain(self.keys.values_mut()) {
+            partition.isr = partition.replicas.iter().copied().collect();
+        }
+        self
+    }
+
     /// Converts the view to the form that histories store.
     pub fn observed(&self) -> ObservedState {
         let partitions = self.keys.iter().map(|(key, view)| {
