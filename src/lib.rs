@@ -20,3 +20,4 @@ pub use self::plan::probing::Probing;
 pub use self::plan::system::{BackendKind, SystemKind};
 pub use self::plan::{ClusterPlan, Plan};
 pub use self::process::exit::{Exit, Failure};
+pub use self::systems::SystemDir;

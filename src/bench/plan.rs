@@ -175,7 +175,7 @@ fn cluster_args(args: &BenchArgs, system: &str) -> ClusterArgs {
     ClusterArgs {
         system: system.to_owned(),
         backend: args.backend,
-        brokers: BROKERS,
+        brokers: Some(BROKERS),
         controllers: 0,
         system_config: args.system_config.clone(),
         stock_timeouts: args.stock_timeouts,

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use client::bench::{Beacon, BenchTopic};
-use cluster::probe;
 use cluster::{Cluster, Status};
 use history::Key;
 use tokio::time::sleep;

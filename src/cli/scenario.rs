@@ -48,9 +48,9 @@ pub(crate) struct ScenarioArgs {
     /// Scenarios to run: all, NAME, NAME/VARIANT or a .toml file.
     #[arg(required = true, value_name = "NAME")]
     pub(crate) names: Vec<String>,
-    /// System under test: highwater, kafka or kafka:VERSION.
+    /// System under test: highwater, kafka, kafka:VERSION or ./DIR.
     ///
-    /// The highwater system is the in-repo broker.
+    /// The highwater system is the in-repo broker. DIR describes any other in a system.toml.
     #[arg(long, default_value = "highwater", value_name = "NAME[:VERSION]")]
     pub(crate) system: String,
     /// Backend that runs the nodes.

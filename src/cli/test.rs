@@ -16,17 +16,17 @@ use crate::plan::system::BackendKind;
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Cluster")]
 pub(crate) struct ClusterArgs {
-    /// System under test: highwater, kafka or kafka:VERSION.
+    /// System under test: highwater, kafka, kafka:VERSION or ./DIR.
     ///
-    /// The highwater system is the in-repo broker.
+    /// The highwater system is the in-repo broker. DIR describes any other in a system.toml.
     #[arg(long, default_value = "highwater", value_name = "NAME[:VERSION]")]
     pub(crate) system: String,
     /// Backend that runs the nodes.
     #[arg(long, value_enum, default_value_t)]
     pub(crate) backend: BackendKind,
-    /// Number of brokers.
-    #[arg(long, default_value_t = 3, value_name = "N")]
-    pub(crate) brokers: u32,
+    /// Number of brokers (default: 3, or the system's maximum).
+    #[arg(long, value_name = "N")]
+    pub(crate) brokers: Option<u32>,
     /// Number of dedicated controllers.
     ///
     /// With 0, the first brokers also act as controllers.

@@ -20,7 +20,7 @@ mod validate;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use cluster::{NodeName, Role};
+use cluster::{NodeName, Role, SystemOptions};
 use history::SloLimit;
 use nemesis::{FaultKind, Needs, NemesisPlan, Rhythm};
 use serde::{Deserialize, Serialize};
@@ -127,10 +127,26 @@ impl ClusterPlan {
     /// Returns the name and role of each node: brokers first, then dedicated controllers.
     pub(crate) fn roles(&self) -> Vec<(NodeName, Role)> {
         let broker = if self.controllers == 0 { Role::Combined } else { Role::Broker };
-        let brokers = (1..=self.brokers).map(|id| (NodeName::new(id), broker));
-        let controllers = (self.brokers + 1..=self.brokers + self.controllers)
-            .map(|id| (NodeName::new(id), Role::Controller));
-        brokers.chain(controllers).collect()
+        let first_id = self.system.definition().topology().first_id;
+        let role = |index| if index < self.brokers { broker } else { Role::Controller };
+        let indices = 0..self.brokers + self.controllers;
+        indices.map(|index| (NodeName::new(first_id + index), role(index))).collect()
+    }
+
+    pub(crate) fn system_options(&self) -> SystemOptions {
+        SystemOptions {
+            overrides: self.system_config.clone(),
+            stock_timeouts: self.stock_timeouts,
+            stock_jvm: self.stock_jvm,
+            own_clocks: self.node_needs.contains(&Needs::Clocks),
+        }
+    }
+
+    /// Sets a broker config, unless the user has set it or the nodes would not receive it.
+    pub(crate) fn add_default_config(&mut self, name: &str, value: &str) {
+        if self.system.definition().receives_config(name) {
+            self.system_config.entry(name.to_owned()).or_insert_with(|| value.to_owned());
+        }
     }
 }
 
@@ -215,7 +231,7 @@ impl Plan {
     /// Adds the broker configs that `workloads` need, keeping the user's overrides.
     pub(crate) fn add_broker_configs(&mut self, workloads: &[&dyn Workload]) {
         for &(name, value) in workloads.iter().flat_map(|workload| workload.broker_configs()) {
-            self.cluster.system_config.entry(name.to_owned()).or_insert_with(|| value.to_owned());
+            self.cluster.add_default_config(name, value);
         }
     }
 

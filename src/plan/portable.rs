@@ -24,7 +24,7 @@ impl Plan {
     pub(crate) fn portable(mut self) -> Self {
         let original = self.cluster;
         self.cluster = ClusterPlan {
-            system: original.system,
+            system: original.system.portable(),
             version: original.version,
             brokers: original.brokers,
             controllers: original.controllers,

@@ -8,8 +8,8 @@ use cluster::no_such;
 use serde::{Deserialize, Serialize};
 
 use crate::process::exit::Failure;
-use crate::systems::SystemFlag;
 pub use crate::systems::SystemKind;
+use crate::systems::{SystemDir, SystemFlag};
 
 /// The backend that runs the nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,13 +31,22 @@ impl fmt::Display for BackendKind {
     }
 }
 
-/// Parses `highwater`, `kafka` or `kafka:4.1.1` into a system and its version.
+/// Parses `highwater`, `kafka`, `kafka:4.1.1` or `./DIR` into a system and its version.
 pub(crate) fn parse_system(text: &str) -> Result<(SystemKind, String), Failure> {
+    if text.contains('/') || matches!(text, "." | ".." | "system.toml") {
+        let system = SystemKind::from_directory(text)?;
+        return Ok((system, system.definition().default_version().to_owned()));
+    }
     let (name, version) = match text.split_once(':') {
         Some((name, version)) => (name, Some(version)),
         None => (text, None),
     };
     let Some(system) = SystemKind::ALL.into_iter().find(|system| system.name() == name) else {
+        if SystemDir::exists(text) {
+            return Err(Failure::usage(format!(
+                "unknown system `{text}`; did you mean `./{text}`?"
+            )));
+        }
         return Err(Failure::usage(no_such("system", name, SystemKind::ALL.map(SystemKind::name))));
     };
     let default_version = system.definition().default_version();
@@ -126,7 +135,11 @@ impl SystemChoice {
 
 /// Formats a `--system` value. This is the inverse of [`parse_system`].
 pub(crate) fn system_text(system: SystemKind, version: &str) -> String {
-    if system.accepts(SystemFlag::Version) {
+    if let SystemKind::Directory(dir) = system
+        && let Some(path) = dir.absolute_path()
+    {
+        path.to_owned()
+    } else if system.accepts(SystemFlag::Version) {
         format!("{system}:{version}")
     } else {
         system.to_string()

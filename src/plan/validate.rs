@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use cluster::no_such;
-use nemesis::{Known, Step, StepAction, Target};
+use cluster::{NodeName, no_such};
+use history::Capability;
+use nemesis::{Known, Rhythm, Selector, Step, StepAction, Target};
 use workloads::QueuePlan;
 use workloads::registry::{QUEUE, REGISTRY};
 
@@ -13,6 +14,9 @@ use super::{ClusterPlan, Plan};
 use crate::process::exit::Failure;
 use crate::systems::SystemFlag;
 
+/// The workloads whose checks expect a Kafka ISR.
+const ISR_WORKLOADS: [&str; 3] = ["admin", "conformance", "restart"];
+
 impl ClusterPlan {
     pub(crate) fn validate(&self) -> Result<(), Failure> {
         for (flag, value, min, max) in
@@ -21,6 +25,18 @@ impl ClusterPlan {
             if !(min..=max).contains(&value) {
                 return Err(Failure::usage(format!("{flag} {value}: must be from {min} to {max}")));
             }
+        }
+        let (system, topology) = (self.system, self.system.definition().topology());
+        if self.brokers > topology.max_brokers {
+            return Err(Failure::usage(format!(
+                "{system} cannot run {} brokers: its `max-brokers` is {}",
+                self.brokers, topology.max_brokers
+            )));
+        }
+        if self.controllers > 0 && !topology.has_controllers {
+            return Err(Failure::usage(format!(
+                "--controllers: {system} has no controller listener on port 9093"
+            )));
         }
         if self.kafka_image.is_some() {
             self.system.check_flag(SystemFlag::KafkaImage)?;
@@ -48,6 +64,7 @@ impl Plan {
         workloads::check_settings(&self.queue.producer, &self.queue.consumer)
             .map_err(Failure::usage)?;
         self.validate_faults()?;
+        self.validate_isr_use()?;
         let brokers = self.cluster.brokers;
         if !(1..=brokers).contains(&self.replication_factor) {
             return Err(Failure::usage(format!(
@@ -58,6 +75,18 @@ impl Plan {
         check_topic_settings(Some(self.cluster.system), &self.topic_config)
             .map_err(|reason| Failure::usage(format!("--topic-config: {reason}")))?;
         check_name(&self.name)
+    }
+
+    fn validate_isr_use(&self) -> Result<(), Failure> {
+        let (system, needed) = (self.cluster.system, Capability::ReplicaProbes);
+        let mut names = self.workloads().into_iter().map(|workload| workload.name());
+        let option = match names.find(|name| ISR_WORKLOADS.contains(name)) {
+            _ if system.supports(needed) => return Ok(()),
+            Some(name) => format!("the {name} workload"),
+            None if self.nemesis.rhythm == Rhythm::Incidents => "--nemesis-rhythm incidents".into(),
+            None => return Ok(()),
+        };
+        Err(Failure::usage(format!("{option} needs the capability {needed}, which {system} lacks")))
     }
 
     fn validate_faults(&self) -> Result<(), Failure> {
@@ -139,7 +168,10 @@ fn check_script(script: &[Step], cluster: &ClusterPlan, queue: &QueuePlan) -> Re
             StepAction::Inject(inject) => inject,
             StepAction::FaultStep(fault_step) => {
                 let keys = fault_step.key().into_iter().map(|key| known.key(key));
-                let who = fault_step.who().flatten().map(|who| known.who(who));
+                let who = fault_step.who().flatten().map(|who| match who {
+                    Selector::Node(node) => check_node(*node, cluster),
+                    who => known.who(who),
+                });
                 let checked = keys.chain(who).collect::<Result<(), String>>();
                 checked.and_then(|()| fault_step.check_for_verdict()).map_err(|why| {
                     Failure::usage(format!("--nemesis-script: `{fault_step}`: {why}"))
@@ -157,6 +189,16 @@ fn check_script(script: &[Step], cluster: &ClusterPlan, queue: &QueuePlan) -> Re
         }
     }
     Ok(())
+}
+
+fn check_node(node: NodeName, cluster: &ClusterPlan) -> Result<(), String> {
+    let names: Vec<NodeName> = cluster.roles().into_iter().map(|(name, _)| name).collect();
+    match names.first().zip(names.last()) {
+        Some((first, last)) if !names.contains(&node) => {
+            Err(format!("unknown node {node}; the cluster has {first} to {last}"))
+        }
+        _ => Ok(()),
+    }
 }
 
 fn check_targets(

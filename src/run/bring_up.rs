@@ -9,7 +9,7 @@ use cluster::docker::{
 };
 use cluster::namespaces::Namespaces;
 use cluster::probe::{self, TopicSpec};
-use cluster::{Backend, BackendError, Cluster, SystemOptions};
+use cluster::{Backend, BackendError, Cluster};
 use history::{Capability, Key};
 use nemesis::Needs;
 use tracing::info;
@@ -52,15 +52,6 @@ pub(crate) fn prepare(plan: &ClusterPlan) -> Result<Prepared, Failure> {
     Ok(Prepared { installation, image, extensions: Extensions::default() })
 }
 
-fn system_options(plan: &ClusterPlan) -> SystemOptions {
-    SystemOptions {
-        overrides: plan.system_config.clone(),
-        stock_timeouts: plan.stock_timeouts,
-        stock_jvm: plan.stock_jvm,
-        own_clocks: plan.node_needs.contains(&Needs::Clocks),
-    }
-}
-
 /// Parameters of [`bring_up`].
 pub(crate) struct BringUp<'a> {
     pub(crate) plan: &'a ClusterPlan,
@@ -94,7 +85,7 @@ pub(crate) async fn bring_up(
         None => Arc::new(Namespaces::new()),
         Some(choice) => Arc::new(containers(choice, dir, lifetime).await?),
     };
-    let options = system_options(plan);
+    let options = plan.system_options();
     let system = prepared.installation.configure(Setup { plan, options, dir, seed })?;
     let definition = plan.system.definition();
     // The two capability lists must agree: planning uses the definition's, and the checkers use the
@@ -168,6 +159,8 @@ async fn await_ready(
     // Give each startup stage the full timeout, because completing a stage shows that the cluster
     // is making progress.
     let nodes = cluster.nodes();
+    let checked = cluster.await_ready_checks(limit).await;
+    checked.map_err(|error| Failure::unavailable(error.to_string()))?;
     probe::await_brokers(nodes, limit).await.map_err(Failure::unavailable)?;
     if !topics.is_empty() {
         probe::create_topics(nodes, topics, limit).await?;

@@ -182,7 +182,9 @@ impl Scenario {
     /// Returns the configs of the nodes of `system`.
     pub(super) fn node_configs(&self, system: SystemKind) -> BTreeMap<String, String> {
         let mut configs = self.cluster.settings.clone();
-        configs.extend(self.cluster.settings_of.get(system.name()).cloned().unwrap_or_default());
+        configs.extend(
+            self.cluster.settings_of.get(&system.portable_name()).cloned().unwrap_or_default(),
+        );
         configs
     }
 
@@ -215,7 +217,7 @@ impl Scenario {
 
     /// Returns the expected result on `system`, which defaults to a valid verdict.
     pub(crate) fn expected(&self, system: SystemKind) -> Expectation {
-        self.expect.get(system.name()).cloned().unwrap_or(Expectation::Valid)
+        self.expect.get(&system.portable_name()).cloned().unwrap_or(Expectation::Valid)
     }
 }
 

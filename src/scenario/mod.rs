@@ -33,6 +33,7 @@ mod poll;
 mod problems;
 mod step;
 mod step_error;
+mod support;
 mod validate;
 mod write;
 

@@ -6,6 +6,7 @@ use workloads::{ConsumerPlan, ProducerPlan, QueuePlan};
 
 use super::file::{Expectation, Scenario};
 use super::step::{Action, Step, parse_steps};
+use super::support::unsupported;
 use crate::plan::config_validation::{check_system_settings, check_topic_settings};
 use crate::plan::{Plan, ScenarioPlan};
 use crate::process::exit::Failure;
@@ -25,7 +26,8 @@ impl Scenario {
         let mut plan = base;
         let system = plan.cluster.system;
         let mut configs = self.node_configs(system);
-        let expected = self.expected(system);
+        let expected = unsupported(self, system)
+            .map_or_else(|| self.expected(system), Expectation::Unsupported);
         plan.queue = self.workload();
         plan.queue.validate().map_err(|error| Failure::bad_data(error.to_string()))?;
         workloads::check_settings(&plan.queue.producer, &plan.queue.consumer)
@@ -37,7 +39,8 @@ impl Scenario {
         configs.append(&mut plan.cluster.system_config);
         plan.cluster.system_config = configs;
         plan.cluster.brokers = self.cluster.brokers;
-        plan.cluster.controllers = self.cluster.controllers;
+        let has_controllers = system.definition().topology().has_controllers;
+        plan.cluster.controllers = if has_controllers { self.cluster.controllers } else { 0 };
         plan.name = format!("scenario-{}", self.name.replace('/', "-"));
         plan.replication_factor = self.replication_factor();
         plan.topic_config.clone_from(&self.topic.settings);

@@ -34,7 +34,9 @@ pub(super) fn check(scenario: &Scenario, steps: &[Step]) -> Result<(), String> {
     }
     let systems = SystemKind::ALL.map(SystemKind::name);
     let mut by_name = scenario.expect.keys().chain(scenario.cluster.settings_of.keys());
-    if let Some(name) = by_name.find(|name| !systems.contains(&name.as_str())) {
+    if let Some(name) =
+        by_name.find(|name| !systems.contains(&name.as_str()) && !name.starts_with("./"))
+    {
         return Err(no_such("system", name, systems));
     }
     if topic.replication_factor.is_some_and(|replicas| !(1..=brokers).contains(&replicas)) {

@@ -37,6 +37,20 @@ pub(crate) trait Definition: Sync {
         Tuning::CONSERVATIVE
     }
 
+    fn topology(&self) -> Topology {
+        Topology::KRAFT
+    }
+
+    /// Returns false if the nodes would never see broker config `name`.
+    fn receives_config(&self, _name: &str) -> bool {
+        true
+    }
+
+    /// Names the missing feature, if the system cannot provide `needs` on any host.
+    fn lacks(&self, _needs: Needs) -> Option<&'static str> {
+        None
+    }
+
     /// Validates a topic config override.
     fn check_topic_config(&self, name: &str, value: &str) -> Result<(), ConfigError> {
         kafka_configs::check_topic_config(name, value)
@@ -75,6 +89,21 @@ pub(crate) trait Definition: Sync {
     ) -> Result<ImageInfo, Failure> {
         Err(Failure::usage("this system has no container image to build"))
     }
+}
+
+/// The clusters that a system can form.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Topology {
+    /// The ID of the first node. The others follow consecutively.
+    pub(crate) first_id: u32,
+    pub(crate) max_brokers: u32,
+    /// True if nodes can be dedicated controllers.
+    pub(crate) has_controllers: bool,
+}
+
+impl Topology {
+    pub(super) const KRAFT: Self =
+        Self { first_id: 1, max_brokers: u32::MAX, has_controllers: true };
 }
 
 /// A system's software, ready to run.

@@ -9,7 +9,7 @@ use broker::config::Config;
 use broker::topic_settings::{SETTINGS, find};
 use cluster::docker::{Engine, ImageChoice, ImageInfo, build_broker_images};
 use cluster::highwater::{Highwater, Program};
-use cluster::{BackendError, NodeSpec, System, SystemOptions, no_such};
+use cluster::{BackendError, NodeSpec, System, no_such};
 use history::Capability;
 use nemesis::Needs;
 use tokio::runtime::Runtime;
@@ -65,12 +65,7 @@ impl Definition for InRepoBroker {
     }
 
     fn check_plan(&self, plan: &ClusterPlan) -> Result<(), ConfigError> {
-        let options = SystemOptions {
-            overrides: plan.system_config.clone(),
-            stock_timeouts: plan.stock_timeouts,
-            ..SystemOptions::default()
-        };
-        let system = Highwater::new(Program::InImage, &plan.version, options, 0);
+        let system = Highwater::new(Program::InImage, &plan.version, plan.system_options(), 0);
         // The backend assigns the real addresses and directories.
         let nodes: Vec<_> = plan
             .roles()

@@ -4,6 +4,7 @@
 //! capabilities and [`Tuning`], and never compares names.
 
 mod definition;
+mod directory;
 mod highwater;
 mod kafka;
 pub(crate) mod kafka_configs;
@@ -12,34 +13,40 @@ mod tuning;
 use std::fmt;
 
 use history::Capability;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 pub(crate) use self::definition::{Definition, Installation, Setup, SystemFlag};
+pub use self::directory::SystemDir;
 pub(crate) use self::tuning::Tuning;
 use crate::process::exit::Failure;
 
 macro_rules! systems {
     ($($(#[$attribute:meta])* $variant:ident($name:literal) => $definition:expr,)*) => {
         /// A system under test.
-        #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+        #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
         #[non_exhaustive]
         pub enum SystemKind {
-            $($(#[$attribute])* #[serde(rename = $name)] $variant,)*
+            $($(#[$attribute])* $variant,)*
+            /// A system that a `system.toml` describes.
+            Directory(&'static SystemDir),
         }
 
         impl SystemKind {
+            /// The built-in systems.
             pub(crate) const ALL: [Self; [$($name),*].len()] = [$(Self::$variant),*];
 
             /// Returns the name used on the command line and in stored runs.
             pub const fn name(self) -> &'static str {
                 match self {
                     $(Self::$variant => $name,)*
+                    Self::Directory(dir) => dir.name(),
                 }
             }
 
             pub(crate) fn definition(self) -> &'static dyn Definition {
                 match self {
                     $(Self::$variant => &$definition,)*
+                    Self::Directory(dir) => dir,
                 }
             }
         }
@@ -60,6 +67,30 @@ impl SystemKind {
         self.definition().capabilities().contains(&capability)
     }
 
+    /// Loads the system that `dir/system.toml` describes.
+    ///
+    /// # Errors
+    /// Names the file and line if the manifest or a template is invalid.
+    pub fn from_directory(dir: &str) -> Result<Self, Failure> {
+        SystemDir::open(dir).map(Self::Directory)
+    }
+
+    /// Returns the name in histories and scenario files, which is `./NAME` for a directory.
+    pub(crate) fn portable_name(self) -> String {
+        match self {
+            Self::Directory(_) => format!("./{self}"),
+            _ => self.to_string(),
+        }
+    }
+
+    /// Removes the location of a system's directory, without which it cannot be run.
+    pub(crate) fn portable(self) -> Self {
+        match self {
+            Self::Directory(_) => Self::Directory(SystemDir::stored(&self.portable_name())),
+            _ => self,
+        }
+    }
+
     pub(crate) fn tuning(self) -> Tuning {
         self.definition().tuning()
     }
@@ -76,6 +107,26 @@ impl SystemKind {
         let systems = Self::ALL.into_iter().filter(|system| system.accepts(flag));
         let names: Vec<&str> = systems.map(Self::name).collect();
         Err(Failure::usage(format!("{} needs --system {}", flag.name(), names.join(" or "))))
+    }
+}
+
+impl Serialize for SystemKind {
+    fn serialize<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
+        out.serialize_str(match self {
+            Self::Directory(dir) => dir.path(),
+            _ => self.name(),
+        })
+    }
+}
+
+impl<'de> Deserialize<'de> for SystemKind {
+    fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
+        let text = String::deserialize(input)?;
+        if text.contains('/') {
+            return Ok(Self::Directory(SystemDir::stored(&text)));
+        }
+        let found = Self::ALL.into_iter().find(|system| system.name() == text);
+        found.ok_or_else(|| de::Error::custom(format!("unknown system `{text}`")))
     }
 }
 

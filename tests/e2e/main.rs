@@ -31,6 +31,7 @@ mod pages;
 mod replay;
 mod runs;
 mod scenarios;
+mod system_directory;
 
 use libtest_mimic::Trial;
 use nix::sys::signal::Signal;
@@ -210,6 +211,11 @@ fn others() -> Vec<Trial> {
             "replay::logged_loss_reproduces_until_acks_is_all",
             &here,
             replay::logged_loss_reproduces_until_acks_is_all,
+        ),
+        trial(
+            "system_directory::described_system_runs_but_is_not_replayed_implicitly",
+            &here,
+            system_directory::described_system_runs_but_is_not_replayed_implicitly,
         ),
         trial("clients::kcat", &[Namespaces, Kcat], clients::kcat),
         trial("clients::compaction", &[Namespaces, Kcat], clients::compaction),

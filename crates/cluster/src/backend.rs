@@ -209,8 +209,8 @@ pub trait Backend: Send + Sync {
         Err(BackendError::only_namespaces(self.name(), "it does not support link impairments"))
     }
 
-    /// Redirects incoming traffic for `port` to port `to`, for the lifetime of the node's network
-    /// namespace. Traffic that originates on the node is not redirected.
+    /// Redirects incoming traffic for `port` to port `to`, across restarts. Call it before the
+    /// node's first start. Traffic that originates on the node is not redirected.
     async fn redirect(&self, node: NodeName, port: u16, to: u16) -> Result<(), BackendError> {
         let _ = (node, port, to);
         Err(BackendError::only_namespaces(self.name(), NO_PROXIES))

@@ -20,7 +20,7 @@ use crate::disk::{DiskFault, Disks};
 use crate::file_calls::{AtCall, AwaitedCalls, CallMet, CutPower, Side};
 use crate::log_excerpt::excerpt;
 use crate::network::Network;
-use crate::node::{NodeName, NodeSpec, Role};
+use crate::node::{CLIENT_PORT, NodeName, NodeSpec, OBSERVER_PORT, Role};
 use crate::probe::{self, RecoveryReport, RecoveryWait, Replication, View};
 use crate::relay::{ClientProxies, ClientRules, Relays, Rule, Stopped};
 use crate::system::{System, SystemError};
@@ -78,6 +78,9 @@ impl Cluster {
             .collect();
         for node in &nodes {
             system.write_config(node, &nodes)?;
+            if !system.has_observer_listener() {
+                backend.redirect(node.name, OBSERVER_PORT, CLIENT_PORT).await?;
+            }
         }
         let by_name = nodes.iter().map(|node| (node.name, node.address)).collect();
         let network = Network::new(Arc::clone(&backend), by_name, driver);

@@ -29,6 +29,7 @@ pub mod packets;
 pub mod probe;
 mod proc_stat;
 mod programs;
+mod readiness;
 pub mod relay;
 mod replace_disk;
 pub mod server_properties;
@@ -60,7 +61,8 @@ pub use operations::{Operation, elect_preferred_leaders};
 #[doc(hidden)]
 pub use probe::compat::crate_root::*;
 pub use proc_stat::start_ticks;
+pub use readiness::NotReady;
 pub use shortage::scan_log_for_exhaustion;
 pub use slow_image::serve_disk_image_if_requested;
 pub use suggestions::{nearest, no_such};
-pub use system::{ClockSource, System, SystemError, SystemOptions};
+pub use system::{ClockSource, ReadyCheck, System, SystemError, SystemOptions};

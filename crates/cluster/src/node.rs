@@ -42,7 +42,6 @@ impl TryFrom<String> for NodeName {
     fn try_from(text: String) -> Result<Self, Self::Error> {
         text.strip_prefix('n')
             .and_then(|digits| digits.parse().ok())
-            .filter(|id| *id > 0)
             .map(Self)
             .ok_or_else(|| format!("`{text}` is not a node name; expected n1, n2, …"))
     }

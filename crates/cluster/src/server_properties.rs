@@ -106,7 +106,7 @@ pub fn config_file(node: &NodeSpec) -> PathBuf {
 }
 
 /// Formats configs as Java properties, sorted by key.
-pub(crate) fn properties(settings: &BTreeMap<String, String>) -> String {
+pub fn properties(settings: &BTreeMap<String, String>) -> String {
     let mut text = String::new();
     for (key, value) in settings {
         let _ = writeln!(text, "{key}={}", escape(value));

@@ -60,6 +60,17 @@ pub trait System: Send + Sync {
         log_patterns::all()
     }
 
+    /// Returns false if brokers have no listener on the observer's port. Connections to that port
+    /// are then redirected to the client listener.
+    fn has_observer_listener(&self) -> bool {
+        true
+    }
+
+    /// Returns the conditions to wait for, in order, after a node's first start.
+    fn ready_checks(&self, _node: &NodeSpec, _all: &[NodeSpec]) -> Vec<ReadyCheck> {
+        Vec::new()
+    }
+
     /// Describes the system for the history.
     fn describe(&self) -> SystemValue {
         SystemValue {
@@ -69,6 +80,18 @@ pub trait System: Send + Sync {
             log_patterns: self.log_patterns(),
         }
     }
+}
+
+/// A condition that shows that a node has started.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ReadyCheck {
+    /// The node has printed this text.
+    Log(String),
+    /// This command succeeds in the node's network.
+    Command(Launch),
+    /// The node's Metadata response lists it with the ID and client address that the rig assigned.
+    Advertised,
 }
 
 /// A way to read a node's wall clock.

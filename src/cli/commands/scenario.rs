@@ -134,7 +134,11 @@ fn start(args: &ScenarioArgs) -> Result<Exit, Failure> {
         })?);
     }
     can_store_in(&args.results)?;
-    let download = || plans.first().map_or(Ok(()), |plan| prepare(&plan.cluster).map(drop));
+    let is_unsupported = |plan: &Plan| {
+        matches!(plan.scenario, Some(ScenarioPlan { expected: Expectation::Unsupported(_), .. }))
+    };
+    let first = plans.iter().find(|plan| !is_unsupported(plan));
+    let download = || first.map_or(Ok(()), |plan| prepare(&plan.cluster).map(drop));
     if args.jobs > 1 {
         download()?;
         return super::runtime()?.block_on(play_all(args, &plans));

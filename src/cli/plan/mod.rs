@@ -126,7 +126,11 @@ impl Flags<'_> {
             (plan.system, plan.version) = (choice.system, choice.version);
             (plan.kafka_home, plan.kafka_image, plan.node_log) = (choice.kafka_home, None, None);
         }
-        self.set("brokers", &mut plan.brokers, args.brokers);
+        let topology = plan.system.definition().topology();
+        plan.brokers = args.brokers.unwrap_or(plan.brokers.min(topology.max_brokers));
+        if !topology.has_controllers {
+            plan.controllers = 0;
+        }
         self.set("controllers", &mut plan.controllers, args.controllers);
         self.set("stock-timeouts", &mut plan.stock_timeouts, args.stock_timeouts);
         self.set("stock-jvm", &mut plan.stock_jvm, args.stock_jvm);

@@ -4,6 +4,7 @@
 //! `--swarm`. Each option keeps its default in many runs, because enabling everything at once hides
 //! bugs. No generated combination permits data loss.
 
+mod support;
 mod timeouts;
 
 use std::collections::BTreeSet;
@@ -14,6 +15,7 @@ use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 use workloads::rng::{Stream, stream};
 
+use self::support::is_supported;
 use self::timeouts::{
     CONSUMER_PROTOCOL_CONFIGS, SHORT_JVM_TIMEOUTS, SHORT_SESSIONS, SHORT_TIMEOUTS,
 };
@@ -212,7 +214,7 @@ pub(crate) fn draw(seed: u64, environment: &Environment, given: &[GivenFlag]) ->
         // recovery slow.
         drawn.retain(|flag| !flag.values.iter().any(|value| value.starts_with("segment.bytes=")));
     }
-    drawn.retain(|flag| !is_given(flag, given));
+    drawn.retain(|flag| !is_given(flag, given) && is_supported(flag, system));
     if environment.brokers.is_some_and(|brokers| brokers < 3) {
         drawn.retain(|flag| !flag.values.iter().any(|value| value == "min.insync.replicas=3"));
     }
@@ -450,7 +452,10 @@ impl Draw {
         for fault in FaultKind::scheduled() {
             let name = fault.to_string();
             let share = if favoured.contains(&name.as_str()) { 0.85 } else { share };
-            if self.rng.random_bool(share) && possible.contains(&fault) {
+            if self.rng.random_bool(share)
+                && possible.contains(&fault)
+                && support::may_inject(fault, self.system)
+            {
                 drawn.push(name);
             }
         }

@@ -47,6 +47,13 @@ impl ContainerNetwork<'_> {
         .map(|done| done.is_some())
     }
 
+    /// Redirects incoming TCP connections from `port` to port `to`, if the namespace exists.
+    pub(super) async fn redirect(&self, port: u16, to: u16) -> Result<(), BackendError> {
+        let install =
+            move |namespace: &NetworkNamespace| namespace.inside(|| netlink::redirect(port, to));
+        self.inside("redirect a port", install).await.map(drop)
+    }
+
     /// Binds a UDP socket in the namespace. Returns `None` if the namespace does not exist.
     pub(super) async fn open_udp(
         &self,

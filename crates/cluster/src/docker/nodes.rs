@@ -44,6 +44,8 @@ pub struct Docker {
 struct NodeSlot {
     address: Ipv4Addr,
     container: Mutex<Option<Container>>,
+    /// Port redirects to install in each new network namespace.
+    redirects: Mutex<BTreeMap<u16, u16>>,
     /// Held while starting a container, or running a one-off container, at the node's address.
     address_in_use: tokio::sync::Mutex<()>,
 }
@@ -166,6 +168,10 @@ impl Docker {
         if !self.network_of(node.name, id).drop_packets(dropped).await? {
             return Err(self.ended_early(node.name, id).await);
         }
+        let redirects = lock(&self.slot(node.name, "start")?.redirects).clone();
+        for (port, to) in redirects {
+            self.network_of(node.name, id).redirect(port, to).await?;
+        }
         let gate = gate::path(node);
         let started_at = Instant::now();
         loop {
@@ -240,6 +246,7 @@ impl Backend for Docker {
             let slot = NodeSlot {
                 address,
                 container: Mutex::default(),
+                redirects: Mutex::default(),
                 address_in_use: tokio::sync::Mutex::default(),
             };
             slots.insert(*node, Arc::new(slot));
@@ -381,6 +388,11 @@ impl Backend for Docker {
             }
             None => Ok(()),
         }
+    }
+
+    async fn redirect(&self, node: NodeName, port: u16, to: u16) -> Result<(), BackendError> {
+        lock(&self.slot(node, "use its network")?.redirects).insert(port, to);
+        Ok(())
     }
 
     async fn open_udp(&self, node: NodeName, port: u16) -> Result<Option<UdpSocket>, BackendError> {

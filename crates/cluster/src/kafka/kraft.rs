@@ -180,7 +180,7 @@ fn with_faketime(launch: Launch, node: &NodeSpec, library: &Path) -> Launch {
 }
 
 /// Derives a cluster id, 16 bytes in URL-safe base64, from the seed.
-fn cluster_id(seed: u64) -> String {
+pub fn cluster_id(seed: u64) -> String {
     use sha2::{Digest, Sha256};
     const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     let hash = Sha256::digest(format!("highwater cluster {seed}"));

@@ -15,7 +15,7 @@ pub use defaults::{Default as SettingDefault, FAULT_FRIENDLY};
 pub use distribution::Distribution;
 pub use error::DistributionError;
 pub use java::find_java;
-pub use kraft::{Kafka, check_clock_support};
+pub use kraft::{Kafka, check_clock_support, cluster_id};
 
 #[doc(hidden)]
 #[allow(deprecated, reason = "kept for compatibility")]

@@ -203,7 +203,7 @@ pub(super) fn read_metadata(response: &MetadataResponse) -> BrokerMetadata {
 
 /// Converts a broker id to a node name. Returns `None` for Kafka's "no node" id, -1.
 pub(super) fn name_of(id: BrokerId) -> Option<NodeName> {
-    u32::try_from(id.0).ok().filter(|id| *id > 0).map(NodeName::new)
+    u32::try_from(id.0).ok().map(NodeName::new)
 }
 
 #[cfg(test)]

@@ -78,12 +78,11 @@ pub(super) fn manual_plan(args: &ClusterUpArgs) -> Result<ClusterPlan, Failure> 
             return Err(Failure::usage("--intercept needs --backend namespaces"));
         }
         plan.client_proxies = true;
-        if plan.system.definition().check_prerequisite(Needs::Relays).is_ok() {
+        if plan.system.definition().lacks(Needs::Relays).is_none() {
             plan.node_needs.insert(Needs::Relays);
         }
     }
-    let on_first_use = "auto.create.topics.enable".to_owned();
-    plan.system_config.entry(on_first_use).or_insert_with(|| "true".to_owned());
+    plan.add_default_config("auto.create.topics.enable", "true");
     Ok(plan)
 }
 

@@ -11,7 +11,7 @@ use crate::campaign::replay::{
 use crate::campaign::{cpus, default_jobs};
 use crate::cli::plan::override_plan;
 use crate::cli::{By, GivenFlag, IncidentArgs, given_flags};
-use crate::plan::system::{KafkaHome, SystemChoice, system_text};
+use crate::plan::system::{KafkaHome, SystemChoice, SystemKind, parse_system, system_text};
 use crate::plan::{Plan, ScenarioPlan};
 use crate::process::exit::Failure;
 use crate::report::explain::{Diagnosis, diagnose};
@@ -87,13 +87,24 @@ impl<'a> Incident<'a> {
         // The name of a scenario's run comes from its file, and may not be valid for `--name`.
         "replay".clone_into(&mut original.name);
         let cluster = &mut original.cluster;
+        let given = given_flags(std::env::args_os());
+        if matches!(cluster.system, SystemKind::Directory(_)) {
+            // The input may come from anyone, so it must not choose the program to execute.
+            if given.iter().all(|flag| flag.name != "system") {
+                return Err(Failure::usage(format!(
+                    "{} ran {} from a system.toml; to execute it again, name its directory with \
+                     --system ./DIR",
+                    input.name, cluster.system
+                )));
+            }
+            (cluster.system, cluster.version) = parse_system(&args.test.cluster.system)?;
+        }
         let home = cluster.kafka_home.take().map(KafkaHome::Inherited);
         let home = home.or_else(|| KafkaHome::from_flag_or_env(None));
         // The in-repo broker always comes from this binary, regardless of the recorded version.
         let system = system_text(cluster.system, &cluster.version);
         let choice = SystemChoice::for_backend(&system, home, cluster.backend)?;
         (cluster.version, cluster.kafka_home) = (choice.version, choice.kafka_home);
-        let given = given_flags(std::env::args_os());
         Ok(Self { args, given, input, target, diagnosis, original, parameters, unsupported })
     }
 
@@ -223,7 +234,19 @@ impl<'a> Incident<'a> {
         if self.is_inferred() {
             plan.topic_config.retain(|name, _| !self.overrides_config("system-config", name));
         }
-        override_plan(plan, &self.args.test, &self.given)
+        let plan = override_plan(plan, &self.args.test, &self.given)?;
+        // A system.toml may substitute configs into commands.
+        let is_plain = |text: &str| text.chars().all(|c| c.is_alphanumeric() || "._,-".contains(c));
+        let unconfirmed = plan.cluster.system_config.iter().find(|(name, value)| {
+            !(self.overrides_config("system-config", name) || is_plain(name) && is_plain(value))
+        });
+        match (plan.cluster.system, unconfirmed) {
+            (SystemKind::Directory(_), Some((name, value))) => Err(Failure::usage(format!(
+                "{} sets {name:?} to {value:?}; confirm or replace that with --system-config",
+                self.input.name
+            ))),
+            _ => Ok(plan),
+        }
     }
 
     /// Returns the parameters that are neither in `unused` nor overridden.

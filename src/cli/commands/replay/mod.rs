@@ -132,7 +132,7 @@ pub(super) fn shrink(args: &ShrinkArgs) -> Result<Exit, Failure> {
             faults => format!("{target} after {}", faults.join("; ")),
         };
         let expected = Expectation::Anomalies(target.anomalies.clone());
-        scenario.expect.insert(plan.cluster.system.to_string(), expected);
+        scenario.expect.insert(plan.cluster.system.portable_name(), expected);
         let text = scenario.to_toml()?;
         write_file(&args.scenario, &text)?;
         (file, tally) = (Some(args.scenario.display().to_string()), confirmation);
@@ -219,7 +219,7 @@ fn scenario_text(incident: &Incident<'_>, replay: &Replay) -> Result<Option<Stri
     let target = incident.target.narrowed(incident.diagnosis.as_ref());
     if !target.anomalies.is_empty() {
         let expected = Expectation::Anomalies(target.anomalies.clone());
-        scenario.expect.insert(replay.plan.cluster.system.to_string(), expected);
+        scenario.expect.insert(replay.plan.cluster.system.portable_name(), expected);
     }
     scenario.to_toml().map(Some)
 }

@@ -1,0 +1,51 @@
+//! Decides whether a system has the nodes, configs and capabilities that a scenario uses.
+
+use history::{Capability, Effect};
+
+use super::condition_syntax::Condition;
+use super::file::Scenario;
+use super::step::{Action, Step, parse_steps};
+use crate::systems::SystemKind;
+
+/// Returns the reason why `system` cannot run `scenario` on any host.
+pub(super) fn unsupported(scenario: &Scenario, system: SystemKind) -> Option<String> {
+    let definition = system.definition();
+    if scenario.cluster.brokers > definition.topology().max_brokers {
+        return Some(format!("it needs {} brokers", scenario.cluster.brokers));
+    }
+    let configs = scenario.node_configs(system);
+    if let Some(name) = configs.keys().find(|name| !definition.receives_config(name)) {
+        return Some(format!("it needs the broker config {name}"));
+    }
+    parse_steps(&scenario.steps).ok()?.iter().find_map(|step| {
+        let lacking = capability(step).filter(|needed| !system.supports(*needed));
+        let lacking = lacking.map(|needed| format!("the capability {needed}"));
+        let lacking = lacking
+            .or_else(|| step.needs().find_map(|needs| definition.lacks(needs)).map(str::to_owned));
+        Some(format!("`{step}` needs {}", lacking?))
+    })
+}
+
+fn capability(step: &Step) -> Option<Capability> {
+    match &step.action {
+        Action::Await(condition, _)
+        | Action::Expect(condition, _)
+        | Action::ExpectFor(condition, _) => matches!(
+            condition,
+            Condition::IsrIs(..)
+                | Condition::IsrHas(..)
+                | Condition::IsrLacks(..)
+                | Condition::Reached(..)
+                | Condition::Commits(_)
+        )
+        .then_some(Capability::ReplicaProbes),
+        Action::FaultStep(fault) => {
+            fault.kind().spec().effects.iter().find_map(|effect| match effect {
+                Effect::ReplicaCorruption => Some(Capability::KafkaDiskFormat),
+                Effect::ForgedFetches => Some(Capability::ReplicaProbes),
+                _ => None,
+            })
+        }
+        _ => None,
+    }
+}

@@ -1,0 +1,194 @@
+//! A system that a directory's `system.toml` describes (`--system ./DIR`).
+
+mod manifest;
+mod nodes;
+mod template;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::num::NonZeroU32;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::{env, fmt};
+
+use cluster::node::{BROKER_PORT, CONTROLLER_PORT};
+use history::Capability;
+use nemesis::Needs;
+
+use self::manifest::{FILE, Manifest, ManifestError, unused_config};
+use self::nodes::Located;
+use super::definition::{Definition, Installation, Topology};
+use super::kafka_configs::ConfigError;
+use crate::plan::ClusterPlan;
+use crate::plan::system::BackendKind;
+use crate::process::exit::Failure;
+
+/// The directory of a system. Only an absolute path is ever read: a history stores `./NAME`, which
+/// identifies the system in reports and cannot be run.
+pub struct SystemDir {
+    path: String,
+    name: &'static str,
+    manifest: OnceLock<Result<&'static Manifest, ManifestError>>,
+}
+
+impl SystemDir {
+    /// Returns the handle for a stored path without accessing it. Each distinct path is leaked
+    /// once, which keeps `SystemKind` `Copy`.
+    pub(super) fn stored(path: &str) -> &'static Self {
+        static KNOWN: Mutex<BTreeMap<String, &SystemDir>> = Mutex::new(BTreeMap::new());
+        let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
+        known.entry(path.to_owned()).or_insert_with(|| {
+            let (path, name) = (path.to_owned(), name_of(path).leak());
+            Box::leak(Box::new(Self { path, name, manifest: OnceLock::new() }))
+        })
+    }
+
+    /// Opens the directory, or its `system.toml`, that the user named.
+    pub(crate) fn open(text: &str) -> Result<&'static Self, Failure> {
+        let path = Path::new(text);
+        let dir = if path.ends_with(FILE) { path.with_file_name(".") } else { path.to_owned() };
+        let dir = dir
+            .canonicalize()
+            .map_err(|error| Failure::usage(format!("--system {text}: {error}")))?;
+        let system = Self::stored(&dir.to_string_lossy());
+        system.manifest().map(|_| system)
+    }
+
+    /// Returns true if `dir` describes a system.
+    pub(crate) fn exists(dir: &str) -> bool {
+        Path::new(dir).join(FILE).is_file()
+    }
+
+    pub(super) const fn name(&self) -> &'static str {
+        self.name
+    }
+
+    pub(super) fn path(&self) -> &str {
+        &self.path
+    }
+
+    pub(crate) fn absolute_path(&self) -> Option<&str> {
+        self.path.starts_with('/').then_some(&self.path)
+    }
+
+    fn manifest(&self) -> Result<&'static Manifest, Failure> {
+        let dir = self.absolute_path().ok_or_else(|| {
+            Failure::usage(format!("the directory of {} is unknown; use --system ./DIR", self.name))
+        })?;
+        let read = || Manifest::read(dir.as_ref()).map(|manifest| &*Box::leak(Box::new(manifest)));
+        let manifest = self.manifest.get_or_init(read).as_ref().copied();
+        manifest.map_err(|error| Failure::bad_data(error.to_string()))
+    }
+
+    /// Finds a program in the directory or, unless its name contains a slash, on the `PATH`.
+    fn locate(&self, program: &str) -> Result<String, Failure> {
+        let search_path = env::var_os("PATH").filter(|_| !program.contains('/'));
+        let dirs = [PathBuf::from(&self.path)]
+            .into_iter()
+            .chain(search_path.iter().flat_map(env::split_paths));
+        let found = dirs.map(|dir| dir.join(program)).find(|path| {
+            path.metadata()
+                .is_ok_and(|file| file.is_file() && file.permissions().mode() & 0o111 != 0)
+        });
+        found.map(|path| path.display().to_string()).ok_or_else(|| {
+            Failure::unavailable(format!(
+                "{}/{FILE}: program `{program}` is missing or not executable; build or install it",
+                self.path
+            ))
+        })
+    }
+}
+
+/// Derives a name that is safe in paths and terminals, and differs from the built-in systems'.
+fn name_of(path: &str) -> String {
+    let is_legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_');
+    let name = path.rsplit('/').next().unwrap_or_default().replace(|c| !is_legal(c), "-");
+    match name.trim_matches(['.', '-']) {
+        "" => "custom".to_owned(),
+        name @ ("kafka" | "highwater") => format!("custom-{name}"),
+        name => name.to_owned(),
+    }
+}
+
+/// The methods that cannot fail fall back to defaults, so that a stored run can be displayed after
+/// its system's directory is gone.
+impl Definition for SystemDir {
+    fn default_version(&self) -> &'static str {
+        self.manifest().map_or("", Manifest::version)
+    }
+
+    fn capabilities(&self) -> &'static [Capability] {
+        self.manifest().map_or(&[], |manifest| &manifest.capabilities)
+    }
+
+    fn topology(&self) -> Topology {
+        self.manifest().map_or(Topology::KRAFT, |manifest| Topology {
+            first_id: manifest.first_id.unwrap_or(1),
+            max_brokers: manifest.max_brokers.map_or(u32::MAX, NonZeroU32::get),
+            has_controllers: manifest.listens_on(CONTROLLER_PORT),
+        })
+    }
+
+    fn install(&self, plan: &ClusterPlan) -> Result<Arc<dyn Installation>, Failure> {
+        let (name, manifest) = (self.name, self.manifest()?);
+        let lacks = |key, backend| {
+            Failure::usage(format!("{}/{FILE} has no `{key}`; use --backend {backend}", self.path))
+        };
+        let program = match plan.backend {
+            BackendKind::Namespaces => {
+                self.locate(manifest.program.as_ref().ok_or_else(|| lacks("program", "docker"))?)?
+            }
+            BackendKind::Docker => {
+                manifest.image.as_ref().ok_or_else(|| lacks("image", "namespaces"))?.program.clone()
+            }
+        };
+        Ok(Arc::new(Located { name, dir: self.path.clone().into(), manifest, program }))
+    }
+
+    fn check_broker_config(&self, name: &str) -> Result<(), ConfigError> {
+        if self.receives_config(name) {
+            Ok(())
+        } else {
+            Err(ConfigError::Rejected(unused_config(name)))
+        }
+    }
+
+    fn receives_config(&self, name: &str) -> bool {
+        self.manifest().ok().is_none_or(|manifest| manifest.uses_config(name))
+    }
+
+    fn lacks(&self, needs: Needs) -> Option<&'static str> {
+        match needs {
+            Needs::Clocks => Some("support for clock skew"),
+            Needs::Relays if !self.manifest().ok()?.listens_on(BROKER_PORT) => {
+                Some("an inter-broker listener on port 9091")
+            }
+            _ => None,
+        }
+    }
+
+    fn check_prerequisite(&self, needs: Needs) -> Result<(), Failure> {
+        self.lacks(needs).map_or(Ok(()), |feature| {
+            Err(Failure::unavailable(format!(
+                "{} lacks {feature}, which the fault needs",
+                self.name
+            )))
+        })
+    }
+}
+
+impl PartialEq for SystemDir {
+    fn eq(&self, other: &Self) -> bool {
+        self.path == other.path
+    }
+}
+
+impl Eq for SystemDir {}
+
+impl fmt::Debug for SystemDir {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(&self.path, formatter)
+    }
+}

@@ -1,0 +1,52 @@
+//! Tests `--system DIR` with the in-repo broker, described as a system without capabilities.
+
+use std::fs;
+
+use crate::driver::{PROGRAM, highwater, json, output_text};
+use crate::evidence::TestDir;
+
+const MANIFEST: &str = r#"
+args = ["broker", "--config", "{{properties}}"]
+max-brokers = 1
+first-id = 7
+
+[config]
+node.id = "{{id}}"
+cluster.id = "{{cluster-id}}"
+process.roles = "{{roles}}"
+listeners = "CLIENT://{{address}}:9092,CONTROLLER://{{address}}:9093"
+inter.broker.listener.name = "CLIENT"
+controller.listener.names = "CONTROLLER"
+controller.quorum.voters = "{{voters}}"
+log.dirs = "{{data-dir}}"
+offsets.topic.replication.factor = 1
+offsets.topic.num.partitions = 1
+group.initial.rebalance.delay.ms = 0
+
+[ready]
+command = ["{{program}}", "--version"]
+"#;
+
+pub(crate) fn described_system_runs_but_is_not_replayed_implicitly() {
+    let dir = TestDir::new();
+    let results = dir.path().display().to_string();
+    let system = format!("{results}/acme");
+    fs::create_dir(&system).expect("create the directory");
+    fs::write(format!("{system}/system.toml"), format!("program = '{PROGRAM}'{MANIFEST}"))
+        .expect("write the manifest");
+    let run = |arguments: &[&str], exit: i32| {
+        let output = highwater(&[arguments, &["--results", &results]].concat());
+        assert_eq!(output.status.code(), Some(exit), "{}", output_text(&output));
+        output_text(&output)
+    };
+    let text = run(&["scenario", "run", "intercepted-clients", "calm", "--system", &system], 0);
+    assert!(text.contains("calm on acme: unsupported: it needs 3 brokers"), "{text}");
+    assert_eq!(json(dir.path(), "verdict.json")["checks"]["disks"]["status"], "skipped");
+
+    let history = format!("{results}/shared.jsonl");
+    fs::copy(format!("{results}/latest/history.jsonl"), &history).expect("copy the history");
+    for input in [history, format!("{results}/latest")] {
+        assert!(run(&["replay", &input, "--anomaly=lost-write"], 64).contains("--system"));
+        run(&["replay", &input, "--print-scenario", "--system", &system], 0);
+    }
+}
