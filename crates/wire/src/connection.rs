@@ -4,15 +4,22 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::BytesMut;
+use anyhow::{bail, ensure};
+use bytes::{Bytes, BytesMut};
 use futures_util::future::BoxFuture;
-use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse, RequestHeader};
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::{
+    ApiVersionsRequest, ApiVersionsResponse, RequestHeader, SaslAuthenticateRequest,
+    SaslHandshakeRequest,
+};
 use kafka_protocol::protocol::Request;
 use tokio::io::AsyncWriteExt as _;
 use tokio::time::sleep;
 
 use crate::api::{Api, Call, Exchange, Message, RawResponse};
 use crate::error::WireError;
+use crate::security::sasl::Sasl;
+use crate::security::{self, Security};
 use crate::timeout::Timeout;
 use crate::versions::{Versions, negotiate};
 use crate::{api, frame, transport};
@@ -43,7 +50,7 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Connects to `host:port` and fetches the broker's supported API versions.
+    /// Connects to `host:port` with [`security::current`], and fetches the supported API versions.
     pub fn open(address: &str) -> BoxFuture<'_, Result<Self, WireError>> {
         Self::open_with_receive_buffer(address, None)
     }
@@ -54,8 +61,16 @@ impl Connection {
         address: &str,
         bytes: Option<u32>,
     ) -> BoxFuture<'_, Result<Self, WireError>> {
+        Self::open_with(address, bytes, security::current())
+    }
+
+    pub(crate) fn open_with<'a>(
+        address: &'a str,
+        receive_buffer: Option<u32>,
+        security: &'a Security,
+    ) -> BoxFuture<'a, Result<Self, WireError>> {
         Box::pin(async move {
-            let stream = transport::connect(address, bytes).await;
+            let stream = transport::connect(address, receive_buffer, security.tls.as_ref()).await;
             let mut connection = Self {
                 stream: stream.map_err(|error| WireError::disconnected(address, &error))?,
                 address: address.into(),
@@ -67,8 +82,49 @@ impl Connection {
             // Send `ApiVersions` in version 0, which every broker supports.
             let request = connection.encode_in(0, &ApiVersionsRequest::default())?;
             connection.supported = connection.round_trip(request).await?.decode()?;
+            if let Some(sasl) = &security.sasl {
+                connection.authenticate(sasl).await.map_err(|error| {
+                    error.downcast().unwrap_or_else(|error| {
+                        let reason =
+                            format!("SASL {} authentication failed: {error}", sasl.mechanism);
+                        WireError::rejected(address, &reason)
+                    })
+                })?;
+            }
             Ok(connection)
         })
+    }
+
+    async fn authenticate(&mut self, sasl: &Sasl) -> anyhow::Result<()> {
+        let request = SaslHandshakeRequest::default().with_mechanism(sasl.mechanism.into());
+        // After version 0, tokens would be sent without `SaslAuthenticate` framing.
+        let response = self.send_generic(1..=1, &request).await?;
+        match ResponseError::try_from_code(response.error_code) {
+            None => {}
+            Some(ResponseError::UnsupportedSaslMechanism) => {
+                let enabled: Vec<&str> = response.mechanisms.iter().map(|name| &**name).collect();
+                bail!("the listener accepts only {}; check sasl.mechanism", enabled.join(", "));
+            }
+            Some(error) => bail!("{error}; check that the listener uses SASL"),
+        }
+        let (mut session, mut challenge) = (sasl.start()?, None::<Bytes>);
+        loop {
+            let mut token = Vec::new();
+            let state = session.step(challenge.as_deref(), &mut token)?;
+            if state.has_sent_message() {
+                let request = SaslAuthenticateRequest::default().with_auth_bytes(token.into());
+                let response = self.send_generic(0..=2, &request).await?;
+                // The broker's message is omitted, because it may quote the token.
+                ensure!(
+                    response.error_code == 0,
+                    "the broker rejected the credentials; check the user name and password"
+                );
+                challenge = Some(response.auth_bytes);
+            }
+            if state.is_finished() {
+                return Ok(());
+            }
+        }
     }
 
     /// Returns the broker's `host:port`.

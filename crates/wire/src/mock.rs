@@ -1,6 +1,7 @@
 //! A scripted broker on a loopback port, for unit tests of clients.
 
 use std::io;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -8,11 +9,15 @@ use bytes::{Buf as _, Bytes, BytesMut};
 use kafka_protocol::messages::api_versions_response::ApiVersion;
 use kafka_protocol::messages::{ApiKey, ApiVersionsResponse, RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion};
+use openssl::ssl::{Ssl, SslAcceptor};
 use tokio::io::{AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
+use tokio_openssl::SslStream;
 
 use crate::frame;
+pub use crate::mock_tls::SelfSigned;
+use crate::transport::Stream;
 
 /// A request that the mock has received.
 pub struct Received {
@@ -48,6 +53,7 @@ type Handler = dyn Fn(&Received) -> anyhow::Result<Reply> + Send + Sync;
 
 struct State {
     handler: Box<Handler>,
+    tls: Option<SslAcceptor>,
     connections: AtomicUsize,
     requests: AtomicUsize,
 }
@@ -65,13 +71,22 @@ impl MockBroker {
     pub async fn start(
         handler: impl Fn(&Received) -> anyhow::Result<Reply> + Send + Sync + 'static,
     ) -> io::Result<Self> {
+        Self::listen(None, Box::new(handler)).await
+    }
+
+    /// Like [`Self::start`] with TLS. If `client` is given, clients must present that certificate.
+    pub async fn start_tls(
+        server: &SelfSigned,
+        client: Option<&SelfSigned>,
+        handler: impl Fn(&Received) -> anyhow::Result<Reply> + Send + Sync + 'static,
+    ) -> io::Result<Self> {
+        Self::listen(Some(server.acceptor(client)?), Box::new(handler)).await
+    }
+
+    async fn listen(tls: Option<SslAcceptor>, handler: Box<Handler>) -> io::Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let address = listener.local_addr()?.to_string();
-        let state = Arc::new(State {
-            handler: Box::new(handler),
-            connections: 0.into(),
-            requests: 0.into(),
-        });
+        let state = Arc::new(State { handler, tls, connections: 0.into(), requests: 0.into() });
         let mut task = JoinSet::new();
         task.spawn(accept(listener, Arc::clone(&state)));
         Ok(Self { address, state, _task: task })
@@ -96,11 +111,18 @@ async fn accept(listener: TcpListener, state: Arc<State>) {
     let mut connections = JoinSet::new();
     while let Ok((stream, _)) = listener.accept().await {
         state.connections.fetch_add(1, Ordering::Relaxed);
-        connections.spawn(serve(BufReader::new(stream), Arc::clone(&state)));
+        connections.spawn(serve(stream, Arc::clone(&state)));
     }
 }
 
-async fn serve(mut stream: BufReader<TcpStream>, state: Arc<State>) -> anyhow::Result<()> {
+async fn serve(tcp: TcpStream, state: Arc<State>) -> anyhow::Result<()> {
+    let mut stream: Stream = if let Some(acceptor) = &state.tls {
+        let mut tls = SslStream::new(Ssl::new(acceptor.context())?, tcp)?;
+        Pin::new(&mut tls).accept().await?;
+        BufReader::new(Box::new(tls))
+    } else {
+        BufReader::new(Box::new(tcp))
+    };
     while let Some(mut body) = frame::read(&mut stream, 1 << 20).await? {
         let mut prefix = body.clone();
         let Ok(api) = ApiKey::try_from(prefix.try_get_i16()?) else { break };

@@ -10,6 +10,7 @@ use tokio::runtime::{self, Handle};
 use crate::api::{Api, Call, Exchange, Message};
 use crate::connection::Connection;
 use crate::error::WireError;
+use crate::security;
 use crate::versions::Versions;
 
 /// A set of idle connections. Each serves one caller at a time, so a delayed request, such as
@@ -38,7 +39,9 @@ impl Pool {
     /// broker that has stopped accepting connections nor race with `connections.max.idle.ms`.
     pub fn shared() -> &'static Self {
         static SHARED: Pool = Pool::new(Duration::from_secs(2));
-        &SHARED
+        // TLS and SASL handshakes cost the broker far more than the probes that follow them.
+        static SECURED: Pool = Pool::new(Duration::from_secs(30));
+        if security::current().is_plaintext() { &SHARED } else { &SECURED }
     }
 
     /// Borrows a connection, for several requests that must reach the same broker process.

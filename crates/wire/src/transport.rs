@@ -1,17 +1,51 @@
 //! Opens the byte stream to a broker. All connections start here.
 
+use std::fmt::Debug;
 use std::io;
 use std::os::fd::AsRawFd as _;
 
 use nix::errno::Errno;
 use nix::sys::socket::{MsgFlags, recv};
-use tokio::io::BufReader;
+use tokio::io::{AsyncRead, AsyncWrite, BufReader};
 use tokio::net::{TcpSocket, TcpStream, lookup_host};
+use tokio_openssl::SslStream;
 
-pub(crate) type Stream = BufReader<TcpStream>;
+use crate::security::tls::Tls;
+
+pub(crate) type Stream = BufReader<Box<dyn Socket>>;
+
+/// A TCP connection with or without TLS.
+pub(crate) trait Socket: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin {
+    fn tcp(&self) -> &TcpStream;
+}
+
+impl Socket for TcpStream {
+    fn tcp(&self) -> &TcpStream {
+        self
+    }
+}
+
+impl Socket for SslStream<TcpStream> {
+    fn tcp(&self) -> &TcpStream {
+        self.get_ref()
+    }
+}
 
 /// Connects to the first reachable address of `host:port`. `receive_buffer` sets `SO_RCVBUF`.
-pub(crate) async fn connect(address: &str, receive_buffer: Option<u32>) -> io::Result<Stream> {
+pub(crate) async fn connect(
+    address: &str,
+    receive_buffer: Option<u32>,
+    tls: Option<&Tls>,
+) -> io::Result<Stream> {
+    let tcp = connect_tcp(address, receive_buffer).await?;
+    let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
+    Ok(BufReader::new(match tls {
+        Some(tls) => Box::new(tls.connect(host, tcp).await?),
+        None => Box::new(tcp),
+    }))
+}
+
+async fn connect_tcp(address: &str, receive_buffer: Option<u32>) -> io::Result<TcpStream> {
     let mut last_error = io::Error::other("the host name has no addresses");
     for address in lookup_host(address).await? {
         let attempt = async {
@@ -23,7 +57,7 @@ pub(crate) async fn connect(address: &str, receive_buffer: Option<u32>) -> io::R
             socket.connect(address).await
         };
         match attempt.await {
-            Ok(stream) => return Ok(BufReader::new(stream)),
+            Ok(stream) => return Ok(stream),
             Err(error) => last_error = error,
         }
     }
@@ -35,5 +69,5 @@ pub(crate) async fn connect(address: &str, receive_buffer: Option<u32>) -> io::R
 pub(crate) fn is_quiet(stream: &Stream) -> bool {
     let flags = MsgFlags::MSG_PEEK | MsgFlags::MSG_DONTWAIT;
     stream.buffer().is_empty()
-        && recv(stream.get_ref().as_raw_fd(), &mut [0], flags) == Err(Errno::EAGAIN)
+        && recv(stream.get_ref().tcp().as_raw_fd(), &mut [0], flags) == Err(Errno::EAGAIN)
 }
