@@ -46,6 +46,7 @@ fn remove_unmeasured(stats: &mut Stats, history: &History) {
         stats.realtime_lag = None;
         if name != "poll" {
             stats.availability = None;
+            stats.partition_availability.clear();
         }
     }
 }

@@ -43,7 +43,8 @@ pub use event_times::times_of;
 pub use ledger::Ledger;
 pub use lost_records::{LostRecord, lost_records};
 pub use stats::{
-    Availability, FaultWindow, FunctionStats, KeyStats, Latency, Outcomes, RealtimeLag, Stats,
+    Availability, FaultWindow, FunctionStats, GapTracker, KeyStats, Latency, Outcomes, RealtimeLag,
+    Stats, cluster_gaps, partition_gaps,
 };
 pub use verdict::{Anomaly, CheckerReport, Example, MAX_EXAMPLES, SHORTAGE, Validity, Verdict};
 

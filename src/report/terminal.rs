@@ -217,6 +217,7 @@ fn stats_report(stats: &Stats) -> String {
             seconds(gap.start_ns)
         );
     }
+    text.push_str(&partition_stalls(stats));
     if let Some(lag) = &stats.realtime_lag {
         let _ = writeln!(
             text,
@@ -224,6 +225,36 @@ fn stats_report(stats: &Stats) -> String {
             duration(lag.max_ns),
             sanitized(&lag.key)
         );
+    }
+    text
+}
+
+/// Formats the longest stalls of single partitions, which acknowledgements elsewhere would hide.
+fn partition_stalls(stats: &Stats) -> String {
+    const LONG_NS: u64 = 1_000_000_000;
+    const MAX_LISTED: usize = 8;
+    let all = &stats.partition_availability;
+    let Some((name, gap)) = stats.least_available().filter(|_| all.len() > 1) else {
+        return String::new();
+    };
+    let mut text = format!(
+        "  longest stall of one partition   {} ({}, from {:.1} s)\n",
+        duration(gap.longest_gap_ns),
+        sanitized(name),
+        seconds(gap.start_ns)
+    );
+    let mut long: Vec<_> = all.iter().filter(|(_, gap)| gap.longest_gap_ns > LONG_NS).collect();
+    long.sort_by_key(|(_, gap)| std::cmp::Reverse(gap.longest_gap_ns));
+    if long.len() > 1 {
+        let _ =
+            writeln!(text, "  partitions stalled for over 1 s  {} of {}", long.len(), all.len());
+        for (name, gap) in long.iter().take(MAX_LISTED) {
+            let (length, start) = (duration(gap.longest_gap_ns), seconds(gap.start_ns));
+            let _ = writeln!(text, "    {:<30} {length} (from {start:.1} s)", sanitized(name));
+        }
+        if long.len() > MAX_LISTED {
+            let _ = writeln!(text, "    {} more with --format json", long.len() - MAX_LISTED);
+        }
     }
     text
 }

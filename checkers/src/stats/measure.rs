@@ -6,6 +6,7 @@ use std::collections::btree_map::Entry;
 use hdrhistogram::Histogram;
 use history::{History, NameId, Operation, Outcome};
 
+use super::availability::{longest_cluster_gap, longest_partition_gap};
 use super::{
     Availability, FaultWindow, FunctionStats, KeyStats, Latency, Outcomes, RealtimeLag, Stats, lag,
 };
@@ -13,22 +14,18 @@ use crate::faults::{Fault, faults};
 use crate::order::PartitionOrder;
 use crate::parallel::{join, map_parallel};
 
-/// The number of event indices that are sorted at a time.
-const SORT_WINDOW: u32 = 1 << 15;
 /// Significant digits of the latency histograms, which support at most five.
 const DIGITS: u8 = 3;
 /// The maximum number of error codes reported per operation type.
 const MAX_ERROR_CODES: usize = 32;
 /// The delay after its scheduled time beyond which a send counts as late.
 const LATE_NS: u64 = 1_000_000_000;
-/// If no send is in flight for longer than this, the pause counts as idle time rather than
-/// unavailability.
-const IDLE_NS: u64 = 1_000_000_000;
 
 /// One partition's contribution to [`Stats`].
 pub(crate) struct PartitionStats {
     name: String,
     counts: KeyStats,
+    availability: Option<Availability>,
     lag: Option<RealtimeLag>,
 }
 
@@ -37,11 +34,13 @@ impl PartitionStats {
         Self {
             name: order.name().to_owned(),
             counts: key_stats(order),
+            availability: longest_partition_gap(order.history, order.log),
             lag: lag::lag(order, readers),
         }
     }
 
     pub(crate) fn add_to(self, stats: &mut Stats) {
+        stats.partition_availability.extend(self.availability.map(|gap| (self.name.clone(), gap)));
         stats.keys.insert(self.name, self.counts);
         let max_ns = |lag: &RealtimeLag| lag.max_ns;
         if self.lag.as_ref().map(max_ns) > stats.realtime_lag.as_ref().map(max_ns) {
@@ -53,7 +52,7 @@ impl PartitionStats {
 /// Computes the statistics of a history, except for [`PartitionStats`].
 pub(crate) fn measure(history: &History) -> Stats {
     let windows = faults(history);
-    let (by_f, availability) = join(|| by_function(history), || availability(history));
+    let (by_f, availability) = join(|| by_function(history), || longest_cluster_gap(history));
     let timed_out = by_f.get("send").filter(|_| windows.is_empty()).and_then(timed_out_sends);
     Stats {
         events: history.events,
@@ -61,6 +60,7 @@ pub(crate) fn measure(history: &History) -> Stats {
         duration_ns: history.duration_ns,
         by_f,
         availability,
+        partition_availability: BTreeMap::new(),
         realtime_lag: None,
         keys: BTreeMap::new(),
         fault_windows: map_parallel(&windows, |fault| window(history, fault)),
@@ -226,90 +226,6 @@ fn key_stats(order: &PartitionOrder<'_>) -> KeyStats {
     stats
 }
 
-/// Tracks in-flight sends to find the longest interval without an acknowledgement.
-struct Waiting {
-    /// The number of sends in flight.
-    open: u64,
-    /// The start of the current gap, if any.
-    since_ns: Option<u64>,
-    last_ns: u64,
-    longest: Option<Availability>,
-}
-
-impl Waiting {
-    fn end_gap(&mut self, end_ns: u64) {
-        let Some(start_ns) = self.since_ns.take() else {
-            return;
-        };
-        let longest_gap_ns = end_ns.saturating_sub(start_ns);
-        if self.longest.is_none_or(|gap| longest_gap_ns > gap.longest_gap_ns) {
-            self.longest = Some(Availability { longest_gap_ns, start_ns, end_ns });
-        }
-    }
-
-    fn begin(&mut self, time_ns: u64) {
-        if self.open == 0 && time_ns.saturating_sub(self.last_ns) > IDLE_NS {
-            self.end_gap(self.last_ns);
-        }
-        self.since_ns = self.since_ns.or(Some(time_ns));
-        self.open += 1;
-        self.last_ns = time_ns;
-    }
-
-    fn end(&mut self, outcome: Outcome, time_ns: u64) {
-        self.open = self.open.saturating_sub(1);
-        self.last_ns = time_ns;
-        if outcome == Outcome::Ok {
-            self.end_gap(time_ns);
-            self.since_ns = (self.open > 0).then_some(time_ns);
-        }
-    }
-}
-
-/// Yields the index and time of each send's invocation, in index order. Sorts `window` indices at a
-/// time to bound memory. Operations are nearly sorted, so few blocks overlap each window.
-fn send_invocations(ops: &[Operation], window: u32) -> impl Iterator<Item = (u32, u64)> {
-    let span = |block: &[Operation]| {
-        block
-            .iter()
-            .fold((u32::MAX, 0), |(min, max), op| (op.invoked.min(min), op.invoked.max(max)))
-    };
-    let blocks: Vec<_> =
-        ops.chunks(window.isqrt() as usize * 4).map(|block| (span(block), block)).collect();
-    let last = blocks.iter().map(|((_, max), _)| *max).max().unwrap_or(0);
-    (0..=last).step_by(window as usize).flat_map(move |start| {
-        let indices = start..start.saturating_add(window.min(last - start + 1));
-        let mut times = vec![None; indices.len()];
-        for (_, block) in
-            blocks.iter().filter(|((min, max), _)| *min < indices.end && *max >= start)
-        {
-            for op in block.iter().filter(|op| op.sends > 0 && indices.contains(&op.invoked)) {
-                times[(op.invoked - start) as usize] = Some(op.invoked_ns);
-            }
-        }
-        indices.zip(times).filter_map(|(index, time_ns)| Some((index, time_ns?)))
-    })
-}
-
-fn availability(history: &History) -> Option<Availability> {
-    let sends = || history.operations.iter().filter(|op| op.sends > 0);
-    let mut begins = send_invocations(&history.operations, SORT_WINDOW).peekable();
-    let mut waiting = Waiting { open: 0, since_ns: None, last_ns: 0, longest: None };
-    // Operations are in completion order, with incomplete ones last.
-    for op in sends().filter(|op| op.outcome != Outcome::Open) {
-        while let Some((_, time_ns)) = begins.next_if(|(line, _)| *line < op.completed) {
-            waiting.begin(time_ns);
-        }
-        waiting.end(op.outcome, op.completed_ns);
-    }
-    for (_, time_ns) in begins {
-        waiting.begin(time_ns);
-    }
-    let end_ns = if waiting.open > 0 { history.duration_ns } else { waiting.last_ns };
-    waiting.end_gap(end_ns);
-    waiting.longest
-}
-
 fn window(history: &History, fault: &Fault) -> FaultWindow {
     let (start_line, start_ns) = fault.installed;
     let (end_line, end_ns) = fault.ended.unwrap_or((u64::MAX, history.duration_ns));
@@ -336,30 +252,5 @@ fn window(history: &History, fault: &Fault) -> FaultWindow {
         ops: std::iter::once(start_line).chain(fault.ended.map(|(line, _)| line)).collect(),
         outcomes,
         latency: by_function.collect(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn send_invocations_are_sorted_for_any_window_size() {
-        let op = |invoked: u32| Operation {
-            process: 0,
-            function: 0,
-            outcome: Outcome::Ok,
-            sends: invoked % 3,
-            invoked,
-            completed: 0,
-            wanted_ns: 0,
-            invoked_ns: invoked.into(),
-            completed_ns: 0,
-        };
-        let ops: Vec<_> = (0..101).map(|n| op(n * 7 % 101)).collect();
-        for window in 1..110 {
-            let expected = (0..101_u32).filter(|n| n % 3 > 0).map(|n| (n, u64::from(n)));
-            assert!(send_invocations(&ops, window).eq(expected), "window {window}");
-        }
     }
 }

@@ -1,5 +1,6 @@
 //! Statistics of a run. They are informational and do not affect the verdict.
 
+mod availability;
 mod lag;
 mod measure;
 
@@ -7,6 +8,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+pub use availability::{GapTracker, cluster_gaps, partition_gaps};
 pub(crate) use lag::Readers;
 pub(crate) use measure::{PartitionStats, measure};
 
@@ -23,6 +25,8 @@ pub struct Stats {
     pub by_f: BTreeMap<String, FunctionStats>,
     /// The longest interval without a successful send. `None` if there were no sends.
     pub availability: Option<Availability>,
+    /// The longest interval without a successful send to each partition that has sends.
+    pub partition_availability: BTreeMap<String, Availability>,
     /// A lower bound on the maximum consumer lag. `None` if no poll lagged.
     pub realtime_lag: Option<RealtimeLag>,
     /// Statistics by partition.
@@ -31,6 +35,14 @@ pub struct Stats {
     pub fault_windows: Vec<FaultWindow>,
     /// Warnings about the history for the user, one sentence each.
     pub warnings: Vec<String>,
+}
+
+impl Stats {
+    /// Returns the partition with the longest interval without a successful send.
+    pub fn least_available(&self) -> Option<(&str, Availability)> {
+        let gaps = self.partition_availability.iter().map(|(name, gap)| (name.as_str(), *gap));
+        gaps.rev().max_by_key(|(_, gap)| gap.longest_gap_ns)
+    }
 }
 
 /// Operation counts by outcome.
