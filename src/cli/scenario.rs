@@ -37,8 +37,8 @@ pub(crate) enum ScenarioCommand {
     Guide,
     /// Run scenarios.
     ///
-    /// Exits with 0 if all gave the expected result, 1 if any did not, and 2 if any was
-    /// inconclusive.
+    /// Exits with 0 if all gave the expected result, 1 if any did not, 69 if a cluster could not be
+    /// started, and 2 if any was inconclusive.
     Run(Box<ScenarioArgs>),
 }
 
@@ -88,6 +88,9 @@ pub(crate) struct ScenarioArgs {
     /// Timeout for recovery after all faults are healed.
     #[arg(long, default_value = "60s", value_name = "TIME", value_parser = crate::plan::durations::duration)]
     pub(crate) recovery_limit: Duration,
+    /// Record partition states and use a fixed replica placement, for `compare --scenarios`.
+    #[arg(long)]
+    pub(crate) record_states: bool,
     /// Keep node data directories even if the run is valid.
     #[arg(long)]
     pub(crate) keep_data: bool,

@@ -20,6 +20,7 @@ mod validate;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use cluster::probe::Placement;
 use cluster::{NodeName, Role, SystemOptions};
 use history::SloLimit;
 use nemesis::{FaultKind, Needs, NemesisPlan, Rhythm};
@@ -51,6 +52,9 @@ pub struct ClusterPlan {
     /// Use the JVM options of Kafka's start scripts.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stock_jvm: bool,
+    /// Assign replicas round-robin, so that the nodes have the same roles in every run.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) fixed_placement: bool,
     /// Path of an unpacked Kafka distribution.
     pub kafka_home: Option<PathBuf>,
     /// Kafka container image for the Docker backend.
@@ -92,6 +96,9 @@ pub struct Plan {
     /// Replica probe interval and jitter.
     #[serde(flatten)]
     pub(crate) probing: Probing,
+    /// Record each broker's partition states while the steps of a scenario run.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) record_states: bool,
     /// Timeout for recovery after all faults are healed.
     pub recovery_limit_ms: u64,
     /// Optional steps between the last fault and the final read.
@@ -124,6 +131,10 @@ pub(crate) struct ScenarioPlan {
 }
 
 impl ClusterPlan {
+    pub(crate) const fn placement(&self) -> Placement {
+        if self.fixed_placement { Placement::RoundRobin } else { Placement::Automatic }
+    }
+
     /// Returns the name and role of each node: brokers first, then dedicated controllers.
     pub(crate) fn roles(&self) -> Vec<(NodeName, Role)> {
         let broker = if self.controllers == 0 { Role::Combined } else { Role::Broker };
@@ -162,6 +173,7 @@ impl Default for ClusterPlan {
             system_config: BTreeMap::new(),
             stock_timeouts: false,
             stock_jvm: false,
+            fixed_placement: false,
             kafka_home: None,
             kafka_image: None,
             node_log: None,
@@ -206,6 +218,7 @@ impl Default for Plan {
             },
             time_limit_ms: 60_000,
             probing: Probing { interval_ms: 1_000, jitter_percent: 50 },
+            record_states: false,
             recovery_limit_ms: 60_000,
             last_steps: LastSteps::default(),
             slos: Vec::new(),

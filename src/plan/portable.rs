@@ -31,6 +31,7 @@ impl Plan {
             system_config: original.system_config,
             stock_timeouts: original.stock_timeouts,
             stock_jvm: original.stock_jvm,
+            fixed_placement: original.fixed_placement,
             node_needs: original.node_needs,
             client_proxies: original.client_proxies,
             backend: BackendKind::default(),

@@ -126,7 +126,7 @@ pub(crate) async fn bring_up(
     let limit = Duration::from_millis(plan.ready_limit_ms);
     tokio::select! {
         biased;
-        ready = await_ready(&cluster, &keys, topics, limit) => ready?,
+        ready = await_ready(&cluster, &keys, topics, plan.placement(), limit) => ready?,
         // Fail fast if a node exits.
         died = cluster.first_exit() => return Err(Failure::unavailable(died)),
     }
@@ -154,6 +154,7 @@ async fn await_ready(
     cluster: &Cluster,
     keys: &[Key],
     topics: &[TopicSpec],
+    placement: probe::Placement,
     limit: Duration,
 ) -> Result<(), Failure> {
     // Give each startup stage the full timeout, because completing a stage shows that the cluster
@@ -163,7 +164,7 @@ async fn await_ready(
     checked.map_err(|error| Failure::unavailable(error.to_string()))?;
     probe::await_brokers(nodes, limit).await.map_err(Failure::unavailable)?;
     if !topics.is_empty() {
-        probe::create_topics(nodes, topics, limit).await?;
+        probe::create_topics_with(nodes, topics, placement, limit).await?;
         cluster.await_partitions(keys, limit).await.map_err(Failure::unavailable)?;
         if cluster.system().capabilities().contains(&Capability::ReplicaProbes) {
             probe::await_open_replicas(nodes, keys, limit).await.map_err(Failure::unavailable)?;

@@ -167,7 +167,7 @@ impl Run<'_> {
         self.record_promises(promise.as_ref());
         let mut nemesis_runner = NemesisRunner::new(Arc::clone(&cluster), recorder, faults);
         nemesis_runner.set_recovery_timeout(Duration::from_millis(self.plan.recovery_limit_ms));
-        let watching = self.observe(&cluster);
+        let mut watching = self.observe(&cluster);
         match self.plan.steps() {
             None => Box::pin(self.run_with_faults(&clients, &mut nemesis_runner)).await?,
             Some(steps) => {
@@ -176,7 +176,10 @@ impl Run<'_> {
                 let seed = self.plan.seed;
                 let player =
                     Player::new(&cluster, &clients, recorder, &mut nemesis_runner, promise, seed)
-                        .with_topics(topics(self.plan));
+                        .with_topics(topics(self.plan), self.plan.cluster.placement());
+                if self.plan.record_states {
+                    player.record_states(&mut watching);
+                }
                 let is_drawn = self.plan.scenario.is_none();
                 let player = if is_drawn { player.for_drawn_steps() } else { player };
                 player.play(&steps, time_limit, self.interrupts.stopped()).await?;

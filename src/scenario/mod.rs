@@ -14,6 +14,7 @@
 //! | executing and recording steps | `play.rs` | no |
 //! | admin operations | `play/operations.rs` | no |
 //! | `await` and `expect` steps, and their events | `play/expectations.rs` | no |
+//! | sampling partition states for comparisons | `states.rs` | no |
 //! | incidents generated from a seed | `incidents.rs` | yes |
 //! | incidents about node outages | `incidents/outages.rs` | yes |
 //! | building blocks of incidents | `incidents/faults.rs` | yes |
@@ -31,6 +32,7 @@ mod plan;
 mod play;
 mod poll;
 mod problems;
+pub(crate) mod states;
 mod step;
 mod step_error;
 mod support;

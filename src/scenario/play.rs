@@ -6,17 +6,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::deadline::{Deadline, hard_limit};
-use cluster::probe::{TopicSpec, await_brokers};
+use cluster::probe::{Placement, TopicSpec, await_brokers};
 use cluster::{Cluster, NodeName};
 use history::{Draft, Process, PromiseValue, Record};
 use nemesis::{FaultStep, HealStep, HealTarget, NemesisRunner, Outcome, Selector, Status};
 use serde_json::{Value as Json, json};
-use tokio::task::JoinHandle;
+use tokio::sync::watch;
+use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::sleep;
 use tracing::{debug, info, warn};
 use workloads::{ClientError, QueueClients, QueueSummary, ScriptedClient, Sent, Stop};
 
 use super::node_names::NodeNames;
+use super::states::sample_states;
 use super::step::{Action, DEFAULT_TIMEOUT, Step};
 use super::step_error::StepError;
 use crate::process::exit::Failure;
@@ -40,6 +42,9 @@ pub(crate) struct Player<'a> {
     initial_promise: Option<PromiseValue>,
     /// Specs for recreating deleted topics.
     topics: Vec<TopicSpec>,
+    placement: Placement,
+    /// Notifies the state samplers that a step has ended.
+    step_ends: watch::Sender<()>,
     /// Topics that a step tried to delete and none has recreated. True if the deletion was
     /// confirmed.
     pending_recreation: BTreeMap<String, bool>,
@@ -85,6 +90,8 @@ impl<'a> Player<'a> {
             initial_promise: promise.clone(),
             promise,
             topics: Vec::new(),
+            placement: Placement::Automatic,
+            step_ends: watch::Sender::new(()),
             pending_recreation: BTreeMap::new(),
             seed,
             node_names: NodeNames::new(cluster),
@@ -96,9 +103,15 @@ impl<'a> Player<'a> {
     }
 
     /// Sets the original topic specs, which are used to recreate deleted topics.
-    pub(crate) fn with_topics(mut self, topics: Vec<TopicSpec>) -> Self {
+    pub(crate) fn with_topics(mut self, topics: Vec<TopicSpec>, placement: Placement) -> Self {
         self.topics = topics;
+        self.placement = placement;
         self
+    }
+
+    /// Adds tasks that record each broker's partition states until `tasks` is dropped.
+    pub(crate) fn record_states(&self, tasks: &mut JoinSet<()>) {
+        sample_states(tasks, self.cluster, &self.recorder, &self.step_ends.subscribe());
     }
 
     /// Configures the executor for generated steps: it stops at the first failed expectation, and
@@ -152,6 +165,7 @@ impl<'a> Player<'a> {
                         value["found"] = result;
                     }
                     self.note(number, step, value);
+                    self.step_ends.send_replace(());
                     if !held && step.is_expectation() && self.is_generated {
                         break;
                     }

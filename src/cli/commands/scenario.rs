@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use serde::Serialize;
 use tracing::info;
 
-use crate::campaign::{Runner, plan_job};
+use crate::campaign::{self, Runner, plan_job};
 use crate::cli::{Format, ScenarioArgs, ScenarioCommand};
 use crate::plan::durations::millis;
 use crate::plan::probing::Probing;
@@ -16,6 +16,7 @@ use crate::plan::{ClusterPlan, Plan, ScenarioPlan, fresh_seed, node_log, pairs};
 use crate::process::console::{Console, print};
 use crate::process::exit::{Exit, Failure};
 use crate::process::interrupt::Interrupts;
+use crate::report::history_lines::by_line;
 use crate::report::page::leave_page;
 use crate::report::terminal::run_report;
 use crate::run::store::{RunDir, TestFile, can_store_in, newest};
@@ -116,11 +117,13 @@ fn base_plan(args: &ScenarioArgs) -> Result<Plan, Failure> {
             backend: args.backend,
             system_config: pairs("--system-config", &args.system_config)?,
             node_log: node_log(choice.system, args.node_log.as_ref())?,
+            fixed_placement: args.record_states,
             ..ClusterPlan::default()
         },
         probing: Probing::from_args(&args.probing, PROBE_INTERVAL)?,
         recovery_limit_ms: millis("--recovery-limit", args.recovery_limit)?,
         allow: args.allow.names.clone(),
+        record_states: args.record_states,
         keep_data: args.keep_data,
         ..Plan::default()
     })
@@ -190,8 +193,9 @@ async fn play_all(args: &ScenarioArgs, plans: &[Plan]) -> Result<Exit, Failure> 
             supported.push(index);
         }
     }
+    let mut unavailable = None;
     if args.jobs > 1 {
-        batch.play_concurrently(supported).await?;
+        unavailable = batch.play_concurrently(supported).await?;
     } else {
         for index in supported {
             if !batch.interrupts.is_stopped() {
@@ -205,6 +209,8 @@ async fn play_all(args: &ScenarioArgs, plans: &[Plan]) -> Result<Exit, Failure> 
     let outcomes = || batch.results.iter().map(|result| &result.outcome);
     Ok(if outcomes().any(|outcome| matches!(outcome, Outcome::Otherwise(_))) {
         Exit::Invalid
+    } else if let Some(failure) = unavailable {
+        return Err(failure);
     } else if outcomes().any(|outcome| matches!(outcome, Outcome::Unknown(_))) {
         Exit::Unknown
     } else {
@@ -219,7 +225,7 @@ fn summary(result: &ScenarioResult) -> String {
             format!("{scenario} on {system}: as expected ({})", describe(expected))
         }
         Outcome::Otherwise(what) => format!("{scenario} on {system}: NOT as expected: {what}"),
-        Outcome::Unknown(why) => format!("{scenario} on {system}: unknown: {why}"),
+        Outcome::Unknown(why) => format!("{scenario} on {system}: unknown: {}", by_line(why)),
         Outcome::Unsupported(why) => format!("{scenario} on {system}: unsupported: {why}"),
     }
 }
@@ -249,7 +255,8 @@ impl Batch<'_> {
     }
 
     /// Runs scenarios in child processes, and moves each run to where [`Self::play`] stores it.
-    async fn play_concurrently(&mut self, indices: Vec<usize>) -> Result<(), Failure> {
+    /// Returns the error of the first scenario whose cluster could not be started.
+    async fn play_concurrently(&mut self, indices: Vec<usize>) -> Result<Option<Failure>, Failure> {
         let store = &self.args.results;
         let staging = store.join(format!(".scenarios-{}", std::process::id()));
         let jobs = indices.into_iter().map(|index| {
@@ -257,7 +264,11 @@ impl Batch<'_> {
         });
         let mut jobs = jobs.collect::<Result<Vec<_>, _>>()?.into_iter();
         let mut runner = Runner::fixed(self.args.jobs.into(), &self.interrupts);
+        let mut unavailable = None;
         while let Some((index, record)) = runner.next(|| jobs.next()).await? {
+            if record.outcome == campaign::Outcome::Unavailable {
+                unavailable.get_or_insert_with(|| Failure::unavailable(record.last_line.clone()));
+            }
             self.results[index].outcome = Outcome::Unknown(record.last_line);
             let Some(staged) = newest(&record.dir) else {
                 self.report(index, None)?;
@@ -271,7 +282,7 @@ impl Batch<'_> {
         }
         // Ignore errors: leftover files only use disk space.
         let _ = fs::remove_dir_all(staging);
-        Ok(())
+        Ok(unavailable)
     }
 
     /// Compares a run's verdict, if it has one, with the expectation, and prints the result.

@@ -4,7 +4,7 @@ use std::mem;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use cluster::probe::{TopicSpec, create_topics, delete_topic};
+use cluster::probe::{TopicSpec, create_topics_with, delete_topic};
 use cluster::{NotDone, Operation};
 use history::wait::Response;
 use history::{Draft, EXTRA, ExtraValue, Key, PROMISE, Process, PromiseValue, RETENTION};
@@ -144,7 +144,9 @@ impl Player<'_> {
     pub(super) async fn create(&mut self, topic: &str) -> Result<Json, StepError> {
         let specs: Vec<TopicSpec> =
             self.topics.iter().filter(|spec| spec.name == topic).cloned().collect();
-        let created = create_topics(self.cluster.nodes(), &specs, OPERATION_TIMEOUT).await;
+        let created =
+            create_topics_with(self.cluster.nodes(), &specs, self.placement, OPERATION_TIMEOUT)
+                .await;
         created.map_err(StepError::because)?;
         self.pending_recreation.remove(topic);
         Ok(Json::Null)

@@ -35,7 +35,7 @@ pub(crate) use ready::log_tail;
 pub use ready::{await_brokers, await_full_isr, await_leaders, await_open_replicas};
 pub use recovery::{RecoveryReport, RecoveryWait, StuckHw, await_recovery, watch_recovery};
 pub use replicas::{EpochStart, Replica, replicas};
-pub use topics::{TopicSpec, create_topics, delete_topic};
+pub use topics::{Placement, TopicSpec, create_topics, create_topics_with, delete_topic};
 pub use view::{
     BrokerMetadata, PartitionView, Replication, View, cluster_view, metadata_request,
     partition_view, quick_view,

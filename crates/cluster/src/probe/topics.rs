@@ -30,6 +30,15 @@ pub struct TopicSpec {
     pub config: BTreeMap<String, String>,
 }
 
+/// The way in which the replicas of a new topic are assigned to brokers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Placement {
+    /// The controller chooses. Kafka starts at a random broker.
+    Automatic,
+    /// Partition 0 starts at the first broker, partition 1 at the second, and so on.
+    RoundRobin,
+}
+
 /// Creates `topics`, trying each broker in turn. An existing topic counts as success.
 ///
 /// # Errors
@@ -39,7 +48,19 @@ pub async fn create_topics(
     topics: &[TopicSpec],
     timeout: Duration,
 ) -> Result<(), NotDone> {
-    let request = request(topics);
+    create_topics_with(nodes, topics, Placement::Automatic, timeout).await
+}
+
+/// Like [`create_topics`], with a choice of replica placement.
+pub async fn create_topics_with(
+    nodes: &[NodeSpec],
+    topics: &[TopicSpec],
+    placement: Placement,
+    timeout: Duration,
+) -> Result<(), NotDone> {
+    let brokers = nodes.iter().filter(|node| node.role.is_broker());
+    let brokers: Vec<i32> = brokers.filter_map(|node| node.name.id().try_into().ok()).collect();
+    let request = request(topics, placement, &brokers);
     let mut retries = Retries::new(nodes, timeout);
     while let Some(node) = retries.next_broker().await {
         match send(node, versions::CREATE_TOPICS, &request, ATTEMPT_TIMEOUT).await {
@@ -75,11 +96,24 @@ pub async fn create_topics(
     Err(retries.timed_out("topic creation"))
 }
 
-fn request(topics: &[TopicSpec]) -> CreateTopicsRequest {
+fn round_robin(topic: &TopicSpec, brokers: &[i32]) -> Vec<Vec<i32>> {
+    let count = usize::try_from(topic.replication_factor).unwrap_or(0);
+    let replicas = |first| brokers.iter().copied().cycle().skip(first).take(count).collect();
+    (0..usize::try_from(topic.partitions).unwrap_or(0)).map(replicas).collect()
+}
+
+fn request(topics: &[TopicSpec], placement: Placement, brokers: &[i32]) -> CreateTopicsRequest {
     let topics = topics.iter().map(|topic| {
         let configs: Vec<_> = topic.config.iter().collect();
-        requests::new_topic(&topic.name, topic.partitions, topic.replication_factor)
-            .with_configs(requests::topic_configs(&configs))
+        let new = match placement {
+            Placement::Automatic => {
+                requests::new_topic(&topic.name, topic.partitions, topic.replication_factor)
+            }
+            Placement::RoundRobin => {
+                requests::new_assigned_topic(&topic.name, &round_robin(topic, brokers))
+            }
+        };
+        new.with_configs(requests::topic_configs(&configs))
     });
     requests::create_topics(topics.collect(), TIMEOUT_MS)
 }
