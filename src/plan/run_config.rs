@@ -1,7 +1,6 @@
 //! The parts of a plan that the checkers need, as history events.
 
 use history::{Key, Retention, RetentionValue, RunConfigValue};
-use workloads::Acks;
 
 use crate::plan::Plan;
 use crate::scenario::configured_values;
@@ -20,16 +19,11 @@ const SIZE_CONFIGS: [(&str, u64); 2] = [("retention.bytes", 1), ("log.retention.
 
 pub(crate) fn run_config(plan: &Plan) -> RunConfigValue {
     let producer = plan.queue.producer.clone().settled();
-    let acks = match producer.acks {
-        Acks::None => "0",
-        Acks::Leader => "1",
-        Acks::All => "all",
-    };
     let config = |name: &str| {
         plan.topic_config.get(name).or(plan.cluster.system_config.get(name)).map(String::as_str)
     };
     RunConfigValue {
-        acks: acks.to_owned(),
+        acks: producer.acks.as_str().to_owned(),
         allow: plan.allow.clone(),
         retention: retention(config, Some(Retention::DEFAULT_MS)),
         max_record_bytes: u64::from(producer.value_bytes) + MAX_RECORD_OVERHEAD_BYTES,

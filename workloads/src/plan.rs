@@ -73,6 +73,17 @@ pub enum Acks {
     All,
 }
 
+impl Acks {
+    /// Returns the value of the `acks` config.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::None => "0",
+            Self::Leader => "1",
+            Self::All => "all",
+        }
+    }
+}
+
 /// The compression codec for record batches.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

@@ -56,18 +56,10 @@ pub(crate) fn to_scenario(plan: &Plan, steps: &str) -> Scenario {
     scenario
 }
 
-pub(super) const fn acks_text(acks: Acks) -> &'static str {
-    match acks {
-        Acks::None => "0",
-        Acks::Leader => "1",
-        Acks::All => "all",
-    }
-}
-
 /// Makes all send steps use `acks`. Changed steps become `attempt` steps, which may fail, because a
 /// write that succeeded with `acks=1` can legitimately time out with `acks=all`.
 pub(crate) fn with_acks(steps: &str, acks: Acks) -> String {
-    let option = format!("acks={}", acks_text(acks));
+    let option = format!("acks={}", acks.as_str());
     let rewrite = |line: &str| {
         let words: Vec<&str> = line.split('#').next()?.split_whitespace().collect();
         let text = words.join(" ").replace(" =", "=").replace("= ", "=");
@@ -92,7 +84,7 @@ fn producer_configs(producer: &ProducerPlan) -> BTreeMap<String, String> {
     let mut settings = BTreeMap::new();
     let mut set = |name: &str, value: String| drop(settings.insert(name.to_owned(), value));
     if producer.acks != defaults.acks {
-        set("acks", acks_text(producer.acks).to_owned());
+        set("acks", producer.acks.as_str().to_owned());
     }
     if producer.acks == Acks::All && !producer.is_idempotent() {
         set("enable.idempotence", "false".to_owned());

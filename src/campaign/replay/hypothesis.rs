@@ -5,7 +5,6 @@
 use history::History;
 use history::broker::BrokerChange;
 
-use super::convert::acks_text;
 use super::outages::outage_steps;
 use crate::plan::Plan;
 
@@ -69,7 +68,7 @@ impl Hypothesis {
 
     /// Returns the steps for a prepared plan.
     pub(crate) fn steps(&self, plan: &Plan, partition: &str) -> String {
-        let acks = acks_text(plan.queue.producer.clone().settled().acks);
+        let acks = plan.queue.producer.clone().settled().acks.as_str();
         let write = format!("attempt 20 to {partition} acks={acks} within 3s");
         match self {
             Self::IsolatedLeader => format!(

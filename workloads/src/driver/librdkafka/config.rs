@@ -1,6 +1,6 @@
 //! Converts plans to librdkafka configs.
 
-use crate::{Acks, Compression, ConsumerPlan, Isolation, ProducerPlan};
+use crate::{Compression, ConsumerPlan, Isolation, ProducerPlan};
 use rdkafka::ClientConfig;
 use rdkafka::config::RDKafkaLogLevel;
 use rdkafka::error::KafkaError;
@@ -27,11 +27,6 @@ fn base(bootstrap: &str, client_id: &str) -> ClientConfig {
 
 pub fn producer(plan: &ProducerPlan, bootstrap: &str, client_id: &str) -> ClientConfig {
     let mut config = base(bootstrap, client_id);
-    let acks = match plan.acks {
-        Acks::None => "0",
-        Acks::Leader => "1",
-        Acks::All => "all",
-    };
     let compression = match plan.compression {
         Compression::None => "none",
         Compression::Gzip => "gzip",
@@ -51,7 +46,7 @@ pub fn producer(plan: &ProducerPlan, bootstrap: &str, client_id: &str) -> Client
     }
     let retries = plan.retries.or((!idempotent).then_some(0));
     config
-        .set("acks", acks)
+        .set("acks", plan.acks.as_str())
         .set("enable.idempotence", idempotent.to_string())
         .set("linger.ms", plan.linger_ms.to_string())
         .set("batch.size", plan.batch_bytes.to_string())
@@ -143,6 +138,7 @@ pub fn consumer(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Acks;
 
     #[test]
     fn default_configs_are_safe_and_accepted_by_librdkafka() {
