@@ -1,7 +1,6 @@
 //! The thread that executes the open-loop send schedule.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
@@ -9,11 +8,9 @@ use super::in_flight::{Entry, InFlight};
 use super::pace::{LATE_NS, Pace};
 use super::producer::{Completion, Producer};
 use crate::PlannedSend;
-use crate::background_close::BackgroundClose;
 use crate::context::Context;
 use crate::driver::api::{DriverError, ProducerSpec, Queued};
-use crate::journal::{Journal, ProcessPool};
-use crate::partitions::PartitionTable;
+use crate::journal::ProcessPool;
 use crate::stop::Stop;
 use crate::values::NextValues;
 
@@ -32,21 +29,13 @@ struct Slot {
 /// Drives all producers of the main workload.
 pub(crate) struct Sender {
     context: Context,
-    journal: Arc<Journal>,
-    keys: Arc<PartitionTable>,
     in_flight: Arc<InFlight>,
     values: Arc<NextValues>,
-    closing: BackgroundClose,
     slots: Vec<Slot>,
     /// A client is replaced when one of its sends has been in flight for this long.
     overdue_after: Duration,
-    time_limit_ns: u64,
     pace: Pace,
     next_check_ns: u64,
-    /// Minimum size of a record value.
-    value_bytes: usize,
-    /// While set, scheduled sends are skipped.
-    is_held: Arc<AtomicBool>,
 }
 
 impl Sender {
@@ -60,18 +49,12 @@ impl Sender {
         }
         let mut sender = Self {
             context: context.clone(),
-            journal: Arc::clone(&context.journal),
-            keys: Arc::clone(&context.partitions),
             in_flight: Arc::new(InFlight::new(plan.max_outstanding as usize)),
             values: Arc::clone(values),
-            closing: context.closing.clone(),
             slots: Vec::new(),
             overdue_after,
-            time_limit_ns: plan.time_limit_ms.saturating_mul(1_000_000),
             pace: Pace::new(plan.send_rate_per_s()),
             next_check_ns: 0,
-            value_bytes: plan.producer.value_bytes as usize,
-            is_held: Arc::clone(&context.writes_paused),
         };
         for number in 0..plan.producers {
             let client_id = format!("highwater-producer-{number}");
@@ -84,8 +67,14 @@ impl Sender {
     }
 
     fn completion(&self, pool: &Arc<ProcessPool>) -> Completion {
-        Completion::new(&self.journal, &self.keys, pool, &self.in_flight, None)
-            .with_value_bytes(self.value_bytes)
+        Completion::new(
+            &self.context.journal,
+            &self.context.partitions,
+            pool,
+            &self.in_flight,
+            None,
+        )
+        .with_value_bytes(self.context.plan.producer.value_bytes as usize)
     }
 
     /// Runs `schedule` until it ends or `stop` is requested, then waits for in-flight sends.
@@ -97,14 +86,15 @@ impl Sender {
         start_ns: u64,
         stop: &Stop,
     ) -> usize {
+        let time_limit_ns = self.context.plan.time_limit_ms.saturating_mul(1_000_000);
         for send in schedule {
             let scheduled_ns = start_ns + send.time_ns;
-            let now_ns = self.journal.now_ns();
+            let now_ns = self.context.journal.now_ns();
             let early = Duration::from_nanos(self.pace.wait_ns(scheduled_ns, now_ns));
-            if !self.wait(early, stop) || now_ns - start_ns >= self.time_limit_ns {
+            if !self.wait(early, stop) || now_ns - start_ns >= time_limit_ns {
                 break;
             }
-            if self.is_held.load(Relaxed) {
+            if self.context.writes_paused.load(Relaxed) {
                 continue;
             }
             if !self.enter(stop) {
@@ -117,7 +107,7 @@ impl Sender {
         for slot in self.slots.drain(..) {
             // Called for its side effect: overdue sends are then recorded as timed out.
             slot.producer.is_overdue(self.overdue_after);
-            self.closing.close(slot.producer);
+            self.context.closing.close(slot.producer);
         }
         self.in_flight.wait_empty(Duration::from_secs(5));
         left
@@ -126,10 +116,11 @@ impl Sender {
     /// Sleeps for `early` while checking for overdue clients. Returns false if `stop` was
     /// requested.
     fn wait(&mut self, early: Duration, stop: &Stop) -> bool {
-        let until_ns = self.journal.now_ns() + u64::try_from(early.as_nanos()).unwrap_or(u64::MAX);
+        let until_ns =
+            self.context.journal.now_ns() + u64::try_from(early.as_nanos()).unwrap_or(u64::MAX);
         loop {
             self.look_after_clients();
-            let left_ns = until_ns.saturating_sub(self.journal.now_ns());
+            let left_ns = until_ns.saturating_sub(self.context.journal.now_ns());
             if left_ns == 0 {
                 return !stop.is_stopped();
             }
@@ -149,7 +140,7 @@ impl Sender {
                 Entry::Full => delayed = true,
                 entry => {
                     if delayed || entry == Entry::Delayed {
-                        self.journal.live().delayed_sends.fetch_add(1, Relaxed);
+                        self.context.journal.live().delayed_sends.fetch_add(1, Relaxed);
                     }
                     return true;
                 }
@@ -160,7 +151,7 @@ impl Sender {
 
     /// Replaces clients that have an overdue send.
     fn look_after_clients(&mut self) {
-        let now_ns = self.journal.now_ns();
+        let now_ns = self.context.journal.now_ns();
         if now_ns < self.next_check_ns {
             return;
         }
@@ -173,8 +164,8 @@ impl Sender {
     }
 
     fn send(&mut self, send: PlannedSend, scheduled_ns: u64) {
-        if self.journal.now_ns().saturating_sub(scheduled_ns) > LATE_NS {
-            self.journal.live().late_sends.fetch_add(1, Relaxed);
+        if self.context.journal.now_ns().saturating_sub(scheduled_ns) > LATE_NS {
+            self.context.journal.live().late_sends.fetch_add(1, Relaxed);
         }
         self.values.used(send.key, send.value);
         let Some(slot) = self.slots.get(send.producer) else {
@@ -197,7 +188,7 @@ impl Sender {
             Ok(fresh) => {
                 tracing::info!("producer {number}: {why}; its client is replaced");
                 let old = std::mem::replace(&mut self.slots[number].producer, fresh);
-                self.closing.close(old);
+                self.context.closing.close(old);
             }
             Err(error) => tracing::warn!(
                 producer = number,
