@@ -10,6 +10,15 @@ const MAX_NAMES: usize = 3;
 impl Verdict {
     /// Summarizes the result, for display after `VALID`, `INVALID` or `UNKNOWN`.
     pub fn headline(&self) -> String {
+        match &self.client {
+            Some(client) if self.valid == Validity::False => {
+                format!("{}, caused by the cluster or by the client ({client})", self.summary())
+            }
+            _ => self.summary(),
+        }
+    }
+
+    fn summary(&self) -> String {
         match (self.valid, &self.ledger) {
             (Validity::False, Some(ledger))
                 if ledger.lost > 0 && self.broken().any(|name| name == "lost-write") =>
@@ -49,6 +58,8 @@ impl Verdict {
         };
         if is_unknown(SHORTAGE) {
             "the host ran out of resources".to_owned()
+        } else if is_unknown(crate::checks::CLIENT_DRIVER) {
+            "the client driver did not complete the workload".to_owned()
         } else if ledger.acknowledged == 0 {
             "nothing was tested (no write was acknowledged)".to_owned()
         } else if ledger.unverified > 0 {

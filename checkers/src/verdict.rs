@@ -107,6 +107,9 @@ pub struct Verdict {
     /// Operation counts, latencies and fault windows.
     #[serde(default)]
     pub stats: Stats,
+    /// The client library that reported the operations, unless it was the built-in one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client: Option<String>,
     /// The files of an imported history.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub inputs: Vec<history::source::SourceFile>,

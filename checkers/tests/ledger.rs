@@ -249,3 +249,30 @@ fn compaction_excuses_only_superseded_records_and_expired_tombstones() {
     assert_eq!(states(Some(0), true, &[2]), (True, [1, 2, 0, 0]));
     assert_eq!(states(Some(3_600_000), true, &[2]), (False, [1, 1, 1, 0]));
 }
+
+#[test]
+fn client_driver_must_work_to_the_end_for_a_valid_verdict() {
+    let check = |end: Option<Json>, read: &[i64]| {
+        let started = json!({"phase": "started", "name": "acme 1"});
+        let script = Script::default().observe("client", started).send(&[0, 1]).close().read(read);
+        let script = end.into_iter().fold(script, |script, end| script.observe("client", end));
+        let text: String = script.0.iter().map(|event| event.to_string() + "\n").collect();
+        checkers::check(text.as_bytes()).unwrap()
+    };
+    let stopped = |successful: u64, without_offset: u64, records: u64| {
+        Some(json!({
+            "phase": "stopped", "sends": 2, "successful_sends": successful,
+            "acks_without_offset": without_offset, "consumers": 1, "records": records,
+        }))
+    };
+    let failed = Some(json!({"phase": "failed", "reason": "exited"}));
+    assert_eq!(check(stopped(2, 1, 1), &[0, 1]).valid, True);
+    for end in [None, failed.clone(), stopped(0, 0, 1), stopped(2, 2, 1), stopped(2, 0, 0)] {
+        let verdict = check(end, &[0, 1]);
+        assert_eq!(verdict.valid, Unknown);
+        assert!(verdict.headline().contains("client driver"));
+    }
+    let loss = check(failed, &[1]);
+    assert_eq!(loss.valid, False);
+    assert!(loss.headline().ends_with("or by the client (acme 1)"));
+}

@@ -5,6 +5,7 @@ use checkers::{CheckStatus, Validity, Verdict};
 /// Returns a label and a text for the ledger, for each anomaly class, and for the checks.
 pub(crate) fn summary_rows(verdict: &Verdict) -> Vec<(&'static str, String)> {
     let mut rows = Vec::new();
+    rows.extend(verdict.client.clone().map(|client| ("client", client)));
     if let Some(ledger) = &verdict.ledger {
         let (acknowledged, exposed) = (ledger.acknowledged, ledger.exposed_to_faults);
         rows.push(("writes", format!("{acknowledged} acknowledged, {exposed} exposed to faults")));

@@ -7,6 +7,7 @@ mod aborted_read;
 mod admin;
 mod after_recovery;
 mod checker;
+mod client_driver;
 mod client_logs;
 mod conformance;
 mod coverage;
@@ -52,6 +53,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::LazyLock;
 
 use checker::{Checker, Scope};
+pub(crate) use client_driver::NAME as CLIENT_DRIVER;
 #[allow(deprecated, reason = "kept for compatibility")]
 pub use conformance::asked_in;
 pub use expectation::{Violation, violations};
@@ -103,6 +105,7 @@ const CHECKERS: &[&Checker] = &[
     &writable::CHECKER,
     &coverage::CHECKER,
     &exposure::CHECKER,
+    &client_driver::CHECKER,
     &shortage::CHECKER,
 ];
 
@@ -168,10 +171,13 @@ impl Suite<'_> {
         let recorded = history.run_config.iter().flat_map(|config| &config.allow);
         let mut verdict =
             Verdict { allowed: recorded.chain(allow).cloned().collect(), ..Verdict::default() };
+        verdict.client = client_driver::client_name(history);
         let exhausted = shortage::host_was_exhausted(history);
         let mut report = |name: &str, mut findings: Findings| {
             if exhausted {
                 findings.excuse("the host ran out of resources");
+            } else if client_driver::has_failed(history) {
+                findings.excuse("the client driver failed");
             }
             findings.allow(&verdict.allowed);
             let report = verdict.checkers.entry(name.to_owned()).or_default();

@@ -7,6 +7,7 @@
 
 mod admin;
 pub mod broker;
+pub mod client;
 mod commits;
 pub mod conformance;
 mod effect;

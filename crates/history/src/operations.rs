@@ -9,6 +9,7 @@ use std::ops::Range;
 
 use crate::admin::{AnswerValue, ProducerIdValue, ReassignmentValue, TopicValue, UserValue};
 use crate::broker::BrokerEvent;
+use crate::client::ClientValue;
 use crate::commits::{At, CommitValue, CommittedValue};
 use crate::conformance::AttemptValue;
 use crate::event::Pair;
@@ -233,6 +234,8 @@ pub struct History {
     pub custom: Vec<Note>,
     /// `shortage` events: resource exhaustion on the host.
     pub shortages: Vec<At<ShortageValue>>,
+    /// `client` events. Empty unless a client driver ran the workload.
+    pub client: Vec<At<ClientValue>>,
     /// `busy` events: CPU contention from other programs on the host.
     pub busy: Vec<At<BusyValue>>,
     /// Intervals in which the run was starved of CPU, in order.

@@ -5,6 +5,7 @@ use history::broker::{BrokerChange, Election};
 
 use super::acks_one::unreplicated;
 use super::case::{Acks, Case};
+use super::client::early_ack;
 use super::faults::{STOPPING, reassignments, steps};
 use super::finding::{Basis, Conclusion, node_list};
 use super::probes::recreated_name;
@@ -12,6 +13,7 @@ use super::probes::recreated_name;
 /// The first rule that applies determines the cause.
 const RULES: &[fn(&Case) -> Option<Conclusion>] = &[
     log_start_advanced,
+    early_ack,
     unclean_election,
     disk_lost_records,
     truncated_by_recovery,

@@ -11,6 +11,7 @@
 mod acks_one;
 mod broker_logs;
 mod case;
+mod client;
 mod divergence;
 mod failover;
 mod faults;
@@ -77,6 +78,9 @@ pub(crate) fn diagnose(history: &History, verdict: &Verdict) -> Vec<Diagnosis> {
     add_other_anomalies(history, verdict, &faults, &mut found);
     add_broker_findings(history, verdict, &mut found);
     for diagnosis in &mut found {
+        if let Some(name) = &verdict.client {
+            client::qualify(diagnosis, name);
+        }
         diagnosis.events.sort_unstable();
         diagnosis.events.dedup();
         let source = |index: &u64| {

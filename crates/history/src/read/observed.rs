@@ -7,6 +7,7 @@ use super::line::LineError;
 use super::samples::Sample;
 use crate::admin::{ANSWER, DELETED, DeletedValue, PRODUCER_ID, REASSIGNMENT, TOPIC, USER};
 use crate::broker::BROKER_EVENT;
+use crate::client::CLIENT;
 use crate::commits::{At, COMMIT, COMMITTED};
 use crate::conformance::CONFORMANCE;
 use crate::extra_topics::EXTRA;
@@ -51,6 +52,7 @@ const KNOWN_EVENTS: &[&str] = &[
     LOG_BOUNDS,
     INTERRUPTED,
     SHORTAGE,
+    CLIENT,
     BUSY,
     STARVED,
     WAIT,
@@ -191,6 +193,7 @@ fn push_unchanged(
         LOG_BOUNDS => push(&mut history.log_bounds, at, value, "the log bounds of a partition"),
         COMMITTED => push(&mut history.committed, at, value, "a group's committed offsets"),
         SHORTAGE => push(&mut history.shortages, at, value, "a resource exhaustion report"),
+        CLIENT => push(&mut history.client, at, value, "a client driver event"),
         STARVED => push(&mut history.starved, at, value, "an interval of CPU starvation"),
         WAIT => push(&mut history.waits, at, value, "the result of a wait"),
         BUSY => push(&mut history.busy, at, value, "an interval of CPU contention"),
