@@ -3,8 +3,12 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use history::conformance::{AttemptValue, CONFORMANCE};
+use serde_json::json;
+
 use crate::background_close::BackgroundClose;
 use crate::driver::api::{ConsumerSpec, Driver, ProducerSpec};
+use crate::driver::librdkafka::Librdkafka;
 use crate::journal::Journal;
 use crate::partitions::PartitionTable;
 use crate::{ProducerPlan, QueuePlan};
@@ -13,7 +17,8 @@ use crate::{ProducerPlan, QueuePlan};
 #[derive(Clone)]
 pub struct Context {
     pub(crate) plan: Arc<QueuePlan>,
-    pub(crate) driver: &'static dyn Driver,
+    /// The client library under test.
+    pub(crate) driver: Arc<dyn Driver>,
     /// The queue's topics may be compacted.
     pub(crate) is_compacted: bool,
     pub(crate) bootstrap: Arc<str>,
@@ -25,6 +30,24 @@ pub struct Context {
 }
 
 impl Context {
+    /// Switches to the built-in librdkafka, for evidence that must not depend on the client under
+    /// test. Drops that client's config overrides, except the one that determines what reads see.
+    pub(crate) fn with_own_client(mut self) -> Self {
+        if self.driver.is_external() {
+            self.driver = Arc::new(Librdkafka);
+            let plan = Arc::make_mut(&mut self.plan);
+            plan.producer.extra.clear();
+            plan.consumer.extra.retain(|name, _| name == "isolation.level");
+        }
+        self
+    }
+
+    pub(crate) fn record_attempts(&self, attempts: &[AttemptValue]) {
+        for attempt in attempts {
+            self.journal.observe(CONFORMANCE, json!(attempt));
+        }
+    }
+
     pub(crate) fn producer_spec(&self, plan: ProducerPlan, client_id: &str) -> ProducerSpec {
         ProducerSpec {
             plan,

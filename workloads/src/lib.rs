@@ -35,6 +35,7 @@ pub use async_trait::async_trait;
 pub use compat::*;
 pub use conformance::{differences, record};
 pub use context::Context;
+pub use driver::external::{ClientDriver, StartError};
 pub use driver::librdkafka::config::check_settings;
 pub use futures_util::future::BoxFuture;
 pub use live::{Counts, KeyProgress, LiveStats};

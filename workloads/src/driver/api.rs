@@ -9,10 +9,11 @@ use wire::TopicPartition;
 
 use crate::journal::Journal;
 use crate::partitions::PartitionTable;
+use crate::stop::Stop;
 use crate::{ConsumerPlan, ProducerPlan};
 
 /// Creates clients. No broker needs to be reachable.
-pub(crate) trait Driver: Sync {
+pub(crate) trait Driver: Send + Sync {
     fn producer(
         &self,
         spec: &ProducerSpec,
@@ -20,6 +21,14 @@ pub(crate) trait Driver: Sync {
     ) -> Result<Box<dyn Producer>, DriverError>;
 
     fn consumer(&self, spec: &ConsumerSpec<'_>) -> Result<Box<dyn Consumer>, DriverError>;
+
+    /// Returns true for a library under test, as opposed to the rig's own.
+    fn is_external(&self) -> bool {
+        false
+    }
+
+    /// Signals `stop` if the driver breaks, after which all operations fail.
+    fn stop_on_failure(&self, _stop: &Stop) {}
 }
 
 /// A producer client. Dropping it abandons its in-flight sends and reports them as indeterminate.
@@ -66,6 +75,12 @@ pub(crate) struct DriverError {
     /// The error as recorded in the history.
     pub(crate) code: String,
     pub(crate) cause: Box<dyn std::error::Error + Send + Sync>,
+}
+
+impl DriverError {
+    pub(crate) fn new(code: String) -> Self {
+        Self { cause: code.clone().into(), code }
+    }
 }
 
 pub(crate) struct ProducerSpec {

@@ -15,6 +15,7 @@ use super::sender::Sender;
 use crate::admin::scram_users::{MIN_ITERATIONS, ScramUsers};
 use crate::background_close::BackgroundClose;
 use crate::context::Context;
+use crate::driver::external::ClientDriver;
 use crate::driver::librdkafka::Librdkafka;
 use crate::journal::Journal;
 use crate::live::LiveStats;
@@ -83,7 +84,7 @@ impl QueueClients {
         let live = Arc::new(LiveStats::new(&keys));
         let context = Context {
             plan: Arc::new(plan),
-            driver: &Librdkafka,
+            driver: Arc::new(Librdkafka),
             is_compacted: false,
             bootstrap: bootstrap.into(),
             journal: Arc::new(Journal::new(recorder, Arc::clone(&live))),
@@ -109,6 +110,12 @@ impl QueueClients {
     #[must_use]
     pub fn with_workloads(self, workloads: Vec<&'static dyn Workload>) -> Self {
         Self { workloads, ..self }
+    }
+
+    /// Runs the workload's producers and consumers in `driver`. Closing writes and final reads
+    /// still use librdkafka. If the driver breaks, [`run`](Self::run) signals its `stop`.
+    pub fn set_client_driver(&self, driver: Arc<ClientDriver>) {
+        self.context.write().unwrap_or_else(PoisonError::into_inner).driver = driver;
     }
 
     /// Declares that the topics may be compacted. Records then get unique keys by default.
@@ -224,6 +231,7 @@ impl QueueClients {
     /// Fails if the driver rejects the config, or a thread cannot be spawned or panics.
     pub async fn run(&self, seed: u64, stop: &Stop) -> Result<QueueSummary, ClientError> {
         let context = self.context();
+        context.driver.stop_on_failure(stop);
         let values = Arc::clone(&self.values);
         let run = self.runs.fetch_add(1, Ordering::Relaxed);
         let seed = seed.wrapping_add(run.into());

@@ -55,7 +55,7 @@ impl QueueClients {
         limit: Duration,
         stop: &Stop,
     ) -> Result<ClosingWrites, ClientError> {
-        let context = self.context();
+        let context = self.context().with_own_client();
         let values = Arc::clone(&self.values);
         let (keys, stop) = (keys.to_vec(), stop.clone());
         on_thread("closing-writes", move || write(&context, &values, &keys, limit, &stop))?

@@ -30,7 +30,7 @@ impl QueueClients {
         limit: Duration,
         stop: &Stop,
     ) -> Result<SilentGroups, ClientError> {
-        let context = self.context();
+        let context = self.context().with_own_client();
         if !context.journal.has_commits() {
             return Ok(SilentGroups::new());
         }

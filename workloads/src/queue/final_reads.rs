@@ -126,7 +126,7 @@ impl QueueClients {
         }
         let mut readers = Vec::new();
         for (number, share) in shares.into_iter().enumerate() {
-            let (context, stop) = (self.context(), stop.clone());
+            let (context, stop) = (self.context().with_own_client(), stop.clone());
             readers.push(on_thread(&format!("final-reads-{number}"), move || {
                 let mut unread = UnreadKeys::new();
                 let deadline = Deadline::after(limit);

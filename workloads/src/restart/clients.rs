@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use history::conformance::{AttemptValue, CONFORMANCE};
+use history::conformance::AttemptValue;
 use history::{ANSWER, AnswerValue};
 use serde_json::json;
 
@@ -41,9 +41,7 @@ impl QueueClients {
 
     /// Records attempts. Call it after recovery: a failure recorded during a fault is inconclusive.
     pub fn record_attempts(&self, attempts: &[AttemptValue]) {
-        for attempt in attempts {
-            self.context().journal.observe(CONFORMANCE, json!(attempt));
-        }
+        self.context().record_attempts(attempts);
     }
 
     /// Returns the state that still differs from `before` after `limit`.

@@ -5,8 +5,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use cluster::NodeSpec;
 use history::Capability;
-use history::conformance::{AttemptValue, CONFORMANCE};
-use serde_json::json;
+use history::conformance::AttemptValue;
 
 use super::snapshot::{Since, Snapshot};
 use super::topic_creation::create_topics_without_broker;
@@ -56,9 +55,7 @@ impl Clients for RestartClients {
             Err(attempt) => vec![attempt],
         };
         // Recorded after recovery, because a failure during a fault is inconclusive.
-        for attempt in attempts {
-            self.context.journal.observe(CONFORMANCE, json!(attempt));
-        }
+        self.context.record_attempts(&attempts);
     }
 }
 

@@ -1,0 +1,142 @@
+//! Converts plans to the configs of a client driver.
+
+use rdkafka::ClientConfig;
+
+use super::protocol::{Config, ConfigNames};
+use crate::ProducerPlan;
+use crate::driver::api::{ConsumerSpec, ProducerSpec};
+use crate::driver::librdkafka::config as librdkafka;
+
+/// Pairs of librdkafka and Java names. Scenarios, `--swarm` and the rig's defaults use the former.
+const JAVA_NAMES: &[(&str, &str)] = &[
+    ("compression.codec", "compression.type"),
+    ("fetch.message.max.bytes", "max.partition.fetch.bytes"),
+    ("fetch.wait.max.ms", "fetch.max.wait.ms"),
+    ("max.in.flight", "max.in.flight.requests.per.connection"),
+    ("message.max.bytes", "max.request.size"),
+    ("message.send.max.retries", "retries"),
+    ("message.timeout.ms", "delivery.timeout.ms"),
+    ("queue.buffering.max.ms", "linger.ms"),
+    ("topic.metadata.refresh.interval.ms", "metadata.max.age.ms"),
+];
+
+/// The rig's librdkafka defaults that the Java client has no equivalent for.
+const LIBRDKAFKA_ONLY: &[&str] = &[
+    "batch.num.messages",
+    "enable.auto.offset.store",
+    "enable.gapless.guarantee",
+    "enable.partition.eof",
+    "fetch.error.backoff.ms",
+    "log.connection.close",
+    "socket.keepalive.enable",
+    "socket.nagle.disable",
+    "socket.timeout.ms",
+];
+
+pub(super) fn producer(names: ConfigNames, spec: &ProducerSpec) -> Config {
+    let plan = &spec.plan;
+    let mut config = entries(&librdkafka::producer(plan, &spec.bootstrap, &spec.client_id));
+    if names == ConfigNames::Librdkafka {
+        return config;
+    }
+    config.remove("allow.auto.create.topics");
+    // Java allocates `batch.size` for every batch, so librdkafka's default would exhaust
+    // `buffer.memory`.
+    if plan.batch_bytes == ProducerPlan::default().batch_bytes {
+        config.remove("batch.size");
+    }
+    let mut config = to_java(config, &plan.extra);
+    let millis = |name| config.get(name).and_then(|ms| ms.parse::<u32>().ok()).unwrap_or(0);
+    // Java rejects a delivery timeout that is shorter than one attempt.
+    let attempt_ms = millis("linger.ms").saturating_add(millis("request.timeout.ms"));
+    let timeout_ms = millis("delivery.timeout.ms").max(attempt_ms).to_string();
+    config.insert("delivery.timeout.ms".to_owned(), timeout_ms);
+    config
+}
+
+pub(super) fn consumer(names: ConfigNames, spec: &ConsumerSpec<'_>) -> Config {
+    let ConsumerSpec { plan, bootstrap, client_id, group, instance_id, .. } = *spec;
+    let mut config = entries(&librdkafka::consumer(plan, bootstrap, client_id, group, instance_id));
+    config.remove("enable.partition.eof");
+    if names == ConfigNames::Librdkafka {
+        return config;
+    }
+    config.insert("auto.offset.reset".to_owned(), "none".to_owned());
+    config.insert("max.poll.records".to_owned(), plan.max_poll_records.to_string());
+    if let Some(timeout_ms) = config.remove("socket.timeout.ms") {
+        config.insert("request.timeout.ms".to_owned(), timeout_ms);
+    }
+    to_java(config, &plan.extra)
+}
+
+fn entries(config: &ClientConfig) -> Config {
+    // Look each value up, because `config_map` masks passwords.
+    let names = config.config_map().into_keys();
+    names.filter_map(|name| Some((name.to_owned(), config.get(name)?.to_owned()))).collect()
+}
+
+fn to_java(mut config: Config, overrides: &Config) -> Config {
+    let security = wire::security::current();
+    let replaced = security.librdkafka_properties();
+    config.retain(|name, _| {
+        !LIBRDKAFKA_ONLY.contains(&name.as_str()) && !replaced.contains_key(name)
+    });
+    let mut java = Config::new();
+    for (name, value) in config.iter().chain(&security.java_properties()).chain(overrides) {
+        let renamed = JAVA_NAMES.iter().find(|(librdkafka, _)| librdkafka == name);
+        java.insert(renamed.map_or(name.as_str(), |(_, java)| java).to_owned(), value.clone());
+    }
+    java
+}
+
+/// Returns true if a run can proceed although the driver does not apply the config `name`.
+///
+/// Tuning for librdkafka is optional, so that scenarios run with any client. An override that
+/// neither library knows is probably misspelled.
+pub(super) fn may_be_ignored(name: &str, overrides: &Config) -> bool {
+    let is_known = |value| ClientConfig::new().set(name, value).create_native_config().is_ok();
+    !["acks", "bootstrap.servers", "group.id", "security.protocol"].contains(&name)
+        && overrides.get(name).is_none_or(is_known)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn pairs(pairs: &[(&str, &str)]) -> Config {
+        pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
+    }
+
+    fn config(names: ConfigNames, overrides: &[(&str, &str)]) -> Config {
+        let plan = ProducerPlan { extra: pairs(overrides), ..ProducerPlan::default() }.settled();
+        producer(names, &ProducerSpec { plan, bootstrap: "b:1".into(), client_id: "p".into() })
+    }
+
+    #[test]
+    fn override_in_either_spelling_replaces_the_java_default() {
+        for name in ["metadata.max.age.ms", "topic.metadata.refresh.interval.ms"] {
+            let config = config(ConfigNames::Java, &[(name, "7")]);
+            assert_eq!(config["metadata.max.age.ms"], "7");
+            assert!(!config.contains_key("topic.metadata.refresh.interval.ms"));
+        }
+    }
+
+    #[test]
+    fn non_idempotent_java_producer_makes_exactly_one_attempt() {
+        let config = config(ConfigNames::Java, &[("acks", "1"), ("delivery.timeout.ms", "3000")]);
+        assert_eq!((&*config["retries"], &*config["delivery.timeout.ms"]), ("0", "5005"));
+    }
+
+    #[test]
+    fn password_reaches_the_driver_unmasked() {
+        let config = config(ConfigNames::Librdkafka, &[("sasl.password", "x")]);
+        assert_eq!(config["sasl.password"], "x");
+    }
+
+    #[test]
+    fn tuning_may_be_ignored_but_typos_and_security_may_not() {
+        let overrides = pairs(&[("batch.num.messages", "1"), ("lingr.ms", "1")]);
+        let names = ["batch.num.messages", "check.crcs", "lingr.ms", "security.protocol"];
+        assert_eq!(names.map(|name| may_be_ignored(name, &overrides)), [true, true, false, false]);
+    }
+}

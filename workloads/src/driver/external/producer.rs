@@ -1,0 +1,92 @@
+//! A producer in a client driver.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use history::Kind;
+
+use super::protocol::{Request, Response, Status};
+use super::session::{Failure, Session};
+use crate::Acks;
+use crate::driver::api::{
+    DeliveryReports, OpenSend, Outcome, Producer, ProducerRecord, ProducerSpec, Queued,
+    VALUE_HEADER,
+};
+
+pub(super) struct Client {
+    number: u64,
+    shared: Arc<Shared>,
+}
+
+/// The state that the responses to sends need.
+struct Shared {
+    session: Arc<Session>,
+    reports: Arc<dyn DeliveryReports>,
+    acks: Acks,
+    /// The driver has reported a fatal error.
+    is_broken: AtomicBool,
+}
+
+impl Client {
+    pub(super) fn new(
+        session: &Arc<Session>,
+        number: u64,
+        spec: &ProducerSpec,
+        reports: Arc<dyn DeliveryReports>,
+    ) -> Self {
+        let (session, is_broken) = (Arc::clone(session), AtomicBool::new(false));
+        let shared = Shared { session, reports, acks: spec.plan.acks, is_broken };
+        Self { number, shared: Arc::new(shared) }
+    }
+}
+
+impl Shared {
+    fn complete(&self, send: OpenSend, response: Response) {
+        self.is_broken.fetch_or(response.fatal, Ordering::Relaxed);
+        let is_ok = response.status == Status::Ok;
+        let is_acknowledged = is_ok && self.acks != Acks::None;
+        let offset = response.offset.filter(|offset| *offset >= 0);
+        self.session.count(|counts| {
+            counts.sends += 1;
+            counts.successful_sends += u64::from(is_ok);
+            counts.acks_without_offset += u64::from(is_acknowledged && offset.is_none());
+        });
+        if is_acknowledged {
+            return self.reports.acknowledged(send, offset);
+        }
+        let kind = if response.status == Status::Fail { Kind::Fail } else { Kind::Info };
+        let error = response.error.unwrap_or_else(|| "not-acknowledged".to_owned());
+        self.reports.failed(send, Outcome { kind, error });
+    }
+}
+
+impl Producer for Client {
+    fn send(&self, send: OpenSend, record: &ProducerRecord<'_>) -> Queued {
+        let shared = Arc::clone(&self.shared);
+        if shared.is_broken.load(Ordering::Relaxed) {
+            shared.reports.failed(send, Outcome { kind: Kind::Fail, error: "fatal".to_owned() });
+            return Queued::Broken;
+        }
+        let ProducerRecord { topic, partition, key, payload, is_tombstone } = *record;
+        let request = Request::Send {
+            topic,
+            partition,
+            key,
+            value: (!is_tombstone).then_some(payload),
+            headers: is_tombstone.then_some((VALUE_HEADER, payload)).into_iter().collect(),
+        };
+        let complete = move |response| shared.complete(send, response);
+        self.shared.session.request(self.number, &request, complete);
+        Queued::Yes
+    }
+}
+
+impl Drop for Client {
+    fn drop(&mut self) {
+        let session = &self.shared.session;
+        session.call(self.number, &Request::Close);
+        if let unanswered @ 1.. = session.pending(self.number) {
+            session.fail(&Failure::UnansweredSends(unanswered));
+        }
+    }
+}
