@@ -3,6 +3,7 @@
 mod allow;
 mod backend;
 mod bench;
+mod client;
 mod cluster;
 pub(crate) mod commands;
 mod compare;

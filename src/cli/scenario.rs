@@ -84,6 +84,8 @@ pub(crate) struct ScenarioArgs {
     #[command(flatten)]
     pub(crate) probing: ProbingArgs,
     #[command(flatten)]
+    pub(crate) client: super::client::ClientArgs,
+    #[command(flatten)]
     pub(crate) allow: AllowArgs,
     /// Timeout for recovery after all faults are healed.
     #[arg(long, default_value = "60s", value_name = "TIME", value_parser = crate::plan::durations::duration)]

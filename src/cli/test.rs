@@ -170,7 +170,7 @@ pub(crate) struct ProducerArgs {
     /// Compression codec.
     #[arg(long, default_value = "none", value_parser = ["none", "gzip", "snappy", "lz4"])]
     pub(crate) compression: String,
-    /// Set a librdkafka producer config (repeatable).
+    /// Set a producer config of the client library (repeatable).
     #[arg(long, value_name = "KEY=VALUE")]
     pub(crate) producer_config: Vec<String>,
 }
@@ -203,7 +203,7 @@ pub(crate) struct ConsumerArgs {
     /// Sets group.instance.id, so a crashed member keeps its partitions until its session expires.
     #[arg(long, default_value_t = true, action = clap::ArgAction::Set, value_name = "BOOL")]
     pub(crate) static_members: bool,
-    /// Set a librdkafka consumer config (repeatable).
+    /// Set a consumer config of the client library (repeatable).
     #[arg(long, value_name = "KEY=VALUE")]
     pub(crate) consumer_config: Vec<String>,
 }
@@ -283,6 +283,8 @@ pub(crate) struct TestArgs {
     pub(crate) cluster: ClusterArgs,
     #[command(flatten)]
     pub(crate) workload: WorkloadArgs,
+    #[command(flatten)]
+    pub(crate) client: super::client::ClientArgs,
     #[command(flatten)]
     pub(crate) producer: ProducerArgs,
     #[command(flatten)]

@@ -1,5 +1,6 @@
 //! The plan of a run: one serializable value, stored before the run starts.
 
+pub(crate) mod client;
 pub(crate) mod config_validation;
 pub(crate) mod durations;
 pub(crate) mod fault_schedule;
@@ -28,6 +29,7 @@ use serde::{Deserialize, Serialize};
 use tracing_subscriber::filter::Targets;
 use workloads::{ProducerPlan, QueuePlan, Workload, registry};
 
+use crate::plan::client::ClientChoice;
 use crate::plan::final_steps::LastSteps;
 use crate::plan::probing::Probing;
 use crate::plan::system::{BackendKind, SystemKind};
@@ -86,6 +88,8 @@ pub struct Plan {
     pub workload: String,
     /// Client and load parameters.
     pub queue: QueuePlan,
+    #[serde(default, skip_serializing_if = "ClientChoice::is_built_in")]
+    pub(crate) client: ClientChoice,
     pub replication_factor: u32,
     /// Config overrides for the test topics.
     pub topic_config: BTreeMap<String, String>,
@@ -205,6 +209,7 @@ impl Default for Plan {
             cluster: ClusterPlan::default(),
             workload: "queue".to_owned(),
             queue: QueuePlan { producer, ..QueuePlan::default() },
+            client: ClientChoice::default(),
             replication_factor: 3,
             topic_config: BTreeMap::new(),
             nemesis: NemesisPlan {

@@ -4,6 +4,7 @@
 //! history must not control which programs, files or hosts a replay uses. The same filter is
 //! applied when writing and when reading.
 
+use super::client::ClientChoice;
 use super::system::BackendKind;
 use super::{ClusterPlan, Plan};
 
@@ -37,6 +38,9 @@ impl Plan {
             backend: BackendKind::default(),
             ..ClusterPlan::default()
         };
+        if let ClientChoice::Exec(command) = &mut self.client {
+            command.clear();
+        }
         for configs in [
             &mut self.cluster.system_config,
             &mut self.topic_config,
@@ -61,6 +65,8 @@ mod tests {
         expected.queue.producer.extra.insert("batch.size".into(), "9".into());
         expected.topic_config.insert("file.delete.delay.ms".into(), "9".into());
         let mut plan = expected.clone();
+        expected.client = ClientChoice::Exec(Vec::new());
+        plan.client = "exec:./driver".parse().unwrap();
         plan.cluster.kafka_home = Some("/opt/kafka".into());
         for name in ["sasl.password", "ssl.key.pem", "plugin.library.paths", "log.dirs", "API_KEY"]
         {

@@ -17,6 +17,9 @@ pub(crate) fn plan_text(plan: &Plan) -> String {
         seconds(plan.time_limit_ms),
         plan.seed
     );
+    if !plan.client.is_built_in() {
+        let _ = writeln!(text, "client {}", plan.client);
+    }
     text.push_str(&drawn_text(&plan.drawn));
     if let Some(steps) = plan.steps() {
         let _ = write!(

@@ -61,8 +61,7 @@ impl Plan {
             Some(flag) => Failure::usage(format!("{flag}: {}", error.reason)),
             None => Failure::usage(error.to_string()),
         })?;
-        workloads::check_settings(&self.queue.producer, &self.queue.consumer)
-            .map_err(Failure::usage)?;
+        self.client.check_configs(&self.queue).map_err(Failure::usage)?;
         self.validate_faults()?;
         self.validate_isr_use()?;
         let brokers = self.cluster.brokers;

@@ -1,6 +1,7 @@
 //! One run, from the plan to the verdict.
 
 mod bring_up;
+pub(crate) mod client_driver;
 mod disks;
 pub(crate) mod extensions;
 pub(crate) mod input;

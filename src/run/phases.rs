@@ -33,6 +33,7 @@ use tracing::{info, warn};
 use workloads::{ClusterControl as _, QueueClients, Setup, Stop, Workload};
 
 use super::bring_up::{BringUp, Prepared, bring_up};
+use super::client_driver;
 use super::disks;
 use super::judge::judge;
 use super::observer::{Observer, ProbeMethod, watch_cpu_contention, watch_starvation};
@@ -133,6 +134,11 @@ impl Run<'_> {
         test: &mut TestFile,
         console: &Console,
     ) -> Result<(), Failure> {
+        // Start the client driver first, so that a wrong command does not cost a cluster startup.
+        let driver =
+            client_driver::start(&self.plan.client, self.stored.path(), self.recorder.clone())
+                .await?;
+        test.versions.extend(driver.iter().map(|driver| ("client".to_owned(), driver.name())));
         let cluster = tokio::select! {
             biased;
             () = self.interrupts.stopped() => {
@@ -151,6 +157,9 @@ impl Run<'_> {
         )?;
         if tombstone_retention_ms(self.plan).is_some() {
             clients.enable_record_keys();
+        }
+        if let Some(driver) = &driver {
+            clients.set_client_driver(Arc::clone(driver));
         }
         let clients = Arc::new(clients.with_workloads(self.workloads.clone()));
         let faults = Arc::new(ActiveFaults::default());
@@ -202,6 +211,7 @@ impl Run<'_> {
         self.recover_after_faults(&mut recovery).await;
         phase.send_replace("reading back");
         let result = self.read_back(&clients, &mut recovery).await;
+        client_driver::finish(driver).await?;
         drop(watching);
         phase.send_replace("reading disks");
         self.read_disks(&cluster).await;

@@ -30,8 +30,7 @@ impl Scenario {
             .map_or_else(|| self.expected(system), Expectation::Unsupported);
         plan.queue = self.workload();
         plan.queue.validate().map_err(|error| Failure::bad_data(error.to_string()))?;
-        workloads::check_settings(&plan.queue.producer, &plan.queue.consumer)
-            .map_err(Failure::bad_data)?;
+        plan.client.check_configs(&plan.queue).map_err(Failure::bad_data)?;
         if !matches!(expected, Expectation::Unsupported(_)) {
             check_topic_settings(Some(system), &self.topic.settings).map_err(Failure::bad_data)?;
             check_system_settings(system, &configs).map_err(Failure::bad_data)?;

@@ -9,6 +9,7 @@
 
 mod bad_input;
 mod bench;
+mod client_drivers;
 mod clients;
 mod driver;
 #[path = "../../crates/cluster/tests/needs/engine.rs"]
@@ -55,6 +56,7 @@ fn main() {
         [bad_input::trials(), whole_runs(), interruptions(), scenarios::trials(), others()]
             .into_iter()
             .flatten()
+            .chain(client_drivers::trials())
             .chain(kafka_home::trials())
             .chain(ledger::trials())
             .collect();

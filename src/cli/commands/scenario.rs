@@ -122,6 +122,7 @@ fn base_plan(args: &ScenarioArgs) -> Result<Plan, Failure> {
         },
         probing: Probing::from_args(&args.probing, PROBE_INTERVAL)?,
         recovery_limit_ms: millis("--recovery-limit", args.recovery_limit)?,
+        client: args.client.choice.clone(),
         allow: args.allow.names.clone(),
         record_states: args.record_states,
         keep_data: args.keep_data,
@@ -142,6 +143,7 @@ fn start(args: &ScenarioArgs) -> Result<Exit, Failure> {
     };
     let first = plans.iter().find(|plan| !is_unsupported(plan));
     let download = || first.map_or(Ok(()), |plan| prepare(&plan.cluster).map(drop));
+    crate::run::client_driver::prepare(&args.client.choice)?;
     if args.jobs > 1 {
         download()?;
         return super::runtime()?.block_on(play_all(args, &plans));

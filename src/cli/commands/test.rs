@@ -52,6 +52,7 @@ pub(crate) struct RunOptions<'a> {
 /// Runs `plan`, stores the run and prints its report.
 pub(crate) fn run_plan(plan: Plan, options: &RunOptions<'_>) -> Result<Exit, Failure> {
     can_store_in(options.results)?;
+    crate::run::client_driver::prepare(&plan.client)?;
     let cluster = plan.cluster.clone();
     super::in_two_processes(cluster.backend, || prepare(&cluster).map(drop), || run(options, plan))
 }

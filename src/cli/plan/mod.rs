@@ -108,6 +108,7 @@ impl Flags<'_> {
         self.set("probe-interval", &mut plan.probing.interval_ms, probing.interval_ms);
         self.set("probe-jitter", &mut plan.probing.jitter_percent, probing.jitter_percent);
         self.set("swarm", &mut plan.queue.keeps_acknowledged, args.swarm);
+        self.set("client", &mut plan.client, args.client.choice.clone());
         self.set("allow", &mut plan.allow, args.allow.names.clone());
         self.set("keep-data", &mut plan.keep_data, args.keep_data);
         plan.seed = args.seed.unwrap_or(plan.seed);

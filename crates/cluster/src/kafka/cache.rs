@@ -101,7 +101,31 @@ pub(super) fn jars(
     version: &str,
     progress: &mut dyn FnMut(&str),
 ) -> Result<PathBuf, Missing> {
-    let home = cache.join(format!("kafka-{version}"));
+    dependencies(cache, Project { name: "Kafka", prefix: "kafka", pom: POM }, version, progress)
+}
+
+/// A Maven project whose dependencies vary with the property `kafka.version`.
+#[derive(Clone, Copy)]
+pub(super) struct Project<'a> {
+    pub(super) name: &'a str,
+    /// The name of its directory in the cache, without the version.
+    pub(super) prefix: &'a str,
+    pub(super) pom: &'a str,
+}
+
+/// Creates a temporary directory in `cache`. The caller must hold the lock.
+pub(super) fn scratch_dir(cache: &Path) -> std::io::Result<tempfile::TempDir> {
+    tempfile::Builder::new().prefix(SCRATCH[0]).tempdir_in(cache)
+}
+
+/// Like [`jars`], for any project.
+pub(super) fn dependencies(
+    cache: &Path,
+    Project { name, prefix, pom }: Project<'_>,
+    version: &str,
+    progress: &mut dyn FnMut(&str),
+) -> Result<PathBuf, Missing> {
+    let home = cache.join(format!("{prefix}-{version}"));
     let libs = home.join("libs");
     if libs.is_dir() {
         return Ok(libs);
@@ -116,12 +140,10 @@ pub(super) fn jars(
     if libs.is_dir() {
         return Ok(libs);
     }
-    progress(&format!("downloading Kafka {version} with Maven to {}", home.display()));
-    let fresh = tempfile::Builder::new()
-        .prefix(SCRATCH[0])
-        .tempdir_in(cache)
+    progress(&format!("downloading {name} {version} with Maven to {}", home.display()));
+    let fresh = scratch_dir(cache)
         .map_err(|error| format!("cannot create a directory in {}: {error}", cache.display()))?;
-    fetch(version, fresh.path())?;
+    fetch(pom, version, fresh.path())?;
     // Rename atomically, so that an interrupted download is never used.
     fs::create_dir_all(&home)
         .and_then(|()| fs::rename(fresh.path().join("libs"), &libs))
@@ -138,9 +160,10 @@ fn is_release(version: &str) -> bool {
     are_numbers && parts.next().is_none()
 }
 
-fn fetch(version: &str, dir: &Path) -> Result<(), Missing> {
+fn fetch(pom_text: &str, version: &str, dir: &Path) -> Result<(), Missing> {
     let pom = dir.join("pom.xml");
-    fs::write(&pom, POM).map_err(|error| format!("cannot write {}: {error}", pom.display()))?;
+    fs::write(&pom, pom_text)
+        .map_err(|error| format!("cannot write {}: {error}", pom.display()))?;
     let mut maven = Command::new("mvn");
     maven
         .args(["--quiet", "--batch-mode", "-Dstyle.color=never", "--file"])

@@ -10,12 +10,14 @@ mod error;
 mod java;
 mod jvm;
 mod kraft;
+mod program;
 
 pub use defaults::{Default as SettingDefault, FAULT_FRIENDLY};
 pub use distribution::Distribution;
 pub use error::DistributionError;
 pub use java::find_java;
 pub use kraft::{Kafka, check_clock_support, cluster_id};
+pub use program::{JavaProgram, ProgramError};
 
 #[doc(hidden)]
 #[allow(deprecated, reason = "kept for compatibility")]

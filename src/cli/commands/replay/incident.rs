@@ -11,6 +11,7 @@ use crate::campaign::replay::{
 use crate::campaign::{cpus, default_jobs};
 use crate::cli::plan::override_plan;
 use crate::cli::{By, GivenFlag, IncidentArgs, given_flags};
+use crate::plan::client::ClientChoice;
 use crate::plan::system::{KafkaHome, SystemChoice, SystemKind, parse_system, system_text};
 use crate::plan::{Plan, ScenarioPlan};
 use crate::process::exit::Failure;
@@ -105,6 +106,16 @@ impl<'a> Incident<'a> {
         let system = system_text(cluster.system, &cluster.version);
         let choice = SystemChoice::for_backend(&system, home, cluster.backend)?;
         (cluster.version, cluster.kafka_home) = (choice.version, choice.kafka_home);
+        // Run directories are shared too, so a command in `test.json` is not trusted either.
+        if matches!(original.client, ClientChoice::Exec(_))
+            && !given.iter().any(|flag| flag.name == "client")
+        {
+            return Err(Failure::usage(format!(
+                "{} was recorded with --client exec:COMMAND, and stored commands are never run; \
+                 pass --client with that command or with another client",
+                input.name
+            )));
+        }
         Ok(Self { args, given, input, target, diagnosis, original, parameters, unsupported })
     }
 

@@ -1,0 +1,108 @@
+//! Compiles a Java program against a Kafka release, and caches the result.
+
+use std::ffi::OsString;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash};
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+use std::{fs, io};
+
+use super::bounded;
+use super::cache::{self, Missing, Project};
+use super::error::DistributionError;
+use super::java::find_java;
+
+const COMPILE_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// The source code of a Java program.
+#[derive(Clone, Copy, Debug)]
+pub struct JavaProgram {
+    /// The name in messages and in the cache.
+    pub name: &'static str,
+    /// A POM that lists the dependencies, using the property `kafka.version`.
+    pub pom: &'static str,
+    /// The name and content of each file.
+    pub sources: &'static [(&'static str, &'static str)],
+}
+
+/// A failure to build a [`JavaProgram`].
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ProgramError {
+    #[error(transparent)]
+    Java(#[from] DistributionError),
+    #[error("unknown version: {0}")]
+    NoRelease(String),
+    #[error("{0}. The first use needs Maven (Debian: apt-get install maven) and its repository")]
+    Download(String),
+    #[error("this Java has no compiler. Install a JDK, or point JAVA_HOME at one")]
+    NoCompiler,
+    #[error("compilation failed: {0}")]
+    Compile(String),
+    #[error("cannot write to the cache: {0}")]
+    Cache(#[from] io::Error),
+}
+
+impl JavaProgram {
+    /// Returns a `java` command with the class path set. Blocks to download and compile whatever is
+    /// not cached, and reports those steps to `progress`.
+    pub fn build(
+        &self,
+        kafka_version: &str,
+        progress: &mut dyn FnMut(&str),
+    ) -> Result<Command, ProgramError> {
+        let (java, java_version) = find_java()?;
+        let cache = cache::dir().map_err(io::Error::other)?;
+        let prefix = format!("{}-{}", self.name, fingerprint(self.pom));
+        let project = Project { name: self.name, prefix: &prefix, pom: self.pom };
+        let libs =
+            cache::dependencies(&cache, project, kafka_version, progress).map_err(|missing| {
+                match missing {
+                    Missing::Release(reason) => ProgramError::NoRelease(reason),
+                    Missing::Download(reason) => ProgramError::Download(reason),
+                }
+            })?;
+        let classes =
+            libs.with_file_name(format!("classes-{}", fingerprint((self.sources, java_version))));
+        let mut classpath = OsString::from(&classes);
+        for jar in fs::read_dir(&libs)? {
+            classpath.push(":");
+            classpath.push(jar?.path());
+        }
+        if !classes.is_dir() {
+            let _lock = cache::lock(&cache, progress).map_err(io::Error::other)?;
+            if !classes.is_dir() {
+                progress(&format!("compiling against {} {kafka_version}", self.name));
+                let scratch = cache::scratch_dir(&cache)?;
+                self.compile(&java, &classpath, scratch.path())?;
+                // Rename atomically, so that an interrupted compilation is never used.
+                fs::rename(scratch.path().join("classes"), &classes)?;
+            }
+        }
+        let mut command = Command::new(java);
+        command.arg("-cp").arg(classpath);
+        Ok(command)
+    }
+
+    fn compile(&self, java: &Path, classpath: &OsString, dir: &Path) -> Result<(), ProgramError> {
+        // Run the compiler module, because Debian's JRE includes it but has no `javac`.
+        let mut javac = Command::new(java);
+        javac.args(["-XX:TieredStopAtLevel=1", "-m", "jdk.compiler/com.sun.tools.javac.Main"]);
+        javac.args(["-proc:none", "-cp"]).arg(classpath).arg("-d").arg(dir.join("classes"));
+        for (name, text) in self.sources {
+            fs::write(dir.join(name), text)?;
+            javac.arg(dir.join(name));
+        }
+        let output = bounded::output(&mut javac, COMPILE_TIMEOUT).map_err(ProgramError::Compile)?;
+        let printed = [output.stdout, output.stderr].concat();
+        match String::from_utf8_lossy(&printed) {
+            _ if output.status.success() => Ok(()),
+            printed if printed.contains("jdk.compiler not found") => Err(ProgramError::NoCompiler),
+            printed => Err(ProgramError::Compile(printed.trim().to_owned())),
+        }
+    }
+}
+
+fn fingerprint(value: impl Hash) -> String {
+    format!("{:016x}", BuildHasherDefault::<DefaultHasher>::default().hash_one(value))
+}

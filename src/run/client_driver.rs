@@ -1,0 +1,102 @@
+//! Builds, starts and stops the client driver that `--client` selects.
+
+use std::fs::File;
+use std::path::Path;
+use std::process::Command;
+use std::sync::Arc;
+
+use cluster::kafka::{JavaProgram, ProgramError};
+use history::Record;
+use workloads::ClientDriver;
+use workloads::thread::on_thread;
+
+use crate::plan::client::{ClientChoice, JavaVersion};
+use crate::process::console::print_notice;
+use crate::process::exit::Failure;
+
+macro_rules! java_sources {
+    ($($name:literal),*) => {
+        &[$(($name, include_str!(concat!("../../drivers/java/", $name)))),*]
+    };
+}
+
+const JAVA_DRIVER: JavaProgram = JavaProgram {
+    name: "kafka-clients",
+    pom: include_str!("../../drivers/java/pom.xml"),
+    sources: java_sources![
+        "Client.java",
+        "ConsumerClient.java",
+        "Driver.java",
+        "Outcome.java",
+        "ProducerClient.java",
+        "Request.java"
+    ],
+};
+
+const JAVA_ARGUMENTS: &[&str] = &[
+    // Leave CPU to the brokers: C2 and parallel collectors do not pay off in short runs.
+    "-XX:TieredStopAtLevel=1",
+    "-XX:+UseSerialGC",
+    "-XX:+ExitOnOutOfMemoryError",
+    // The JVMs of concurrent sandboxes have equal PIDs, and would share a file in /tmp.
+    "-XX:-UsePerfData",
+    // The JVM prints warnings to stdout by default, which would break the protocol.
+    "-Xlog:disable",
+    "-Xlog:all=warning:stderr",
+    "-XX:+DisplayVMOutputToStderr",
+    "Driver",
+];
+
+/// Returns the command that starts the driver, or `None` for the built-in client.
+///
+/// The Java driver is downloaded and compiled on first use, so call this once before entering the
+/// sandbox, which has no network.
+pub(crate) fn prepare(client: &ClientChoice) -> Result<Option<Command>, Failure> {
+    match client {
+        ClientChoice::Librdkafka => Ok(None),
+        ClientChoice::Java(JavaVersion(version)) => {
+            let mut command = JAVA_DRIVER.build(version, &mut print_notice).map_err(|error| {
+                let message = format!("--client {client}: {error}");
+                match error {
+                    ProgramError::NoRelease(_) => Failure::usage(message),
+                    _ => Failure::unavailable(message),
+                }
+            })?;
+            command.args(JAVA_ARGUMENTS);
+            Ok(Some(command))
+        }
+        ClientChoice::Exec(words) => {
+            let (program, arguments) = words.split_first().ok_or_else(|| {
+                Failure::bad_data("the plan has no command for its client driver")
+            })?;
+            let mut command = Command::new(program);
+            command.args(arguments);
+            Ok(Some(command))
+        }
+    }
+}
+
+/// Starts the driver, if `client` needs one. Its stderr goes to `client.log` in `run_dir`.
+pub(crate) async fn start(
+    client: &ClientChoice,
+    run_dir: &Path,
+    recorder: Arc<dyn Record>,
+) -> Result<Option<Arc<ClientDriver>>, Failure> {
+    let Some(command) = prepare(client)? else { return Ok(None) };
+    let path = run_dir.join("client.log");
+    let log = File::create(&path)
+        .map_err(|error| Failure::internal(format!("cannot create {}: {error}", path.display())))?;
+    let starting = on_thread("client-start", || ClientDriver::start(command, log, recorder))?;
+    let driver = starting.joined().await?.map_err(|error| {
+        let has_log = path.metadata().is_ok_and(|log| log.len() > 0);
+        let hint = if has_log { format!("; see {}", path.display()) } else { String::new() };
+        Failure::unavailable(format!("--client: {error}{hint}"))
+    })?;
+    tracing::info!("client: {}", driver.name());
+    Ok(Some(Arc::new(driver)))
+}
+
+pub(crate) async fn finish(driver: Option<Arc<ClientDriver>>) -> Result<(), Failure> {
+    let Some(driver) = driver else { return Ok(()) };
+    Ok(on_thread("client-finish", move || driver.finish())?.joined().await?)
+}
