@@ -11,6 +11,7 @@ mod process;
 mod report;
 mod run;
 mod scenario;
+mod statistics;
 mod systems;
 
 pub use {checkers, history, workloads};

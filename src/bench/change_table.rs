@@ -110,7 +110,8 @@ fn table(rows: &[Change]) -> String {
             let _ = writeln!(text, "{}, {} {}", row.system, row.measure.name(), row.case);
             shown = Some(case);
         }
-        text.push_str(&line(cells, word(row.finding)));
+        let note = format!("{:<6}  n={}/{}", word(row.finding), row.old.values, row.new.values);
+        text.push_str(&line(cells, &note));
     }
     text.push_str(&legend(rows));
     text
@@ -134,7 +135,7 @@ fn legend(rows: &[Change]) -> String {
     );
     for (finding, mark, meaning) in [
         (Finding::WithinNoise, NOISE, "within noise"),
-        (Finding::TooFewRounds, UNKNOWN, "needs at least two rounds on both sides"),
+        (Finding::TooFewRounds, UNKNOWN, "too few rounds to test"),
     ] {
         if count(finding) > 0 {
             let _ = write!(text, "\n{mark}  {}: {meaning}", count(finding));
@@ -217,16 +218,16 @@ mod tests {
             "",
             "                                         old    new  change",
             "a, start cold",
-            "  first process to acks=all write, ms    100    300   +200%  worse",
+            "  first process to acks=all write, ms    100    300   +200%  worse   n=3/3",
             "a, produce 1KiB",
-            "  throughput, MB/s                      40.0   50.0  +25.0%  better",
-            "  throughput, records/s                39000  39000    0.0%  ?",
+            "  throughput, MB/s                      40.0   50.0  +25.0%  better  n=3/3",
+            "  throughput, records/s                39000  39000    0.0%  ?       n=1/1",
             "a, latency 500/s",
-            "  send to ack p50, ms                   6.00   6.00    0.0%  ~",
+            "  send to ack p50, ms                   6.00   6.00    0.0%  ~       n=3/3",
             "",
             "medians of the rounds; 1 better, 1 worse",
             "~  1: within noise",
-            "?  1: needs at least two rounds on both sides",
+            "?  1: too few rounds to test",
             "",
             "only in old",
             "  b",

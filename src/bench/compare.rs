@@ -8,10 +8,9 @@ use serde::Serialize;
 
 use super::conditions::{Difference, differences};
 use super::metric::{Better, METRICS, Measure, Metric};
-use super::noise::shift;
-use super::stats::{Spread, spread};
 use super::stored::{StoredBench, StoredMeasurement};
 use crate::process::exit::Exit;
+use crate::statistics::{Samples, Shift, Spread, spread, welch_test};
 
 /// The result of comparing two benchmarks.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -77,7 +76,7 @@ pub(crate) enum Finding {
     Worse,
     /// Not significant given the variation between rounds.
     WithinNoise,
-    /// One side has a single round, so its variance is unknown.
+    /// There are too few rounds to test the change.
     TooFewRounds,
 }
 
@@ -99,16 +98,17 @@ struct Side<'a>(BTreeMap<Case<'a>, BTreeMap<&'a str, Vec<f64>>>);
 pub(crate) fn compare(old: &StoredBench, new: &StoredBench) -> Comparison {
     let (before, after) = (Side::of(old), Side::of(new));
     let cases = cases(new, old);
-    let changes = cases.iter().flat_map(|case| {
+    let measured = cases.iter().flat_map(|case| {
         METRICS.iter().filter(|metric| metric.measure.name() == case.1).filter_map(|metric| {
-            change(
-                *case,
-                metric,
-                before.values(*case, metric.name)?,
-                after.values(*case, metric.name)?,
-            )
+            let baseline = before.values(*case, metric.name)?.to_vec();
+            let candidate = after.values(*case, metric.name)?.to_vec();
+            Some(((*case, metric), Samples { baseline, candidate }))
         })
     });
+    let (rows, samples): (Vec<_>, Vec<_>) = measured.unzip();
+    let tested = rows.into_iter().zip(&samples).zip(welch_test(&samples));
+    let changes = tested
+        .filter_map(|(((case, metric), samples), shift)| change(case, metric, samples, shift));
     let unknown = cases.iter().flat_map(|case| {
         let on_both = before.names(*case).filter(|name| after.names(*case).any(|it| it == *name));
         on_both.filter(|name| !is_known(case.1, name)).map(|name| format!("{} {name}", case.1))
@@ -159,18 +159,16 @@ fn failures(case: Case<'_>, old: &StoredBench, new: &StoredBench) -> Option<Fail
     .filter(|failures| failures.old + failures.new > 0)
 }
 
-fn change(case: Case<'_>, metric: &Metric, old: &[f64], new: &[f64]) -> Option<Change> {
-    let (before, after) = (spread(old)?, spread(new)?);
-    let direction = after.median.total_cmp(&before.median);
-    let finding = match shift(old, new) {
-        None => Finding::TooFewRounds,
-        // The t-test compares means. If an outlier moves the mean and the median in different
-        // directions, treat the change as noise.
-        Some(shift) if shift == Ordering::Equal || shift != direction => Finding::WithinNoise,
-        Some(shift) if (shift == Ordering::Greater) == (metric.better == Better::Higher) => {
-            Finding::Better
-        }
-        Some(_) => Finding::Worse,
+fn change(case: Case<'_>, metric: &Metric, samples: &Samples<f64>, shift: Shift) -> Option<Change> {
+    let (before, after) = (spread(&samples.baseline)?, spread(&samples.candidate)?);
+    // The t-test compares means. If an outlier moves the mean and the median in different
+    // directions, treat the change as noise.
+    let finding = match (shift, after.median.total_cmp(&before.median), metric.better) {
+        (Shift::TooFewSamples, ..) => Finding::TooFewRounds,
+        (Shift::Higher, Ordering::Greater, Better::Higher)
+        | (Shift::Lower, Ordering::Less, Better::Lower) => Finding::Better,
+        (Shift::Higher, Ordering::Greater, _) | (Shift::Lower, Ordering::Less, _) => Finding::Worse,
+        _ => Finding::WithinNoise,
     };
     Some(Change {
         system: case.0.to_owned(),
@@ -323,7 +321,7 @@ pub(super) mod tests {
             [
                 ("a", "throughput_mb_per_s", 40.0, 50.0, Some(25.0), Finding::Better),
                 ("a", "throughput_mb_per_s", 40.0, 50.0, Some(25.0), Finding::WithinNoise),
-                ("a", "ack_p50_ms", 0.0, 1.0, None, Finding::Worse),
+                ("a", "ack_p50_ms", 0.0, 1.0, None, Finding::TooFewRounds),
                 ("b", "cold_start_ms", 100.0, 125.0, Some(25.0), Finding::Worse),
                 ("b", "throughput_mb_per_s", 40.0, 30.0, Some(-25.0), Finding::TooFewRounds),
             ]

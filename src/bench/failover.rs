@@ -15,7 +15,7 @@ use tracing::info;
 use super::metric::{TIME_TO_LEADER_MS, TIME_TO_OK_MS};
 use super::record::Numbers;
 use super::schedule::{CONTROLLER, LEADER};
-use super::stats::spread;
+use crate::statistics::spread;
 
 /// Time allowed for the partition to acknowledge a send.
 const OUTAGE_TIMEOUT: Duration = Duration::from_secs(60);

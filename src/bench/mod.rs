@@ -15,7 +15,7 @@
 //! | `stats`, `summary`, `table` | medians, ranges and ratios, and the text report |
 //! | `machine` | host properties |
 //! | `baseline`, `stored` | loading an earlier benchmark |
-//! | `compare`, `noise`, `conditions` | changes, their significance, and differing conditions |
+//! | `compare`, `conditions` | changes, their significance, and differing conditions |
 //! | `change_table` | the text report of a comparison |
 //!
 //! `client::bench` generates the load.
@@ -29,7 +29,6 @@ mod failover;
 mod machine;
 mod memory;
 mod metric;
-mod noise;
 mod plan;
 mod record;
 mod rounds;
@@ -50,7 +49,6 @@ pub(crate) use metric::Measure;
 pub(crate) use plan::{BenchPlan, RecordSize};
 pub(crate) use record::BenchFile;
 pub(crate) use rounds::{BenchDir, run};
-pub(crate) use stats::spread;
 pub(crate) use stored::StoredBench;
 pub(crate) use table::report;
 pub(crate) use warm_up::WarmUp;

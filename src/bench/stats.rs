@@ -1,33 +1,9 @@
-//! Medians, spreads and ratios.
+//! Ratios of medians.
 
 use serde::Serialize;
 
 use super::metric::Better;
-
-/// The median and range of one system's values over all rounds.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
-pub(crate) struct Spread {
-    pub(crate) median: f64,
-    pub(crate) min: f64,
-    pub(crate) max: f64,
-    /// Number of values.
-    pub(crate) values: usize,
-}
-
-/// Summarizes the finite `values`. Returns `None` if there are none.
-pub(crate) fn spread(values: &[f64]) -> Option<Spread> {
-    let mut sorted: Vec<f64> = values.iter().copied().filter(|value| value.is_finite()).collect();
-    sorted.sort_by(f64::total_cmp);
-    let (min, max) = (*sorted.first()?, *sorted.last()?);
-    let middle = sorted.len() / 2;
-    let upper = *sorted.get(middle)?;
-    let median = if sorted.len() % 2 == 1 {
-        upper
-    } else {
-        f64::midpoint(*sorted.get(middle.checked_sub(1)?)?, upper)
-    };
-    Some(Spread { median, min, max, values: sorted.len() })
-}
+use crate::statistics::Spread;
 
 /// Whether the system in a ratio's numerator did better or worse than the other system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -77,6 +53,7 @@ pub(crate) fn ratio(one: &Spread, other: &Spread, better: Better) -> Option<Rati
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::statistics::spread;
 
     fn of(values: &[f64]) -> Spread {
         spread(values).unwrap()

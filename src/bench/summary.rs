@@ -6,7 +6,8 @@ use serde::Serialize;
 
 use super::metric::{METRICS, Measure, Metric};
 use super::record::{Measurement, Taken, TurnRecord};
-use super::stats::{Direction, Ratio, Spread, ratio, spread};
+use super::stats::{Direction, Ratio, ratio};
+use crate::statistics::{Spread, spread};
 
 /// One metric of one case, across all systems.
 #[derive(Clone, Debug, PartialEq, Serialize)]

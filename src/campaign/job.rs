@@ -29,7 +29,7 @@ impl Timeout {
 
     /// Returns the hang timeout for a run of `plan`.
     pub(crate) fn of_plan(plan: &Plan) -> Self {
-        Self::expecting(plan.time_limit_ms + 2 * plan.recovery_limit_ms)
+        Self::expecting(plan.duration_ms() + 2 * plan.recovery_limit_ms)
     }
 
     /// Returns the wall-clock limit. A starved run extends each wait up to its hard limit, and

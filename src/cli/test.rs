@@ -79,6 +79,12 @@ pub(crate) struct WorkloadArgs {
     /// Duration of the workload and faults.
     #[arg(long, alias = "duration", default_value = "60s", value_name = "TIME", value_parser = duration)]
     pub(crate) time_limit: Duration,
+    /// Run the workload without faults for this long before --time-limit starts.
+    ///
+    /// Its records are checked, but comparisons exclude its latencies. Defaults to 0s, or 20s in
+    /// `compare`.
+    #[arg(long, value_name = "TIME", value_parser = duration)]
+    pub(crate) warm_up: Option<Duration>,
     /// Total operations per second.
     ///
     /// The load is open-loop: operations start whether or not earlier ones have completed.

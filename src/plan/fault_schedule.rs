@@ -32,7 +32,11 @@ impl Plan {
     pub(crate) fn schedule(&self) -> Vec<Step> {
         let nodes = self.cluster.roles().len();
         let mut rng = stream(self.seed, "nemesis");
-        nemesis::schedule(&self.nemesis, nodes, self.time_limit_ms, &mut rng)
+        let mut steps = nemesis::schedule(&self.nemesis, nodes, self.time_limit_ms, &mut rng);
+        for step in &mut steps {
+            step.at_ms = step.at_ms.saturating_add(self.warm_up_ms);
+        }
+        steps
     }
 
     /// Returns the steps of a run whose faults are driven by cluster state instead of time. These
@@ -69,7 +73,10 @@ impl Plan {
         };
         let count = 1 + self.time_limit_ms / MIN_INCIDENT_MS;
         let steps = incidents(&ground, count, &mut stream(self.seed, "incidents"));
-        Some(format!("load on\n{steps}"))
+        Some(match self.warm_up_ms {
+            0 => format!("load on\n{steps}"),
+            ms => format!("load on\nsleep {ms}ms\n{steps}"),
+        })
     }
 
     /// Returns true if the write rate is low enough for a follower to keep up over a high-latency

@@ -97,6 +97,9 @@ pub struct Plan {
     pub nemesis: NemesisPlan,
     /// Duration of the workload and faults.
     pub time_limit_ms: u64,
+    /// Duration of the workload before the time limit and the fault schedule start.
+    #[serde(default)]
+    pub(crate) warm_up_ms: u64,
     /// Replica probe interval and jitter.
     #[serde(flatten)]
     pub(crate) probing: Probing,
@@ -222,6 +225,7 @@ impl Default for Plan {
                 script: Vec::new(),
             },
             time_limit_ms: 60_000,
+            warm_up_ms: 0,
             probing: Probing { interval_ms: 1_000, jitter_percent: 50 },
             record_states: false,
             recovery_limit_ms: 60_000,
@@ -246,6 +250,11 @@ impl Plan {
         registry::select(&names)
     }
 
+    /// Returns the duration of the workload, including the warm-up.
+    pub(crate) const fn duration_ms(&self) -> u64 {
+        self.time_limit_ms.saturating_add(self.warm_up_ms)
+    }
+
     /// Adds the broker configs that `workloads` need, keeping the user's overrides.
     pub(crate) fn add_broker_configs(&mut self, workloads: &[&dyn Workload]) {
         for &(name, value) in workloads.iter().flat_map(|workload| workload.broker_configs()) {
@@ -255,7 +264,7 @@ impl Plan {
 
     /// Fills in the fields that derive from others, and validates the plan.
     pub(crate) fn resolve(mut self) -> Result<Self, Failure> {
-        self.queue.time_limit_ms = self.time_limit_ms;
+        self.queue.time_limit_ms = self.duration_ms();
         self.validate()?;
         self.add_broker_configs(&self.workloads());
         self.cluster.node_needs.extend(self.nemesis.needs().map(|(_, needs)| needs));

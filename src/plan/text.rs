@@ -14,7 +14,7 @@ pub(crate) fn plan_text(plan: &Plan) -> String {
         plan.cluster.version,
         plan.cluster.brokers,
         plan.queue.rate_per_s,
-        seconds(plan.time_limit_ms),
+        seconds(plan.duration_ms()),
         plan.seed
     );
     if !plan.client.is_built_in() {

@@ -2,12 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use checkers::Verdict;
+use checkers::{Availability, Verdict, cluster_gaps, partition_gaps};
 use history::{Change, History, NameId, Outcome, Probe};
 use serde::{Deserialize, Serialize};
 
 /// Settling time after a heal. Sends in this period count as neither fault-free nor under a fault.
 const SETTLE_NS: u64 = 3_000_000_000;
+/// Minimum gap between acknowledgements for which a partition counts as unavailable.
+const UNAVAILABLE_NS: u64 = 1_000_000_000;
 
 /// The metrics of one run. Times are in milliseconds.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -15,6 +17,10 @@ const SETTLE_NS: u64 = 3_000_000_000;
 pub(crate) struct Figures {
     /// The longest time without an acknowledged send.
     pub(crate) longest_gap_ms: Option<f64>,
+    /// The longest time without an acknowledged send to a single partition.
+    pub(crate) longest_partition_gap_ms: Option<f64>,
+    /// The total time for which a partition was unavailable, averaged over the partitions.
+    pub(crate) partition_downtime_ms: Option<f64>,
     /// Time from the last heal until all partitions had recovered.
     pub(crate) recovery_ms: Option<f64>,
     /// Latencies while no fault was active.
@@ -29,6 +35,12 @@ pub(crate) struct Figures {
     pub(crate) rebalances: u64,
     /// Error counts by operation and code, such as `send timed-out`.
     pub(crate) errors: BTreeMap<String, u64>,
+    /// The initial period that latencies and gaps exclude.
+    pub(crate) warm_up_ms: u64,
+    /// The faults that the plan requested but that were never injected.
+    pub(crate) missed_faults: Vec<String>,
+    /// The verdict's warnings, such as CPU contention.
+    pub(crate) warnings: Vec<String>,
 }
 
 /// Latencies of the sends that were scheduled within some period.
@@ -52,6 +64,8 @@ pub(crate) struct UnderFault {
     pub(crate) times: u64,
     /// Longest gap between acknowledgements that started during the fault.
     pub(crate) longest_gap_ms: Option<f64>,
+    /// Longest gap of a single partition that overlaps the fault, measured from the injection.
+    pub(crate) longest_partition_gap_ms: Option<f64>,
     /// Time from injection to the first acknowledgement of a send invoked after it.
     pub(crate) first_ok_ms: Option<f64>,
     /// Time from the heal until every partition had a full ISR, unless another fault came first.
@@ -61,17 +75,26 @@ pub(crate) struct UnderFault {
 }
 
 /// Computes the metrics of a checked run.
-pub(crate) fn figures(history: &History, verdict: &Verdict) -> Figures {
+pub(crate) fn figures(history: &History, verdict: &Verdict, warm_up_ms: u64) -> Figures {
+    let start_ns = history.operations.iter().map(|op| op.wanted_ns).min().unwrap_or(0);
+    let warm_ns = start_ns.saturating_add(warm_up_ms.saturating_mul(1_000_000));
+    let partitions = partition_gaps(history, 0);
+    let gaps = || partitions.values().flatten();
+    let downtime_ns = lengths_after(gaps(), warm_ns).filter(|ns| *ns >= UNAVAILABLE_NS).sum();
     let windows = &verdict.stats.fault_windows;
     let leaders = leaders(history);
     let mut faults: BTreeMap<String, UnderFault> = BTreeMap::new();
     let acknowledged = acknowledged(history);
-    let sends = measured(history);
+    let mut sends = measured(history);
+    sends.retain(|send| send.asked_ns >= warm_ns);
     for window in windows {
         let under = faults.entry(window.fault.clone()).or_default();
         let within = (window.start_ns, window.end_ns);
         under.times += 1;
         worst(&mut under.longest_gap_ms, longest_gap(&acknowledged, within));
+        let overlapping = gaps().filter(|gap| gap.start_ns <= window.end_ns);
+        let longest = lengths_after(overlapping, window.start_ns).max();
+        worst(&mut under.longest_partition_gap_ms, longest.map(millis));
         let first = acknowledged.iter().find(|(asked, _)| *asked >= window.start_ns);
         worst(&mut under.first_ok_ms, first.map(|(_, ok)| millis(ok - window.start_ns)));
         let next = windows.iter().map(|next| next.start_ns).filter(|start| *start > window.end_ns);
@@ -98,7 +121,10 @@ pub(crate) fn figures(history: &History, verdict: &Verdict) -> Figures {
     });
     let rebalances = history.setups.values().flatten();
     Figures {
-        longest_gap_ms: verdict.stats.availability.map(|gap| millis(gap.longest_gap_ns)),
+        longest_gap_ms: lengths_after(cluster_gaps(history, 0).iter(), warm_ns).max().map(millis),
+        longest_partition_gap_ms: lengths_after(gaps(), warm_ns).max().map(millis),
+        partition_downtime_ms: (!partitions.is_empty())
+            .then(|| millis(downtime_ns) / partitions.len() as f64),
         recovery_ms: recovery.map(|ms| ms as f64),
         quiet: latencies(sends.iter().filter(|send| !disturbed(send.asked_ns))),
         faults,
@@ -108,7 +134,18 @@ pub(crate) fn figures(history: &History, verdict: &Verdict) -> Figures {
             .filter(|setup| matches!(setup.change, Change::Rebalance { .. }))
             .count() as u64,
         errors: errors.collect(),
+        warm_up_ms,
+        missed_faults: Vec::new(),
+        warnings: verdict.stats.warnings.clone(),
     }
+}
+
+/// Returns the length of each gap's part after `since_ns`.
+fn lengths_after<'a>(
+    gaps: impl Iterator<Item = &'a Availability>,
+    since_ns: u64,
+) -> impl Iterator<Item = u64> {
+    gaps.filter_map(move |gap| gap.end_ns.checked_sub(gap.start_ns.max(since_ns)))
 }
 
 fn millis(ns: u64) -> f64 {
@@ -232,38 +269,57 @@ mod tests {
 
     use super::*;
 
-    fn evaluate(lines: &[&str]) -> Figures {
+    fn evaluate(warm_up_ms: u64, lines: &[&str]) -> Figures {
         let mut text = String::new();
         for (index, line) in lines.iter().enumerate() {
             let _ = writeln!(text, "{{\"index\":{index},{line}}}");
         }
         let history = History::read(text.as_bytes()).unwrap();
-        figures(&history, &checkers::judge(&history))
+        figures(&history, &checkers::judge(&history), warm_up_ms)
     }
 
     #[test]
     fn metrics_under_a_fault_are_separate_from_fault_free_metrics() {
-        let figures = evaluate(&[
-            r#""time":1000000,"process":1,"type":"invoke","f":"send","value":[["send","t-0",1]]"#,
-            r#""time":3000000,"process":1,"type":"ok","f":"send","value":[["send","t-0",[0,1]]]"#,
-            r#""time":4000000,"process":2,"type":"invoke","f":"poll","value":[["poll"]]"#,
-            r#""time":6000000,"process":2,"type":"ok","f":"poll","value":[["poll",{"t-0":[[0,1]]}]]"#,
-            r#""time":10000000,"process":"nemesis","type":"info","f":"kill","value":{"id":0,"phase":"asked"}"#,
-            r#""time":10000000,"process":"nemesis","type":"info","f":"kill","value":{"id":0,"phase":"done","outcome":"installed"}"#,
-            r#""time":20000000,"process":1,"type":"invoke","f":"send","value":[["send","t-0",2]]"#,
-            r#""time":60000000,"process":1,"type":"ok","f":"send","value":[["send","t-0",[1,2]]]"#,
-            r#""time":70000000,"process":"nemesis","type":"info","f":"start","value":{"id":0,"phase":"asked"}"#,
-            r#""time":70000000,"process":"nemesis","type":"info","f":"start","value":{"id":0,"phase":"done","outcome":"healed"}"#,
-            r#""time":80000000,"process":1,"type":"invoke","f":"send","value":[["send","t-0",3]]"#,
-            r#""time":81000000,"process":1,"type":"fail","f":"send","value":[["send","t-0",3]],"error":"not-leader: n2""#,
-        ]);
+        let figures = evaluate(
+            0,
+            &[
+                r#""time":1000000,"process":1,"type":"invoke","f":"send","value":[["send","t-0",1]]"#,
+                r#""time":3000000,"process":1,"type":"ok","f":"send","value":[["send","t-0",[0,1]]]"#,
+                r#""time":4000000,"process":2,"type":"invoke","f":"poll","value":[["poll"]]"#,
+                r#""time":6000000,"process":2,"type":"ok","f":"poll","value":[["poll",{"t-0":[[0,1]]}]]"#,
+                r#""time":10000000,"process":"nemesis","type":"info","f":"kill","value":{"id":0,"phase":"asked"}"#,
+                r#""time":10000000,"process":"nemesis","type":"info","f":"kill","value":{"id":0,"phase":"done","outcome":"installed"}"#,
+                r#""time":20000000,"process":1,"type":"invoke","f":"send","value":[["send","t-0",2]]"#,
+                r#""time":60000000,"process":1,"type":"ok","f":"send","value":[["send","t-0",[1,2]]]"#,
+                r#""time":70000000,"process":"nemesis","type":"info","f":"start","value":{"id":0,"phase":"asked"}"#,
+                r#""time":70000000,"process":"nemesis","type":"info","f":"start","value":{"id":0,"phase":"done","outcome":"healed"}"#,
+                r#""time":80000000,"process":1,"type":"invoke","f":"send","value":[["send","t-0",3]]"#,
+                r#""time":81000000,"process":1,"type":"fail","f":"send","value":[["send","t-0",3]],"error":"not-leader: n2""#,
+            ],
+        );
         assert_eq!(figures.quiet.send_p99_ms, Some(2.0));
         assert_eq!(figures.quiet.end_to_end_p50_ms, Some(5.0));
         let kill = &figures.faults["kill"];
         assert_eq!((kill.times, kill.first_ok_ms), (1, Some(50.0)));
         assert_eq!((kill.longest_gap_ms, kill.latencies.send_p50_ms), (Some(50.0), Some(40.0)));
+        assert_eq!(kill.longest_partition_gap_ms, Some(40.0));
         assert_eq!(kill.whole_isr_ms, None, "no replica was probed");
         assert_eq!(figures.errors, BTreeMap::from([("send not-leader".to_owned(), 1)]));
+    }
+
+    #[test]
+    fn warm_up_is_excluded_from_latencies_and_gaps() {
+        let lines = [
+            r#""time":0,"process":1,"type":"invoke","f":"send","value":[["send","t-0",1]]"#,
+            r#""time":2000000000,"process":1,"type":"ok","f":"send","value":[["send","t-0",[0,1]]]"#,
+            r#""time":4000000000,"process":1,"type":"invoke","f":"send","value":[["send","t-0",2]]"#,
+            r#""time":4002000000,"process":1,"type":"ok","f":"send","value":[["send","t-0",[1,2]]]"#,
+        ];
+        for (warm_up_ms, longest, downtime) in [(0, 2_000.0, 2_000.0), (3_000, 2.0, 0.0)] {
+            let run = evaluate(warm_up_ms, &lines);
+            let times = [run.quiet.send_p99_ms, run.longest_gap_ms, run.longest_partition_gap_ms];
+            assert_eq!((times, run.partition_downtime_ms), ([Some(longest); 3], Some(downtime)));
+        }
     }
 
     #[test]
@@ -276,7 +332,7 @@ mod tests {
         let looks =
             [look(1, 0, "1,2"), look(2, 0, "2,1"), look(3, 0, "1"), look(9_000_000, 2, "1,2")];
         let lines: Vec<&str> = looks.iter().map(String::as_str).collect();
-        let figures = evaluate(&lines);
+        let figures = evaluate(0, &lines);
         assert_eq!((figures.isr_changes, figures.elections), (2, 2));
     }
 }

@@ -164,7 +164,7 @@ impl Run<'_> {
         let clients = Arc::new(clients.with_workloads(self.workloads.clone()));
         let faults = Arc::new(ActiveFaults::default());
         let (phase, watched_phase) = watch::channel("running");
-        let time_limit = Duration::from_millis(self.plan.time_limit_ms);
+        let time_limit = Duration::from_millis(self.plan.duration_ms());
         let progress = console.watch(Watched {
             live: Arc::clone(clients.live()),
             faults: Arc::clone(&faults),

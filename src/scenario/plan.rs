@@ -81,6 +81,7 @@ impl Plan {
         self.time_limit_ms = u32::try_from(limit.as_millis())
             .map_err(|_| Failure::bad_data("the steps wait for more than 49 days"))?
             .into();
+        self.warm_up_ms = 0;
         self.queue.time_limit_ms = self.time_limit_ms;
         self.cluster.node_needs = steps.iter().flat_map(Step::needs).collect();
         self.cluster.client_proxies = steps.iter().any(|step| {

@@ -20,10 +20,14 @@ pub(crate) fn sample(run: &RunDir) -> Result<Sample, Failure> {
         Ok(Some(verdict)) => verdict,
         _ => checkers::judge(&history),
     };
+    let mut figures = figures(&history, &verdict, test.plan.warm_up_ms);
+    let requested = test.plan.nemesis.faults.iter().chain(test.plan.nemesis.left_out.keys());
+    let names = requested.map(ToString::to_string);
+    figures.missed_faults = names.filter(|name| !figures.faults.contains_key(name)).collect();
     Ok(Sample {
         seed: test.plan.seed,
         verdict: verdict.valid.to_string(),
         anomalies: verdict.broken().map(str::to_owned).collect(),
-        figures: figures(&history, &verdict),
+        figures,
     })
 }

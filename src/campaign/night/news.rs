@@ -7,13 +7,12 @@ use serde::Serialize;
 use super::entry::{Entry, Why};
 use crate::campaign::Outcome;
 use crate::report::figures::Figures;
+use crate::statistics::{Experiment, Samples, Shift, permutation_test, spread};
 
 /// Minimum number of earlier nightlies with a metric before a regression is reported.
-const NIGHTS_FOR_A_BAND: usize = 3;
-/// Minimum number of runs with the metric in the current nightly.
-const RUNS_FOR_A_MEDIAN: usize = 3;
-/// Factor by which a regression must exceed every earlier nightly's median.
-const BEYOND: f64 = 1.25;
+const MIN_NIGHTS: usize = 3;
+/// Minimum ratio to the slowest earlier nightly that counts as a regression.
+const MIN_RATIO: f64 = 1.25;
 /// Minimum absolute increase that counts as a regression.
 const MIN_MS: f64 = 50.0;
 
@@ -108,60 +107,79 @@ pub(crate) fn news<'a>(tonight: &'a [Entry], nights: &[Vec<Entry>]) -> Vec<News<
             let detail = format!("seed {}", entry.seed);
             news.push(News { change: Change::PassesAgain, detail, entry });
         }
-        news.extend(slower(&of_cell, cell, nights));
     }
+    news.extend(slower(tonight, nights));
     news.sort_by_key(|one| one.change);
     news
 }
 
 type Figure = (&'static str, fn(&Figures) -> Option<f64>);
 
-const WATCHED: [Figure; 3] = [
+const WATCHED: [Figure; 4] = [
     ("recovery", |figures| figures.recovery_ms),
     ("longest time without an acknowledged send", |figures| figures.longest_gap_ms),
+    ("longest stall of one partition", |figures| figures.longest_partition_gap_ms),
     ("send p99 without a fault", |figures| figures.quiet.send_p99_ms),
 ];
 
-/// Returns the first metric whose median regressed against all earlier nightlies.
-fn slower<'a>(tonight: &[&'a Entry], cell: &str, nights: &[Vec<Entry>]) -> Option<News<'a>> {
-    WATCHED.iter().find_map(|(name, figure)| {
-        let values = |entries: &mut dyn Iterator<Item = &Entry>| -> Vec<f64> {
-            entries.filter_map(|entry| figure(entry.figures.as_ref()?)).collect()
-        };
-        let now = values(&mut tonight.iter().copied());
-        if now.len() < RUNS_FOR_A_MEDIAN {
-            return None;
-        }
-        let medians: Vec<f64> = nights
-            .iter()
-            .filter_map(|night| {
-                median(values(&mut night.iter().filter(|entry| entry.cell == cell)))
-            })
-            .collect();
-        if medians.len() < NIGHTS_FOR_A_BAND {
-            return None;
-        }
-        let most = medians.into_iter().fold(0.0, f64::max);
-        let now = median(now)?;
-        if now <= most * BEYOND || now - most < MIN_MS {
-            return None;
-        }
-        let worst = tonight.iter().copied().max_by(|one, other| {
-            let of = |entry: &Entry| entry.figures.as_ref().and_then(figure).unwrap_or(0.0);
-            of(one).total_cmp(&of(other))
-        })?;
-        let detail = format!("{name}: {now:.0} ms (median), previously at most {most:.0} ms");
-        Some(News { change: Change::Slower, detail, entry: worst })
-    })
+/// Returns each cell's first metric that is significantly higher than in the earlier nightlies.
+/// All cells are tested together, so that a larger suite has no more false alarms.
+fn slower<'a>(tonight: &'a [Entry], nights: &[Vec<Entry>]) -> Vec<News<'a>> {
+    let cells: BTreeSet<&str> = tonight.iter().map(|entry| entry.cell.as_str()).collect();
+    let experiment = |cell: &&str| -> Experiment {
+        let samples = WATCHED.iter().map(|figure| Samples {
+            baseline: nights.iter().flat_map(|night| values(night, cell, figure)).collect(),
+            candidate: values(tonight, cell, figure),
+        });
+        samples.collect()
+    };
+    // A fixed seed makes the summary a function of the stored nights.
+    let shifts = permutation_test(&cells.iter().map(experiment).collect::<Vec<_>>(), 0);
+    let found = cells.iter().zip(shifts).filter_map(|(cell, shifts)| {
+        let mut higher = WATCHED.iter().zip(shifts).filter(|(_, shift)| *shift == Shift::Higher);
+        higher.find_map(|(figure, _)| regression(tonight, nights, cell, figure))
+    });
+    found.collect()
 }
 
-fn median(mut values: Vec<f64>) -> Option<f64> {
-    values.sort_by(f64::total_cmp);
-    values.get(values.len() / 2).copied()
+fn values(night: &[Entry], cell: &str, (_, value): &Figure) -> Vec<Option<f64>> {
+    let runs = night.iter().filter(|entry| entry.cell == cell);
+    runs.filter_map(|entry| entry.figures.as_ref()).map(value).collect()
+}
+
+/// Describes a significant increase if it is also large. The runs of one night share a host and its
+/// load, so nights differ significantly without any change to the system.
+fn regression<'a>(
+    tonight: &'a [Entry],
+    nights: &[Vec<Entry>],
+    cell: &str,
+    figure: &Figure,
+) -> Option<News<'a>> {
+    let summarize = |night: &[Entry]| {
+        spread(&values(night, cell, figure).into_iter().flatten().collect::<Vec<_>>())
+    };
+    let now = summarize(tonight)?;
+    let earlier: Vec<_> = nights.iter().filter_map(|night| summarize(night)).collect();
+    let slowest = earlier.iter().map(|night| night.median).fold(0.0, f64::max);
+    if earlier.len() < MIN_NIGHTS || now.median < (slowest * MIN_RATIO).max(slowest + MIN_MS) {
+        return None;
+    }
+    let (name, value) = figure;
+    let is_worst = |entry: &&Entry| entry.figures.as_ref().and_then(value) >= Some(now.max);
+    let entry = tonight.iter().filter(|entry| entry.cell == cell).find(is_worst)?;
+    let detail = format!(
+        "{name}: {:.0} ms (median of {} runs), previously at most {slowest:.0} ms ({} runs)",
+        now.median,
+        now.values,
+        earlier.iter().map(|night| night.values).sum::<usize>()
+    );
+    Some(News { change: Change::Slower, detail, entry })
 }
 
 #[cfg(test)]
 mod tests {
+    use rand::RngExt as _;
+
     use super::*;
 
     fn entry(cell: &str, seed: u64, anomalies: &[&str]) -> Entry {
@@ -203,6 +221,25 @@ mod tests {
         assert_eq!(changes(&night(900.0), &nights), []);
         assert_eq!(changes(&night(1_100.0), &nights), [(Change::Slower, 3)]);
         assert_eq!(changes(&night(1_100.0), &nights[..2]), [], "too few earlier nights");
+    }
+
+    #[test]
+    fn planted_regression_is_the_only_news_among_noisy_cells() {
+        let mut rng = workloads::rng::stream(1, "nights");
+        let mut night = |slowdown: f64| -> Vec<Entry> {
+            let runs = (0..90).map(|seed| {
+                let (cell, noise) = (seed / 3, rng.random::<f64>());
+                let ms =
+                    if cell == 0 { slowdown * (1.0 + noise / 2.0) } else { (4.0 * noise).exp() };
+                let figures = Some(Figures { recovery_ms: Some(500.0 * ms), ..Figures::default() });
+                Entry { figures, ..entry(&cell.to_string(), seed, &[]) }
+            });
+            runs.collect()
+        };
+        let nights = [night(1.0), night(1.0), night(1.0)];
+        assert_eq!(changes(&night(1.0), &nights), []);
+        let found = changes(&night(2.0), &nights);
+        assert!(matches!(found[..], [(Change::Slower, 0..3)]), "{found:?}");
     }
 
     #[test]

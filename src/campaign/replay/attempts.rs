@@ -29,16 +29,11 @@ pub(crate) struct Tally {
 impl Tally {
     /// Returns the 95% confidence interval of the reproduction rate (Wilson 1927).
     pub(crate) fn interval(self) -> (f64, f64) {
-        const Z: f64 = 1.96;
         let n = f64::from(self.conclusive);
         if self.conclusive == 0 {
             return (0.0, 1.0);
         }
-        let rate = f64::from(self.reproduced) / n;
-        let middle = rate + Z * Z / (2.0 * n);
-        let half = Z * (rate * (1.0 - rate) / n + Z * Z / (4.0 * n * n)).sqrt();
-        let denominator = 1.0 + Z * Z / n;
-        (((middle - half) / denominator).max(0.0), ((middle + half) / denominator).min(1.0))
+        crate::statistics::wilson_interval(f64::from(self.reproduced) / n, n)
     }
 }
 

@@ -259,6 +259,8 @@ impl Inference {
             self.choose("nemesis-script", [(Some(&steps), "fault events")], &steps);
         }
         self.plan.nemesis.faults.clear();
+        // The recorded times already include any warm-up.
+        self.plan.warm_up_ms = 0;
         self.plan.nemesis.script = script;
         self.unsupported = timeline.unsupported;
     }

@@ -145,6 +145,9 @@ impl Flags<'_> {
     fn apply_workload(self, args: &WorkloadArgs, plan: &mut Plan) -> Result<(), Failure> {
         let names: Vec<&str> = args.workload.iter().map(|name| name.trim()).collect();
         self.set("workload", &mut plan.workload, names.join(","));
+        if let Some(warm_up) = args.warm_up {
+            plan.warm_up_ms = millis_or_zero("--warm-up", warm_up)?;
+        }
         self.set_millis("time-limit", &mut plan.time_limit_ms, args.time_limit)?;
         plan.replication_factor =
             args.replication_factor.unwrap_or(plan.replication_factor.min(plan.cluster.brokers));

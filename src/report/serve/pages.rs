@@ -171,6 +171,7 @@ pub(super) fn comparison(comparison: &Comparison) -> String {
     let body = html! {
         (table("Behaviour", &comparison.behaviour, ""))
         (table("Speed", &comparison.speed, " ms"))
+        @for warning in &comparison.warnings { p { "Warning: " (warning) } }
         p.faint { "Differences between single runs may be noise. Use `highwater compare --seeds 5` for repeated runs." }
     };
     page("Side by side", false, &body)

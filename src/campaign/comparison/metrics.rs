@@ -1,0 +1,101 @@
+//! Selects the metrics of a comparison. Their names appear in JSON and must not change.
+
+use std::collections::BTreeSet;
+
+use super::Sample;
+use crate::report::figures::{Figures, Latencies, UnderFault};
+
+const VALID_RUNS: &str = "valid runs, of 100";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Unit {
+    /// 100 if a run has some property, and 0 otherwise.
+    Percent,
+    Count,
+    Millis,
+}
+
+type Accessor<'a> = Box<dyn Fn(&Sample) -> Option<f64> + 'a>;
+
+pub(super) struct Metric<'a> {
+    pub(super) name: String,
+    pub(super) unit: Unit,
+    pub(super) value: Accessor<'a>,
+}
+
+impl<'a> Metric<'a> {
+    fn share(name: &str, holds: impl Fn(&Sample) -> bool + 'a) -> Self {
+        let value = Box::new(move |run: &Sample| Some(if holds(run) { 100.0 } else { 0.0 }));
+        Self { name: name.to_owned(), unit: Unit::Percent, value }
+    }
+
+    fn count(name: &str, count: impl Fn(&Figures) -> u64 + 'a) -> Self {
+        let value = Box::new(move |run: &Sample| Some(count(&run.figures) as f64));
+        Self { name: name.to_owned(), unit: Unit::Count, value }
+    }
+
+    fn time(name: &str, millis: impl Fn(&Figures) -> Option<f64> + 'a) -> Self {
+        let value = Box::new(move |run: &Sample| millis(&run.figures));
+        Self { name: name.to_owned(), unit: Unit::Millis, value }
+    }
+}
+
+/// A duration's name and accessor.
+type Named<T> = (&'static str, fn(&T) -> Option<f64>);
+
+const LATENCIES: [Named<Latencies>; 4] = [
+    ("send p50", |latencies| latencies.send_p50_ms),
+    ("send p99", |latencies| latencies.send_p99_ms),
+    ("end to end p50", |latencies| latencies.end_to_end_p50_ms),
+    ("end to end p99", |latencies| latencies.end_to_end_p99_ms),
+];
+
+const FAULT_TIMES: [Named<UnderFault>; 4] = [
+    ("longest time without an acknowledged send", |fault| fault.longest_gap_ms),
+    ("longest stall of one partition", |fault| fault.longest_partition_gap_ms),
+    ("until the first acknowledged send", |fault| fault.first_ok_ms),
+    ("from the heal to whole ISRs", |fault| fault.whole_isr_ms),
+];
+
+/// Returns the metrics that are above zero in any of `runs`, and the share of valid runs.
+pub(super) fn metrics<'a>(runs: &[&'a Sample]) -> Vec<Metric<'a>> {
+    let mut all = vec![
+        Metric::share(VALID_RUNS, |run| run.verdict == "valid"),
+        Metric::share("unknown runs, of 100", |run| run.verdict == "unknown"),
+    ];
+    let each = || runs.iter().copied();
+    for name in each().flat_map(|run| &run.anomalies).collect::<BTreeSet<_>>() {
+        let found = move |run: &Sample| run.anomalies.contains(name);
+        all.push(Metric::share(&format!("runs with {name}, of 100"), found));
+    }
+    all.extend([
+        Metric::count("changes of an ISR", |run| run.isr_changes),
+        Metric::count("new leader epochs", |run| run.elections),
+        Metric::count("partitions given or taken in groups", |run| run.rebalances),
+    ]);
+    for name in each().flat_map(|run| run.figures.errors.keys()).collect::<BTreeSet<_>>() {
+        let count = move |run: &Figures| run.errors.get(name).copied().unwrap_or(0);
+        all.push(Metric::count(&format!("error: {name}"), count));
+    }
+    all.extend([
+        Metric::time("longest time without an acknowledged send", |run| run.longest_gap_ms),
+        Metric::time("longest stall of one partition", |run| run.longest_partition_gap_ms),
+        Metric::time("mean unavailable time per partition", |run| run.partition_downtime_ms),
+        Metric::time("recovery after the last heal", |run| run.recovery_ms),
+    ]);
+    for (name, latency) in LATENCIES {
+        all.push(Metric::time(&format!("no fault: {name}"), move |run| latency(&run.quiet)));
+    }
+    for fault in each().flat_map(|run| run.figures.faults.keys()).collect::<BTreeSet<_>>() {
+        for (name, time) in FAULT_TIMES {
+            let time = move |run: &Figures| time(run.faults.get(fault)?);
+            all.push(Metric::time(&format!("{fault}: {name}"), time));
+        }
+        for (name, latency) in LATENCIES {
+            let time = move |run: &Figures| latency(&run.faults.get(fault)?.latencies);
+            all.push(Metric::time(&format!("{fault}: {name}"), time));
+        }
+    }
+    all.retain(|it| it.name == VALID_RUNS || each().any(|run| (it.value)(run) > Some(0.0)));
+    all
+}
