@@ -6,11 +6,13 @@ use super::TestArgs;
 
 /// Arguments of `compare`.
 #[derive(Debug, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "command-line flags")]
 pub(crate) struct CompareArgs {
     /// Stored runs or nightlies to compare instead of new runs.
     ///
-    /// Each is a directory, NAME/TIMESTAMP, or NAME for its latest run.
-    #[arg(value_name = "RUN", conflicts_with = "systems")]
+    /// Each is a directory, NAME/TIMESTAMP, or NAME for its latest run. With --scenarios, these
+    /// are the scenarios to play: NAME, NAME/VARIANT or a .toml file. The default is all.
+    #[arg(value_name = "RUN")]
     pub(crate) runs: Vec<String>,
     /// Comma-separated systems to compare.
     ///
@@ -24,11 +26,28 @@ pub(crate) struct CompareArgs {
     )]
     pub(crate) systems: Vec<String>,
     /// Number of seeds to run on each system.
+    ///
+    /// A difference can be significant only with 4 or more.
     #[arg(long, default_value_t = 5, value_name = "N", help_heading = "Comparison", value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) seeds: u16,
     /// Print a Markdown table with confidence intervals.
     #[arg(long, help_heading = "Comparison")]
     pub(crate) markdown: bool,
+    /// Play scenarios and list the steps at which the systems differ.
+    ///
+    /// Compares leader, ISR, high watermark and error code. Exits with 1 for an undocumented
+    /// difference, and with 2 if a run is missing or inconclusive.
+    #[arg(long, help_heading = "Scenarios")]
+    pub(crate) scenarios: bool,
+    /// Continue the latest comparison, playing only missing or inconclusive runs.
+    #[arg(long, requires = "scenarios", help_heading = "Scenarios")]
+    pub(crate) resume: bool,
+    /// Compare the runs of the latest comparison without playing any.
+    #[arg(long, requires = "scenarios", conflicts_with = "resume", help_heading = "Scenarios")]
+    pub(crate) stored: bool,
+    /// Number of scenarios to play concurrently.
+    #[arg(long, requires = "scenarios", default_value_t = 1, value_name = "N", help_heading = "Scenarios", value_parser = clap::value_parser!(u16).range(1..))]
+    pub(crate) jobs: u16,
     #[command(flatten)]
     pub(crate) test: TestArgs,
 }

@@ -90,9 +90,6 @@ pub(crate) struct ScenarioArgs {
     /// Timeout for recovery after all faults are healed.
     #[arg(long, default_value = "60s", value_name = "TIME", value_parser = crate::plan::durations::duration)]
     pub(crate) recovery_limit: Duration,
-    /// Record partition states and use a fixed replica placement, for `compare --scenarios`.
-    #[arg(long)]
-    pub(crate) record_states: bool,
     /// Keep node data directories even if the run is valid.
     #[arg(long)]
     pub(crate) keep_data: bool,

@@ -51,4 +51,4 @@ pub(crate) use plan::PROBE_INTERVAL;
 pub(crate) use play::Player;
 pub(crate) use problems::{problems, system_problems};
 pub(crate) use step::configured_values;
-pub(crate) use step::parse_steps;
+pub(crate) use step::{Action, Step, parse_steps};

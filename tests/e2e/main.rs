@@ -11,6 +11,7 @@ mod bad_input;
 mod bench;
 mod client_drivers;
 mod clients;
+mod comparison;
 mod driver;
 #[path = "../../crates/cluster/tests/needs/engine.rs"]
 mod engine;
@@ -202,6 +203,11 @@ fn others() -> Vec<Trial> {
             "nights::killed_nightly_resumes",
             &[Namespaces, Alone],
             nights::killed_nightly_resumes,
+        ),
+        trial(
+            "comparison::scenarios_are_compared_and_reused",
+            &[Namespaces],
+            comparison::scenarios_are_compared_and_reused,
         ),
         trial(
             "pages::selecting_an_anomaly_shows_its_evidence",

@@ -5,9 +5,11 @@
 //! | `mod.rs` | estimates and tests each metric | yes |
 //! | `metrics.rs` | selects the metrics to compare | yes |
 //! | `warnings.rs` | CPU contention, missing faults and other caveats | yes |
+//! | `behavior/` | compares scenarios step by step | no |
 //! | `stored.rs` | loads a stored run as a sample | no |
 //! | `table.rs` | text and Markdown output | yes |
 
+pub(crate) mod behavior;
 mod metrics;
 mod stored;
 mod table;

@@ -9,7 +9,7 @@ use tracing::info;
 
 use super::runtime;
 use crate::campaign::comparison::{
-    Column, Comparison, Sample, compare as side_by_side, markdown, sample, text,
+    Column, Comparison, Sample, compare as side_by_side, directory_names, markdown, sample, text,
 };
 use crate::campaign::night::entries;
 use crate::campaign::{Job, Outcome, Timeout, run_one};
@@ -27,11 +27,21 @@ const OWN: &[&str] = &[
     "verbose",
 ];
 
+/// Default `--warm-up`, in which clients connect and a JVM compiles its request path.
+const WARM_UP_MS: u64 = 20_000;
+
 /// Prints a comparison of stored runs, or of new runs of one plan on several systems.
 pub(super) fn compare(args: &CompareArgs) -> Result<Exit, Failure> {
-    let seed = args.test.seed.unwrap_or_else(fresh_seed);
+    if args.scenarios {
+        return super::compare_scenarios::compare_scenarios(args);
+    }
     if args.runs.is_empty() {
-        return run_and_compare(args, seed);
+        return run_and_compare(args, args.test.seed.unwrap_or_else(fresh_seed));
+    }
+    // The same stored runs must always give the same table.
+    let seed = args.test.seed.unwrap_or(0);
+    if given_flags(std::env::args_os()).iter().any(|flag| flag.name == "systems") {
+        return Err(Failure::usage("--systems cannot be combined with stored runs"));
     }
     if args.runs.len() < 2 {
         return Err(Failure::usage("a comparison needs at least two runs"));
@@ -92,11 +102,15 @@ fn by_cell(
 fn run_and_compare(args: &CompareArgs, seed: u64) -> Result<Exit, Failure> {
     let given = given_flags(std::env::args_os());
     let flags = given.iter().filter(|flag| !OWN.contains(&flag.name.as_str()));
-    let words: Vec<String> = flags.flat_map(GivenFlag::words).collect();
+    let mut words: Vec<String> = flags.flat_map(GivenFlag::words).collect();
     for system in &args.systems {
         parse_system(system)?;
     }
-    let plan = Plan::from_args(&args.test)?;
+    let mut plan = Plan::from_args(&args.test)?;
+    if args.test.workload.warm_up.is_none() {
+        plan.warm_up_ms = WARM_UP_MS;
+        words.push(format!("--warm-up={WARM_UP_MS}ms"));
+    }
     can_store_in(&args.test.results)?;
     let dir = RunDir::create_beside(
         &args.test.results,
@@ -115,14 +129,14 @@ fn run_and_compare(args: &CompareArgs, seed: u64) -> Result<Exit, Failure> {
             .collect();
         // Alternate between the systems, so that changes in host load affect all of them.
         for seed in (seed..).take(usize::from(args.seeds)) {
-            for column in &mut columns {
+            for (column, name) in columns.iter_mut().zip(directory_names(&args.systems)) {
                 if interrupts.is_stopped() {
                     return Ok::<_, Failure>(columns);
                 }
                 let own = [format!("--system={}", column.name), format!("--seed={seed}")];
                 let words: Vec<String> =
                     std::iter::once("test".to_owned()).chain(words.clone()).chain(own).collect();
-                let folder = dir.path().join(format!("{}-{seed}", column.name.replace(':', "-")));
+                let folder = dir.path().join(format!("{name}-{seed}"));
                 let record = run_one(&Job::new(words, folder, timeout), &interrupts).await?;
                 let failure = format!("{}: {}", column.name, record.last_line);
                 if record.outcome == Outcome::Unavailable {

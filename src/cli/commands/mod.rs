@@ -4,6 +4,7 @@ mod bench;
 mod broker;
 mod cluster;
 mod compare;
+mod compare_scenarios;
 mod explain;
 mod histories;
 mod hunt;

@@ -117,14 +117,12 @@ fn base_plan(args: &ScenarioArgs) -> Result<Plan, Failure> {
             backend: args.backend,
             system_config: pairs("--system-config", &args.system_config)?,
             node_log: node_log(choice.system, args.node_log.as_ref())?,
-            fixed_placement: args.record_states,
             ..ClusterPlan::default()
         },
         probing: Probing::from_args(&args.probing, PROBE_INTERVAL)?,
         recovery_limit_ms: millis("--recovery-limit", args.recovery_limit)?,
         client: args.client.choice.clone(),
         allow: args.allow.names.clone(),
-        record_states: args.record_states,
         keep_data: args.keep_data,
         ..Plan::default()
     })

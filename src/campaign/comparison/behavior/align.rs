@@ -1,0 +1,213 @@
+//! Aligns two runs of a scenario by step, and classifies each pair of values.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::lag::{Point, Window};
+use super::roles::Roles;
+use super::timeline::{TIMED_OUT, Timeline};
+use crate::scenario::states::PartitionState;
+use crate::scenario::{Action, Step};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Field {
+    Leader,
+    Isr,
+    HighWatermark,
+    /// The step's error code, or whether its condition held.
+    Result,
+    Verdict,
+}
+
+impl Field {
+    pub(super) const fn label(self) -> &'static str {
+        match self {
+            Self::Leader => "leader",
+            Self::Isr => "ISR",
+            Self::HighWatermark => "high watermark",
+            Self::Result => "result",
+            Self::Verdict => "verdict",
+        }
+    }
+
+    /// Returns the time within which a step's effect on the field must show. Leaders and ISRs wait
+    /// for session and lag timeouts, but the high watermark only for a Fetch request.
+    const fn settle_ns(self) -> u64 {
+        if matches!(self, Self::HighWatermark) { 2_000_000_000 } else { 10_000_000_000 }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Status {
+    Same,
+    /// At least one run has no value.
+    Unobserved,
+    /// The values are unequal, but timing explains that.
+    Timing,
+    Different,
+}
+
+/// One field's values in both runs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(super) struct Cell {
+    pub(super) partition: Option<String>,
+    pub(super) field: Field,
+    pub(super) values: [Option<String>; 2],
+    pub(super) status: Status,
+}
+
+impl Cell {
+    fn new(
+        partition: Option<&str>,
+        field: Field,
+        values: [Option<String>; 2],
+        is_timing: bool,
+    ) -> Self {
+        let status = match &values {
+            [None, _] | [_, None] => Status::Unobserved,
+            [one, other] if one == other => Status::Same,
+            _ if is_timing => Status::Timing,
+            _ => Status::Different,
+        };
+        Self { partition: partition.map(str::to_owned), field, values, status }
+    }
+}
+
+/// The state of both runs after one step.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(super) struct AlignedStep {
+    /// One-based. The verdict follows the last step.
+    pub(super) number: usize,
+    pub(super) text: String,
+    /// The end of the step, measured from the start of the first.
+    pub(super) end_ms: [Option<u64>; 2],
+    pub(super) cells: Vec<Cell>,
+}
+
+/// Returns one entry per step, and one for the verdict.
+pub(super) fn align(steps: &[Step], runs: [&Timeline; 2]) -> Vec<AlignedStep> {
+    let roles = runs.map(|run| Roles::new(steps, run));
+    let mut aligner = Aligner { steps, runs, roles, common_leaders: BTreeMap::new() };
+    let mut aligned: Vec<_> = (0..steps.len()).map(|index| aligner.step(index)).collect();
+    aligned.push(AlignedStep {
+        number: steps.len() + 1,
+        text: "end of the run".to_owned(),
+        end_ms: [None; 2],
+        cells: vec![Cell::new(None, Field::Verdict, runs.map(|run| run.verdict.clone()), false)],
+    });
+    aligned
+}
+
+struct Aligner<'a> {
+    steps: &'a [Step],
+    runs: [&'a Timeline; 2],
+    roles: [Roles; 2],
+    /// By partition, the last leader that both runs had at the same step.
+    common_leaders: BTreeMap<&'a str, String>,
+}
+
+impl<'a> Aligner<'a> {
+    fn step(&mut self, index: usize) -> AlignedStep {
+        let runs = self.runs;
+        let results = runs.map(|run| Some(run.steps.get(index)?.result.clone()));
+        let is_timing = results.iter().flatten().all(|it| it == TIMED_OUT || it == "ok");
+        let mut cells = vec![Cell::new(None, Field::Result, results, is_timing)];
+        let partitions: BTreeSet<_> =
+            runs.into_iter().flat_map(|run| run.partitions.keys()).collect();
+        for partition in partitions {
+            self.merge_elected_roles(partition, index);
+            let mut is_changing = false;
+            for field in [Field::Leader, Field::Isr, Field::HighWatermark] {
+                // Each field depends on those before it, and so inherits their timing.
+                let cell = self.cell(partition, field, index, is_changing);
+                is_changing |= cell.status == Status::Timing;
+                cells.push(cell);
+            }
+        }
+        let end_ms = runs
+            .map(|run| Some(run.steps.get(index)?.end_ns.saturating_sub(run.start_ns) / 1_000_000));
+        AlignedStep { number: index + 1, text: self.steps[index].text.clone(), end_ms, cells }
+    }
+
+    /// Makes the new leaders interchangeable if both runs elected one from equally eligible
+    /// replicas. The protocol leaves that choice open.
+    fn merge_elected_roles(&mut self, partition: &'a str, index: usize) {
+        let Cell { values, status, .. } = self.cell(partition, Field::Leader, index, false);
+        let [Some(one), Some(other)] = values else { return };
+        if status == Status::Same {
+            self.common_leaders.insert(partition, one);
+            return;
+        }
+        let leaders = [one, other];
+        let is_new =
+            |role: &String| role != "none" && self.common_leaders.get(partition) != Some(role);
+        let were_in_sync =
+            [0, 1].map(|side| self.was_in_sync(side, partition, &leaders[side], index));
+        if status == Status::Different
+            && leaders.iter().all(is_new)
+            && were_in_sync[0] == were_in_sync[1]
+        {
+            for roles in &mut self.roles {
+                roles.merge(&leaders);
+            }
+        }
+    }
+
+    /// Returns true if `role` was in the ISR of the leader before it.
+    fn was_in_sync(&self, side: usize, partition: &str, role: &str, index: usize) -> bool {
+        let (run, roles) = (self.runs[side], &self.roles[side]);
+        let previous = run.partitions[partition].iter().rfind(|it| {
+            it.received_ns <= run.steps[index].end_ns
+                && it.state.leader.is_some_and(|leader| roles.of(leader) != role)
+        });
+        previous.is_some_and(|it| it.state.isr.iter().any(|node| roles.of(*node) == role))
+    }
+
+    fn cell(&self, partition: &str, field: Field, index: usize, is_changing: bool) -> Cell {
+        let points = [0, 1].map(|side| self.points(side, partition, field, index));
+        let windows =
+            [0, 1].map(|side| Window::new(&points[side], self.steps, self.runs[side], index));
+        let is_timing = matches!(&windows, [Some(one), Some(other)] if one.differs_by_timing(other, field.settle_ns()));
+        let values = windows.map(|window| Some(window?.current.value.clone()));
+        Cell::new(Some(partition), field, values, is_timing || is_changing)
+    }
+
+    fn points(&self, side: usize, partition: &str, field: Field, index: usize) -> Vec<Point> {
+        let roles = &self.roles[side];
+        let load = self.steps[..=index].iter().rev().find_map(|step| match step.action {
+            Action::Load(is_on) => Some(is_on),
+            _ => None,
+        });
+        let observations = self.runs[side].partitions.get(partition).into_iter().flatten();
+        let points = observations.filter_map(|it| {
+            let leader = roles.list(it.state.leader);
+            let value = match field {
+                Field::Leader => leader.clone(),
+                Field::Isr => roles.list(it.state.isr.iter().copied()),
+                _ => high_watermark(&it.state, load)?,
+            };
+            Some(Point {
+                requested_ns: it.requested_ns,
+                received_ns: it.received_ns,
+                value,
+                leader,
+            })
+        });
+        points.collect()
+    }
+}
+
+/// Formats the high watermark or its error. `load` is the last `load` step, if any. A background
+/// workload writes for as long as the steps take, so it makes absolute offsets incomparable.
+fn high_watermark(state: &PartitionState, load: Option<bool>) -> Option<String> {
+    let Some(offset) = state.high_watermark else { return state.error.clone() };
+    match load {
+        None => Some(offset.to_string()),
+        Some(true) => None,
+        Some(false) if offset < state.log_end? => Some("below log end".to_owned()),
+        Some(false) => Some("at log end".to_owned()),
+    }
+}

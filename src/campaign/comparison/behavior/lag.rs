@@ -1,0 +1,104 @@
+//! Decides whether timing explains why two runs are in different states after a step.
+//!
+//! A step does not wait for its effects, so one run is often ahead of the other. Only waiting steps
+//! bring the runs back in line, so the search for a common state extends to the nearest of those.
+
+use super::timeline::Timeline;
+use crate::scenario::{Action, Step};
+
+/// One observed value of a field.
+#[derive(Clone, Debug)]
+pub(super) struct Point {
+    pub(super) requested_ns: u64,
+    pub(super) received_ns: u64,
+    pub(super) value: String,
+    /// The leader's role. Equal values under different leaders are different states.
+    pub(super) leader: String,
+}
+
+impl Point {
+    fn is_in(&self, points: &[Self]) -> bool {
+        points.iter().any(|other| other.value == self.value && other.leader == self.leader)
+    }
+}
+
+/// The values of one field of one run around the end of a step.
+pub(super) struct Window<'a> {
+    /// The value nearest to the end of the step.
+    pub(super) current: &'a Point,
+    /// False if the value changed between the samples on either side of the step's end.
+    is_stable: bool,
+    earlier: &'a [Point],
+    later: &'a [Point],
+    /// The last value before the next step that acts on the cluster.
+    settled: &'a Point,
+    /// The time between the surrounding steps that act on the cluster.
+    undisturbed_ns: u64,
+}
+
+const fn waits(step: &Step) -> bool {
+    matches!(step.action, Action::Await(..) | Action::Expect(..) | Action::ExpectRecovery(_))
+}
+
+const fn acts(step: &Step) -> bool {
+    !waits(step)
+        && !matches!(
+            step.action,
+            Action::Let(..) | Action::Wait(_) | Action::Read(_) | Action::ExpectFor(..)
+        )
+}
+
+impl<'a> Window<'a> {
+    /// Returns `None` if no sample is close to the end of step `index`.
+    pub(super) fn new(
+        points: &'a [Point],
+        steps: &[Step],
+        timeline: &Timeline,
+        index: usize,
+    ) -> Option<Self> {
+        const MAX_DISTANCE_NS: u64 = 1_000_000_000;
+        let end_of = |step: usize| timeline.steps.get(step).map_or(u64::MAX, |it| it.end_ns);
+        let start_of = |step: usize| step.checked_sub(1).map_or(0, end_of);
+        let next =
+            |from: usize, is: fn(&Step) -> bool| (from..steps.len()).find(|it| is(&steps[*it]));
+        let previous =
+            |to: usize, is: fn(&Step) -> bool| steps[..to].iter().rposition(is).unwrap_or(0);
+        let last = points.len().checked_sub(1)?;
+        let before = |ns: u64| points.partition_point(|it| it.received_ns <= ns).saturating_sub(1);
+        let after = |ns: u64| points.iter().position(|it| it.requested_ns >= ns).unwrap_or(last);
+
+        let end_ns = end_of(index);
+        let distance = |position: &usize| points[*position].requested_ns.abs_diff(end_ns);
+        let around = [before(end_ns), after(end_ns)];
+        let current =
+            around.into_iter().min_by_key(distance).filter(|it| distance(it) <= MAX_DISTANCE_NS)?;
+        let last_action = previous(index + 1, acts);
+        let next_action_ns = next(index + 1, acts).map_or(points[last].received_ns, start_of);
+        let from_ns = start_of(previous(previous(last_action, waits), acts));
+        let until_ns =
+            next(index + 1, waits).and_then(|wait| next(wait, acts)).map_or(u64::MAX, start_of);
+        Some(Self {
+            current: &points[current],
+            is_stable: points[around[0]].value == points[around[1]].value,
+            earlier: &points[before(from_ns).min(current)..=current],
+            later: &points[current..=after(until_ns).max(current)],
+            settled: &points[after(next_action_ns)],
+            undisturbed_ns: next_action_ns.saturating_sub(end_of(last_action)),
+        })
+    }
+
+    /// Returns true if this run reaches the other's state soon, or if it is in a state that the
+    /// other has just left and the scenario gave it less than `settle_ns` to follow.
+    fn lags(&self, other: &Self, settle_ns: u64) -> bool {
+        self.undisturbed_ns < settle_ns
+            && (other.current.is_in(self.later) || self.current.is_in(other.earlier))
+    }
+
+    /// Returns true if timing explains unequal values. A change takes at most `settle_ns`.
+    pub(super) fn differs_by_timing(&self, other: &Self, settle_ns: u64) -> bool {
+        !(self.is_stable && other.is_stable)
+            || self.settled.value == other.settled.value
+            || self.lags(other, settle_ns)
+            || other.lags(self, settle_ns)
+    }
+}

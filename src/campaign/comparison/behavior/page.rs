@@ -1,0 +1,89 @@
+//! Renders both timelines of each scenario as one self-contained HTML page.
+
+use maud::{DOCTYPE, Markup, PreEscaped, html};
+
+use super::align::{AlignedStep, Field, Status};
+use super::report::{Compared, Outcome, Report};
+
+const COLUMNS: [Field; 4] = [Field::Leader, Field::Isr, Field::HighWatermark, Field::Result];
+
+pub(crate) fn page(report: &Report) -> String {
+    let page = html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                title { "Scenario comparison" }
+                style { (PreEscaped(include_str!("page.css"))) }
+            }
+            body {
+                h1 { "Scenario comparison" }
+                p { (report.summary()) }
+                p {
+                    "Each row shows the state after a step, with nodes named by role. "
+                    span.different { "different" } " " span.timing { "explained by timing" }
+                }
+                @for scenario in &report.scenarios { (section(scenario)) }
+            }
+        }
+    };
+    page.into_string()
+}
+
+fn section(scenario: &Compared) -> Markup {
+    let ends = scenario.steps.iter().flat_map(|step| step.end_ms).flatten();
+    let total_ms = ends.fold(1, u64::max);
+    html! {
+        details id=(scenario.scenario) open[scenario.outcome <= Outcome::Deliberate] {
+            summary { (scenario.title()) }
+            ul { @for line in scenario.lines() { li {
+                @for (index, part) in line.split('`').enumerate() {
+                    @if index % 2 == 1 { code { (part) } } @else { (part) }
+                }
+            } } }
+            @if !scenario.steps.is_empty() { div.scroll { table {
+                thead {
+                    tr {
+                        th rowspan="2" colspan="2" { "step" }
+                        @for system in &scenario.systems { th.side colspan="5" { (system) } }
+                    }
+                    tr { @for _ in 0..2 {
+                        th.side { "time" }
+                        @for field in COLUMNS { th { (field.label()) } }
+                    } }
+                }
+                tbody { @for step in &scenario.steps { tr {
+                    td { (step.number) }
+                    td { code { (step.text) } }
+                    @for side in 0..2 { (state(step, side, total_ms)) }
+                } } }
+            } } }
+        }
+    }
+}
+
+fn state(step: &AlignedStep, side: usize, total_ms: u64) -> Markup {
+    let cells = |column: Field| {
+        let is_last = column == Field::Result;
+        step.cells
+            .iter()
+            .filter(move |it| it.field == column || is_last && it.field == Field::Verdict)
+    };
+    let has_several_partitions = cells(Field::Leader).count() > 1;
+    html! {
+        td.side { @if let Some(ms) = step.end_ms[side] {
+            div.time style=(format!("--elapsed: {}%", 100 * ms / total_ms)) {
+                (format!("{:.1} s", ms as f64 / 1e3))
+            }
+        } }
+        @for column in COLUMNS { td { @for cell in cells(column) {
+            div.different[cell.status == Status::Different].timing[cell.status == Status::Timing] {
+                @if has_several_partitions && column == Field::Leader {
+                    small { (cell.partition.as_deref().unwrap_or_default()) " " }
+                }
+                (cell.values[side].as_deref().unwrap_or("-"))
+            }
+        } } }
+    }
+}

@@ -1,0 +1,168 @@
+//! Plays the scenarios of a comparison, and compares the stored runs.
+
+use std::fs::File;
+use std::path::PathBuf;
+
+use anyhow::{Context as _, ensure};
+use checkers::Validity;
+use history::Event;
+use tracing::info;
+
+use super::align::align;
+use super::deliberate::Deliberate;
+use super::report::{Compared, Difference, Outcome, Report};
+use super::timeline::Timeline;
+use crate::campaign::{self, Runner, plan_job};
+use crate::plan::Plan;
+use crate::process::exit::Failure;
+use crate::process::interrupt::Interrupts;
+use crate::report::history_lines::by_line;
+use crate::run::store::{self, RunDir};
+use crate::scenario::{Expectation, Step, parse_steps};
+
+/// One system's part of a comparison.
+pub(crate) struct Side {
+    pub(crate) name: String,
+    pub(crate) dir: PathBuf,
+    /// One plan per scenario, in the same order on every side.
+    pub(crate) plans: Vec<Plan>,
+}
+
+impl Side {
+    /// Returns the stored run of `plan`, unless its scenario, version or configs have changed.
+    fn stored(&self, plan: &Plan) -> Option<RunDir> {
+        let run = store::newest(&self.dir.join(&plan.name))?;
+        let stored = run.read_test().ok()?.plan;
+        let is_same = stored.steps() == plan.steps()
+            && stored.cluster == plan.cluster
+            && stored.topic_config == plan.topic_config
+            && stored.queue == plan.queue;
+        is_same.then_some(run)
+    }
+
+    fn needs_run(&self, plan: &Plan) -> bool {
+        let verdict = self.stored(plan).and_then(|run| run.read_verdict().ok().flatten());
+        verdict.is_none_or(|verdict| verdict.valid == Validity::Unknown)
+    }
+}
+
+fn unsupported(plan: &Plan) -> Option<&str> {
+    match &plan.scenario.as_ref()?.expected {
+        Expectation::Unsupported(reason) => Some(reason),
+        _ => None,
+    }
+}
+
+/// Plays each scenario that has no conclusive stored run. Returns the error of the first run whose
+/// cluster could not be started.
+pub(crate) async fn play_missing(sides: &[Side], jobs: usize) -> Result<Option<Failure>, Failure> {
+    let mut missing = Vec::new();
+    for (index, baseline) in sides[0].plans.iter().enumerate() {
+        let mut plans: Vec<_> = sides.iter().map(|side| (side, &side.plans[index])).collect();
+        plans.retain(|(_, plan)| unsupported(plan).is_none());
+        if unsupported(baseline).is_none() && plans.len() > 1 {
+            missing.extend(plans.into_iter().filter(|(side, plan)| side.needs_run(plan)));
+        }
+    }
+    let mut runner = Runner::fixed(jobs, &Interrupts::watch()?);
+    let (mut finished, mut failure, mut unavailable) = (0, None, None);
+    // Create jobs lazily, because each one deletes the run that it replaces.
+    let mut pending = missing.iter().enumerate().map_while(|(index, (side, plan))| {
+        let job = plan_job(plan, side.dir.join(&plan.name));
+        Some((index, job.map_err(|error| failure = Some(error)).ok()?))
+    });
+    while let Some((index, record)) = runner.next(|| pending.next()).await? {
+        let (side, plan) = missing[index];
+        finished += 1;
+        let run = format!("{} on {}", plan.name, side.name);
+        if record.outcome == campaign::Outcome::Unavailable {
+            let message = format!("{run}: {}", record.last_line);
+            info!("{finished}/{}: {message}", missing.len());
+            unavailable.get_or_insert(Failure::unavailable(message));
+        } else {
+            info!("{finished}/{}: {run} took {} s", missing.len(), record.took.as_secs());
+        }
+        if let Some(run) = side.stored(plan).filter(|_| !plan.keep_data && !record.has_findings()) {
+            run.remove_data();
+        }
+    }
+    failure.map_or(Ok(unavailable), Err)
+}
+
+/// Compares each side's stored runs with those of the first.
+pub(crate) fn compare_stored(sides: &[Side]) -> Result<Report, Failure> {
+    let deliberate =
+        Deliberate::built_in().map_err(|error| Failure::internal(error.to_string()))?;
+    let mut scenarios = Vec::new();
+    for other in &sides[1..] {
+        for index in 0..other.plans.len() {
+            scenarios.push(compare([&sides[0], other], index, &deliberate)?);
+        }
+    }
+    scenarios.sort_by_key(|scenario| scenario.outcome);
+    Ok(Report { scenarios })
+}
+
+fn compare(sides: [&Side; 2], index: usize, deliberate: &Deliberate) -> Result<Compared, Failure> {
+    let plans = sides.map(|side| &side.plans[index]);
+    let scenario = plans[0].scenario.as_ref().context("the plan has no scenario")?;
+    let runs = sides.map(|side| side.stored(&side.plans[index]));
+    let reasons = sides
+        .iter()
+        .filter_map(|side| Some(format!("{}: {}", side.name, unsupported(&side.plans[index])?)));
+    let mut compared = Compared {
+        scenario: scenario.name.clone(),
+        systems: sides.map(|side| side.name.clone()),
+        runs: runs.each_ref().map(|run| Some(run.as_ref()?.path().to_owned())),
+        outcome: Outcome::Unsupported,
+        problems: reasons.collect(),
+        differences: Vec::new(),
+        steps: Vec::new(),
+    };
+    if !compared.problems.is_empty() {
+        return Ok(compared);
+    }
+    let steps = parse_steps(&scenario.steps).map_err(Failure::bad_data)?;
+    let mut timelines = [Timeline::default(), Timeline::default()];
+    for ((side, run), timeline) in sides.iter().zip(&runs).zip(&mut timelines) {
+        if let Err(error) = load(run.as_ref(), &steps, timeline) {
+            compared.problems.push(format!("{}: {error:#}", side.name));
+        }
+    }
+    if runs.iter().all(Option::is_some) {
+        compared.steps = align(&steps, timelines.each_ref());
+    }
+    compared.differences = Difference::find_all(&compared.steps);
+    let systems = plans.map(|plan| plan.cluster.system.name());
+    for difference in &mut compared.differences {
+        let reason = deliberate.reason(&scenario.name, systems, &difference.cell);
+        difference.deliberate = reason.map(str::to_owned);
+    }
+    compared.outcome = if compared.differences.iter().any(|it| it.deliberate.is_none()) {
+        Outcome::Different
+    } else if !compared.problems.is_empty() {
+        Outcome::Incomplete
+    } else if compared.differences.is_empty() {
+        Outcome::Same
+    } else {
+        Outcome::Deliberate
+    };
+    Ok(compared)
+}
+
+/// Reads as much of `run` into `timeline` as possible. Fails unless the run is complete.
+fn load(run: Option<&RunDir>, steps: &[Step], timeline: &mut Timeline) -> anyhow::Result<()> {
+    let run = run.context("no stored run has these steps and configs")?;
+    let read = || -> anyhow::Result<Timeline> {
+        Ok(Timeline::new(steps, &Event::read_all(File::open(run.history())?)?)?)
+    };
+    *timeline = read().with_context(|| format!("cannot read {}", run.history().display()))?;
+    let verdict = run.read_verdict()?.context("the run ended without a verdict")?;
+    ensure!(verdict.valid != Validity::Unknown, "{}", by_line(&verdict.reasons().join("; ")));
+    let anomalies = verdict.broken().collect::<Vec<_>>().join(", ");
+    timeline.verdict = Some(if anomalies.is_empty() { "valid".to_owned() } else { anomalies });
+    let completed = timeline.steps.len();
+    ensure!(completed == steps.len(), "step {} could not be completed", completed + 1);
+    ensure!(!timeline.partitions.is_empty(), "no broker reported a partition state");
+    Ok(())
+}

@@ -1,0 +1,137 @@
+use history::Event;
+use serde_json::json;
+
+use super::align::{Cell, Field, Status, align};
+use super::deliberate::Deliberate;
+use super::report::{Compared, Difference, Outcome, Report};
+use super::timeline::Timeline;
+use crate::process::exit::Exit;
+use crate::scenario::{find, parse_steps};
+
+const STEPS: &str = "let L = leader of t-0
+let F,G = followers of t-0
+kill L
+await leader of t-0 is not L
+attempt 1 to t-0
+sleep 20s";
+
+/// A run in which F takes over. Each state is `LEADER ISR HW [ERROR]` after one step.
+const FAILOVER: [&str; 6] = ["1 123 5", "1 123 5", "1 123 5", "2 23 5", "2 23 6", "2 23 6"];
+
+fn timeline(states: [&str; 6]) -> Timeline {
+    let nodes = |ids: &str| ids.chars().map(|id| format!("n{id}")).collect::<Vec<_>>();
+    let mut lines = Vec::new();
+    for ((number, state), seconds) in (1..).zip(states).zip([1_u64, 2, 3, 6, 7, 27]) {
+        let words: Vec<&str> = state.split(' ').collect();
+        let leader = &nodes(words[0])[0];
+        let found = match number {
+            1 => json!([leader]),
+            2 => json!(nodes(&words[1].replace(words[0], ""))),
+            _ => json!({ "refused": &words[3..] }),
+        };
+        let time = seconds * 1_000_000_000;
+        let sample = |time: u64, node: &str, epoch: i32| {
+            let state = json!({
+                "leader": node, "leader_epoch": epoch, "isr": nodes(words[1]),
+                "high_watermark": words[2].parse::<i64>().unwrap(),
+            });
+            let partitions = json!({ "t-0": state });
+            let value = json!({ "node": node, "requested_ns": time, "brokers": [], "partitions": partitions });
+            (time, "broker-state", value)
+        };
+        let step = (time, "step", json!({ "number": number, "phase": "done", "found": found }));
+        // n9 is a deposed leader that never learns of a newer epoch.
+        let stale = sample(time + 1, "n9", 0);
+        for (time, f, value) in
+            [sample(time - 2, leader, number), step, stale, sample(time + 2, leader, number)]
+        {
+            let event = json!({
+                "index": lines.len(), "time": time, "process": "observer", "type": "info", "f": f,
+                "value": value,
+            });
+            lines.push(event.to_string());
+        }
+    }
+    let events = Event::read_all(lines.join("\n").as_bytes()).unwrap();
+    Timeline::new(&parse_steps(STEPS).unwrap(), &events).unwrap()
+}
+
+/// Compares [`FAILOVER`] with a run that ends with the states `tail`, in both orders.
+fn differences(tail: &[&str]) -> Vec<(Field, Vec<usize>)> {
+    let mut states = FAILOVER;
+    states[6 - tail.len()..].copy_from_slice(tail);
+    let (one, other) = (timeline(FAILOVER), timeline(states));
+    let [forward, backward] = [[&one, &other], [&other, &one]].map(|runs| {
+        let found = Difference::find_all(&align(&parse_steps(STEPS).unwrap(), runs));
+        found.into_iter().map(|it| (it.cell.field, it.steps)).collect::<Vec<_>>()
+    });
+    assert_eq!(forward, backward);
+    forward
+}
+
+#[test]
+fn placement_is_not_a_difference() {
+    assert_eq!(differences(&["3 123 5", "3 123 5", "3 123 5", "1 12 5", "1 12 6", "1 12 6"]), []);
+}
+
+#[test]
+fn another_leader_differs_only_if_it_was_not_an_equal_choice() {
+    assert_eq!(differences(&["3 23 5", "3 23 6", "3 23 6"]), []);
+    assert_eq!(differences(&["1 12 5", "3 3 5", "3 3 6", "3 3 6"])[0].0, Field::Leader);
+    assert_eq!(differences(&["1 123 5", "1 123 6", "1 123 6"])[0].0, Field::Leader);
+}
+
+#[test]
+fn lagging_state_differs_only_if_it_never_catches_up() {
+    assert_eq!(differences(&["2 23 5", "2 23 5", "2 23 6", "2 23 6"]), []);
+    assert_eq!(differences(&["2 23 5", "2 23 6"]), []);
+    assert_eq!(differences(&["2 23 5", "2 23 5"]), [(Field::HighWatermark, vec![5, 6])]);
+}
+
+#[test]
+fn isr_that_keeps_the_old_leader_differs_from_the_election_on() {
+    assert_eq!(differences(&["2 123 5", "2 123 6", "2 123 6"]), [(Field::Isr, vec![4, 5, 6])]);
+}
+
+#[test]
+fn error_code_differs_but_a_timeout_does_not() {
+    assert_eq!(differences(&["2 23 6 not-enough-replicas", "2 23 6"]), [(Field::Result, vec![5])]);
+    assert_eq!(differences(&["2 23 6 message-timed-out", "2 23 6"]), []);
+}
+
+#[test]
+fn deliberate_differences_name_existing_scenarios_and_match_exact_values() {
+    let deliberate = Deliberate::built_in().unwrap();
+    let scenarios = find(&["all".to_owned()]).unwrap();
+    for case in deliberate.difference.iter().flat_map(|entry| &entry.cases) {
+        assert!(scenarios.iter().any(|it| it.name == case.scenario), "{}", case.scenario);
+    }
+    let is_documented = |systems, values: [&str; 2]| {
+        let values = values.map(|value| Some(value.to_owned()));
+        let cell =
+            Cell { partition: None, field: Field::Verdict, values, status: Status::Different };
+        deliberate.reason("lookup-after-deletion", systems, &cell).is_some()
+    };
+    assert!(is_documented(["highwater", "kafka"], ["valid", "wrong-lookup"]));
+    assert!(is_documented(["kafka", "highwater"], ["wrong-lookup", "valid"]));
+    assert!(!is_documented(["kafka", "kafka"], ["valid", "wrong-lookup"]));
+    assert!(!is_documented(["highwater", "kafka"], ["valid", "lost-write"]));
+}
+
+#[test]
+fn page_escapes_text_and_nothing_compared_is_not_a_success() {
+    let run = timeline(FAILOVER);
+    let compared = Compared {
+        scenario: "<x>".to_owned(),
+        systems: ["<x>", "b"].map(str::to_owned),
+        runs: [None, None],
+        outcome: Outcome::Unsupported,
+        problems: vec!["`<x>`".to_owned()],
+        differences: Vec::new(),
+        steps: align(&parse_steps(STEPS).unwrap(), [&run, &Timeline::default()]),
+    };
+    let report = Report { scenarios: vec![compared] };
+    let page = super::page(&report);
+    assert!(page.contains("F,G,L") && !page.contains("<x>") && !page.contains("n9"), "{page}");
+    assert_eq!(report.exit(), Exit::Unknown);
+}

@@ -1,0 +1,149 @@
+//! Extracts the steps and the partition states of one run from its history.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cluster::NodeName;
+use history::{Event, Value};
+use serde::Deserialize;
+use serde_json::Value as Json;
+
+use crate::scenario::states::{BROKER_STATE, BrokerState, PartitionState};
+use crate::scenario::{Action, Step};
+
+/// The result of a step whose sends neither all succeeded nor returned a broker error.
+pub(super) const TIMED_OUT: &str = "timed out";
+
+/// A step that ran to its end.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Played {
+    pub(super) end_ns: u64,
+    /// `ok`, error codes, or another short description that names no node.
+    pub(super) result: String,
+    /// The nodes that a `let` step selected.
+    pub(super) nodes: Vec<NodeName>,
+}
+
+/// The state of a partition at some instant between two times.
+#[derive(Clone, Debug)]
+pub(super) struct Observation {
+    pub(super) requested_ns: u64,
+    pub(super) received_ns: u64,
+    pub(super) state: PartitionState,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Timeline {
+    pub(super) start_ns: u64,
+    /// The scenario's steps, up to the first that could not be completed.
+    pub(super) steps: Vec<Played>,
+    pub(super) partitions: BTreeMap<String, Vec<Observation>>,
+    /// `valid`, or the names of the anomalies. `None` if the verdict is unknown.
+    pub(super) verdict: Option<String>,
+}
+
+impl Timeline {
+    /// Builds the timeline of a run of `steps`, without its verdict.
+    pub(super) fn new(steps: &[Step], events: &[Event]) -> Result<Self, serde_json::Error> {
+        let mut timeline = Self::default();
+        let mut caches = MetadataCaches::default();
+        for event in events {
+            let Value::Json(value) = &event.body.value else { continue };
+            match event.body.function.as_str() {
+                BROKER_STATE => {
+                    let broker = BrokerState::deserialize(value)?;
+                    let (requested_ns, received_ns) = (broker.requested_ns, event.time_ns);
+                    for (name, state) in caches.update(broker) {
+                        let observation = Observation { requested_ns, received_ns, state };
+                        timeline.partitions.entry(name).or_default().push(observation);
+                    }
+                }
+                "step" if value["phase"] == "done" && value["unmet"].is_null() => {
+                    let index = usize::deserialize(&value["number"])?.saturating_sub(1);
+                    let step = steps.get(index).ok_or_else(|| {
+                        <serde_json::Error as serde::de::Error>::custom("a step is not in the plan")
+                    })?;
+                    if matches!(step.action, Action::Delete(_) | Action::Create(_)) {
+                        // A recreated topic starts again at leader epoch 0.
+                        caches = MetadataCaches::default();
+                    }
+                    timeline.skip_steps(steps, index);
+                    let found = &value["found"];
+                    let nodes = Vec::deserialize(found).unwrap_or_default();
+                    timeline.steps.push(Played {
+                        end_ns: event.time_ns,
+                        result: result(found),
+                        nodes,
+                    });
+                }
+                "step" if value["number"] == 1 => timeline.start_ns = event.time_ns,
+                _ => {}
+            }
+        }
+        timeline.skip_steps(steps, steps.len());
+        Ok(timeline)
+    }
+
+    /// Adds the `then` steps before `index` that were skipped, which leave no event.
+    fn skip_steps(&mut self, steps: &[Step], index: usize) {
+        let Some(last) = self.steps.last().filter(|last| last.result == NOT_SATISFIED) else {
+            return;
+        };
+        let skipped = Played { end_ns: last.end_ns, result: "skipped".to_owned(), nodes: vec![] };
+        while self.steps.len() < index && steps[self.steps.len()].follows {
+            self.steps.push(skipped.clone());
+        }
+    }
+}
+
+const NOT_SATISFIED: &str = "not satisfied";
+
+/// Summarizes the `found` field of a step's event.
+fn result(found: &Json) -> String {
+    if !found["not"].is_null() {
+        return NOT_SATISFIED.to_owned();
+    }
+    let refused = &found["refused"];
+    let errors = refused.as_array().map_or(std::slice::from_ref(refused), Vec::as_slice);
+    // Errors have the form `CODE: MESSAGE` for sends, and `NODE: CODE` for admin requests.
+    let codes = errors.iter().filter_map(Json::as_str).filter_map(|error| {
+        error.split(": ").find(|part| NodeName::try_from((*part).to_owned()).is_err())
+    });
+    let (timeouts, codes): (BTreeSet<_>, BTreeSet<_>) =
+        codes.partition(|code| code.contains("timed-out") || *code == "no response");
+    if !codes.is_empty() {
+        Vec::from_iter(codes).join(", ")
+    } else if !timeouts.is_empty() || found["unanswered"].as_u64() > Some(0) {
+        TIMED_OUT.to_owned()
+    } else {
+        "ok".to_owned()
+    }
+}
+
+/// The latest response of each broker. Brokers respond from caches that may be stale.
+#[derive(Default)]
+struct MetadataCaches {
+    brokers: BTreeMap<NodeName, BTreeMap<String, PartitionState>>,
+    highest_epochs: BTreeMap<String, i32>,
+}
+
+impl MetadataCaches {
+    /// Stores a response and returns its current states: those with the highest leader epoch that
+    /// come from the leader or, if it is silent, that all brokers in that epoch agree on.
+    fn update(&mut self, broker: BrokerState) -> BTreeMap<String, PartitionState> {
+        let mut states = broker.partitions.unwrap_or_default();
+        self.brokers.insert(broker.node, states.clone());
+        states.retain(|name, state| {
+            let epoch = self.highest_epochs.entry(name.clone()).or_default();
+            *epoch = state.leader_epoch.max(*epoch);
+            let is_agreed = self.brokers.iter().all(|(node, cache)| {
+                cache.get(name).filter(|other| other.leader_epoch == *epoch).is_none_or(|other| {
+                    other.leader != Some(*node)
+                        && other.leader == state.leader
+                        && other.isr == state.isr
+                })
+            });
+            state.leader_epoch == *epoch && (state.leader == Some(broker.node) || is_agreed)
+        });
+        states
+    }
+}

@@ -1,0 +1,128 @@
+//! `highwater compare --scenarios`.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use tracing::info;
+
+use crate::campaign::comparison::behavior::{Side, compare_stored, page, play_missing};
+use crate::campaign::comparison::directory_names;
+use crate::campaign::write_file;
+use crate::cli::{CompareArgs, Format, given_flags};
+use crate::plan::probing::Probing;
+use crate::plan::system::{KafkaHome, SystemChoice};
+use crate::plan::{ClusterPlan, Plan, durations, fresh_seed, pairs};
+use crate::process::console::Console;
+use crate::process::exit::{Exit, Failure};
+use crate::run::prepare;
+use crate::run::store::{RunDir, can_store_in, near, write_json};
+use crate::scenario::{PROBE_INTERVAL, Scenario, find};
+
+/// The flags that apply. A scenario defines its own cluster, workload and faults.
+const FLAGS: &str = "scenarios systems resume stored jobs markdown backend system-config \
+    kafka-home probe-interval probe-jitter recovery-limit keep-data seed name results format quiet \
+    verbose";
+
+pub(super) fn compare_scenarios(args: &CompareArgs) -> Result<Exit, Failure> {
+    validate(args)?;
+    let all = ["all".to_owned()];
+    let scenarios = find(if args.runs.is_empty() { &all } else { &args.runs })?;
+    let mut names = BTreeSet::new();
+    if let Some(repeated) = scenarios.iter().find(|it| !names.insert(it.name.replace('/', "-"))) {
+        return Err(Failure::usage(format!("scenario {} is given twice", repeated.name)));
+    }
+    let seed = args.test.seed.unwrap_or_else(fresh_seed);
+    let plans = args.systems.iter().map(|system| plans(args, system, seed, &scenarios));
+    let plans = plans.collect::<Result<Vec<_>, _>>()?;
+    let dir = directory(args)?;
+    let named = args.systems.iter().zip(directory_names(&args.systems)).zip(plans);
+    let sides: Vec<Side> = named
+        .map(|((name, own), plans)| Side { name: name.clone(), dir: dir.join(own), plans })
+        .collect();
+    let console = Console::begin(&args.test.output, None)
+        .map_err(|error| Failure::internal(format!("failed to set up logging: {error}")))?;
+    let mut unavailable = None;
+    if !args.stored {
+        info!("seed {seed}; the runs are stored in {}", dir.display());
+        unavailable = super::runtime()?.block_on(play_missing(&sides, args.jobs.into()))?;
+    }
+    let report = compare_stored(&sides)?;
+    let html = dir.join("scenarios.html");
+    write_json(&dir.join("scenarios.json"), &report)?;
+    write_file(&html, &page(&report))?;
+    match args.test.output.format {
+        Format::Json => super::stored::print_json(&report)?,
+        Format::Human if args.markdown => console.print(&report.markdown())?,
+        Format::Human => {
+            console.print(&format!("{}\ntimelines  {}", report.text(), near(&html).display()))?
+        }
+    }
+    unavailable.filter(|_| report.exit() != Exit::Invalid).map_or(Ok(report.exit()), Err)
+}
+
+fn validate(args: &CompareArgs) -> Result<(), Failure> {
+    let given = given_flags(std::env::args_os());
+    if let Some(flag) = given.iter().find(|flag| !FLAGS.split(' ').any(|it| it == flag.name)) {
+        return Err(Failure::usage(format!("--scenarios cannot be combined with --{}", flag.name)));
+    }
+    if args.systems.len() < 2 {
+        return Err(Failure::usage("--systems: a comparison needs at least two systems"));
+    }
+    if let Some(name) = &args.test.name {
+        Plan { name: name.clone(), ..Plan::default() }.resolve()?;
+    }
+    can_store_in(&args.test.results)
+}
+
+/// Builds one plan per scenario, and installs the system if it will run.
+fn plans(
+    args: &CompareArgs,
+    system: &str,
+    seed: u64,
+    scenarios: &[Scenario],
+) -> Result<Vec<Plan>, Failure> {
+    let (test, backend) = (&args.test, args.test.cluster.backend);
+    let home = KafkaHome::from_flag_or_env(test.cluster.kafka_home.as_deref());
+    let SystemChoice { system, version, kafka_home } =
+        SystemChoice::for_backend(system, home, backend)?;
+    let system_config = pairs("--system-config", &test.cluster.system_config)?;
+    let cluster = ClusterPlan {
+        system,
+        version,
+        backend,
+        system_config,
+        kafka_home,
+        fixed_placement: true,
+        ..ClusterPlan::default()
+    };
+    if !args.stored {
+        prepare(&cluster)?;
+    }
+    let base = Plan {
+        seed,
+        cluster,
+        record_states: true,
+        probing: Probing::from_args(&test.probing, PROBE_INTERVAL)?,
+        recovery_limit_ms: durations::millis("--recovery-limit", test.nemesis.recovery_limit)?,
+        keep_data: test.keep_data,
+        ..Plan::default()
+    };
+    let plan = |scenario: &Scenario| {
+        let invalid = |error| Failure::bad_data(format!("scenario {}: {error}", scenario.name));
+        scenario.plan(base.clone()).map_err(invalid)
+    };
+    scenarios.iter().map(plan).collect()
+}
+
+/// Creates the comparison's directory, or finds the latest one.
+fn directory(args: &CompareArgs) -> Result<PathBuf, Failure> {
+    let name = args.test.name.as_deref().unwrap_or("behavior");
+    let latest = args.test.results.join(name).join("latest");
+    match latest.canonicalize() {
+        Ok(dir) if args.resume || args.stored => Ok(dir),
+        Err(error) if args.stored => {
+            Err(Failure::usage(format!("--stored: no comparison in {}: {error}", latest.display())))
+        }
+        _ => Ok(RunDir::create_beside(&args.test.results, name)?.path().to_owned()),
+    }
+}
