@@ -1,6 +1,7 @@
 //! The rig's handle to a cluster: a system's nodes on a backend, and the network between them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv4Addr;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -17,6 +18,7 @@ use crate::backend::{Backend, BackendError, Signal, Status};
 use crate::corruption::Corruption;
 use crate::deadline::{hard_limit, watch_process};
 use crate::disk::{DiskFault, Disks};
+use crate::external::unmanaged::Unmanaged;
 use crate::file_calls::{AtCall, AwaitedCalls, CallMet, CutPower, Side};
 use crate::log_excerpt::excerpt;
 use crate::network::Network;
@@ -97,6 +99,28 @@ impl Cluster {
             client_proxies: None,
             killed_by_others,
         })
+    }
+
+    /// Wraps running brokers from [`NodeSpec::external`]. They can be probed, but not controlled.
+    pub fn external(system: Box<dyn System>, nodes: Vec<NodeSpec>, keys: Vec<Key>) -> Self {
+        let backend: Arc<dyn Backend> = Arc::new(Unmanaged);
+        let network = Network::new(Arc::clone(&backend), BTreeMap::new(), Ipv4Addr::LOCALHOST);
+        let killed_by_others = Mutex::default();
+        Self {
+            system,
+            backend,
+            nodes,
+            network,
+            keys,
+            disks: None,
+            relays: None,
+            client_proxies: None,
+            killed_by_others,
+        }
+    }
+
+    pub fn is_external(&self) -> bool {
+        self.nodes.iter().any(NodeSpec::is_external)
     }
 
     /// Gives every node a dedicated disk for power loss faults. If `slowed` is set, the disks also

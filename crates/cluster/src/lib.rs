@@ -1,6 +1,7 @@
 //! A cluster under test: a system (Kafka or the in-repo broker) running on a backend (Linux
 //! namespaces or Docker).
 
+mod advertised;
 pub mod backend;
 mod batches;
 mod clocks;
@@ -11,6 +12,7 @@ mod cpu_times;
 pub mod deadline;
 mod disk;
 pub mod docker;
+pub mod external;
 mod file_calls;
 pub mod highwater;
 mod impostor;
@@ -66,3 +68,4 @@ pub use shortage::scan_log_for_exhaustion;
 pub use slow_image::serve_disk_image_if_requested;
 pub use suggestions::{nearest, no_such};
 pub use system::{ClockSource, ReadyCheck, System, SystemError, SystemOptions};
+pub use wire::security;

@@ -7,13 +7,15 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+use crate::advertised;
+
 /// `n1`, `n2`, … The number is the node's id in the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct NodeName(u32);
 
 impl NodeName {
-    /// Creates the name for a node id. Ids start at 1.
+    /// Creates the name for a node id. The rig numbers its own nodes from 1.
     pub const fn new(id: u32) -> Self {
         Self(id)
     }
@@ -91,6 +93,22 @@ pub struct NodeSpec {
 }
 
 impl NodeSpec {
+    /// Describes a broker that the rig did not start, and reaches only at `endpoint` (`host:port`).
+    /// Its `address` is a placeholder.
+    pub fn external(name: NodeName, endpoint: &str, dir: &Path) -> Self {
+        Self { name, role: Role::Broker, address: advertised::register(endpoint), dir: dir.into() }
+    }
+
+    pub fn is_external(&self) -> bool {
+        advertised::lookup(self.address).is_some()
+    }
+
+    /// Returns the `host:port` of one of the rig's listeners. An external broker serves all
+    /// requests at its advertised address.
+    pub fn endpoint(&self, port: u16) -> String {
+        advertised::lookup(self.address).unwrap_or_else(|| format!("{}:{port}", self.address))
+    }
+
     pub fn config_dir(&self) -> PathBuf {
         self.dir.join("config")
     }
@@ -129,7 +147,7 @@ impl NodeSpec {
 
     /// Returns the client listener's address, such as `10.0.0.11:9092`.
     pub fn client_endpoint(&self) -> String {
-        format!("{}:{CLIENT_PORT}", self.address)
+        self.endpoint(CLIENT_PORT)
     }
 }
 

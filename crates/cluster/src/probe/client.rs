@@ -11,6 +11,7 @@ use wire::requests::Target;
 use wire::versions::Versions;
 use wire::{Api, Call, Connection, Pool, Timeout, WireError};
 
+use crate::advertised::latency_allowance;
 use crate::deadline::Deadline;
 use crate::node::{NodeSpec, OBSERVER_PORT};
 
@@ -20,14 +21,14 @@ pub(super) const fn request_timeout(duration: Duration) -> Timeout {
         duration,
         sleep: |budget| {
             Box::pin(async move {
-                Deadline::for_attempt(budget).expired().await;
+                Deadline::for_attempt(budget.saturating_add(latency_allowance())).expired().await;
             })
         },
     }
 }
 
 pub(super) fn observer_address(node: &NodeSpec) -> String {
-    format!("{}:{OBSERVER_PORT}", node.address)
+    node.endpoint(OBSERVER_PORT)
 }
 
 /// Sends a request to a broker's observer listener over a pooled connection.
@@ -47,7 +48,7 @@ pub(super) fn send_to_port<'a, R: Api>(
     request: &'a R,
     timeout: Duration,
 ) -> Call<'a, R::Response> {
-    let address = format!("{}:{port}", node.address);
+    let address = node.endpoint(port);
     request_timeout(timeout).apply(&address, Pool::shared().send(&address, versions, request))
 }
 

@@ -36,10 +36,7 @@ pub async fn effective_configs(
     let broker = requests::config_resource(resource::BROKER, &node.name.id().to_string(), None);
     let request = requests::describe_configs(vec![broker]).with_include_synonyms(true);
     let response = send_to_port(node, port, versions::DESCRIBE_CONFIGS, &request, timeout).await?;
-    read(&response).map_err(|reason| WireError::Refused {
-        address: format!("{}:{port}", node.address),
-        reason,
-    })
+    read(&response).map_err(|reason| WireError::Refused { address: node.endpoint(port), reason })
 }
 
 fn read(response: &DescribeConfigsResponse) -> Result<BTreeMap<String, EffectiveConfig>, String> {

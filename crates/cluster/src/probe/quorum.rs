@@ -18,6 +18,7 @@ use super::view::{REQUEST_TIMEOUT, name_of};
 use crate::node::{CONTROLLER_PORT, NodeName, NodeSpec};
 
 const VERSIONS: Versions = 0..=2;
+const MAX_FORWARDERS: usize = 3;
 const METADATA_TOPIC: &str = "__cluster_metadata";
 
 /// The metadata quorum as its leader sees it.
@@ -48,7 +49,9 @@ pub(super) async fn quorum_within(nodes: &[NodeSpec], timeout: Duration) -> Opti
         .with_topic_name(topic_name(METADATA_TOPIC))
         .with_partitions(vec![partition]);
     let request = &DescribeQuorumRequest::default().with_topics(vec![topic]);
-    let controllers = nodes.iter().filter(|node| node.role.is_controller());
+    // External controllers are unreachable, but brokers forward the request to them.
+    let forwarders = nodes.iter().filter(|node| node.is_external()).take(MAX_FORWARDERS);
+    let controllers = nodes.iter().filter(|node| node.role.is_controller()).chain(forwarders);
     let responses = join_all(
         controllers.map(|node| send_to_port(node, CONTROLLER_PORT, VERSIONS, request, timeout)),
     )

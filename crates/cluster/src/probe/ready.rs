@@ -185,7 +185,7 @@ fn note_pending(pending: usize, min_pending: &mut usize, deadline: &Deadline) {
 
 /// Formats the tail of a node's log for an error message.
 pub(crate) fn log_tail(nodes: &[NodeSpec], node: NodeName) -> String {
-    let Some(spec) = nodes.iter().find(|spec| spec.name == node) else {
+    let Some(spec) = nodes.iter().find(|spec| spec.name == node && !spec.is_external()) else {
         return String::new();
     };
     let path = spec.stdout_log();

@@ -110,9 +110,16 @@ impl View {
             (key.to_string(), state)
         });
         let failed = self.answers.iter().filter(|(_, response)| response.is_err());
+        // A broker that joined an existing cluster during the run is never queried.
+        let leaders = self.keys.values().filter_map(|view| view.leader.as_ref());
+        let unknown = leaders.filter(|leader| !self.answers.contains_key(leader));
         ObservedState {
             partitions: partitions.collect(),
-            unresponsive: failed.map(|(node, _)| node.to_string()).collect(),
+            unresponsive: failed
+                .map(|(node, _)| node)
+                .chain(unknown)
+                .map(ToString::to_string)
+                .collect(),
             ..ObservedState::default()
         }
     }
@@ -245,8 +252,17 @@ mod tests {
     }
 
     #[test]
+    fn leader_that_was_not_queried_counts_as_unresponsive() {
+        for (leader, count) in [(1, 0), (4, 1)] {
+            let answers = [(NodeName::new(1), Ok(metadata(leader, 0, &[1, 4])))].into();
+            let view = View { controller: None, keys: newest(&answers), answers };
+            assert_eq!(view.observed().unresponsive.len(), count);
+        }
+    }
+
+    #[test]
     fn negative_broker_id_maps_to_no_node() {
         assert_eq!(name_of(BrokerId(-1)), None);
-        assert_eq!(name_of(BrokerId(2)), Some(NodeName::new(2)));
+        assert_eq!(name_of(BrokerId(0)), Some(NodeName::new(0)));
     }
 }

@@ -1,0 +1,133 @@
+//! Finds the brokers of a cluster, and checks that each is reachable at its advertised address.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use futures_util::future::{join_all, select_ok};
+use kafka_protocol::messages::{ApiVersionsRequest, MetadataResponse};
+use wire::{Connection, Timeout, WireError, requests, security, versions};
+
+use crate::advertised;
+use crate::node::{NodeName, NodeSpec};
+use crate::not_done::NotDone;
+
+/// Timeout for the bootstrap servers, and again for the advertised addresses.
+const CONNECT_TIMEOUT: Timeout = Timeout::wall_clock(Duration::from_secs(7));
+
+/// The live brokers of a cluster.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Brokers {
+    pub cluster_id: Option<String>,
+    pub nodes: Vec<NodeSpec>,
+}
+
+/// Requests metadata from the first of the comma-separated `bootstrap` servers to respond, and then
+/// from every broker that it lists.
+pub async fn discover(bootstrap: &str) -> Result<Brokers, NotDone> {
+    let attempts = bootstrap.split(',').map(|address| {
+        Box::pin(async move {
+            match metadata(address).await {
+                // Stop at a rejection, which a later timeout of another server would hide.
+                result @ (Ok(_) | Err(WireError::Refused { .. })) => Ok(result),
+                Err(error) => Err(error),
+            }
+        })
+    });
+    let listed = select_ok(attempts).await.and_then(|(first, _)| first);
+    let listed = listed.map_err(|error| NotDone::InTime(format!("cannot connect to {error}")))?;
+    let nodes = nodes_of(&listed)?;
+    let checks = nodes.iter().map(|node| async {
+        let (id, address) = (node.name.id(), node.client_endpoint());
+        match metadata(&address).await {
+            Ok(own) if own.cluster_id == listed.cluster_id => None,
+            Ok(_) => Some(format!("broker {id} advertises {address}: it is in another cluster")),
+            Err(error) => Some(format!("broker {id} advertises {error}")),
+        }
+    });
+    let problems: Vec<String> = join_all(checks).await.into_iter().flatten().collect();
+    if !problems.is_empty() {
+        return Err(NotDone::InTime(format!(
+            "the bootstrap server responds, but not every broker is reachable from this host; \
+             check advertised.listeners and firewalls:\n  {}",
+            problems.join("\n  ")
+        )));
+    }
+    Ok(Brokers { cluster_id: listed.cluster_id.map(|id| id.to_string()), nodes })
+}
+
+fn nodes_of(metadata: &MetadataResponse) -> Result<Vec<NodeSpec>, NotDone> {
+    let mut by_address = BTreeMap::new();
+    for broker in &metadata.brokers {
+        let (id, host, port) = (broker.node_id.0.cast_unsigned(), &*broker.host, broker.port);
+        let address =
+            if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
+        if let Some(other) = by_address.insert(address.clone(), id) {
+            return Err(NotDone::InTime(format!(
+                "brokers {other} and {id} both advertise {address}; check advertised.listeners"
+            )));
+        }
+    }
+    if by_address.is_empty() {
+        return Err(NotDone::InTime("the cluster's metadata lists no brokers".to_owned()));
+    }
+    let mut nodes: Vec<_> = by_address
+        .into_iter()
+        .map(|(address, id)| NodeSpec::external(NodeName::new(id), &address, Path::new("")))
+        .collect();
+    nodes.sort_by_key(|node| node.name);
+    Ok(nodes)
+}
+
+async fn metadata(address: &str) -> Result<MetadataResponse, WireError> {
+    let exchange = async {
+        let mut connection = Connection::open(address).await.map_err(explain_handshake)?;
+        // A SASL listener serves `ApiVersions` to any client, and disconnects at the next request.
+        let request = requests::metadata(&[]);
+        let response = connection.send(versions::METADATA, &request).await.map_err(|error| {
+            if !matches!(error, WireError::Broken { .. }) {
+                return error;
+            }
+            let protocol = security::current().protocol();
+            let reason = format!(
+                "the broker disconnected after ApiVersions, as a listener that requires SASL \
+                 does; security.protocol in --command-config is {protocol}"
+            );
+            WireError::rejected(address, &reason)
+        })?;
+        let mut round_trip = Duration::MAX;
+        for _ in 0..2 {
+            let sent_at = Instant::now();
+            connection.send(0..=0, &ApiVersionsRequest::default()).await?;
+            round_trip = round_trip.min(sent_at.elapsed());
+        }
+        advertised::note_round_trip(round_trip);
+        Ok(response)
+    };
+    CONNECT_TIMEOUT.run(address, exchange).await
+}
+
+/// Adds the likely cause if the server accepted the TCP connection, but not the first request.
+fn explain_handshake(error: WireError) -> WireError {
+    let WireError::Broken { address, reason } = &error else { return error };
+    let was_accepted = ["frame of", "closed by", "reset by", "alert", "Broken pipe", "eof"]
+        .iter()
+        .any(|symptom| reason.contains(symptom));
+    let reason = if reason.starts_with("TLS") {
+        reason.clone()
+    } else if !was_accepted {
+        return error;
+    } else if security::current().protocol().ends_with("SSL") {
+        format!(
+            "{reason}; if the listener requires a client certificate, check ssl.keystore.location"
+        )
+    } else {
+        format!("{reason}; if the listener uses TLS, set security.protocol in --command-config")
+    };
+    if reason.contains("broker's certificate") {
+        WireError::rejected(address, &reason)
+    } else {
+        WireError::disconnected(address, &reason)
+    }
+}

@@ -1,0 +1,90 @@
+//! Checks access to the consumer groups of a run, and deletes them afterwards.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::{DescribeGroupsRequest, GroupId, ListGroupsRequest};
+use wire::requests::Member;
+use wire::{WireError, check_code, error_name, requests, versions};
+
+use crate::node::NodeSpec;
+use crate::not_done::NotDone;
+use crate::probe::client::send;
+use crate::probe::retries::Retries;
+
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Waits until `group` has a coordinator. Fails unless this principal may join the group.
+pub async fn await_coordinator(
+    nodes: &[NodeSpec],
+    group: &str,
+    timeout: Duration,
+) -> Result<(), NotDone> {
+    let id = GroupId(group.to_owned().into());
+    // Any broker authorizes a heartbeat first, and one without a member ID changes nothing.
+    let heartbeat = requests::heartbeat(&id, &Member::unjoined());
+    let lookup = requests::find_coordinator(&id);
+    let mut retries = Retries::new(nodes, timeout);
+    while let Some(node) = retries.next_broker().await {
+        let codes = async {
+            let access = send(node, versions::HEARTBEAT, &heartbeat, TIMEOUT).await?.error_code;
+            let found = send(node, versions::FIND_COORDINATOR, &lookup, TIMEOUT).await?.error_code;
+            Ok::<_, WireError>([access, found].map(ResponseError::try_from_code))
+        };
+        retries.last_error = match codes.await {
+            Ok([Some(ResponseError::GroupAuthorizationFailed), _]) => {
+                return Err(NotDone::Refused(format!(
+                    "no ACL grants this principal Read on group {group}; grant it, or choose a \
+                     permitted --prefix"
+                )));
+            }
+            Ok([_, None]) => return Ok(()),
+            Ok([_, Some(error)]) => {
+                format!("{}; check offsets.topic.replication.factor", error_name(error))
+            }
+            Err(error) => error.to_string(),
+        };
+    }
+    Err(retries.timed_out("FindCoordinator"))
+}
+
+/// Deletes the groups whose IDs start with `prefix`. Returns the requests that failed.
+pub async fn delete_groups(nodes: &[NodeSpec], prefix: &str) -> Vec<WireError> {
+    // Each broker lists only the groups that it coordinates.
+    let on_broker = |node| async move {
+        let listed = send(node, 0..=4, &ListGroupsRequest::default(), TIMEOUT).await?;
+        check_code(&node.client_endpoint(), listed.error_code)?;
+        let own = listed.groups.iter().filter(|group| group.group_id.starts_with(prefix));
+        let deleted = join_all(own.map(|group| delete_group(node, &group.group_id))).await;
+        deleted.into_iter().collect::<Result<(), WireError>>()
+    };
+    join_all(nodes.iter().map(on_broker)).await.into_iter().filter_map(Result::err).collect()
+}
+
+async fn delete_group(coordinator: &NodeSpec, group: &GroupId) -> Result<(), WireError> {
+    let request = requests::delete_group(group);
+    let mut retries = Retries::new(std::slice::from_ref(coordinator), TIMEOUT);
+    let mut code = 0;
+    while let Some(node) = retries.next_broker().await {
+        let response = send(node, versions::DELETE_GROUPS, &request, TIMEOUT).await?;
+        code = response.results.first().map_or(0, |result| result.error_code);
+        match ResponseError::try_from_code(code) {
+            Some(ResponseError::GroupIdNotFound) => return Ok(()),
+            Some(ResponseError::NonEmptyGroup) => remove_members(node, group).await?,
+            _ => break,
+        }
+    }
+    check_code(group, code)
+}
+
+/// Removes static members, which otherwise stay until their sessions expire.
+async fn remove_members(coordinator: &NodeSpec, group: &GroupId) -> Result<(), WireError> {
+    let request = DescribeGroupsRequest::default().with_groups(vec![group.clone()]);
+    let described = send(coordinator, 4..=5, &request, TIMEOUT).await?;
+    let members = described.groups.into_iter().flat_map(|group| group.members).map(|member| {
+        Member { id: member.member_id, instance: member.group_instance_id, generation: -1 }
+    });
+    let request = requests::leave_group(group, members.collect());
+    send(coordinator, versions::LEAVE_GROUP, &request, TIMEOUT).await.map(drop)
+}

@@ -1,0 +1,13 @@
+//! A cluster that the rig did not start, and reaches only through its client listeners.
+
+mod discovery;
+mod groups;
+#[cfg(test)]
+mod tests;
+mod topics;
+pub(crate) mod unmanaged;
+
+pub use discovery::{Brokers, discover};
+pub use groups::{await_coordinator, delete_groups};
+pub use topics::{TopicDescription, describe_topic, require_empty, topic_configs};
+pub use unmanaged::ExternalSystem;
