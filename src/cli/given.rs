@@ -2,6 +2,7 @@
 
 use clap::parser::ValueSource;
 use clap::{ArgAction, ArgMatches, Command, CommandFactory as _};
+use cluster::security::hide_secret;
 
 use super::Cli;
 use crate::plan::flag::GivenFlag;
@@ -29,6 +30,10 @@ fn flags_of(command: &Command, matches: &ArgMatches) -> Vec<GivenFlag> {
                 let parts: Vec<_> = parts.map(|part| part.to_string_lossy()).collect();
                 values.push(parts.join(&separator));
             }
+        }
+        // These values end up in stored commands and in the arguments of child processes.
+        if matches!(flag.get_long()?, "producer-config" | "consumer-config") {
+            values = values.iter().map(|config| hide_secret(config)).collect();
         }
         Some(GivenFlag { name: flag.get_long()?.to_owned(), values })
     };

@@ -1,10 +1,12 @@
 //! Configuration of the `queue` workload.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 use history::Key;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 use thiserror::Error;
+use wire::security::is_secret;
 
 /// The topics, clients, rate and client configs of the `queue` workload.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -96,7 +98,7 @@ pub enum Compression {
 }
 
 /// Producer configuration. The defaults avoid loss and duplicates.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ProducerPlan {
     /// Default: all.
@@ -131,8 +133,22 @@ pub struct ProducerPlan {
     pub compression: Compression,
     /// Minimum size of a record value. Default: 0, for no padding.
     pub value_bytes: u32,
-    /// Additional librdkafka configs, applied last.
+    /// Additional librdkafka configs, applied last. Secrets are not serialized.
+    #[serde(serialize_with = "serialize_without_secrets")]
     pub extra: BTreeMap<String, String>,
+}
+
+fn serialize_without_secrets<S: Serializer>(
+    configs: &BTreeMap<String, String>,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
+    serializer.collect_map(configs.iter().filter(|(name, _)| !is_secret(name)))
+}
+
+impl fmt::Debug for ProducerPlan {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "ProducerPlan {}", serde_json::json!(self))
+    }
 }
 
 impl Default for ProducerPlan {
@@ -237,7 +253,7 @@ pub enum Isolation {
 }
 
 /// Consumer configuration, and the frequency of commits, assignment changes and crashes.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ConsumerPlan {
     /// Default: mixed.
@@ -273,8 +289,15 @@ pub struct ConsumerPlan {
     pub seek_to_beginning_probability: f64,
     /// Mean interval between a consumer's crashes. 0 disables them. Default: 30,000.
     pub crash_every_ms: u64,
-    /// Additional librdkafka configs, applied last.
+    /// Additional librdkafka configs, applied last. Secrets are not serialized.
+    #[serde(serialize_with = "serialize_without_secrets")]
     pub extra: BTreeMap<String, String>,
+}
+
+impl fmt::Debug for ConsumerPlan {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "ConsumerPlan {}", serde_json::json!(self))
+    }
 }
 
 impl Default for ConsumerPlan {

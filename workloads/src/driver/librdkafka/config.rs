@@ -4,6 +4,7 @@ use crate::{Compression, ConsumerPlan, Isolation, ProducerPlan};
 use rdkafka::ClientConfig;
 use rdkafka::config::RDKafkaLogLevel;
 use rdkafka::error::KafkaError;
+use wire::security::{self, is_secret};
 
 /// Returns the config common to all clients. Timeouts are shorter than librdkafka's defaults, so
 /// that clients recover within seconds after a fault is healed.
@@ -22,6 +23,7 @@ fn base(bootstrap: &str, client_id: &str) -> ClientConfig {
         .set("allow.auto.create.topics", "false")
         .set("log.connection.close", "false")
         .set_log_level(RDKafkaLogLevel::Info);
+    config.extend(security::current().librdkafka_properties());
     config
 }
 
@@ -71,7 +73,7 @@ pub fn check_settings(producer: &ProducerPlan, consumer: &ConsumerPlan) -> Resul
     for name in producer.extra.keys().chain(consumer.extra.keys()) {
         if ["bootstrap.servers", "metadata.broker.list"].contains(&name.as_str()) {
             return Err(format!(
-                "{name} is set by the rig: clients connect to the cluster that it starts"
+                "{name} is set by the rig: clients connect to the cluster under test"
             ));
         }
     }
@@ -79,6 +81,9 @@ pub fn check_settings(producer: &ProducerPlan, consumer: &ConsumerPlan) -> Resul
     let consumer = self::consumer(consumer, "", "consumer", "group", None);
     for (client, config) in [("producer", producer), ("consumer", consumer)] {
         config.create_native_config().map_err(|error| match error {
+            KafkaError::ClientConfig(_, _, name, _) if is_secret(&name) => {
+                format!("{client} setting {name}: librdkafka rejected it")
+            }
             KafkaError::ClientConfig(_, why, name, value) => {
                 format!("{client} setting {name}={value}: librdkafka rejected it: {why}")
             }
@@ -155,6 +160,18 @@ mod tests {
             assert_eq!(config.get("auto.offset.reset"), Some("error"));
             config.create::<rdkafka::consumer::BaseConsumer>().unwrap();
         }
+    }
+
+    #[test]
+    fn secret_override_is_used_but_not_stored_or_printed() {
+        let extra =
+            ["sasl.password", "sasl.jaas.config"].map(|name| (name.into(), "hunter2".into()));
+        let plan = ProducerPlan { extra: extra.clone().into(), ..ProducerPlan::default() };
+        assert_eq!(producer(&plan, "", "p").get("sasl.password"), Some("hunter2"));
+        let plans = (plan, ConsumerPlan { extra: extra.into(), ..ConsumerPlan::default() });
+        let error = check_settings(&plans.0, &plans.1).unwrap_err();
+        let text = format!("{plans:?} {} {error}", serde_json::json!(plans));
+        assert!(!text.contains("hunter2"), "{text}");
     }
 
     #[test]
