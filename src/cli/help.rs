@@ -18,6 +18,7 @@ const GROUPS: &[(&str, &[&str])] = &[
 /// The flags of `test` that `-h` shows. `--help` shows all of them.
 const COMMON_FLAGS: &[&str] = &[
     "system",
+    "bootstrap-server",
     "brokers",
     "workload",
     "time-limit",
@@ -40,6 +41,8 @@ Examples:
   Lose acknowledged writes, then find the cause:
     highwater test --acks 1 --nemesis partition --partition leader-from-followers
     highwater explain
+  Test your own cluster, without faults:
+    highwater test --bootstrap-server kafka:9093 --command-config client.properties
   Print a randomized plan without running it:
     highwater test --swarm --seed 7 --print-plan";
 
@@ -82,8 +85,11 @@ fn shorten(command: Command, test_flags: &[String]) -> Command {
     if command.get_arguments().filter(|flag| is_test_flag(flag)).count() < test_flags.len() {
         return command;
     }
+    let can_attach = command.get_name() == "test";
     command.after_help("Use --help for all options.").after_long_help("").mut_args(|flag| {
-        if flag.get_long().is_some_and(|name| COMMON_FLAGS.contains(&name)) {
+        if !can_attach && flag.get_help_heading() == Some("Existing cluster") {
+            flag.hide(true)
+        } else if flag.get_long().is_some_and(|name| COMMON_FLAGS.contains(&name)) {
             flag.help_heading(None)
         } else if is_test_flag(&flag) {
             flag.hide_short_help(true)

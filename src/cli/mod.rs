@@ -1,10 +1,12 @@
 //! Command-line definitions. `plan` converts flags to a plan, and `commands` runs each command.
 
 mod allow;
+mod attach;
 mod backend;
 mod bench;
 mod client;
 mod cluster;
+mod command_config;
 pub(crate) mod commands;
 mod compare;
 mod custom_test;

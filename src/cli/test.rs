@@ -7,6 +7,7 @@ use clap::Args;
 use clap::builder::PossibleValue;
 use tracing_subscriber::filter::Targets;
 
+use super::attach::AttachArgs;
 use super::{OutputArgs, allow};
 use crate::cli::probing::ProbingArgs;
 use crate::plan::durations::duration;
@@ -174,7 +175,7 @@ pub(crate) struct ProducerArgs {
     #[arg(long, default_value_t = 0, value_name = "N", value_parser = clap::value_parser!(u32).range(..=900_000))]
     pub(crate) value_bytes: u32,
     /// Compression codec.
-    #[arg(long, default_value = "none", value_parser = ["none", "gzip", "snappy", "lz4"])]
+    #[arg(long, default_value = "none", value_parser = ["none", "gzip", "snappy", "lz4", "zstd"])]
     pub(crate) compression: String,
     /// Set a producer config of the client library (repeatable).
     #[arg(long, value_name = "KEY=VALUE")]
@@ -287,6 +288,8 @@ pub(crate) struct NemesisArgs {
 pub(crate) struct TestArgs {
     #[command(flatten)]
     pub(crate) cluster: ClusterArgs,
+    #[command(flatten)]
+    pub(crate) attach: AttachArgs,
     #[command(flatten)]
     pub(crate) workload: WorkloadArgs,
     #[command(flatten)]

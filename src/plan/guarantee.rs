@@ -8,9 +8,11 @@ use crate::plan::Plan;
 const MIN_ISR: &str = "min.insync.replicas";
 const UNCLEAN: &str = "unclean.leader.election.enable";
 
-/// Returns the initial guarantee, or `None` if the producers do not use `acks=all`.
+/// Returns the initial guarantee, or `None` if the producers do not use `acks=all` or an existing
+/// cluster does not reveal its configs.
 pub(crate) fn promise(plan: &Plan, cluster: &Cluster) -> Option<PromiseValue> {
-    if !plan.queue.producer.waits_for_all() {
+    let is_unknown = cluster.is_external() && !plan.topic_config.contains_key(MIN_ISR);
+    if is_unknown || !plan.queue.producer.waits_for_all() {
         return None;
     }
     let settings = cluster.settings();

@@ -3,6 +3,7 @@
 pub(crate) mod client;
 pub(crate) mod config_validation;
 pub(crate) mod durations;
+pub(crate) mod existing;
 pub(crate) mod fault_schedule;
 pub(crate) mod final_steps;
 pub(crate) mod flag;
@@ -21,7 +22,8 @@ mod validate;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use cluster::probe::Placement;
+use cluster::probe::{Placement, TopicSpec};
+use cluster::security::hide_secret;
 use cluster::{NodeName, Role, SystemOptions};
 use history::SloLimit;
 use nemesis::{FaultKind, Needs, NemesisPlan, Rhythm};
@@ -30,6 +32,7 @@ use tracing_subscriber::filter::Targets;
 use workloads::{ProducerPlan, QueuePlan, Workload, registry};
 
 use crate::plan::client::ClientChoice;
+use crate::plan::existing::ExistingPlan;
 use crate::plan::final_steps::LastSteps;
 use crate::plan::probing::Probing;
 use crate::plan::system::{BackendKind, SystemKind};
@@ -73,6 +76,10 @@ pub struct ClusterPlan {
     /// Proxy the client connections, so that faults can intercept their messages.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) client_proxies: bool,
+    /// Set if the run used `--bootstrap-server`. The other fields then describe the cluster that a
+    /// replay starts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) existing: Option<ExistingPlan>,
 }
 
 /// The complete description of a run.
@@ -142,8 +149,19 @@ impl ClusterPlan {
         if self.fixed_placement { Placement::RoundRobin } else { Placement::Automatic }
     }
 
+    /// Names the system and version, or the existing cluster, for reports.
+    pub(crate) fn label(&self) -> String {
+        match &self.existing {
+            Some(existing) => format!("cluster at {}", existing.bootstrap),
+            None => format!("{} {}", self.system, self.version),
+        }
+    }
+
     /// Returns the name and role of each node: brokers first, then dedicated controllers.
     pub(crate) fn roles(&self) -> Vec<(NodeName, Role)> {
+        if let Some(existing) = &self.existing {
+            return existing.brokers.keys().map(|name| (*name, Role::Broker)).collect();
+        }
         let broker = if self.controllers == 0 { Role::Combined } else { Role::Broker };
         let first_id = self.system.definition().topology().first_id;
         let role = |index| if index < self.brokers { broker } else { Role::Controller };
@@ -187,6 +205,7 @@ impl Default for ClusterPlan {
             ready_limit_ms: 120_000,
             node_needs: BTreeSet::new(),
             client_proxies: false,
+            existing: None,
         }
     }
 }
@@ -255,6 +274,17 @@ impl Plan {
         self.time_limit_ms.saturating_add(self.warm_up_ms)
     }
 
+    /// Returns the topics of the `queue` workload.
+    pub(crate) fn topics(&self) -> Vec<TopicSpec> {
+        let spec = |name: &String| TopicSpec {
+            name: name.clone(),
+            partitions: i32::try_from(self.queue.partitions_per_topic).unwrap_or(i32::MAX),
+            replication_factor: i16::try_from(self.replication_factor).unwrap_or(i16::MAX),
+            config: self.topic_config.clone(),
+        };
+        self.queue.topics.iter().map(spec).collect()
+    }
+
     /// Adds the broker configs that `workloads` need, keeping the user's overrides.
     pub(crate) fn add_broker_configs(&mut self, workloads: &[&dyn Workload]) {
         for &(name, value) in workloads.iter().flat_map(|workload| workload.broker_configs()) {
@@ -308,10 +338,10 @@ pub(crate) fn all_faults(cluster: &ClusterPlan) -> (Vec<FaultKind>, BTreeMap<Fau
 pub(crate) fn pairs(flag: &str, texts: &[String]) -> Result<BTreeMap<String, String>, Failure> {
     let mut map = BTreeMap::new();
     for text in texts {
-        let (key, value) = text
-            .split_once('=')
-            .filter(|(key, _)| !key.trim().is_empty())
-            .ok_or_else(|| Failure::usage(format!("{flag} `{text}`: write KEY=VALUE")))?;
+        let (key, value) =
+            text.split_once('=').filter(|(key, _)| !key.trim().is_empty()).ok_or_else(|| {
+                Failure::usage(format!("{flag} `{}`: write KEY=VALUE", hide_secret(text)))
+            })?;
         if map.insert(key.trim().to_owned(), value.trim().to_owned()).is_some() {
             return Err(Failure::usage(format!("{flag}: `{}` is given twice", key.trim())));
         }

@@ -9,9 +9,8 @@ use crate::plan::Plan;
 /// Formats the seed, the randomized options and the fault schedule.
 pub(crate) fn plan_text(plan: &Plan) -> String {
     let mut text = format!(
-        "{} {}, {} brokers, {:.0} operations per second for {:.0} s, seed {}\n",
-        plan.cluster.system,
-        plan.cluster.version,
+        "{}, {} brokers, {:.0} operations per second for {:.0} s, seed {}\n",
+        plan.cluster.label(),
         plan.cluster.brokers,
         plan.queue.rate_per_s,
         seconds(plan.duration_ms()),

@@ -22,7 +22,7 @@ impl ClusterPlan {
         for (flag, value, min, max) in
             [("--brokers", self.brokers, 1, 60), ("--controllers", self.controllers, 0, 15)]
         {
-            if !(min..=max).contains(&value) {
+            if self.existing.is_none() && !(min..=max).contains(&value) {
                 return Err(Failure::usage(format!("{flag} {value}: must be from {min} to {max}")));
             }
         }
@@ -159,7 +159,7 @@ fn check_script(script: &[Step], cluster: &ClusterPlan, queue: &QueuePlan) -> Re
     let nodes = cluster.roles().len();
     let known = Known {
         keys: queue.keys().into_iter().collect(),
-        nodes: cluster.brokers + cluster.controllers,
+        nodes: cluster.roles().last().map_or(0, |(name, _)| name.id()),
         names: BTreeSet::new(),
     };
     for step in script {
@@ -220,8 +220,9 @@ fn check_targets(
                     named.iter().find(|node| !nodes.iter().any(|(name, _)| name == *node));
                 if let Some(unknown) = unknown {
                     return Err(Failure::usage(format!(
-                        "--target {target}: this cluster has no node {unknown}; it has n1 to n{}",
-                        nodes.len()
+                        "--target {target}: this cluster has no node {unknown}; it has {} to {}",
+                        nodes[0].0,
+                        nodes[nodes.len() - 1].0
                     )));
                 }
             }

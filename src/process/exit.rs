@@ -65,6 +65,11 @@ impl Failure {
         Self { exit: Exit::Unavailable, message: message.into() }
     }
 
+    pub(crate) fn interrupted_before_start() -> Self {
+        let message = "interrupted before the cluster was ready: nothing to check".into();
+        Self { exit: Exit::Unknown, message }
+    }
+
     /// Creates a failure for an error in the rig itself.
     pub(crate) fn internal(message: impl Into<String>) -> Self {
         Self { exit: Exit::Internal, message: message.into() }

@@ -39,12 +39,17 @@ pub(crate) enum Shown<'a> {
 pub(crate) fn run_report(run: &RunDir, test: &TestFile, verdict: &Verdict, all: bool) -> String {
     let mut report = String::new();
     let plan = &test.plan;
+    let cluster = &plan.cluster;
+    let version = test.versions.get(cluster.system.name()).unwrap_or(&cluster.version);
+    let system = match &cluster.existing {
+        Some(existing) => {
+            sanitized(&format!("{} ({})", cluster.label(), existing.security_protocol))
+        }
+        None => format!("{} {version} on {}", cluster.system, cluster.backend),
+    };
     let _ = writeln!(
         report,
-        "{} {} on {}, {} brokers{}, workload {}, seed {}",
-        plan.cluster.system,
-        test.versions.get(plan.cluster.system.name()).unwrap_or(&plan.cluster.version),
-        plan.cluster.backend,
+        "{system}, {} brokers{}, workload {}, seed {}",
         plan.cluster.brokers,
         match plan.cluster.controllers {
             0 => String::new(),
@@ -53,6 +58,10 @@ pub(crate) fn run_report(run: &RunDir, test: &TestFile, verdict: &Verdict, all: 
         plan.workload,
         plan.seed
     );
+    if cluster.existing.is_some() {
+        report
+            .push_str("not observed: broker exits, logs and disks, and traffic between brokers\n");
+    }
     if !plan.nemesis.left_out.is_empty() {
         let _ = writeln!(report, "{}", skipped_faults(&plan.nemesis.left_out));
     }

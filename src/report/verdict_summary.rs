@@ -43,5 +43,12 @@ pub(crate) fn summary_rows(verdict: &Verdict) -> Vec<(&'static str, String)> {
         });
         rows.push(("checks", counts.join(", ")));
     }
+    let is_skipped = |name: &&str| {
+        verdict.checks.get(*name).is_some_and(|check| check.status == CheckStatus::Skipped)
+    };
+    let skipped: Vec<_> = verdict.checkers.keys().map(String::as_str).filter(is_skipped).collect();
+    if !skipped.is_empty() {
+        rows.push(("not checked", skipped.join(", ")));
+    }
     rows
 }

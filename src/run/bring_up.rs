@@ -37,6 +37,12 @@ pub(crate) struct Prepared {
 /// # Errors
 /// Fails if the version does not exist, or with a hint on what to install.
 pub(crate) fn prepare(plan: &ClusterPlan) -> Result<Prepared, Failure> {
+    if plan.existing.is_some() {
+        return Err(Failure::usage(
+            "this plan is from a run on an existing cluster. Use --bootstrap-server to test that \
+             cluster again, or `highwater replay` to repeat the run on a local one",
+        ));
+    }
     let in_namespaces = plan.backend == BackendKind::Namespaces;
     if in_namespaces {
         preflight::namespaces()?;

@@ -1,14 +1,18 @@
-//! The parts of a run that a library user supplies as code, and that a plan cannot store.
+//! The parts of a run that a plan cannot store: a library user's code, and an existing cluster.
 
 use std::fmt;
+use std::sync::Arc;
 
 use checkers::CustomChecker;
 use workloads::Workload;
+
+use super::attachment::Attachment;
 
 #[derive(Clone, Default)]
 pub(crate) struct Extensions {
     pub(crate) workloads: Vec<&'static dyn Workload>,
     pub(crate) checkers: Vec<&'static dyn CustomChecker>,
+    pub(crate) attachment: Option<Arc<Attachment>>,
 }
 
 impl fmt::Debug for Extensions {

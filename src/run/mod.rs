@@ -1,5 +1,6 @@
 //! One run, from the plan to the verdict.
 
+mod attachment;
 mod bring_up;
 pub(crate) mod client_driver;
 mod disks;
@@ -12,6 +13,8 @@ mod read_back;
 pub(crate) mod recorder;
 mod recovery;
 pub(crate) mod store;
+mod topic_configs;
 
+pub(crate) use attachment::{Attachment, TopicSource};
 pub(crate) use bring_up::{BringUp, Prepared, bring_up, prepare, run_id};
 pub(crate) use phases::{Ended, run_test};

@@ -15,8 +15,8 @@ use tokio::time::sleep;
 use tracing::debug;
 use workloads::rng::Stream;
 
+use super::attachment::Assignment;
 use crate::plan::probing::{Probing, seen};
-use crate::plan::system::SystemKind;
 
 /// Probe timeout. A paused node never responds.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -71,11 +71,11 @@ pub(super) enum ProbeMethod {
 }
 
 impl ProbeMethod {
-    /// Returns the most detailed interface that `system` offers.
-    pub(super) fn of(system: SystemKind) -> Self {
-        if system.supports(Capability::ReplicaStatusEndpoint) {
+    /// Returns the most detailed interface among `capabilities`.
+    pub(super) fn of(capabilities: &[Capability]) -> Self {
+        if capabilities.contains(&Capability::ReplicaStatusEndpoint) {
             Self::StatusEndpoint
-        } else if system.supports(Capability::ReplicaProbes) {
+        } else if capabilities.contains(&Capability::ReplicaProbes) {
             Self::Protocol
         } else {
             Self::FetchOnly
@@ -103,6 +103,7 @@ pub(super) struct Observer {
     keys: Arc<[Key]>,
     consumer: RawConsumer,
     rng: Stream,
+    assignment: Assignment,
 }
 
 impl Observer {
@@ -115,7 +116,28 @@ impl Observer {
         seed: u64,
     ) -> Self {
         let rng = workloads::rng::stream(seed, &format!("observer of {}", node.name));
-        Self { node, probing, method, keys, consumer: RawConsumer::default(), rng }
+        Self {
+            node,
+            probing,
+            method,
+            keys,
+            consumer: RawConsumer::default(),
+            rng,
+            assignment: Assignment::new(),
+        }
+    }
+
+    /// Omits the probes that involve replicas outside `assignment`. The history does not show an
+    /// operator's reassignments, so a new replica would appear to lack acknowledged records.
+    pub(crate) fn with_assignment(self, assignment: Assignment) -> Self {
+        Self { assignment, ..self }
+    }
+
+    fn is_reassigned(&self, replica: &Replica) -> bool {
+        let own_id = self.node.name.id().cast_signed();
+        self.assignment.get(&Key::from(&*replica.key)).is_some_and(|assigned| {
+            replica.state.isr.iter().chain([&own_id]).any(|id| !assigned.contains(id))
+        })
     }
 
     /// Fetches from the partitions that the node leads and records the responses. Returns true if
@@ -144,7 +166,7 @@ impl Observer {
             let asked_ns = recorder.now_ns();
             match self.method.read_replicas(&self.node, &self.keys).await {
                 Ok(found) => {
-                    for replica in found {
+                    for replica in found.into_iter().filter(|it| !self.is_reassigned(it)) {
                         recorder.record(seen(&self.node, asked_ns, replica));
                     }
                 }

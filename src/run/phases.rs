@@ -10,6 +10,8 @@
 //! 8. Stop the nodes and read their disks.
 //! 9. Destroy the cluster.
 //! 10. Run the checkers on the stored history.
+//!
+//! On an existing cluster, phases 1, 8 and 9 are omitted.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -18,7 +20,7 @@ use std::time::Duration;
 
 use checkers::Verdict;
 use cluster::docker::Lifetime;
-use cluster::probe::{self, TopicSpec};
+use cluster::probe;
 use cluster::{Cluster, scan_log_for_exhaustion};
 use futures_util::future::join_all;
 use history::{
@@ -32,6 +34,7 @@ use tokio::task::JoinSet;
 use tracing::{info, warn};
 use workloads::{ClusterControl as _, QueueClients, Setup, Stop, Workload};
 
+use super::attachment::Attachment;
 use super::bring_up::{BringUp, Prepared, bring_up};
 use super::client_driver;
 use super::disks;
@@ -92,6 +95,7 @@ pub(crate) async fn run_test(
         stored: run_dir,
         recorder: Arc::new(recorder),
         interrupts,
+        attachment: extensions.attachment,
         cluster: OnceCell::new(),
     };
     let outcome = tokio::select! {
@@ -124,6 +128,8 @@ struct Run<'a> {
     stored: &'a RunDir,
     recorder: Arc<Recorder>,
     interrupts: &'a Interrupts,
+    attachment: Option<Arc<Attachment>>,
+    /// The cluster to destroy.
     cluster: OnceCell<Arc<Cluster>>,
 }
 
@@ -141,12 +147,7 @@ impl Run<'_> {
         test.versions.extend(driver.iter().map(|driver| ("client".to_owned(), driver.name())));
         let cluster = tokio::select! {
             biased;
-            () = self.interrupts.stopped() => {
-                return Err(Failure {
-                    exit: crate::process::exit::Exit::Unknown,
-                    message: "interrupted before the cluster was ready: nothing to check".into(),
-                });
-            }
+            () = self.interrupts.stopped() => return Err(Failure::interrupted_before_start()),
             cluster = self.bring_up(prepared, test) => cluster?,
         };
         let recorder: Arc<dyn Record> = Arc::clone(&self.recorder) as Arc<dyn Record>;
@@ -185,7 +186,7 @@ impl Run<'_> {
                 let seed = self.plan.seed;
                 let player =
                     Player::new(&cluster, &clients, recorder, &mut nemesis_runner, promise, seed)
-                        .with_topics(topics(self.plan), self.plan.cluster.placement());
+                        .with_topics(self.plan.topics(), self.plan.cluster.placement());
                 if self.plan.record_states {
                     player.record_states(&mut watching);
                 }
@@ -271,7 +272,10 @@ impl Run<'_> {
         prepared: Prepared,
         test: &mut TestFile,
     ) -> Result<Arc<Cluster>, Failure> {
-        let topics = topics(self.plan);
+        if let Some(attachment) = &self.attachment {
+            return Ok(Arc::new(attachment.cluster(self.plan, self.stored.path())));
+        }
+        let topics = self.plan.topics();
         let dir: &Path = self.stored.path();
         let written = |cluster: &Arc<Cluster>| {
             let _ = self.cluster.set(Arc::clone(cluster));
@@ -324,17 +328,18 @@ impl Run<'_> {
                 }
             });
         }
-        // With the docker backend the run's processes cannot be distinguished from others.
-        if self.plan.cluster.backend == BackendKind::Namespaces {
+        // Outside namespaces the run's processes cannot be distinguished from others.
+        if self.plan.cluster.backend == BackendKind::Namespaces && !cluster.is_external() {
             watching.spawn(watch_cpu_contention(Arc::clone(&self.recorder) as Arc<dyn Record>));
         }
-        let method = ProbeMethod::of(self.plan.cluster.system);
+        let method = ProbeMethod::of(cluster.system().capabilities());
+        let assignment = self.attachment.as_deref().map(Attachment::assignment).unwrap_or_default();
         let keys: Arc<[Key]> = cluster.keys().into();
         for node in cluster.nodes().iter().filter(|node| node.role.is_broker()) {
             let (node, method, keys) = (node.clone(), method.clone(), Arc::clone(&keys));
             let observer = Observer::new(node, probing.clone(), method, keys, self.plan.seed);
             let recorder: Arc<dyn Record> = Arc::clone(&self.recorder) as Arc<dyn Record>;
-            watching.spawn(observer.observe(recorder));
+            watching.spawn(observer.with_assignment(assignment.clone()).observe(recorder));
         }
         watching
     }
@@ -408,6 +413,9 @@ impl Run<'_> {
 
     /// Stops the nodes and records what their disks hold.
     async fn read_disks(&self, cluster: &Arc<Cluster>) {
+        if cluster.is_external() {
+            return;
+        }
         disks::stop_all(cluster).await;
         if !self.plan.cluster.system.supports(Capability::KafkaDiskFormat) {
             return;
@@ -459,17 +467,4 @@ async fn effective_settings(cluster: &Cluster) -> serde_json::Value {
         (node.name.to_string(), configs)
     });
     join_all(requests).await.into_iter().collect::<serde_json::Map<_, _>>().into()
-}
-
-fn topics(plan: &Plan) -> Vec<TopicSpec> {
-    plan.queue
-        .topics
-        .iter()
-        .map(|name| TopicSpec {
-            name: name.clone(),
-            partitions: i32::try_from(plan.queue.partitions_per_topic).unwrap_or(i32::MAX),
-            replication_factor: i16::try_from(plan.replication_factor).unwrap_or(i16::MAX),
-            config: plan.topic_config.clone(),
-        })
-        .collect()
 }

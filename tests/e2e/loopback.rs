@@ -1,4 +1,4 @@
-//! A three-node cluster of the in-repo broker on the loopback interface, and a request helper.
+//! A cluster of the in-repo broker on the loopback interface, and a request helper.
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddrV4, TcpListener};
@@ -47,15 +47,20 @@ fn free_ports<const N: usize>(address: Ipv4Addr) -> [u16; N] {
 impl Loopback {
     /// Starts three nodes, appending `settings` to their config files.
     pub(crate) fn up(settings: &str) -> Self {
+        Self::with_nodes(3, settings)
+    }
+
+    /// Like [`Self::up`], for one to three nodes.
+    pub(crate) fn with_nodes(count: usize, settings: &str) -> Self {
         let test_dir = TestDir::new();
         let address = own_address();
         let ports: [u16; 9] = free_ports(address);
         let of = |node: usize| <[u16; 3]>::try_from(&ports[node * 3..][..3]).expect("three");
         let voters: Vec<String> =
-            (0..3).map(|node| format!("{}@{address}:{}", node + 1, of(node)[2])).collect();
+            (0..count).map(|node| format!("{}@{address}:{}", node + 1, of(node)[2])).collect();
         let voters = voters.join(",");
         let mut nodes = Vec::new();
-        for node in 0..3 {
+        for node in 0..count {
             let [client, broker, controller] = of(node);
             let here = test_dir.path().join(format!("n{}", node + 1));
             let log = here.join(LOG);
@@ -81,8 +86,9 @@ impl Loopback {
                     .expect("the process starts"),
             );
         }
-        let listeners =
-            |which: usize| (0..3).map(|node| SocketAddrV4::new(address, of(node)[which])).collect();
+        let listeners = |which: usize| {
+            (0..count).map(|node| SocketAddrV4::new(address, of(node)[which])).collect()
+        };
         Self { test_dir, nodes, clients: listeners(0), controllers: listeners(2) }
     }
 

@@ -17,6 +17,8 @@ mod driver;
 mod engine;
 mod every_version;
 mod evidence;
+mod existing_cluster;
+mod gateway;
 mod histories;
 mod host_network;
 mod hunt;
@@ -58,6 +60,7 @@ fn main() {
             .into_iter()
             .flatten()
             .chain(client_drivers::trials())
+            .chain(existing_cluster::trials())
             .chain(kafka_home::trials())
             .chain(ledger::trials())
             .collect();

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use history::{Capability, ExemptValue, History, NEVER, NameId, Outcome, Probe};
 
 use super::checker::{Checker, gray_box};
+use crate::class::Class;
 use crate::findings::Findings;
 use crate::log_ends::{LogEnd, LogEnds};
 use crate::min_isr::MinIsr;
@@ -25,6 +26,11 @@ pub(super) const CHECKER: Checker = gray_box("under-replicated", &[ACK_UNDER_REP
 
 fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     if history.promises.is_empty() {
+        let uses_acks_all = history.run_config.as_ref().is_some_and(|config| config.acks == "all");
+        if uses_acks_all && history.system.is_some() {
+            let reason = "the topics' min.insync.replicas is unknown".to_owned();
+            findings.skipped(CHECKER.name, Class::Safety, reason);
+        }
         return;
     }
     let topic_ids = TopicIds::new(history);

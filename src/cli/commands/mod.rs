@@ -79,9 +79,7 @@ where
     I: Future<Output = Result<Exit, Failure>>,
 {
     // Nodes inherit the raised limit.
-    if let Err(error) = ::broker::open_files::raise_limit() {
-        print_notice(&format!("cannot raise the open file limit: {error}"));
-    }
+    raise_open_file_limit();
     match backend {
         BackendKind::Namespaces if sandbox::is_inside() => sandbox::settle_inside()?,
         BackendKind::Namespaces => {
@@ -91,6 +89,12 @@ where
         BackendKind::Docker => crate::plan::preflight::docker()?,
     }
     runtime()?.block_on(inside())
+}
+
+fn raise_open_file_limit() {
+    if let Err(error) = ::broker::open_files::raise_limit() {
+        print_notice(&format!("cannot raise the open file limit: {error}"));
+    }
 }
 
 fn exit_of(status: ExitStatus) -> Result<Exit, Failure> {

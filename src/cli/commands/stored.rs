@@ -50,10 +50,7 @@ fn row(run: &RunDir) -> serde_json::Value {
     let stamp = path.file_name().unwrap_or_default().to_string_lossy();
     let test = run.read_test();
     let (system, seed) = match &test {
-        Ok(test) => (
-            format!("{} {}", test.plan.cluster.system, test.plan.cluster.version),
-            test.plan.seed.into(),
-        ),
+        Ok(test) => (test.plan.cluster.label(), test.plan.seed.into()),
         Err(error) => (format!("? ({error:#})"), serde_json::Value::Null),
     };
     let cluster = test.as_ref().ok().map(|test| &test.plan.cluster);
@@ -75,8 +72,8 @@ fn row(run: &RunDir) -> serde_json::Value {
         "anomalies": anomalies,
         "path": path,
         "started_at": test.as_ref().ok().map(|test| &test.started_at),
-        "system_name": cluster.map(|cluster| cluster.system),
-        "system_version": cluster.map(|cluster| &cluster.version),
+        "system_name": cluster.filter(|it| it.existing.is_none()).map(|cluster| cluster.system),
+        "system_version": cluster.filter(|it| it.existing.is_none()).map(|cluster| &cluster.version),
         "backend": cluster.map(|cluster| cluster.backend),
         "workload": test.as_ref().ok().map(|test| &test.plan.workload),
         "broken": found,

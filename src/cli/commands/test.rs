@@ -8,7 +8,7 @@ use checkers::Validity;
 use serde_json::Value as Json;
 use tracing::{info, warn};
 
-use crate::cli::plan::swarm_plan;
+use crate::cli::plan::{swarm_plan, unresolved_plan};
 use crate::cli::{Format, GivenFlag, OutputArgs, TestArgs, given_flags};
 use crate::plan::Plan;
 use crate::plan::text::plan_text;
@@ -24,7 +24,14 @@ use crate::run::{Ended, Prepared, prepare, run_test};
 
 /// Builds the plan, runs the test and returns the exit code for its verdict.
 pub(crate) fn test(args: &TestArgs) -> Result<Exit, Failure> {
+    let mut extensions = Extensions::default();
     let plan = match &args.plan {
+        _ if args.attach.bootstrap_server.is_some() => {
+            let given = given_flags(std::env::args_os());
+            let (plan, attachment) = args.attach.connect(unresolved_plan(args)?, &given)?;
+            extensions.attachment = Some(attachment);
+            plan
+        }
         Some(path) => stored_plan(path, &given_flags(std::env::args_os()))?,
         None if args.swarm => swarm_plan(args, &given_flags(std::env::args_os()))?,
         None => Plan::from_args(args)?,
@@ -32,14 +39,7 @@ pub(crate) fn test(args: &TestArgs) -> Result<Exit, Failure> {
     if args.print_plan {
         return print_plan(args, &plan);
     }
-    run_plan(
-        plan,
-        &RunOptions {
-            results: &args.results,
-            output: &args.output,
-            extensions: Extensions::default(),
-        },
-    )
+    run_plan(plan, &RunOptions { results: &args.results, output: &args.output, extensions })
 }
 
 /// The options of a run that are not part of its plan.
@@ -53,6 +53,10 @@ pub(crate) struct RunOptions<'a> {
 pub(crate) fn run_plan(plan: Plan, options: &RunOptions<'_>) -> Result<Exit, Failure> {
     can_store_in(options.results)?;
     crate::run::client_driver::prepare(&plan.client)?;
+    if options.extensions.attachment.is_some() {
+        super::raise_open_file_limit();
+        return super::runtime()?.block_on(run(options, plan));
+    }
     let cluster = plan.cluster.clone();
     super::in_two_processes(cluster.backend, || prepare(&cluster).map(drop), || run(options, plan))
 }
@@ -99,13 +103,30 @@ async fn run_in(
     let console = Console::begin(options.output, Some(run_dir.path()))
         .map_err(|error| Failure::internal(format!("cannot write driver.log: {error}")))?;
     info!("seed {}; the run is stored in {}", plan.seed, run_dir.path().display());
-    let prepared = Prepared { extensions: options.extensions.clone(), ..prepare(&plan.cluster)? };
+    let extensions = options.extensions.clone();
+    let prepared = match extensions.attachment.clone() {
+        Some(installation) => Prepared { installation, image: None, extensions },
+        None => Prepared { extensions, ..prepare(&plan.cluster)? },
+    };
     let mut test = TestFile::begin(plan, versions(&prepared));
     run_dir.write_test(&test)?;
-    let plan = test.plan.clone();
-    let ended =
-        Box::pin(run_test(&plan, prepared, run_dir, &mut test, &console, interrupts)).await?;
-    let Ended::Judged(verdict) = ended else {
+    let attachment = options.extensions.attachment.as_deref();
+    let ended = async {
+        if let Some(attachment) = attachment {
+            tokio::select! {
+                () = interrupts.stopped() => return Err(Failure::interrupted_before_start()),
+                created = attachment.create_topics(&mut test.plan) => created?,
+            }
+            run_dir.write_test(&test)?;
+        }
+        let plan = test.plan.clone();
+        run_test(&plan, prepared, run_dir, &mut test, &console, interrupts).await
+    };
+    let ended = Box::pin(ended).await;
+    if let Some(attachment) = attachment {
+        attachment.clean_up().await;
+    }
+    let Ended::Judged(verdict) = ended? else {
         warn!(
             "no verdict; run `highwater check {}` to check the partial history",
             run_dir.path().display()
@@ -114,7 +135,7 @@ async fn run_in(
     };
     run_dir.write_verdict(&verdict)?;
     leave_page(run_dir, &verdict);
-    if !plan.keep_data && verdict.valid == Validity::True {
+    if !test.plan.keep_data && verdict.valid == Validity::True {
         run_dir.remove_data();
     }
     match options.output.format {

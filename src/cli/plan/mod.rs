@@ -29,12 +29,18 @@ impl ClusterPlan {
 impl Plan {
     /// Validates the command line and builds the plan.
     pub(crate) fn from_args(args: &TestArgs) -> Result<Self, Failure> {
-        let mut plan = Flags::All.apply(args, Self::default())?;
+        args.attach.reject()?;
+        let mut plan = unresolved_plan(args)?;
         if args.name.is_none() {
             plan.name = format!("{}-{}", plan.cluster.system, plan.workload.replace(',', "-"));
         }
         plan.resolve()
     }
+}
+
+/// Builds a plan without checking it against the cluster, whose size may not be known yet.
+pub(crate) fn unresolved_plan(args: &TestArgs) -> Result<Plan, Failure> {
+    Flags::All.apply(args, Plan::default())
 }
 
 /// Applies the flags in `given` to `plan`. The defaults of other flags do not change it.
@@ -43,6 +49,7 @@ pub(crate) fn override_plan(
     args: &TestArgs,
     given: &[GivenFlag],
 ) -> Result<Plan, Failure> {
+    args.attach.reject()?;
     Flags::Given(given).apply(args, plan)?.resolve()
 }
 
@@ -187,6 +194,12 @@ impl Flags<'_> {
         self.set("max-in-flight", &mut plan.max_in_flight, args.max_in_flight);
         self.set("delivery-timeout", &mut plan.delivery_timeout_ms, timeout_ms);
         self.set("compression", &mut plan.compression, compression);
+        // `Compression` is a public, exhaustive enum without this codec.
+        if args.compression == "zstd" {
+            plan.extra.insert("compression.type".to_owned(), args.compression.clone());
+        } else if self.contains("compression") {
+            plan.extra.remove("compression.type");
+        }
         self.set("value-bytes", &mut plan.value_bytes, args.value_bytes);
         plan.extra.extend(pairs("--producer-config", &args.producer_config)?);
         Ok(())

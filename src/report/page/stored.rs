@@ -82,7 +82,7 @@ fn title(test: &TestFile) -> String {
     let cluster = &test.plan.cluster;
     let subject = test.plan.scenario.as_ref().map(|scenario| format!("scenario {}", scenario.name));
     let subject = subject.unwrap_or_else(|| format!("workload {}", test.plan.workload));
-    format!("{} {}, {subject}", cluster.system, cluster.version)
+    format!("{}, {subject}", cluster.label())
 }
 
 /// Returns `min.insync.replicas` from the topic config, or else from any node's config.

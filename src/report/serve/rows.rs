@@ -142,7 +142,7 @@ impl Rows {
         let row = RunRow {
             run: run.path().strip_prefix(&self.store).ok()?.display().to_string(),
             started_at: test.started_at.clone(),
-            system: format!("{} {}", plan.cluster.system, plan.cluster.version),
+            system: plan.cluster.label(),
             verdict: word,
             anomalies: verdict
                 .iter()

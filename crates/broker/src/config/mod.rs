@@ -11,7 +11,7 @@
 
 pub mod entry;
 pub mod listeners;
-mod properties;
+pub mod properties;
 mod reader;
 pub mod settings;
 mod synonyms;

@@ -16,7 +16,7 @@ const WINDOWS_1252: [char; 32] = [
 /// # Errors
 ///
 /// Fails on an invalid encoding, or on an invalid escape, whose line number is reported.
-pub(super) fn parse(file: &[u8]) -> Result<BTreeMap<String, String>, String> {
+pub fn parse(file: &[u8]) -> Result<BTreeMap<String, String>, String> {
     let text = decode(file)?.replace("\r\n", "\n").replace('\r', "\n");
     let mut settings = BTreeMap::new();
     let mut lines = text.split('\n').enumerate();

@@ -63,6 +63,7 @@ impl<'a> Incident<'a> {
                 "--swarm and --plan replace the whole plan; use them with `highwater test`",
             ));
         }
+        args.test.attach.reject()?;
         let input = args.input.load(&args.test.results)?;
         let anomalies: Vec<String> = if args.anomaly.is_empty() {
             input.verdict.broken().map(str::to_owned).collect()
@@ -100,6 +101,8 @@ impl<'a> Incident<'a> {
             }
             (cluster.system, cluster.version) = parse_system(&args.test.cluster.system)?;
         }
+        // A run on an existing cluster is repeated on a local one.
+        cluster.existing = None;
         let home = cluster.kafka_home.take().map(KafkaHome::Inherited);
         let home = home.or_else(|| KafkaHome::from_flag_or_env(None));
         // The in-repo broker always comes from this binary, regardless of the recorded version.

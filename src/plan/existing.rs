@@ -1,0 +1,17 @@
+//! The record of the existing cluster that a run tested.
+
+use std::collections::BTreeMap;
+
+use cluster::NodeName;
+use serde::{Deserialize, Serialize};
+
+/// A description for reports. Connections are made only from `--bootstrap-server`, never from this,
+/// so a stored plan cannot reach the cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ExistingPlan {
+    pub(crate) bootstrap: String,
+    pub(crate) cluster_id: Option<String>,
+    pub(crate) security_protocol: String,
+    /// The advertised address of each broker.
+    pub(crate) brokers: BTreeMap<NodeName, String>,
+}
