@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::check_report::{CheckReport, CheckStatus};
 use crate::class::Class;
+use crate::exhaustive::{self, example_limit};
 use crate::ledger::Ledger;
-use crate::verdict::{Anomaly, Example, MAX_EXAMPLES, Validity};
+use crate::verdict::{Anomaly, Example, Validity};
 
 /// The anomalies, check results and ledger counts collected by one checker.
 #[derive(Debug, Default)]
@@ -25,7 +26,7 @@ pub(crate) struct Findings {
 struct Found {
     count: u64,
     valid: Validity,
-    /// At most [`MAX_EXAMPLES`] of each validity.
+    /// At most [`example_limit`] of each validity.
     examples: Vec<(Validity, Example)>,
 }
 
@@ -45,7 +46,7 @@ impl Found {
 
     fn has_room(&self, valid: Validity) -> bool {
         let same = self.examples.iter().filter(|(of, _)| *of == valid);
-        same.count() < MAX_EXAMPLES
+        self.examples.len() < example_limit() || same.count() < example_limit()
     }
 }
 
@@ -225,9 +226,12 @@ impl Findings {
             let first = Anomaly { class: Some(class), valid: found.valid, ..Anomaly::default() };
             let anomaly = anomalies.entry(name.to_owned()).or_insert(first);
             anomaly.count += found.count;
+            found
+                .examples
+                .retain(|(valid, _)| *valid != Validity::True || !exhaustive::is_enabled());
             found.examples.sort_by_key(|(valid, _)| Reverse(*valid));
             anomaly.examples.extend(found.examples.into_iter().map(|(_, example)| example));
-            anomaly.examples.truncate(MAX_EXAMPLES);
+            anomaly.examples.truncate(example_limit());
         }
         anomalies
     }
@@ -236,6 +240,7 @@ impl Findings {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::verdict::MAX_EXAMPLES;
     use Validity::{False, True, Unknown};
 
     fn found(of: &[(Validity, usize)]) -> Findings {

@@ -10,6 +10,7 @@ mod compat;
 mod cursor;
 mod custom;
 mod event_times;
+mod exhaustive;
 mod faults;
 mod findings;
 mod graph;
@@ -40,6 +41,7 @@ pub use checks::{ANOMALIES, Violation, is_gray_box, violations};
 pub use class::Class;
 pub use custom::{CustomChecker, CustomFindings};
 pub use event_times::times_of;
+pub use exhaustive::{MAX_OCCURRENCES, judge_exhaustively};
 pub use ledger::Ledger;
 pub use lost_records::{LostRecord, lost_records};
 pub use stats::{

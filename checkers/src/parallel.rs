@@ -5,6 +5,8 @@ use history::History;
 use rayon::prelude::*;
 use rayon::{ThreadBuilder, ThreadPoolBuilder};
 
+use crate::exhaustive;
+
 /// The minimum history size for using a thread pool. With fewer events, starting threads takes
 /// longer than checking.
 const MIN_EVENTS: u64 = 2_000;
@@ -12,7 +14,7 @@ const MIN_EVENTS: u64 = 2_000;
 /// Runs `work` on a temporary pool with one thread per CPU. Runs it on this thread instead if the
 /// history is short or threads cannot be started.
 pub(crate) fn with_pool<R: Send>(history: &History, work: impl Fn() -> R + Sync) -> R {
-    if history.events < MIN_EVENTS {
+    if history.events < MIN_EVENTS || exhaustive::is_enabled() {
         return work();
     }
     ThreadPoolBuilder::new()
@@ -41,7 +43,7 @@ pub(crate) fn join<A: Send, B: Send>(
 }
 
 fn is_on_pool() -> bool {
-    rayon::current_thread_index().is_some()
+    rayon::current_thread_index().is_some() && !exhaustive::is_enabled()
 }
 
 #[cfg(test)]
