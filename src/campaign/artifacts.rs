@@ -1,8 +1,8 @@
-//! Compresses a job's directory, or strips it down to its verdict.
+//! Copies or compresses a job's directory, or strips it down to its verdict.
 
 use std::fs::{self, DirEntry, File};
 use std::io;
-use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::fs::{MetadataExt as _, symlink};
 use std::path::Path;
 
 /// The files that [`strip`] keeps, because resuming and comparing nightlies needs them.
@@ -23,6 +23,24 @@ pub(crate) fn strip(dir: &Path) {
             let _ = fs::remove_file(entry.path());
         }
     }
+}
+
+/// Copies the directory `from` to `to`, with hard links where possible. Symbolic links are not
+/// followed.
+pub(crate) fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
+    fs::create_dir_all(to)?;
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        let (kind, source, target) = (entry.file_type()?, entry.path(), to.join(entry.file_name()));
+        if kind.is_dir() {
+            copy_tree(&source, &target)?;
+        } else if kind.is_symlink() {
+            symlink(fs::read_link(source)?, target)?;
+        } else if kind.is_file() && fs::hard_link(&source, &target).is_err() {
+            fs::copy(source, target)?;
+        }
+    }
+    Ok(())
 }
 
 /// Returns the disk space that [`strip`] would free. Counts blocks, as disk images are sparse.

@@ -4,22 +4,25 @@ use std::convert::Infallible;
 use std::fs::{self, File};
 use std::io;
 use std::process::{ExitStatus, Stdio};
+use std::sync::Arc;
 use std::time::Instant;
 
-use checkers::{Validity, Verdict};
 use cluster::namespaces::sandbox;
 use nix::sys::prctl;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, getpid, getppid};
 use tokio::process::{Child, Command};
+use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 
+use super::assess::assess;
 use super::job::Job;
-use super::record::{Assessment, Outcome, RunRecord};
+use super::known::KnownIssues;
+use super::notify::URL_VARIABLE;
+use super::record::{Outcome, RunRecord};
 use crate::process::exit::{Exit, Failure};
 use crate::process::interrupt::Interrupts;
-use crate::run::store::{self, RunDir};
-use crate::scenario;
+use crate::run::store;
 
 /// The environment variable that passes the campaign's pid to its runs.
 const PARENT: &str = "HIGHWATER_PARENT";
@@ -46,12 +49,14 @@ pub(crate) fn is_one_of_many() -> bool {
     std::env::var_os(PARENT).is_some()
 }
 
-/// Runs `job` until it exits, times out or is cancelled.
+/// Runs `job` until it exits, times out or is cancelled. With `known`, diagnoses its findings and
+/// sets the known ones aside.
 ///
 /// # Errors
 /// The job could not be started, or its verdict could not be read.
 pub(super) async fn execute(
     job: &Job,
+    known: Option<Arc<KnownIssues>>,
     interrupts: &Interrupts,
     cancel: &CancellationToken,
 ) -> Result<RunRecord, Failure> {
@@ -76,24 +81,29 @@ pub(super) async fn execute(
     let output = fs::read(job.dir.join(OUTPUT_FILE)).unwrap_or_default();
     let output = String::from_utf8_lossy(&output);
     let last_line = output.lines().map(str::trim).rfind(|line| !line.is_empty());
-    let mut record = RunRecord {
+    let (took, interrupted) = (started.elapsed(), interrupts.is_stopped() || cancel.is_cancelled());
+    let runs: Vec<_> = store::list(&job.dir)?.into_iter().skip(earlier_runs).collect();
+    let issues = known.clone();
+    let assessed = spawn_blocking(move || assess(&runs, issues.as_deref()))
+        .await
+        .map_err(|error| Failure::internal(error.to_string()))??;
+    let record = RunRecord {
         outcome: Outcome::Unknown,
-        assessment: Assessment::default(),
+        assessment: assessed.assessment,
         last_line: last_line.unwrap_or_default().trim_start_matches("highwater: ").to_owned(),
-        interrupted: interrupts.is_stopped() || cancel.is_cancelled(),
+        interrupted,
         dir: job.dir.clone(),
-        took: started.elapsed(),
+        took,
     };
-    for run in store::list(&job.dir)?.iter().skip(earlier_runs) {
-        // A killed run cannot clean up after itself.
-        run.remove_program();
-        if let Some(verdict) = run.read_verdict()?
-            && !is_expected_failure(run, &verdict)
-        {
-            record.assessment.add(&verdict);
+    let mut record = with_status(record, status);
+    if let Some(known) = known.filter(|_| record.has_findings() && !assessed.missed_expectation) {
+        if assessed.lacks_verdict {
+            let reason = "a variant of the scenario ended without a verdict".to_owned();
+            record.assessment.reasons.insert("no-verdict".to_owned(), reason);
         }
+        record.accept_known(|finding| known.matches(finding));
     }
-    Ok(with_status(record, status))
+    Ok(record)
 }
 
 fn spawn(job: &Job) -> io::Result<Child> {
@@ -101,6 +111,7 @@ fn spawn(job: &Job) -> io::Result<Child> {
     let output = File::create(job.dir.join(OUTPUT_FILE))?;
     Command::new(std::env::current_exe()?)
         .env(PARENT, std::process::id().to_string())
+        .env_remove(URL_VARIABLE)
         .args(&job.args)
         .arg("--results")
         .arg(&job.dir)
@@ -124,14 +135,6 @@ async fn forward_signals(interrupts: &Interrupts, pid: Option<u32>) -> Infallibl
     interrupts.aborted().await;
     let _ = terminate();
     std::future::pending().await
-}
-
-/// Returns true if `run` is a scenario that found the anomalies it is meant to demonstrate.
-fn is_expected_failure(run: &RunDir, verdict: &Verdict) -> bool {
-    verdict.valid == Validity::False
-        && run.read_test().ok().and_then(|test| test.plan.scenario).is_some_and(|plan| {
-            scenario::compare(&plan.expected, verdict) == scenario::Outcome::AsExpected
-        })
 }
 
 /// Sets the outcome from the child's exit status, which is `None` if the runner killed it.

@@ -8,6 +8,7 @@ use std::time::Duration;
 use checkers::{CheckReport, CheckStatus, Class, Validity, Verdict};
 use serde::{Deserialize, Serialize};
 
+use crate::plan::ClusterPlan;
 use crate::report::history_lines::by_line;
 
 /// The subdirectory of a job's directory that holds its rerun.
@@ -19,6 +20,8 @@ pub(super) const RERUN_DIR: &str = "rerun";
 pub(crate) enum Outcome {
     /// The run was valid, or the scenario gave its expected result.
     Passed,
+    /// The run was invalid, but every finding is a known issue and no evidence is missing.
+    Known,
     /// The run was invalid, or the scenario gave another result.
     Failed,
     /// The run was inconclusive, or none of its findings was confirmed.
@@ -27,12 +30,54 @@ pub(crate) enum Outcome {
     Unavailable,
 }
 
-/// A violation, identified by its anomaly and the check that reported it.
+impl Outcome {
+    /// Returns true if the run reached a definite verdict.
+    pub(crate) const fn is_judged(self) -> bool {
+        matches!(self, Self::Passed | Self::Known | Self::Failed)
+    }
+
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Passed => "passed",
+            Self::Known => "known",
+            Self::Failed => "failed",
+            Self::Unknown => "unknown",
+            Self::Unavailable => "unavailable",
+        }
+    }
+}
+
+/// One version of a system under test.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Release {
+    pub(crate) system: String,
+    pub(crate) version: String,
+}
+
+impl Release {
+    pub(crate) fn of(cluster: &ClusterPlan) -> Self {
+        Self { system: cluster.system.name().to_owned(), version: cluster.version.clone() }
+    }
+}
+
+/// The properties of a finding that a known issue must match.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Signature {
+    /// The diagnosed cause, or else the check id.
+    pub(crate) id: String,
+    #[serde(flatten)]
+    pub(crate) release: Release,
+}
+
+/// A violation, identified by its anomaly, the check that reported it and its signature.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Finding {
     pub(crate) anomaly: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) check: Option<String>,
+    /// `None` if the finding was not diagnosed, or has neither a cause nor a check id.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) signature: Option<Signature>,
     pub(crate) class: Class,
     /// The text of the first example.
     pub(crate) example: String,
@@ -50,6 +95,18 @@ impl Finding {
         }
     }
 
+    /// Returns the id of the diagnosed cause.
+    pub(crate) fn cause(&self) -> Option<&str> {
+        let id = self.signature.as_ref()?.id.as_str();
+        (self.check.as_deref() != Some(id)).then_some(id)
+    }
+
+    /// Returns true if the finding needs no rerun, because its proof does not rest on a timeout.
+    /// The checkers report a node's exit only if CPU starvation does not explain it.
+    pub(super) fn is_conclusive(&self) -> bool {
+        self.class == Class::Safety || self.anomaly == "node-crash"
+    }
+
     /// Returns the directory that holds the evidence, given the job's directory.
     pub(crate) fn evidence(&self, dir: &Path) -> PathBuf {
         if self.in_rerun { dir.join(RERUN_DIR) } else { dir.to_owned() }
@@ -58,6 +115,30 @@ impl Finding {
     fn is_in(&self, findings: &[Self]) -> bool {
         findings.iter().any(|other| other.anomaly == self.anomaly && other.check == self.check)
     }
+}
+
+/// Returns one finding, without a signature, for each anomaly and check that fails `verdict`.
+pub(super) fn findings_of(verdict: &Verdict) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for name in verdict.broken() {
+        let anomaly = &verdict.anomalies[name];
+        let mut examples = BTreeMap::new();
+        for example in &anomaly.examples {
+            examples.entry(example.check.clone()).or_insert_with(|| by_line(&example.text));
+        }
+        if examples.is_empty() {
+            examples.insert(None, String::new());
+        }
+        findings.extend(examples.into_iter().map(|(check, example)| Finding {
+            anomaly: name.to_owned(),
+            check,
+            signature: None,
+            class: anomaly.class.unwrap_or_else(|| Class::of(name)),
+            example,
+            in_rerun: false,
+        }));
+    }
+    findings
 }
 
 /// Joins the distinct labels of `findings` in alphabetical order.
@@ -80,6 +161,9 @@ pub(crate) struct Assessment {
     /// and never appear here.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) unconfirmed: Vec<Finding>,
+    /// The violations that match a known issue. They do not affect `classes`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) known: Vec<Finding>,
     /// The inconclusive checks, by check id.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) inconclusive: BTreeMap<String, CheckReport>,
@@ -90,28 +174,15 @@ pub(crate) struct Assessment {
 }
 
 impl Assessment {
-    /// Merges `verdict` into the assessment. A scenario with variants has several verdicts.
-    pub(super) fn add(&mut self, verdict: &Verdict) {
+    /// Merges `verdict` and its `findings` into the assessment.
+    pub(super) fn add(&mut self, verdict: &Verdict, findings: Vec<Finding>) {
         for (class, valid) in &verdict.classes {
             self.worsen(*class, *valid);
         }
-        for name in verdict.broken() {
-            let anomaly = &verdict.anomalies[name];
-            let mut examples = BTreeMap::new();
-            for example in &anomaly.examples {
-                examples.entry(example.check.clone()).or_insert_with(|| by_line(&example.text));
-            }
-            if examples.is_empty() {
-                examples.insert(None, String::new());
-            }
-            self.findings.extend(examples.into_iter().map(|(check, example)| Finding {
-                anomaly: name.to_owned(),
-                check,
-                class: anomaly.class.unwrap_or_else(|| Class::of(name)),
-                example,
-                in_rerun: false,
-            }));
-        }
+        self.findings.extend(findings);
+        let is_undecided = |name: &String| {
+            verdict.anomalies.get(name).is_some_and(|anomaly| anomaly.valid == Validity::Unknown)
+        };
         for (id, check) in &verdict.checks {
             if check.status == CheckStatus::Inconclusive {
                 self.inconclusive.insert(id.clone(), check.clone());
@@ -120,7 +191,9 @@ impl Assessment {
         for (name, checker) in &verdict.checkers {
             if !checker.reasons.is_empty() {
                 self.reasons.insert(name.clone(), by_line(&checker.reasons.join("; ")));
-            } else if checker.valid == Validity::Unknown {
+            } else if checker.valid == Validity::Unknown
+                || checker.anomalies.iter().any(is_undecided)
+            {
                 let reason = format!("inconclusive: {}", checker.anomalies.join(", "));
                 self.reasons.insert(name.clone(), reason);
             }
@@ -180,6 +253,30 @@ impl RunRecord {
         !self.assessment.findings.is_empty() || !self.assessment.unconfirmed.is_empty()
     }
 
+    /// Sets aside the findings that `is_known` accepts. If no others remain, the outcome becomes
+    /// known, or unknown if the invalid verdict had masked missing evidence.
+    pub(super) fn accept_known(&mut self, is_known: impl Fn(&Finding) -> bool) {
+        let Assessment { classes, findings, known, reasons, .. } = &mut self.assessment;
+        let accepted: Vec<Finding> = findings.extract_if(.., |it| is_known(it)).collect();
+        if accepted.is_empty() {
+            return;
+        }
+        known.extend(accepted);
+        let (outcome, remainder) = if reasons.is_empty() {
+            (Outcome::Known, Validity::True)
+        } else {
+            (Outcome::Unknown, Validity::Unknown)
+        };
+        for (class, valid) in classes {
+            if *valid == Validity::False && findings.iter().all(|it| it.class != *class) {
+                *valid = remainder;
+            }
+        }
+        if findings.is_empty() {
+            self.outcome = outcome;
+        }
+    }
+
     /// Updates the record with the result of its rerun. `rerun` is `None` if the campaign ended
     /// before the rerun.
     ///
@@ -190,10 +287,16 @@ impl RunRecord {
         let failed_again = rerun
             .as_ref()
             .is_some_and(|rerun| rerun.outcome == Outcome::Failed && !rerun.has_findings());
-        let second = rerun.map(|rerun| rerun.assessment.findings).unwrap_or_default();
+        let Assessment { findings: second, known, .. } =
+            rerun.map(|rerun| rerun.assessment).unwrap_or_default();
+        self.assessment.known.extend(known.into_iter().map(|it| Finding { in_rerun: true, ..it }));
         let first = std::mem::take(&mut self.assessment.findings);
         let is_new = |finding: &&Finding| {
-            !first.iter().any(|old| old.label() == finding.label() && old.class <= finding.class)
+            !first.iter().any(|old| {
+                old.label() == finding.label()
+                    && old.signature == finding.signature
+                    && old.class <= finding.class
+            })
         };
         let new = second.iter().filter(is_new);
         let new = new.map(|finding| Finding { in_rerun: true, ..finding.clone() });
@@ -210,9 +313,10 @@ impl RunRecord {
 
 impl fmt::Display for RunRecord {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Assessment { findings, unconfirmed, .. } = &self.assessment;
+        let Assessment { findings, unconfirmed, known, .. } = &self.assessment;
         match self.outcome {
             Outcome::Passed => f.write_str("valid"),
+            Outcome::Known => write!(f, "known: {}", labels(known)),
             Outcome::Failed if findings.is_empty() => f.write_str(&self.last_line),
             Outcome::Failed => f.write_str(&labels(findings)),
             _ if unconfirmed.is_empty() => write!(f, "unknown: {}", self.assessment.reason()),
@@ -241,7 +345,7 @@ pub(crate) mod fixtures {
             anomaly.examples.push(Example { check, text, ..Example::default() });
         }
         let mut assessment = Assessment::default();
-        assessment.add(&verdict);
+        assessment.add(&verdict, findings_of(&verdict));
         RunRecord {
             outcome: if violations.is_empty() { Outcome::Passed } else { Outcome::Failed },
             assessment,
@@ -277,9 +381,17 @@ mod tests {
     fn allowed_anomaly_is_not_a_finding() {
         let allowed = checkers::Anomaly { count: 1, valid: Validity::True, ..Default::default() };
         let anomalies = [("duplicate".to_owned(), allowed)].into();
+        assert_eq!(findings_of(&Verdict { anomalies, ..Verdict::default() }), []);
+    }
+
+    #[test]
+    fn undecided_anomaly_of_a_failed_checker_is_a_reason() {
+        let verdict = r#"{"valid": false,
+            "anomalies": {"unseen": {"count": 1, "valid": "unknown", "examples": []}},
+            "checkers": {"ledger": {"valid": false, "anomalies": ["unseen"]}}}"#;
         let mut assessment = Assessment::default();
-        assessment.add(&Verdict { anomalies, ..Verdict::default() });
-        assert_eq!(assessment.findings, []);
+        assessment.add(&serde_json::from_str(verdict).unwrap(), Vec::new());
+        assert_eq!(assessment.reason(), "inconclusive: unseen");
     }
 
     #[test]

@@ -1,12 +1,14 @@
 //! Executes jobs concurrently and yields their results.
 
-use std::time::Duration;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
 use super::job::Job;
+use super::known::KnownIssues;
 use super::pressure;
 use super::process::execute;
 use super::record::RunRecord;
@@ -30,6 +32,10 @@ pub(crate) struct Runner<T> {
     running: JoinSet<(Task<T>, Result<RunRecord, Failure>)>,
     /// The pressure measurement in progress. Empty if the concurrency is fixed.
     pressure: JoinSet<Option<f64>>,
+    /// `None` if findings are not diagnosed.
+    known: Option<Arc<KnownIssues>>,
+    /// The time from which no run starts.
+    deadline: Option<Instant>,
     interrupts: Interrupts,
     cancel: CancellationToken,
 }
@@ -43,6 +49,8 @@ impl<T: Send + 'static> Runner<T> {
             throttle: Throttle::new(jobs),
             running: JoinSet::new(),
             pressure: JoinSet::new(),
+            known: None,
+            deadline: None,
             interrupts: interrupts.clone(),
             cancel: CancellationToken::new(),
         }
@@ -58,6 +66,16 @@ impl<T: Send + 'static> Runner<T> {
         runner
     }
 
+    /// Diagnoses findings, and sets aside those that match `known`.
+    pub(crate) fn with_known_issues(self, known: KnownIssues) -> Self {
+        Self { known: Some(Arc::new(known)), ..self }
+    }
+
+    /// Starts no run after `budget`, not even a rerun or a job that is waiting for a slot.
+    pub(crate) fn with_budget(self, budget: Duration) -> Self {
+        Self { deadline: Instant::now().checked_add(budget), ..self }
+    }
+
     /// Returns the next result, or `None` if nothing is running and `source` has no job.
     /// Calls `source` whenever a slot is free, until the runner is interrupted or cancelled.
     ///
@@ -68,7 +86,9 @@ impl<T: Send + 'static> Runner<T> {
         mut source: impl FnMut() -> Option<(T, Job)>,
     ) -> Result<Option<(T, RunRecord)>, Failure> {
         loop {
-            let is_stopping = self.interrupts.is_stopped() || self.cancel.is_cancelled();
+            let is_stopping = self.interrupts.is_stopped()
+                || self.cancel.is_cancelled()
+                || self.deadline.is_some_and(|deadline| Instant::now() >= deadline);
             if is_stopping {
                 self.scheduler.skip_reruns();
             }
@@ -109,8 +129,9 @@ impl<T: Send + 'static> Runner<T> {
             info!("rerunning {name} alone to confirm {original}");
         }
         let (interrupts, cancel) = (self.interrupts.clone(), self.cancel.clone());
+        let known = self.known.clone();
         self.running.spawn(async move {
-            let record = execute(&task.job, &interrupts, &cancel).await;
+            let record = execute(&task.job, known, &interrupts, &cancel).await;
             (task, record)
         });
     }
@@ -133,5 +154,26 @@ impl<T: Send + 'static> Runner<T> {
 /// # Errors
 /// See [`Runner::next`].
 pub(crate) async fn run_one(job: &Job, interrupts: &Interrupts) -> Result<RunRecord, Failure> {
-    execute(job, interrupts, &CancellationToken::new()).await
+    execute(job, None, interrupts, &CancellationToken::new()).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::job::Timeout;
+    use super::super::record::fixtures::record;
+    use super::*;
+
+    #[tokio::test]
+    async fn neither_a_rerun_nor_a_job_starts_after_the_budget() {
+        let mut runner =
+            Runner::adaptive(1, &Interrupts::watch().unwrap()).await.with_budget(Duration::ZERO);
+        // Starting this job fails, because its directory cannot be created.
+        let job =
+            || Some(((), Job::new(Vec::new(), "/dev/null/run".into(), Timeout::expecting(0))));
+        let task = runner.scheduler.admit(1, job).unwrap();
+        runner.scheduler.complete(task, record(&["stuck-hw"]));
+        let ((), result) = runner.next(job).await.unwrap().unwrap();
+        assert_eq!(result.to_string(), "unconfirmed: stuck-hw");
+        assert!(runner.next(job).await.unwrap().is_none());
+    }
 }

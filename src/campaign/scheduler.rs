@@ -3,8 +3,6 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use checkers::Class;
-
 use super::job::Job;
 use super::record::{Finding, RERUN_DIR, RunRecord};
 
@@ -20,7 +18,7 @@ pub(super) struct Task<T> {
 /// The scheduling state of a campaign.
 #[derive(Debug)]
 pub(super) struct Scheduler<T> {
-    /// Whether findings other than safety findings need a rerun.
+    /// Whether findings that are not conclusive need a rerun.
     confirms: bool,
     slots_in_use: usize,
     rerun_in_progress: bool,
@@ -112,7 +110,7 @@ impl<T> Scheduler<T> {
         let Task { tag, job, original: Some(mut record) } = task else { return };
         record.confirm(rerun, |finding| self.is_trusted(&job, finding));
         let findings = record.assessment.findings.iter();
-        let recurred = findings.filter(|finding| finding.class != Class::Safety);
+        let recurred = findings.filter(|finding| !finding.is_conclusive());
         self.confirmed.extend(recurred.map(|finding| (job.group.clone(), finding.label())));
         self.finished.push_back((tag, record));
     }
@@ -123,8 +121,7 @@ impl<T> Scheduler<T> {
     }
 
     fn is_trusted(&self, job: &Job, finding: &Finding) -> bool {
-        finding.class == Class::Safety
-            || self.confirmed.contains(&(job.group.clone(), finding.label()))
+        finding.is_conclusive() || self.confirmed.contains(&(job.group.clone(), finding.label()))
     }
 }
 
@@ -179,6 +176,15 @@ mod tests {
         run(scheduler, &["lost-write", "stuck-hw"]);
         run(scheduler, &[]);
         assert_eq!(results(scheduler), ["lost-write"]);
+    }
+
+    #[test]
+    fn node_crash_is_reported_without_rerun() {
+        let scheduler = &mut Scheduler::new(true);
+        run(scheduler, &["node-crash"]);
+        run(scheduler, &["node-crash", "stuck-replica"]);
+        run(scheduler, &[]);
+        assert_eq!(results(scheduler), ["node-crash", "node-crash"]);
     }
 
     #[test]

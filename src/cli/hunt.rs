@@ -5,7 +5,9 @@ use std::time::Duration;
 use clap::Args;
 
 use super::TestArgs;
+use super::findings::FindingsArgs;
 use super::size::size;
+use crate::campaign::Shard;
 
 /// Arguments of `hunt`.
 #[derive(Debug, Args)]
@@ -30,6 +32,13 @@ pub(crate) struct HuntArgs {
     /// The first run of each finding is evicted last.
     #[arg(long, default_value = "2GiB", value_name = "SIZE", value_parser = size, help_heading = "Hunt")]
     pub(crate) keep: u64,
+    /// Run only every Nth seed, starting with the Ith.
+    ///
+    /// Give all N shards the same --seed.
+    #[arg(long, value_name = "I/N", help_heading = "Hunt")]
+    pub(crate) shard: Option<Shard>,
+    #[command(flatten)]
+    pub(crate) findings: FindingsArgs,
     #[command(flatten)]
     pub(crate) test: TestArgs,
 }

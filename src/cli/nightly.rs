@@ -6,7 +6,9 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 
 use super::OutputArgs;
+use super::findings::{FindingsArgs, NotifyArgs};
 use super::size::size;
+use crate::campaign::Shard;
 
 /// Arguments of `nightly`.
 #[derive(Debug, Args)]
@@ -19,7 +21,7 @@ pub(crate) struct NightlyArgs {
     /// Create one with `highwater nightly init`.
     #[arg(value_name = "SUITE.toml")]
     pub(crate) suite: Option<PathBuf>,
-    /// Time budget.
+    /// Time budget. No run starts after it has ended.
     #[arg(long, default_value = "6h", value_name = "TIME", value_parser = crate::plan::durations::duration)]
     pub(crate) budget: Duration,
     /// Maximum number of concurrent runs.
@@ -29,23 +31,30 @@ pub(crate) struct NightlyArgs {
     pub(crate) jobs: Option<u16>,
     /// Seed of the first run, incremented for each later run.
     ///
-    /// Defaults to a random seed, which is printed and recorded.
+    /// Defaults to a random seed, which is printed and recorded. With --shard, defaults to the UTC
+    /// date followed by six zeros.
     #[arg(long, value_name = "N")]
     pub(crate) seed: Option<u64>,
+    /// Run part I of N of the cells and seeds.
+    ///
+    /// Give all shards the same suite and --seed, then run `highwater nightly merge`. A shard is
+    /// stored in DIR/nightly-shard-I-of-N.
+    #[arg(long, value_name = "I/N")]
+    pub(crate) shard: Option<Shard>,
     /// Override a config on every node in every run (repeatable).
     #[arg(long, value_name = "KEY=VALUE")]
     pub(crate) system_config: Vec<String>,
     /// Disk quota for runs that did not pass.
     ///
-    /// Shared by all nightlies. The oldest runs are evicted first.
+    /// Shared by all nightlies. Runs with only known findings are evicted first, then the oldest.
     #[arg(long, default_value = "10GiB", value_name = "SIZE", value_parser = size)]
     pub(crate) keep: u64,
     /// Start a new nightly instead of resuming an unfinished one.
     #[arg(long)]
     pub(crate) new: bool,
-    /// Print the planned runs, then exit.
+    /// Print the planned runs and the cells that cannot run on this host, then exit.
     ///
-    /// Shows the reason for each run and its estimated duration.
+    /// Shows the reason for each run and its estimated duration. Downloads missing Kafka versions.
     #[arg(long)]
     pub(crate) dry_run: bool,
     /// Store the results in DIR/nightly.
@@ -53,6 +62,8 @@ pub(crate) struct NightlyArgs {
     pub(crate) results: PathBuf,
     #[command(flatten)]
     pub(crate) output: OutputArgs,
+    #[command(flatten)]
+    pub(crate) findings: FindingsArgs,
 }
 
 /// Subcommands of `nightly`.
@@ -64,4 +75,29 @@ pub(crate) enum NightlyCommand {
         #[arg(default_value = "nightly.toml", value_name = "FILE")]
         file: PathBuf,
     },
+    /// Combine the shards of a night into one summary, test report and history.
+    Merge(MergeArgs),
+    /// Print the built-in known-issues file.
+    KnownIssues,
+}
+
+/// Arguments of `nightly merge`.
+#[derive(Debug, Args)]
+pub(crate) struct MergeArgs {
+    /// Results directories of the shards, or a directory that contains them.
+    #[arg(required = true, value_name = "DIR")]
+    pub(crate) dirs: Vec<PathBuf>,
+    /// Merge the night with this seed (default: the night of the newest shard).
+    #[arg(long, value_name = "N")]
+    pub(crate) seed: Option<u64>,
+    /// Disk quota for runs that did not pass, shared by all nightlies.
+    #[arg(long, default_value = "10GiB", value_name = "SIZE", value_parser = size)]
+    pub(crate) keep: u64,
+    /// Store the merged night in DIR/nightly, and compare it with the nights there.
+    #[arg(long, default_value = "results", value_name = "DIR")]
+    pub(crate) results: PathBuf,
+    #[command(flatten)]
+    pub(crate) output: OutputArgs,
+    #[command(flatten)]
+    pub(crate) notify: NotifyArgs,
 }

@@ -28,6 +28,9 @@ pub(crate) struct ProveArgs {
     /// Seed for all random choices; default: a new seed, printed and recorded.
     #[arg(long, value_name = "N")]
     pub(crate) seed: Option<u64>,
+    /// Override a config on every node in every run (repeatable).
+    #[arg(long, value_name = "KEY=VALUE", conflicts_with = "resume")]
+    pub(crate) system_config: Vec<String>,
     /// Resume from this proof.json with its original options, retrying bugs that were interrupted
     /// or whose control run failed.
     #[arg(

@@ -213,6 +213,11 @@ fn others() -> Vec<Trial> {
             comparison::scenarios_are_compared_and_reused,
         ),
         trial(
+            "nights::untested_shards_do_not_merge_into_a_passing_night",
+            &[Namespaces],
+            nights::untested_shards_do_not_merge_into_a_passing_night,
+        ),
+        trial(
             "pages::selecting_an_anomaly_shows_its_evidence",
             &[Chromium],
             pages::selecting_an_anomaly_shows_its_evidence,

@@ -1,4 +1,4 @@
-//! Tests that a killed nightly run resumes and reports all its results.
+//! Tests that a killed nightly run resumes and reports all its results, and that shards merge.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -86,4 +86,29 @@ pub(crate) fn killed_nightly_resumes() {
     let junit = fs::read_to_string(dir.join("junit.xml")).expect("a file");
     // Three cells, each with one overall case and one case per class.
     assert!(junit.contains(r#"tests="15" failures="0" errors="0""#), "{junit}");
+}
+
+/// Shards that test nothing merge into a night that names the missing shard and each cell.
+pub(crate) fn untested_shards_do_not_merge_into_a_passing_night() {
+    let test_dir = TestDir::new();
+    fs::write(test_dir.path().join("suite.toml"), SUITE).expect("a suite");
+    let nightly = |args: &str, exit_code| {
+        let mut command = Command::new(PROGRAM);
+        command.current_dir(test_dir.path()).arg("nightly").args(args.split(' '));
+        let output = command.output().expect("the process starts");
+        assert_eq!(output.status.code(), Some(exit_code), "{}", output_text(&output));
+        output_text(&output)
+    };
+    let preview = nightly("suite.toml --budget=1s --shard=2/2 --dry-run", 0);
+    assert!(
+        preview.contains("highwater pause (required)") && !preview.contains("kill"),
+        "{preview}"
+    );
+    nightly("suite.toml --budget=1s --seed=7 --shard=1/2 --results=a", 2);
+    assert!(nightly("merge a b", 2).contains("shard 2/2 is missing"));
+    nightly("suite.toml --budget=1s --seed=7 --shard=2/2 --results=b", 2);
+    assert!(nightly("merge a b", 2).contains("not run: did not fit the budget"));
+    nightly("merge a b --seed=8", 65);
+    let junit = fs::read_to_string(test_dir.path().join("results/nightly/latest/junit.xml"));
+    assert!(junit.expect("a file").contains(r#"tests="5" failures="0" errors="3""#));
 }

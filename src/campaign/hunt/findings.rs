@@ -9,7 +9,8 @@ use checkers::{Class, Validity};
 use cluster::Crashed;
 use serde::Serialize;
 
-use crate::campaign::{Outcome, RunRecord, labels};
+use crate::campaign::known::{IssueStatus, NewFindings, statuses_text};
+use crate::campaign::{Outcome, RunRecord, Shard, labels};
 
 /// The length at which the summary truncates a list. `hunt.json` is complete.
 const MAX_LISTED: usize = 8;
@@ -46,15 +47,23 @@ pub(crate) struct Group {
 pub(crate) struct Findings {
     /// The seed of the first run. Later runs count up from it.
     pub(crate) seed: u64,
-    /// The number of finished runs, without reruns: the sum of the next four fields.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) shard: Option<Shard>,
+    /// The number of finished runs, without reruns: the sum of the next five fields.
     pub(crate) runs: u64,
     pub(crate) valid: u64,
+    pub(crate) known_runs: u64,
     pub(crate) invalid_runs: u64,
     pub(crate) unconfirmed_runs: u64,
     pub(crate) unknown_runs: u64,
     pub(crate) took_ms: u64,
     /// Safety findings and confirmed findings, by the anomalies and checks that occurred together.
     pub(crate) anomalies: BTreeMap<String, Group>,
+    /// The same findings, by signature.
+    pub(crate) new_findings: NewFindings,
+    pub(crate) known_issues: Vec<IssueStatus>,
+    /// Findings that match a known issue, grouped like `anomalies`.
+    pub(crate) known: BTreeMap<String, Group>,
     /// Findings that no rerun reproduced, grouped in the same way.
     pub(crate) unconfirmed: BTreeMap<String, Group>,
     /// Unknown runs, by the checkers that could not decide and the inconclusive checks.
@@ -85,6 +94,7 @@ impl Findings {
         };
         for (groups, findings) in [
             (&mut self.anomalies, &assessment.findings),
+            (&mut self.known, &assessment.known),
             (&mut self.unconfirmed, &assessment.unconfirmed),
         ] {
             if let Some(worst) = findings.iter().min_by_key(|finding| finding.class) {
@@ -95,6 +105,7 @@ impl Findings {
         self.runs += 1;
         match record.outcome {
             Outcome::Passed => self.valid += 1,
+            Outcome::Known => self.known_runs += 1,
             Outcome::Failed => self.invalid_runs += 1,
             _ if record.has_findings() => self.unconfirmed_runs += 1,
             _ => {
@@ -108,11 +119,11 @@ impl Findings {
     }
 
     /// Returns the hunt's verdict: invalid if any run was invalid, valid if at least one run was
-    /// valid and none had an unconfirmed finding, and unknown otherwise.
+    /// valid or known and none had an unconfirmed finding, and unknown otherwise.
     pub(crate) const fn validity(&self) -> Validity {
         if self.invalid_runs > 0 {
             Validity::False
-        } else if self.valid > 0 && self.unconfirmed_runs == 0 {
+        } else if self.valid + self.known_runs > 0 && self.unconfirmed_runs == 0 {
             Validity::True
         } else {
             Validity::Unknown
@@ -121,8 +132,13 @@ impl Findings {
 
     /// Formats the number of runs with each result.
     pub(crate) fn counts(&self) -> String {
+        let known = if self.known_runs > 0 {
+            format!("{} known, ", self.known_runs)
+        } else {
+            String::new()
+        };
         format!(
-            "{} valid, {} invalid, {} unconfirmed, {} unknown",
+            "{} valid, {known}{} invalid, {} unconfirmed, {} unknown",
             self.valid, self.invalid_runs, self.unconfirmed_runs, self.unknown_runs
         )
     }
@@ -134,6 +150,9 @@ pub(crate) fn text(findings: &Findings) -> String {
     let seconds = findings.took_ms as f64 / 1000.0;
     let mut text =
         format!("{runs} runs in {seconds:.0} s, from seed {seed}: {}\n", findings.counts());
+    if let Some(shard) = findings.shard {
+        let _ = writeln!(text, "shard {shard}");
+    }
     if let Some(reason) = &findings.ended_early {
         let _ = writeln!(text, "ended early: {reason}");
     }
@@ -141,6 +160,7 @@ pub(crate) fn text(findings: &Findings) -> String {
         ("INVALID", &findings.anomalies, usize::MAX),
         ("UNCONFIRMED: seen once, not reproduced by a rerun", &findings.unconfirmed, usize::MAX),
         ("UNKNOWN: most frequent reasons first", &findings.unknown, MAX_LISTED),
+        ("KNOWN", &findings.known, MAX_LISTED),
     ] {
         if !groups.is_empty() {
             let _ = writeln!(text, "\n{title}");
@@ -152,6 +172,13 @@ pub(crate) fn text(findings: &Findings) -> String {
             let _ = writeln!(text, "  and {} more in hunt.json", groups.len() - max);
         }
     }
+    if !findings.new_findings.0.is_empty() {
+        text.push_str("\nnew findings\n");
+    }
+    for finding in &findings.new_findings.0 {
+        let _ = write!(text, "  {}\n{}", finding.title(), finding.entry_text());
+    }
+    text.push_str(&statuses_text(&findings.known_issues));
     if !evicted.is_empty() {
         let seeds = evicted.iter().map(|run| run.file_name().unwrap_or_default().to_string_lossy());
         let _ = writeln!(text, "\nevicted for lack of space (see --keep): seeds {}", list(seeds));
@@ -320,6 +347,8 @@ evicted for lack of space (see --keep): seeds 3
     fn hunt_is_valid_only_with_a_valid_run_and_no_finding() {
         assert_eq!(findings([]).validity(), Validity::Unknown);
         assert_eq!(findings([unknown("timeout", "")]).validity(), Validity::Unknown);
+        let known = RunRecord { outcome: Outcome::Known, ..record(&[]) };
+        assert_eq!(findings([known]).validity(), Validity::True);
         for (other, expected) in [
             (unknown("timeout", ""), Validity::True),
             (rerun(&["stuck-hw"], &[]), Validity::Unknown),

@@ -7,7 +7,10 @@ use std::time::{Duration, Instant};
 use tracing::info;
 
 use super::findings::{Findings, Origin, crashes};
-use crate::campaign::{Archive, Job, Outcome, Priority, RunRecord, Runner, Timeout, command_line};
+use crate::campaign::known::{KnownIssues, Sighting, statuses};
+use crate::campaign::{
+    Archive, Job, Outcome, Priority, Release, RunRecord, Runner, Shard, Timeout, command_line,
+};
 use crate::plan::durations::as_millis;
 use crate::process::exit::Failure;
 use crate::process::interrupt::Interrupts;
@@ -22,6 +25,11 @@ const MIN_FREE_BYTES: u64 = 256 << 20;
 pub(crate) struct Hunt {
     /// The seed of the first run.
     pub(crate) seed: u64,
+    pub(crate) shard: Option<Shard>,
+    /// The value of `--system`.
+    pub(crate) system: String,
+    pub(crate) release: Release,
+    pub(crate) known: KnownIssues,
     /// The time budget. Except for reruns, a run starts only if it is expected to end within it.
     pub(crate) budget: Duration,
     /// The maximum number of concurrent runs.
@@ -51,24 +59,28 @@ impl Hunt {
 /// # Errors
 /// No cluster can be started, or the rig failed.
 pub(crate) async fn hunt(hunt: &Hunt, interrupts: &Interrupts) -> Result<Findings, Failure> {
-    let mut runner = Runner::adaptive(hunt.jobs, interrupts).await;
+    let mut runner =
+        Runner::adaptive(hunt.jobs, interrupts).await.with_known_issues(hunt.known.clone());
     let mut archive = Archive::new(hunt.keep_bytes);
-    let mut findings = Findings { seed: hunt.seed, ..Findings::default() };
-    let mut seeds = hunt.seed..=u64::MAX;
+    let mut findings = Findings { seed: hunt.seed, shard: hunt.shard, ..Findings::default() };
+    let mut seeds = hunt.shard.unwrap_or(Shard::WHOLE).seeds(hunt.seed);
+    let mut is_first = true;
+    let mut with_known = Vec::new();
     let mut longest_run = hunt.time_limit;
     let mut had_cluster = false;
     let started = Instant::now();
     let mut last_progress = started;
     loop {
         let source = || {
-            let is_first = *seeds.start() == hunt.seed;
             if !is_first && started.elapsed() + longest_run > hunt.budget {
                 return None;
             }
             let reserved = archive.reserve(&hunt.results, MIN_FREE_BYTES);
             findings.ended_early = reserved.as_ref().err().map(ToString::to_string);
             reserved.ok()?;
-            seeds.next().map(|seed| (seed, hunt.job(seed)))
+            is_first = false;
+            let seed = seeds.take();
+            Some((seed, hunt.job(seed)))
         };
         let Some((seed, record)) = runner.next(source).await? else { break };
         longest_run = longest_run.max(record.took);
@@ -79,7 +91,10 @@ pub(crate) async fn hunt(hunt: &Hunt, interrupts: &Interrupts) -> Result<Finding
         }
         let command = command_line(&hunt.job(seed).args);
         let origin = Origin { seed, command, after_ms: as_millis(started.elapsed()) };
-        store_result(&record, &origin, &mut findings, &mut archive).await;
+        store_result(hunt, &record, &origin, &mut findings, &mut archive).await;
+        if !record.assessment.known.is_empty() {
+            with_known.push(record.assessment);
+        }
         if hunt.stop_at.is_some_and(|max| findings.anomalies.len() >= max) {
             runner.cancel();
         }
@@ -88,6 +103,8 @@ pub(crate) async fn hunt(hunt: &Hunt, interrupts: &Interrupts) -> Result<Finding
             info!("{} runs: {}", findings.runs, findings.counts());
         }
     }
+    let tested = Vec::from_iter((findings.runs > findings.unknown_runs).then_some(&hunt.release));
+    findings.known_issues = statuses(&hunt.known, &tested, &Vec::from_iter(&with_known), &[]);
     findings.took_ms = as_millis(started.elapsed());
     findings.evicted = archive.into_evicted();
     Ok(findings)
@@ -95,6 +112,7 @@ pub(crate) async fn hunt(hunt: &Hunt, interrupts: &Interrupts) -> Result<Finding
 
 /// Counts a run, then archives or deletes its directory.
 async fn store_result(
+    hunt: &Hunt,
     record: &RunRecord,
     origin: &Origin,
     findings: &mut Findings,
@@ -107,7 +125,10 @@ async fn store_result(
         return;
     }
     add_crash_points(findings, &record.dir);
-    let is_new = findings.add(record, origin);
+    let causes_before = findings.new_findings.0.len();
+    let run = Sighting { system: &hunt.system, command: &origin.command, dir: &record.dir };
+    findings.new_findings.add(&record.assessment.findings, run);
+    let is_new = findings.add(record, origin) || findings.new_findings.0.len() > causes_before;
     if record.outcome == Outcome::Passed {
         let _ = fs::remove_dir_all(&record.dir);
         return;

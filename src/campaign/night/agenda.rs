@@ -2,12 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use super::cell::{Cell, Kind};
 use super::entry::{Entry, Why};
-use super::suite::{Cell, Kind};
-use crate::campaign::Outcome;
+use crate::campaign::{Outcome, Seeds, labels};
 
 /// Maximum number of failed seeds that are rerun per cell.
 const FAILED_SEEDS: usize = 2;
+/// Maximum number of extra runs for a required cell whose runs are inconclusive.
+const MAX_RETRIES: u8 = 2;
 
 /// A scheduled run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,30 +31,68 @@ pub(crate) struct Agenda {
     expected_ms: Vec<u64>,
     /// Cells that cannot be run here.
     off: BTreeSet<usize>,
-    next_seed: u64,
+    /// The extra runs left for each cell. Zero once it has a verdict.
+    retries: Vec<u8>,
+    seeds: Seeds,
+    /// The seeds of the first pass and of the runs before a resume.
+    used: BTreeSet<u64>,
 }
 
 impl Agenda {
-    /// Creates the agenda of a nightly whose first seed is `seed`. `nights` holds the earlier
-    /// nightlies, newest first, and `done` holds the runs finished before a resume.
-    pub(crate) fn new(cells: &[Cell], nights: &[Vec<Entry>], done: &[Entry], seed: u64) -> Self {
+    /// Creates the agenda of a nightly. `nights` holds the earlier nightlies, newest first, and
+    /// `done` holds the runs finished before a resume.
+    pub(super) fn new(
+        cells: &[Cell],
+        nights: &[Vec<Entry>],
+        done: &[Entry],
+        mut seeds: Seeds,
+    ) -> Self {
         let expected_ms: Vec<u64> = cells.iter().map(|cell| expected_ms(cell, nights)).collect();
+        let first = first(cells, nights, &mut seeds, &expected_ms);
+        let retries = |cell: &Cell| if cell.info.optional { 0 } else { MAX_RETRIES };
         let mut agenda = Self {
-            first: first(cells, nights, seed, &expected_ms).into(),
+            used: first.iter().map(|it| it.seed).chain(done.iter().map(|it| it.seed)).collect(),
+            first: first.into(),
             spent_ms: cells.iter().map(|cell| (cell.kind == Kind::Test).then_some(0)).collect(),
             expected_ms,
-            off: BTreeSet::new(),
-            next_seed: seed + cells.len() as u64,
+            off: (0..cells.len()).filter(|cell| cells[*cell].info.unsupported.is_some()).collect(),
+            retries: cells.iter().map(retries).collect(),
+            seeds,
         };
         for entry in done {
-            let Some(cell) = cells.iter().position(|cell| cell.name == entry.cell) else {
+            let Some(cell) = cells.iter().position(|cell| cell.name() == entry.cell) else {
                 continue;
             };
             agenda.spend(cell, entry.took_ms);
             agenda.first.retain(|planned| (planned.cell, planned.seed) != (cell, entry.seed));
-            agenda.next_seed = agenda.next_seed.max(entry.seed + 1);
+            agenda.record(cell, entry.outcome);
         }
         agenda
+    }
+
+    /// Schedules a retry if a required cell still has no verdict. Drops a cell whose cluster did
+    /// not start once it has no retries left.
+    pub(super) fn record(&mut self, cell: usize, outcome: Outcome) {
+        self.first.retain(|planned| (planned.cell, planned.why) != (cell, Why::NoVerdict));
+        if outcome.is_judged() {
+            self.retries[cell] = 0;
+        } else if self.retries[cell] > 0 {
+            self.retries[cell] -= 1;
+            let retry = self.with_fresh_seed(cell, Why::NoVerdict);
+            // Queue it after the other required cells that lack a verdict.
+            let last = self.first.iter().rposition(|planned| self.retries[planned.cell] > 0);
+            self.first.insert(last.map_or(0, |last| last + 1), retry);
+        } else if outcome == Outcome::Unavailable {
+            self.off.insert(cell);
+        }
+    }
+
+    fn with_fresh_seed(&mut self, cell: usize, why: Why) -> Planned {
+        let mut seed = self.seeds.take();
+        while self.used.contains(&seed) {
+            seed = self.seeds.take();
+        }
+        Planned { cell, seed, why, expected_ms: self.expected_ms[cell] }
     }
 
     /// Returns the next run that is expected to finish within `left_ms`.
@@ -69,10 +109,8 @@ impl Agenda {
             Some((spent.as_ref().filter(|_| fits)?, cell))
         });
         let (_, cell) = fresh.min()?;
-        let (seed, expected_ms) = (self.next_seed, self.expected_ms[cell]);
-        self.next_seed += 1;
-        self.spend(cell, expected_ms);
-        Some(Planned { cell, seed, why: Why::Fresh, expected_ms })
+        self.spend(cell, self.expected_ms[cell]);
+        Some(self.with_fresh_seed(cell, Why::Fresh))
     }
 
     /// Excludes `cells` from further scheduling.
@@ -87,39 +125,51 @@ impl Agenda {
     }
 }
 
-/// Plans the first pass over all cells: recent failures with their seeds, then new cells, then the
-/// least recently run.
-fn first(cells: &[Cell], nights: &[Vec<Entry>], seed: u64, expected_ms: &[u64]) -> Vec<Planned> {
+/// Plans the first pass over all cells: recent failures with their seeds, then required cells, then
+/// optional ones. Within each group, new cells run first, then the least recently run.
+fn first(
+    cells: &[Cell],
+    nights: &[Vec<Entry>],
+    seeds: &mut Seeds,
+    expected_ms: &[u64],
+) -> Vec<Planned> {
     let mut planned = Vec::new();
-    for (cell, Cell { name, .. }) in cells.iter().enumerate() {
-        let of_cell = |night: &Vec<Entry>| night.iter().any(|entry| entry.cell == *name);
+    for (cell, Cell { info, .. }) in cells.iter().enumerate() {
+        let (name, group) = (&info.name, 1 + u8::from(info.optional));
+        let ran = |entry: &Entry| entry.cell == *name && entry.outcome != Outcome::Unavailable;
+        let of_cell = |night: &Vec<Entry>| night.iter().any(ran);
         let last = nights.iter().position(of_cell);
         let failed = last.map_or_else(Vec::new, |last| failed_seeds(&nights[last], name));
-        let fresh = seed + cell as u64;
+        let fresh = seeds.take();
         let expected_ms = expected_ms[cell];
         let mut plan = |seed, why, order: (u8, usize)| {
             planned.push((order, Planned { cell, seed, why, expected_ms }));
         };
         match last {
-            None => plan(fresh, Why::New, (1, 0)),
+            None => plan(fresh, Why::New, (group, 0)),
             Some(_) if !failed.is_empty() => {
                 for seed in failed {
                     plan(seed, Why::FailedLately, (0, 0));
                 }
             }
-            Some(age) => plan(fresh, Why::Oldest, (2, usize::MAX - age)),
+            Some(age) => plan(fresh, Why::Oldest, (group, usize::MAX - age)),
         }
     }
     planned.sort_by_key(|(order, _)| *order);
     planned.into_iter().map(|(_, planned)| planned).collect()
 }
 
-/// Returns the seeds with which `cell` failed, one per distinct set of anomalies.
+/// Returns the seeds with which `cell` had a finding, one per distinct set, confirmed ones first.
 fn failed_seeds(night: &[Entry], cell: &str) -> Vec<u64> {
-    let failed = night.iter().filter(|one| one.cell == cell && one.outcome == Outcome::Failed);
-    let by_anomalies: BTreeMap<&[String], u64> =
-        failed.map(|one| (one.anomalies.as_slice(), one.seed)).collect();
-    by_anomalies.into_values().take(FAILED_SEEDS).collect()
+    let runs = night.iter().filter(|entry| entry.cell == cell);
+    let failed = runs.filter(|entry| entry.outcome == Outcome::Failed || entry.is_unconfirmed());
+    let by_findings: BTreeMap<_, u64> = failed
+        .map(|it| ((it.precedence(), &it.anomalies, labels(&it.assessment.unconfirmed)), it.seed))
+        .collect();
+    let mut seeds: Vec<u64> = by_findings.into_values().take(FAILED_SEEDS).collect();
+    // Shards that share a cell can report the same seed.
+    seeds.dedup();
+    seeds
 }
 
 /// Returns the mean duration of the cell's earlier runs, or a default if there are none.
@@ -127,11 +177,11 @@ fn expected_ms(cell: &Cell, nights: &[Vec<Entry>]) -> u64 {
     let took: Vec<u64> = nights
         .iter()
         .flatten()
-        .filter(|entry| entry.cell == cell.name && entry.outcome != Outcome::Unavailable)
+        .filter(|entry| entry.cell == cell.name() && entry.outcome != Outcome::Unavailable)
         .map(|entry| entry.took_ms)
         .collect();
     if !took.is_empty() {
-        return took.iter().sum::<u64>() / took.len() as u64;
+        return (took.iter().sum::<u64>() / took.len() as u64).max(1);
     }
     if cell.kind == Kind::Bug { 60_000 } else { cell.system_kind().tuning().typical_run_ms }
 }
@@ -140,6 +190,7 @@ fn expected_ms(cell: &Cell, nights: &[Vec<Entry>]) -> u64 {
 mod tests {
     use super::super::suite::cells;
     use super::*;
+    use crate::campaign::Shard;
 
     fn suite() -> Vec<Cell> {
         let text = "systems = [\"highwater\"]\nscenarios = [\"calm\"]\n[faults]\na = \"\"\nb = \"\"\nc = \"\"";
@@ -152,7 +203,7 @@ mod tests {
 
     fn next_runs(agenda: &mut Agenda, cells: &[Cell], count: usize) -> Vec<(String, u64, Why)> {
         let next = (0..count).map_while(|_| agenda.next(1_000_000));
-        next.map(|one| (cells[one.cell].name.clone(), one.seed, one.why)).collect()
+        next.map(|one| (cells[one.cell].info.name.clone(), one.seed, one.why)).collect()
     }
 
     #[test]
@@ -163,7 +214,7 @@ mod tests {
             entry("highwater b", 6, Outcome::Failed, 20_000),
         ];
         let before = vec![entry("highwater scenario calm", 1, Outcome::Passed, 8_000)];
-        let mut agenda = Agenda::new(&cells, &[last, before], &[], 100);
+        let mut agenda = Agenda::new(&cells, &[last, before], &[], Shard::WHOLE.seeds(100));
         let order = next_runs(&mut agenda, &cells, 7);
         let expected = [
             ("highwater b", 6, Why::FailedLately),
@@ -185,16 +236,40 @@ mod tests {
             entry("highwater a", 100, Outcome::Passed, 30_000),
             entry("highwater b", 101, Outcome::Passed, 30_000),
         ];
-        let mut agenda = Agenda::new(&cells, &[], &done, 100);
+        let mut agenda = Agenda::new(&cells, &[], &done, Shard::WHOLE.seeds(100));
         let seeds: Vec<u64> = next_runs(&mut agenda, &cells, 6).iter().map(|one| one.1).collect();
         assert_eq!(seeds[..2], [102, 103]);
         assert!(seeds.iter().all(|seed| ![100, 101].contains(seed)), "{seeds:?}");
     }
 
     #[test]
+    fn resumed_shard_keeps_to_its_seeds_after_repeating_a_failed_one() {
+        let (cells, failed) = (suite(), vec![entry("highwater a", 5000, Outcome::Failed, 1)]);
+        let seeds = "2/3".parse::<Shard>().unwrap().seeds(0);
+        let mut agenda = Agenda::new(&cells, std::slice::from_ref(&failed), &failed, seeds);
+        let seeds = Vec::from_iter(next_runs(&mut agenda, &cells, 5).iter().map(|run| run.1));
+        assert_eq!(seeds, [4, 7, 10, 13, 16]);
+    }
+
+    #[test]
+    fn required_cell_is_retried_twice_before_optional_cells_unless_it_has_a_verdict() {
+        let text = "systems=['highwater']\nscenarios=['calm']\n[[optional]]\nfaults='default'";
+        let cells = cells(text, &[]).unwrap();
+        for (outcome, expected) in
+            [(Outcome::Unknown, [1, 1, 1, 0]), (Outcome::Known, [1, 0, 0, 0])]
+        {
+            let mut agenda = Agenda::new(&cells, &[], &[], Shard::WHOLE.seeds(0));
+            for cell in expected {
+                assert_eq!(agenda.next(u64::MAX).unwrap().cell, cell);
+                agenda.record(cell, outcome);
+            }
+        }
+    }
+
+    #[test]
     fn excluded_cells_and_runs_over_budget_are_not_scheduled() {
         let cells = suite();
-        let mut agenda = Agenda::new(&cells, &[], &[], 1);
+        let mut agenda = Agenda::new(&cells, &[], &[], Shard::WHOLE.seeds(1));
         assert_eq!(agenda.next(29_999), None);
         agenda.leave_out([0, 1, 3]);
         let all = next_runs(&mut agenda, &cells, 3);

@@ -7,11 +7,13 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 use serde::{Deserialize, Serialize};
 
-use crate::campaign::{Assessment, Outcome};
+use crate::campaign::{Assessment, Outcome, Priority};
 use crate::report::figures::Figures;
 use crate::run::store::{read_json, write_json};
 
 const FILE: &str = "entry.json";
+/// The key in [`Assessment::reasons`] of a cell that was not started.
+pub(super) const SKIPPED: &str = "skipped";
 
 /// Why a run was chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,6 +25,8 @@ pub(crate) enum Why {
     New,
     /// The cell is the least recently run.
     Oldest,
+    /// The cell has had only inconclusive runs tonight.
+    NoVerdict,
     /// An additional seed that uses the remaining budget.
     Fresh,
 }
@@ -34,6 +38,7 @@ impl Why {
             Self::FailedLately => "failed with this seed lately",
             Self::New => "new",
             Self::Oldest => "not run for the longest time",
+            Self::NoVerdict => "no verdict yet",
             Self::Fresh => "a fresh seed",
         }
     }
@@ -81,10 +86,29 @@ impl Entry {
         match self.outcome {
             Outcome::Failed => 0,
             Outcome::Unknown if self.is_unconfirmed() => 1,
-            Outcome::Passed => 2,
-            Outcome::Unknown => 3,
-            Outcome::Unavailable => 4,
+            Outcome::Known => 2,
+            Outcome::Passed => 3,
+            Outcome::Unknown => 4,
+            Outcome::Unavailable => 5,
         }
+    }
+
+    /// Compares by precedence, then by the class of the most severe finding.
+    pub(super) fn is_worse_than(&self, other: &Self) -> bool {
+        let key = |entry: &Self| {
+            let class = entry.assessment.worst().map(|finding| finding.class);
+            (entry.precedence(), class.is_none(), class)
+        };
+        key(self) < key(other)
+    }
+
+    /// Returns true if the entry only records why its cell was not started.
+    pub(crate) fn is_skipped(&self) -> bool {
+        self.assessment.reasons.contains_key(SKIPPED)
+    }
+
+    pub(super) fn priority(&self) -> Priority {
+        if self.outcome == Outcome::Known { Priority::Low } else { Priority::Normal }
     }
 
     /// Returns the directory that shows the most severe finding, relative to the night's.
@@ -148,6 +172,17 @@ mod tests {
         let entry = Entry { assessment, ..Entry::example("a", Outcome::Failed) };
         let json = serde_json::to_string(&entry).unwrap();
         assert_eq!(serde_json::from_str::<Entry>(&json).unwrap(), entry);
+    }
+
+    #[test]
+    fn entry_with_a_known_finding_is_read() {
+        let known = r#""known", "known": [{"anomaly": "lost-write", "class": "safety",
+            "example": "", "signature": {"id": "a.b", "system": "kafka", "version": "4.4.0"}}]"#;
+        let entry: Entry = serde_json::from_str(&FORMAT_1.replace(r#""failed""#, known)).unwrap();
+        assert_eq!(
+            (entry.outcome, entry.assessment.known[0].cause()),
+            (Outcome::Known, Some("a.b"))
+        );
     }
 
     #[test]

@@ -1,13 +1,15 @@
 //! Formats a night as `JUnit` XML. Each cell has one test case for its overall result, one per
-//! class, and one per check that failed or was inconclusive.
+//! class, and one per check that failed or was inconclusive. Known findings and shards have cases
+//! of their own.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use checkers::{Class, Validity};
 
 use super::entry::Entry;
 use super::summary::{CellLine, Summary};
+use super::untested::Untested;
 use crate::campaign::{Finding, Outcome};
 
 /// The number of problems that the body of one test case describes.
@@ -36,6 +38,10 @@ impl Problem {
         let details = format!("seed {}: {message}\nagain: {}", run.seed, run.command);
         Self { element, kind: kind.to_owned(), message, details }
     }
+
+    fn without_run(element: Element, kind: &str, message: String) -> Self {
+        Self { element, kind: kind.to_owned(), details: message.clone(), message }
+    }
 }
 
 struct Case {
@@ -47,16 +53,16 @@ struct Case {
 }
 
 impl Case {
-    fn new(line: &CellLine<'_>, name: String, mut problems: Vec<Problem>) -> Self {
+    fn new(system: &str, name: String, mut problems: Vec<Problem>) -> Self {
         problems.sort_by_key(|problem| problem.element);
         // Replace dots, because report viewers treat them as package separators.
-        Self { classname: line.system.replace('.', "_"), name, took_ms: 0, problems }
+        Self { classname: system.replace('.', "_"), name, took_ms: 0, problems }
     }
 }
 
 /// Formats the whole document.
 pub(crate) fn junit(summary: &Summary<'_>) -> String {
-    let cases: Vec<Case> = summary.cells.iter().flat_map(|line| cases(summary, line)).collect();
+    let cases = all_cases(summary);
     let count = |element: Element| {
         let worst = cases.iter().filter_map(|case| case.problems.first());
         worst.filter(|problem| problem.element == element).count()
@@ -80,6 +86,56 @@ pub(crate) fn junit(summary: &Summary<'_>) -> String {
     text
 }
 
+fn all_cases(summary: &Summary<'_>) -> Vec<Case> {
+    // An unconfirmed finding is an error even in an optional cell.
+    let (detailed, others): (Vec<_>, Vec<_>) =
+        summary.cells.iter().partition(|line| line.outcome.is_judged() || line.unconfirmed > 0);
+    let mut all: Vec<Case> = detailed.iter().flat_map(|line| cases(summary, line)).collect();
+    for untested in &summary.untested {
+        let is_same = |line: &&CellLine<'_>| line.name == untested.cell.name;
+        let line = others.iter().copied().find(is_same);
+        match line.filter(|line| line.started() > 0 && !untested.cell.optional) {
+            Some(line) => all.extend(cases(summary, line)),
+            None if detailed.iter().any(is_same) => {}
+            None => all.push(untested_case(untested)),
+        }
+    }
+    let night_case = |name: String, error: Option<String>| {
+        let problem = error.map(|it| Problem::without_run(Element::Error, "incomplete", it));
+        Case::new("nightly", name, Vec::from_iter(problem))
+    };
+    all.extend(summary.shards.iter().map(|it| {
+        night_case(format!("shard {}", it.shard), (!it.is_finished()).then(|| it.describe()))
+    }));
+    if detailed.is_empty() && summary.untested.iter().all(|it| it.cell.optional) {
+        all.push(night_case("any cell".to_owned(), Some("no run reached a verdict".to_owned())));
+    }
+    all
+}
+
+fn untested_case(untested: &Untested<'_>) -> Case {
+    let element = if untested.cell.optional { Element::Skipped } else { Element::Error };
+    let message = format!("{} ({})", untested.describe(), untested.last_result());
+    let problem = Problem::without_run(element, untested.status, message);
+    Case::new(&untested.cell.system, untested.cell.name.clone(), vec![problem])
+}
+
+/// Returns a skipped case for each signature among the known findings.
+fn known_cases(line: &CellLine<'_>) -> Vec<Case> {
+    let mut by_signature: BTreeMap<&str, Vec<Problem>> = BTreeMap::new();
+    for run in &line.runs {
+        for finding in &run.assessment.known {
+            let Some(signature) = &finding.signature else { continue };
+            let message = format!("known {}: {}", finding.label(), finding.example);
+            let problem = Problem::new(Element::Skipped, "", message, run);
+            by_signature.entry(&signature.id).or_default().push(problem);
+        }
+    }
+    let case =
+        |(id, problems)| Case::new(&line.system, format!("{} [known {id}]", line.name), problems);
+    by_signature.into_iter().map(case).collect()
+}
+
 fn cases(summary: &Summary<'_>, line: &CellLine<'_>) -> Vec<Case> {
     let mut checks = BTreeSet::new();
     for Entry { assessment, .. } in &line.runs {
@@ -90,17 +146,19 @@ fn cases(summary: &Summary<'_>, line: &CellLine<'_>) -> Vec<Case> {
     let mut cases = vec![cell_case(summary, line)];
     cases.extend(line.classes.keys().map(|class| class_case(summary, line, *class)));
     cases.extend(checks.into_iter().map(|id| check_case(summary, line, id)));
+    cases.extend(known_cases(line));
     cases
 }
 
 fn cell_case(summary: &Summary<'_>, line: &CellLine<'_>) -> Case {
     let problem = |run: &&Entry| {
         let (element, kind) = match run.outcome {
-            Outcome::Passed => return None,
+            Outcome::Passed | Outcome::Known => return None,
             Outcome::Failed => (Element::Failure, run.anomalies.join(", ")),
             Outcome::Unknown if run.is_unconfirmed() => (Element::Error, "unconfirmed".to_owned()),
-            Outcome::Unknown => (Element::Error, "unknown".to_owned()),
-            Outcome::Unavailable => (Element::Skipped, String::new()),
+            Outcome::Unknown | Outcome::Unavailable => {
+                (Element::Error, run.outcome.name().to_owned())
+            }
         };
         let mut problem = Problem::new(element, &kind, run.detail.clone(), run);
         let _ = write!(problem.details, "\nfiles: {}", summary.dir.join(run.evidence()).display());
@@ -108,7 +166,7 @@ fn cell_case(summary: &Summary<'_>, line: &CellLine<'_>) -> Case {
     };
     let worst = line.runs.iter().filter(|run| run.precedence() == line.worst.precedence());
     let problems = worst.filter_map(problem).collect();
-    Case { took_ms: line.took_ms, ..Case::new(line, line.name.to_owned(), problems) }
+    Case { took_ms: line.took_ms, ..Case::new(&line.system, line.name.to_owned(), problems) }
 }
 
 fn class_case(summary: &Summary<'_>, line: &CellLine<'_>, class: Class) -> Case {
@@ -121,11 +179,14 @@ fn class_case(summary: &Summary<'_>, line: &CellLine<'_>, class: Class) -> Case 
             if valid == Validity::False {
                 Problem::new(Element::Failure, &run.anomalies.join(", "), run.detail.clone(), run)
             } else {
-                Problem::new(Element::Error, "unknown", run.assessment.reason(), run)
+                // A scenario that shows its expected anomalies passes without class results.
+                let element =
+                    if line.outcome == Outcome::Passed { Element::Skipped } else { Element::Error };
+                Problem::new(element, "unknown", run.assessment.reason(), run)
             }
         }));
     }
-    Case::new(line, format!("{} [{class}]", line.name), problems)
+    Case::new(&line.system, format!("{} [{class}]", line.name), problems)
 }
 
 fn check_case(summary: &Summary<'_>, line: &CellLine<'_>, id: &str) -> Case {
@@ -134,12 +195,13 @@ fn check_case(summary: &Summary<'_>, line: &CellLine<'_>, id: &str) -> Case {
     for run in &line.runs {
         let Some(check) = run.assessment.inconclusive.get(id) else { continue };
         // Report the check as skipped if its class passed, because an error would fail the CI job.
-        let class_passed = line.classes.get(&check.class) == Some(&Validity::True);
+        let class_passed = line.classes.get(&check.class) == Some(&Validity::True)
+            || line.outcome == Outcome::Passed;
         let element = if class_passed { Element::Skipped } else { Element::Error };
         let reason = check.reason.clone().unwrap_or_default();
         problems.push(Problem::new(element, "inconclusive", reason, run));
     }
-    Case::new(line, format!("{} [check {id}]", line.name), problems)
+    Case::new(&line.system, format!("{} [check {id}]", line.name), problems)
 }
 
 /// Returns a failure for each selected finding, or an error if it is unconfirmed.

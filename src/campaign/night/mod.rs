@@ -3,25 +3,47 @@
 //!
 //! | file | purpose | pure |
 //! |---|---|---|
-//! | `suite.rs` | expands a suite file into cells | yes |
+//! | `suite.rs`, `selector.rs` | expand a suite file into cells | read scenario files |
+//! | `cell.rs` | one cell, and the cells of a shard | yes |
+//! | `host.rs` | the cells that cannot run on this host | no |
 //! | `agenda.rs` | chooses the next run | yes |
 //! | `run.rs` | executes runs concurrently | no |
 //! | `entry.rs` | the stored result of one run | except for file I/O |
+//! | `store.rs` | stored nights: resuming, history and quota | no |
+//! | `shards.rs` | chooses among the attempts of a shard | yes |
+//! | `merge.rs` | copies shards into one night | no |
 //! | `news.rs` | changes since earlier nightlies | yes |
-//! | `summary.rs` | text, Markdown and JSON summaries | yes |
-//! | `junit.rs` | `JUnit` XML report | yes |
+//! | `untested.rs` | cells without a verdict | yes |
+//! | `summary.rs` | the result of a night | yes |
+//! | `terminal.rs`, `markdown.rs`, `junit.rs` | format a summary | yes |
 
 mod agenda;
+mod cell;
 mod entry;
+mod host;
 mod junit;
+mod markdown;
+mod merge;
 mod news;
 mod run;
+mod selector;
+mod shards;
+mod store;
 mod suite;
 mod summary;
+mod terminal;
+#[cfg(test)]
+mod tests;
+mod untested;
 
-pub(crate) use agenda::Agenda;
+pub(crate) use cell::{Cell, cells_of_shard};
 pub(crate) use entry::{Entry, entries};
+pub(crate) use host::blocked_cells;
 pub(crate) use junit::junit;
+pub(crate) use markdown::markdown;
+pub(crate) use merge::merge;
 pub(crate) use run::{Night, run};
-pub(crate) use suite::{BUILT_IN, Cell, cells};
-pub(crate) use summary::{Frame, Summary, markdown, summary, text};
+pub(crate) use store::{Manifest, SUMMARY_FILE, Store, subdirectories};
+pub(crate) use suite::{BUILT_IN, Suite};
+pub(crate) use summary::{Frame, Summary, summary};
+pub(crate) use terminal::{progress, text};

@@ -3,17 +3,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
+use anyhow::Context as _;
 use tokio::task::spawn_blocking;
 use tracing::info;
 
 use super::agenda::{Agenda, Planned};
-use super::entry::Entry;
-use super::suite::{Cell, Kind};
+use super::cell::{Cell, Kind};
+use super::entry::{Entry, SKIPPED, Why};
+use super::store::{Manifest, subdirectories};
 use crate::campaign::comparison::sample;
 use crate::campaign::{
-    Archive, Job, Outcome, Priority, RunRecord, Runner, Timeout, default_jobs, strip,
+    Archive, Assessment, Job, Outcome, RunRecord, Runner, Shard, Timeout, command_line,
+    default_jobs, labels, strip,
 };
 use crate::plan::durations::as_millis;
 use crate::plan::system::SystemKind;
@@ -28,19 +31,35 @@ const MIN_FREE_BYTES: u64 = 2 << 30;
 /// The parameters of a new or resumed nightly.
 #[derive(Debug)]
 pub(crate) struct Night {
-    pub(crate) dir: PathBuf,
+    pub(crate) manifest: Manifest,
+    /// The cells of this shard.
     pub(crate) cells: Vec<Cell>,
+    /// The reason why this host cannot run a cell, by index.
+    pub(crate) blocked: BTreeMap<usize, String>,
     /// The entries of earlier nightlies, newest first.
     pub(crate) nights: Vec<Vec<Entry>>,
-    /// Directories of earlier runs that count against the disk quota, oldest first.
-    pub(crate) kept: Vec<PathBuf>,
-    /// Seed of the first run.
-    pub(crate) seed: u64,
-    pub(crate) budget_ms: u64,
+    /// The runs that finished before a resume, in completion order.
+    pub(crate) done: Vec<Entry>,
     /// Maximum number of concurrent runs of the in-repo broker.
     pub(crate) jobs: usize,
-    /// Total disk quota for runs that did not pass.
-    pub(crate) keep_bytes: u64,
+}
+
+impl Night {
+    pub(crate) fn agenda(&self) -> Agenda {
+        let seeds = self.manifest.shard.unwrap_or(Shard::WHOLE).seeds(self.manifest.seed);
+        let mut agenda = Agenda::new(&self.cells, &self.nights, &self.done, seeds);
+        agenda.leave_out(self.blocked.keys().copied());
+        agenda
+    }
+
+    /// Returns the budget that remains at the start or resume.
+    pub(crate) fn left_ms(&self) -> u64 {
+        self.manifest.budget_ms.saturating_sub(self.resumed_at_ms())
+    }
+
+    fn resumed_at_ms(&self) -> u64 {
+        self.done.last().map_or(0, |entry| entry.ended_ms)
+    }
 }
 
 /// The result of a nightly.
@@ -58,33 +77,43 @@ pub(crate) struct Over {
     pub(crate) interrupted: bool,
 }
 
-/// Runs the rest of `night`, and calls `on_entry` with each result.
+/// Runs the rest of `night` in `night_dir`. After each run, calls `on_entry` with all results.
 ///
 /// # Errors
 /// The rig itself failed.
 pub(crate) async fn run(
     night: &Night,
-    mut done: Vec<Entry>,
+    night_dir: &Path,
+    mut archive: Archive,
     interrupts: &Interrupts,
-    mut on_entry: impl FnMut(&Entry),
+    mut on_entry: impl FnMut(&[Entry]),
 ) -> Result<Over, Failure> {
-    let mut archive = Archive::new(night.keep_bytes);
-    for dir in &night.kept {
-        archive.track(dir, Priority::Normal);
+    let mut done = night.done.clone();
+    // The runs that were in progress when the nightly was killed start over.
+    for run in subdirectories(&night_dir.join("runs")) {
+        if !done.iter().any(|entry| run.ends_with(&entry.run)) {
+            let _ = fs::remove_dir_all(run);
+        }
     }
-    let mut runner = Runner::adaptive(night.jobs, interrupts).await;
-    let mut agenda = Agenda::new(&night.cells, &night.nights, &done, night.seed);
-    let before_ms = done.last().map_or(0, |entry| entry.ended_ms);
+    for (cell, reason) in &night.blocked {
+        done.push(skip(&night.cells[*cell], reason, night_dir)?);
+    }
+    let mut runner = Runner::adaptive(night.jobs, interrupts)
+        .await
+        .with_known_issues(night.manifest.known())
+        .with_budget(Duration::from_millis(night.left_ms()));
+    let mut agenda = night.agenda();
+    let before_ms = night.resumed_at_ms();
     let started = Instant::now();
     let spent_ms = move || before_ms + as_millis(started.elapsed());
     let mut ended_early = None;
     loop {
         let source = || {
-            let reserved = archive.reserve(&night.dir, MIN_FREE_BYTES);
+            let reserved = archive.reserve(night_dir, MIN_FREE_BYTES);
             ended_early = reserved.as_ref().err().map(ToString::to_string);
             reserved.ok()?;
-            let planned = agenda.next(night.budget_ms.saturating_sub(spent_ms()))?;
-            Some((planned, prepare_job(night, planned)))
+            let planned = agenda.next(night.manifest.budget_ms.saturating_sub(spent_ms()))?;
+            Some((planned, prepare_job(night, night_dir, planned)))
         };
         let Some((planned, record)) = runner.next(source).await? else { break };
         // An interrupted run is repeated when the night resumes, unless that would lose a finding.
@@ -97,23 +126,54 @@ pub(crate) async fn run(
         if entry.outcome == Outcome::Passed {
             strip(&dir);
         } else {
-            archive.keep(&dir, Priority::Normal).await;
+            archive.keep(&dir, entry.priority()).await;
         }
         entry.write(&dir)?;
-        on_entry(&entry);
+        agenda.record(planned.cell, entry.outcome);
         done.push(entry);
-        agenda.leave_out(unavailable(&night.cells, &done));
+        on_entry(&done);
+        for cell in unavailable(&night.cells, &done) {
+            agenda.leave_out([cell]);
+            let cell = &night.cells[cell];
+            if cell.info.unsupported.is_none() && done.iter().all(|it| it.cell != cell.name()) {
+                done.push(skip(cell, "the system failed to start in every run", night_dir)?);
+            }
+        }
     }
     let (evicted, interrupted) = (archive.into_evicted(), interrupts.is_stopped());
     Ok(Over { done, spent_ms: spent_ms(), ended_early, evicted, interrupted })
 }
 
+/// Stores the reason why `cell` is not started.
+fn skip(cell: &Cell, reason: &str, night_dir: &Path) -> anyhow::Result<Entry> {
+    let reasons = [(SKIPPED.to_owned(), reason.to_owned())].into();
+    let entry = Entry {
+        cell: cell.name().to_owned(),
+        seed: 0,
+        why: Why::New,
+        outcome: Outcome::Unavailable,
+        anomalies: Vec::new(),
+        detail: reason.to_owned(),
+        command: command_line(&cell.words),
+        // Number the directory, because different cell names can map to the same file name.
+        run: run_dir(SKIPPED, subdirectories(&night_dir.join("runs")).len() as u64),
+        took_ms: 0,
+        ended_ms: 0,
+        figures: None,
+        assessment: Assessment { reasons, ..Assessment::default() },
+    };
+    let dir = night_dir.join(&entry.run);
+    fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
+    entry.write(&dir)?;
+    Ok(entry)
+}
+
 /// Builds the job for `planned`, and removes what an interrupted attempt left in its directory.
-fn prepare_job(night: &Night, planned: Planned) -> Job {
+fn prepare_job(night: &Night, night_dir: &Path, planned: Planned) -> Job {
     let cell = &night.cells[planned.cell];
-    let dir = night.dir.join(run_dir(&cell.name, planned.seed));
+    let dir = night_dir.join(run_dir(cell.name(), planned.seed));
     let _ = fs::remove_dir_all(&dir);
-    info!("{}, seed {}: {}", cell.name, planned.seed, planned.why.words());
+    info!("{}, seed {}: {}", cell.name(), planned.seed, planned.why.words());
     Job {
         args: cell.words(planned.seed),
         dir,
@@ -122,7 +182,7 @@ fn prepare_job(night: &Night, planned: Planned) -> Job {
         // occupies several slots.
         weight: (default_jobs(SystemKind::Highwater) / default_jobs(cell.system_kind()))
             .clamp(1, night.jobs),
-        group: cell.name.clone(),
+        group: cell.name().to_owned(),
     }
 }
 
@@ -131,6 +191,7 @@ fn entry(cell: &Cell, planned: Planned, record: RunRecord) -> Entry {
     let assessment = &record.assessment;
     let (anomalies, message) = match (record.outcome, cell.kind) {
         (Outcome::Passed, _) => (Vec::new(), String::new()),
+        (Outcome::Known, _) => (Vec::new(), labels(&assessment.known)),
         (Outcome::Failed, Kind::Test) => {
             let example = assessment.worst().map(|finding| finding.example.clone());
             (assessment.anomalies(), example.unwrap_or_default())
@@ -141,14 +202,14 @@ fn entry(cell: &Cell, planned: Planned, record: RunRecord) -> Entry {
         _ => (Vec::new(), assessment.reason()),
     };
     Entry {
-        cell: cell.name.clone(),
+        cell: cell.name().to_owned(),
         seed: planned.seed,
         why: planned.why,
         outcome: record.outcome,
         anomalies,
         detail: message,
         command: cell.command(planned.seed),
-        run: run_dir(&cell.name, planned.seed),
+        run: run_dir(cell.name(), planned.seed),
         took_ms: as_millis(record.took),
         ended_ms: 0,
         figures: None,
@@ -166,26 +227,15 @@ async fn figures(dir: PathBuf) -> Option<Figures> {
     spawn_blocking(compute).await.ok()?
 }
 
-/// Returns the cells to skip: those that were unavailable, and all cells of a system that was
-/// unavailable at least twice and never started.
+/// Returns the cells of each system that failed to start at least twice and never started.
 fn unavailable(cells: &[Cell], done: &[Entry]) -> BTreeSet<usize> {
-    let mut systems: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
-    let mut off = BTreeSet::new();
-    for entry in done {
-        let Some(place) = cells.iter().position(|cell| cell.name == entry.cell) else { continue };
-        let (gone, ran) = systems.entry(&cells[place].system).or_default();
-        if entry.outcome == Outcome::Unavailable {
-            *gone += 1;
-            off.insert(place);
-        } else {
-            *ran += 1;
-        }
+    let mut systems: BTreeMap<&str, Vec<Outcome>> = BTreeMap::new();
+    for entry in done.iter().filter(|entry| !entry.is_skipped()) {
+        let Some(cell) = cells.iter().find(|cell| cell.name() == entry.cell) else { continue };
+        systems.entry(&cell.info.system).or_default().push(entry.outcome);
     }
-    let dead = |cell: &Cell| {
-        systems.get(cell.system.as_str()).is_some_and(|(gone, ran)| *gone > 1 && *ran == 0)
-    };
-    off.extend(cells.iter().enumerate().filter(|(_, cell)| dead(cell)).map(|(place, _)| place));
-    off
+    systems.retain(|_, runs| runs.len() > 1 && runs.iter().all(|it| *it == Outcome::Unavailable));
+    (0..cells.len()).filter(|cell| systems.contains_key(&*cells[*cell].info.system)).collect()
 }
 
 /// Returns a run's directory relative to the night's, with a name that any file system accepts.
@@ -208,14 +258,16 @@ mod tests {
         let entry = Entry::example;
         let names = |done: &[Entry]| {
             let off = unavailable(&cells, done).into_iter();
-            off.map(|cell| cells[cell].name.clone()).collect::<Vec<_>>()
+            off.map(|cell| cells[cell].info.name.clone()).collect::<Vec<_>>()
         };
         let mut done =
             vec![entry("kafka a", Outcome::Unavailable), entry("highwater a", Outcome::Passed)];
-        assert_eq!(names(&done), ["kafka a"]);
+        let dir = tempfile::tempdir().unwrap();
+        done.push(skip(&cells[5], "needs root", dir.path()).unwrap());
+        assert!(names(&done).is_empty());
         done.push(entry("kafka b", Outcome::Unavailable));
         assert_eq!(names(&done), ["kafka a", "kafka b", "kafka c"]);
         done.push(entry("kafka c", Outcome::Passed));
-        assert_eq!(names(&done), ["kafka a", "kafka b"]);
+        assert!(names(&done).is_empty());
     }
 }

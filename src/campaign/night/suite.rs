@@ -1,21 +1,28 @@
 //! Parses a nightly suite file and expands it into runnable cells.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
+use cluster::no_such;
 use serde::Deserialize;
 
-use crate::campaign::{Timeout, command_line, run_flags};
+use super::cell::{Cell, CellInfo, Kind};
+use super::selector::{Axis, Labelled, Selector};
+use crate::campaign::prove::catalog;
+use crate::campaign::{Release, Timeout, run_flags};
 use crate::cli::plan::swarm_plan;
 use crate::cli::{Cli, Command, given_flags};
-use crate::plan::Plan;
-use crate::plan::system::{SystemKind, parse_system};
-use crate::plan::toml_error;
+use crate::plan::system::{KafkaHome, SystemChoice, parse_system};
+use crate::plan::{ClusterPlan, Plan, toml_error};
 use crate::process::exit::Failure;
+use crate::scenario::{self, Expectation, Scenario};
 
 /// The default suite, which is also the commented template for `nightly init`.
 pub(crate) const BUILT_IN: &str = include_str!("suite.toml");
 /// Name of a matrix entry that is omitted from cell names.
 const UNNAMED: &str = "default";
+/// Flags that the night sets itself, or with which a run would not test its cell.
+const RESERVED_FLAGS: [&str; 4] = ["seed", "results", "plan", "print-plan"];
 
 /// Flags, as one whitespace-separated string or as a list of arguments.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -40,196 +47,154 @@ impl Flags {
     }
 }
 
-type Axis = BTreeMap<String, Flags>;
+type Choices = BTreeMap<String, Flags>;
 
 #[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
 struct File {
     systems: Vec<String>,
     #[serde(default)]
     flags: Flags,
     #[serde(default)]
-    workloads: Axis,
+    workloads: Choices,
     #[serde(default)]
-    faults: Axis,
+    faults: Choices,
     #[serde(default)]
-    settings: Axis,
+    settings: Choices,
     #[serde(default)]
     scenarios: Vec<String>,
     #[serde(default)]
     bugs: Vec<String>,
     #[serde(default)]
-    without: Vec<Without>,
+    known_issues: Vec<String>,
+    #[serde(default)]
+    without: Vec<Selector>,
+    #[serde(default)]
+    optional: Vec<Selector>,
 }
 
-/// A pattern of combinations to exclude from the matrix.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Without {
-    systems: Option<String>,
-    workloads: Option<String>,
-    faults: Option<String>,
-    settings: Option<String>,
+#[derive(Debug)]
+pub(crate) struct Suite {
+    pub(crate) cells: Vec<Cell>,
+    /// The known-issues files to load.
+    pub(crate) known_issues: Vec<String>,
 }
 
-/// The kind of run that a cell executes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
-    /// `highwater test`, with a different seed each time.
-    Test,
-    /// A scenario. Its steps are fixed, so it runs once per nightly.
-    Scenario,
-    /// A seeded bug that must be caught.
-    Bug,
-}
-
-/// A unit of the suite that gets its own result.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Cell {
-    /// Name in reports, such as `kafka groups power`.
-    pub(crate) name: String,
-    pub(crate) kind: Kind,
-    /// The value of `--system`.
-    pub(crate) system: String,
-    /// The timeout of a run, if its plan is known in advance.
-    pub(crate) timeout: Option<Timeout>,
-    /// Command-line arguments, without the seed.
-    words: Vec<String>,
-}
-
-impl Cell {
-    /// Returns the command-line arguments of a run with `seed`.
-    pub(crate) fn words(&self, seed: u64) -> Vec<String> {
-        let mut words = self.words.clone();
-        words.push(format!("--seed={seed}"));
-        words
-    }
-
-    /// Returns the shell command for a run with `seed`.
-    pub(crate) fn command(&self, seed: u64) -> String {
-        command_line(&self.words(seed))
-    }
-
-    /// Returns the system without its version.
-    pub(crate) fn system_kind(&self) -> SystemKind {
-        parse_system(&self.system).map_or(SystemKind::Highwater, |(kind, _)| kind)
-    }
-}
-
-/// Expands the suite `text` into cells. `extra` holds broker config overrides for its runs.
-///
-/// # Errors
-/// Returns a bad-data failure for a malformed or empty suite, and a usage failure for invalid
-/// flags.
-pub(crate) fn cells(text: &str, extra: &[String]) -> Result<Vec<Cell>, Failure> {
-    let file: File = toml::from_str(text).map_err(|error| {
-        let (line, what) = toml_error::describe(text, &error);
-        Failure::bad_data(line.map_or(what.clone(), |line| format!("line {line}: {what}")))
-    })?;
-    file.without.iter().try_for_each(|without| without.validate(&file))?;
-    let settings: Vec<String> =
-        extra.iter().map(|setting| format!("--system-config={setting}")).collect();
-    let mut cells = tests(&file, &settings)?;
-    for name in &scenarios(&file.scenarios)? {
-        for system in &file.systems {
-            let words = ["scenario", "run", name, "--system", system].map(str::to_owned);
-            cells.push(Cell {
-                name: format!("{system} scenario {name}"),
-                kind: Kind::Scenario,
-                timeout: None,
-                system: system.clone(),
-                words: words.into_iter().chain(settings.clone()).collect(),
-            });
+impl Suite {
+    /// Expands the suite `text`. `system_config` holds broker config overrides for all its runs.
+    ///
+    /// # Errors
+    /// Returns a bad-data failure for a malformed or empty suite, and a usage failure for invalid
+    /// flags.
+    pub(crate) fn parse(text: &str, system_config: &[String]) -> Result<Self, Failure> {
+        let file: File = toml::from_str(text).map_err(|error| {
+            let (line, what) = toml_error::describe(text, &error);
+            Failure::bad_data(line.map_or(what.clone(), |line| format!("line {line}: {what}")))
+        })?;
+        let overrides: Vec<String> =
+            system_config.iter().map(|config| format!("--system-config={config}")).collect();
+        let mut others = scenario_cells(&file)?;
+        for bug in &file.bugs {
+            others.push(bug_cell(bug)?);
         }
-    }
-    if !file.bugs.is_empty() && !cfg!(feature = "seeded-bugs") {
-        return Err(Failure::usage(
-            "bugs: this build has no seeded bugs; rebuild with `cargo build --release --features seeded-bugs`",
-        ));
-    }
-    cells.extend(file.bugs.iter().map(|bug| Cell {
-        name: format!("bug {bug}"),
-        kind: Kind::Bug,
-        timeout: None,
-        system: SystemKind::Highwater.to_string(),
-        words: ["prove", "--bugs", bug].map(str::to_owned).to_vec(),
-    }));
-    if cells.is_empty() {
-        return Err(Failure::bad_data("the suite has nothing to run"));
-    }
-    Ok(cells)
-}
-
-fn tests(file: &File, settings: &[String]) -> Result<Vec<Cell>, Failure> {
-    let unnamed = Axis::from([(UNNAMED.to_owned(), Flags::default())]);
-    let or_unnamed = |axis| if Axis::is_empty(axis) { &unnamed } else { axis };
-    let axes = [&file.workloads, &file.faults, &file.settings].map(or_unnamed);
-    let mut cells = Vec::new();
-    for system in &file.systems {
-        let (kind, _) = parse_system(system)?;
-        for workload in axes[0] {
-            for fault in axes[1] {
-                for setting in axes[2] {
-                    let names = [system, workload.0, fault.0, setting.0];
-                    if file.without.iter().any(|without| without.fits(names)) {
-                        continue;
-                    }
-                    let parts = [&file.flags, workload.1, fault.1, setting.1];
-                    let flags: Vec<String> = parts.iter().flat_map(|part| part.words()).collect();
-                    let labels = names.into_iter().filter(|name| *name != UNNAMED);
-                    let name = labels.map(String::as_str).collect::<Vec<_>>().join(" ");
-                    let mut words = vec!["test".to_owned(), format!("--system={system}")];
-                    // Default to short runs, so that many fit in the budget.
-                    for (flag, value) in run_flags(kind) {
-                        if !flags.iter().any(|word| word.starts_with(&format!("--{flag}"))) {
-                            words.push(format!("--{flag}={value}"));
-                        }
-                    }
-                    words.extend(flags.into_iter().chain(settings.to_vec()));
-                    let timeout = Some(Timeout::of_plan(&plan(&name, &words)?));
-                    cells.push(Cell {
-                        name,
-                        kind: Kind::Test,
-                        timeout,
-                        system: system.clone(),
-                        words,
-                    });
+        for other in &mut others {
+            other.cell.words.extend_from_slice(&overrides);
+        }
+        file.validate_selectors(&others)?;
+        let mut cells: Vec<Cell> = Vec::new();
+        for mut labelled in matrix_cells(&file, &overrides)?.into_iter().chain(others) {
+            if file.without.iter().any(|without| without.excludes(&labelled)) {
+                continue;
+            }
+            labelled.cell.info.optional |= file.optional.iter().any(|it| it.matches(&labelled));
+            match cells.iter().find(|cell| cell.name() == labelled.cell.name()) {
+                None => cells.push(labelled.cell),
+                Some(same) if same.words == labelled.cell.words => {}
+                Some(other) => {
+                    let message = format!("two different cells are named `{}`", other.name());
+                    return Err(Failure::bad_data(message));
                 }
             }
         }
+        if cells.is_empty() {
+            return Err(Failure::bad_data("the suite has nothing to run"));
+        }
+        Ok(Self { cells, known_issues: file.known_issues })
     }
-    Ok(cells)
 }
 
-impl Without {
-    /// Rejects a name that the suite does not define, because it would exclude nothing.
-    fn validate(&self, file: &File) -> Result<(), Failure> {
-        let names = |axis: &Axis| {
-            if axis.is_empty() { vec![UNNAMED.to_owned()] } else { axis.keys().cloned().collect() }
-        };
-        // Accept any valid system, so that a suite can keep exclusions for one that it no longer
-        // runs.
-        if let Some(system) = &self.systems {
-            parse_system(system)
-                .map_err(|error| Failure::bad_data(format!("[[without]]: {error}")))?;
-        }
-        for (axis, name, known) in [
-            ("workload", &self.workloads, names(&file.workloads)),
-            ("fault", &self.faults, names(&file.faults)),
-            ("setting", &self.settings, names(&file.settings)),
+/// One choice from each axis of the matrix.
+#[derive(Clone)]
+struct Combination {
+    labels: Vec<(Axis, String)>,
+    flags: Vec<String>,
+}
+
+impl File {
+    fn combinations(&self) -> Vec<Combination> {
+        let unnamed = Choices::from([(UNNAMED.to_owned(), Flags::default())]);
+        let mut all = vec![Combination { labels: Vec::new(), flags: self.flags.words() }];
+        for (axis, choices) in [
+            (Axis::Workload, &self.workloads),
+            (Axis::Fault, &self.faults),
+            (Axis::Setting, &self.settings),
         ] {
-            if let Some(name) = name.as_ref().filter(|name| !known.contains(name)) {
-                let error = cluster::no_such(axis, name, known.iter().map(String::as_str));
-                return Err(Failure::bad_data(format!("[[without]]: {error}")));
+            for partial in std::mem::take(&mut all) {
+                for (name, flags) in if choices.is_empty() { &unnamed } else { choices } {
+                    let mut combination = partial.clone();
+                    combination.labels.push((axis, name.clone()));
+                    combination.flags.extend(flags.words());
+                    all.push(combination);
+                }
             }
+        }
+        all
+    }
+
+    /// `others` holds the scenario and bug cells.
+    fn validate_selectors(&self, others: &[Labelled]) -> Result<(), Failure> {
+        let matrix = self.combinations().into_iter().flat_map(|it| it.labels);
+        let defined: Vec<_> =
+            matrix.chain(others.iter().flat_map(|it| it.labels.clone())).collect();
+        for (table, selectors) in [("without", &self.without), ("optional", &self.optional)] {
+            let checked = selectors.iter().try_for_each(|it| it.validate(&self.systems, &defined));
+            checked.map_err(|error| Failure::bad_data(format!("[[{table}]]: {error}")))?;
         }
         Ok(())
     }
+}
 
-    fn fits(&self, names: [&String; 4]) -> bool {
-        let wanted = [&self.systems, &self.workloads, &self.faults, &self.settings];
-        wanted.into_iter().zip(names).all(|(one, name)| one.as_ref().is_none_or(|one| one == name))
+fn info(name: String, system: &str, cluster: &ClusterPlan) -> CellInfo {
+    let (system, release) = (system.to_owned(), Release::of(cluster));
+    CellInfo { name, system, release, optional: false, unsupported: None }
+}
+
+fn matrix_cells(file: &File, overrides: &[String]) -> Result<Vec<Labelled>, Failure> {
+    let mut cells = Vec::new();
+    for system in &file.systems {
+        let (kind, _) = parse_system(system)?;
+        for Combination { labels, flags } in file.combinations() {
+            if file.without.iter().any(|without| without.excludes_names(system, &labels)) {
+                continue;
+            }
+            let names = labels.iter().map(|it| it.1.as_str()).filter(|name| *name != UNNAMED);
+            let name = std::iter::once(system.as_str()).chain(names).collect::<Vec<_>>().join(" ");
+            let mut words = vec!["test".to_owned(), format!("--system={system}")];
+            // Default to short runs, so that many fit in the budget.
+            for (flag, value) in run_flags(kind) {
+                if !flags.iter().any(|word| word.starts_with(&format!("--{flag}"))) {
+                    words.push(format!("--{flag}={value}"));
+                }
+            }
+            words.extend(flags.into_iter().chain(overrides.to_vec()));
+            let plan = plan(&name, &words)?;
+            let (timeout, cluster) = (Some(Timeout::of_plan(&plan)), plan.cluster);
+            let info = info(name, system, &cluster);
+            let cell = Cell { info, kind: Kind::Test, timeout, cluster, words };
+            cells.push(Labelled { cell, labels });
+        }
     }
+    Ok(cells)
 }
 
 /// Builds a cell's plan, so that invalid flags are rejected before the night starts.
@@ -241,102 +206,80 @@ fn plan(name: &str, words: &[String]) -> Result<Plan, Failure> {
     let Command::Test(args) = cli.command else {
         return Err(wrong("these are not flags of `highwater test`".to_owned()));
     };
-    let plan = if args.swarm {
-        swarm_plan(&args, &given_flags(line().map(Into::into)))
-    } else {
-        Plan::from_args(&args)
-    };
-    plan.map_err(|failure| Failure { message: format!("{name}: {failure}"), ..failure })
+    let given = given_flags(line().map(Into::into));
+    let is_given = |name: &str| given.iter().any(|flag| flag.name == name);
+    if let Some(flag) = RESERVED_FLAGS.into_iter().find(|flag| is_given(flag)) {
+        return Err(wrong(format!("--{flag} cannot be used in a suite")));
+    }
+    let plan = if args.swarm { swarm_plan(&args, &given) } else { Plan::from_args(&args) };
+    let mut plan =
+        plan.map_err(|failure| Failure { message: format!("{name}: {failure}"), ..failure })?;
+    // `--swarm` and `--nemesis all` choose among the faults that the host supports.
+    let names_faults = is_given("nemesis") && args.nemesis.nemesis.iter().all(|it| it != "all");
+    if !names_faults && !is_given("nemesis-script") {
+        plan.cluster.node_needs.clear();
+    }
+    Ok(plan)
 }
 
-/// Expands scenario names so that each variant gets its own cell.
-fn scenarios(names: &[String]) -> Result<Vec<String>, Failure> {
-    if names.is_empty() {
-        return Ok(Vec::new());
+/// Builds a cell per system for each variant of a built-in scenario, and for each file.
+fn scenario_cells(file: &File) -> Result<Vec<Labelled>, Failure> {
+    let mut cells = Vec::new();
+    for argument in &file.scenarios {
+        let found = scenario::find(std::slice::from_ref(argument))?;
+        let is_built_in = argument == "all"
+            || (scenario::source_of(argument).is_some() && !Path::new(argument).is_file());
+        for variants in found.chunks(if is_built_in { 1 } else { usize::MAX }) {
+            let name = if is_built_in { &variants[0].name } else { argument };
+            let stem = name.split('/').next().filter(|_| is_built_in).unwrap_or(name);
+            let labels = ["all", stem, name].map(|name| (Axis::Scenario, name.to_owned()));
+            for system in &file.systems {
+                let cell = scenario_cell(name, variants, system)?;
+                cells.push(Labelled { cell, labels: labels.to_vec() });
+            }
+        }
     }
-    let found = crate::scenario::find(names)?;
-    let by_file = names.iter().filter(|name| name.to_lowercase().ends_with(".toml"));
-    let built_in = found.iter().map(|scenario| scenario.name.clone());
-    Ok(if by_file.clone().next().is_some() {
-        // A scenario file is identified by its path.
-        names.iter().filter(|name| *name != "all").cloned().collect()
-    } else {
-        built_in.collect()
-    })
+    Ok(cells)
+}
+
+fn scenario_cell(name: &str, variants: &[Scenario], system: &str) -> Result<Cell, Failure> {
+    let SystemChoice { system: kind, version, kafka_home } =
+        SystemChoice::resolve(system, KafkaHome::from_flag_or_env(None))?;
+    let mut cluster = ClusterPlan { system: kind, version, kafka_home, ..ClusterPlan::default() };
+    let mut info = info(format!("{system} scenario {name}"), system, &cluster);
+    let mut unsupported = Vec::new();
+    for variant in variants {
+        if let Expectation::Unsupported(reason) = variant.expected(kind) {
+            unsupported.push(reason);
+            continue;
+        }
+        let plan = variant.plan(Plan { cluster: cluster.clone(), ..Plan::default() });
+        let plan = plan.map_err(|error| Failure::bad_data(format!("{}: {error}", info.name)))?;
+        cluster.node_needs.extend(plan.cluster.node_needs);
+    }
+    // `scenario run` would exit with 0 without testing anything.
+    if unsupported.len() == variants.len() {
+        (info.optional, info.unsupported) = (true, unsupported.pop());
+    }
+    let words = ["scenario", "run", name, "--system", system].map(str::to_owned).to_vec();
+    Ok(Cell { info, kind: Kind::Scenario, timeout: None, cluster, words })
+}
+
+fn bug_cell(bug: &str) -> Result<Labelled, Failure> {
+    if catalog().all(|case| case.bug != bug) {
+        return Err(Failure::usage(no_such("bug", bug, catalog().map(|case| case.bug))));
+    }
+    let cluster = ClusterPlan::default();
+    let info = info(format!("bug {bug}"), cluster.system.name(), &cluster);
+    let words = ["prove", "--bugs", bug].map(str::to_owned).to_vec();
+    let cell = Cell { info, kind: Kind::Bug, timeout: None, cluster, words };
+    Ok(Labelled { cell, labels: [bug, "all"].map(|name| (Axis::Bug, name.to_owned())).to_vec() })
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn names(text: &str) -> Vec<String> {
-        cells(text, &[]).unwrap().into_iter().map(|cell| cell.name).collect()
-    }
-
-    #[test]
-    fn exclusion_with_an_unknown_name_is_rejected() {
-        let suite = "systems=['highwater']\nfaults={a='',b=''}\n[[without]]\n";
-        assert_eq!(names(&format!("{suite}faults='b'")), ["highwater a"]);
-        for axis in ["systems", "workloads", "faults", "settings"] {
-            let error = cells(&format!("{suite}{axis}='B'"), &[]).unwrap_err();
-            assert!(error.message.contains("`B`"), "{error}");
-        }
-    }
-
-    #[test]
-    fn built_in_suite_expands_to_valid_cells() {
-        let cells = cells(BUILT_IN, &[]).unwrap();
-        assert!(cells.iter().any(|cell| cell.name == "highwater drawn"));
-        assert!(cells.iter().any(|cell| cell.name == "kafka extra power"));
-        assert!(!cells.iter().any(|cell| cell.name == "kafka groups power"));
-        assert!(cells.iter().filter(|cell| cell.kind == Kind::Scenario).count() > 80);
-    }
-
-    #[test]
-    fn matrix_expands_to_all_combinations_except_excluded_ones() {
-        let text = r#"
-            systems = ["highwater", "kafka:4.1.1"]
-            [workloads]
-            default = ""
-            big = "--value-bytes 1000"
-            [faults]
-            kill = ["--nemesis", "kill"]
-            [[without]]
-            systems = "kafka:4.1.1"
-            workloads = "big"
-        "#;
-        assert_eq!(names(text), ["highwater big kill", "highwater kill", "kafka:4.1.1 kill"]);
-    }
-
-    #[test]
-    fn cell_command_is_shell_quoted() {
-        let text = r#"
-            systems = ["highwater"]
-            [settings]
-            fast = ["--slo", "send p99 < 250ms"]
-        "#;
-        let cells = cells(text, &["log.durability=fsync".to_owned()]).unwrap();
-        let command = cells[0].command(7);
-        assert!(command.starts_with("highwater test --system=highwater --time-limit=15s"));
-        assert!(
-            command.ends_with(
-                "--slo 'send p99 < 250ms' --system-config=log.durability=fsync --seed=7"
-            ),
-            "{command}"
-        );
-    }
-
-    #[test]
-    fn invalid_suite_is_rejected_before_any_run() {
-        for (text, expected) in [
-            ("systems = []", "nothing to run"),
-            ("systems = [\"redpanda\"]", "unknown system `redpanda`"),
-            ("systems = [\"highwater\"]\n[faults]\nx = \"--nemesis jump\"", "highwater x:"),
-            ("systems = [\"highwater\"]\n[fault]\nx = \"\"", "fault"),
-            ("systems = [\"highwater\"]\nscenarios = [\"nope\"]", "nope"),
-        ] {
-            let error = cells(text, &[]).unwrap_err().to_string();
-            assert!(error.contains(expected), "{text}: {error}");
-        }
-    }
+pub(super) fn cells(text: &str, system_config: &[String]) -> Result<Vec<Cell>, Failure> {
+    Ok(Suite::parse(text, system_config)?.cells)
 }
+
+#[cfg(test)]
+mod tests;

@@ -34,6 +34,8 @@ pub(super) struct Context {
     pub(super) results: PathBuf,
     /// Whether to ignore anomalies that are visible to the observer but not to clients.
     pub(super) black_box_only: bool,
+    /// Broker config overrides, as `KEY=VALUE`.
+    pub(super) system_config: Vec<String>,
     /// The interrupt signals, which are forwarded to the runs.
     pub(super) interrupts: Interrupts,
 }
@@ -55,6 +57,7 @@ pub(super) fn job(
             std::iter::once("test").chain(flags.split_whitespace()).map(str::to_owned).collect()
         }
     };
+    words.extend(context.system_config.iter().map(|config| format!("--system-config={config}")));
     words.extend(bug.map(|bug| format!("--system-config=seeded.bugs={bug}")));
     for (name, value) in [("--probe-interval", "100ms"), ("--recovery-limit", "10s")] {
         if !words.iter().any(|word| word.starts_with(name)) {
@@ -74,7 +77,7 @@ pub(super) fn describe(record: &RunRecord, black_box_only: bool) -> String {
         Outcome::Failed if record.has_findings() => {
             "no verdict: only gray-box anomalies were found".to_owned()
         }
-        Outcome::Failed => format!("no verdict: {}", record.last_line),
+        Outcome::Failed | Outcome::Known => format!("no verdict: {}", record.last_line),
         Outcome::Unknown | Outcome::Unavailable => {
             format!("no verdict: {}", record.assessment.reason())
         }

@@ -68,6 +68,7 @@ mod tests {
 
     fn proof(random: bool, after_ms: u64) -> Proof {
         let settings = Settings {
+            system_config: Vec::new(),
             bugs: Vec::new(),
             seed: 7,
             budget_ms: 120_000,

@@ -223,6 +223,7 @@ mod tests {
 
     fn proof(lines: Vec<BugResult>) -> Proof {
         let settings = Settings {
+            system_config: Vec::new(),
             bugs: Vec::new(),
             seed: 7,
             budget_ms: 120_000,

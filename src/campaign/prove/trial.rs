@@ -37,6 +37,9 @@ pub(crate) struct Settings {
     pub(crate) black_box_only: bool,
     /// Skip scenarios and use randomized runs, as `hunt` does.
     pub(crate) random: bool,
+    /// Broker config overrides, as `KEY=VALUE`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) system_config: Vec<String>,
     /// Where runs are stored.
     pub(crate) results: PathBuf,
 }
@@ -56,6 +59,7 @@ pub(crate) async fn prove(
     let context = Arc::new(Context {
         results: settings.results.clone(),
         black_box_only: settings.black_box_only,
+        system_config: settings.system_config.clone(),
         interrupts: interrupts.clone(),
     });
     // In random mode, one bug at a time uses all job slots.

@@ -198,7 +198,7 @@ fn cells(name: &str, night: &Path) -> BTreeMap<String, Column> {
     let samples = entries(night).into_iter().filter_map(|entry| {
         let verdict = match entry.outcome {
             Outcome::Passed => Validity::True,
-            Outcome::Failed => Validity::False,
+            Outcome::Failed | Outcome::Known => Validity::False,
             Outcome::Unknown => Validity::Unknown,
             Outcome::Unavailable => return None,
         };

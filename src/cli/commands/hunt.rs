@@ -6,7 +6,8 @@ use tracing::info;
 
 use super::runtime;
 use crate::campaign::hunt::{Hunt, hunt as search, text};
-use crate::campaign::{Timeout, default_jobs, run_flags};
+use crate::campaign::known::{self, KnownIssues};
+use crate::campaign::{Release, Timeout, default_jobs, run_flags};
 use crate::cli::plan::swarm_plan;
 use crate::cli::{Format, GivenFlag, HuntArgs, given_flags};
 use crate::plan::fresh_seed;
@@ -14,12 +15,25 @@ use crate::plan::system::parse_system;
 use crate::process::console::Console;
 use crate::process::exit::{Exit, Failure};
 use crate::process::interrupt::Interrupts;
-use crate::run::store::{RunDir, can_store_in, write_json};
+use crate::run::store::{RunDir, can_store_in, now_text, write_json};
 
 /// Flags of a hunt that are not passed on to its runs.
 const OWN: &[&str] = &[
-    "budget", "jobs", "stop-at", "keep", "seed", "name", "results", "format", "quiet", "verbose",
+    "budget",
+    "jobs",
+    "stop-at",
+    "keep",
+    "seed",
+    "name",
+    "results",
+    "format",
+    "quiet",
+    "verbose",
     "swarm",
+    "shard",
+    "known-issues",
+    "notify",
+    "notify-format",
 ];
 
 /// Executes randomized runs concurrently until the time budget is spent.
@@ -44,14 +58,22 @@ pub(super) fn hunt(args: &HuntArgs) -> Result<Exit, Failure> {
         )));
     }
     let seed = args.test.seed.unwrap_or_else(fresh_seed);
+    let release = Release::of(&run_plan.cluster);
+    let issues = known::load(&args.findings.known_issues, std::slice::from_ref(&release))?;
+    let webhook = args.findings.notify.webhook()?;
     can_store_in(&args.test.results)?;
-    let dir =
-        RunDir::create_beside(&args.test.results, args.test.name.as_deref().unwrap_or("hunt"))?;
+    let name =
+        args.shard.map_or_else(|| "hunt".to_owned(), |shard| format!("hunt-{}", shard.slug()));
+    let dir = RunDir::create_beside(&args.test.results, args.test.name.as_ref().unwrap_or(&name))?;
     let console = Console::begin(&args.test.output, Some(dir.path()))
         .map_err(|error| Failure::internal(format!("cannot write driver.log: {error}")))?;
     let command = ["test", "--swarm"].map(str::to_owned).into_iter();
     let plan = Hunt {
         seed,
+        shard: args.shard,
+        system: args.test.cluster.system.clone(),
+        release,
+        known: KnownIssues::new(issues, &now_text()),
         budget: args.budget,
         jobs: args.jobs.map_or(default_jobs(system), usize::from),
         stop_at: args.stop_at.map(usize::from),
@@ -67,6 +89,10 @@ pub(super) fn hunt(args: &HuntArgs) -> Result<Exit, Failure> {
         search(&plan, &interrupts).await
     })?;
     write_json(&dir.path().join("hunt.json"), &findings)?;
+    if let Some(webhook) = webhook {
+        let headline = format!("Highwater hunt from seed {seed}: {}", findings.counts());
+        runtime()?.block_on(webhook.notify(&headline, &findings.new_findings));
+    }
     match args.test.output.format {
         Format::Json => super::stored::print_json(&findings)?,
         Format::Human => console.print(&text(&findings))?,

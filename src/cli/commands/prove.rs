@@ -27,6 +27,7 @@ pub(super) fn prove(args: &ProveArgs) -> Result<Exit, Failure> {
              seeded-bugs`",
         ));
     }
+    crate::plan::pairs("--system-config", &args.system_config)?;
     can_store_in(&args.results)?;
     crate::plan::preflight::namespaces()?;
     let dir = RunDir::create_beside(&args.results, "proof")?;
@@ -43,6 +44,7 @@ pub(super) fn prove(args: &ProveArgs) -> Result<Exit, Failure> {
             jobs: args.jobs,
             black_box_only: args.black_box_only,
             random: args.random,
+            system_config: args.system_config.clone(),
             results,
         };
         (settings, Vec::new())

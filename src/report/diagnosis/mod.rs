@@ -7,6 +7,7 @@
 //! | evidence about one loss | `case.rs`, `failover.rs`, `probes.rs`, `broker_logs.rs`, `faults.rs` |
 //! | causes of a loss | `loss_causes.rs`, `acks_one.rs` |
 //! | causes of other anomalies | `patterns.rs`, `divergence.rs` |
+//! | ids for known issues | `signatures.rs` |
 
 mod acks_one;
 mod broker_logs;
@@ -23,6 +24,7 @@ mod losses;
 mod patterns;
 mod probes;
 mod record;
+mod signatures;
 #[cfg(test)]
 mod tests;
 
@@ -44,6 +46,7 @@ use losses::Loss;
 use patterns::Symptom;
 pub(crate) use probes::probes_of;
 pub(crate) use record::record_fate;
+pub(crate) use signatures::violations;
 
 /// Anomalies that follow from a loss if they involve its offsets.
 const CONSEQUENCES: &[&str] = &[
@@ -65,16 +68,7 @@ const CONSEQUENCES: &[&str] = &[
 /// with the cause that lost the most writes.
 pub(crate) fn diagnose(history: &History, verdict: &Verdict) -> Vec<Diagnosis> {
     let faults = faults(history);
-    let losses = losses::losses(history, verdict);
-    let cases = losses.iter().map(|loss| Case::new(history, &faults, loss));
-    let mut found: Vec<_> = cases.map(|case| of_loss(&case)).collect();
-    let mut totals: BTreeMap<String, u64> = BTreeMap::new();
-    for diagnosis in &found {
-        *totals.entry(diagnosis.cause.clone()).or_default() += diagnosis.lost_writes;
-    }
-    found.sort_by_cached_key(|it| {
-        (Reverse(totals[&it.cause]), it.cause.clone(), Reverse(it.lost_writes))
-    });
+    let mut found = diagnose_losses(history, verdict, &faults);
     add_other_anomalies(history, verdict, &faults, &mut found);
     add_broker_findings(history, verdict, &mut found);
     for diagnosis in &mut found {
@@ -88,6 +82,20 @@ pub(crate) fn diagnose(history: &History, verdict: &Verdict) -> Vec<Diagnosis> {
         };
         diagnosis.sources = diagnosis.events.iter().map(source).collect();
     }
+    found
+}
+
+fn diagnose_losses(history: &History, verdict: &Verdict, faults: &[Fault]) -> Vec<Diagnosis> {
+    let losses = losses::losses(history, verdict);
+    let cases = losses.iter().map(|loss| Case::new(history, faults, loss));
+    let mut found: Vec<_> = cases.map(|case| of_loss(&case)).collect();
+    let mut totals: BTreeMap<String, u64> = BTreeMap::new();
+    for diagnosis in &found {
+        *totals.entry(diagnosis.cause.clone()).or_default() += diagnosis.lost_writes;
+    }
+    found.sort_by_cached_key(|it| {
+        (Reverse(totals[&it.cause]), it.cause.clone(), Reverse(it.lost_writes))
+    });
     found
 }
 

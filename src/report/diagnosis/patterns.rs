@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use checkers::Example;
+use history::conformance::Outcome;
 use history::observation::{Check, Metadata, Observed};
 use history::wait::{PartitionState, Response, WaitValue};
 use history::{Effect, History, Note};
@@ -40,6 +41,19 @@ fn empty_lookup() -> Conclusion {
     )
 }
 
+fn inherited_configs() -> Conclusion {
+    inferred(
+        "topic.inherited-configs",
+        "a restarted broker applied a deleted topic's configs to its successor",
+    )
+}
+
+/// Parses topic overrides as the `restart` workload records them: `none` or `a=1, b=2`.
+fn overrides(outcome: &Outcome) -> Option<BTreeSet<&str>> {
+    let Outcome::Value(text) = outcome else { return None };
+    Some(text.split(", ").filter(|pair| *pair != "none").collect())
+}
+
 impl Symptom<'_> {
     pub(super) fn conclude(&self, anomaly: &str) -> Option<Conclusion> {
         match anomaly {
@@ -48,10 +62,8 @@ impl Symptom<'_> {
             "wrong-lookup" => self.lookup_after_deletion(),
             "wrong-user" => self.lost_user(),
             "stuck-replica" => self.replaced_reassignment().or_else(|| self.failed_follower()),
-            "leftover-settings" => self.after_restart(inferred(
-                "topic.inherited-configs",
-                "a restarted broker applied a deleted topic's configs to its successor",
-            )),
+            "leftover-settings" => self.after_restart(inherited_configs()),
+            "wrong-answer" => self.configs_gained_in_restart(),
             "sequence-refused" => self.after_restart(inferred(
                 "producer.retry-rejected-after-restart",
                 "a restarted broker remembered only the producer's last batch",
@@ -89,6 +101,19 @@ impl Symptom<'_> {
         let deletion = steps(self.history, &prefix).find(|step| self.follows(step.index))?;
         matches!(self.wait()?.observed.response, Some(Response::Offset(..0)))
             .then(|| empty_lookup().citing([deletion.index]))
+    }
+
+    /// Matches only if topics gained overrides. A lost or changed override is another defect.
+    fn configs_gained_in_restart(&self) -> Option<Conclusion> {
+        self.example.check.as_ref().filter(|id| *id == "conformance.restart.topic-configs")?;
+        let mut attempts = self.history.conformance.iter();
+        let attempt = attempts.rfind(|it| self.example.ops.contains(&it.index))?;
+        let mut changes = attempt.value.unexpected().filter(|it| it.check == "topic-configs");
+        let only_gained = changes.all(|change| {
+            let configs = overrides(&change.expected).zip(overrides(&change.actual));
+            configs.is_some_and(|(before, after)| before.is_subset(&after))
+        });
+        only_gained.then(inherited_configs)
     }
 
     fn lost_user(&self) -> Option<Conclusion> {

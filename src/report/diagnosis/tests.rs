@@ -283,3 +283,61 @@ fn logged_election_explains_only_the_next_truncation() {
     let causes: Vec<_> = fixture.diagnoses().into_iter().map(|it| it.cause).collect();
     assert_eq!(causes, ["unclean-election", "log.truncated"]);
 }
+
+fn signatures_of(fixture: &Fixture) -> BTreeSet<Option<String>> {
+    violations(&fixture.history()).into_iter().map(|violation| violation.signature).collect()
+}
+
+#[test]
+fn loss_and_its_consequences_have_a_signature_only_if_the_cause_is_known() {
+    let mut diagnosed = start("1", false);
+    diagnosed.write(&[1, 2]).fail_over();
+    assert_eq!(signatures_of(&diagnosed), [Some("acks-1.failover-race".into())].into());
+    let mut unexplained = Fixture::default();
+    unexplained.send(0, 10).send(1, 11).overwrite();
+    assert_eq!(signatures_of(&unexplained), [None].into());
+}
+
+/// Builds a history in which each (check, before, after) differs across a restart.
+fn restart_changes(changes: &[(&str, &str, &str)]) -> Fixture {
+    let observations = changes.iter().map(|(check, before, after)| {
+        json!({ "check": check, "expected": { "value": before }, "actual": { "value": after } })
+    });
+    let mut fixture = Fixture::default();
+    fixture
+        .observe("conformance", json!({ "suite": "restart", "attempt": 1, "one_shot": true }))
+        .with("observations", observations.collect());
+    fixture
+}
+
+#[test]
+fn signatures_include_occurrences_beyond_the_examples_of_a_verdict() {
+    let mut changes = vec![("scram-users", "a", "b"); checkers::MAX_EXAMPLES];
+    changes.push(("topic-id", "a", "b"));
+    let expected = ["scram-users", "topic-id"].map(|id| Some(format!("conformance.restart.{id}")));
+    assert_eq!(signatures_of(&restart_changes(&changes)), expected.into());
+}
+
+#[test]
+fn occurrences_beyond_the_limit_have_no_signature() {
+    let example = Example { check: Some("a.b".into()), ..Example::default() };
+    let examples = vec![example; checkers::MAX_OCCURRENCES];
+    let anomaly = Anomaly { valid: Validity::False, examples, ..Anomaly::default() };
+    let verdict =
+        Verdict { anomalies: [("stuck-hw".into(), anomaly)].into(), ..Verdict::default() };
+    let found = signatures::of_verdict(&History::default(), &verdict);
+    assert_eq!(Vec::from_iter(found.iter().map(|it| it.signature.as_deref())), [Some("a.b"), None]);
+}
+
+#[test]
+fn restart_inherits_configs_only_if_no_override_is_lost_or_changed() {
+    for (before, after, expected) in [
+        ("none", "a=1", "topic.inherited-configs"),
+        ("b=2", "a=1, b=2", "topic.inherited-configs"),
+        ("a=1", "none", "conformance.restart.topic-configs"),
+        ("a=1", "a=2", "conformance.restart.topic-configs"),
+    ] {
+        let fixture = restart_changes(&[("topic-configs", before, after)]);
+        assert_eq!(signatures_of(&fixture), [Some(expected.into())].into(), "{after}");
+    }
+}

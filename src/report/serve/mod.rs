@@ -145,8 +145,8 @@ fn chosen(pairs: Vec<(String, String)>) -> Vec<String> {
 }
 
 /// Serves a run's report, or a partial report if the run is in progress.
-async fn run(State(site): State<Arc<Site>>, AtPath(path): AtPath<String>) -> Response {
-    let Some(Place { path, .. }) = site.rows.place(&path) else { return gone() };
+async fn run(State(site): State<Arc<Site>>, AtPath(name): AtPath<String>) -> Response {
+    let Some(Place { path, .. }) = site.rows.place(&name) else { return gone() };
     shown(move || {
         let run = RunDir::open(path);
         let written = run.path().join("report.html");
@@ -155,6 +155,9 @@ async fn run(State(site): State<Arc<Site>>, AtPath(path): AtPath<String>) -> Res
         }
         let verdict = run.read_verdict().ok().flatten();
         let history = run.history();
+        if let Some(verdict) = verdict.as_ref().filter(|_| !history.exists()) {
+            return Ok(pages::without_history(&name, &verdict.valid.to_string()));
+        }
         let file = std::fs::File::open(&history)
             .map_err(|error| Failure::bad_data(format!("{}: {error}", history.display())))?;
         let history = History::read(file).map_err(|error| Failure::bad_data(error.to_string()))?;

@@ -36,6 +36,18 @@ pub(super) fn notice(text: &str) -> String {
     page("Nothing to show", false, &html! { p { (text) } })
 }
 
+/// Renders a run of which only the plan and the verdict were kept.
+pub(super) fn without_history(run: &str, word: &str) -> String {
+    let body = html! {
+        p { (verdict(word)) }
+        p { "This run has no report. Its history was deleted because it passed or exceeded the disk quota." }
+        ul { @for name in ["verdict.json", "test.json"] {
+            li { a href=(address("file", &format!("{run}/{name}"))) { (name) } }
+        } }
+    };
+    page(run, false, &body)
+}
+
 /// Renders the filter form and the list of runs.
 pub(super) fn runs(rows: &[RunRow], filter: &Filter) -> String {
     let fields = [
@@ -92,6 +104,7 @@ fn verdict(word: &str) -> Markup {
     let sign = match word {
         "valid" | "passed" => "\u{2713}",
         "invalid" | "failed" => "\u{2717}",
+        "known" => "!",
         "running" => "\u{25b6}",
         _ => "?",
     };
@@ -134,12 +147,7 @@ pub(super) fn nights(nights: &Nights) -> String {
 
 fn cell(one: Option<&CellInNight>) -> Markup {
     let Some(one) = one else { return html! {} };
-    let word = match one.outcome {
-        Outcome::Passed => "passed",
-        Outcome::Failed => "failed",
-        Outcome::Unknown => "unknown",
-        Outcome::Unavailable => "unavailable",
-    };
+    let word = one.outcome.name();
     let what = format!("{word}, {} runs: {}", one.runs, one.anomalies.join(", "));
     let view = if one.has_report { "run" } else { "file" };
     html! { a.cell.(word).new[one.is_new] href=(address(view, &one.run)) title=(what) {

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::place::{Place, place};
 use crate::campaign::Outcome;
 use crate::campaign::comparison::{Column, Comparison, compare, sample};
-use crate::campaign::night::{Entry, entries};
+use crate::campaign::night::{Entry, entries, subdirectories};
 use crate::process::exit::Failure;
 use crate::run::store::{self, RunDir};
 
@@ -115,7 +115,8 @@ impl Rows {
     /// Returns the runs that match `filter`, newest first.
     pub(super) fn runs(&self, filter: &Filter) -> Result<Vec<RunRow>, Failure> {
         let mut runs = store::list(&self.store)?;
-        runs.reverse();
+        runs.extend(nightly_runs(&self.store));
+        runs.sort_by(|a, b| b.path().file_name().cmp(&a.path().file_name()));
         let rows = runs.iter().filter_map(|run| self.row(run)).filter(|row| row.fits(filter));
         Ok(rows.take(MAX_ROWS).collect())
     }
@@ -195,6 +196,29 @@ impl Rows {
     }
 }
 
+/// Returns the runs and reruns of the most recent nights and shards. A run that has been merged is
+/// listed only under the merged night.
+fn nightly_runs(results: &Path) -> Vec<RunDir> {
+    let mut runs: Vec<RunDir> = Vec::new();
+    let mut merged = BTreeSet::new();
+    for name in names(results).iter().filter(|name| name.starts_with("nightly")) {
+        let nights = subdirectories(&results.join(name)).into_iter().rev();
+        let nights = nights.filter(|night| night.join("night.json").exists()).take(MAX_NIGHTS);
+        let jobs = nights.flat_map(|night| subdirectories(&night.join("runs")));
+        let dirs = jobs.flat_map(|job| [job.join("rerun"), job]);
+        for run in dirs.flat_map(|dir| store::list(&dir).unwrap_or_default()) {
+            let stamp_and_name: PathBuf = run.path().iter().rev().take(2).collect();
+            if name == "nightly" {
+                merged.insert(stamp_and_name);
+            } else if merged.contains(&stamp_and_name) {
+                continue;
+            }
+            runs.push(run);
+        }
+    }
+    runs
+}
+
 fn side_by_side(names: Vec<String>, all: &[Vec<Entry>]) -> Nights {
     let cells: BTreeSet<&String> = all.iter().flatten().map(|entry| &entry.cell).collect();
     let mut rows: Vec<CellRow> = cells
@@ -266,6 +290,26 @@ pub(super) fn counts(rows: &[RunRow]) -> BTreeMap<&str, usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn nightly_runs_and_reruns_are_listed_once() {
+        let results = tempfile::tempdir().unwrap();
+        let test = store::TestFile::begin(crate::Plan::default(), BTreeMap::new());
+        let runs = [
+            "nightly-shard-1-of-2/n/runs/b/queue/3",
+            "nightly/n/runs/a/rerun/queue/2",
+            "nightly/n/runs/a/queue/1",
+            "nightly-shard-1-of-2/n/runs/a/queue/1",
+        ];
+        for run in runs {
+            fs::create_dir_all(results.path().join(run)).unwrap();
+            RunDir::open(results.path().join(run)).write_test(&test).unwrap();
+            let night = results.path().join(run.split("/runs").next().unwrap());
+            fs::write(night.join("night.json"), "{}").unwrap();
+        }
+        let rows = Rows::new(results.path().to_owned()).runs(&Filter::default()).unwrap();
+        assert_eq!(Vec::from_iter(rows.into_iter().map(|row| row.run)), runs[..3]);
+    }
 
     #[test]
     fn failure_is_marked_new_unless_the_previous_nightly_failed() {

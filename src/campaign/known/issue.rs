@@ -1,0 +1,117 @@
+//! Known issues, and the rule for matching findings against them.
+
+use chrono::NaiveDate;
+use semver::{Version, VersionReq};
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize};
+
+use crate::campaign::record::{Finding, Release};
+
+/// An `[[issue]]` table of a known-issues file.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Issue {
+    pub(crate) system: String,
+    pub(crate) versions: Versions,
+    /// A cause id or a check id.
+    pub(crate) signature: String,
+    /// Restricts the issue to one anomaly. A check can report several.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) anomaly: Option<String>,
+    pub(crate) link: String,
+    /// The last UTC day on which the issue matches, as `YYYY-MM-DD`.
+    #[serde(default, deserialize_with = "date", skip_serializing_if = "Option::is_none")]
+    pub(crate) expires: Option<String>,
+}
+
+impl Issue {
+    pub(super) fn applies_to(&self, release: &Release) -> bool {
+        self.system == release.system && self.versions.contains(&release.version)
+    }
+
+    /// Returns true if the issue describes `finding`, whether or not it has expired.
+    pub(super) fn describes(&self, finding: &Finding) -> bool {
+        let signature = finding.signature.as_ref();
+        signature.is_some_and(|it| it.id == self.signature && self.applies_to(&it.release))
+            && self.anomaly.as_ref().is_none_or(|anomaly| *anomaly == finding.anomaly)
+    }
+}
+
+/// The known issues of one campaign.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct KnownIssues {
+    pub(super) issues: Vec<Issue>,
+    /// The UTC day on which the campaign started, so that no issue expires halfway through.
+    today: String,
+}
+
+impl KnownIssues {
+    /// `started_at` is the campaign's start time in UTC, in RFC 3339 format.
+    pub(crate) fn new(issues: Vec<Issue>, started_at: &str) -> Self {
+        Self { issues, today: started_at.split('T').next().unwrap_or_default().to_owned() }
+    }
+
+    pub(crate) fn matches(&self, finding: &Finding) -> bool {
+        self.issues.iter().any(|issue| issue.describes(finding) && !self.has_expired(issue))
+    }
+
+    pub(super) fn has_expired(&self, issue: &Issue) -> bool {
+        issue.expires.as_ref().is_some_and(|last_day| *last_day < self.today)
+    }
+}
+
+/// Accepts a TOML date or a string, and normalizes it so that dates compare as text.
+fn date<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
+    let text = match toml::Value::deserialize(input)? {
+        toml::Value::String(text) => text,
+        toml::Value::Datetime(date) => date.to_string(),
+        other => other.to_string(),
+    };
+    let date = text.trim().parse::<NaiveDate>().map_err(|_| {
+        D::Error::custom(format!("`{text}` is not a date; write `expires` as YYYY-MM-DD"))
+    })?;
+    Ok(Some(date.to_string()))
+}
+
+/// A range of versions, such as `4.4`, `>=3.9, <4.5` or `*`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub(crate) struct Versions(VersionReq);
+
+#[derive(Debug, thiserror::Error)]
+#[error("`{0}` is not a version range; write for example \"4.4.0\", \">=3.9, <4.5\" or \"*\"")]
+pub(crate) struct InvalidVersions(String);
+
+impl Versions {
+    fn contains(&self, version: &str) -> bool {
+        self.0 == VersionReq::STAR || numeric_version(version).is_some_and(|it| self.0.matches(&it))
+    }
+}
+
+/// Parses the leading numbers of a version. A suffix such as `-SNAPSHOT` is ignored.
+pub(super) fn numeric_version(text: &str) -> Option<Version> {
+    let numbers = text.trim_start_matches('v').split(['-', '+']).next()?;
+    let mut parts = numbers.split('.').map(|part| part.parse().ok());
+    let mut next = || parts.next().unwrap_or(Some(0));
+    Some(Version::new(next()?, next()?, next()?))
+}
+
+impl TryFrom<String> for Versions {
+    type Error = InvalidVersions;
+
+    fn try_from(text: String) -> Result<Self, InvalidVersions> {
+        // Cargo reads a bare version as "this or any later compatible one", which would accept
+        // the finding in releases that the entry's author has never seen.
+        let is_bare = |part: &str| part.trim().starts_with(|c: char| c.is_ascii_digit());
+        let range = if is_bare(&text) { format!("={}", text.trim()) } else { text.clone() };
+        // `3.9.1-4.4.0` would parse as a pre-release, and `3.9, 4.4` as an empty intersection.
+        let is_ambiguous = text.contains('-') || text.split(',').skip(1).any(is_bare);
+        range.parse().ok().filter(|_| !is_ambiguous).map(Self).ok_or(InvalidVersions(text))
+    }
+}
+
+impl From<Versions> for String {
+    fn from(versions: Versions) -> Self {
+        versions.0.to_string()
+    }
+}

@@ -1,0 +1,20 @@
+//! Separates the findings that a team has accepted from new ones.
+//!
+//! | file | purpose | pure |
+//! |---|---|---|
+//! | `issue.rs` | one known issue, and the findings that it matches | yes |
+//! | `file.rs` | loads and validates known-issues files | reads files |
+//! | `status.rs` | which issues reproduced | yes |
+//! | `new_finding.rs` | groups the findings that no issue matches | yes |
+
+mod file;
+mod issue;
+mod new_finding;
+mod status;
+#[cfg(test)]
+pub(crate) mod tests;
+
+pub(crate) use file::{BUILT_IN, load};
+pub(crate) use issue::{Issue, KnownIssues};
+pub(crate) use new_finding::{NewFinding, NewFindings, Sighting};
+pub(crate) use status::{IssueStatus, statuses, statuses_text};

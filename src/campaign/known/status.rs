@@ -1,0 +1,85 @@
+//! Reports which known issues a campaign reproduced, so that obsolete entries can be removed.
+
+use std::fmt::Write as _;
+
+use serde::Serialize;
+
+use super::issue::{Issue, KnownIssues};
+use crate::campaign::record::{Assessment, Release};
+use crate::report::plain_text::sanitized;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "kebab-case")]
+enum Status {
+    Expired,
+    Reproduced,
+    NotReproduced,
+}
+
+/// The result of a campaign for one known issue.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct IssueStatus {
+    #[serde(flatten)]
+    pub(crate) issue: Issue,
+    status: Status,
+    /// The number of runs that matched.
+    pub(crate) runs: usize,
+    /// The age of the latest earlier night that matched. The previous night is 1.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    last_seen_nights_ago: Option<usize>,
+}
+
+impl IssueStatus {
+    pub(crate) fn describe(&self) -> String {
+        match (self.status, self.last_seen_nights_ago) {
+            (Status::Expired, _) => {
+                format!("expired after {}", self.issue.expires.as_deref().unwrap_or_default())
+            }
+            (Status::Reproduced, _) if self.runs == 1 => "reproduced in 1 run".to_owned(),
+            (Status::Reproduced, _) => format!("reproduced in {} runs", self.runs),
+            (Status::NotReproduced, None) => "not reproduced".to_owned(),
+            (Status::NotReproduced, Some(1)) => "not reproduced; seen last night".to_owned(),
+            (Status::NotReproduced, Some(age)) => format!("not reproduced; seen {age} nights ago"),
+        }
+    }
+}
+
+/// Returns the status of each issue that matched or that applies to a `tested` release. `earlier`
+/// holds the runs of earlier nights, newest first.
+pub(crate) fn statuses(
+    known: &KnownIssues,
+    tested: &[&Release],
+    runs: &[&Assessment],
+    earlier: &[Vec<&Assessment>],
+) -> Vec<IssueStatus> {
+    let status_of = |issue: &Issue| {
+        let shows = |run: &Assessment| run.known.iter().any(|finding| issue.describes(finding));
+        let runs = runs.iter().filter(|run| shows(run)).count();
+        let status = match runs {
+            0 if !tested.iter().any(|release| issue.applies_to(release)) => return None,
+            _ if known.has_expired(issue) => Status::Expired,
+            0 => Status::NotReproduced,
+            _ => Status::Reproduced,
+        };
+        let last_seen = earlier.iter().position(|night| night.iter().any(|run| shows(run)));
+        let last_seen_nights_ago = last_seen.map(|position| position + 1);
+        Some(IssueStatus { issue: issue.clone(), status, runs, last_seen_nights_ago })
+    };
+    let mut statuses: Vec<_> = known.issues.iter().filter_map(status_of).collect();
+    statuses.sort_by_key(|it| it.status);
+    statuses
+}
+
+/// Formats a section of a terminal summary.
+pub(crate) fn statuses_text(statuses: &[IssueStatus]) -> String {
+    let mut text = if statuses.is_empty() { "" } else { "\nknown issues\n" }.to_owned();
+    for status in statuses {
+        let Issue { system, signature, link, .. } = &status.issue;
+        let line = format!("{system} {signature}: {}", status.describe());
+        let _ = writeln!(text, "  {}", sanitized(&line));
+        if status.status != Status::NotReproduced {
+            let _ = writeln!(text, "    {}", sanitized(link));
+        }
+    }
+    text
+}

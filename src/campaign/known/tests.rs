@@ -1,0 +1,151 @@
+use std::path::Path;
+
+use checkers::{Class, Validity};
+
+use super::file::parse;
+use super::*;
+use crate::campaign::fixtures::record;
+use crate::campaign::record::{Outcome, Release, RunRecord, Signature};
+
+pub(crate) const ENTRY: &str =
+    "[[issue]]\nsystem = 'kafka'\nversions = '4.4'\nsignature = 'a.b'\nlink = 'BUG-1'\n";
+
+pub(crate) fn known(text: &str) -> KnownIssues {
+    KnownIssues::new(parse(text, &[]).unwrap(), "2026-06-15T23:59:00Z")
+}
+
+fn kafka(version: &str) -> Release {
+    Release { system: "kafka".into(), version: version.into() }
+}
+
+/// Builds a run on Kafka 4.4.0 from (violation, signature) pairs, and applies `issues`.
+pub(crate) fn triaged(violations: &[(&str, Option<&str>)], issues: &str) -> RunRecord {
+    let mut run = record(&Vec::from_iter(violations.iter().map(|it| it.0)));
+    run.assessment.findings.clear();
+    for (violation, id) in violations {
+        let mut finding = record(&[violation]).assessment.findings.remove(0);
+        finding.signature = id.map(|id| Signature { id: id.into(), release: kafka("4.4.0") });
+        run.assessment.findings.push(finding);
+    }
+    run.accept_known(|finding| known(issues).matches(finding));
+    run
+}
+
+const LOSS: (&str, Option<&str>) = ("lost-write", Some("a.b"));
+
+#[test]
+fn issue_matches_only_its_system_versions_signature_anomaly_and_period() {
+    for (from, to, matches) in [
+        ("4.4", "4.4.0", true),
+        ("4.4", ">=3.9, <4.5", true),
+        ("4.4", "*", true),
+        ("4.4", "4.x", true),
+        ("4.4", "4.3", false),
+        ("4.4", "4.3.0", false),
+        ("4.4", "<4.4", false),
+        ("4.4", ">=4.10", false),
+        ("kafka", "highwater", false),
+        ("a.b", "a", false),
+        ("link", "anomaly = 'lost-write'\nlink", true),
+        ("link", "anomaly = 'duplicate'\nlink", false),
+        ("link", "expires = 2026-06-15\nlink", true),
+        ("link", "expires = '2026-6-14'\nlink", false),
+    ] {
+        let text = ENTRY.replace(from, to);
+        assert_eq!(triaged(&[LOSS], &text).outcome == Outcome::Known, matches, "{to}");
+        let issues = parse(&text, &[]).unwrap();
+        let stored = serde_json::to_string(&issues).unwrap();
+        assert_eq!(serde_json::from_str::<Vec<Issue>>(&stored).unwrap(), issues);
+    }
+}
+
+#[test]
+fn known_loss_does_not_hide_a_loss_with_another_or_no_cause() {
+    for other in [Some("c.d"), None] {
+        let run = triaged(&[LOSS, ("lost-write", other)], ENTRY);
+        assert_eq!(run.outcome, Outcome::Failed);
+        assert_eq!((run.assessment.findings.len(), run.assessment.known.len()), (1, 1));
+        assert_eq!(run.assessment.classes[&Class::Safety], Validity::False);
+    }
+}
+
+#[test]
+fn known_finding_does_not_hide_missing_evidence() {
+    let mut run = triaged(&[LOSS], "");
+    run.assessment.reasons.insert("ledger".into(), "3 records are unverified".into());
+    run.accept_known(|_| true);
+    assert_eq!(run.outcome, Outcome::Unknown);
+    assert_eq!(run.assessment.classes[&Class::Safety], Validity::Unknown);
+}
+
+#[test]
+fn known_finding_in_a_rerun_does_not_confirm_a_new_one() {
+    let mut run = triaged(&[("stuck-replica", None)], ENTRY);
+    run.confirm(Some(triaged(&[("stuck-replica", Some("a.b"))], ENTRY)), |_| false);
+    assert_eq!(run.to_string(), "unconfirmed: stuck-replica");
+    assert!(run.assessment.known[0].in_rerun);
+}
+
+#[test]
+fn ready_made_entries_accept_exactly_their_findings() {
+    let violations = [("stuck-hw/c.d", Some("c.d")), LOSS, ("poll-skip", Some("a.b"))];
+    let mut new = NewFindings::default();
+    let run = Sighting { system: "kafka", command: "", dir: Path::new("it's \"here\"") };
+    new.add(&triaged(&violations, "").assessment.findings, run);
+    let titles = Vec::from_iter(new.0.iter().map(NewFinding::title));
+    assert_eq!(titles, ["a.b on kafka x 1 [safety]", "stuck-hw (c.d) on kafka x 1 [liveness]"]);
+    let file: String = new.0.into_iter().filter_map(|it| it.known_issue_entry).collect();
+    assert_eq!(triaged(&violations, &file).outcome, Outcome::Known);
+    assert_eq!(triaged(&[("node-crash/c.d", Some("c.d"))], &file).outcome, Outcome::Failed);
+}
+
+#[test]
+fn invalid_entry_is_rejected_with_its_line() {
+    for (from, to, expected) in [
+        ("a.b", "lost-write", "line 6: signature `lost-write`"),
+        ("a.b", "safety", "line 6: signature"),
+        ("a.b", "lost-write.unexplained", "line 6: signature"),
+        ("a.b", "failover.offsets-reused", "line 6: signature"),
+        ("a.b", "a.*", "line 6: signature"),
+        ("kafka", "kafak", "did you mean `kafka`"),
+        ("kafka", "kafka:4.4.0", "in `versions`"),
+        ("4.4", "3.9.1-4.4.0", "line 8: `3.9.1-4.4.0` is not a version range"),
+        ("4.4", "3.9, 4.4", "not a version range"),
+        ("BUG-1", " ", "`link` is empty"),
+        ("link", "expiry = 2026-01-01\nlink", "did you mean `expires`"),
+        ("link", "expires = '01/02/2026'\nlink", "YYYY-MM-DD"),
+        ("link", "anomaly = 'lost-writes'\nlink", "did you mean `lost-write`"),
+    ] {
+        let error = parse(&format!("{ENTRY}{}", ENTRY.replace(from, to)), &[]).unwrap_err();
+        assert!(error.message.contains(expected), "{to}: {error}");
+    }
+}
+
+#[test]
+fn issue_is_reported_as_not_reproduced_only_if_its_release_was_tested() {
+    let seen = triaged(&[LOSS], ENTRY).assessment;
+    let describe = |text: &str, version, runs: &[_]| {
+        let found = statuses(&known(text), &[&kafka(version)], runs, &[vec![], vec![&seen]]);
+        found.iter().map(IssueStatus::describe).collect::<String>()
+    };
+    assert_eq!(describe(ENTRY, "4.4.0", &[&seen]), "reproduced in 1 run");
+    assert_eq!(describe(ENTRY, "4.4.1-SNAPSHOT", &[]), "not reproduced; seen 2 nights ago");
+    assert_eq!(describe(ENTRY, "4.5.0", &[]), "");
+    let expired = format!("{ENTRY}expires = 2026-01-01");
+    assert_eq!(describe(&expired, "4.4.0", &[]), "expired after 2026-01-01");
+}
+
+#[test]
+fn built_in_issues_cover_the_documented_defects() {
+    let issues = parse(BUILT_IN, &[]).unwrap();
+    let rows = include_str!("../../../docs/findings.md").lines().filter(|it| it.starts_with("| ["));
+    let anchors: Vec<_> = rows.filter_map(|row| row.split(['(', ')']).nth(1)).collect();
+    assert!(anchors.len() >= 9);
+    for anchor in anchors {
+        assert!(issues.iter().any(|issue| issue.link.ends_with(anchor)), "{anchor}");
+    }
+    let causes = include_str!("../../../docs/explain.md");
+    for Issue { signature, .. } in issues.iter().filter(|issue| issue.anomaly.is_none()) {
+        assert!(causes.contains(&format!("`{signature}` *")), "{signature}");
+    }
+}

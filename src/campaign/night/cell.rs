@@ -1,0 +1,134 @@
+//! A unit of a suite, and the assignment of cells to shards.
+
+use nemesis::Needs;
+use serde::{Deserialize, Serialize};
+
+use crate::campaign::{Release, Shard, Timeout, command_line};
+use crate::plan::ClusterPlan;
+use crate::plan::system::{BackendKind, SystemKind};
+use crate::systems::SystemFlag;
+
+/// The kind of run that a cell executes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    /// `highwater test`, with a different seed each time.
+    Test,
+    /// A scenario. Its steps are fixed, so it needs only one verdict per nightly.
+    Scenario,
+    /// A seeded bug that must be caught.
+    Bug,
+}
+
+/// A host prerequisite by which a suite can select cells.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Prerequisite {
+    Root,
+    Java,
+    Docker,
+}
+
+/// The part of a cell that summaries need. It is stored with the night, so that merging needs
+/// neither the suite's files nor its systems.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct CellInfo {
+    /// Name in reports, such as `kafka groups power`.
+    pub(crate) name: String,
+    /// The value of `--system`.
+    pub(crate) system: String,
+    pub(crate) release: Release,
+    /// True if a night can pass without a verdict for this cell.
+    pub(crate) optional: bool,
+    /// The reason why the scenario does not support the system.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) unsupported: Option<String>,
+}
+
+/// A unit of the suite that gets its own result.
+#[derive(Clone, Debug)]
+pub(crate) struct Cell {
+    pub(crate) info: CellInfo,
+    pub(super) kind: Kind,
+    /// The timeout of a run, if its plan is known in advance.
+    pub(super) timeout: Option<Timeout>,
+    /// The cluster, with the prerequisites that every run of the cell has.
+    pub(super) cluster: ClusterPlan,
+    /// Command-line arguments, without the seed.
+    pub(super) words: Vec<String>,
+}
+
+impl Cell {
+    pub(crate) fn name(&self) -> &str {
+        &self.info.name
+    }
+
+    /// Returns the command-line arguments of a run with `seed`.
+    pub(super) fn words(&self, seed: u64) -> Vec<String> {
+        let mut words = self.words.clone();
+        words.push(format!("--seed={seed}"));
+        words
+    }
+
+    /// Returns the shell command for a run with `seed`.
+    pub(super) fn command(&self, seed: u64) -> String {
+        command_line(&self.words(seed))
+    }
+
+    /// Returns the system without its version.
+    pub(super) const fn system_kind(&self) -> SystemKind {
+        self.cluster.system
+    }
+
+    pub(super) fn needs(&self, prerequisite: Prerequisite) -> bool {
+        let ClusterPlan { system, backend, node_needs, .. } = &self.cluster;
+        let in_docker = *backend == BackendKind::Docker;
+        match prerequisite {
+            Prerequisite::Root => {
+                node_needs.contains(&Needs::Disks) || node_needs.contains(&Needs::SlowDisks)
+            }
+            Prerequisite::Java => !in_docker && system.accepts(SystemFlag::KafkaHome),
+            Prerequisite::Docker => in_docker,
+        }
+    }
+}
+
+/// Returns the cells of `shard`, in suite order. A shard that is dealt no matrix cell shares one
+/// with another shard, so that it can spend its budget on seeds.
+pub(crate) fn cells_of_shard(cells: &[Cell], shard: Shard) -> Vec<Cell> {
+    let is_matrix = |index: &usize| cells[*index].kind == Kind::Test;
+    // Deal cells of similar cost in turn. In suite order, the systems of scenarios alternate.
+    let mut order = Vec::from_iter(0..cells.len());
+    order.sort_by_key(|index| {
+        let CellInfo { unsupported, system, .. } = &cells[*index].info;
+        (unsupported.is_some(), !is_matrix(index), system)
+    });
+    let mut own =
+        Vec::from_iter(order.iter().copied().skip(shard.position()).step_by(shard.count()));
+    if !own.iter().any(is_matrix) {
+        own.extend(order.into_iter().filter(is_matrix).cycle().nth(shard.position()));
+    }
+    own.sort_unstable();
+    own.into_iter().map(|index| cells[index].clone()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::suite::cells;
+    use super::*;
+
+    #[test]
+    fn every_cell_has_a_shard_and_every_shard_has_a_matrix_cell() {
+        let suite = "systems=['highwater','kafka']\nscenarios=['calm','torn-tail']";
+        let cells = cells(suite, &[]).unwrap();
+        for count in 1..9 {
+            let all = format!("1/{count}").parse::<Shard>().unwrap().all();
+            let shards = Vec::from_iter(all.map(|shard| cells_of_shard(&cells, shard)));
+            assert!(shards.iter().all(|own| own.iter().any(|cell| cell.kind == Kind::Test)));
+            for cell in &cells {
+                let owners = shards.iter().flatten().filter(|it| it.info == cell.info).count();
+                let is_shared = cell.kind == Kind::Test && count > 2;
+                assert!(owners == 1 || (is_shared && owners > 1), "{} of {count}", cell.name());
+            }
+        }
+    }
+}

@@ -1,0 +1,182 @@
+//! The stored nights: `results/nightly/TIMESTAMP`, or `results/nightly-shard-I-of-N/TIMESTAMP`.
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+
+use anyhow::Result;
+use nix::fcntl::{Flock, FlockArg};
+use serde::{Deserialize, Serialize};
+
+use super::cell::CellInfo;
+use super::entry::{Entry, entries};
+use crate::campaign::known::{Issue, KnownIssues};
+use crate::campaign::{Archive, Outcome, Shard};
+use crate::process::exit::Failure;
+use crate::run::store::{RunDir, read_json, write_json};
+
+pub(super) const MANIFEST_FILE: &str = "night.json";
+/// The file that marks a night as finished.
+pub(crate) const SUMMARY_FILE: &str = "summary.json";
+/// Number of earlier nightlies that the current one is compared with.
+const NIGHTS_BEFORE: usize = 14;
+
+/// The start parameters of a nightly, stored as `night.json`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Manifest {
+    /// Start time in UTC.
+    pub(crate) begun_at: String,
+    /// TOML source of the suite.
+    pub(crate) suite: String,
+    pub(crate) system_config: Vec<String>,
+    pub(crate) seed: u64,
+    pub(crate) budget_ms: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) shard: Option<Shard>,
+    /// True if `nightly merge` wrote the night.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) merged: bool,
+    #[serde(default)]
+    pub(crate) known_issues: Vec<Issue>,
+    /// The cells of all shards. Empty in nights of earlier releases.
+    #[serde(default)]
+    pub(crate) cells: Vec<CellInfo>,
+}
+
+impl Manifest {
+    pub(super) fn read(night: &Path) -> Result<Self> {
+        read_json(&night.join(MANIFEST_FILE))
+    }
+
+    pub(crate) fn write(&self, night: &Path) -> Result<()> {
+        write_json(&night.join(MANIFEST_FILE), self)
+    }
+
+    pub(crate) fn known(&self) -> KnownIssues {
+        KnownIssues::new(self.known_issues.clone(), &self.begun_at)
+    }
+
+    /// Returns the first parameter that keeps `other` from being part of the same night.
+    pub(super) fn difference(&self, other: &Self) -> Option<&'static str> {
+        let counts = self.shard.zip(other.shard).map(|(a, b)| (a.count(), b.count()));
+        let differences = [
+            ("seed", self.seed != other.seed),
+            ("number of shards", counts.is_some_and(|(a, b)| a != b)),
+            ("suite", self.suite != other.suite),
+            ("--system-config", self.system_config != other.system_config),
+            ("list of known issues", self.known_issues != other.known_issues),
+            ("list of cells or versions", !other.cells.is_empty() && self.cells != other.cells),
+        ];
+        differences.into_iter().find(|(_, differs)| *differs).map(|(name, _)| name)
+    }
+}
+
+/// The nights of one shard, or the complete nights. Each has its own lock and disk quota, so that
+/// shards can share a volume.
+pub(crate) struct Store<'a> {
+    results: &'a Path,
+    shard: Option<Shard>,
+}
+
+impl<'a> Store<'a> {
+    pub(crate) const fn new(results: &'a Path, shard: Option<Shard>) -> Self {
+        Self { results, shard }
+    }
+
+    fn name(&self) -> String {
+        self.shard.map_or_else(|| "nightly".to_owned(), |shard| format!("nightly-{}", shard.slug()))
+    }
+
+    /// Locks the store. Concurrent nightlies would distort each other's results.
+    pub(crate) fn lock(&self) -> Result<Flock<File>, Failure> {
+        let dir = self.results.join(self.name());
+        let file = fs::create_dir_all(&dir)
+            .and_then(|()| File::create(dir.join("lock")))
+            .map_err(|error| Failure::internal(format!("{}: {error}", dir.display())))?;
+        Flock::lock(file, FlockArg::LockExclusiveNonblock).map_err(|_| {
+            let dir = dir.display();
+            Failure::unavailable(format!("another nightly is running, stored under {dir}"))
+        })
+    }
+
+    pub(crate) fn create_night(&self) -> Result<PathBuf, Failure> {
+        Ok(RunDir::create_beside(self.results, &self.name())?.path().to_owned())
+    }
+
+    /// Returns the stored nights, newest first.
+    pub(super) fn nights(&self) -> impl Iterator<Item = (PathBuf, Manifest)> + use<> {
+        let dirs = subdirectories(&self.results.join(self.name())).into_iter().rev();
+        dirs.filter_map(|dir| Manifest::read(&dir).ok().map(|manifest| (dir, manifest)))
+    }
+
+    /// Returns the newest night if it is unfinished and has the parameters of `new`. Its seed must
+    /// match only if `seed` is given.
+    pub(crate) fn unfinished(
+        &self,
+        new: &Manifest,
+        seed: Option<u64>,
+    ) -> Option<(PathBuf, Manifest)> {
+        let (dir, last) = self.nights().next()?;
+        let seed = seed.unwrap_or(last.seed);
+        let resumed = Manifest { begun_at: last.begun_at.clone(), seed, ..new.clone() };
+        let can_resume = !dir.join(SUMMARY_FILE).exists()
+            && !last.merged
+            && last.budget_ms == new.budget_ms
+            && resumed.difference(&last).is_none();
+        can_resume.then_some((dir, resumed))
+    }
+
+    /// Returns the entries of the nights other than `current`, newest first. A shard sees the
+    /// complete nights, and those of its own that have not been merged into one.
+    pub(crate) fn history(&self, current: Option<&Path>) -> Vec<Vec<Entry>> {
+        let complete = Self::new(self.results, None).nights();
+        let mut nights: Vec<_> = complete.take(NIGHTS_BEFORE + 1).collect();
+        if self.shard.is_some() {
+            let mut own: Vec<_> = self.nights().take(NIGHTS_BEFORE + 1).collect();
+            own.retain(|(_, own)| nights.iter().all(|(_, it)| it.difference(own).is_some()));
+            nights.extend(own);
+        }
+        nights.retain(|(dir, _)| dir.file_name() != current.and_then(Path::file_name));
+        nights.sort_by(|a, b| b.1.begun_at.cmp(&a.1.begun_at));
+        nights.iter().take(NIGHTS_BEFORE).map(|(dir, _)| entries(dir)).collect()
+    }
+
+    /// Returns the archive of the stored runs that did not pass, evicting those over the quota.
+    pub(crate) fn archive(&self, quota_bytes: u64) -> Archive {
+        let mut archive = Archive::new(quota_bytes);
+        for night in subdirectories(&self.results.join(self.name())) {
+            for entry in entries(&night).iter().filter(|entry| entry.outcome != Outcome::Passed) {
+                archive.track(&night.join(&entry.run), entry.priority());
+            }
+        }
+        archive
+    }
+}
+
+/// Returns the sorted subdirectories of `dir`, without symbolic links such as `latest`.
+pub(crate) fn subdirectories(dir: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(dir).into_iter().flatten().flatten();
+    let dirs = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
+    let mut dirs: Vec<PathBuf> = dirs.map(|entry| entry.path()).collect();
+    dirs.sort();
+    dirs
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn night_of_an_earlier_release_resumes_only_with_the_same_parameters() {
+        let results = tempfile::tempdir().unwrap();
+        let store = Store::new(results.path(), None);
+        let dir = store.create_night().unwrap();
+        let stored = r#"{"begun_at":"t","suite":"s","system_config":[],"seed":7,"budget_ms":9}"#;
+        fs::write(dir.join(MANIFEST_FILE), stored).unwrap();
+        let new = Manifest { suite: "s".into(), budget_ms: 9, ..Manifest::default() };
+        assert_eq!(store.unfinished(&new, None).unwrap().1.seed, 7);
+        assert!(store.unfinished(&new, Some(8)).is_none());
+        assert!(store.unfinished(&Manifest { suite: "t".into(), ..new.clone() }, None).is_none());
+        fs::write(dir.join(SUMMARY_FILE), "{}").unwrap();
+        assert!(store.unfinished(&new, None).is_none());
+    }
+}

@@ -1,0 +1,106 @@
+use super::*;
+
+fn names(text: &str) -> Vec<String> {
+    cells(text, &[]).unwrap().into_iter().map(|cell| cell.info.name).collect()
+}
+
+#[test]
+fn exclusion_with_an_unknown_name_is_rejected() {
+    let suite = "systems=['highwater']\nfaults={a='',b=''}\n[[without]]\n";
+    assert_eq!(names(&format!("{suite}faults='b'")), ["highwater a"]);
+    for axis in ["systems", "workloads", "faults", "settings"] {
+        let error = cells(&format!("{suite}{axis}='B'"), &[]).unwrap_err();
+        assert!(error.message.contains("`B`"), "{error}");
+    }
+}
+
+#[test]
+fn built_in_suite_expands_to_valid_cells() {
+    let cells = cells(BUILT_IN, &[]).unwrap();
+    assert!(cells.iter().any(|cell| cell.name() == "highwater drawn"));
+    assert!(cells.iter().any(|cell| cell.name() == "kafka extra power"));
+    assert!(!cells.iter().any(|cell| cell.name() == "kafka groups power"));
+    assert!(cells.iter().filter(|cell| cell.kind == Kind::Scenario).count() > 80);
+    let info = |name: &str| &cells.iter().find(|cell| cell.name() == name).unwrap().info;
+    for name in ["kafka drawn", "highwater power", "highwater scenario disk-full"] {
+        assert!(info(name).optional, "{name}");
+    }
+    assert!(!info("highwater drawn").optional && !info("highwater scenario calm").optional);
+    assert!(info("kafka scenario small-segments").unsupported.is_some());
+}
+
+#[test]
+fn scenario_file_is_added_to_all_built_in_scenarios() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("mine.toml").display().to_string();
+    std::fs::write(&path, scenario::source_of("calm").unwrap()).unwrap();
+    let names = names(&format!("systems=['highwater']\nscenarios=['all','calm','{path}']"));
+    assert_eq!(names.iter().filter(|name| name.ends_with(" calm")).count(), 1);
+    assert!(names.len() > 70 && names.contains(&format!("highwater scenario {path}")));
+}
+
+#[test]
+fn exclusion_removes_scenarios_only_by_name_or_prerequisite() {
+    let suite = "systems=['kafka']\nscenarios=['calm','disk-full']\n[[without]]\n";
+    assert_eq!(names(&format!("{suite}needs='root'")), ["kafka", "kafka scenario calm"]);
+    assert_eq!(names(&format!("{suite}scenarios='all'")), ["kafka"]);
+    assert_eq!(names(&format!("{suite}systems='kafka'")).len(), 2);
+}
+
+#[test]
+fn bug_cell_passes_system_config_to_prove() {
+    let cells = cells("systems=[]\nbugs=['r19-no-min-isr']", &["a=b".to_owned()]).unwrap();
+    let cli = <Cli as clap::Parser>::parse_from(cells[0].command(7).split(' '));
+    assert!(matches!(cli.command, Command::Prove(args) if args.system_config == ["a=b"]));
+}
+
+#[test]
+fn matrix_expands_to_all_combinations_except_excluded_ones() {
+    let text = r#"
+        systems = ["highwater", "kafka:4.1.1"]
+        [workloads]
+        default = ""
+        big = "--value-bytes 1000"
+        [faults]
+        kill = ["--nemesis", "kill"]
+        [[without]]
+        systems = "kafka:4.1.1"
+        workloads = "big"
+    "#;
+    assert_eq!(names(text), ["highwater big kill", "highwater kill", "kafka:4.1.1 kill"]);
+}
+
+#[test]
+fn cell_command_is_shell_quoted() {
+    let text = r#"
+        systems = ["highwater"]
+        [settings]
+        fast = ["--slo", "send p99 < 250ms"]
+    "#;
+    let cells = cells(text, &["log.durability=fsync".to_owned()]).unwrap();
+    let command = cells[0].command(7);
+    assert!(command.starts_with("highwater test --system=highwater --time-limit=15s"));
+    assert!(
+        command.ends_with("--slo 'send p99 < 250ms' --system-config=log.durability=fsync --seed=7"),
+        "{command}"
+    );
+}
+
+#[test]
+fn invalid_suite_is_rejected_before_any_run() {
+    for (text, expected) in [
+        ("systems = []", "nothing to run"),
+        ("systems=[]\nbugs=['r19-no-minisr']", "did you mean `r19-no-min-isr`"),
+        ("systems=['kafka']\n[[optional]]\nscenarios='calm'", "has no scenarios"),
+        ("systems=['kafka']\n[[optional]]\nneeds='rot'", "`root`"),
+        ("systems=['kafka:4.1.1']\n[[without]]\nsystems='kafka:4.11'", "`kafka:4.1.1`"),
+        ("systems=['kafka']\nflags='--print-plan'", "cannot be used in a suite"),
+        ("systems = [\"redpanda\"]", "unknown system `redpanda`"),
+        ("systems = [\"highwater\"]\n[faults]\nx = \"--nemesis jump\"", "highwater x:"),
+        ("systems = [\"highwater\"]\n[fault]\nx = \"\"", "fault"),
+        ("systems = [\"highwater\"]\nscenarios = [\"nope\"]", "nope"),
+    ] {
+        let error = cells(text, &[]).unwrap_err().to_string();
+        assert!(error.contains(expected), "{text}: {error}");
+    }
+}

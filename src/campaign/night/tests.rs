@@ -1,0 +1,232 @@
+use super::cell::CellInfo;
+use super::*;
+use crate::campaign::fixtures::{record, rerun};
+use crate::campaign::known::tests::{ENTRY, known, triaged};
+use crate::campaign::{Outcome, RunRecord, Shard};
+
+fn cells(text: &str) -> Vec<CellInfo> {
+    suite::cells(text, &[]).unwrap().into_iter().map(|cell| cell.info).collect()
+}
+
+fn entry(cell: &str, outcome: Outcome, detail: &str) -> Entry {
+    Entry { detail: detail.to_owned(), ..Entry::example(cell, outcome) }
+}
+
+fn entry_of(cell: &str, record: RunRecord) -> Entry {
+    Entry { assessment: record.assessment, ..Entry::example(cell, record.outcome) }
+}
+
+fn frame() -> Frame {
+    Frame {
+        dir: "results/nightly/n".into(),
+        begun_at: "2026-12-20T22:00:00.000Z".to_owned(),
+        host: "ci".to_owned(),
+        seed: 7,
+        budget_ms: 600_000,
+        spent_ms: 600_000,
+        known: known(ENTRY),
+        ..Frame::default()
+    }
+}
+
+/// The common `JUnit` schema: each element's attributes and its allowed children, in order.
+const SCHEMA: &[(&str, &[&str], &[&str])] = &[
+    ("testsuites", &[], &["testsuite"]),
+    (
+        "testsuite",
+        &[
+            "id",
+            "package",
+            "name",
+            "timestamp",
+            "hostname",
+            "tests",
+            "failures",
+            "errors",
+            "skipped",
+            "time",
+        ],
+        &["properties", "testcase", "system-out", "system-err"],
+    ),
+    ("properties", &[], &["property"]),
+    ("property", &["name", "value"], &[]),
+    ("testcase", &["classname", "name", "time"], &["skipped", "error", "failure"]),
+    ("failure", &["type", "message"], &[]),
+    ("error", &["type", "message"], &[]),
+    ("skipped", &["message"], &[]),
+    ("system-out", &[], &[]),
+    ("system-err", &[], &[]),
+];
+
+#[test]
+fn junit_report_conforms_to_the_schema() {
+    let text = "systems = [\"highwater\"]\n[faults]\na = \"\"\nb = \"\"\nc = \"\"\nd = \"\"";
+    let cells = cells(text);
+    let tonight = [
+        entry("highwater a", Outcome::Failed, "value \"1\" <lost> & gone\u{1}\nsecond line"),
+        entry("highwater a", Outcome::Passed, ""),
+        entry("highwater b", Outcome::Passed, ""),
+        entry("highwater c", Outcome::Unknown, "too little"),
+        entry("highwater d", Outcome::Unavailable, "no java"),
+    ];
+    let summary = summary(&cells, &tonight, &[], frame());
+    let xml = junit(&summary);
+    let document = roxmltree::Document::parse(&xml).unwrap_or_else(|e| panic!("{e}: {xml}"));
+    for element in document.descendants().filter(roxmltree::Node::is_element) {
+        let name = element.tag_name().name();
+        let (_, attributes, children) = SCHEMA.iter().find(|(known, ..)| *known == name).unwrap();
+        let detail: Vec<&str> = element.attributes().map(|one| one.name()).collect();
+        assert_eq!(detail, *attributes, "{name}");
+        let inside = element.children().filter(roxmltree::Node::is_element);
+        let places: Vec<usize> = inside
+            .map(|child| {
+                children.iter().position(|known| *known == child.tag_name().name()).unwrap()
+            })
+            .collect();
+        assert!(places.is_sorted(), "{name}");
+    }
+    let suite = document.root_element().first_element_child().unwrap();
+    let counts = ["tests", "failures", "errors", "skipped"].map(|one| suite.attribute(one));
+    assert_eq!(counts, [Some("4"), Some("1"), Some("2"), Some("0")]);
+    assert_eq!(suite.attribute("timestamp"), Some("2026-12-20T22:00:00"));
+    let failure = document.descendants().find(|node| node.has_tag_name("failure")).unwrap();
+    assert_eq!(
+        failure.attribute("message"),
+        Some("value \"1\" <lost> & gone\u{fffd}\nsecond line")
+    );
+}
+
+#[test]
+fn unconfirmed_finding_makes_the_night_unknown_despite_passed_runs() {
+    let cells = cells("systems = [\"highwater\", \"kafka\"]");
+    let tonight = [
+        entry_of("highwater", record(&[])),
+        entry_of("kafka", record(&[])),
+        entry_of("kafka", rerun(&["stuck-hw"], &[])),
+    ];
+    let summary = summary(&cells, &tonight, &[], frame());
+    assert_eq!(summary.outcome, Outcome::Unknown);
+    for page in [text(&summary), markdown(&summary)] {
+        assert!(page.contains("safety: valid, liveness: unknown"), "{page}");
+        assert!(page.contains("stuck-hw") && page.contains("nightly/n/runs/x"), "{page}");
+    }
+    let json = serde_json::to_value(&summary).unwrap();
+    assert_eq!(json["cells"][0]["classes"]["liveness"], true);
+    assert_eq!(json["cells"][1]["classes"]["liveness"], "unknown");
+}
+
+/// Returns `classname/name:element` for each test case.
+fn junit_cases(xml: &str) -> Vec<String> {
+    let document = roxmltree::Document::parse(xml).unwrap();
+    let cases = document.descendants().filter(|node| node.has_tag_name("testcase"));
+    let describe = |case: roxmltree::Node<'_, '_>| {
+        let [class, name] = ["classname", "name"].map(|key| case.attribute(key).unwrap());
+        let result = case.first_element_child().map_or("ok", |child| child.tag_name().name());
+        format!("{class}/{name}:{result}")
+    };
+    cases.map(describe).collect()
+}
+
+#[test]
+fn junit_has_a_case_per_class_and_per_failed_check() {
+    let cells = cells("systems = [\"kafka:4.1.1\"]");
+    let record = rerun(&["stuck-hw", "wrong-answer/a.b"], &["wrong-answer/a.b"]);
+    let tonight = [entry_of("kafka:4.1.1", record)];
+    let xml = junit(&summary(&cells, &tonight, &[], frame()));
+    let expected = [
+        ":failure",
+        " [safety]:ok",
+        " [liveness]:error",
+        " [conformance]:failure",
+        " [performance]:ok",
+        " [check a.b]:failure",
+    ];
+    assert_eq!(junit_cases(&xml), expected.map(|case| format!("kafka:4_1_1/kafka:4.1.1{case}")));
+    assert!(xml.contains(r#"tests="6" failures="3" errors="1" skipped="0""#), "{xml}");
+    assert!(xml.contains(">seed 7: wrong-answer (a.b): example of wrong-answer"), "{xml}");
+}
+
+#[test]
+fn inconclusive_check_is_a_junit_error_only_if_no_run_decided_its_class() {
+    let cells = cells("systems = [\"kafka\"]");
+    let mut unknown = Entry::example("kafka", Outcome::Unknown);
+    let stored = r#"{"classes": {"conformance": "unknown"}, "inconclusive":
+        {"a.b": {"status": "inconclusive", "class": "conformance", "reason": "timed out"}}}"#;
+    unknown.assessment = serde_json::from_str(stored).unwrap();
+    let tonight = [unknown, entry_of("kafka", record(&[]))];
+    for (runs, element) in [(&tonight[..1], "error"), (&tonight[..], "skipped")] {
+        let xml = junit(&summary(&cells, runs, &[], frame()));
+        assert_eq!(junit_cases(&xml).pop(), Some(format!("kafka/kafka [check a.b]:{element}")));
+        assert_eq!(xml.contains("<error"), element == "error", "{xml}");
+        assert!(xml.contains(">seed 7: timed out"), "{xml}");
+    }
+}
+
+#[test]
+fn markdown_lists_findings_first_and_escapes_messages() {
+    let cells = cells("systems = [\"highwater\"]");
+    let tonight = [entry("highwater", Outcome::Failed, "<b>|x|</b>")];
+    let summary = summary(&cells, &tonight, &[], frame());
+    let page = markdown(&summary);
+    let (new, all) = (page.find("## New findings"), page.find("## Cells"));
+    assert!(new.is_some() && new < all, "{page}");
+    assert!(page.contains(r"&lt;b>\|x\|&lt;/b>"), "{page}");
+    assert!(text(&summary).starts_with("1 runs in 10 min: 1 of 1 cells failed, 1 new findings"));
+    assert_eq!(summary.outcome, Outcome::Failed);
+}
+
+#[test]
+fn cell_without_a_verdict_makes_the_night_unknown_unless_it_is_optional() {
+    for (tables, expected, element) in [
+        ("", Outcome::Unknown, "error"),
+        ("[[optional]]\nneeds='java'", Outcome::Passed, "skipped"),
+    ] {
+        let cells = cells(&format!("systems=['highwater','kafka']\n{tables}"));
+        for outcome in [None, Some(Outcome::Unknown), Some(Outcome::Unavailable)] {
+            let mut tonight = vec![entry("highwater", Outcome::Passed, "")];
+            tonight.extend(outcome.map(|outcome| entry("kafka", outcome, "")));
+            let nights = [vec![], vec![entry("kafka", Outcome::Failed, "")]];
+            let summary = summary(&cells, &tonight, &nights, frame());
+            assert_eq!(summary.outcome, expected, "{outcome:?}");
+            assert_eq!(junit_cases(&junit(&summary))[1..], [format!("kafka/kafka:{element}")]);
+            for page in [text(&summary), markdown(&summary)] {
+                assert!(page.contains("0 of 2 cells") && page.contains("failed 2 nights ago"));
+            }
+        }
+    }
+}
+
+#[test]
+fn night_of_optional_cells_needs_one_verdict_and_fails_on_a_finding() {
+    let cells = cells("systems=['kafka']\n[[optional]]");
+    let empty = summary(&cells, &[], &[], frame());
+    assert_eq!(empty.outcome, Outcome::Unknown);
+    assert!(junit(&empty).contains(r#"errors="1""#));
+    let tonight = [entry("kafka", Outcome::Failed, "")];
+    assert_eq!(summary(&cells, &tonight, &[], frame()).outcome, Outcome::Failed);
+}
+
+#[test]
+fn missing_shard_makes_the_night_unknown_although_every_cell_passed() {
+    let (cells, tonight) = (cells("systems=['kafka']"), [entry("kafka", Outcome::Passed, "")]);
+    let shards = vec![shards::select(Shard::WHOLE, &[]).0];
+    let summary = summary(&cells, &tonight, &[], Frame { shards, ..frame() });
+    assert_eq!(summary.outcome, Outcome::Unknown);
+    assert_eq!(junit_cases(&junit(&summary)), ["kafka/kafka:ok", "nightly/shard 1/1:error"]);
+}
+
+#[test]
+fn known_finding_passes_and_a_new_cause_of_the_same_anomaly_is_listed_first() {
+    let cells = cells("systems=['kafka']");
+    let tonight = [("lost-write", "a.b"), ("stuck-hw", "e.f"), ("lost-write", "c.d")]
+        .map(|(anomaly, cause)| entry_of("kafka", triaged(&[(anomaly, Some(cause))], ENTRY)));
+    let green = summary(&cells, &tonight[..1], &[], frame());
+    assert_eq!(green.outcome, Outcome::Known);
+    assert!(junit(&green).contains(r#"failures="0" errors="0" skipped="1""#));
+    let red = summary(&cells, &tonight, &[], frame());
+    assert_eq!(red.outcome, Outcome::Failed);
+    for page in [text(&red), markdown(&red)] {
+        let positions = ["signature = \"c.d\"", "e.f", "BUG-1"].map(|it| page.find(it).unwrap());
+        assert!(positions.is_sorted(), "{page}");
+    }
+}

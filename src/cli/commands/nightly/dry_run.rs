@@ -1,0 +1,88 @@
+//! `highwater nightly --dry-run`.
+
+use std::fmt::Write as _;
+
+use serde::Serialize;
+
+use crate::campaign::night::Night;
+use crate::cli::Format;
+use crate::cli::commands::stored::print_json;
+use crate::process::console::print;
+use crate::process::exit::Failure;
+use crate::report::plain_text::{sanitized, wrapped};
+
+#[derive(Default, Serialize)]
+struct Preview<'a> {
+    runs: Vec<Run<'a>>,
+    not_run: Vec<NotRun<'a>>,
+}
+
+#[derive(Serialize)]
+struct Run<'a> {
+    cell: &'a str,
+    seed: u64,
+    why: &'static str,
+    expected_ms: u64,
+}
+
+#[derive(Serialize)]
+struct NotRun<'a> {
+    cell: &'a str,
+    optional: bool,
+    reason: String,
+}
+
+pub(super) fn print_plan(night: &Night, format: Format) -> Result<(), Failure> {
+    let preview = preview(night);
+    match format {
+        Format::Json => print_json(&preview),
+        Format::Human => print(&text(&preview)),
+    }
+}
+
+/// Plans the night as if its runs were sequential. With concurrency, more fit in the budget.
+fn preview(night: &Night) -> Preview<'_> {
+    let (mut agenda, mut left_ms) = (night.agenda(), night.left_ms());
+    let mut preview = Preview::default();
+    while let Some(planned) = agenda.next(left_ms) {
+        left_ms -= planned.expected_ms;
+        preview.runs.push(Run {
+            cell: night.cells[planned.cell].name(),
+            seed: planned.seed,
+            why: planned.why.words(),
+            expected_ms: planned.expected_ms,
+        });
+    }
+    for (index, cell) in night.cells.iter().enumerate() {
+        let has_run = preview.runs.iter().any(|run| run.cell == cell.name())
+            || night.done.iter().any(|entry| entry.cell == cell.name());
+        let reason = match (night.blocked.get(&index), &cell.info.unsupported) {
+            (Some(reason), _) => format!("cannot run on this host: {reason}"),
+            (None, Some(reason)) => format!("unsupported: {reason}"),
+            (None, None) if has_run => continue,
+            (None, None) => "would not fit the budget with --jobs 1".to_owned(),
+        };
+        preview.not_run.push(NotRun { cell: cell.name(), optional: cell.info.optional, reason });
+    }
+    preview.not_run.sort_by(|a, b| b.reason.cmp(&a.reason));
+    preview
+}
+
+fn text(preview: &Preview<'_>) -> String {
+    let mut text = format!("{:>8}  {:<44} {:<22} why\n", "takes", "cell", "seed");
+    for Run { cell, seed, why, expected_ms } in &preview.runs {
+        let (seconds, cell) = (expected_ms / 1000, sanitized(cell));
+        let _ = writeln!(text, "{seconds:>6} s  {cell:<44} {seed:<22} {why}");
+    }
+    for group in preview.not_run.chunk_by(|a, b| a.reason == b.reason) {
+        let _ = writeln!(text, "\n{}", wrapped(&group[0].reason, 0));
+        for NotRun { cell, optional, .. } in group {
+            let kind = if *optional { "optional" } else { "required" };
+            let _ = writeln!(text, "  {} ({kind})", sanitized(cell));
+        }
+    }
+    if preview.not_run.iter().any(|cell| !cell.optional) {
+        text.push_str("\nThe night cannot pass unless every required cell gets a verdict.\n");
+    }
+    text
+}

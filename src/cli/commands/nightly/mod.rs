@@ -1,0 +1,172 @@
+//! `highwater nightly`.
+
+mod dry_run;
+mod output;
+
+use std::fs::File;
+use std::io::Write as _;
+use std::path::Path;
+
+use chrono::{Datelike as _, Utc};
+use tokio::sync::watch;
+use tracing::info;
+
+use self::output::{Output, frame};
+use super::runtime;
+use crate::campaign::night::{
+    self, BUILT_IN, Cell, Frame, Manifest, Night, Store, Suite, blocked_cells, cells_of_shard,
+    entries, progress, summary,
+};
+use crate::campaign::{Archive, Outcome, Shard, default_jobs, known};
+use crate::cli::{MergeArgs, NightlyArgs, NightlyCommand};
+use crate::plan::durations::millis;
+use crate::plan::fresh_seed;
+use crate::plan::system::SystemKind;
+use crate::process::console::print;
+use crate::process::exit::{Exit, Failure};
+use crate::process::interrupt::Interrupts;
+use crate::run::store::{can_store_in, near, now_text};
+use crate::scenario::written_text;
+
+pub(super) fn nightly(args: &NightlyArgs) -> Result<Exit, Failure> {
+    match &args.command {
+        Some(NightlyCommand::Init { file }) => init(file),
+        Some(NightlyCommand::KnownIssues) => print(known::BUILT_IN).map(|()| Exit::Valid),
+        Some(NightlyCommand::Merge(args)) => merge(args),
+        None => start(args),
+    }
+}
+
+/// Starts or resumes a night.
+fn start(args: &NightlyArgs) -> Result<Exit, Failure> {
+    let webhook = args.findings.notify.webhook()?;
+    let seed = args.seed.or_else(|| args.shard.map(|_| seed_of_today()));
+    let (manifest, cells) = load(args, seed.unwrap_or_else(fresh_seed))?;
+    can_store_in(&args.results)?;
+    let store = Store::new(&args.results, args.shard);
+    let _lock = (!args.dry_run).then(|| store.lock()).transpose()?;
+    let (dir, resumed) = store.unfinished(&manifest, seed).filter(|_| !args.new).unzip();
+    let mut done = dir.as_deref().map(entries).unwrap_or_default();
+    // The host may have gained the missing prerequisites since.
+    done.retain(|entry| !entry.is_skipped());
+    let night = Night {
+        manifest: resumed.unwrap_or(manifest),
+        blocked: blocked_cells(&cells)?,
+        cells,
+        nights: store.history(dir.as_deref()),
+        done,
+        jobs: args.jobs.map_or(default_jobs(SystemKind::Highwater), usize::from),
+    };
+    if args.dry_run {
+        return dry_run::print_plan(&night, args.output.format).map(|()| Exit::Valid);
+    }
+    let dir = dir.map_or_else(|| store.create_night(), Ok)?;
+    night.manifest.write(&dir)?;
+    let output = Output::begin(&args.output, &dir, webhook)?;
+    log_start(&night, &dir);
+    execute(&night, &dir, store.archive(args.keep), &output)
+}
+
+/// Returns a seed that shards agree on without communicating: the UTC date, then six zeros.
+fn seed_of_today() -> u64 {
+    let today = Utc::now();
+    u64::from(today.year_ce().1 * 10_000 + today.month() * 100 + today.day()) * 1_000_000
+}
+
+/// Validates the suite and the known issues. Returns the manifest and this shard's cells.
+fn load(args: &NightlyArgs, seed: u64) -> Result<(Manifest, Vec<Cell>), Failure> {
+    let text = args.suite.as_deref().map_or_else(|| Ok(BUILT_IN.to_owned()), written_text)?;
+    let in_file = |failure: Failure| match &args.suite {
+        Some(path) => Failure { message: format!("{}: {failure}", path.display()), ..failure },
+        None => failure,
+    };
+    let Suite { cells, mut known_issues } =
+        Suite::parse(&text, &args.system_config).map_err(in_file)?;
+    known_issues.extend_from_slice(&args.findings.known_issues);
+    let releases: Vec<_> = cells.iter().map(|cell| cell.info.release.clone()).collect();
+    let shard = args.shard.unwrap_or(Shard::WHOLE);
+    if shard.all().any(|shard| cells_of_shard(&cells, shard).is_empty()) {
+        let count = cells.len();
+        return Err(Failure::usage(format!(
+            "--shard {shard}: N must be at most {count}, the number of cells"
+        )));
+    }
+    let manifest = Manifest {
+        begun_at: now_text(),
+        suite: text,
+        system_config: args.system_config.clone(),
+        seed,
+        budget_ms: millis("--budget", args.budget)?,
+        shard: args.shard,
+        merged: false,
+        known_issues: known::load(&known_issues, &releases)?,
+        cells: cells.iter().map(|cell| cell.info.clone()).collect(),
+    };
+    Ok((manifest, cells_of_shard(&cells, shard)))
+}
+
+fn log_start(night: &Night, dir: &Path) {
+    let Manifest { seed, begun_at, .. } = &night.manifest;
+    if night.done.is_empty() {
+        return info!("seed {seed}; the night is stored in {}", dir.display());
+    }
+    info!(
+        "resuming the nightly of {begun_at}: {} runs done, {} min left; use --new to start over",
+        night.done.len(),
+        night.left_ms() / 60_000
+    );
+}
+
+fn execute(night: &Night, dir: &Path, archive: Archive, output: &Output) -> Result<Exit, Failure> {
+    let cells: Vec<_> = night.cells.iter().map(|cell| cell.info.clone()).collect();
+    let over = runtime()?.block_on(async {
+        let interrupts = Interrupts::watch()?;
+        let (table, shown) = watch::channel(String::new());
+        let _progress = output.console.show(shown);
+        night::run(night, dir, archive, &interrupts, |done| {
+            let Some(entry) = done.last() else { return };
+            if entry.outcome != Outcome::Passed {
+                let (outcome, detail) = (entry.outcome.name(), &entry.detail);
+                info!("{}, seed {}: {outcome}: {detail}", entry.cell, entry.seed);
+            }
+            let frame = frame(dir, &night.manifest, entry.ended_ms);
+            table.send_replace(progress(&summary(&cells, done, &[], frame)));
+        })
+        .await
+    })?;
+    let frame = Frame {
+        ended_early: over.ended_early,
+        interrupted: over.interrupted,
+        evicted: over.evicted.iter().map(|run| near(run)).collect(),
+        ..frame(dir, &night.manifest, over.spent_ms)
+    };
+    output.finish(&summary(&cells, &over.done, &night.nights, frame))
+}
+
+fn merge(args: &MergeArgs) -> Result<Exit, Failure> {
+    let webhook = args.notify.webhook()?;
+    can_store_in(&args.results)?;
+    let store = Store::new(&args.results, None);
+    let _lock = store.lock()?;
+    let night = night::merge(&args.dirs, args.seed, &store)?;
+    let output = Output::begin(&args.output, &night.dir, webhook)?;
+    let frame = Frame {
+        shards: night.shards,
+        ignored: night.ignored,
+        evicted: store.archive(args.keep).into_evicted(),
+        ..frame(&night.dir, &night.manifest, night.spent_ms)
+    };
+    let history = store.history(Some(&night.dir));
+    output.finish(&summary(&night.manifest.cells, &night.entries, &history, frame))
+}
+
+fn init(file: &Path) -> Result<Exit, Failure> {
+    let wrong = |error: std::io::Error| Failure::usage(format!("{}: {error}", file.display()));
+    // Never overwrite an existing suite.
+    File::create_new(file)
+        .and_then(|mut file| file.write_all(BUILT_IN.as_bytes()))
+        .map_err(wrong)?;
+    let file = file.display();
+    print(&format!("wrote {file}; `highwater nightly {file} --dry-run` shows what it would run"))?;
+    Ok(Exit::Valid)
+}

@@ -1,0 +1,65 @@
+//! Assigns each violation the id by which a known issue can identify it.
+
+use checkers::{Example, MAX_OCCURRENCES, Verdict};
+use history::History;
+
+use super::faults::faults;
+use super::finding::{Basis, Diagnosis};
+use super::patterns::Symptom;
+use super::{diagnose_losses, explains};
+use crate::report::history_lines::by_line;
+
+/// The occurrences of an anomaly that have the same check and signature.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Violation {
+    pub(crate) anomaly: String,
+    pub(crate) check: Option<String>,
+    /// The diagnosed cause, or else the check id. `None` if there is neither.
+    pub(crate) signature: Option<String>,
+    /// A description of the first occurrence.
+    pub(crate) example: String,
+}
+
+/// Returns the distinct violations in `history`, losses first. Checks the history again, because
+/// a second cause could hide among the occurrences that a stored verdict has no room for.
+pub(crate) fn violations(history: &History) -> Vec<Violation> {
+    of_verdict(history, &checkers::judge_exhaustively(history))
+}
+
+pub(super) fn of_verdict(history: &History, verdict: &Verdict) -> Vec<Violation> {
+    let faults = faults(history);
+    let losses = diagnose_losses(history, verdict, &faults);
+    let cause = |loss: &Diagnosis| (loss.basis != Basis::Unknown).then(|| loss.cause.clone());
+    let mut found: Vec<Violation> = Vec::new();
+    let mut add = |anomaly: &str, check: Option<String>, signature: Option<String>, text: &str| {
+        let is_same = |other: &Violation| {
+            other.anomaly == anomaly && other.check == check && other.signature == signature
+        };
+        if !found.iter().any(is_same) {
+            let (anomaly, example) = (anomaly.to_owned(), by_line(text));
+            found.push(Violation { anomaly, check, signature, example });
+        }
+    };
+    for loss in &losses {
+        add(&loss.anomaly, None, cause(loss), &format!("{}. {}", loss.extent(), loss.summary));
+    }
+    let signature = |anomaly: &str, example: &Example| {
+        if let Some(loss) = losses.iter().find(|loss| explains(loss, anomaly, example)) {
+            return cause(loss);
+        }
+        let conclusion = Symptom { history, faults: &faults, example }.conclude(anomaly);
+        let conclusion = conclusion.filter(|it| it.basis != Basis::Unknown);
+        conclusion.map(|it| it.cause.to_owned()).or_else(|| example.check.clone())
+    };
+    for anomaly in verdict.broken() {
+        let examples = &verdict.anomalies[anomaly].examples;
+        for example in examples {
+            add(anomaly, example.check.clone(), signature(anomaly, example), &example.text);
+        }
+        if examples.len() >= MAX_OCCURRENCES {
+            let text = format!("Only the first {MAX_OCCURRENCES} occurrences were diagnosed.");
+            add(anomaly, None, None, &text);
+        }
+    }
+    found
+}
