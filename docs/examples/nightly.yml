@@ -1,14 +1,19 @@
-# Runs every night, and keeps what is needed to compare tonight with the nights before.
+# A nightly run on one GitHub runner, built from a checkout of Highwater.
 name: nightly
 on:
   schedule:
     - cron: "0 1 * * *"
   workflow_dispatch:
 
+permissions:
+  contents: read
+
+concurrency: nightly
+
 jobs:
   nightly:
-    runs-on: ubuntu-latest
-    timeout-minutes: 340
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
     steps:
       - uses: actions/checkout@v4
       - uses: actions/cache@v4
@@ -17,24 +22,35 @@ jobs:
             ~/.cargo/registry
             target
           key: build-${{ hashFiles('Cargo.lock') }}
-      # Kafka's jars, fetched once; and the nights before.
-      - uses: actions/cache@v4
+      - name: Restore Kafka's jars and the earlier nights
+        uses: actions/cache/restore@v4
         with:
           path: |
             ~/.cache/highwater
             results/nightly
-          key: nights-${{ github.run_id }}
+          key: nights-${{ github.run_id }}-${{ github.run_attempt }}
           restore-keys: nights-
       - run: sudo apt-get update && sudo apt-get install -y build-essential openjdk-17-jre-headless maven e2fsprogs
       - run: cargo build --release
-      # As root: disks of the nodes' own need it.
-      - run: sudo --preserve-env=HOME target/release/highwater nightly --budget 5h
-      - if: always()
+      # Disk faults need root.
+      - id: night
+        run: sudo --preserve-env=HOME,HIGHWATER_NOTIFY_URL target/release/highwater nightly --budget 5h --keep 2GiB
+        env:
+          HIGHWATER_NOTIFY_URL: ${{ secrets.HIGHWATER_NOTIFY_URL }}
+      - if: always() && steps.night.outcome != 'skipped'
         run: |
-          sudo chown -R "$USER" results ~/.cache/highwater
+          sudo chown -R "$USER" results ~/.cache
           cat results/nightly/latest/summary.md >> "$GITHUB_STEP_SUMMARY"
-      - if: always()
+      # actions/cache saves only after a successful job, but the next night needs the failed seeds.
+      - if: always() && steps.night.outcome != 'skipped'
+        uses: actions/cache/save@v4
+        with:
+          path: |
+            ~/.cache/highwater
+            results/nightly
+          key: nights-${{ github.run_id }}-${{ github.run_attempt }}
+      - if: always() && steps.night.outcome != 'skipped'
         uses: actions/upload-artifact@v4
         with:
-          name: night
+          name: night-${{ github.run_attempt }}
           path: results/nightly/latest/
