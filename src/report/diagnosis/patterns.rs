@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use checkers::Example;
 use history::conformance::Outcome;
-use history::observation::{Check, Metadata, Observed};
+use history::observation::{Check, Metadata, Observed, WriteOutcome};
 use history::wait::{PartitionState, Response, WaitValue};
 use history::{Effect, History, Note};
 
@@ -31,6 +31,13 @@ fn never_completes() -> Conclusion {
     inferred(
         "reassignment.replaced-never-completes",
         "a second reassignment removed a replica that the first was still adding",
+    )
+}
+
+fn drops_replica() -> Conclusion {
+    inferred(
+        "reassignment.replaced-drops-replica",
+        "a second reassignment kept the first one's list of replicas to remove",
     )
 }
 
@@ -60,6 +67,7 @@ impl Symptom<'_> {
             "contradictory-reassignment" => Some(never_completes()),
             "lookup-at-deleted" => Some(empty_lookup()),
             "wrong-lookup" => self.lookup_after_deletion(),
+            "wrong-topic" => self.replicas_of_replaced_request(),
             "wrong-user" => self.lost_user(),
             "stuck-replica" => self.replaced_reassignment().or_else(|| self.failed_follower()),
             "leftover-settings" => self.after_restart(inherited_configs()),
@@ -141,12 +149,47 @@ impl Symptom<'_> {
         let (replaced, requested) = (replicas(first), replicas(second));
         let actual = Some(&self.partition_state()?.replicas).filter(|it| **it != requested)?;
         let conclusion = if replaced.is_subset(&requested) {
-            let text = "a second reassignment kept the first one's list of replicas to remove";
-            (*actual == replaced).then(|| inferred("reassignment.replaced-drops-replica", text))
+            (*actual == replaced).then(drops_replica)
         } else {
             actual.is_superset(&(&replaced | &requested)).then(never_completes)
         };
         Some(conclusion?.citing([first.index, second.index]))
+    }
+
+    /// Recognizes replaced reassignments among the requests of the `admin` workload.
+    fn replicas_of_replaced_request(&self) -> Option<Conclusion> {
+        let series = self.history.observations.iter();
+        let series = series.filter(|it| it.value.check == Check::ReassignedReplicas);
+        let read = series.clone().find(|it| self.example.ops.contains(&it.index))?;
+        let Observed::Read { value: Metadata::Replicas(actual), .. } = &read.value.observed else {
+            return None;
+        };
+        let events: Vec<_> =
+            series.filter(|it| it.index < read.index).map(|it| &it.value.observed).collect();
+        for overlapping in events.rsplit(|it| matches!(it, Observed::NotReassigning {})) {
+            let targets = overlapping.iter().filter_map(|event| match event {
+                Observed::Write { value: Metadata::Replicas(target), outcome } => {
+                    (*outcome != WriteOutcome::Fail).then_some(target)
+                }
+                _ => None,
+            });
+            let is_cancelled = overlapping.iter().any(|it| matches!(it, Observed::Cancel(_)));
+            match targets.collect::<Vec<_>>().as_slice() {
+                // These leave the replicas as the previous requests left them.
+                [] => {}
+                [_] if is_cancelled => {}
+                [.., first, second] if *first == actual && first.is_subset(second) => {
+                    return Some(drops_replica());
+                }
+                [replaced @ .., _] => {
+                    let kept = replaced.iter().any(|it| it.is_subset(actual) && *it != actual);
+                    let text = "cancelling a second reassignment kept the first one's new replicas";
+                    let cause = never_completes().cause;
+                    return (kept && is_cancelled).then(|| inferred(cause, text));
+                }
+            }
+        }
+        None
     }
 
     fn failed_follower(&self) -> Option<Conclusion> {

@@ -341,3 +341,26 @@ fn restart_inherits_configs_only_if_no_override_is_lost_or_changed() {
         assert_eq!(signatures_of(&fixture), [Some(expected.into())].into(), "{after}");
     }
 }
+
+#[test]
+fn wrong_replicas_are_attributed_only_to_overlapping_reassignments() {
+    let to = |ids: &[i32]| ("write", json!({ "value": { "replicas": ids }, "outcome": "ok" }));
+    let (idle, cancel) = (|| ("not-reassigning", json!({})), || ("cancel", json!("ok")));
+    for (requests, actual, expected) in [
+        (vec![to(&[2]), to(&[3]), cancel()], vec![1, 2], "never-completes"),
+        (vec![to(&[2]), to(&[3]), cancel()], vec![1, 3], "unexplained"),
+        (vec![to(&[2]), idle(), to(&[3]), cancel()], vec![1, 2], "unexplained"),
+        (vec![to(&[2]), to(&[1, 2]), idle(), to(&[3]), cancel()], vec![2], "drops-replica"),
+        (vec![to(&[2]), to(&[1, 2]), idle(), to(&[3])], vec![2], "unexplained"),
+        (vec![to(&[2]), to(&[3])], vec![2], "unexplained"),
+    ] {
+        let read = json!({ "broker": "b", "as_of_ns": 0, "value": { "replicas": actual } });
+        let mut fixture = Fixture::default();
+        for (kind, value) in requests.into_iter().chain([("read", read)]) {
+            let event = json!({ "check": "admin.reassignment.replicas", "subject": "t" });
+            fixture.observe("observation", event).with(kind, value);
+        }
+        let cause = fixture.cause_of("wrong-topic");
+        assert!(cause.ends_with(expected), "{cause}");
+    }
+}
