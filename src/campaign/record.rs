@@ -56,7 +56,7 @@ pub(crate) struct Release {
 
 impl Release {
     pub(crate) fn of(cluster: &ClusterPlan) -> Self {
-        Self { system: cluster.system.name().to_owned(), version: cluster.version.clone() }
+        Self { system: cluster.system.portable_name(), version: cluster.version.clone() }
     }
 }
 

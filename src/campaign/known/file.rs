@@ -73,7 +73,8 @@ fn problem(issue: &Issue, tested: &[Release]) -> Option<String> {
     // A shared file can name systems that only other campaigns define, so reject only typos.
     let mut systems: Vec<&str> = SystemKind::ALL.map(SystemKind::name).to_vec();
     systems.extend(tested.iter().map(|release| release.system.as_str()));
-    if !systems.contains(&system.as_str()) && nearest(system, &systems).is_some() {
+    let is_defined = systems.contains(&system.as_str()) || system.starts_with("./");
+    if !is_defined && nearest(system, &systems).is_some() {
         return Some(no_such("system", system, systems));
     }
     if !is_specific(signature) {
