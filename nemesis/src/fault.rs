@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use cluster::network::Cut;
 use cluster::{Cluster, NodeName};
 use history::Record;
 use serde_json::Value;
@@ -26,6 +27,11 @@ pub(crate) trait Fault: Send {
     /// Returns the nodes that [`Fault::heal`] will heal, or `None` if the fault cannot be healed
     /// per node.
     fn injected(&mut self) -> Option<&mut BTreeSet<NodeName>> {
+        None
+    }
+
+    /// Returns the links that the fault blocks, if it is a network partition.
+    fn cuts(&self) -> Option<&BTreeSet<Cut>> {
         None
     }
 

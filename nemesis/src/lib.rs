@@ -3,6 +3,7 @@
 //! | part | file | pure |
 //! |---|---|---|
 //! | the faults, one file each: injecting and healing | `faults/` | no |
+//! | faults that the user implements with commands or HTTP requests | `hooks/` | no |
 //! | the list of all faults | `catalog.rs` | yes |
 //! | fault specifications | `spec.rs` | yes |
 //! | syntax of fault and heal steps | `form.rs`, `fault_step.rs`, `synonyms.rs` | yes |
@@ -20,6 +21,7 @@ mod fault_step;
 #[doc(hidden)]
 pub mod faults;
 mod form;
+pub mod hooks;
 mod outcome;
 mod partition;
 mod progress;

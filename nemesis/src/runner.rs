@@ -16,6 +16,7 @@ use tracing::{debug, info, warn};
 use crate::catalog::FaultKind;
 use crate::fault::{Context, Fault};
 use crate::fault_step::{FaultStep, HealStep, HealTarget};
+use crate::hooks::{Hooked, Hooks};
 use crate::outcome::{Outcome, Status, millis};
 use crate::progress::progress;
 use crate::schedule::{Inject, Step, StepAction};
@@ -98,6 +99,7 @@ pub struct NemesisRunner {
     by_label: BTreeMap<String, u64>,
     /// Number of unscheduled terminations, used to assign their fault IDs.
     ended: u64,
+    hooks: Option<Arc<Hooks>>,
 }
 
 impl NemesisRunner {
@@ -109,7 +111,12 @@ impl NemesisRunner {
         let (open, failed, by_label) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
         let context =
             Context { recorder, recovery_timeout: DEFAULT_RECOVERY_TIMEOUT, step_timeout: None };
-        Self { cluster, context, active, open, failed, by_label, ended: 0 }
+        Self { cluster, context, active, open, failed, by_label, ended: 0, hooks: None }
+    }
+
+    /// Injects all faults through `hooks` instead of the cluster's backend.
+    pub fn set_hooks(&mut self, hooks: Hooks) {
+        self.hooks = Some(Arc::new(hooks));
     }
 
     /// Sets the time that a rolling restart allows each node to rejoin its ISRs.
@@ -216,7 +223,13 @@ impl NemesisRunner {
         self.ensure_running(&mut report).await;
         let is_healthy = report.problems.is_empty();
         for (id, mut open) in std::mem::take(&mut self.failed) {
-            let outcome = match open.kind.spec().heal_fallback {
+            // The backend cannot see a hook's fault, so a healthy cluster proves nothing.
+            let fallback = if self.hooks.is_some() {
+                HealFallback::Retry
+            } else {
+                open.kind.spec().heal_fallback
+            };
+            let outcome = match fallback {
                 HealFallback::Retry => open.fault.heal(&self.cluster).await,
                 HealFallback::AcceptIfHealthy if is_healthy => Outcome::of_healthy_cluster(),
                 HealFallback::AcceptIfHealthy | HealFallback::Nothing => {
@@ -371,6 +384,10 @@ impl NemesisRunner {
         fault: Result<Box<dyn Fault>, String>,
     ) -> Outcome {
         let name = kind.spec().name;
+        let fault = fault.map(|fault| match &self.hooks {
+            Some(hooks) => Box::new(Hooked::new(hooks, id, kind, &*fault)),
+            None => fault,
+        });
         let mut affected = json!({ "effects": kind.spec().effects });
         if let Ok(fault) = &fault {
             merge(&mut affected, &fault.victims());
@@ -435,6 +452,7 @@ impl NemesisRunner {
         for node in self.cluster.nodes() {
             if let Ok(cluster::Status::Running { .. }) =
                 self.cluster.backend().status(node.name).await
+                && !self.hooks.as_ref().is_some_and(|hooks| hooks.is_down(node.name))
             {
                 alive.insert(node.name);
             }

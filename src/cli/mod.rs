@@ -15,6 +15,7 @@ mod findings;
 mod given;
 mod help;
 mod histories;
+mod hooks;
 mod hunt;
 mod input;
 mod nightly;
@@ -65,6 +66,10 @@ pub(crate) enum Command {
     /// Run a workload, inject faults and check the history.
     #[command(alias = "run")]
     Test(Box<TestArgs>),
+    /// Heal the faults that a killed run left on an existing cluster.
+    ///
+    /// Runs the heal hook of each fault in the run's journal. See docs/hooks.md.
+    Heal(hooks::HealArgs),
     /// Check a stored history.
     ///
     /// Computes the same verdict as the original run, from the history file alone.

@@ -291,6 +291,8 @@ pub(crate) struct TestArgs {
     #[command(flatten)]
     pub(crate) attach: AttachArgs,
     #[command(flatten)]
+    pub(crate) hooks: super::hooks::HookArgs,
+    #[command(flatten)]
     pub(crate) workload: WorkloadArgs,
     #[command(flatten)]
     pub(crate) client: super::client::ClientArgs,

@@ -7,12 +7,14 @@ use checkers::CustomChecker;
 use workloads::Workload;
 
 use super::attachment::Attachment;
+use super::hooks::HookSource;
 
 #[derive(Clone, Default)]
 pub(crate) struct Extensions {
     pub(crate) workloads: Vec<&'static dyn Workload>,
     pub(crate) checkers: Vec<&'static dyn CustomChecker>,
     pub(crate) attachment: Option<Arc<Attachment>>,
+    pub(crate) hooks: Option<HookSource>,
 }
 
 impl fmt::Debug for Extensions {

@@ -5,6 +5,7 @@ mod bring_up;
 pub(crate) mod client_driver;
 mod disks;
 pub(crate) mod extensions;
+pub(crate) mod hooks;
 pub(crate) mod input;
 mod judge;
 mod observer;

@@ -38,6 +38,7 @@ use super::attachment::Attachment;
 use super::bring_up::{BringUp, Prepared, bring_up};
 use super::client_driver;
 use super::disks;
+use super::hooks::HookSource;
 use super::judge::judge;
 use super::observer::{Observer, ProbeMethod, watch_cpu_contention, watch_starvation};
 use super::read_back::ReadBack;
@@ -96,6 +97,7 @@ pub(crate) async fn run_test(
         recorder: Arc::new(recorder),
         interrupts,
         attachment: extensions.attachment,
+        hooks: extensions.hooks,
         cluster: OnceCell::new(),
     };
     let outcome = tokio::select! {
@@ -129,6 +131,7 @@ struct Run<'a> {
     recorder: Arc<Recorder>,
     interrupts: &'a Interrupts,
     attachment: Option<Arc<Attachment>>,
+    hooks: Option<HookSource>,
     /// The cluster to destroy.
     cluster: OnceCell<Arc<Cluster>>,
 }
@@ -176,6 +179,9 @@ impl Run<'_> {
         let promise = promise(self.plan, &cluster);
         self.record_promises(promise.as_ref());
         let mut nemesis_runner = NemesisRunner::new(Arc::clone(&cluster), recorder, faults);
+        if let Some(hooks) = &self.hooks {
+            nemesis_runner.set_hooks(hooks.begin(self.stored)?);
+        }
         nemesis_runner.set_recovery_timeout(Duration::from_millis(self.plan.recovery_limit_ms));
         let mut watching = self.observe(&cluster);
         match self.plan.steps() {

@@ -44,10 +44,14 @@ pub(crate) struct Running {
 impl Running {
     /// Starts `highwater test` of `system` with a short, gentle load and these arguments.
     pub(crate) fn start(system: &str, results: &Path, arguments: &[&str]) -> Self {
+        let usual = ["test", "--system", system, "--rate", "300", "--seed", "5"];
+        Self::spawn(results, &[&usual[..], arguments].concat())
+    }
+
+    /// Starts any command that stores a run.
+    pub(crate) fn spawn(results: &Path, arguments: &[&str]) -> Self {
         let results_text = results.to_string_lossy();
-        let usual = ["test", "--results", &results_text, "--system", system];
-        let load = ["--rate", "300", "--seed", "5"];
-        let arguments = [&usual[..], &load, arguments].concat();
+        let arguments = [arguments, &["--results", &results_text]].concat();
         started(PROGRAM, &arguments);
         let mut child = Command::new(PROGRAM)
             .args(arguments)

@@ -27,7 +27,7 @@ pub(crate) fn trials() -> Vec<Trial> {
 }
 
 /// Starts a broker that has the compacted topic `mine`.
-fn broker(settings: &str) -> Loopback {
+pub(crate) fn broker(settings: &str) -> Loopback {
     let cluster = Loopback::with_nodes(
         1,
         &format!(

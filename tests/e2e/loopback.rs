@@ -92,6 +92,11 @@ impl Loopback {
         Self { test_dir, nodes, clients: listeners(0), controllers: listeners(2) }
     }
 
+    /// Returns the process of the node with this 0-based index.
+    pub(crate) fn process(&self, index: usize) -> &Child {
+        &self.nodes[index]
+    }
+
     /// Returns the WARN lines of all node logs.
     pub(crate) fn warnings(&self) -> String {
         let logs = (1..=3).map(|node| self.test_dir.path().join(format!("n{node}")).join(LOG));

@@ -20,6 +20,7 @@ mod evidence;
 mod existing_cluster;
 mod gateway;
 mod histories;
+mod hooks;
 mod host_network;
 mod hunt;
 mod interrupted;
@@ -114,6 +115,11 @@ fn whole_runs() -> Vec<Trial> {
         "hunt::correct_broker_has_no_findings",
         &[Namespaces, Alone],
         hunt::correct_broker_has_no_findings,
+    ));
+    trials.push(trial(
+        "hooks::fault_is_healed_after_driver_is_killed",
+        &[],
+        hooks::fault_is_healed_after_driver_is_killed,
     ));
     trials.push(trial("hunt::print_plan_starts_no_run", &[], hunt::print_plan_starts_no_run));
     trials.push(trial(

@@ -4,6 +4,7 @@ use history::{History, Outcome};
 use serde_json::Value as Json;
 
 use super::checker::{Checker, overall};
+use super::unconfirmed_hooks::unconfirmed_hooks;
 use crate::class::Class;
 use crate::faults::faults;
 use crate::findings::Findings;
@@ -40,6 +41,7 @@ fn missing_evidence(orders: &Orders<'_>, history: &History) -> Vec<String> {
             .push(format!("the {} fault injected at index {index} was never healed", fault.name));
     }
     reasons.extend(unmet_steps(history));
+    reasons.extend(unconfirmed_hooks(history));
     // Reads must continue after the last nemesis event, even one in another tool's format.
     let last_fault = history.nemesis.last().map(|note| note.index);
     reasons.extend(no_poll(history, last_fault));

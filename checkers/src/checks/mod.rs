@@ -41,6 +41,7 @@ mod sluggish;
 mod stuck_group;
 mod stuck_shutdown;
 mod torn_txn;
+mod unconfirmed_hooks;
 mod under_replicated;
 mod vanished;
 mod waits;

@@ -86,6 +86,10 @@ impl Fault for Partition {
         json!({ "links": links })
     }
 
+    fn cuts(&self) -> Option<&BTreeSet<Cut>> {
+        Some(&self.cuts)
+    }
+
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
         match cluster.network().cut(self.id, self.cuts.clone()).await {
             Ok(reports) => {

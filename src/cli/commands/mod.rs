@@ -6,6 +6,7 @@ mod cluster;
 mod compare;
 mod compare_scenarios;
 mod explain;
+mod heal;
 mod histories;
 mod hunt;
 mod image;
@@ -39,6 +40,7 @@ pub(crate) fn dispatch(cli: Cli) -> Result<Exit, Failure> {
     }
     match cli.command {
         Command::Test(args) => test::test(&args),
+        Command::Heal(args) => heal::heal(&args),
         Command::Broker(args) => broker::broker(&args),
         Command::Cluster(command) => cluster::dispatch(command),
         Command::Image(command) => image::dispatch(&command),

@@ -8,6 +8,7 @@ use checkers::Validity;
 use serde_json::Value as Json;
 use tracing::{info, warn};
 
+use crate::cli::hooks::plan_faults;
 use crate::cli::plan::{swarm_plan, unresolved_plan};
 use crate::cli::{Format, GivenFlag, OutputArgs, TestArgs, given_flags};
 use crate::plan::Plan;
@@ -19,7 +20,8 @@ use crate::report::explain::{Diagnosed, diagnose_run};
 use crate::report::page::leave_page;
 use crate::report::terminal::run_report;
 use crate::run::extensions::Extensions;
-use crate::run::store::{RunDir, TestFile, can_store_in};
+use crate::run::hooks::require_healed;
+use crate::run::store::{self, RunDir, TestFile, can_store_in};
 use crate::run::{Ended, Prepared, prepare, run_test};
 
 /// Builds the plan, runs the test and returns the exit code for its verdict.
@@ -28,7 +30,14 @@ pub(crate) fn test(args: &TestArgs) -> Result<Exit, Failure> {
     let plan = match &args.plan {
         _ if args.attach.bootstrap_server.is_some() => {
             let given = given_flags(std::env::args_os());
-            let (plan, attachment) = args.attach.connect(unresolved_plan(args)?, &given)?;
+            extensions.hooks = args.hooks.read()?;
+            if extensions.hooks.is_some() {
+                store::list(&args.results).iter().flatten().try_for_each(require_healed)?;
+            }
+            let (mut plan, attachment) = args.attach.connect(unresolved_plan(args)?, &given)?;
+            if let Some(hooks) = &extensions.hooks {
+                plan_faults(&mut plan, &hooks.file, &given)?;
+            }
             extensions.attachment = Some(attachment);
             plan
         }
@@ -88,6 +97,12 @@ async fn run(options: &RunOptions<'_>, plan: Plan) -> Result<Exit, Failure> {
     let interrupts = Interrupts::watch()?;
     let run_dir = RunDir::create(options.results, &plan.name)?;
     let ended = run_in(&run_dir, options, plan, &interrupts).await;
+    if let Err(unhealed) = require_healed(&run_dir) {
+        if let Err(failure) = ended {
+            warn!("{failure}");
+        }
+        return Err(unhealed);
+    }
     if ended.as_ref().is_err_and(|failure| failure.exit == Exit::Usage) {
         run_dir.discard(options.results);
     }

@@ -1,0 +1,201 @@
+//! Injects and heals faults through hooks, and keeps the journal up to date.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use cluster::deadline::Deadline;
+use cluster::{NodeName, start_ticks};
+use history::Effect;
+use serde_json::{Value, json};
+use thiserror::Error;
+use tokio::time::sleep;
+use tracing::warn;
+
+use super::action::{ActionError, Invoker};
+use super::file::{Action, Hook, HookFile};
+use super::injection::{Injection, UnresolvedPlaceholder};
+use super::journal::{Journal, Pending, Process};
+use crate::catalog::FaultKind;
+use crate::outcome::millis;
+
+const VERIFY_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The reason why a hook did not inject or heal its fault. Contains no secrets.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum HookError {
+    #[error("the hooks file has no [faults.{0}]")]
+    Missing(FaultKind),
+    #[error(transparent)]
+    Placeholder(#[from] UnresolvedPlaceholder),
+    #[error("cannot write the fault journal: {0}")]
+    Journal(#[from] io::Error),
+    #[error("`{action}` failed: {reason}")]
+    Failed { action: &'static str, reason: String },
+    #[error("`verify` still succeeds after `heal`")]
+    StillActive,
+    #[error("the `inject` command is still running as process {0}; wait for it or terminate it")]
+    StillInjecting(u32),
+}
+
+fn failed(action: &'static str) -> impl Fn(ActionError) -> HookError {
+    move |error| HookError::Failed { action, reason: error.to_string() }
+}
+
+/// The hooks and the journal of one run.
+pub struct Hooks {
+    pub(super) file: HookFile,
+    dir: PathBuf,
+    journal: Mutex<Journal>,
+    /// Journal entries whose last heal failed.
+    failed: Mutex<BTreeSet<u64>>,
+    shows_output: bool,
+}
+
+impl Hooks {
+    /// Creates the executor for `file`. Commands run in the directory of its absolute `path`.
+    pub fn new(file: HookFile, path: &Path, journal: Journal) -> Self {
+        let (dir, journal) = (path.parent().unwrap_or(path).to_owned(), Mutex::new(journal));
+        Self { file, dir, journal, failed: Mutex::default(), shows_output: false }
+    }
+
+    /// Sets whether the hooks' output is copied to standard error. It is never stored.
+    #[must_use]
+    pub fn show_output(self, shows_output: bool) -> Self {
+        Self { shows_output, ..self }
+    }
+
+    /// Returns the faults that may still be active, oldest first.
+    pub fn unhealed(&self) -> Vec<Injection> {
+        self.journal().unhealed()
+    }
+
+    /// Heals every fault in the journal, newest first, and reports each result. Continues after a
+    /// failure.
+    pub async fn heal_all(&self, mut report: impl FnMut(&Injection, Result<(), HookError>)) {
+        let pending = self.journal().pending();
+        for pending in pending.iter().rev() {
+            report(&pending.injection, self.heal(pending).await.map(drop));
+        }
+    }
+
+    /// Returns true if a hook has terminated or paused `node`.
+    pub(crate) fn is_down(&self, node: NodeName) -> bool {
+        let stops = |effect| matches!(effect, &(Effect::Crash | Effect::Shutdown | Effect::Pause));
+        let mut active = self.unhealed().into_iter();
+        active.any(|it| it.node.name == node && it.fault.spec().effects.iter().any(stops))
+    }
+
+    pub(super) fn journal(&self) -> MutexGuard<'_, Journal> {
+        self.journal.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn failed_heals(&self) -> MutexGuard<'_, BTreeSet<u64>> {
+        self.failed.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Injects and verifies a fault, and returns the evidence. After an error the fault stays in the
+    /// journal, unless it definitely had no effect.
+    pub(super) async fn inject(&self, injection: &Injection) -> Result<Value, HookError> {
+        let (hook, invoker) = self.prepare(injection)?;
+        injection.resolve_all(&self.file)?;
+        let number = self.journal().injecting(injection)?;
+        let on_spawn = |pid| {
+            if let Some(start_ticks) = start_ticks(pid)
+                && let Err(error) = self.journal().spawned(number, Process { pid, start_ticks })
+            {
+                warn!(target: "nemesis", "cannot write the fault journal: {error}");
+            }
+        };
+        let started_at = Instant::now();
+        if let Err(error) = invoker.run(&hook.inject, &self.deadline(hook), on_spawn).await {
+            if error.is_before_start() {
+                self.journal().healed(number)?;
+            }
+            return Err(failed("inject")(error));
+        }
+        let verified = poll(&invoker, &hook.verify, &self.deadline(hook), Result::is_ok).await;
+        verified.map_err(failed("verify"))?;
+        Ok(json!({ "verified_by": "verify", "took_ms": millis(started_at.elapsed()) }))
+    }
+
+    /// Heals a fault, verifies that it is gone, and returns the evidence.
+    pub(super) async fn heal(&self, pending: &Pending) -> Result<Value, HookError> {
+        let started_at = Instant::now();
+        self.failed_heals().insert(pending.number);
+        let verified_by = self.run_heal(pending).await?;
+        self.journal().healed(pending.number)?;
+        self.failed_heals().remove(&pending.number);
+        Ok(json!({ "verified_by": verified_by, "took_ms": millis(started_at.elapsed()) }))
+    }
+
+    /// Returns the name of the action that confirmed the heal.
+    async fn run_heal(&self, pending: &Pending) -> Result<&'static str, HookError> {
+        let (hook, invoker) = self.prepare(&pending.injection)?;
+        if let Some(process) = pending.process {
+            // The command of a killed driver could otherwise inject its fault after the heal.
+            let exit = async {
+                while start_ticks(process.pid) == Some(process.start_ticks) {
+                    sleep(VERIFY_INTERVAL).await;
+                }
+            };
+            let exited = self.deadline(hook).run(exit).await;
+            exited.map_err(|_| HookError::StillInjecting(process.pid))?;
+        }
+        let healed = invoker.run(&hook.heal, &self.deadline(hook), drop).await;
+        let deadline = self.deadline(hook);
+        let Some(verify_heal) = &hook.verify_heal else {
+            healed.map_err(failed("heal"))?;
+            let is_gone =
+                |it: &Result<(), ActionError>| it.as_ref().is_err_and(ActionError::is_mismatch);
+            return match poll(&invoker, &hook.verify, &deadline, is_gone).await {
+                Ok(()) => Err(HookError::StillActive),
+                Err(error) if error.is_mismatch() => Ok("verify"),
+                Err(error) => Err(failed("verify")(error)),
+            };
+        };
+        if let Err(error) = healed {
+            // Commands such as `docker unpause` fail if there is nothing to undo.
+            invoker.run(verify_heal, &deadline, drop).await.map_err(|_| failed("heal")(error))?;
+        } else {
+            let verified = poll(&invoker, verify_heal, &deadline, Result::is_ok).await;
+            verified.map_err(failed("verify-heal"))?;
+        }
+        Ok("verify-heal")
+    }
+
+    fn prepare<'a>(
+        &'a self,
+        injection: &'a Injection,
+    ) -> Result<(&'a Hook, Invoker<'a>), HookError> {
+        let Self { file, dir, shows_output, .. } = self;
+        let hook = file.hook(injection.fault).ok_or(HookError::Missing(injection.fault))?;
+        Ok((hook, Invoker { file, injection, dir, shows_output: *shows_output }))
+    }
+
+    fn deadline(&self, hook: &Hook) -> Deadline {
+        Deadline::for_attempt(self.file.timeout(hook))
+    }
+}
+
+/// Repeats `action` until `is_done` accepts its result or the deadline expires. Returns the result
+/// of the last attempt that completed.
+async fn poll(
+    invoker: &Invoker<'_>,
+    action: &Action,
+    deadline: &Deadline,
+    is_done: fn(&Result<(), ActionError>) -> bool,
+) -> Result<(), ActionError> {
+    let mut last = invoker.run(action, deadline, drop).await;
+    while !is_done(&last) && deadline.expiry().is_none() {
+        sleep(VERIFY_INTERVAL).await;
+        match invoker.run(action, deadline, drop).await {
+            Err(ActionError::Timeout) => break,
+            result => last = result,
+        }
+    }
+    last
+}

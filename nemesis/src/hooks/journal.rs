@@ -1,0 +1,173 @@
+//! The write-ahead journal of a run's hook faults, with one JSON entry per line.
+
+use std::collections::BTreeMap;
+use std::fs::{File, OpenOptions};
+use std::io::{self, Read as _};
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+
+use nix::errno::Errno;
+use nix::fcntl::{Flock, FlockArg};
+use serde::{Deserialize, Serialize};
+use thiserror::Error;
+
+use super::injection::Injection;
+
+const FORMAT: u32 = 1;
+
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "entry", rename_all = "kebab-case")]
+enum Entry {
+    Begin {
+        format: u32,
+        hooks: PathBuf,
+    },
+    /// Written before the fault is injected. Later entries refer to it by `number`.
+    Inject {
+        number: u64,
+        injection: Injection,
+    },
+    Spawned {
+        number: u64,
+        process: Process,
+    },
+    Healed {
+        number: u64,
+    },
+}
+
+/// The process of an `inject` command, which can outlive the driver.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) struct Process {
+    pub(super) pid: u32,
+    /// Distinguishes the process from a later one with the same pid.
+    pub(super) start_ticks: u64,
+}
+
+/// An injection that is not known to be healed.
+#[derive(Clone, Debug)]
+pub(super) struct Pending {
+    pub(super) number: u64,
+    pub(super) injection: Injection,
+    pub(super) process: Option<Process>,
+}
+
+/// An error from opening a journal.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum JournalError {
+    #[error("the run is still in progress; interrupt it, and it heals its own faults")]
+    Locked,
+    #[error("line {line} is invalid: {source}")]
+    Invalid { line: usize, source: serde_json::Error },
+    #[error("format {0} needs a newer version of Highwater")]
+    Format(u32),
+    #[error(transparent)]
+    Io(#[from] io::Error),
+}
+
+/// An open journal. It is locked, so that only one process injects or heals a run's faults.
+#[derive(Debug)]
+pub struct Journal {
+    file: Flock<File>,
+    /// Size of the complete lines. The next entry overwrites a partial one.
+    len: u64,
+    hooks: PathBuf,
+    next_number: u64,
+    pending: BTreeMap<u64, Pending>,
+}
+
+impl Journal {
+    /// The journal's name in a run directory.
+    pub const FILE_NAME: &str = "faults.jsonl";
+
+    /// Creates the journal in `run_dir`. `hooks` is the absolute path of the hooks file.
+    pub fn create(run_dir: &Path, hooks: &Path) -> Result<Self, JournalError> {
+        let mut journal = Self::lock(File::create_new(run_dir.join(Self::FILE_NAME))?)?;
+        journal.append(Entry::Begin { format: FORMAT, hooks: hooks.to_owned() })?;
+        File::open(run_dir)?.sync_all()?;
+        Ok(journal)
+    }
+
+    /// Opens the journal in `run_dir`. Ignores a partial last line: no action follows an entry
+    /// until the entry is synced.
+    pub fn open(run_dir: &Path) -> Result<Self, JournalError> {
+        let file = OpenOptions::new().read(true).write(true).open(run_dir.join(Self::FILE_NAME))?;
+        let (mut journal, mut bytes) = (Self::lock(file)?, Vec::new());
+        journal.file.read_to_end(&mut bytes)?;
+        let lines = bytes.split_inclusive(|byte| *byte == b'\n');
+        for (line, text) in (1..).zip(lines.filter(|text| text.ends_with(b"\n"))) {
+            let entry = serde_json::from_slice(text);
+            match entry.map_err(|source| JournalError::Invalid { line, source })? {
+                Entry::Begin { format, .. } if format > FORMAT => {
+                    return Err(JournalError::Format(format));
+                }
+                entry => journal.apply(entry),
+            }
+            journal.len += text.len() as u64;
+        }
+        Ok(journal)
+    }
+
+    fn lock(file: File) -> Result<Self, JournalError> {
+        let file = match Flock::lock(file, FlockArg::LockExclusiveNonblock) {
+            Ok(file) => file,
+            Err((_, Errno::EWOULDBLOCK)) => return Err(JournalError::Locked),
+            Err((_, errno)) => return Err(JournalError::Io(errno.into())),
+        };
+        Ok(Self { file, len: 0, hooks: PathBuf::new(), next_number: 0, pending: BTreeMap::new() })
+    }
+
+    /// Returns the path of the hooks file that the run used.
+    pub fn hooks(&self) -> &Path {
+        &self.hooks
+    }
+
+    /// Returns the faults that may still be active, oldest first.
+    pub fn unhealed(&self) -> Vec<Injection> {
+        self.pending.values().map(|pending| pending.injection.clone()).collect()
+    }
+
+    pub(super) fn pending(&self) -> Vec<Pending> {
+        self.pending.values().cloned().collect()
+    }
+
+    /// Records the intent to inject a fault, and returns the entry's number.
+    pub(super) fn injecting(&mut self, injection: &Injection) -> io::Result<u64> {
+        let number = self.next_number;
+        self.append(Entry::Inject { number, injection: injection.clone() }).map(|()| number)
+    }
+
+    pub(super) fn spawned(&mut self, number: u64, process: Process) -> io::Result<()> {
+        self.append(Entry::Spawned { number, process })
+    }
+
+    pub(super) fn healed(&mut self, number: u64) -> io::Result<()> {
+        self.append(Entry::Healed { number })
+    }
+
+    fn append(&mut self, entry: Entry) -> io::Result<()> {
+        let mut line = serde_json::to_vec(&entry)?;
+        line.push(b'\n');
+        self.file.set_len(self.len)?;
+        self.file.write_all_at(&line, self.len)?;
+        self.file.sync_data()?;
+        self.len += line.len() as u64;
+        self.apply(entry);
+        Ok(())
+    }
+
+    fn apply(&mut self, entry: Entry) {
+        match entry {
+            Entry::Begin { hooks, .. } => self.hooks = hooks,
+            Entry::Inject { number, injection } => {
+                self.next_number = number.saturating_add(1);
+                self.pending.insert(number, Pending { number, injection, process: None });
+            }
+            Entry::Spawned { number, process } => {
+                self.pending.entry(number).and_modify(|pending| pending.process = Some(process));
+            }
+            Entry::Healed { number } => drop(self.pending.remove(&number)),
+        }
+    }
+}

@@ -1,0 +1,28 @@
+//! Faults that the user implements with commands or HTTP requests, for clusters that the rig did
+//! not start. `docs/hooks.md` describes the file.
+//!
+//! | file | purpose | pure |
+//! |---|---|---|
+//! | `template.rs` | text with `${...}` placeholders | yes |
+//! | `file.rs` | the contents of a hooks file | yes |
+//! | `injection.rs` | a fault on one node or link, and its placeholder values | reads the environment |
+//! | `action.rs` | runs one command or request | no |
+//! | `journal.rs` | the durable record of faults that may be active | no |
+//! | `executor.rs` | journals, injects, verifies and heals | no |
+//! | `hooked.rs` | adapts hooks to the runner | no |
+
+mod action;
+mod executor;
+mod file;
+mod hooked;
+mod injection;
+mod journal;
+mod template;
+#[cfg(test)]
+mod tests;
+
+pub use executor::{HookError, Hooks};
+pub use file::HookFile;
+pub(crate) use hooked::Hooked;
+pub use injection::{Injection, UnresolvedPlaceholder};
+pub use journal::{Journal, JournalError};

@@ -1,0 +1,181 @@
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::TcpListener;
+
+use cluster::NodeName;
+use cluster::network::Cut;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use super::hooked::{UnsupportedCuts, nodes_to_isolate};
+use super::injection::Node;
+use super::journal::Process;
+use super::template::Template;
+use super::*;
+
+/// Returns hooks for a `pause` that is active while the file `paused-ID` exists.
+fn hooks(dir: &TempDir, overrides: &Value) -> Hooks {
+    let mut pause = json!({
+        "inject": { "command": ["touch", "paused-${id}"] },
+        "verify": { "command": ["test", "-e", "paused-${id}"] },
+        "heal": { "command": ["rm", "paused-${id}"] },
+    });
+    pause.as_object_mut().unwrap().extend(overrides.as_object().unwrap().clone());
+    let file = serde_json::from_value(json!({ "faults": { "pause": pause } })).unwrap();
+    let path = dir.path().join("hooks.toml");
+    let journal = Journal::create(dir.path(), &path).or_else(|_| Journal::open(dir.path()));
+    Hooks::new(file, &path, journal.unwrap())
+}
+
+fn pause(endpoint: &str) -> Injection {
+    let node = Node { name: NodeName::new(2), endpoint: Some(endpoint.to_owned()) };
+    Injection {
+        id: 1,
+        fault: "pause".parse().unwrap(),
+        node,
+        peer: None,
+        parameters: BTreeMap::new(),
+    }
+}
+
+async fn heal_errors(hooks: &Hooks) -> Vec<String> {
+    let mut errors = Vec::new();
+    hooks.heal_all(|_, result| errors.extend(result.err().map(|it| it.to_string()))).await;
+    errors
+}
+
+#[test]
+fn template_keeps_other_braces_and_does_not_rescan_values() {
+    let template = Template::try_from("{{.State}} $HOME $${id} ${id}".to_owned()).unwrap();
+    let text = template.render(|_| Ok::<_, ()>("${env:X}".to_owned())).unwrap();
+    assert_eq!(text, "{{.State}} $HOME ${id} ${env:X}");
+    assert!(Template::try_from("${id".to_owned()).is_err());
+}
+
+#[tokio::test]
+async fn fault_is_journaled_before_injection_and_healed_after_reopening() {
+    let dir = TempDir::new().unwrap();
+    let copy_journal = json!({ "inject": { "command": ["cp", "faults.jsonl", "paused-${id}"] } });
+    let first = hooks(&dir, &copy_journal);
+    first.inject(&pause("a:1")).await.unwrap();
+    let marker = dir.path().join("paused-2");
+    assert!(fs::read_to_string(&marker).unwrap().contains(r#""fault":"pause""#));
+    assert!(first.is_down(NodeName::new(2)) && !first.is_down(NodeName::new(1)));
+    assert!(matches!(Journal::open(dir.path()), Err(JournalError::Locked)));
+    drop(first);
+    assert!(heal_errors(&hooks(&dir, &json!({}))).await.is_empty());
+    assert!(!marker.exists());
+    assert_eq!(Journal::open(dir.path()).unwrap().unhealed(), []);
+}
+
+#[tokio::test]
+async fn failed_injection_needs_heal_only_if_it_started() {
+    for (command, error, unhealed) in [
+        (json!(["./missing"]), "`inject` failed: cannot start the program", 0),
+        (json!(["false"]), "`inject` failed: exit code 1", 1),
+        (json!(["sleep", "600"]), "`inject` failed: timed out", 1),
+        (json!(["true"]), "`verify` failed: exit code 1", 1),
+    ] {
+        let dir = TempDir::new().unwrap();
+        let hooks = hooks(&dir, &json!({ "inject": { "command": command }, "timeout": "1s" }));
+        let actual = hooks.inject(&pause("a:1")).await.unwrap_err().to_string();
+        assert!(actual.starts_with(error), "{actual}");
+        assert_eq!(hooks.unhealed().len(), unhealed, "{error}");
+    }
+}
+
+#[tokio::test]
+async fn heal_counts_only_if_verified() {
+    let (yes, no) = (json!({ "command": ["true"] }), json!({ "command": ["false"] }));
+    let echo = |output| json!({ "command": ["cat"], "stdin": "up ${id}\n", "output": output });
+    for (overrides, error) in [
+        (json!({ "heal": yes, "timeout": "1s" }), Some("`verify` still succeeds after `heal`")),
+        (json!({ "heal": no }), Some("`heal` failed: exit code 1")),
+        (json!({ "heal": no, "verify-heal": echo("up") }), Some("`heal` failed: exit code 1")),
+        (json!({ "heal": no, "verify-heal": echo("up 2") }), None),
+    ] {
+        let dir = TempDir::new().unwrap();
+        let hooks = hooks(&dir, &overrides);
+        hooks.inject(&pause("a:1")).await.unwrap();
+        assert_eq!(heal_errors(&hooks).await, error.as_slice());
+        assert_eq!(hooks.unhealed().is_empty(), error.is_none());
+        assert_eq!(hooks.failed_heals().is_empty(), error.is_none());
+    }
+}
+
+#[tokio::test]
+async fn heal_does_not_overtake_running_inject_command() {
+    let dir = TempDir::new().unwrap();
+    let hooks = hooks(&dir, &json!({ "timeout": "10ms" }));
+    let (number, pid) = (hooks.journal().injecting(&pause("a:1")).unwrap(), std::process::id());
+    let process = Process { pid, start_ticks: cluster::start_ticks(pid).unwrap() };
+    hooks.journal().spawned(number, process).unwrap();
+    assert!(heal_errors(&hooks).await[0].contains("still running"));
+}
+
+#[tokio::test]
+async fn advertised_host_must_be_dns_name_or_ip_address() {
+    let dir = TempDir::new().unwrap();
+    let hooks = hooks(&dir, &json!({ "heal": { "command": ["echo", "${host}"] } }));
+    for host in ["-v", "a b", "a;b", "$(a)", "a/b", "a@b", "a?b", "..", "a\nb", "a\"", ""] {
+        let result = hooks.inject(&pause(&format!("{host}:1"))).await;
+        assert!(matches!(result, Err(HookError::Placeholder(_))), "{host}");
+    }
+    assert!(hooks.unhealed().is_empty() && !dir.path().join("paused-2").exists());
+    for (endpoint, host) in [("kafka_1.a-b.test:1", "kafka_1.a-b.test"), ("[::1]:1", "::1")] {
+        assert_eq!(pause(endpoint).value(&hooks.file, "host").unwrap(), host);
+    }
+}
+
+#[tokio::test]
+async fn http_hook_sends_secrets_but_does_not_store_them_or_follow_redirects() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let server = std::thread::spawn(move || {
+        ["200 OK", "200 OK", "307 Moved\r\nlocation: /"].map(|status| {
+            let (mut stream, _) = listener.accept().unwrap();
+            let lines = BufReader::new(&stream).lines().map(Result::unwrap);
+            let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
+            write!(stream, "HTTP/1.1 {status}\r\ncontent-length: 6\r\n\r\ns3cret").unwrap();
+            head
+        })
+    });
+    let request = json!({
+        "url": "http://${host}:${port}/${id}?key=s3cret",
+        "method": "put",
+        "headers": { "x-token": "${env:PATH}" },
+        "output-contains": "cret",
+    });
+    let dir = TempDir::new().unwrap();
+    let hooks = hooks(&dir, &json!({ "inject": request, "verify": request, "heal": request }));
+    let evidence = hooks.inject(&pause(&address)).await.unwrap().to_string();
+    assert_eq!(heal_errors(&hooks).await, ["`heal` failed: HTTP status 307"]);
+    let ([head, ..], token) = (server.join().unwrap(), std::env::var("PATH").unwrap());
+    assert_eq!(head[0], "PUT /2?key=s3cret HTTP/1.1");
+    assert!(head.contains(&format!("x-token: {token}")));
+    let stored = evidence + &fs::read_to_string(dir.path().join(Journal::FILE_NAME)).unwrap();
+    assert!(!stored.contains("s3cret") && !stored.contains(&token), "{stored}");
+}
+
+#[test]
+fn stored_journal_loads_and_partial_last_line_is_overwritten() {
+    let dir = TempDir::new().unwrap();
+    let torn = concat!(include_str!("faults-1.jsonl"), r#"{"entry":"inject","number":3,"injec"#);
+    fs::write(dir.path().join(Journal::FILE_NAME), torn).unwrap();
+    let open = || Journal::open(dir.path()).unwrap();
+    let unhealed = || open().unhealed().iter().map(ToString::to_string).collect::<Vec<_>>();
+    assert_eq!(unhealed(), ["partition n3->n1", "slow n2"]);
+    open().healed(1).unwrap();
+    assert_eq!(unhealed(), ["slow n2"]);
+}
+
+#[test]
+fn node_isolation_must_block_exactly_the_requested_links() {
+    let [a, b, c] = [1, 2, 3].map(NodeName::new);
+    let mut cuts: BTreeSet<Cut> =
+        [(a, b), (b, a), (b, c), (c, b)].map(|it| Cut::nodes(it.0, it.1)).into();
+    assert_eq!(nodes_to_isolate(&cuts, &[a, b, c].into()), Ok(vec![b]));
+    cuts.pop_last();
+    assert_eq!(nodes_to_isolate(&cuts, &[a, b, c].into()), Err(UnsupportedCuts::Links));
+}

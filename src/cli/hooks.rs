@@ -1,0 +1,143 @@
+//! Flags for faults through hooks, and their effect on a plan.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use nemesis::hooks::HookFile;
+use nemesis::{FaultKind, Needs, Rhythm, StepAction};
+
+use crate::plan::Plan;
+use crate::plan::flag::GivenFlag;
+use crate::process::exit::Failure;
+use crate::run::hooks::HookSource;
+
+/// Options for faults on an existing cluster.
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Existing cluster")]
+pub(crate) struct HookArgs {
+    /// TOML file with the commands or HTTP requests that inject faults into an existing cluster.
+    ///
+    /// --nemesis then defaults to all faults in the file. See docs/hooks.md.
+    #[arg(long, value_name = "FILE", requires = "bootstrap_server")]
+    hooks: Option<PathBuf>,
+    /// Copy the output of hooks to standard error.
+    ///
+    /// It is discarded by default, because it may contain secrets.
+    #[arg(long, requires = "hooks")]
+    show_hook_output: bool,
+}
+
+/// Arguments of `heal`.
+#[derive(Debug, Args)]
+pub(crate) struct HealArgs {
+    /// Run directory or name (default: every run in the results directory).
+    #[arg(value_name = "RUN")]
+    pub(crate) run: Option<String>,
+    /// Results directory.
+    #[arg(long, default_value = "results", value_name = "DIR")]
+    pub(crate) results: PathBuf,
+    /// Hooks file to use, if the run's file has moved.
+    #[arg(long, value_name = "FILE", requires = "run")]
+    pub(crate) hooks: Option<PathBuf>,
+    /// List the faults that may be active, without healing them.
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    /// Copy the output of hooks to standard error.
+    #[arg(long)]
+    pub(crate) show_hook_output: bool,
+}
+
+impl HookArgs {
+    pub(crate) fn read(&self) -> Result<Option<HookSource>, Failure> {
+        self.hooks.as_ref().map(|path| HookSource::read(path, self.show_hook_output)).transpose()
+    }
+}
+
+/// Replaces the plan's default faults and shapes with those of `file`, and checks that the hooks
+/// can inject every planned fault on every broker.
+pub(crate) fn plan_faults(
+    plan: &mut Plan,
+    file: &HookFile,
+    given: &[GivenFlag],
+) -> Result<(), Failure> {
+    let (nemesis, nodes) = (&mut plan.nemesis, plan.cluster.roles());
+    let names_all = |names: &String| names.split(',').any(|name| name.trim() == "all");
+    let flag = given.iter().find(|flag| flag.name == "nemesis");
+    if nemesis.script.is_empty() && flag.is_none_or(|flag| flag.values.iter().any(names_all)) {
+        nemesis.faults = file.faults().filter(|fault| fault.spec().is_scheduled()).collect();
+        nemesis.left_out.clear();
+        if nemesis.faults.is_empty() {
+            return Err(Failure::usage("--hooks: the file has no fault that can be scheduled"));
+        }
+    }
+    if nemesis.rhythm == Rhythm::Incidents {
+        return Err(Failure::usage("--hooks supports --nemesis-rhythm steady and bursts"));
+    }
+    let restarts = |fault: FaultKind| plan.last_steps.final_restart && fault.spec().name == "kill";
+    for fault in FaultKind::all().filter(|fault| nemesis.uses(*fault) || restarts(*fault)) {
+        if file.faults().all(|hooked| hooked != fault) {
+            return Err(Failure::usage(format!("--hooks: the file has no [faults.{fault}]")));
+        }
+        let checked = nodes.iter().try_for_each(|(node, _)| file.check(fault, *node));
+        checked.map_err(|error| Failure::usage(format!("--hooks: [faults.{fault}]: {error}")))?;
+    }
+    if let Some((fault, _)) = nemesis.needs().find(|(_, needs)| *needs == Needs::FileCalls) {
+        return Err(Failure::usage(format!("a hook cannot inject {fault} at a file system call")));
+    }
+    let scripted = nemesis.script.iter().filter_map(|step| match &step.action {
+        StepAction::Inject(inject) => inject.partition,
+        _ => None,
+    });
+    let mut shapes = scripted.chain(nemesis.partitions.iter().copied());
+    if let Some(shape) = shapes.find(|shape| !file.shapes().contains(shape)) {
+        let supported: Vec<String> = file.shapes().iter().map(ToString::to_string).collect();
+        return Err(Failure::usage(format!(
+            "--hooks: [faults.partition] cannot create the shape {shape}; it supports [{}]",
+            supported.join(", ")
+        )));
+    }
+    if nemesis.partitions.is_empty() && nemesis.faults.iter().any(|fault| fault.has_shape()) {
+        nemesis.partitions.extend(file.shapes().iter().filter(|it| it.min_nodes() <= nodes.len()));
+    }
+    plan.cluster.node_needs.clear();
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use nemesis::PartitionKind;
+
+    use super::*;
+
+    fn example(name: &str) -> HookFile {
+        let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/hooks");
+        HookSource::read(&dir.join(name), false).unwrap().file
+    }
+
+    #[test]
+    fn examples_set_default_faults_and_shapes() {
+        for (name, faults, shapes) in
+            [("docker-compose.toml", 4, 1), ("ssh-systemd.toml", 4, 5), ("strimzi.toml", 2, 0)]
+        {
+            let mut plan = Plan::default();
+            plan_faults(&mut plan, &example(name), &[]).unwrap();
+            assert_eq!(
+                (plan.nemesis.faults.len(), plan.nemesis.partitions.len()),
+                (faults, shapes)
+            );
+        }
+    }
+
+    #[test]
+    fn fault_or_shape_without_hook_is_rejected() {
+        let given = [GivenFlag { name: "nemesis".into(), values: vec!["kill,pause".into()] }];
+        let mut plan = Plan::default();
+        let error = plan_faults(&mut plan, &example("strimzi.toml"), &given).unwrap_err();
+        assert!(error.message.contains("no [faults.pause]"), "{error}");
+        plan.nemesis.partitions = vec![PartitionKind::Bridge];
+        let error = plan_faults(&mut plan, &example("docker-compose.toml"), &given).unwrap_err();
+        assert!(error.message.contains("shape bridge"), "{error}");
+    }
+}

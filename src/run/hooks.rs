@@ -1,0 +1,100 @@
+//! Reads hooks files, and reports faults that a run left active.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use nemesis::hooks::{HookFile, Hooks, Journal};
+
+use crate::plan::toml_error::describe;
+use crate::process::exit::Failure;
+use crate::report::plain_text::{sanitized, shell_path};
+use crate::run::store::{RunDir, near};
+use crate::scenario::written_text;
+
+/// A parsed hooks file.
+#[derive(Clone)]
+pub(crate) struct HookSource {
+    pub(crate) file: HookFile,
+    /// Absolute, so that `heal` works from any directory.
+    path: PathBuf,
+    shows_output: bool,
+}
+
+impl HookSource {
+    pub(crate) fn read(path: &Path, shows_output: bool) -> Result<Self, Failure> {
+        let text = written_text(path)?;
+        let file = toml::from_str(&text).map_err(|error| {
+            let (line, message) = describe(&text, &error);
+            let line = line.map(|line| format!(":{line}")).unwrap_or_default();
+            Failure::bad_data(format!("{}{line}: {}", path.display(), without_value(&message)))
+        })?;
+        let path = fs::canonicalize(path).map_err(|_| {
+            Failure::usage("--hooks must be a regular file, which `highwater heal` can read again")
+        })?;
+        Ok(Self { file, path, shows_output })
+    }
+
+    /// Starts a new journal in `run`.
+    pub(crate) fn begin(&self, run: &RunDir) -> Result<Hooks, Failure> {
+        let journal = Journal::create(run.path(), &self.path);
+        let journal = journal.map_err(|error| {
+            Failure::internal(format!("cannot create the fault journal: {error}"))
+        })?;
+        Ok(self.resume(journal))
+    }
+
+    pub(crate) fn resume(&self, journal: Journal) -> Hooks {
+        Hooks::new(self.file.clone(), &self.path, journal).show_output(self.shows_output)
+    }
+}
+
+/// Removes the offending value, which may be a secret, from a serde error message.
+fn without_value(message: &str) -> String {
+    match message.rsplit_once(", expected ").filter(|_| message.starts_with("invalid ")) {
+        Some((_, "a sequence")) => {
+            r#"expected a list such as ["program", "argument"]; hooks do not use a shell"#
+                .to_owned()
+        }
+        Some((_, expected)) => format!("expected {expected}"),
+        None => sanitized(message),
+    }
+}
+
+/// Fails if `run` has ended and its journal has faults that were not healed.
+pub(crate) fn require_healed(run: &RunDir) -> Result<(), Failure> {
+    let unhealed = Journal::open(run.path()).map(|journal| journal.unhealed());
+    let faults: Vec<String> = unhealed.iter().flatten().map(ToString::to_string).collect();
+    if faults.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::unavailable(format!(
+        "FAULTS MAY STILL BE ACTIVE: {}; run `highwater heal {}`",
+        faults.join(", "),
+        shell_path(&near(run.path()))
+    )))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_name_line_and_cause_but_no_values() {
+        for (text, expected) in [
+            ("[faults.kil]", ":1: unknown fault `kil`; did you mean `kill`?"),
+            ("[faults.spoof]", ":1: hooks cannot implement `spoof`"),
+            ("[faults.kill]\ninject.comand = ['s3cret']", ":2: unknown key `comand`; did you mean"),
+            ("[faults.kill]\ninject.command = 'curl -u s3cret'", ":2: expected a list"),
+            ("[faults.kill]\ninject = 's3cret'", ":2: expected a table with `command` or `url`"),
+            ("[faults.kill]\ninject = ['curl', 's3cret']", ":2: expected a table with `command`"),
+            ("[faults.kill]\ninject.command = ['${s3cret']", ":2: `${` must start a placeholder"),
+            ("[faults.kill]\ninject.command = ['${host}']", ":2: a broker's advertised host"),
+            ("[faults.kill]\ninject.command = ['s3cret']", ":1: missing field `verify`"),
+        ] {
+            let file = tempfile::NamedTempFile::new().unwrap();
+            fs::write(&file, text).unwrap();
+            let message = HookSource::read(file.path(), false).err().unwrap().message;
+            assert!(message.contains(expected) && !message.contains("s3cret"), "{message}");
+        }
+    }
+}
