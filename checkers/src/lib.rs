@@ -33,6 +33,7 @@ mod stats;
 mod survival;
 mod topic_ids;
 mod verdict;
+mod windows;
 
 pub use check_report::{CheckReport, CheckStatus};
 #[allow(deprecated, reason = "kept for compatibility")]
@@ -49,6 +50,7 @@ pub use stats::{
     Stats, cluster_gaps, partition_gaps,
 };
 pub use verdict::{Anomaly, CheckerReport, Example, MAX_EXAMPLES, SHORTAGE, Validity, Verdict};
+pub use windows::{CheckedWindow, Windowing, check_in_windows};
 
 use std::io::Read;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -60,6 +60,7 @@ pub use conformance::asked_in;
 pub use expectation::{Violation, violations};
 pub(crate) use exposure::NAME as EXPOSURE;
 use history::History;
+pub(crate) use realtime_order::NAME as REALTIME_ORDER;
 
 use crate::class::Class;
 use crate::custom::{self, CustomChecker};

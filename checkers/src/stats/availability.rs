@@ -84,7 +84,7 @@ pub(super) fn longest_partition_gap(history: &History, log: &KeyLog) -> Option<A
     longest
 }
 
-fn keep_longer(longest: &mut Option<Availability>, gap: Availability) {
+pub(crate) fn keep_longer(longest: &mut Option<Availability>, gap: Availability) {
     if longest.is_none_or(|longest| gap.longest_gap_ns > longest.longest_gap_ns) {
         *longest = Some(gap);
     }

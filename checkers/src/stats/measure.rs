@@ -15,7 +15,7 @@ use crate::order::PartitionOrder;
 use crate::parallel::{join, map_parallel};
 
 /// Significant digits of the latency histograms, which support at most five.
-const DIGITS: u8 = 3;
+pub(crate) const DIGITS: u8 = 3;
 /// The maximum number of error codes reported per operation type.
 const MAX_ERROR_CODES: usize = 32;
 /// The delay after its scheduled time beyond which a send counts as late.
@@ -163,16 +163,19 @@ impl Latencies {
     }
 
     fn quantiles(&self, function: NameId) -> Option<Latency> {
-        let histogram = self.0.get(&function)?;
-        let at = |quantile| histogram.value_at_quantile(quantile).min(histogram.max());
-        Some(Latency {
-            count: histogram.len(),
-            p50_ns: at(0.5),
-            p90_ns: at(0.9),
-            p99_ns: at(0.99),
-            p99_9_ns: at(0.999),
-            max_ns: histogram.max(),
-        })
+        self.0.get(&function).map(quantiles)
+    }
+}
+
+pub(crate) fn quantiles(histogram: &Histogram<u64>) -> Latency {
+    let at = |quantile| histogram.value_at_quantile(quantile).min(histogram.max());
+    Latency {
+        count: histogram.len(),
+        p50_ns: at(0.5),
+        p90_ns: at(0.9),
+        p99_ns: at(0.99),
+        p99_9_ns: at(0.999),
+        max_ns: histogram.max(),
     }
 }
 

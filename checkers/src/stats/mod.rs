@@ -8,9 +8,10 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+pub(crate) use availability::keep_longer;
 pub use availability::{GapTracker, cluster_gaps, partition_gaps};
 pub(crate) use lag::Readers;
-pub(crate) use measure::{PartitionStats, measure};
+pub(crate) use measure::{DIGITS, PartitionStats, measure, quantiles};
 
 /// The statistics of a history.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

@@ -1,0 +1,90 @@
+//! Combines the verdicts of windows, and makes them cite the indices of the whole history.
+
+use crate::checks::REALTIME_ORDER;
+use crate::class::Class;
+use crate::verdict::{MAX_EXAMPLES, Validity, Verdict};
+
+/// The maximum number of reasons kept per checker.
+const MAX_REASONS: usize = 32;
+
+pub(super) fn add_window(total: &mut Verdict, mut part: Verdict, origins: &[u64], is_last: bool) {
+    // A window inside a long outage has no acknowledged send, but that is no lack of evidence: the
+    // ledger covers its records, and the last window has the closing writes.
+    if !is_last
+        && part.checkers.remove("coverage").is_some()
+        && part.checkers.values().all(|checker| checker.valid == Validity::True)
+    {
+        part.valid = Validity::True;
+        part.classes.clear();
+    }
+    add(total, part, origins);
+}
+
+/// Adds the `realtime-order` finding of a history that has only two sends.
+pub(super) fn add_inversion(total: &mut Verdict, mut part: Verdict, origins: &[u64]) {
+    part.anomalies.retain(|name, _| name == REALTIME_ORDER);
+    part.checkers.retain(|name, _| name == REALTIME_ORDER);
+    part.valid = part.checkers.values().map(|checker| checker.valid).max().unwrap_or_default();
+    part.classes = [(Class::of(REALTIME_ORDER), part.valid)].into();
+    part.ledger = None;
+    part.checks.clear();
+    add(total, part, origins);
+}
+
+fn add(total: &mut Verdict, part: Verdict, origins: &[u64]) {
+    total.valid = total.valid.merge(part.valid);
+    total.allowed.extend(part.allowed);
+    total.ledger.get_or_insert_default().append(part.ledger.unwrap_or_default());
+    for (class, valid) in part.classes {
+        let known = total.classes.entry(class).or_default();
+        *known = known.merge(valid);
+    }
+    for (id, mut check) in part.checks {
+        if total.checks.get(&id).is_none_or(|known| check.status > known.status) {
+            check.reason = check.reason.map(|reason| renumber(&reason, origins));
+            total.checks.insert(id, check);
+        }
+    }
+    for (name, report) in part.checkers {
+        let known = total.checkers.entry(name).or_default();
+        known.valid = known.valid.merge(report.valid);
+        known.anomalies.extend(report.anomalies);
+        known.anomalies.sort();
+        known.anomalies.dedup();
+        for reason in report.reasons.iter().map(|reason| renumber(reason, origins)) {
+            if known.reasons.len() < MAX_REASONS && !known.reasons.contains(&reason) {
+                known.reasons.push(reason);
+            }
+        }
+    }
+    for (name, mut anomaly) in part.anomalies {
+        for example in &mut anomaly.examples {
+            example.text = renumber(&example.text, origins);
+            example.ops = example.ops.iter().map(|index| origin(*index, origins)).collect();
+            example.ops.dedup();
+        }
+        let known = total.anomalies.entry(name).or_default();
+        if known.count == 0 || anomaly.valid > known.valid {
+            std::mem::swap(known, &mut anomaly);
+        }
+        known.count += anomaly.count;
+        known.examples.append(&mut anomaly.examples);
+        known.examples.truncate(MAX_EXAMPLES);
+    }
+}
+
+fn origin(index: u64, origins: &[u64]) -> u64 {
+    usize::try_from(index).ok().and_then(|index| origins.get(index)).copied().unwrap_or(index)
+}
+
+/// Rewrites references such as `index 12`.
+fn renumber(text: &str, origins: &[u64]) -> String {
+    let parts = text.split("index ").enumerate().map(|(position, part)| {
+        let rest = part.trim_start_matches(|c: char| c.is_ascii_digit());
+        match part[..part.len() - rest.len()].parse() {
+            Ok(index) if position > 0 => format!("{}{rest}", origin(index, origins)),
+            _ => part.to_owned(),
+        }
+    });
+    parts.collect::<Vec<_>>().join("index ")
+}

@@ -1,0 +1,104 @@
+//! Checks a long history in bounded memory, by running the checkers on one window at a time.
+//!
+//! A window is a history of its own. It has the operations that completed in one period, the
+//! consumers' positions at its start, and what the final reads returned for its records. Each send
+//! is in exactly one window, so the ledgers add up.
+//!
+//! | file | purpose |
+//! |---|---|
+//! | `window.rs` | the events of one window |
+//! | `splitter.rs` | assigns events to windows, and carries state between them |
+//! | `tail.rs` | an index of the final reads |
+//! | `totals.rs` | statistics of the whole history |
+//! | `merge.rs` | combines the windows' verdicts |
+
+mod merge;
+mod splitter;
+mod tail;
+#[cfg(test)]
+mod tests;
+mod totals;
+mod window;
+
+use std::io::{self, BufRead, Seek};
+
+use history::{History, ReadError};
+
+use crate::verdict::Verdict;
+use splitter::Splitter;
+use tail::Tail;
+use totals::Totals;
+use window::{Window, read_event};
+
+/// The parameters of [`check_in_windows`].
+#[derive(Clone, Copy, Debug)]
+pub struct Windowing {
+    /// The index of the first event after the workload stopped. The closing writes, log bounds,
+    /// retention changes and final reads follow it.
+    pub tail_index: u64,
+    /// The amount of the history file in each window.
+    pub window_bytes: u64,
+}
+
+/// A window that was checked.
+#[non_exhaustive]
+pub struct CheckedWindow {
+    /// The window as a history file.
+    pub text: Vec<u8>,
+    pub history: History,
+    pub verdict: Verdict,
+    /// For each event, its index in the whole history.
+    pub origins: Vec<u64>,
+}
+
+/// Checks an uncompressed history of single-record sends and polls, without faults, transactions
+/// or offset commits. `visit` receives each window.
+///
+/// # Errors
+/// Fails on an I/O error or a malformed line, or if `visit` fails.
+pub fn check_in_windows(
+    mut input: impl BufRead + Seek,
+    windowing: Windowing,
+    mut visit: impl FnMut(&CheckedWindow) -> io::Result<()>,
+) -> Result<Verdict, ReadError> {
+    let tail = Tail::index(&mut input, windowing.tail_index)?;
+    let (mut splitter, mut totals) = (Splitter::default(), Totals::default());
+    let (mut verdict, mut line, mut position) = (Verdict::default(), Vec::new(), 0_u64);
+    loop {
+        input.seek(io::SeekFrom::Start(position))?;
+        let end = position.saturating_add(windowing.window_bytes.max(1)).min(tail.start);
+        let mut window = splitter.begin()?;
+        while position < end {
+            let event = read_event(&mut input, &mut line)?;
+            position += line.len() as u64;
+            splitter.add(event, &mut window, &mut totals)?;
+        }
+        let is_last = position >= tail.start;
+        if is_last {
+            for send in &tail.sends {
+                splitter.add(send.clone(), &mut window, &mut totals)?;
+            }
+            splitter.add_open_sends(&mut window)?;
+        } else {
+            tail.add_closing_writes(&mut window)?;
+        }
+        tail.add_final_reads(&mut input, &mut window)?;
+        let checked = check(window)?;
+        visit(&checked)?;
+        merge::add_window(&mut verdict, checked.verdict, &checked.origins, is_last);
+        if let Some(inversion) = splitter.take_inversion() {
+            let checked = check(inversion)?;
+            merge::add_inversion(&mut verdict, checked.verdict, &checked.origins);
+        }
+        if is_last {
+            verdict.stats = totals.into_stats(tail.events, tail.end_ns);
+            return Ok(verdict);
+        }
+    }
+}
+
+fn check(window: Window) -> Result<CheckedWindow, ReadError> {
+    let (text, origins) = window.into_history()?;
+    let history = History::read(text.as_slice())?;
+    Ok(CheckedWindow { verdict: crate::judge(&history), text, history, origins })
+}

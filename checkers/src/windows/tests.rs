@@ -1,0 +1,224 @@
+//! Compares the windowed verdict with the ordinary one, on histories of a simulated log.
+
+use std::io::Cursor;
+
+use history::Pair;
+use rand::{RngExt as _, SeedableRng as _};
+use rand_chacha::ChaCha8Rng;
+use serde_json::{Value, json};
+
+use super::{Windowing, check_in_windows};
+use crate::verdict::{Validity, Verdict};
+
+const KEY: &str = "t-0";
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Incident {
+    None,
+    Outage,
+    Rebalance,
+    RetentionByAge,
+    RetentionBySize,
+    NoFinalRead,
+    EarlyRecordLostLate,
+    HeadLostLate,
+    UnacknowledgedRecordLostLate,
+    Truncation,
+    LateDuplicate,
+    LateFailedSend,
+    ConsumerSkip,
+    ConsumerRewind,
+    OffsetBelowEarlierSend,
+}
+
+#[derive(Default)]
+struct Model {
+    lines: Vec<String>,
+    log: Vec<Pair>,
+    next_offset: i64,
+    position: usize,
+}
+
+impl Model {
+    fn event(&mut self, process: impl Into<Value>, kind: &str, f: &str, mut fields: Value) {
+        fields["index"] = json!(self.lines.len());
+        fields["time"] = json!(self.now_ns());
+        (fields["process"], fields["type"], fields["f"]) = (process.into(), json!(kind), json!(f));
+        self.lines.push(format!("{fields}\n"));
+    }
+
+    fn now_ns(&self) -> u64 {
+        self.lines.len() as u64 * 100_000_000
+    }
+
+    fn observe(&mut self, f: &str, value: &Value) {
+        self.event("observer", "info", f, json!({ "value": value }));
+    }
+
+    fn append(&mut self, value: i64) -> i64 {
+        self.log.push((self.next_offset, value));
+        self.next_offset += 1;
+        self.next_offset - 1
+    }
+
+    fn send(&mut self, kind: &str, value: i64) {
+        self.event(10 + value, kind, "send", json!({ "value": [["send", KEY, value]] }));
+    }
+
+    fn acknowledge(&mut self, offset: i64, value: i64) {
+        self.event(10 + value, "ok", "send", json!({ "value": [["send", KEY, [offset, value]]] }));
+    }
+
+    fn poll(&mut self, process: i64, count: usize, rebalances: &Value) {
+        let records: Vec<Pair> = self.log.iter().skip(self.position).take(count).copied().collect();
+        self.position += records.len();
+        self.event(process, "invoke", "poll", json!({ "value": [["poll"]] }));
+        let fields = json!({ "value": [["poll", { KEY: records }]], "rebalance-log": rebalances });
+        self.event(process, "ok", "poll", fields);
+    }
+
+    fn workload(&mut self, incident: Incident, sends: i64, rng: &mut ChaCha8Rng) {
+        let rebalance = json!([{ "event": "assign", "keys": [KEY] }]);
+        for kind in ["invoke", "ok"] {
+            self.event(0, kind, "subscribe", json!({ "value": ["t"] }));
+        }
+        self.poll(0, 0, &rebalance);
+        let at = rng.random_range(15..25);
+        for value in 0..sends {
+            self.send("invoke", value);
+            if value == 4 || (incident == Incident::Outage && (10..30).contains(&value)) {
+                self.send("fail", value);
+                continue;
+            }
+            match incident {
+                _ if value != at => {}
+                Incident::Truncation => {
+                    self.log.truncate(self.log.len() - 3);
+                    self.next_offset -= 3;
+                }
+                Incident::Rebalance => {
+                    self.poll(0, 1, &rebalance);
+                    self.position = 2;
+                }
+                Incident::ConsumerSkip => self.position += 1,
+                Incident::ConsumerRewind => self.position = 0,
+                _ => {}
+            }
+            let mut offset = self.append(value);
+            if incident == Incident::OffsetBelowEarlierSend && value >= at {
+                // The consumer has stopped, so only the order of the sends reveals this.
+                offset += i64::from(value == at) - i64::from(value == at + 1);
+                *self.log.last_mut().unwrap() = (offset, value);
+            } else if value == 9 || rng.random_bool(0.5) {
+                self.poll(0, rng.random_range(1..8), &json!([]));
+            }
+            if value == 2 { self.send("info", value) } else { self.acknowledge(offset, value) }
+        }
+        self.log.sort_unstable();
+    }
+
+    fn tail(&mut self, incident: Incident, closing: i64) {
+        let retention = match incident {
+            Incident::RetentionByAge => json!({ "ms": 1000 }),
+            Incident::RetentionBySize => json!({ "bytes": 1000 }),
+            _ => json!({}),
+        };
+        self.observe("retention", &json!({ "topic": "t", "retention": retention }));
+        match incident {
+            Incident::EarlyRecordLostLate => drop(self.log.remove(5)),
+            Incident::UnacknowledgedRecordLostLate => drop(self.log.remove(2)),
+            Incident::HeadLostLate | Incident::RetentionByAge | Incident::RetentionBySize => {
+                self.log.drain(..20);
+            }
+            Incident::LateDuplicate => drop(self.append(3)),
+            Incident::LateFailedSend => drop(self.append(4)),
+            _ => {}
+        }
+        self.send("invoke", closing);
+        let offset = self.append(closing);
+        self.acknowledge(offset, closing);
+        self.observe("closing", &json!({}));
+        let bounds = json!({
+            "partition": KEY, "requested_ns": self.now_ns(), "leader": "n1", "leader_epoch": 0,
+            "log_start": self.log[0].0, "high_watermark": offset + 1, "log_end": offset + 1,
+        });
+        self.observe("log-bounds", &bounds);
+        for kind in ["invoke", "ok"] {
+            self.event(1, kind, "assign", json!({ "value": [KEY], "seek-to-beginning": true }));
+        }
+        self.position = 0;
+        while self.position < self.log.len() && incident != Incident::NoFinalRead {
+            self.poll(1, 7, &json!([]));
+        }
+    }
+}
+
+/// Returns the ordinary verdict, the windowed one, and the size of the largest window.
+fn verdicts(
+    incident: Incident,
+    sends: i64,
+    seed: u64,
+    window_bytes: u64,
+) -> (Verdict, Verdict, usize) {
+    let mut model = Model::default();
+    model.observe("run-config", &json!({ "acks": "all", "max_record_bytes": 100 }));
+    model.workload(incident, sends, &mut ChaCha8Rng::seed_from_u64(seed));
+    let windowing = Windowing { tail_index: model.lines.len() as u64, window_bytes };
+    model.tail(incident, sends);
+    let (text, mut largest) = (model.lines.concat(), 0);
+    let windowed = check_in_windows(Cursor::new(&text), windowing, |window| {
+        largest = largest.max(window.text.len());
+        Ok(())
+    });
+    (crate::check(text.as_bytes()).unwrap(), windowed.unwrap(), largest)
+}
+
+#[test]
+fn windows_give_same_result_and_ledger_as_whole_history() {
+    let cases = [
+        (Incident::None, None),
+        (Incident::Outage, None),
+        (Incident::Rebalance, None),
+        (Incident::RetentionByAge, None),
+        (Incident::RetentionBySize, None),
+        (Incident::NoFinalRead, None),
+        (Incident::EarlyRecordLostLate, Some("lost-write")),
+        (Incident::HeadLostLate, Some("lost-write")),
+        (Incident::UnacknowledgedRecordLostLate, Some("read-uncommitted-hw")),
+        (Incident::Truncation, Some("lost-write")),
+        (Incident::LateDuplicate, Some("duplicate")),
+        (Incident::LateFailedSend, Some("G1a")),
+        (Incident::ConsumerSkip, Some("poll-skip")),
+        (Incident::ConsumerRewind, Some("nonmonotonic-poll")),
+        (Incident::OffsetBelowEarlierSend, Some("realtime-order")),
+    ];
+    for (incident, anomaly) in cases {
+        let expected = match anomaly {
+            Some(_) => Validity::False,
+            None if incident == Incident::NoFinalRead => Validity::Unknown,
+            None => Validity::True,
+        };
+        for (seed, bytes) in (0..).zip([1, 400, 900, 1_700, 3_000, 5_000, u64::MAX]) {
+            let (whole, windowed, _) = verdicts(incident, 40, seed, bytes);
+            let case = format!("{incident:?} in {bytes} bytes: {:?}", windowed.anomalies);
+            assert_eq!((whole.valid, windowed.valid), (expected, expected), "{case}");
+            assert!(anomaly.is_none_or(|name| windowed.broken().any(|it| it == name)), "{case}");
+            assert_eq!(windowed.ledger, whole.ledger, "{case}");
+            assert_eq!(windowed.classes, whole.classes, "{case}");
+            assert_eq!(windowed.stats.by_f["send"].latency, whole.stats.by_f["send"].latency);
+            assert_eq!(windowed.stats.partition_availability, whole.stats.partition_availability);
+        }
+    }
+}
+
+#[test]
+fn examples_cite_indices_of_whole_history() {
+    let (whole, windowed, _) = verdicts(Incident::LateDuplicate, 40, 0, 3_000);
+    assert_eq!(windowed.anomalies["duplicate"], whole.anomalies["duplicate"]);
+}
+
+#[test]
+fn window_size_does_not_depend_on_history_length() {
+    let [short, long] = [200, 2_000].map(|sends| verdicts(Incident::None, sends, 0, 10_000).2);
+    assert!(long < short * 5 / 4, "{short} and {long} bytes");
+}

@@ -1,0 +1,115 @@
+//! The events of one window, and the records that they mention.
+
+use std::collections::BTreeMap;
+use std::io::{self, BufRead, Write as _};
+use std::ops::Range;
+
+use history::{Draft, Event, Function, Key, Kind, MicroOp, Pair, Value};
+
+/// The offsets and values of one partition for which a window needs the final reads.
+#[derive(Default)]
+pub(super) struct Mentions {
+    pub(super) offsets: Vec<i64>,
+    pub(super) values: Vec<i64>,
+}
+
+#[derive(Default)]
+pub(super) struct Window {
+    /// Serialized events, which take much less memory than parsed ones.
+    text: Vec<u8>,
+    /// The original index of each event, and its text after that index.
+    lines: Vec<(u64, Range<usize>)>,
+    pub(super) mentions: BTreeMap<Key, Mentions>,
+}
+
+impl Window {
+    /// Adds an event. Events are ordered by their index, and then by the order of these calls.
+    pub(super) fn push(&mut self, event: &Event) -> io::Result<()> {
+        let start = self.text.len();
+        event.write_line(&mut self.text)?;
+        // `index` is the first field of a line.
+        let comma = self.text[start..].iter().position(|byte| *byte == b',').unwrap_or(0);
+        self.lines.push((event.index, start + comma..self.text.len()));
+        Ok(())
+    }
+
+    /// Adds a completed poll or assign, with an invocation at the same time.
+    pub(super) fn push_with_invocation(&mut self, completion: &Event) -> io::Result<()> {
+        let Draft { process, function, value, .. } = &completion.body;
+        let is_poll = *function == Function::Poll;
+        let value = if is_poll { Value::Ops(vec![MicroOp::Poll]) } else { value.clone() };
+        let body = Draft::new(*process, Kind::Invoke, function.clone(), value);
+        self.push(&Event { body, ..*completion })?;
+        self.push(completion)
+    }
+
+    /// Requests the final reads of the records in `event`.
+    pub(super) fn mention(&mut self, event: &Event) {
+        if let Some(send) = send_of(event) {
+            let mentions = self.mentions.entry(send.key.clone()).or_default();
+            mentions.values.push(send.value);
+            mentions.offsets.extend(send.offset);
+        }
+        for (key, records) in polled(event) {
+            let offsets = &mut self.mentions.entry(key.clone()).or_default().offsets;
+            // The next offset reveals a consumer that skipped records of another window.
+            offsets.extend(records.iter().flat_map(|(at, _)| [*at, at.saturating_add(1)]));
+        }
+    }
+
+    /// Returns a history file with consecutive indices, and the original index of each line.
+    pub(super) fn into_history(mut self) -> io::Result<(Vec<u8>, Vec<u64>)> {
+        self.lines.sort_by_key(|(index, _)| *index);
+        let mut text = Vec::with_capacity(self.text.len() + self.lines.len());
+        for (index, (_, rest)) in self.lines.iter().enumerate() {
+            write!(text, "{{\"index\":{index}")?;
+            text.extend_from_slice(&self.text[rest.clone()]);
+        }
+        Ok((text, self.lines.into_iter().map(|(index, _)| index).collect()))
+    }
+}
+
+pub(super) struct SentRecord<'a> {
+    pub(super) key: &'a Key,
+    pub(super) value: i64,
+    pub(super) offset: Option<i64>,
+}
+
+fn micro_op(event: &Event) -> Option<&MicroOp> {
+    match &event.body.value {
+        Value::Ops(ops) => ops.first(),
+        _ => None,
+    }
+}
+
+pub(super) fn send_of(event: &Event) -> Option<SentRecord<'_>> {
+    match *micro_op(event)? {
+        MicroOp::Send { ref key, value } => Some(SentRecord { key, value, offset: None }),
+        MicroOp::Sent { ref key, value, offset } => Some(SentRecord { key, value, offset }),
+        MicroOp::Poll | MicroOp::Polled(_) => None,
+    }
+}
+
+pub(super) fn polled(event: &Event) -> impl Iterator<Item = (&Key, &Vec<Pair>)> {
+    let records = match micro_op(event) {
+        Some(MicroOp::Polled(records)) => Some(records),
+        _ => None,
+    };
+    records.into_iter().flatten()
+}
+
+/// Returns a copy of the completion `poll` that returns only `records`.
+pub(super) fn with_records(poll: &Event, records: BTreeMap<Key, Vec<Pair>>) -> Event {
+    let value = Value::Ops(vec![MicroOp::Polled(records)]);
+    Event { body: Draft::new(poll.body.process, Kind::Ok, Function::Poll, value), ..*poll }
+}
+
+/// Reads the next line into `line` and parses it.
+pub(super) fn read_event(input: &mut impl BufRead, line: &mut Vec<u8>) -> io::Result<Event> {
+    line.clear();
+    input.read_until(b'\n', line)?;
+    Event::from_line(line).map_err(|error| {
+        let message = format!("expected {}, found {}", error.expected, error.found);
+        io::Error::new(io::ErrorKind::InvalidData, message)
+    })
+}
