@@ -13,6 +13,7 @@ mod run;
 mod scenario;
 mod statistics;
 mod systems;
+mod watch;
 
 pub use {checkers, history, workloads};
 

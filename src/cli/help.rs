@@ -8,7 +8,7 @@ use super::Cli;
 
 const GROUPS: &[(&str, &[&str])] = &[
     ("Run tests", &["test", "scenario", "hunt", "nightly"]),
-    ("Work with an existing cluster", &["heal"]),
+    ("Work with an existing cluster", &["watch", "heal"]),
     ("Compare systems", &["compare", "bench"]),
     ("Investigate an incident", &["check", "explain", "replay", "shrink", "import", "export"]),
     ("Browse results", &["runs", "show", "report", "serve"]),

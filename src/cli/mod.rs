@@ -27,6 +27,7 @@ mod report;
 mod scenario;
 mod size;
 mod test;
+mod watch;
 
 use std::path::PathBuf;
 
@@ -66,6 +67,10 @@ pub(crate) enum Command {
     /// Run a workload, inject faults and check the history.
     #[command(alias = "run")]
     Test(Box<TestArgs>),
+    /// Measure outages and data loss while you restart or upgrade brokers.
+    ///
+    /// Runs until Ctrl-C, then reads every record back and prints the verdict. See docs/watch.md.
+    Watch(Box<watch::WatchArgs>),
     /// Heal the faults that a killed run left on an existing cluster.
     ///
     /// Runs the heal hook of each fault in the run's journal. See docs/hooks.md.

@@ -57,7 +57,11 @@ pub(crate) fn retention_change(partition: &Key, name: &str, value: &str) -> Opti
         .then(|| RetentionValue { topic: topic.to_owned(), retention })
 }
 
-fn retention<'a>(config: impl Fn(&str) -> Option<&'a str>, default_ms: Option<u64>) -> Retention {
+/// Returns the limits that a topic's or broker's configs set.
+pub(crate) fn retention<'a>(
+    config: impl Fn(&str) -> Option<&'a str>,
+    default_ms: Option<u64>,
+) -> Retention {
     let limit = |names: &[(&str, u64)], default: Option<u64>| {
         match names.iter().find_map(|(name, unit)| Some((config(name)?, *unit))) {
             // A negative value means unlimited.

@@ -121,6 +121,11 @@ impl Console {
         Ok(())
     }
 
+    /// Returns true if [`Console::show`] has a terminal to draw on.
+    pub(crate) fn has_panel(&self) -> bool {
+        self.panel.as_ref().is_some_and(|panel| !panel.is_hidden())
+    }
+
     /// Shows progress until dropped.
     pub(crate) fn watch(&self, watched: Watched) -> Progress {
         let panel = self.panel.clone();

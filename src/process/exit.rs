@@ -1,6 +1,7 @@
 //! Exit codes, and the mapping from errors to them.
 
 use std::fmt;
+use std::path::Path;
 use std::process::ExitCode;
 
 use checkers::Validity;
@@ -67,6 +68,12 @@ impl Failure {
 
     pub(crate) fn interrupted_before_start() -> Self {
         let message = "interrupted before the cluster was ready: nothing to check".into();
+        Self { exit: Exit::Unknown, message }
+    }
+
+    /// Creates the failure of a run in `run_dir` that the user aborted before its verdict.
+    pub(crate) fn aborted(run_dir: &Path) -> Self {
+        let message = format!("no verdict; `highwater check` can read {}", run_dir.display());
         Self { exit: Exit::Unknown, message }
     }
 

@@ -46,7 +46,7 @@ impl Interrupts {
                 seen += 1;
                 if seen == 1 {
                     warn!(
-                        "interrupted: healing faults, reading back and checking the history; interrupt again to abort"
+                        "interrupted: finishing the run to get a verdict; interrupt again to abort"
                     );
                     stop_sender.send_replace(true);
                 } else {

@@ -28,7 +28,7 @@ const MAX_EXTERNAL_CPU: f64 = 0.2;
 
 /// Records CPU contention from other programs until dropped, so that the resulting delays are not
 /// attributed to the cluster.
-pub(super) async fn watch_cpu_contention(recorder: Arc<dyn Record>) {
+pub(crate) async fn watch_cpu_contention(recorder: Arc<dyn Record>) {
     let (mut before, mut since_ns) = (CpuTimes::now(), recorder.now_ns());
     loop {
         sleep(CPU_SAMPLE_INTERVAL).await;
@@ -44,7 +44,7 @@ pub(super) async fn watch_cpu_contention(recorder: Arc<dyn Record>) {
 }
 
 /// Records the intervals in which the run was starved of CPU, until it is dropped.
-pub(super) async fn watch_starvation(recorder: Arc<dyn Record>) {
+pub(crate) async fn watch_starvation(recorder: Arc<dyn Record>) {
     const MIN_LOST_MS: u64 = 50;
     let stopwatch = Stopwatch::start();
     loop {
@@ -61,7 +61,7 @@ pub(super) async fn watch_starvation(recorder: Arc<dyn Record>) {
 
 /// The interface used to probe a node.
 #[derive(Clone)]
-pub(super) enum ProbeMethod {
+pub(crate) enum ProbeMethod {
     /// The status endpoint, which has the full state of every replica.
     StatusEndpoint,
     /// The Kafka protocol.
@@ -72,7 +72,7 @@ pub(super) enum ProbeMethod {
 
 impl ProbeMethod {
     /// Returns the most detailed interface among `capabilities`.
-    pub(super) fn of(capabilities: &[Capability]) -> Self {
+    pub(crate) fn of(capabilities: &[Capability]) -> Self {
         if capabilities.contains(&Capability::ReplicaStatusEndpoint) {
             Self::StatusEndpoint
         } else if capabilities.contains(&Capability::ReplicaProbes) {
@@ -96,7 +96,7 @@ impl ProbeMethod {
 }
 
 /// The prober of one node.
-pub(super) struct Observer {
+pub(crate) struct Observer {
     node: NodeSpec,
     probing: Probing,
     method: ProbeMethod,
@@ -108,7 +108,7 @@ pub(super) struct Observer {
 
 impl Observer {
     /// Creates an observer of the partitions `keys` on `node`. `seed` determines the probe jitter.
-    pub(super) fn new(
+    pub(crate) fn new(
         node: NodeSpec,
         probing: Probing,
         method: ProbeMethod,
@@ -160,7 +160,7 @@ impl Observer {
     }
 
     /// Probes the node and records the results until dropped.
-    pub(super) async fn observe(mut self, recorder: Arc<dyn Record>) {
+    pub(crate) async fn observe(mut self, recorder: Arc<dyn Record>) {
         loop {
             sleep(self.probing.next(self.rng.random())).await;
             let asked_ns = recorder.now_ns();

@@ -103,7 +103,7 @@ pub(crate) async fn run_test(
     let outcome = tokio::select! {
         biased;
         () = interrupts.aborted() => None,
-        () = run.history_lost() => Some(Ok(())),
+        _ = run.recorder.failed() => Some(Ok(())),
         result = run.all(prepared, test, console) => Some(result),
     };
     if let Some(cluster) = run.cluster.get()
@@ -450,15 +450,6 @@ impl Run<'_> {
         for shortage in shortages {
             info!("{} ran out of {}: {}", shortage.node, shortage.of, shortage.told_by);
             self.recorder.record(Draft::note(Process::Observer, SHORTAGE, json!(shortage)));
-        }
-    }
-
-    async fn history_lost(&self) {
-        loop {
-            if self.recorder.trouble().is_some() {
-                return;
-            }
-            tokio::time::sleep(Duration::from_millis(500)).await;
         }
     }
 }

@@ -20,19 +20,24 @@ const BOUNDS_TIMEOUT: Duration = Duration::from_secs(3);
 const BOUNDS_BACKOFF: Duration = Duration::from_millis(200);
 
 /// The last phase of the queue workload, on a healed cluster.
-pub(super) struct ReadBack<'a> {
-    pub(super) clients: &'a QueueClients,
-    pub(super) cluster: &'a Cluster,
-    pub(super) recorder: &'a dyn Record,
-    pub(super) write_timeout: Duration,
-    pub(super) read_timeout: Duration,
+pub(crate) struct ReadBack<'a> {
+    pub(crate) clients: &'a QueueClients,
+    pub(crate) cluster: &'a Cluster,
+    pub(crate) recorder: &'a dyn Record,
+    pub(crate) write_timeout: Duration,
+    pub(crate) read_timeout: Duration,
 }
 
 impl ReadBack<'_> {
-    pub(super) async fn run(self) -> Result<(), Failure> {
+    pub(crate) async fn run(self) -> Result<(), Failure> {
+        self.run_with(&Stop::new()).await
+    }
+
+    /// Like [`Self::run`], but `stop_writes` ends the closing writes early.
+    pub(crate) async fn run_with(self, stop_writes: &Stop) -> Result<(), Failure> {
         let (clients, keys, stop) = (self.clients, self.cluster.keys(), Stop::new());
         clients.settle(self.write_timeout).await;
-        let closing = clients.closing_writes(keys, self.write_timeout, &stop).await?;
+        let closing = clients.closing_writes(keys, self.write_timeout, stop_writes).await?;
         for (key, result) in &closing {
             if let Err(reason) = result {
                 warn!("{key}: no closing write was acknowledged: {reason}");

@@ -10,10 +10,13 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use history::{Draft, Event, Process, Record, Value};
+use history::{Draft, Event, MicroOp, Process, Record, Value};
 
 /// Interval between batch writes. Waking the writer for each event would cost more than the write.
 const WRITE_INTERVAL: Duration = Duration::from_millis(50);
+/// Estimated size of the unwritten events at which recording blocks, so that a stalled disk cannot
+/// exhaust memory.
+const MAX_QUEUED_BYTES: usize = 32 << 20;
 
 /// Writes events to `history.jsonl`, and nemesis events also as text to `nemesis.log`.
 pub(crate) struct Recorder {
@@ -27,11 +30,13 @@ pub(crate) struct Recorder {
 struct Queue {
     state: Mutex<State>,
     closed: Condvar,
+    drained: Condvar,
 }
 
 struct State {
     next_index: u64,
     events: Vec<Event>,
+    queued_bytes: usize,
     open: bool,
 }
 
@@ -44,6 +49,7 @@ impl Queue {
     fn close(&self) {
         self.lock().open = false;
         self.closed.notify_all();
+        self.drained.notify_all();
     }
 
     /// Waits for the next batch and swaps it into the empty `events`. Returns false if it is the
@@ -53,6 +59,8 @@ impl Queue {
             self.closed.wait_timeout_while(self.lock(), WRITE_INTERVAL, |state| state.open);
         let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
         std::mem::swap(&mut state.events, events);
+        state.queued_bytes = 0;
+        self.drained.notify_all();
         state.open
     }
 }
@@ -62,8 +70,12 @@ impl Recorder {
     pub(crate) fn create(run_dir: &Path) -> io::Result<Self> {
         let history = File::create_new(run_dir.join("history.jsonl"))?;
         let nemesis = File::create_new(run_dir.join("nemesis.log"))?;
-        let state = State { next_index: 0, events: Vec::new(), open: true };
-        let queue = Arc::new(Queue { state: Mutex::new(state), closed: Condvar::new() });
+        let state = State { next_index: 0, events: Vec::new(), queued_bytes: 0, open: true };
+        let queue = Arc::new(Queue {
+            state: Mutex::new(state),
+            closed: Condvar::new(),
+            drained: Condvar::new(),
+        });
         let trouble = Arc::new(OnceLock::new());
         let (source, told) = (Arc::clone(&queue), Arc::clone(&trouble));
         let writer = thread::Builder::new().name("recorder".into()).spawn(move || {
@@ -85,6 +97,16 @@ impl Recorder {
         self.trouble.get().map(String::as_str)
     }
 
+    /// Waits for a write error and returns it.
+    pub(crate) async fn failed(&self) -> &str {
+        loop {
+            if let Some(trouble) = self.trouble() {
+                return trouble;
+            }
+            tokio::time::sleep(Duration::from_millis(500)).await;
+        }
+    }
+
     /// Flushes and syncs the pending events. Later events are dropped.
     pub(crate) fn close(&self) -> Result<(), String> {
         self.queue.close();
@@ -104,9 +126,12 @@ impl Drop for Recorder {
 
 impl Record for Recorder {
     fn record(&self, body: Draft) -> u64 {
-        let mut state = self.queue.lock();
+        let is_full = |state: &mut State| state.open && state.queued_bytes >= MAX_QUEUED_BYTES;
+        let waited = self.queue.drained.wait_while(self.queue.lock(), is_full);
+        let mut state = waited.unwrap_or_else(PoisonError::into_inner);
         let index = state.next_index;
         if state.open {
+            state.queued_bytes += estimated_size(&body);
             state.events.push(Event { index, time_ns: self.now_ns(), body });
             state.next_index += 1;
         }
@@ -116,6 +141,19 @@ impl Record for Recorder {
     fn now_ns(&self) -> u64 {
         u64::try_from(self.begun.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
+}
+
+fn estimated_size(body: &Draft) -> usize {
+    const JSON_BYTES: usize = 1024;
+    let of_op = |op: &MicroOp| match op {
+        MicroOp::Polled(polled) => polled.values().map(|pairs| size_of_val(&pairs[..])).sum(),
+        _ => size_of::<MicroOp>(),
+    };
+    let value_bytes = match &body.value {
+        Value::Ops(ops) => ops.iter().map(of_op).sum(),
+        _ => JSON_BYTES,
+    };
+    size_of::<Event>() + value_bytes
 }
 
 struct Files {

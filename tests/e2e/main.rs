@@ -37,6 +37,7 @@ mod replay;
 mod runs;
 mod scenarios;
 mod system_directory;
+mod watch;
 
 use libtest_mimic::Trial;
 use nix::sys::signal::Signal;
@@ -120,6 +121,16 @@ fn whole_runs() -> Vec<Trial> {
         "hooks::fault_is_healed_after_driver_is_killed",
         &[],
         hooks::fault_is_healed_after_driver_is_killed,
+    ));
+    trials.push(trial(
+        "watch::outage_is_reported_and_verdict_is_valid",
+        &[],
+        watch::outage_is_reported_and_verdict_is_valid,
+    ));
+    trials.push(trial(
+        "watch::consumed_records_that_disappear_later_are_lost",
+        &[],
+        watch::consumed_records_that_disappear_later_are_lost,
     ));
     trials.push(trial("hunt::print_plan_starts_no_run", &[], hunt::print_plan_starts_no_run));
     trials.push(trial(

@@ -20,6 +20,7 @@ mod scenario;
 mod serve;
 mod stored;
 pub(super) mod test;
+mod watch;
 
 use std::process::ExitStatus;
 
@@ -32,7 +33,10 @@ use crate::process::exit::{Exit, Failure};
 
 /// Runs the selected command. On error, the [`Failure`] carries the exit code.
 pub(crate) fn dispatch(cli: Cli) -> Result<Exit, Failure> {
-    if matches!(cli.command, Command::Check(_) | Command::Explain(_) | Command::Import(_)) {
+    if matches!(
+        cli.command,
+        Command::Check(_) | Command::Watch(_) | Command::Explain(_) | Command::Import(_)
+    ) {
         // Disable transparent huge pages, which add about 20% to the memory used for a large
         // history. Other commands leave them enabled, because the nodes that they start would
         // inherit the setting.
@@ -40,6 +44,7 @@ pub(crate) fn dispatch(cli: Cli) -> Result<Exit, Failure> {
     }
     match cli.command {
         Command::Test(args) => test::test(&args),
+        Command::Watch(args) => watch::watch(&args),
         Command::Heal(args) => heal::heal(&args),
         Command::Broker(args) => broker::broker(&args),
         Command::Cluster(command) => cluster::dispatch(command),

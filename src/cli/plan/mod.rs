@@ -43,6 +43,12 @@ pub(crate) fn unresolved_plan(args: &TestArgs) -> Result<Plan, Failure> {
     Flags::All.apply(args, Plan::default())
 }
 
+/// Builds the producers' part of a plan.
+pub(super) fn producer_plan(args: &ProducerArgs) -> Result<ProducerPlan, Failure> {
+    let mut plan = ProducerPlan::default();
+    Flags::All.apply_producer(args, &mut plan).map(|()| plan)
+}
+
 /// Applies the flags in `given` to `plan`. The defaults of other flags do not change it.
 pub(crate) fn override_plan(
     plan: Plan,

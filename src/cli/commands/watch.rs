@@ -1,0 +1,68 @@
+//! `highwater watch`.
+
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use tracing::info;
+
+use super::test::versions;
+use crate::cli::watch::WatchArgs;
+use crate::cli::{Format, given_flags};
+use crate::plan::Plan;
+use crate::plan::durations::millis;
+use crate::process::console::Console;
+use crate::process::exit::{Exit, Failure};
+use crate::process::interrupt::Interrupts;
+use crate::run::extensions::Extensions;
+use crate::run::store::{RunDir, TestFile, can_store_in};
+use crate::run::{Attachment, Prepared};
+use crate::watch::{Session, bind_metrics, conclude};
+
+/// Watches a cluster until interrupted, and returns the exit code for the verdict.
+pub(super) fn watch(args: &WatchArgs) -> Result<Exit, Failure> {
+    super::raise_open_file_limit();
+    let (plan, attachment) = args.connect(&given_flags(std::env::args_os()))?;
+    can_store_in(&args.results)?;
+    let runtime = super::runtime()?;
+    let result = runtime.block_on(run(args, plan, attachment));
+    // Do not wait for a final check that the user has aborted.
+    runtime.shutdown_background();
+    result
+}
+
+async fn run(args: &WatchArgs, plan: Plan, attachment: Arc<Attachment>) -> Result<Exit, Failure> {
+    let min_outage_ms = millis("--min-outage", args.min_outage)?;
+    let listener = if args.no_metrics { None } else { Some(bind_metrics(args.metrics).await?) };
+    let interrupts = &Interrupts::watch()?;
+    let run = RunDir::create(&args.results, &plan.name)?;
+    let console = Console::begin(&args.output, Some(run.path()));
+    let console = &console.context("cannot write driver.log")?;
+    info!("the run is stored in {}", run.path().display());
+    let (installation, extensions) = (Arc::clone(&attachment), Extensions::default());
+    let mut test =
+        TestFile::begin(plan, versions(&Prepared { installation, image: None, extensions }));
+    let recorded = Box::pin(async {
+        let created = tokio::select! {
+            () = interrupts.stopped() => Err(Failure::interrupted_before_start()),
+            created = attachment.create_topics(&mut test.plan) => created,
+        };
+        created.inspect_err(|_| run.discard(&args.results))?;
+        run.write_test(&test)?;
+        let (plan, cluster) = (&test.plan, Arc::new(attachment.cluster(&test.plan, run.path())));
+        Session { plan, cluster, console, interrupts, min_outage_ms }.run(&run, listener).await
+    })
+    .await;
+    attachment.clean_up().await;
+    let (recorded, dir, window_bytes) = (recorded?, run.clone(), args.check_window);
+    let check = tokio::task::spawn_blocking(move || conclude(&dir, test, recorded, window_bytes));
+    let outcome = tokio::select! {
+        outcome = check => outcome.context("the final check failed")??,
+        () = interrupts.aborted() => return Err(Failure::aborted(run.path())),
+    };
+    match args.output.format {
+        Format::Json => super::stored::print_json(&outcome)?,
+        Format::Human if args.output.quiet => console.print(&outcome.verdict.valid.to_string())?,
+        Format::Human => console.print(&outcome.report)?,
+    }
+    Ok(outcome.verdict.valid.into())
+}

@@ -1,0 +1,140 @@
+//! Flags of `watch`, and the plan that they describe.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use clap::Args;
+use workloads::{Acks, ConsumerMode};
+
+use super::OutputArgs;
+use super::allow::AllowArgs;
+use super::attach::AttachArgs;
+use super::plan::producer_plan;
+use super::probing::ProbingArgs;
+use super::size::size;
+use super::test::ProducerArgs;
+use crate::plan::durations::{duration, millis};
+use crate::plan::flag::GivenFlag;
+use crate::plan::probing::Probing;
+use crate::plan::{Plan, pairs};
+use crate::process::exit::Failure;
+use crate::run::Attachment;
+
+/// Arguments of `watch`.
+#[derive(Debug, Args)]
+#[command(mut_arg("bootstrap_server", |flag| {
+    flag.required(true).help("Comma-separated brokers of the cluster").long_help(None)
+}))]
+// A timeout replaces the producer, which would also stall the healthy partitions.
+#[command(mut_arg("delivery_timeout", |flag| flag.default_value("30s")))]
+pub(crate) struct WatchArgs {
+    /// Stop after this time if not interrupted.
+    #[arg(long, alias = "duration", default_value = "31days", value_name = "TIME", value_parser = duration)]
+    time_limit: Duration,
+    /// Total sends per second (default: 10 per partition, and at least 100).
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    rate: Option<u32>,
+    /// Number of partitions (default: two per broker).
+    #[arg(long, value_name = "N")]
+    partitions: Option<u32>,
+    /// Replicas per partition (default: 3, or the number of brokers if there are fewer).
+    #[arg(long, value_name = "N")]
+    replication_factor: Option<u32>,
+    /// Override a config of the topic (repeatable).
+    #[arg(long, value_name = "KEY=VALUE")]
+    topic_config: Vec<String>,
+    /// Shortest time without an acknowledgement that counts as an outage.
+    #[arg(long, default_value = "500ms", value_name = "TIME", value_parser = duration)]
+    pub(crate) min_outage: Duration,
+    /// Address of the Prometheus endpoint (default: 127.0.0.1:9464, or a free port).
+    #[arg(long, value_name = "[IP:]PORT", value_parser = listen_address)]
+    pub(crate) metrics: Option<SocketAddr>,
+    /// Do not serve metrics.
+    #[arg(long, conflicts_with = "metrics")]
+    pub(crate) no_metrics: bool,
+    /// Timeout for each step after Ctrl-C: recovery, closing writes and a stalled final read.
+    #[arg(long, visible_alias = "recovery-timeout", default_value = "30s", value_name = "TIME", value_parser = duration)]
+    recovery_limit: Duration,
+    /// Amount of history to check at a time, which bounds the memory of the final check.
+    #[arg(long, default_value = "32MiB", value_name = "SIZE", value_parser = size)]
+    pub(crate) check_window: u64,
+    /// Name of the stored run.
+    #[arg(long, default_value = "watch", value_name = "NAME")]
+    name: String,
+    /// Results directory.
+    #[arg(long, default_value = "results", value_name = "DIR")]
+    pub(crate) results: PathBuf,
+    #[command(flatten)]
+    attach: AttachArgs,
+    #[command(flatten)]
+    producer: ProducerArgs,
+    #[command(flatten)]
+    allow: AllowArgs,
+    #[command(flatten)]
+    probing: ProbingArgs,
+    #[command(flatten)]
+    pub(crate) output: OutputArgs,
+}
+
+fn listen_address(text: &str) -> Result<SocketAddr, &'static str> {
+    match text.strip_prefix("localhost:").unwrap_or(text).parse::<u16>() {
+        Ok(port) => Ok((Ipv4Addr::LOCALHOST, port).into()),
+        Err(_) => text.parse().map_err(|_| "expected PORT or IP:PORT, such as 0.0.0.0:9464"),
+    }
+}
+
+impl WatchArgs {
+    /// Connects to the cluster, and returns a plan that is sized for it.
+    pub(crate) fn connect(&self, given: &[GivenFlag]) -> Result<(Plan, Arc<Attachment>), Failure> {
+        let (mut plan, attachment) = self.attach.connect(self.plan()?, given)?;
+        let queue = &mut plan.queue;
+        if self.attach.existing_topics.is_empty() {
+            queue.partitions_per_topic = self.partitions.unwrap_or(2 * plan.cluster.brokers);
+        }
+        let default_rate = queue.partitions_per_topic.saturating_mul(10).max(100);
+        let sends = f64::from(self.rate.unwrap_or(default_rate));
+        let polls = 10.0 + sends / 100.0;
+        (queue.rate_per_s, queue.poll_share) = (sends + polls, polls / (sends + polls));
+        Ok((plan.resolve()?, attachment))
+    }
+
+    fn plan(&self) -> Result<Plan, Failure> {
+        if self.attach.existing_topics.len() > 1 {
+            return Err(Failure::usage("--existing-topics: `watch` uses one topic"));
+        }
+        let mut plan = Plan {
+            name: self.name.clone(),
+            replication_factor: self.replication_factor.unwrap_or(1),
+            topic_config: pairs("--topic-config", &self.topic_config)?,
+            time_limit_ms: millis("--time-limit", self.time_limit)?,
+            recovery_limit_ms: millis("--recovery-limit", self.recovery_limit)?,
+            probing: Probing::from_args(&self.probing, Duration::from_secs(1))?,
+            allow: self.allow.names.clone(),
+            ..Plan::default()
+        };
+        let queue = &mut plan.queue;
+        queue.producer = producer_plan(&self.producer)?;
+        if queue.producer.clone().settled().acks == Acks::None {
+            return Err(Failure::usage("`watch` measures acknowledgements; use --acks 1 or all"));
+        }
+        // Find a new leader promptly even if the old one does not respond.
+        let refresh = queue.producer.extra.entry("topic.metadata.refresh.interval.ms".to_owned());
+        refresh.or_insert_with(|| "1000".to_owned());
+        (queue.topics, queue.consumers) = (vec!["watch".to_owned()], 1);
+        // A consumer that seeks to the beginning would reread more the longer the watch runs.
+        let consumer = &mut queue.consumer;
+        (consumer.reassign_every_ms, consumer.crash_every_ms) = (0, 0);
+        (consumer.mode, consumer.static_membership) = (ConsumerMode::Subscribe, false);
+        // Limit the prefetch of the final reads. librdkafka needs hundreds of bytes per record.
+        for (name, value) in [
+            ("queued.min.messages", "20000"),
+            ("fetch.queue.backoff.ms", "10"),
+            ("fetch.max.bytes", "1048576"),
+        ] {
+            consumer.extra.insert(name.to_owned(), value.to_owned());
+        }
+        Ok(plan)
+    }
+}
