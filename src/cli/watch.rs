@@ -120,8 +120,12 @@ impl WatchArgs {
             return Err(Failure::usage("`watch` measures acknowledgements; use --acks 1 or all"));
         }
         // Find a new leader promptly even if the old one does not respond.
-        let refresh = queue.producer.extra.entry("topic.metadata.refresh.interval.ms".to_owned());
-        refresh.or_insert_with(|| "1000".to_owned());
+        // The metadata cache would by default expire after three such intervals.
+        for (name, ms) in
+            [("topic.metadata.refresh.interval.ms", 1_000), ("metadata.max.age.ms", 900_000)]
+        {
+            queue.producer.extra.entry(name.to_owned()).or_insert_with(|| ms.to_string());
+        }
         (queue.topics, queue.consumers) = (vec!["watch".to_owned()], 1);
         // A consumer that seeks to the beginning would reread more the longer the watch runs.
         let consumer = &mut queue.consumer;
