@@ -24,6 +24,9 @@ HANDSHAKE = {
     "features": ["producer", "consumer"],
 }
 STDOUT_LOCK = Lock()
+# poll() raises a producer's fatal error, as a SystemError if it interrupts a callback.
+# The next produce() reports it again.
+FATAL_ERRORS = (KafkaException, SystemError)
 
 
 def respond(request: Json, outcome: str = "ok", **fields: object) -> None:
@@ -56,23 +59,28 @@ class Producer:
     def __init__(self, config: Json) -> None:
         self.producer = kafka.Producer(config)
         self.in_flight: dict[int, Json] = {}
+        self.reports: SimpleQueue[tuple[int, Message]] = SimpleQueue()
         self.closed = Event()
         self.poller = spawn(self.serve_delivery_reports)
 
     def serve_delivery_reports(self) -> None:
         while not self.closed.is_set():
-            # A fatal error is raised here, and again by the next produce().
-            with suppress(KafkaException):
+            with suppress(*FATAL_ERRORS):
                 self.producer.poll(0.1)
+            while not self.reports.empty():
+                request_id, message = self.reports.get()
+                request = self.in_flight.pop(request_id)
+                if error := message.error():
+                    # This is the last attempt's error. An earlier one may have succeeded.
+                    respond_error(request, "info", error)
+                else:
+                    respond(request, offset=message.offset())
 
     def send(self, request: Json) -> None:
-        def delivered(error: KafkaError | None, message: Message) -> None:
-            del self.in_flight[request["id"]]
-            if error is None:
-                respond(request, offset=message.offset())
-            else:
-                # The error is that of the last attempt. An earlier one may have succeeded.
-                respond_error(request, "info", error)
+        reports = self.reports
+
+        def delivered(_: KafkaError | None, message: Message) -> None:
+            reports.put((request["id"], message))
 
         fields = ("topic", "partition", "key", "value", "headers")
         record = {field: request[field] for field in fields}
@@ -87,7 +95,7 @@ class Producer:
     def close(self, request: Json) -> None:
         self.closed.set()
         self.poller.join()
-        with suppress(KafkaException):
+        with suppress(*FATAL_ERRORS):
             self.producer.purge()
             self.producer.flush(1)
         for send in self.in_flight.values():
