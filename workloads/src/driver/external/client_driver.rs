@@ -11,7 +11,7 @@ use std::time::Duration;
 use history::Record;
 use history::client::ClientValue;
 
-use super::process::excerpt;
+use super::process::{excerpt, hide_secrets};
 use super::protocol::{Config, Feature, Handshake, Request, VERSION};
 use super::session::Session;
 use super::{config, consumer, producer};
@@ -92,6 +92,7 @@ impl ClientDriver {
 
     /// Creates a client and returns its number. `overrides` are the configs that the user set.
     fn open(&self, request: &Request<'_>, overrides: &Config) -> Result<u64, DriverError> {
+        hide_secrets(overrides);
         let client = self.next_client.fetch_add(1, Ordering::Relaxed);
         let ignored = match self.session.call_ok(client, request) {
             Ok(response) => response.ignored.unwrap_or_default(),

@@ -1,13 +1,18 @@
 //! The process of a client driver.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Read, Write as _};
 use std::os::unix::process::CommandExt as _;
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+use std::sync::{PoisonError, RwLock};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use cluster::deadline::Deadline;
+use wire::security;
+
+use super::protocol::Config;
 
 /// Time for a driver to exit after its stdin or stdout was closed.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -17,6 +22,9 @@ const MAX_LINE_BYTES: u64 = 64 << 20;
 /// Keeps a driver that logs in a loop from filling the disk that holds the history.
 const MAX_LOG_BYTES: usize = 64 << 20;
 const MAX_EXCERPT_CHARS: usize = 300;
+
+/// Secrets from config overrides, which `wire::security` does not know.
+static SECRETS: RwLock<BTreeSet<String>> = RwLock::new(BTreeSet::new());
 
 /// A running driver. Dropping it kills the driver and its descendants.
 pub(super) struct Process {
@@ -134,8 +142,20 @@ fn copy_log(stderr: impl Read, mut log: File) -> String {
     excerpt(&last)
 }
 
+/// Masks the secret values of `overrides` in all later output of drivers.
+pub(super) fn hide_secrets(overrides: &Config) {
+    let values = overrides.iter().filter(|(name, _)| security::is_secret(name));
+    // Split where a driver's log may have a line break or an escape sequence.
+    let parts = values.flat_map(|(_, value)| value.split(['\n', '\r', '"', '\'', '\\']));
+    let parts = parts.filter(|part| part.contains(char::is_alphanumeric)).map(str::to_owned);
+    SECRETS.write().unwrap_or_else(PoisonError::into_inner).extend(parts);
+}
+
 fn redact(text: &str) -> String {
-    wire::security::current().redact(text)
+    let secrets = SECRETS.read().unwrap_or_else(PoisonError::into_inner);
+    let text = security::current().redact(text);
+    // In reverse order, so that a secret is replaced before its prefixes.
+    secrets.iter().rev().fold(text, |text, secret| text.replace(secret.as_str(), "[hidden]"))
 }
 
 /// Reduces a driver's text to one short line without secrets or control characters.

@@ -175,3 +175,14 @@ fn handshake_error_names_the_cause() {
         assert!(error.contains(expected), "{error}");
     }
 }
+
+#[test]
+fn secret_override_is_masked_in_the_drivers_stderr() {
+    let script = format!(r#"{HELLO}; read -r line; printf '%s\n' "${{line#*sasl.}}" >&2; exit"#);
+    let rig = Rig::start(&script, TIMEOUT).unwrap();
+    let extra = [("sasl.password".to_owned(), "hunter2".to_owned())].into();
+    let spec = rig.context.producer_spec(ProducerPlan { extra, ..ProducerPlan::default() }, "");
+    let completion = Completion::alone(&rig.context, mpsc::channel().0);
+    Producer::start(&rig.context, &spec, completion).unwrap();
+    rig.assert_failed(r#"password":"[hidden]""#);
+}
