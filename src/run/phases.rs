@@ -144,14 +144,16 @@ impl Run<'_> {
         console: &Console,
     ) -> Result<(), Failure> {
         // Start the client driver first, so that a wrong command does not cost a cluster startup.
-        let driver =
-            client_driver::start(&self.plan.client, self.stored.path(), self.recorder.clone())
-                .await?;
-        test.versions.extend(driver.iter().map(|driver| ("client".to_owned(), driver.name())));
-        let cluster = tokio::select! {
+        let starting = async {
+            let (client, dir) = (&self.plan.client, self.stored.path());
+            let driver = client_driver::start(client, dir, self.recorder.clone()).await?;
+            test.versions.extend(driver.iter().map(|driver| ("client".to_owned(), driver.name())));
+            Ok::<_, Failure>((driver, self.bring_up(prepared, test).await?))
+        };
+        let (driver, cluster) = tokio::select! {
             biased;
             () = self.interrupts.stopped() => return Err(Failure::interrupted_before_start()),
-            cluster = self.bring_up(prepared, test) => cluster?,
+            started = Box::pin(starting) => started?,
         };
         let recorder: Arc<dyn Record> = Arc::clone(&self.recorder) as Arc<dyn Record>;
         let clients = QueueClients::new(
@@ -164,6 +166,7 @@ impl Run<'_> {
         }
         if let Some(driver) = &driver {
             clients.set_client_driver(Arc::clone(driver));
+            clients.warm_up().await?;
         }
         let clients = Arc::new(clients.with_workloads(self.workloads.clone()));
         let faults = Arc::new(ActiveFaults::default());

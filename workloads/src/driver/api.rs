@@ -27,6 +27,9 @@ pub(crate) trait Driver: Send + Sync {
         false
     }
 
+    /// Loads the library, if creating its first clients is slow.
+    fn warm_up(&self, _producer: &ProducerSpec, _consumer: &ConsumerSpec<'_>) {}
+
     /// Signals `stop` if the driver breaks, after which all operations fail.
     fn stop_on_failure(&self, _stop: &Stop) {}
 }

@@ -118,6 +118,19 @@ impl QueueClients {
         self.context.write().unwrap_or_else(PoisonError::into_inner).driver = driver;
     }
 
+    /// Lets the client library load before the faults start. A JVM needs seconds for its first
+    /// clients, during which no write would be exposed to a fault.
+    pub async fn warm_up(&self) -> Result<(), ClientError> {
+        const CLIENT_ID: &str = "highwater-warm-up";
+        let context = self.context();
+        let warming = on_thread("client-warm-up", move || {
+            let producer = context.producer_spec(context.plan.producer.clone(), CLIENT_ID);
+            let consumer = context.consumer_spec(CLIENT_ID, &context.plan.consumer.group);
+            context.driver.warm_up(&producer, &consumer);
+        });
+        warming?.joined().await
+    }
+
     /// Declares that the topics may be compacted. Records then get unique keys by default.
     pub fn enable_record_keys(&self) {
         self.context.write().unwrap_or_else(PoisonError::into_inner).is_compacted = true;

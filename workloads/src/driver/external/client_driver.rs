@@ -153,6 +153,21 @@ impl Driver for ClientDriver {
         Ok(Box::new(consumer::Client::new(&self.session, client, spec)))
     }
 
+    fn warm_up(&self, producer: &ProducerSpec, consumer: &ConsumerSpec<'_>) {
+        let open_and_close = |feature: Feature, request: Request<'_>, overrides: &Config| {
+            // Ignore a config error, which recurs when the workload creates its clients.
+            if self.supports(&feature)
+                && let Ok(client) = self.open(&request, overrides)
+            {
+                self.session.request(client, &Request::Close, drop);
+            }
+        };
+        let config = &config::producer(self.handshake.config_names, producer);
+        open_and_close(Feature::Producer, Request::OpenProducer { config }, &producer.plan.extra);
+        let config = &config::consumer(self.handshake.config_names, consumer);
+        open_and_close(Feature::Consumer, Request::OpenConsumer { config }, &consumer.plan.extra);
+    }
+
     fn is_external(&self) -> bool {
         true
     }
