@@ -12,6 +12,7 @@ use crate::campaign::prove::catalog;
 use crate::campaign::{Release, Timeout, run_flags};
 use crate::cli::plan::swarm_plan;
 use crate::cli::{Cli, Command, given_flags};
+use crate::plan::client::ClientChoice;
 use crate::plan::system::{KafkaHome, SystemChoice, parse_system};
 use crate::plan::{ClusterPlan, Plan, toml_error};
 use crate::process::exit::Failure;
@@ -44,6 +45,15 @@ impl Flags {
             Self::Line(line) => line.split_whitespace().map(str::to_owned).collect(),
             Self::Words(words) => words.clone(),
         }
+    }
+
+    /// Returns the value of `--client`, the only flag that also applies to scenarios.
+    fn client(&self) -> Result<ClientChoice, Failure> {
+        let words = self.words();
+        let joined = words.iter().find_map(|word| word.strip_prefix("--client="));
+        let separate = words.iter().map(String::as_str).skip_while(|it| *it != "--client").nth(1);
+        let Some(text) = joined.or(separate) else { return Ok(ClientChoice::default()) };
+        text.parse::<ClientChoice>().map_err(|error| Failure::usage(format!("--client: {error}")))
     }
 }
 
@@ -234,7 +244,7 @@ fn scenario_cells(file: &File) -> Result<Vec<Labelled>, Failure> {
             let stem = name.split('/').next().filter(|_| is_built_in).unwrap_or(name);
             let labels = ["all", stem, name].map(|name| (Axis::Scenario, name.to_owned()));
             for system in &file.systems {
-                let cell = scenario_cell(name, variants, system)?;
+                let cell = scenario_cell(name, variants, system, &file.flags.client()?)?;
                 cells.push(Labelled { cell, labels: labels.to_vec() });
             }
         }
@@ -242,7 +252,12 @@ fn scenario_cells(file: &File) -> Result<Vec<Labelled>, Failure> {
     Ok(cells)
 }
 
-fn scenario_cell(name: &str, variants: &[Scenario], system: &str) -> Result<Cell, Failure> {
+fn scenario_cell(
+    name: &str,
+    variants: &[Scenario],
+    system: &str,
+    client: &ClientChoice,
+) -> Result<Cell, Failure> {
     let SystemChoice { system: kind, version, kafka_home } =
         SystemChoice::resolve(system, KafkaHome::from_flag_or_env(None))?;
     let mut cluster = ClusterPlan { system: kind, version, kafka_home, ..ClusterPlan::default() };
@@ -253,7 +268,11 @@ fn scenario_cell(name: &str, variants: &[Scenario], system: &str) -> Result<Cell
             unsupported.push(reason);
             continue;
         }
-        let plan = variant.plan(Plan { cluster: cluster.clone(), ..Plan::default() });
+        let plan = variant.plan(Plan {
+            cluster: cluster.clone(),
+            client: client.clone(),
+            ..Plan::default()
+        });
         let plan = plan.map_err(|error| Failure::bad_data(format!("{}: {error}", info.name)))?;
         cluster.node_needs.extend(plan.cluster.node_needs);
     }
@@ -261,7 +280,8 @@ fn scenario_cell(name: &str, variants: &[Scenario], system: &str) -> Result<Cell
     if unsupported.len() == variants.len() {
         (info.optional, info.unsupported) = (true, unsupported.pop());
     }
-    let words = ["scenario", "run", name, "--system", system].map(str::to_owned).to_vec();
+    let mut words = ["scenario", "run", name, "--system", system].map(str::to_owned).to_vec();
+    words.extend((!client.is_built_in()).then(|| format!("--client={client}")));
     Ok(Cell { info, kind: Kind::Scenario, timeout: None, cluster, words })
 }
 

@@ -104,3 +104,13 @@ fn invalid_suite_is_rejected_before_any_run() {
         assert!(error.contains(expected), "{text}: {error}");
     }
 }
+
+#[test]
+fn client_flag_also_applies_to_scenarios() {
+    for flags in ["'--client exec:x'", "['--client=exec:x']"] {
+        let suite = format!("systems=['highwater']\nscenarios=['calm']\nflags={flags}");
+        let scenario = cells(&suite, &[]).unwrap().pop().unwrap();
+        assert_eq!(scenario.kind, Kind::Scenario);
+        assert_eq!(scenario.words.last().unwrap(), "--client=exec:x");
+    }
+}
