@@ -80,7 +80,6 @@ pub(super) async fn execute(
     }
     let output = fs::read(job.dir.join(OUTPUT_FILE)).unwrap_or_default();
     let output = String::from_utf8_lossy(&output);
-    let last_line = output.lines().map(str::trim).rfind(|line| !line.is_empty());
     let (took, interrupted) = (started.elapsed(), interrupts.is_stopped() || cancel.is_cancelled());
     let runs: Vec<_> = store::list(&job.dir)?.into_iter().skip(earlier_runs).collect();
     let issues = known.clone();
@@ -90,7 +89,7 @@ pub(super) async fn execute(
     let record = RunRecord {
         outcome: Outcome::Unknown,
         assessment: assessed.assessment,
-        last_line: last_line.unwrap_or_default().trim_start_matches("highwater: ").to_owned(),
+        last_line: last_message(&output, status).to_owned(),
         interrupted,
         dir: job.dir.clone(),
         took,
@@ -104,6 +103,15 @@ pub(super) async fn execute(
         record.accept_known(|finding| known.matches(finding));
     }
     Ok(record)
+}
+
+/// Returns the last line of `output`, or the first line of the error that ended the run. An error
+/// can be followed by an excerpt from a node's log.
+fn last_message(output: &str, status: Option<ExitStatus>) -> &str {
+    let has_error = status.and_then(|status| status.code()) >= Some(Exit::Usage as i32);
+    let error = output.lines().rev().find_map(|line| line.strip_prefix("highwater: "));
+    let last_line = output.lines().map(str::trim).rfind(|line| !line.is_empty());
+    error.filter(|_| has_error).or(last_line).unwrap_or_default()
 }
 
 fn spawn(job: &Job) -> io::Result<Child> {
@@ -178,6 +186,15 @@ mod tests {
         ] {
             let status = ExitStatus::from_raw((exit as i32) << 8);
             assert_eq!(with_status(record(&[]), Some(status)).outcome, expected, "{exit:?}");
+        }
+    }
+
+    #[test]
+    fn startup_failure_is_described_by_its_error_instead_of_the_log_excerpt() {
+        let output = "starting\nhighwater: n2 exited\n  INFO closed\n";
+        for (exit, expected) in [(Exit::Unavailable, "n2 exited"), (Exit::Invalid, "INFO closed")] {
+            let status = ExitStatus::from_raw((exit as i32) << 8);
+            assert_eq!(last_message(output, Some(status)), expected);
         }
     }
 

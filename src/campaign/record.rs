@@ -237,7 +237,7 @@ impl Assessment {
 pub(crate) struct RunRecord {
     pub(crate) outcome: Outcome,
     pub(crate) assessment: Assessment,
-    /// The last line that the run printed.
+    /// The last line that the run printed, or its error.
     pub(crate) last_line: String,
     /// True if a signal or a cancellation ended the run early.
     pub(crate) interrupted: bool,
