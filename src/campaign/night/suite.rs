@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use cluster::no_such;
+use cluster::security::hide_secret;
 use serde::Deserialize;
 
 use super::cell::{Cell, CellInfo, Kind};
@@ -220,6 +221,13 @@ fn plan(name: &str, words: &[String]) -> Result<Plan, Failure> {
     let is_given = |name: &str| given.iter().any(|flag| flag.name == name);
     if let Some(flag) = RESERVED_FLAGS.into_iter().find(|flag| is_given(flag)) {
         return Err(wrong(format!("--{flag} cannot be used in a suite")));
+    }
+    let mut configs = args.producer.producer_config.iter().chain(&args.consumer.consumer_config);
+    if let Some(secret) = configs.find(|config| hide_secret(config) != **config) {
+        let config = hide_secret(secret);
+        return Err(wrong(format!(
+            "remove the credential {config}; suites are stored with results"
+        )));
     }
     let plan = if args.swarm { swarm_plan(&args, &given) } else { Plan::from_args(&args) };
     let mut plan =
