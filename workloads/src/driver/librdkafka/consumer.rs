@@ -10,7 +10,7 @@ use rdkafka::message::{BorrowedMessage, Headers as _, Message as _};
 use rdkafka::{Offset, TopicPartitionList};
 use wire::TopicPartition;
 
-use super::group::{GroupContext, OFFSET_FETCH_TIMEOUT, committed_by_key, settle};
+use super::group::{GroupContext, committed_by_key, fetch_committed, settle};
 use super::{config, outcome};
 use crate::driver::api::{
     Aftermath, Batch, Consumer, ConsumerSpec, DriverError, PollError, Position, VALUE_HEADER,
@@ -146,10 +146,7 @@ impl Consumer for Client {
         for (topic, partition) in partitions {
             list.add_partition(topic, *partition);
         }
-        Ok(committed_by_key(
-            &self.keys,
-            &self.consumer.committed_offsets(list, OFFSET_FETCH_TIMEOUT)?,
-        )?)
+        Ok(committed_by_key(&self.keys, &fetch_committed(&self.consumer, &list)?)?)
     }
 }
 

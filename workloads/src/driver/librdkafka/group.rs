@@ -10,7 +10,7 @@ use history::{
     COMMIT, COMMITTED, CommitPhase, CommitValue, CommittedValue, Rebalance, RebalanceKind,
 };
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer, ConsumerContext, RebalanceProtocol};
-use rdkafka::error::KafkaResult;
+use rdkafka::error::{KafkaResult, RDKafkaErrorCode};
 use rdkafka::types::RDKafkaRespErr;
 use rdkafka::{Offset, TopicPartitionList};
 use serde_json::json;
@@ -20,7 +20,7 @@ use crate::journal::Journal;
 use crate::partitions::PartitionTable;
 
 /// How long to wait for committed offsets.
-pub(crate) const OFFSET_FETCH_TIMEOUT: Duration = Duration::from_secs(3);
+const OFFSET_FETCH_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Minimum timeout for one watermark query.
 const MIN_WAIT: Duration = Duration::from_millis(100);
@@ -209,7 +209,7 @@ fn start_where_committed(
     partitions: &mut TopicPartitionList,
     otherwise: Offset,
 ) -> KafkaResult<TopicPartitionList> {
-    let committed = consumer.committed_offsets(partitions.clone(), OFFSET_FETCH_TIMEOUT)?;
+    let committed = fetch_committed(consumer, partitions)?;
     for element in committed.elements() {
         element.error()?;
     }
@@ -221,6 +221,21 @@ fn start_where_committed(
         partitions.set_partition_offset(element.topic(), element.partition(), offset)?;
     }
     Ok(committed)
+}
+
+/// Fetches the group's committed offsets. For an unknown group, Kafka returns no offsets, and some
+/// other brokers return `GROUP_ID_NOT_FOUND`.
+pub(crate) fn fetch_committed(
+    consumer: &BaseConsumer<GroupContext>,
+    partitions: &TopicPartitionList,
+) -> KafkaResult<TopicPartitionList> {
+    match consumer.committed_offsets(partitions.clone(), OFFSET_FETCH_TIMEOUT) {
+        Err(error) if error.rdkafka_error_code() == Some(RDKafkaErrorCode::GroupIdNotFound) => {
+            let mut none = partitions.clone();
+            none.set_all_offsets(Offset::Invalid).map(|()| none)
+        }
+        result => result,
+    }
 }
 
 /// Converts an `OffsetFetch` result to a map by partition, with `None` for partitions without a
