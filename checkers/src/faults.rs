@@ -113,7 +113,7 @@ fn affected(done: &Note, request: Option<&Note>) -> Option<String> {
             .flatten()
             .find_map(|note| fields.iter().find_map(|field| names(note.value.get(field)?)))
     };
-    let targets = first_of(&["nodes", "links", "target"]);
+    let targets = first_of(&["nodes", "links", "messages", "target"]);
     match (first_of(&["partition"]), targets) {
         (Some(shape), Some(targets)) => Some(format!("{shape}: {targets}")),
         (shape, targets) => shape.or(targets),

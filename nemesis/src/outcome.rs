@@ -50,6 +50,9 @@ impl Outcome {
         let status = match (results.evidence.is_empty(), delivered) {
             (false, _) => Status::Installed,
             (true, true) => Status::Indeterminate,
+            (true, false) if results.problems.is_empty() => {
+                return Self::skipped("the target selects nothing in this cluster");
+            }
             (true, false) => Status::Skipped,
         };
         Self { status, evidence: results.evidence, problems: results.problems }

@@ -62,8 +62,8 @@ pub(crate) struct ClusterArgs {
     pub(crate) node_log: Option<Targets>,
     /// Timeout for cluster startup.
     ///
-    /// The cluster is ready when every broker is registered and every test partition has a full
-    /// ISR.
+    /// The cluster is ready when every broker is registered and every test partition has a leader
+    /// and, if the system has ISRs, a full one.
     #[arg(long, visible_alias = "startup-timeout", default_value = "120s", value_name = "TIME", value_parser = duration)]
     pub(crate) ready_limit: Duration,
 }
