@@ -1,6 +1,7 @@
 //! Aligns two runs of a scenario by step, and classifies each pair of values.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -9,6 +10,9 @@ use super::roles::Roles;
 use super::timeline::{TIMED_OUT, Timeline};
 use crate::scenario::states::PartitionState;
 use crate::scenario::{Action, Step};
+
+/// Timeout below which a send may time out only because the system is slow.
+const SHORT_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -113,7 +117,10 @@ impl<'a> Aligner<'a> {
     fn step(&mut self, index: usize) -> AlignedStep {
         let runs = self.runs;
         let results = runs.map(|run| Some(run.steps.get(index)?.result.clone()));
-        let is_timing = results.iter().flatten().all(|it| it == TIMED_OUT || it == "ok");
+        let is_racing = self.offsets(index) == Offsets::Moving
+            || matches!(self.steps[index].action, Action::Send { limit, .. } if limit < SHORT_TIMEOUT);
+        let is_timing =
+            is_racing && results.iter().flatten().all(|it| it == TIMED_OUT || it == "ok");
         let mut cells = vec![Cell::new(None, Field::Result, results, is_timing)];
         let partitions: BTreeSet<_> =
             runs.into_iter().flat_map(|run| run.partitions.keys()).collect();
@@ -175,19 +182,30 @@ impl<'a> Aligner<'a> {
         Cell::new(Some(partition), field, values, is_timing || is_changing)
     }
 
-    fn points(&self, side: usize, partition: &str, field: Field, index: usize) -> Vec<Point> {
-        let roles = &self.roles[side];
+    fn offsets(&self, index: usize) -> Offsets {
         let load = self.steps[..=index].iter().rev().find_map(|step| match step.action {
             Action::Load(is_on) => Some(is_on),
             _ => None,
         });
+        let timed_out =
+            |run: &&Timeline| run.steps.iter().take(index).any(|it| it.result == TIMED_OUT);
+        match load {
+            Some(true) => Offsets::Moving,
+            None if !self.runs.iter().all(timed_out) => Offsets::Exact,
+            _ => Offsets::Relative,
+        }
+    }
+
+    fn points(&self, side: usize, partition: &str, field: Field, index: usize) -> Vec<Point> {
+        let roles = &self.roles[side];
+        let offsets = self.offsets(index);
         let observations = self.runs[side].partitions.get(partition).into_iter().flatten();
         let points = observations.filter_map(|it| {
             let leader = roles.list(it.state.leader);
             let value = match field {
                 Field::Leader => leader.clone(),
                 Field::Isr => roles.list(it.state.isr.iter().copied()),
-                _ => high_watermark(&it.state, load)?,
+                _ => high_watermark(&it.state, offsets)?,
             };
             Some(Point {
                 requested_ns: it.requested_ns,
@@ -200,14 +218,25 @@ impl<'a> Aligner<'a> {
     }
 }
 
-/// Formats the high watermark or its error. `load` is the last `load` step, if any. A background
-/// workload writes for as long as the steps take, so it makes absolute offsets incomparable.
-fn high_watermark(state: &PartitionState, load: Option<bool>) -> Option<String> {
-    let Some(offset) = state.high_watermark else { return state.error.clone() };
-    match load {
-        None => Some(offset.to_string()),
-        Some(true) => None,
-        Some(false) if offset < state.log_end? => Some("below log end".to_owned()),
-        Some(false) => Some("at log end".to_owned()),
+/// The extent to which the offsets of two runs can be compared.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Offsets {
+    Exact,
+    /// The number of records depends on timing: a workload ran, or a producer may still retry.
+    Relative,
+    /// A background workload is running.
+    Moving,
+}
+
+/// Formats the high watermark or its error.
+fn high_watermark(state: &PartitionState, offsets: Offsets) -> Option<String> {
+    match (offsets, state.high_watermark) {
+        (Offsets::Moving, _) => None,
+        _ if state.leader.is_none() => Some("none".to_owned()),
+        (_, None) => state.error.clone(),
+        (Offsets::Exact, Some(offset)) => Some(offset.to_string()),
+        (Offsets::Relative, Some(offset)) => {
+            Some(if offset < state.log_end? { "below log end" } else { "at log end" }.to_owned())
+        }
     }
 }

@@ -69,9 +69,9 @@ impl<'a> Window<'a> {
 
         let end_ns = end_of(index);
         let distance = |position: &usize| points[*position].requested_ns.abs_diff(end_ns);
-        let around = [before(end_ns), after(end_ns)];
+        let mut around = before(end_ns)..=after(end_ns);
         let current =
-            around.into_iter().min_by_key(distance).filter(|it| distance(it) <= MAX_DISTANCE_NS)?;
+            around.clone().min_by_key(distance).filter(|it| distance(it) <= MAX_DISTANCE_NS)?;
         let last_action = previous(index + 1, acts);
         let next_action_ns = next(index + 1, acts).map_or(points[last].received_ns, start_of);
         let from_ns = start_of(previous(previous(last_action, waits), acts));
@@ -79,7 +79,7 @@ impl<'a> Window<'a> {
             next(index + 1, waits).and_then(|wait| next(wait, acts)).map_or(u64::MAX, start_of);
         Some(Self {
             current: &points[current],
-            is_stable: points[around[0]].value == points[around[1]].value,
+            is_stable: around.all(|it| points[it].value == points[current].value),
             earlier: &points[before(from_ns).min(current)..=current],
             later: &points[current..=after(until_ns).max(current)],
             settled: &points[after(next_action_ns)],

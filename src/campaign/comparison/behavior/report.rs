@@ -48,6 +48,8 @@ pub(super) struct Compared {
     pub(super) outcome: Outcome,
     /// The reasons why the scenario was not compared to its end.
     pub(super) problems: Vec<String>,
+    /// The warnings of the runs, such as CPU contention.
+    pub(super) warnings: Vec<String>,
     pub(super) differences: Vec<Difference>,
     pub(super) steps: Vec<AlignedStep>,
 }
@@ -108,6 +110,9 @@ impl Compared {
         for group in differences.chunk_by(|one, other| one.deliberate == other.deliberate) {
             lines.extend(group[0].deliberate.iter().map(|reason| format!("Deliberate: {reason}")));
             lines.extend(group.iter().map(|it| it.describe(&self.systems)));
+        }
+        if self.outcome == Outcome::Different {
+            lines.extend(self.warnings.iter().map(|warning| format!("warning: {warning}")));
         }
         lines
     }

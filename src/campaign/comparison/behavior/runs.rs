@@ -116,6 +116,7 @@ fn compare(sides: [&Side; 2], index: usize, deliberate: &Deliberate) -> Result<C
         runs: runs.each_ref().map(|run| Some(run.as_ref()?.path().to_owned())),
         outcome: Outcome::Unsupported,
         problems: reasons.collect(),
+        warnings: Vec::new(),
         differences: Vec::new(),
         steps: Vec::new(),
     };
@@ -125,7 +126,11 @@ fn compare(sides: [&Side; 2], index: usize, deliberate: &Deliberate) -> Result<C
     let steps = parse_steps(&scenario.steps).map_err(Failure::bad_data)?;
     let mut timelines = [Timeline::default(), Timeline::default()];
     for ((side, run), timeline) in sides.iter().zip(&runs).zip(&mut timelines) {
+        let verdict = run.as_ref().and_then(|run| run.read_verdict().ok().flatten());
+        let warnings = verdict.iter().flat_map(|verdict| &verdict.stats.warnings);
+        compared.warnings.extend(warnings.map(|text| format!("{}: {}", side.name, by_line(text))));
         if let Err(error) = load(run.as_ref(), &steps, timeline) {
+            timeline.keep_satisfied_steps();
             compared.problems.push(format!("{}: {error:#}", side.name));
         }
     }
@@ -161,8 +166,6 @@ fn load(run: Option<&RunDir>, steps: &[Step], timeline: &mut Timeline) -> anyhow
     ensure!(verdict.valid != Validity::Unknown, "{}", by_line(&verdict.reasons().join("; ")));
     let anomalies = verdict.broken().collect::<Vec<_>>().join(", ");
     timeline.verdict = Some(if anomalies.is_empty() { "valid".to_owned() } else { anomalies });
-    let completed = timeline.steps.len();
-    ensure!(completed == steps.len(), "step {} could not be completed", completed + 1);
     ensure!(!timeline.partitions.is_empty(), "no broker reported a partition state");
     Ok(())
 }

@@ -12,7 +12,7 @@ const STEPS: &str = "let L = leader of t-0
 let F,G = followers of t-0
 kill L
 await leader of t-0 is not L
-attempt 1 to t-0
+attempt 1 to t-0 within 1s
 sleep 20s";
 
 /// A run in which F takes over. Each state is `LEADER ISR HW [ERROR]` after one step.
@@ -94,9 +94,22 @@ fn isr_that_keeps_the_old_leader_differs_from_the_election_on() {
 }
 
 #[test]
-fn error_code_differs_but_a_timeout_does_not() {
+fn error_code_differs_but_a_short_timeout_does_not() {
     assert_eq!(differences(&["2 23 6 not-enough-replicas", "2 23 6"]), [(Field::Result, vec![5])]);
     assert_eq!(differences(&["2 23 6 message-timed-out", "2 23 6"]), []);
+}
+
+#[test]
+fn long_timeout_differs_from_success_but_a_late_retry_does_not() {
+    let steps = parse_steps(&STEPS.replace("1s", "9s")).unwrap();
+    let [lost, retried] = ["2 23 5", "2 23 6"].map(|last| {
+        let mut states = FAILOVER;
+        states[4..].copy_from_slice(&["2 23 5 message-timed-out", last]);
+        timeline(states)
+    });
+    assert!(Difference::find_all(&align(&steps, [&lost, &retried])).is_empty());
+    let found = Difference::find_all(&align(&steps, [&timeline(FAILOVER), &retried]));
+    assert_eq!(found[0].cell.field, Field::Result);
 }
 
 #[test]
@@ -127,6 +140,7 @@ fn page_escapes_text_and_nothing_compared_is_not_a_success() {
         runs: [None, None],
         outcome: Outcome::Unsupported,
         problems: vec!["`<x>`".to_owned()],
+        warnings: Vec::new(),
         differences: Vec::new(),
         steps: align(&parse_steps(STEPS).unwrap(), [&run, &Timeline::default()]),
     };

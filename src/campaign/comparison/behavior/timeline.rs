@@ -12,8 +12,9 @@ use crate::scenario::{Action, Step};
 
 /// The result of a step whose sends neither all succeeded nor returned a broker error.
 pub(super) const TIMED_OUT: &str = "timed out";
+const NOT_SATISFIED: &str = "not satisfied";
 
-/// A step that ran to its end.
+/// A step that ran.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Played {
     pub(super) end_ns: u64,
@@ -34,7 +35,7 @@ pub(super) struct Observation {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Timeline {
     pub(super) start_ns: u64,
-    /// The scenario's steps, up to the first that could not be completed.
+    /// The scenario's steps, up to and including the first that could not be completed.
     pub(super) steps: Vec<Played>,
     pub(super) partitions: BTreeMap<String, Vec<Observation>>,
     /// `valid`, or the names of the anomalies. `None` if the verdict is unknown.
@@ -57,7 +58,7 @@ impl Timeline {
                         timeline.partitions.entry(name).or_default().push(observation);
                     }
                 }
-                "step" if value["phase"] == "done" && value["unmet"].is_null() => {
+                "step" if value["phase"] == "done" => {
                     let index = usize::deserialize(&value["number"])?.saturating_sub(1);
                     let step = steps.get(index).ok_or_else(|| {
                         <serde_json::Error as serde::de::Error>::custom("a step is not in the plan")
@@ -71,7 +72,7 @@ impl Timeline {
                     let nodes = Vec::deserialize(found).unwrap_or_default();
                     timeline.steps.push(Played {
                         end_ns: event.time_ns,
-                        result: result(found),
+                        result: value["unmet"].as_str().map_or_else(|| result(found), failure),
                         nodes,
                     });
                 }
@@ -81,6 +82,12 @@ impl Timeline {
         }
         timeline.skip_steps(steps, steps.len());
         Ok(timeline)
+    }
+
+    /// Drops the steps from the first unsatisfied one. In an inconclusive run, the cause may be the
+    /// host instead of the system.
+    pub(super) fn keep_satisfied_steps(&mut self) {
+        self.steps.truncate(self.steps.iter().take_while(|it| it.result != NOT_SATISFIED).count());
     }
 
     /// Adds the `then` steps before `index` that were skipped, which leave no event.
@@ -95,7 +102,11 @@ impl Timeline {
     }
 }
 
-const NOT_SATISFIED: &str = "not satisfied";
+/// Summarizes why a step could not be completed. For a send, `reason` holds its outcomes as JSON.
+fn failure(reason: &str) -> String {
+    let codes = serde_json::from_str::<Json>(reason).ok().map(|found| result(&found));
+    codes.filter(|it| it != "ok" && it != TIMED_OUT).unwrap_or_else(|| NOT_SATISFIED.to_owned())
+}
 
 /// Summarizes the `found` field of a step's event.
 fn result(found: &Json) -> String {
