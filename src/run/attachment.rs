@@ -18,6 +18,8 @@ use crate::plan::system::SystemKind;
 use crate::process::exit::Failure;
 use crate::systems::{Installation, Setup};
 
+/// Short enough that a bootstrap server and then an advertised address time out within 15 s.
+const MIN_CONNECT_TIMEOUT: Duration = Duration::from_secs(7);
 /// Timeout for creating or deleting one topic.
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time without progress after which brokers are taken not to support replica probes.
@@ -59,7 +61,10 @@ impl Attachment {
         source: TopicSource,
         plan: &mut Plan,
     ) -> Result<Self, Failure> {
-        let external::Brokers { cluster_id, nodes, .. } = external::discover(bootstrap).await?;
+        let timeout =
+            MIN_CONNECT_TIMEOUT.max(Duration::from_millis(plan.cluster.ready_limit_ms / 5));
+        let external::Brokers { cluster_id, nodes, .. } =
+            external::discover(bootstrap, timeout).await?;
         // This selects Kafka's topic configs for validation, and the system that a replay starts.
         plan.cluster.system = SystemKind::Kafka;
         SystemKind::Kafka.definition().default_version().clone_into(&mut plan.cluster.version);

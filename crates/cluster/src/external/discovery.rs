@@ -12,9 +12,6 @@ use crate::advertised;
 use crate::node::{NodeName, NodeSpec};
 use crate::not_done::NotDone;
 
-/// Timeout for the bootstrap servers, and again for the advertised addresses.
-const CONNECT_TIMEOUT: Timeout = Timeout::wall_clock(Duration::from_secs(7));
-
 /// The live brokers of a cluster.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
@@ -24,11 +21,11 @@ pub struct Brokers {
 }
 
 /// Requests metadata from the first of the comma-separated `bootstrap` servers to respond, and then
-/// from every broker that it lists.
-pub async fn discover(bootstrap: &str) -> Result<Brokers, NotDone> {
+/// from every broker that it lists. `timeout` applies to each of the two steps.
+pub async fn discover(bootstrap: &str, timeout: Duration) -> Result<Brokers, NotDone> {
     let attempts = bootstrap.split(',').map(|address| {
         Box::pin(async move {
-            match metadata(address).await {
+            match metadata(address, timeout).await {
                 // Stop at a rejection, which a later timeout of another server would hide.
                 result @ (Ok(_) | Err(WireError::Refused { .. })) => Ok(result),
                 Err(error) => Err(error),
@@ -40,7 +37,7 @@ pub async fn discover(bootstrap: &str) -> Result<Brokers, NotDone> {
     let nodes = nodes_of(&listed)?;
     let checks = nodes.iter().map(|node| async {
         let (id, address) = (node.name.id(), node.client_endpoint());
-        match metadata(&address).await {
+        match metadata(&address, timeout).await {
             Ok(own) if own.cluster_id == listed.cluster_id => None,
             Ok(_) => Some(format!("broker {id} advertises {address}: it is in another cluster")),
             Err(error) => Some(format!("broker {id} advertises {error}")),
@@ -80,7 +77,7 @@ fn nodes_of(metadata: &MetadataResponse) -> Result<Vec<NodeSpec>, NotDone> {
     Ok(nodes)
 }
 
-async fn metadata(address: &str) -> Result<MetadataResponse, WireError> {
+async fn metadata(address: &str, timeout: Duration) -> Result<MetadataResponse, WireError> {
     let exchange = async {
         let mut connection = Connection::open(address).await.map_err(explain_handshake)?;
         // A SASL listener serves `ApiVersions` to any client, and disconnects at the next request.
@@ -105,7 +102,7 @@ async fn metadata(address: &str) -> Result<MetadataResponse, WireError> {
         advertised::note_round_trip(round_trip);
         Ok(response)
     };
-    CONNECT_TIMEOUT.run(address, exchange).await
+    Timeout::wall_clock(timeout).run(address, exchange).await
 }
 
 /// Adds the likely cause if the server accepted the TCP connection, but not the first request.

@@ -31,7 +31,7 @@ async fn every_advertised_address_must_reach_the_same_cluster() {
         let broker = MetadataResponseBroker::default().with_host("127.0.0.1".into());
         let brokers = vec![broker.with_port(port.parse().unwrap())];
         let bootstrap = serving(MetadataResponse::default().with_brokers(brokers)).await;
-        discover(&format!("{closed},{}", bootstrap.address())).await
+        discover(&format!("{closed},{}", bootstrap.address()), Duration::MAX).await
     };
     let same = serving(MetadataResponse::default()).await;
     let found = &advertising(same.address()).await.unwrap().nodes[0];
