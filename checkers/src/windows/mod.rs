@@ -28,7 +28,10 @@ use crate::verdict::Verdict;
 use splitter::Splitter;
 use tail::Tail;
 use totals::Totals;
-use window::{Window, read_event};
+use window::{Window, polled, read_event};
+
+/// The size that a polled record can add to a window, as its final read and its send.
+const POLLED_RECORD_BYTES: u64 = 128;
 
 /// The parameters of [`check_in_windows`].
 #[derive(Clone, Copy, Debug)]
@@ -36,7 +39,7 @@ pub struct Windowing {
     /// The index of the first event after the workload stopped. The closing writes, log bounds,
     /// retention changes and final reads follow it.
     pub tail_index: u64,
-    /// The amount of the history file in each window.
+    /// The approximate size of each window as a history file.
     pub window_bytes: u64,
 }
 
@@ -52,7 +55,8 @@ pub struct CheckedWindow {
 }
 
 /// Checks an uncompressed history of single-record sends and polls, without faults, transactions
-/// or offset commits. `visit` receives each window.
+/// or offset commits. Each partition's values must count from 0 to its closing write. `visit`
+/// receives each window.
 ///
 /// # Errors
 /// Fails on an I/O error or a malformed line, or if `visit` fails.
@@ -66,11 +70,13 @@ pub fn check_in_windows(
     let (mut verdict, mut line, mut position) = (Verdict::default(), Vec::new(), 0_u64);
     loop {
         input.seek(io::SeekFrom::Start(position))?;
-        let end = position.saturating_add(windowing.window_bytes.max(1)).min(tail.start);
+        let mut end = position.saturating_add(windowing.window_bytes.max(1));
         let mut window = splitter.begin()?;
-        while position < end {
+        while position < end.min(tail.start) {
             let event = read_event(&mut input, &mut line)?;
             position += line.len() as u64;
+            let records: usize = polled(&event).map(|(_, records)| records.len()).sum();
+            end = end.saturating_sub(records as u64 * POLLED_RECORD_BYTES);
             splitter.add(event, &mut window, &mut totals)?;
         }
         let is_last = position >= tail.start;
@@ -83,6 +89,7 @@ pub fn check_in_windows(
             tail.add_closing_writes(&mut window)?;
         }
         tail.add_final_reads(&mut input, &mut window)?;
+        window.add_other_sends(|key, value| tail.was_sent(key, value))?;
         let checked = check(window)?;
         visit(&checked)?;
         merge::add_window(&mut verdict, checked.verdict, &checked.origins, is_last);

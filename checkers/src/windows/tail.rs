@@ -6,11 +6,9 @@ use std::ops::Range;
 
 use history::{Event, Function, Key, Kind, Pair, Process};
 
-use super::window::{Window, polled, read_event, with_records};
+use super::window::{Window, polled, read_event, send_of, with_records};
 
 const MAX_BLOCKS: u64 = 1024;
-/// A process number above any that clients use.
-const FIRST_UNUSED_PROCESS: u64 = 1 << 48;
 
 /// The lowest and highest of some numbers.
 #[derive(Clone, Copy)]
@@ -50,6 +48,8 @@ pub(super) struct Tail {
     /// Observer events and the readers' assignments, which every window needs.
     shared: Vec<Event>,
     readers: BTreeSet<Process>,
+    /// The value of the last closing write to each partition.
+    last_values: BTreeMap<Key, i64>,
     blocks: Vec<Block>,
 }
 
@@ -90,6 +90,9 @@ impl Tail {
         if event.body.function == Function::Assign && event.body.kind == Kind::Invoke {
             self.readers.insert(process);
         }
+        if let Some(send) = send_of(&event).filter(|_| event.body.kind == Kind::Invoke) {
+            self.last_values.insert(send.key.clone(), send.value);
+        }
         match event.body.function {
             _ if !matches!(process, Process::Client(_)) => self.shared.push(event),
             Function::Send => self.sends.push(event),
@@ -98,14 +101,16 @@ impl Tail {
         }
     }
 
+    pub(super) fn was_sent(&self, key: &Key, value: i64) -> bool {
+        self.last_values.get(key).is_some_and(|last| (0..=*last).contains(&value))
+    }
+
     /// Adds the closing writes without their completions. Reading one proves that a final read went
     /// past the window's records, but only the last window counts them as acknowledged.
     pub(super) fn add_closing_writes(&self, window: &mut Window) -> io::Result<()> {
         for send in self.sends.iter().filter(|send| send.body.kind == Kind::Invoke) {
-            let mut send = send.clone();
-            send.body.process = Process::Client(FIRST_UNUSED_PROCESS + send.index);
-            window.mention(&send);
-            window.push(&send)?;
+            window.mention(send);
+            window.push_open_send(send.clone())?;
         }
         Ok(())
     }
@@ -122,6 +127,9 @@ impl Tail {
         let mut wanted = std::mem::take(&mut window.mentions);
         for (key, mentions) in &mut wanted {
             let spans = self.blocks.iter().filter_map(|block| block.spans.get(key));
+            // No window mentions a value that was never sent.
+            let extremes = spans.clone().flat_map(|[_, values]| [values.min, values.max]);
+            mentions.values.extend(extremes.filter(|value| !self.was_sent(key, *value)));
             mentions.offsets.extend(spans.map(|[offsets, _]| offsets.max).max());
             mentions.offsets.sort_unstable();
             mentions.values.sort_unstable();

@@ -20,6 +20,7 @@ enum Incident {
     RetentionByAge,
     RetentionBySize,
     NoFinalRead,
+    ForeignRecord,
     EarlyRecordLostLate,
     HeadLostLate,
     UnacknowledgedRecordLostLate,
@@ -130,6 +131,7 @@ impl Model {
             Incident::HeadLostLate | Incident::RetentionByAge | Incident::RetentionBySize => {
                 self.log.drain(..20);
             }
+            Incident::ForeignRecord => drop(self.append(999)),
             Incident::LateDuplicate => drop(self.append(3)),
             Incident::LateFailedSend => drop(self.append(4)),
             _ => {}
@@ -182,6 +184,7 @@ fn windows_give_same_result_and_ledger_as_whole_history() {
         (Incident::RetentionByAge, None),
         (Incident::RetentionBySize, None),
         (Incident::NoFinalRead, None),
+        (Incident::ForeignRecord, None),
         (Incident::EarlyRecordLostLate, Some("lost-write")),
         (Incident::HeadLostLate, Some("lost-write")),
         (Incident::UnacknowledgedRecordLostLate, Some("read-uncommitted-hw")),
@@ -195,7 +198,9 @@ fn windows_give_same_result_and_ledger_as_whole_history() {
     for (incident, anomaly) in cases {
         let expected = match anomaly {
             Some(_) => Validity::False,
-            None if incident == Incident::NoFinalRead => Validity::Unknown,
+            None if matches!(incident, Incident::NoFinalRead | Incident::ForeignRecord) => {
+                Validity::Unknown
+            }
             None => Validity::True,
         };
         for (seed, bytes) in (0..).zip([1, 400, 900, 1_700, 3_000, 5_000, u64::MAX]) {

@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 use std::io::{self, BufRead, Write as _};
 use std::ops::Range;
 
-use history::{Draft, Event, Function, Key, Kind, MicroOp, Pair, Value};
+use history::{Draft, Event, Function, Key, Kind, MicroOp, Pair, Process, Value};
+
+/// A process number above any that clients use.
+const FIRST_UNUSED_PROCESS: u64 = 1 << 48;
 
 /// The offsets and values of one partition for which a window needs the final reads.
 #[derive(Default)]
@@ -20,6 +23,10 @@ pub(super) struct Window {
     /// The original index of each event, and its text after that index.
     lines: Vec<(u64, Range<usize>)>,
     pub(super) mentions: BTreeMap<Key, Mentions>,
+    /// The values in the window by partition, and whether it has their sends.
+    has_send: BTreeMap<Key, BTreeMap<i64, bool>>,
+    /// The index and time of the earliest event.
+    first: Option<(u64, u64)>,
 }
 
 impl Window {
@@ -30,6 +37,41 @@ impl Window {
         // `index` is the first field of a line.
         let comma = self.text[start..].iter().position(|byte| *byte == b',').unwrap_or(0);
         self.lines.push((event.index, start + comma..self.text.len()));
+        self.first = self.first.into_iter().chain([(event.index, event.time_ns)]).min();
+        if let Some(send) = send_of(event) {
+            self.has_send.entry(send.key.clone()).or_default().insert(send.value, true);
+        }
+        for (key, records) in polled(event) {
+            let values = self.has_send.entry(key.clone()).or_default();
+            for (_, value) in records {
+                values.entry(*value).or_default();
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds a send that never completes, and so is not in the window's ledger.
+    pub(super) fn push_open_send(&mut self, mut send: Event) -> io::Result<()> {
+        send.body.process = Process::Client(FIRST_UNUSED_PROCESS + self.lines.len() as u64);
+        self.push(&send)
+    }
+
+    /// Adds a send for each polled value that another window sent, which would otherwise be a
+    /// `no-writer` anomaly. It spans the whole window, so it implies no order.
+    pub(super) fn add_other_sends(
+        &mut self,
+        was_sent: impl Fn(&Key, i64) -> bool,
+    ) -> io::Result<()> {
+        let (index, time_ns) = self.first.unwrap_or_default();
+        for (key, values) in std::mem::take(&mut self.has_send) {
+            for (value, has_send) in values {
+                if !has_send && was_sent(&key, value) {
+                    let value = Value::Ops(vec![MicroOp::Send { key: key.clone(), value }]);
+                    let body = Draft::new(Process::Client(0), Kind::Invoke, Function::Send, value);
+                    self.push_open_send(Event { index, time_ns, body })?;
+                }
+            }
+        }
         Ok(())
     }
 
