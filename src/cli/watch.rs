@@ -126,7 +126,7 @@ impl WatchArgs {
         {
             queue.producer.extra.entry(name.to_owned()).or_insert_with(|| ms.to_string());
         }
-        (queue.topics, queue.consumers) = (vec!["watch".to_owned()], 1);
+        (queue.topics, queue.producers, queue.consumers) = (vec!["watch".to_owned()], 1, 1);
         // A consumer that seeks to the beginning would reread more the longer the watch runs.
         let consumer = &mut queue.consumer;
         (consumer.reassign_every_ms, consumer.crash_every_ms) = (0, 0);
