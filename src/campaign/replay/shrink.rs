@@ -39,11 +39,12 @@ pub(crate) struct ClusterTrials<'a> {
 }
 
 impl<'a> ClusterTrials<'a> {
-    /// Starts or resumes the search in `dir`, on the system and backend of `plan`.
+    /// Starts or resumes the search in `dir`, on the system, backend and client of `plan`.
     pub(crate) fn new(attempts: Attempts<'a>, plan: &Plan, dir: PathBuf, budget: Duration) -> Self {
         let mut base = Plan {
             seed: plan.seed,
             cluster: plan.cluster.clone(),
+            client: plan.client.clone(),
             probing: plan.probing.clone(),
             recovery_limit_ms: plan.recovery_limit_ms,
             ..Plan::default()
