@@ -74,6 +74,8 @@ impl Request<'_> {
         match self {
             // The driver's runtime may still be starting.
             Self::Hello { .. } => Duration::from_secs(15),
+            // The first client loads the library.
+            Self::OpenProducer { .. } | Self::OpenConsumer { .. } => Duration::from_secs(45),
             Self::Poll { timeout_ms, .. } | Self::Committed { timeout_ms, .. } => {
                 Duration::from_millis(*timeout_ms)
             }

@@ -27,7 +27,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 pub(super) enum Failure {
     #[error("{0}")]
     Exited(String),
-    #[error("did not respond to `{op}` within {timeout:?}; it hangs or does not flush stdout")]
+    #[error("did not respond to `{op}` within {timeout:.0?}; it hangs or does not flush stdout")]
     Timeout { op: String, timeout: Duration },
     #[error("printed `{line}`, which is not a response ({reason}); logs belong on stderr")]
     Malformed { line: String, reason: String },
