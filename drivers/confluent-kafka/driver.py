@@ -4,6 +4,7 @@
 import json
 import os
 import sys
+import time
 import traceback
 from collections.abc import Callable
 from contextlib import suppress
@@ -141,14 +142,14 @@ def consumed(message: Message) -> Json:
 
 class Consumer:
     def __init__(self, config: Json) -> None:
-        self.consumer = kafka.Consumer(config)
+        self.consumer = kafka.Consumer({**config, "on_commit": self.on_commit})
         self.is_incremental = config.get("group.protocol") == "consumer" or (
             config.get("partition.assignment.strategy") == "cooperative-sticky"
         )
         self.rebalances: list[Json] = []
         self.ever_assigned: set[tuple[str, int]] = set()
         self.from_beginning = False
-        self.committer: Thread | None = None
+        self.commits: list[Json] = []
 
     def assign(self, request: Json) -> None:
         self.consumer.assign(decode(request))
@@ -165,8 +166,10 @@ class Consumer:
         for start in starts:
             is_first = (start.topic, start.partition) not in self.ever_assigned
             self.ever_assigned.add((start.topic, start.partition))
-            if start.offset < 0 or (self.from_beginning and is_first):
-                # With OFFSET_BEGINNING, a late ListOffsets response can rewind the consumer.
+            # Avoid OFFSET_BEGINNING, whose late ListOffsets response can rewind the consumer.
+            # If offset 0 is out of range, the rig opens a new consumer with from_beginning.
+            start.offset = max(start.offset, 0)
+            if self.from_beginning and is_first:
                 bounds = self.consumer.get_watermark_offsets(start, timeout=1)
                 start.offset = bounds[0]
         if self.is_incremental:
@@ -179,7 +182,8 @@ class Consumer:
 
     def poll(self, request: Json) -> None:
         records: list[Json] = []
-        while len(records) < request["max_records"]:
+        deadline = time.monotonic() + 1
+        while len(records) < request["max_records"] and time.monotonic() < deadline:
             message = self.consumer.poll(0 if records else request["timeout_ms"] / 1000)
             if message is None:
                 break
@@ -188,28 +192,23 @@ class Consumer:
         self.rebalances = []
 
     def commit(self, request: Json) -> None:
-        def blocking(request: Json) -> None:
-            checked(self.consumer.commit(offsets=decode(request), asynchronous=False))
-            respond(request)
+        # A synchronous commit would block poll(), even from another thread.
+        self.consumer.commit(offsets=decode(request), asynchronous=True)
+        self.commits.append(request)
 
-        self.committer = spawn(handle, blocking, request)
+    def on_commit(self, error: KafkaError | None, done: list[TopicPartition]) -> None:
+        if error := error or next((it.error for it in done if it.error), None):
+            respond_error(self.commits.pop(), "info", error)
+        else:
+            respond(self.commits.pop())
 
     def committed(self, request: Json) -> None:
         found = self.consumer.committed(decode(request), request["timeout_ms"] / 1000)
         respond(request, partitions=encode(checked(found)))
 
     def close(self, request: Json) -> None:
-        if self.committer:
-            self.committer.join()
         self.consumer.close()
         respond(request)
-
-
-def handle(method: Callable[[Json], None], request: Json) -> None:
-    try:
-        method(request)
-    except KafkaException as error:
-        respond_error(request, "info", error.args[0])
 
 
 def serve(requests: SimpleQueue[Json]) -> None:
@@ -224,7 +223,10 @@ def serve(requests: SimpleQueue[Json]) -> None:
     respond(request)
     while request["op"] != "close":
         request = requests.get()
-        handle(getattr(client, request["op"]), request)
+        try:
+            getattr(client, request["op"])(request)
+        except KafkaException as error:
+            respond_error(request, "info", error.args[0])
 
 
 def main() -> None:
