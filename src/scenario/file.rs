@@ -63,6 +63,8 @@ pub(crate) struct ClusterShape {
     pub(crate) brokers: u32,
     /// Number of dedicated controllers. With zero, brokers also act as controllers.
     pub(crate) controllers: u32,
+    /// The number of the first node in the steps, for a system whose IDs do not start at 1.
+    pub(crate) first_id: u32,
     /// Config for every node.
     #[serde(alias = "config")]
     pub(crate) settings: BTreeMap<String, String>,
@@ -73,7 +75,13 @@ pub(crate) struct ClusterShape {
 
 impl Default for ClusterShape {
     fn default() -> Self {
-        Self { brokers: 3, controllers: 1, settings: BTreeMap::new(), settings_of: BTreeMap::new() }
+        Self {
+            brokers: 3,
+            controllers: 1,
+            first_id: 1,
+            settings: BTreeMap::new(),
+            settings_of: BTreeMap::new(),
+        }
     }
 }
 

@@ -79,6 +79,7 @@ pub(super) fn all(scenario: &Scenario, steps: &[(usize, Step)]) -> Vec<(Option<u
 struct Known<'a> {
     scope: Scope,
     brokers: u32,
+    first_id: u32,
     /// The replication factor, or `None` once a reassignment may have changed it.
     replicas: Option<u32>,
     /// Whether `[producer]` sets `enable.idempotence=true`.
@@ -111,6 +112,7 @@ impl<'a> Known<'a> {
         Self {
             scope,
             brokers: scenario.cluster.brokers,
+            first_id: scenario.cluster.first_id,
             replicas: Some(scenario.replication_factor()),
             requires_idempotence: scenario
                 .producer
@@ -125,11 +127,21 @@ impl<'a> Known<'a> {
         }
     }
 
+    fn check_selector(&self, selector: &Selector) -> Result<(), String> {
+        let Selector::Node(node) = selector else { return self.scope.who(selector) };
+        let first = self.first_id;
+        let last = first.saturating_add(self.scope.nodes).saturating_sub(1);
+        if (first..=last).contains(&node.id()) {
+            return Ok(());
+        }
+        Err(format!("unknown node {node}; the cluster has n{first} to n{last}"))
+    }
+
     /// Validates a step and applies its effect on the state.
     fn take(&mut self, step: &'a Step) -> Result<(), String> {
         let References { key, who, label } = references(&step.action);
         key.into_iter().try_for_each(|key| self.scope.key(key))?;
-        who.into_iter().flatten().try_for_each(|who| self.scope.who(who))?;
+        who.into_iter().flatten().try_for_each(|who| self.check_selector(who))?;
         if let Some(label) = label.filter(|label| !self.labels.contains(label)) {
             return Err(format!("no earlier fault step has the arguments `{label}`"));
         }
@@ -179,7 +191,7 @@ impl<'a> Known<'a> {
     /// Rejects a step that would fail on every cluster.
     fn check_feasible(&self, action: &Action) -> Result<(), String> {
         let is_controller = |selector: &Selector| match selector {
-            Selector::Node(node) => node.id() > self.brokers,
+            Selector::Node(node) => node.id().saturating_sub(self.first_id) >= self.brokers,
             Selector::Controller | Selector::Controllers | Selector::All => !self.is_combined,
             _ => false,
         };
@@ -347,6 +359,7 @@ mod tests {
             ("reassign t-0 to n1,n4", "", "dedicated controller"),
             ("let F,G,H = followers of t-0", "", "3 names to 2 nodes"),
             ("heal", "[cluster]\nbrokers=61", "at most 60"),
+            ("kill n4", "[cluster]\nfirst-id = 0", "has n0 to n3"),
             ("heal", "[cluster.system-config.kafak]", "system `kafak`"),
             ("heal", "[[variant]]\nname='v'\ntopic-config={'retention.ms'='x'}", "retention.ms"),
             ("delete t", "", "followed by `create t`"),

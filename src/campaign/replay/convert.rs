@@ -27,6 +27,7 @@ pub(crate) fn to_scenario(plan: &Plan, steps: &str) -> Scenario {
         cluster: ClusterShape {
             brokers: plan.cluster.brokers,
             controllers: plan.cluster.controllers,
+            first_id: plan.cluster.system.definition().topology().first_id,
             settings: plan.cluster.system_config.clone(),
             settings_of: BTreeMap::new(),
         },
