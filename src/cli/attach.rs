@@ -15,6 +15,9 @@ use crate::process::exit::Failure;
 use crate::run::{Attachment, TopicSource};
 
 const DEFAULT_RATE_PER_S: f64 = 100.0;
+/// A producer is replaced when a send is overdue, so this must cover its TLS and SASL handshakes
+/// and a failover with stock timeouts.
+const DEFAULT_DELIVERY_TIMEOUT_MS: u32 = 30_000;
 const DEFAULT_READY_TIMEOUT_MS: u64 = 30_000;
 
 /// Flags that configure the rig's own nodes, or affect more than the run's topics and groups.
@@ -130,6 +133,9 @@ impl AttachArgs {
         let is_default = |flag| find(given, flag).is_none();
         if is_default("rate") {
             plan.queue.rate_per_s = DEFAULT_RATE_PER_S;
+        }
+        if is_default("delivery-timeout") {
+            plan.queue.producer.delivery_timeout_ms = DEFAULT_DELIVERY_TIMEOUT_MS;
         }
         if is_default("ready-limit") {
             plan.cluster.ready_limit_ms = DEFAULT_READY_TIMEOUT_MS;

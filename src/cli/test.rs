@@ -168,7 +168,8 @@ pub(crate) struct ProducerArgs {
     pub(crate) max_in_flight: u32,
     /// Timeout for a send.
     ///
-    /// A send that gets no response in this time is recorded as indeterminate (`info`).
+    /// A send that gets no response in this time is recorded as indeterminate (`info`). On an
+    /// existing cluster, the default is 30s.
     #[arg(long, default_value = "3s", value_name = "TIME", value_parser = duration)]
     pub(crate) delivery_timeout: Duration,
     /// Minimum record value size in bytes.

@@ -79,6 +79,9 @@ fn secured_run_leaves_no_topics_or_secrets() {
     expect(&dir, &test, 69, "check the user name and password");
     fs::write(&file, properties).unwrap();
     expect(&dir, &test, 0, "not checked  disks");
+    let queue = &json(dir.path(), "test.json")["plan"]["queue"];
+    assert_eq!(queue["rate_per_s"], 100.0);
+    assert_eq!(queue["producer"]["delivery_timeout_ms"], 30_000);
 
     eventually("topic deletion", || topics(&cluster) == ["mine"]);
     assert_eq!(call(cluster.clients[0], 4, &ListGroupsRequest::default()).unwrap().groups, []);
