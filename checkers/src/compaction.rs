@@ -59,15 +59,25 @@ pub(crate) fn compactable(
     removable
 }
 
+/// Returns the lowest `delete.retention.ms` of `topic`, if the run enables compaction on it.
+pub(crate) fn tombstone_retention_ms(history: &History, topic: &str) -> Option<u64> {
+    let config = history.run_config.as_ref()?;
+    let compacted = config.compacted_topics.iter().find(|(name, _)| refers_to(topic, name));
+    compacted.map(|(_, ms)| *ms).or(config.tombstone_retention_ms)
+}
+
+/// Returns true if `name` is `topic`, which client operations call `TOPIC.N` once it is recreated.
+fn refers_to(name: &str, topic: &str) -> bool {
+    name == topic
+        || name.rsplit_once('.').is_some_and(|(base, n)| base == topic && n.parse::<u32>().is_ok())
+}
+
 /// Returns true if compaction may have rewritten batches of `partition`, as the brokers name it.
 /// Replicas compact independently, so their batches cannot then be compared.
 pub(crate) fn may_rewrite(history: &History, partition: &str) -> bool {
     let Some((topic, number)) = partition.rsplit_once('-') else { return false };
-    // Client operations call a recreated topic `TOPIC.N`.
-    let is_topic =
-        |name: &str| name == topic || name.rsplit_once('.').is_some_and(|(base, _)| base == topic);
     let mut keyed =
         history.keyed_records.iter().filter_map(|group| group.partition.rsplit_once('-'));
-    history.run_config.as_ref().is_some_and(|config| config.tombstone_retention_ms.is_some())
-        && keyed.any(|(name, index)| index == number && is_topic(name))
+    tombstone_retention_ms(history, topic).is_some()
+        && keyed.any(|(name, index)| index == number && refers_to(name, topic))
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use history::{At, ExtraValue, History, KeyLog, Operation, Retention, Sent};
 
-use crate::compaction::compactable;
+use crate::compaction::{compactable, tombstone_retention_ms};
 use crate::faults::clocks_jumped;
 
 /// The tolerance applied to a record's age. Record timestamps have millisecond resolution and come
@@ -82,9 +82,10 @@ impl<'a> Removals<'a> {
         let changes = self.history.retention.iter().filter(|change| change.topic == topic);
         let retention =
             changes.map(|change| change.retention).fold(config.retention, Retention::shortest);
-        let compactable = config.tombstone_retention_ms.map_or_else(BTreeMap::new, |ms| {
-            compactable(self.history, partition, log, max_age_ns(ms, self.clocks_jumped))
-        });
+        let compactable = tombstone_retention_ms(self.history, topic)
+            .map_or_else(BTreeMap::new, |ms| {
+                compactable(self.history, partition, log, max_age_ns(ms, self.clocks_jumped))
+            });
         let max_age_ns = retention.ms.map(|ms| max_age_ns(ms, self.clocks_jumped));
         let oversize_before = retention.bytes.map_or(0, |bytes| {
             let min_records = bytes / config.max_record_bytes.max(1);

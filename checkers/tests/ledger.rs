@@ -276,3 +276,15 @@ fn client_driver_must_work_to_the_end_for_a_valid_verdict() {
     assert_eq!(loss.valid, False);
     assert!(loss.headline().ends_with("or by the client (acme 1)"));
 }
+
+#[test]
+fn compaction_of_one_topic_does_not_excuse_a_loss_in_another() {
+    let states = |compacted: &str| {
+        let keyed = json!({"partition": "t-0", "key": "a", "tombstones": false, "values": [0, 1]});
+        let script =
+            native(json!({"compacted_topics": {compacted: 0}})).observe("keyed-records", keyed);
+        script.fault().close().bounds(0..3, &[]).read(&[1, 2]).states()
+    };
+    assert_eq!(states("t"), (True, [2, 1, 0, 0]));
+    assert_eq!(states("u"), (False, [2, 0, 1, 0]));
+}

@@ -1,5 +1,7 @@
 //! The parts of a plan that the checkers need, as history events.
 
+use std::collections::BTreeMap;
+
 use history::{Key, Retention, RetentionValue, RunConfigValue};
 
 use crate::plan::Plan;
@@ -27,19 +29,26 @@ pub(crate) fn run_config(plan: &Plan) -> RunConfigValue {
         allow: plan.allow.clone(),
         retention: retention(config, Some(Retention::DEFAULT_MS)),
         max_record_bytes: u64::from(producer.value_bytes) + MAX_RECORD_OVERHEAD_BYTES,
-        tombstone_retention_ms: tombstone_retention_ms(plan),
+        compacted_topics: compacted_topics(plan),
+        tombstone_retention_ms: None,
         offsets_retention_ms: config("offsets.retention.minutes")
             .and_then(|minutes| minutes.trim().parse::<u64>().ok())
             .map(|minutes| minutes.saturating_mul(60_000)),
     }
 }
 
-/// Returns the lowest `delete.retention.ms`, if the plan or any of its steps enables compaction.
-pub(crate) fn tombstone_retention_ms(plan: &Plan) -> Option<u64> {
+/// Returns the topics on which the plan or one of its steps enables compaction, each with its lowest
+/// `delete.retention.ms`.
+pub(crate) fn compacted_topics(plan: &Plan) -> BTreeMap<String, u64> {
+    let topics = plan.queue.topics.iter();
+    topics.filter_map(|topic| Some((topic.clone(), tombstone_retention_ms(plan, topic)?))).collect()
+}
+
+fn tombstone_retention_ms(plan: &Plan, topic: &str) -> Option<u64> {
     let steps = plan.scenario.as_ref().map_or("", |scenario| &scenario.steps);
     let values = |name: &str, broker_name: &str, default: &str| {
         let initial = plan.topic_config.get(name).or(plan.cluster.system_config.get(broker_name));
-        let mut values = configured_values(steps, name);
+        let mut values = configured_values(steps, topic, name);
         values.push(initial.map_or(default, String::as_str).to_owned());
         values
     };

@@ -45,7 +45,7 @@ use super::read_back::ReadBack;
 use super::recovery::Recovery;
 use crate::plan::Plan;
 use crate::plan::guarantee::promise;
-use crate::plan::run_config::{run_config, tombstone_retention_ms};
+use crate::plan::run_config::{compacted_topics, run_config};
 use crate::plan::system::BackendKind;
 use crate::process::console::{Console, Watched};
 use crate::process::exit::Failure;
@@ -161,7 +161,7 @@ impl Run<'_> {
             &cluster.bootstrap(),
             Arc::clone(&recorder),
         )?;
-        if tombstone_retention_ms(self.plan).is_some() {
+        if !compacted_topics(self.plan).is_empty() {
             clients.enable_record_keys();
         }
         if let Some(driver) = &driver {

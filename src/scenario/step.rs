@@ -140,11 +140,13 @@ pub(super) fn numbered_steps(
     lines.filter(|(_, line)| !line.is_empty()).map(|(number, line)| (number, line, line.parse()))
 }
 
-/// Returns the values that `configure` steps give to the topic config `name`.
-pub(crate) fn configured_values(steps: &str, name: &str) -> Vec<String> {
+/// Returns the values that `configure` steps give to the config `name` of `topic`.
+pub(crate) fn configured_values(steps: &str, topic: &str, name: &str) -> Vec<String> {
     numbered_steps(steps)
         .filter_map(|(_, _, step)| match step.ok()?.action {
-            Action::Configure(_, config, value) if config == name => Some(value),
+            Action::Configure(key, config, value) if config == name => {
+                (key.split()?.0 == topic).then_some(value)
+            }
             _ => None,
         })
         .collect()

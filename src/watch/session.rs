@@ -24,7 +24,7 @@ use super::status::Status;
 use super::{metrics, text};
 use crate::plan::Plan;
 use crate::plan::guarantee::promise;
-use crate::plan::run_config::{retention, run_config, tombstone_retention_ms};
+use crate::plan::run_config::{compacted_topics, retention, run_config};
 use crate::process::console::Console;
 use crate::process::exit::Failure;
 use crate::process::interrupt::Interrupts;
@@ -101,7 +101,7 @@ impl Session<'_> {
         let servers = plan.cluster.existing.iter().map(|existing| existing.bootstrap.clone());
         let servers = servers.chain([cluster.bootstrap()]).collect::<Vec<_>>().join(",");
         let clients = QueueClients::new(plan.queue.clone(), &servers, monitor.clone())?;
-        if tombstone_retention_ms(plan).is_some() {
+        if !compacted_topics(plan).is_empty() {
             clients.enable_record_keys();
         }
         let mut retention = config.retention;

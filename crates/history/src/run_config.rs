@@ -1,5 +1,7 @@
 //! Observer events for the configuration that the verdict depends on: `run-config` and `retention`.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 /// Event name (`f`) recorded once, before the workload starts.
@@ -24,7 +26,10 @@ pub struct RunConfigValue {
     /// `offsets.retention.minutes` in milliseconds, if the run sets it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub offsets_retention_ms: Option<u64>,
-    /// The lowest `delete.retention.ms`, if the run enables compaction on the workload's topics.
+    /// The topics on which the run enables compaction, each with its lowest `delete.retention.ms`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub compacted_topics: BTreeMap<String, u64>,
+    /// What earlier releases recorded instead of `compacted_topics`. It applies to every topic.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tombstone_retention_ms: Option<u64>,
 }
