@@ -43,6 +43,7 @@ fn all_input_formats_yield_same_operations() {
         CSV.replace(',', "\t"),
         CSV.replace('\n', "\r\n"),
         CSV.replace('\n', "\n\n"),
+        CSV.replace("value", "value,note").replace("1234", "1234,\"first\nsecond, third\""),
         CSV.repeat(2),
         format!("Incident of last night\n\n{CSV}"),
         format!("sep=;\n{}", CSV.replace(',', ";")),
@@ -91,6 +92,10 @@ fn errors_name_the_line_and_cause() {
         (CSV.replace("1007", "1,007"), "line 3: unexpected cell `1234`"),
         (CSV.replace(",,", ",,\""), "line 2: a quote opens"),
         (CSV.replace("1007,", "1007,\""), "line 3: a quote opens"),
+        (
+            CSV.replace(",,", ",,\"").replacen("1007,1234", "1007,1234\"", 1),
+            "line 2: a quoted cell extends to line 3",
+        ),
         (CSV.replace("value", "message,order_id").replace("1234", "hi,1"), "`message`, `order_id`"),
         (JSON.join("\n").replacen("value", "message", 1), "`message`, `value`"),
         (JSON.join("\n").replace("\"1234\"}", ""), "line 2: expected a JSON object"),

@@ -75,6 +75,10 @@ pub(crate) fn read(
 struct Record {
     text: String,
     ends: Vec<usize>,
+    /// The lowest number of cells in an earlier row, ignoring rows of one cell.
+    min_cells: Option<usize>,
+    /// The lowest number of cells in a line of this row, if its quotes are ignored.
+    min_line_cells: usize,
 }
 
 impl Record {
@@ -99,6 +103,33 @@ impl Record {
 
     /// Reads the row that starts on the current line.
     fn read(&mut self, lines: &mut Lines<'_>, separator: char) -> Result<(), ImportError> {
+        let first = lines.number;
+        self.min_line_cells = usize::MAX;
+        self.read_cells(lines, separator)?;
+        if lines.number > first {
+            self.count_line(&lines.text, separator);
+            // Two stray quotes are valid CSV, but turn the rows between them into one cell.
+            if self.min_cells.is_some_and(|min| self.min_line_cells >= min) {
+                let error = lines.error(format!(
+                    "a quoted cell extends to line {}, but each of these lines looks like a \
+                     complete row; remove the quotes or the line breaks",
+                    lines.number
+                ));
+                return Err(ImportError { line: Some(first.into()), ..error });
+            }
+        } else if self.ends.len() > 1 {
+            self.min_cells = Some(self.min_cells.unwrap_or(usize::MAX).min(self.ends.len()));
+        }
+        Ok(())
+    }
+
+    fn count_line(&mut self, line: &str, separator: char) {
+        if !line.trim().is_empty() {
+            self.min_line_cells = self.min_line_cells.min(line.split(separator).count());
+        }
+    }
+
+    fn read_cells(&mut self, lines: &mut Lines<'_>, separator: char) -> Result<(), ImportError> {
         self.text.clear();
         self.ends.clear();
         let mut start = 0;
@@ -129,6 +160,7 @@ impl Record {
             let rest = &lines.text[start..];
             let Some((content, after)) = rest.split_once('"') else {
                 self.text.extend([rest, "\n"]);
+                self.count_line(&lines.text, separator);
                 start = 0;
                 if self.text.len() <= MAX_LINE_BYTES && lines.advance()? {
                     continue;
