@@ -18,10 +18,14 @@ use crate::systems::SystemFlag;
 const ISR_WORKLOADS: [&str; 3] = ["admin", "conformance", "restart"];
 
 impl ClusterPlan {
+    pub(crate) const MAX_BROKERS: u32 = 60;
+    pub(crate) const MAX_CONTROLLERS: u32 = 15;
+
     pub(crate) fn validate(&self) -> Result<(), Failure> {
-        for (flag, value, min, max) in
-            [("--brokers", self.brokers, 1, 60), ("--controllers", self.controllers, 0, 15)]
-        {
+        for (flag, value, min, max) in [
+            ("--brokers", self.brokers, 1, Self::MAX_BROKERS),
+            ("--controllers", self.controllers, 0, Self::MAX_CONTROLLERS),
+        ] {
             if self.existing.is_none() && !(min..=max).contains(&value) {
                 return Err(Failure::usage(format!("{flag} {value}: must be from {min} to {max}")));
             }

@@ -12,6 +12,7 @@ use workloads::Acks;
 use super::condition_syntax::Condition;
 use super::file::{Expectation, Scenario};
 use super::step::{Action, Step};
+use crate::plan::ClusterPlan;
 use crate::plan::config_validation::check_topic_settings;
 use crate::plan::system::SystemKind;
 
@@ -27,9 +28,14 @@ pub(super) fn check(scenario: &Scenario, steps: &[Step]) -> Result<(), String> {
     if brokers == 0 || topic.partitions == 0 {
         return Err("a scenario needs at least one broker and one partition".into());
     }
-    if brokers > 60 || scenario.cluster.controllers > 15 || topic.partitions > MAX_PARTITIONS {
+    let (max_brokers, max_controllers) = (ClusterPlan::MAX_BROKERS, ClusterPlan::MAX_CONTROLLERS);
+    if brokers > max_brokers
+        || scenario.cluster.controllers > max_controllers
+        || topic.partitions > MAX_PARTITIONS
+    {
         return Err(format!(
-            "a scenario can have at most 60 brokers, 15 controllers and {MAX_PARTITIONS} partitions"
+            "a scenario can have at most {max_brokers} brokers, {max_controllers} controllers and \
+             {MAX_PARTITIONS} partitions"
         ));
     }
     let systems = SystemKind::ALL.map(SystemKind::name);
