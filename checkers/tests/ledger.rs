@@ -199,6 +199,17 @@ fn rejecting_closing_writes_is_liveness_violation() {
 }
 
 #[test]
+fn producer_failure_is_inconclusive_only_beside_a_rejected_record() {
+    let valid = |one: &str, other: &str| {
+        let closing = json!({"errors": {"t-0": one, "t-1": other}, "expiry": "elapsed"});
+        imported().observe("closing", closing).read(&[0, 1, 2]).verdict().valid
+    };
+    assert_eq!(valid("fatal", "message-size-too-large"), Unknown);
+    assert_eq!(valid("fatal", "purge-queue"), False);
+    assert_eq!(valid("not-enough-replicas", "message-size-too-large"), False);
+}
+
+#[test]
 fn resource_exhaustion_excuses_liveness_but_not_safety() {
     let exhausted = |script: Script| {
         let shortage = json!({"node": "n2", "of": "open-files", "told_by": "Too many open files"});

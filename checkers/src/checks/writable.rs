@@ -22,6 +22,10 @@ const RECORD_ERRORS: [&str; 5] = [
     "message-size-too-large",
 ];
 
+/// Errors of a producer that has failed as a whole. All partitions share one, and a rejected record
+/// can be fatal to it.
+const PRODUCER_ERRORS: [&str; 3] = ["fatal", "purge-inflight", "purge-queue"];
+
 pub(super) const CHECKER: Checker = overall("writable", &[UNAVAILABLE], check);
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
@@ -35,13 +39,15 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
             (None, Some(_)) => Some("the wait reached its hard limit".to_owned()),
             (None, None) => Some("the client stopped before its deadline".to_owned()),
         };
+        let rejects_records = value.errors.values().any(|error| is_one_of(error, &RECORD_ERRORS));
         for (partition, error) in &value.errors {
             let observed = format!(
                 "{partition}: no closing write was acknowledged within {} ms (index {index}): {error}",
                 value.waited_ms
             );
-            let code = error.split(':').next().unwrap_or_default();
-            let by_config = RECORD_ERRORS.contains(&code).then_some("check the topic's config");
+            let by_config = is_one_of(error, &RECORD_ERRORS)
+                || (rejects_records && is_one_of(error, &PRODUCER_ERRORS));
+            let by_config = by_config.then_some("check the topic's config");
             if let Some(excuse) = by_config.or(excuse.as_deref()) {
                 findings.inconclusive(CHECK, Class::Liveness, format!("{observed}; {excuse}"));
             } else {
@@ -52,4 +58,8 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
             }
         }
     }
+}
+
+fn is_one_of(error: &str, codes: &[&str]) -> bool {
+    codes.contains(&error.split(':').next().unwrap_or_default())
 }
