@@ -24,6 +24,11 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+      # Debian's Go is too old for the example driver and broker.
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: drivers/franz-go/go.mod
+          cache: false
       - name: Allow unprivileged user namespaces
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       # .ci/run needs Debian and root, and starts its own Docker engine. A `container:` job would
@@ -33,7 +38,9 @@ jobs:
         run: >-
           docker run --rm --privileged --init --cgroupns host
           --volume /dev:/dev --volume /var/lib/docker --volume "$PWD:/checkout:ro"
+          --volume "$(go env GOROOT):/usr/local/go:ro"
           rust:1-bookworm sh -ec '
+          ln -s /usr/local/go/bin/go /usr/local/bin/go;
           cp -R /checkout /highwater;
           rustup component add clippy rustfmt;
           /highwater/.ci/run ${{ matrix.steps }}'
