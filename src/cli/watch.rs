@@ -136,6 +136,7 @@ impl WatchArgs {
             ("queued.min.messages", "20000"),
             ("fetch.queue.backoff.ms", "10"),
             ("fetch.max.bytes", "1048576"),
+            ("max.partition.fetch.bytes", "65536"),
         ] {
             consumer.extra.insert(name.to_owned(), value.to_owned());
         }
