@@ -8,7 +8,12 @@ pub(crate) fn summary_rows(verdict: &Verdict) -> Vec<(&'static str, String)> {
     rows.extend(verdict.client.clone().map(|client| ("client", client)));
     if let Some(ledger) = &verdict.ledger {
         let (acknowledged, exposed) = (ledger.acknowledged, ledger.exposed_to_faults);
-        rows.push(("writes", format!("{acknowledged} acknowledged, {exposed} exposed to faults")));
+        let writes = if exposed == 0 && verdict.stats.fault_windows.is_empty() {
+            format!("{acknowledged} acknowledged")
+        } else {
+            format!("{acknowledged} acknowledged, {exposed} exposed to faults")
+        };
+        rows.push(("writes", writes));
         let states = format!(
             "{} read back, {} removed on purpose, {} lost, {} unverified",
             ledger.read_back, ledger.removed, ledger.lost, ledger.unverified
