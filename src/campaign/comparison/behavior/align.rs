@@ -96,6 +96,7 @@ pub(super) fn align(steps: &[Step], runs: [&Timeline; 2]) -> Vec<AlignedStep> {
     let roles = runs.map(|run| Roles::new(steps, run));
     let mut aligner = Aligner { steps, runs, roles, common_leaders: BTreeMap::new() };
     let mut aligned: Vec<_> = (0..steps.len()).map(|index| aligner.step(index)).collect();
+    trace_back(&mut aligned);
     aligned.push(AlignedStep {
         number: steps.len() + 1,
         text: "end of the run".to_owned(),
@@ -103,6 +104,19 @@ pub(super) fn align(steps: &[Step], runs: [&Timeline; 2]) -> Vec<AlignedStep> {
         cells: vec![Cell::new(None, Field::Verdict, runs.map(|run| run.verdict.clone()), false)],
     });
     aligned
+}
+
+/// Extends each difference back to the step at which it began, where it still looked like lag.
+fn trace_back(steps: &mut [AlignedStep]) {
+    let mut following: &[Cell] = &[];
+    for step in steps.iter_mut().rev() {
+        for (cell, next) in step.cells.iter_mut().zip(following) {
+            if next.status == Status::Different && next.values == cell.values {
+                cell.status = Status::Different;
+            }
+        }
+        following = &step.cells;
+    }
 }
 
 struct Aligner<'a> {

@@ -86,6 +86,7 @@ fn lagging_state_differs_only_if_it_never_catches_up() {
     assert_eq!(differences(&["2 23 5", "2 23 5", "2 23 6", "2 23 6"]), []);
     assert_eq!(differences(&["2 23 5", "2 23 6"]), []);
     assert_eq!(differences(&["2 23 5", "2 23 5"]), [(Field::HighWatermark, vec![5, 6])]);
+    assert_eq!(differences(&["1 123 5", "1 123 6", "1 123 6"])[0].1, [4, 5, 6]);
 }
 
 #[test]
