@@ -128,10 +128,14 @@ fn run_and_compare(args: &CompareArgs, seed: u64) -> Result<Exit, Failure> {
             .map(|name| Column { name: name.clone(), samples: vec![] })
             .collect();
         // Alternate between the systems, so that changes in host load affect all of them.
-        for seed in (seed..).take(usize::from(args.seeds)) {
-            for (column, name) in columns.iter_mut().zip(directory_names(&args.systems)) {
+        // Rotate the order, so that no system always runs first.
+        'seeds: for (round, seed) in (seed..).take(usize::from(args.seeds)).enumerate() {
+            let mut order: Vec<_> =
+                columns.iter_mut().zip(directory_names(&args.systems)).collect();
+            order.rotate_left(round % args.systems.len());
+            for (column, name) in order {
                 if interrupts.is_stopped() {
-                    return Ok::<_, Failure>(columns);
+                    break 'seeds;
                 }
                 let own = [format!("--system={}", column.name), format!("--seed={seed}")];
                 let words: Vec<String> =
@@ -148,7 +152,7 @@ fn run_and_compare(args: &CompareArgs, seed: u64) -> Result<Exit, Failure> {
                 column.samples.push(sample);
             }
         }
-        Ok(columns)
+        Ok::<_, Failure>(columns)
     })?;
     let comparison = side_by_side(&columns, seed);
     write_json(&dir.path().join("comparison.json"), &comparison)?;
