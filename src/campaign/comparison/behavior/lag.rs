@@ -96,7 +96,8 @@ impl<'a> Window<'a> {
 
     /// Returns true if timing explains unequal values. A change takes at most `settle_ns`.
     pub(super) fn differs_by_timing(&self, other: &Self, settle_ns: u64) -> bool {
-        !(self.is_stable && other.is_stable)
+        let is_changing = !(self.is_stable && other.is_stable);
+        (is_changing && self.later.iter().any(|point| point.is_in(other.later)))
             || self.settled.value == other.settled.value
             || self.lags(other, settle_ns)
             || other.lags(self, settle_ns)

@@ -90,6 +90,17 @@ fn lagging_state_differs_only_if_it_never_catches_up() {
 }
 
 #[test]
+fn changing_value_differs_if_the_runs_never_meet() {
+    let mut lossy = timeline(FAILOVER);
+    let last = lossy.partitions.get_mut("t-0").unwrap().iter_mut().rev();
+    for (observation, offset) in last.zip([1, 0]) {
+        observation.state.high_watermark = Some(offset);
+    }
+    let aligned = align(&parse_steps(STEPS).unwrap(), [&timeline(FAILOVER), &lossy]);
+    assert_eq!(Difference::find_all(&aligned)[0].cell.field, Field::HighWatermark);
+}
+
+#[test]
 fn isr_that_keeps_the_old_leader_differs_from_the_election_on() {
     assert_eq!(differences(&["2 123 5", "2 123 6", "2 123 6"]), [(Field::Isr, vec![4, 5, 6])]);
 }
