@@ -107,10 +107,10 @@ impl ProcessPool {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
 
-    struct Deaf;
+    pub(crate) struct Deaf;
 
     impl Record for Deaf {
         fn record(&self, _: Draft) -> u64 {

@@ -114,12 +114,12 @@ impl Consumer {
         if let Some(client) = self.client.take() {
             self.context.closing.close(client);
         }
+        self.ready = false;
         self.pending_lookups.clear();
     }
 
     fn drop_client(&mut self) {
         self.close_client();
-        self.ready = false;
         self.positions.clear();
         self.uncommitted.clear();
     }
@@ -376,4 +376,24 @@ fn by_topic_partition<T: Copy>(
         .iter()
         .filter_map(|(index, value)| Some((table.get(*index)?.topic_partition(), *value)))
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::journal::tests::Deaf;
+    use crate::{QueueClients, QueuePlan};
+
+    #[test]
+    fn failed_assign_that_replaced_the_client_is_repeated_before_the_next_poll() {
+        let clients = QueueClients::new(QueuePlan::default(), "", Arc::new(Deaf)).unwrap();
+        let mut consumer = Consumer::start(clients.context(), 0).unwrap();
+        consumer.last_setup = ConsumerAction::Assign { keys: vec![0], seek_to_beginning: true };
+        consumer.set_up();
+        assert!(consumer.ready);
+        let plan = Arc::make_mut(&mut consumer.context.plan);
+        plan.consumer.extra.insert("no.such.config".to_owned(), "1".to_owned());
+        consumer.set_up();
+        assert!(!consumer.ready);
+    }
 }
