@@ -9,7 +9,7 @@ use wire::requests;
 use wire::requests::resource;
 
 use super::player::{Player, STEP};
-use super::step::{GroupStep, Step};
+use super::step::{GroupStep, Step, TopicsStep};
 use crate::conformance::attempt::Attempt;
 use crate::conformance::exchange::{WAIT_TIMEOUT, back_off};
 use crate::conformance::observation::{Abort, is_retriable, pending, values};
@@ -22,8 +22,21 @@ const NOT_READY: [&str; 4] = [
     "CoordinatorLoadInProgress",
 ];
 const MAX_ERROR_CODE: i16 = 255;
-const GROUP_CLEANUP_CONFIG: &str = "offsets.retention.check.interval.ms";
-const DEFAULT_GROUP_CLEANUP_MS: u64 = 600_000;
+
+/// A broker config, and its value in the recorded cluster.
+type RecordedConfig = (&'static str, u64);
+
+/// Determines when empty groups are deleted.
+const GROUP_CLEANUP: &[RecordedConfig] = &[("offsets.retention.check.interval.ms", 600_000)];
+/// Determine which values of a group's configs are valid.
+const GROUP_TIMEOUTS: &[RecordedConfig] = &[
+    ("group.consumer.heartbeat.interval.ms", 5_000),
+    ("group.consumer.min.heartbeat.interval.ms", 5_000),
+    ("group.consumer.max.heartbeat.interval.ms", 15_000),
+    ("group.consumer.session.timeout.ms", 45_000),
+    ("group.consumer.min.session.timeout.ms", 45_000),
+    ("group.consumer.max.session.timeout.ms", 60_000),
+];
 
 /// A step and its recorded response. `None` if the response varied between recordings.
 pub(super) type Exchange = (Step, Option<String>);
@@ -99,8 +112,8 @@ async fn compare_step(player: &mut Player<'_>, step: &Step, expected: &str) -> R
             may_be_applied = !step.is_read_only();
         } else if may_be_applied {
             player.attempt.disturb(Disturbance::IndeterminateRequest);
-        } else if may_need_empty_group(step) && deletes_empty_groups(player.attempt).await? {
-            let reason = format!("a short {GROUP_CLEANUP_CONFIG} deletes empty groups");
+        } else if let Some(config) = overridden(player.attempt, relevant_configs(step)).await? {
+            let reason = format!("the recorded response assumes the default {config}");
             return Err(Abort::skipped(&check, reason));
         }
         match expiry {
@@ -141,9 +154,17 @@ fn has_new_retriable_error(expected: &str, actual: &str) -> bool {
         .any(|name| actual.matches(&name).count() > expected.matches(&name).count())
 }
 
+/// Returns the broker configs on which the response to `step` can depend.
+const fn relevant_configs(step: &Step) -> &'static [RecordedConfig] {
+    match step {
+        Step::Topics(TopicsStep::ChangeSettings { kind: resource::GROUP, .. }) => GROUP_TIMEOUTS,
+        Step::Group(step) if may_need_empty_group(step) => GROUP_CLEANUP,
+        _ => &[],
+    }
+}
+
 /// Returns true if the response can depend on whether an empty group without offsets still exists.
-const fn may_need_empty_group(step: &Step) -> bool {
-    let Step::Group(step) = step else { return false };
+const fn may_need_empty_group(step: &GroupStep) -> bool {
     !matches!(
         step,
         GroupStep::Members { .. }
@@ -153,16 +174,24 @@ const fn may_need_empty_group(step: &Step) -> bool {
     )
 }
 
-/// Returns true if the cluster deletes empty groups sooner than the recorded one did.
-async fn deletes_empty_groups(attempt: &Attempt) -> Result<bool, Abort> {
-    let Some((id, broker)) = attempt.brokers(STEP).await?.pop_first() else { return Ok(false) };
-    let keys = Some(vec![GROUP_CLEANUP_CONFIG.into()]);
-    let resource = requests::config_resource(resource::BROKER, &id.to_string(), keys);
-    let request = requests::describe_configs(vec![resource]);
-    let results = attempt.describe_configs(STEP, &broker, &request).await?;
-    let mut configs = results.iter().flat_map(|result| &result.configs);
-    let interval_ms = configs.find_map(|config| config.value.as_ref()?.parse::<u64>().ok());
-    Ok(interval_ms.is_some_and(|interval_ms| interval_ms < DEFAULT_GROUP_CLEANUP_MS))
+/// Returns the first of `configs` that has another value in this cluster.
+async fn overridden(
+    attempt: &Attempt,
+    configs: &[RecordedConfig],
+) -> Result<Option<&'static str>, Abort> {
+    for (name, recorded) in configs {
+        let Some((id, broker)) = attempt.brokers(STEP).await?.pop_first() else { break };
+        let keys = Some(vec![(*name).into()]);
+        let resource = requests::config_resource(resource::BROKER, &id.to_string(), keys);
+        let request = requests::describe_configs(vec![resource]);
+        let results = attempt.describe_configs(STEP, &broker, &request).await?;
+        let mut reported = results.iter().flat_map(|result| &result.configs);
+        let value = reported.find_map(|config| config.value.as_ref()?.parse::<u64>().ok());
+        if value.is_some_and(|value| value != *recorded) {
+            return Ok(Some(name));
+        }
+    }
+    Ok(None)
 }
 
 #[cfg(test)]
@@ -174,6 +203,17 @@ mod tests {
         assert!(has_new_retriable_error("ok 0, ok 0", "ok 0, RequestTimedOut"));
         assert!(!has_new_retriable_error("NotLeaderOrFollower, ok 0", "NotLeaderOrFollower, ok 1"));
         assert!(!has_new_retriable_error("ok", "UnknownTopicOrPartition"));
+    }
+
+    #[test]
+    fn only_group_config_changes_depend_on_group_timeouts() {
+        let configs = |kind| {
+            let step =
+                TopicsStep::ChangeSettings { kind, changes: Vec::new(), only_validate: true };
+            relevant_configs(&Step::Topics(step))
+        };
+        assert_eq!(configs(resource::GROUP), GROUP_TIMEOUTS);
+        assert!(configs(resource::TOPIC).is_empty());
     }
 
     #[test]
