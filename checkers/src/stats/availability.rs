@@ -152,6 +152,8 @@ fn send_invocations(ops: &[Operation], window: u32) -> impl Iterator<Item = (u32
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]
@@ -189,9 +191,10 @@ mod tests {
             (5_010, 4, "ok", "t-1"),
         ];
         let lines = events.iter().enumerate().map(|(index, (ms, process, kind, key))| {
-            let event = serde_json::json!({
+            let record = if *kind == "ok" { json!([process, process]) } else { json!(process) };
+            let event = json!({
                 "index": index, "time": ms * MS, "process": process, "type": kind, "f": "send",
-                "value": [["send", key, process]],
+                "value": [["send", key, record]],
             });
             event.to_string() + "\n"
         });
