@@ -55,6 +55,18 @@ fn inherited_configs() -> Conclusion {
     )
 }
 
+fn full_index() -> Conclusion {
+    inferred(
+        "follower.index-overflow",
+        "a follower appended more batches than its segment's indexes can hold",
+    )
+}
+
+/// Returns true if `node` had exited with the error of a full offset or time index.
+fn exited_on_full_index(wait: &WaitValue, node: &str) -> bool {
+    wait.observed.exited.get(node).is_some_and(|log| log.contains("Attempt to append to a full"))
+}
+
 /// Parses topic overrides as the `restart` workload records them: `none` or `a=1, b=2`.
 fn overrides(outcome: &Outcome) -> Option<BTreeSet<&str>> {
     let Outcome::Value(text) = outcome else { return None };
@@ -69,7 +81,11 @@ impl Symptom<'_> {
             "wrong-lookup" => self.lookup_after_deletion(),
             "wrong-topic" => self.replicas_of_replaced_request(),
             "wrong-user" => self.lost_user(),
-            "stuck-replica" => self.replaced_reassignment().or_else(|| self.failed_follower()),
+            "stuck-replica" => self
+                .replaced_reassignment()
+                .or_else(|| self.failed_follower())
+                .or_else(|| self.follower_with_full_index()),
+            "node-crash" => self.crash_on_full_index(),
             "leftover-settings" => self.after_restart(inherited_configs()),
             "wrong-answer" => self.configs_gained_in_restart(),
             "sequence-refused" => self.after_restart(inferred(
@@ -190,6 +206,22 @@ impl Symptom<'_> {
             }
         }
         None
+    }
+
+    fn crash_on_full_index(&self) -> Option<Conclusion> {
+        exited_on_full_index(self.wait()?, self.example.key.as_ref()?).then(full_index)
+    }
+
+    /// A history contains a broker's errors only if it exits, so this needs a crash as evidence.
+    fn follower_with_full_index(&self) -> Option<Conclusion> {
+        let state = self.partition_state()?;
+        let crash = |node: &String| {
+            let mut waits = self.history.waits.iter();
+            waits.find(|wait| exited_on_full_index(&wait.value, node)).map(|wait| wait.index)
+        };
+        let crashes: Vec<u64> =
+            state.replicas.difference(&state.isr).map(crash).collect::<Option<_>>()?;
+        (!crashes.is_empty()).then(|| full_index().citing(crashes))
     }
 
     fn failed_follower(&self) -> Option<Conclusion> {

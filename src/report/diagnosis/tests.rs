@@ -364,3 +364,15 @@ fn wrong_replicas_are_attributed_only_to_overlapping_reassignments() {
         assert!(cause.ends_with(expected), "{cause}");
     }
 }
+
+#[test]
+fn crash_is_an_index_overflow_only_with_that_error() {
+    for (log, expected) in [
+        ("Attempt to append to a full time index (size = 7).", "follower.index-overflow"),
+        ("OutOfMemoryError", "c"),
+    ] {
+        let mut fixture = Fixture::default();
+        fixture.wait(&json!({ "exited": { "n2": log } }));
+        assert_eq!(signatures_of(&fixture), [Some(expected.into())].into());
+    }
+}
