@@ -354,6 +354,10 @@ impl Draw {
         let mut rng = stream(seed, "swarm, more settings");
         for (flag, (name, values)) in TIMER_CONFIGS {
             let (is_drawn, value) = (rng.random_bool(0.2), values.choose(&mut rng));
+            // Kafka's followers overflow a small index; see `docs/findings.md`.
+            if *name == "segment.index.bytes" && !self.system.supports(Capability::SmallSegments) {
+                continue;
+            }
             if let Some(value) = value.filter(|_| is_drawn && !self.has_setting(name)) {
                 self.flag(flag, &format!("{name}={value}"));
             }
@@ -484,6 +488,17 @@ mod tests {
 
     fn words(flags: &[GivenFlag]) -> String {
         flags.iter().flat_map(GivenFlag::words).collect::<Vec<_>>().join(" ")
+    }
+
+    #[test]
+    fn small_indexes_are_not_chosen_for_kafka() {
+        for (system, expected) in [(SystemKind::Highwater, true), (SystemKind::Kafka, false)] {
+            let faults = FaultKind::scheduled().collect();
+            let environment = Environment { system, brokers: None, faults };
+            let flags = (0..50).flat_map(|seed| draw(seed, &environment, &[]));
+            let mut values = flags.flat_map(|flag| flag.values);
+            assert_eq!(values.any(|value| value.starts_with("segment.index.bytes=")), expected);
+        }
     }
 
     #[test]
