@@ -39,8 +39,9 @@ pub(crate) fn killed_nightly_resumes() {
     fs::write(&suite, SUITE).expect("a suite");
     let results = test_dir.path().join("results");
     let (suite, stored) = (suite.to_string_lossy(), results.to_string_lossy());
+    // The scenario's estimated duration must still fit if the other cells ran one after the other.
     let night =
-        ["nightly", &suite, "--results", &stored, "--budget", "45s", "--jobs", "2", "--seed", "7"];
+        ["nightly", &suite, "--results", &stored, "--budget", "60s", "--jobs", "2", "--seed", "7"];
     let mut child = Command::new(PROGRAM)
         .args(night)
         .stdin(Stdio::null())
