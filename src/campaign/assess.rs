@@ -62,10 +62,13 @@ pub(super) fn assess(runs: &[RunDir], known: Option<&KnownIssues>) -> Result<Ass
 fn signed_findings(run: &RunDir, verdict: &Verdict, release: &Release) -> Vec<Finding> {
     let path = run.history();
     let history = File::open(&path).map_err(Into::into).and_then(History::read);
-    let violations = history.map(|history| violations(&history)).unwrap_or_else(|error| {
-        warn!("cannot read {} to diagnose the run: {error}", path.display());
-        Vec::new()
-    });
+    let violations = match history {
+        Ok(history) => violations(&history),
+        Err(error) => {
+            warn!("cannot read {} to diagnose the run: {error}", path.display());
+            Vec::new()
+        }
+    };
     let signed = violations.into_iter().map(|violation| {
         let class = verdict.anomalies.get(&violation.anomaly).and_then(|anomaly| anomaly.class);
         Finding {

@@ -105,7 +105,7 @@ mod tests {
                 used.extend((0..10).map(|_| seeds.take().wrapping_sub(first)));
             }
             used.sort_unstable();
-            assert_eq!(used, Vec::from_iter(0..10 * u64::from(count)));
+            assert_eq!(used, (0..10 * u64::from(count)).collect::<Vec<_>>());
         }
     }
 

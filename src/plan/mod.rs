@@ -43,6 +43,7 @@ use crate::systems::SystemFlag;
 /// The system under test, its topology and its backend.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
+#[allow(clippy::struct_excessive_bools, reason = "independent options, stored by name")]
 pub struct ClusterPlan {
     pub system: SystemKind,
     pub version: String,

@@ -82,7 +82,7 @@ impl Plan {
 
     fn validate_isr_use(&self) -> Result<(), Failure> {
         let (system, needed) = (self.cluster.system, Capability::ReplicaProbes);
-        let mut names = self.workloads().into_iter().map(|workload| workload.name());
+        let mut names = self.workloads().into_iter().map(workloads::Workload::name);
         let option = match names.find(|name| ISR_WORKLOADS.contains(name)) {
             _ if system.supports(needed) => return Ok(()),
             Some(name) => format!("the {name} workload"),

@@ -87,8 +87,8 @@ fn secured_run_leaves_no_topics_or_secrets() {
     assert_eq!(call(cluster.clients[0], 4, &ListGroupsRequest::default()).unwrap().groups, []);
     let run = dir.path().join("latest");
     for entry in fs::read_dir(&run).unwrap().flatten() {
-        let text = fs::read_to_string(entry.path()).unwrap();
-        assert!(!text.contains(PASSWORD) && !text.contains("PRIVATE KEY"), "{entry:?}");
+        let content = fs::read_to_string(entry.path()).unwrap();
+        assert!(!content.contains(PASSWORD) && !content.contains("PRIVATE KEY"), "{entry:?}");
     }
     let replay = expect(&dir, "replay latest --by time --print-plan --format json", 0, "kafka");
     assert!(!replay.contains(&address), "{replay}");

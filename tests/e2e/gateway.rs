@@ -49,7 +49,7 @@ fn serve(mut client: impl Read + Write, mut broker: TcpStream) -> Result<()> {
                 versions.encode(&mut response, version)?;
             }
             Ok(ApiKey::SaslHandshake) => {
-                SaslHandshakeResponse::default().encode(&mut response, version)?
+                SaslHandshakeResponse::default().encode(&mut response, version)?;
             }
             Ok(ApiKey::SaslAuthenticate) => {
                 is_authenticated = request.ends_with(format!("\0user\0{PASSWORD}").as_bytes());

@@ -118,10 +118,10 @@ fn parse(action: ClientAction, args: &Arguments) -> Result<ClientRule, String> {
     Ok(ClientRule { action, side, api, brokers: BTreeSet::new(), skip, limit })
 }
 
-fn step(rule: ClientRule) -> Result<Constructor, String> {
+fn step(mut rule: ClientRule) -> Result<Constructor, String> {
     constructor(move |step| {
-        let brokers = &step.nodes_at(0) | &step.nodes_at(1);
-        InterceptClients { id: step.id, rule: ClientRule { brokers, ..rule } }
+        rule.brokers = &step.nodes_at(0) | &step.nodes_at(1);
+        InterceptClients { id: step.id, rule }
     })
 }
 

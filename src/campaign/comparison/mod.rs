@@ -71,8 +71,8 @@ pub(crate) struct Row {
     pub(crate) too_few_samples: Vec<bool>,
 }
 
-/// Compares each column with the first, using `seed` for the permutation test.
-pub(crate) fn compare(columns: &[Column], seed: u64) -> Comparison {
+/// Compares each column with the first, using `shuffle_seed` for the permutation test.
+pub(crate) fn compare(columns: &[Column], shuffle_seed: u64) -> Comparison {
     let metrics = metrics(&columns.iter().flat_map(|column| &column.samples).collect::<Vec<_>>());
     let experiment = |column: &Column| -> Experiment {
         let samples = metrics.iter().map(|metric| Samples {
@@ -82,7 +82,7 @@ pub(crate) fn compare(columns: &[Column], seed: u64) -> Comparison {
         samples.collect()
     };
     let shifts =
-        permutation_test(&columns.iter().skip(1).map(experiment).collect::<Vec<_>>(), seed);
+        permutation_test(&columns.iter().skip(1).map(experiment).collect::<Vec<_>>(), shuffle_seed);
     let (mut behaviour, mut speed) = (Vec::new(), Vec::new());
     for (index, metric) in metrics.iter().enumerate() {
         let mut row_shifts = vec![Shift::NotSignificant];

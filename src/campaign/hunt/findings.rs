@@ -60,6 +60,7 @@ pub(crate) struct Findings {
     /// Safety findings and confirmed findings, by the anomalies and checks that occurred together.
     pub(crate) anomalies: BTreeMap<String, Group>,
     /// The same findings, by signature.
+    #[allow(clippy::struct_field_names, reason = "the field's name in hunt.json")]
     pub(crate) new_findings: NewFindings,
     pub(crate) known_issues: Vec<IssueStatus>,
     /// Findings that match a known issue, grouped like `anomalies`.

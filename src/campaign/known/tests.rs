@@ -20,7 +20,7 @@ fn kafka(version: &str) -> Release {
 
 /// Builds a run on Kafka 4.4.0 from (violation, signature) pairs, and applies `issues`.
 pub(crate) fn triaged(violations: &[(&str, Option<&str>)], issues: &str) -> RunRecord {
-    let mut run = record(&Vec::from_iter(violations.iter().map(|it| it.0)));
+    let mut run = record(&violations.iter().map(|it| it.0).collect::<Vec<_>>());
     run.assessment.findings.clear();
     for (violation, id) in violations {
         let mut finding = record(&[violation]).assessment.findings.remove(0);
@@ -92,7 +92,7 @@ fn ready_made_entries_accept_exactly_their_findings() {
     let mut new = NewFindings::default();
     let run = Sighting { system: "kafka", command: "", dir: Path::new("it's \"here\"") };
     new.add(&triaged(&violations, "").assessment.findings, run);
-    let titles = Vec::from_iter(new.0.iter().map(NewFinding::title));
+    let titles = new.0.iter().map(NewFinding::title).collect::<Vec<_>>();
     assert_eq!(titles, ["a.b on kafka x 1 [safety]", "stuck-hw (c.d) on kafka x 1 [liveness]"]);
     let file: String = new.0.into_iter().filter_map(|it| it.known_issue_entry).collect();
     assert_eq!(triaged(&violations, &file).outcome, Outcome::Known);

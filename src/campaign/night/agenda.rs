@@ -247,7 +247,7 @@ mod tests {
         let (cells, failed) = (suite(), vec![entry("highwater a", 5000, Outcome::Failed, 1)]);
         let seeds = "2/3".parse::<Shard>().unwrap().seeds(0);
         let mut agenda = Agenda::new(&cells, std::slice::from_ref(&failed), &failed, seeds);
-        let seeds = Vec::from_iter(next_runs(&mut agenda, &cells, 5).iter().map(|run| run.1));
+        let seeds = next_runs(&mut agenda, &cells, 5).iter().map(|run| run.1).collect::<Vec<_>>();
         assert_eq!(seeds, [4, 7, 10, 13, 16]);
     }
 

@@ -97,13 +97,13 @@ impl Cell {
 pub(crate) fn cells_of_shard(cells: &[Cell], shard: Shard) -> Vec<Cell> {
     let is_matrix = |index: &usize| cells[*index].kind == Kind::Test;
     // Deal cells of similar cost in turn. In suite order, the systems of scenarios alternate.
-    let mut order = Vec::from_iter(0..cells.len());
+    let mut order = (0..cells.len()).collect::<Vec<_>>();
     order.sort_by_key(|index| {
         let CellInfo { unsupported, system, .. } = &cells[*index].info;
         (unsupported.is_some(), !is_matrix(index), system)
     });
     let mut own =
-        Vec::from_iter(order.iter().copied().skip(shard.position()).step_by(shard.count()));
+        order.iter().copied().skip(shard.position()).step_by(shard.count()).collect::<Vec<_>>();
     if !own.iter().any(is_matrix) {
         own.extend(order.into_iter().filter(is_matrix).cycle().nth(shard.position()));
     }
@@ -122,7 +122,7 @@ mod tests {
         let cells = cells(suite, &[]).unwrap();
         for count in 1..9 {
             let all = format!("1/{count}").parse::<Shard>().unwrap().all();
-            let shards = Vec::from_iter(all.map(|shard| cells_of_shard(&cells, shard)));
+            let shards = all.map(|shard| cells_of_shard(&cells, shard)).collect::<Vec<_>>();
             assert!(shards.iter().all(|own| own.iter().any(|cell| cell.kind == Kind::Test)));
             for cell in &cells {
                 let owners = shards.iter().flatten().filter(|it| it.info == cell.info).count();

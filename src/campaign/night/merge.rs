@@ -198,7 +198,7 @@ mod tests {
             ["shard 1/2 finished (runs: 2, attempts: 2)", "shard 2/2 finished (runs: 1)"];
         assert_eq!(states(&fixture.merge()), expected);
         let history = Store::new(fixture.0.path(), "1/2".parse().ok()).history(None);
-        assert_eq!(Vec::from_iter(history.iter().map(Vec::len)), [3]);
+        assert_eq!(history.iter().map(Vec::len).collect::<Vec<_>>(), [3]);
     }
 
     #[test]
@@ -207,7 +207,7 @@ mod tests {
         fixture.attempt("1/1", &[Failed, Passed, Failed]);
         fixture.attempt("1/1", &[Passed]);
         let Merged { dir, entries, .. } = fixture.merge();
-        assert_eq!(Vec::from_iter(entries.iter().map(|it| it.outcome)), [Failed, Failed]);
+        assert_eq!(entries.iter().map(|it| it.outcome).collect::<Vec<_>>(), [Failed, Failed]);
         assert_eq!(fs::read(dir.join(&entries[0].run).join("output.log")).unwrap(), b"0");
     }
 

@@ -35,8 +35,8 @@ pub(super) fn compare_scenarios(args: &CompareArgs) -> Result<Exit, Failure> {
     let plans = args.systems.iter().map(|system| plans(args, system, seed, &scenarios));
     let plans = plans.collect::<Result<Vec<_>, _>>()?;
     let dir = directory(args)?;
-    let named = args.systems.iter().zip(directory_names(&args.systems)).zip(plans);
-    let sides: Vec<Side> = named
+    let systems = args.systems.iter().zip(directory_names(&args.systems)).zip(plans);
+    let sides: Vec<Side> = systems
         .map(|((name, own), plans)| Side { name: name.clone(), dir: dir.join(own), plans })
         .collect();
     let console = Console::begin(&args.test.output, None)
@@ -54,7 +54,7 @@ pub(super) fn compare_scenarios(args: &CompareArgs) -> Result<Exit, Failure> {
         Format::Json => super::stored::print_json(&report)?,
         Format::Human if args.markdown => console.print(&report.markdown())?,
         Format::Human => {
-            console.print(&format!("{}\ntimelines  {}", report.text(), near(&html).display()))?
+            console.print(&format!("{}\ntimelines  {}", report.text(), near(&html).display()))?;
         }
     }
     unavailable.filter(|_| report.exit() != Exit::Invalid).map_or(Ok(report.exit()), Err)

@@ -326,7 +326,10 @@ fn occurrences_beyond_the_limit_have_no_signature() {
     let verdict =
         Verdict { anomalies: [("stuck-hw".into(), anomaly)].into(), ..Verdict::default() };
     let found = signatures::of_verdict(&History::default(), &verdict);
-    assert_eq!(Vec::from_iter(found.iter().map(|it| it.signature.as_deref())), [Some("a.b"), None]);
+    assert_eq!(
+        found.iter().map(|it| it.signature.as_deref()).collect::<Vec<_>>(),
+        [Some("a.b"), None]
+    );
 }
 
 #[test]

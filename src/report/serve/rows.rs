@@ -308,7 +308,7 @@ mod tests {
             fs::write(night.join("night.json"), "{}").unwrap();
         }
         let rows = Rows::new(results.path().to_owned()).runs(&Filter::default()).unwrap();
-        assert_eq!(Vec::from_iter(rows.into_iter().map(|row| row.run)), runs[..3]);
+        assert_eq!(rows.into_iter().map(|row| row.run).collect::<Vec<_>>(), runs[..3]);
     }
 
     #[test]

@@ -52,9 +52,9 @@ fn every_placeholder_is_rendered_and_overrides_take_precedence() {
     let system = plan.system.definition().install(&plan).unwrap().configure(setup).unwrap();
     let (name, address) = (NodeName::new(2), [10, 0, 0, 12].into());
     let nodes = [NodeSpec { name, role: Role::Combined, address, dir: dir.path().join("n2") }];
-    let argv = system.launch(&nodes[0], &nodes).argv;
-    assert_eq!(argv[1..3], ["2", "10.0.0.12"]);
-    assert!(argv.iter().all(|value| !value.is_empty() && !value.contains("{{")), "{argv:?}");
+    let command = system.launch(&nodes[0], &nodes).argv;
+    assert_eq!(command[1..3], ["2", "10.0.0.12"]);
+    assert!(command.iter().all(|value| !value.is_empty() && !value.contains("{{")), "{command:?}");
     system.write_config(&nodes[0], &nodes).unwrap();
     let rendered = fs::read_to_string(nodes[0].config_dir().join("a.json")).unwrap();
     assert_eq!(rendered, "{x: {{id}}, y: n2}\n");

@@ -94,8 +94,8 @@ pub(super) struct AlignedStep {
 /// Returns one entry per step, and one for the verdict.
 pub(super) fn align(steps: &[Step], runs: [&Timeline; 2]) -> Vec<AlignedStep> {
     let roles = runs.map(|run| Roles::new(steps, run));
-    let mut aligner = Aligner { steps, runs, roles, common_leaders: BTreeMap::new() };
-    let mut aligned: Vec<_> = (0..steps.len()).map(|index| aligner.step(index)).collect();
+    let mut state = Aligner { steps, runs, roles, common_leaders: BTreeMap::new() };
+    let mut aligned: Vec<_> = (0..steps.len()).map(|index| state.step(index)).collect();
     trace_back(&mut aligned);
     aligned.push(AlignedStep {
         number: steps.len() + 1,
