@@ -63,6 +63,7 @@ pub use operations::{Operation, elect_preferred_leaders};
 #[doc(hidden)]
 pub use probe::compat::crate_root::*;
 pub use proc_stat::start_ticks;
+pub use programs::is_executable;
 pub use readiness::NotReady;
 pub use shortage::scan_log_for_exhaustion;
 pub use slow_image::serve_disk_image_if_requested;

@@ -122,6 +122,16 @@ impl Invoker<'_> {
         matches.then_some(()).ok_or(ActionError::Output)
     }
 
+    /// Returns false if `action` is a command whose program cannot be executed.
+    pub(super) fn can_start(&self, action: &Action) -> Result<bool, UnresolvedPlaceholder> {
+        match &action.call {
+            Call::Command { program, .. } => {
+                Ok(cluster::is_executable(&self.render(program)?, self.dir))
+            }
+            Call::Http { .. } => Ok(true),
+        }
+    }
+
     fn render(&self, template: &Template) -> Result<String, UnresolvedPlaceholder> {
         template.render(|name| self.injection.value(self.file, name))
     }

@@ -35,6 +35,8 @@ pub enum HookError {
     Journal(#[from] io::Error),
     #[error("`{action}` failed: {reason}")]
     Failed { action: &'static str, reason: String },
+    #[error("not injected, because the program of `{0}` is missing or not executable")]
+    MissingProgram(&'static str),
     #[error("`verify` still succeeds after `heal`")]
     StillActive,
     #[error("the `inject` command is still running as process {0}; wait for it or terminate it")]
@@ -102,6 +104,14 @@ impl Hooks {
     pub(super) async fn inject(&self, injection: &Injection) -> Result<Value, HookError> {
         let (hook, invoker) = self.prepare(injection)?;
         injection.resolve_all(&self.file)?;
+        let verify_heal = hook.verify_heal.as_ref().map(|action| ("verify-heal", action));
+        for (name, action) in
+            [("verify", &hook.verify), ("heal", &hook.heal)].into_iter().chain(verify_heal)
+        {
+            if !invoker.can_start(action)? {
+                return Err(HookError::MissingProgram(name));
+            }
+        }
         let number = self.journal().injecting(injection)?;
         let on_spawn = |pid| {
             if let Some(start_ticks) = start_ticks(pid)

@@ -86,6 +86,17 @@ async fn failed_injection_needs_heal_only_if_it_started() {
 }
 
 #[tokio::test]
+async fn fault_is_not_injected_if_its_heal_program_cannot_run() {
+    for program in ["no-such-program", "./faults.jsonl"] {
+        let dir = TempDir::new().unwrap();
+        let hooks = hooks(&dir, &json!({ "heal": { "command": [program] } }));
+        let result = hooks.inject(&pause("a:1")).await;
+        assert!(matches!(result, Err(HookError::MissingProgram("heal"))), "{result:?}");
+        assert!(hooks.unhealed().is_empty() && !dir.path().join("paused-2").exists());
+    }
+}
+
+#[tokio::test]
 async fn heal_counts_only_if_verified() {
     let (yes, no) = (json!({ "command": ["true"] }), json!({ "command": ["false"] }));
     let echo = |output| json!({ "command": ["cat"], "stdin": "up ${id}\n", "output": output });
