@@ -69,6 +69,11 @@ pub(crate) fn prepare(client: &ClientChoice) -> Result<Option<Command>, Failure>
             let (program, arguments) = words.split_first().ok_or_else(|| {
                 Failure::bad_data("the plan has no command for its client driver")
             })?;
+            if !cluster::is_executable(program, Path::new(".")) {
+                return Err(Failure::unavailable(format!(
+                    "--client: the program `{program}` is missing or not executable"
+                )));
+            }
             let mut command = Command::new(program);
             command.args(arguments);
             Ok(Some(command))

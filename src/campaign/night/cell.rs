@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::campaign::{Release, Shard, Timeout, command_line};
 use crate::plan::ClusterPlan;
+use crate::plan::client::ClientChoice;
 use crate::plan::system::{BackendKind, SystemKind};
 use crate::systems::SystemFlag;
 
@@ -53,6 +54,7 @@ pub(crate) struct Cell {
     pub(super) timeout: Option<Timeout>,
     /// The cluster, with the prerequisites that every run of the cell has.
     pub(super) cluster: ClusterPlan,
+    pub(super) client: ClientChoice,
     /// Command-line arguments, without the seed.
     pub(super) words: Vec<String>,
 }
@@ -86,7 +88,10 @@ impl Cell {
             Prerequisite::Root => {
                 node_needs.contains(&Needs::Disks) || node_needs.contains(&Needs::SlowDisks)
             }
-            Prerequisite::Java => !in_docker && system.accepts(SystemFlag::KafkaHome),
+            Prerequisite::Java => {
+                matches!(self.client, ClientChoice::Java(_))
+                    || (!in_docker && system.accepts(SystemFlag::KafkaHome))
+            }
             Prerequisite::Docker => in_docker,
         }
     }

@@ -6,7 +6,7 @@ use super::cell::{Cell, Kind};
 use crate::plan::system::BackendKind;
 use crate::plan::{ClusterPlan, preflight};
 use crate::process::exit::{Exit, Failure};
-use crate::run::prepare;
+use crate::run::{client_driver, prepare};
 
 /// Returns the missing prerequisite and its remedy, by cell index. Downloads the systems that are
 /// not cached, and blocks the thread.
@@ -24,9 +24,9 @@ pub(crate) fn blocked_cells(cells: &[Cell]) -> Result<BTreeMap<usize, String>, F
     let mut blocked = BTreeMap::new();
     for (index, cell) in cells.iter().enumerate().filter(|it| it.1.info.unsupported.is_none()) {
         let ClusterPlan { backend, kafka_home, node_needs, .. } = &cell.cluster;
-        let key = (&cell.info.system, backend, kafka_home, node_needs);
+        let key = (&cell.info.system, backend, kafka_home, node_needs, &cell.client);
         let position = checked.iter().position(|(other, _)| *other == key).unwrap_or_else(|| {
-            checked.push((key, check(&cell.cluster)));
+            checked.push((key, check(cell)));
             checked.len() - 1
         });
         let Err(Failure { exit, message }) = &checked[position].1 else { continue };
@@ -38,9 +38,23 @@ pub(crate) fn blocked_cells(cells: &[Cell]) -> Result<BTreeMap<usize, String>, F
     Ok(blocked)
 }
 
-fn check(cluster: &ClusterPlan) -> Result<(), Failure> {
+fn check(Cell { cluster, client, .. }: &Cell) -> Result<(), Failure> {
+    client_driver::prepare(client)?;
     if cluster.backend == BackendKind::Docker {
         preflight::docker()?;
     }
     prepare(cluster).map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::suite::cells;
+    use super::*;
+
+    #[test]
+    fn missing_client_driver_blocks_its_cell() {
+        let cells =
+            cells("systems = ['highwater']\nflags = '--client exec:./absent'", &[]).unwrap();
+        assert!(blocked_cells(&cells).unwrap()[&0].contains("`./absent` is missing"));
+    }
 }

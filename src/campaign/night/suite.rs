@@ -201,7 +201,8 @@ fn matrix_cells(file: &File, overrides: &[String]) -> Result<Vec<Labelled>, Fail
             let plan = plan(&name, &words)?;
             let (timeout, cluster) = (Some(Timeout::of_plan(&plan)), plan.cluster);
             let info = info(name, system, &cluster);
-            let cell = Cell { info, kind: Kind::Test, timeout, cluster, words };
+            let cell =
+                Cell { info, kind: Kind::Test, timeout, cluster, client: plan.client, words };
             cells.push(Labelled { cell, labels });
         }
     }
@@ -290,7 +291,7 @@ fn scenario_cell(
     }
     let mut words = ["scenario", "run", name, "--system", system].map(str::to_owned).to_vec();
     words.extend((!client.is_built_in()).then(|| format!("--client={client}")));
-    Ok(Cell { info, kind: Kind::Scenario, timeout: None, cluster, words })
+    Ok(Cell { info, kind: Kind::Scenario, timeout: None, cluster, client: client.clone(), words })
 }
 
 fn bug_cell(bug: &str) -> Result<Labelled, Failure> {
@@ -300,7 +301,14 @@ fn bug_cell(bug: &str) -> Result<Labelled, Failure> {
     let cluster = ClusterPlan::default();
     let info = info(format!("bug {bug}"), cluster.system.name(), &cluster);
     let words = ["prove", "--bugs", bug].map(str::to_owned).to_vec();
-    let cell = Cell { info, kind: Kind::Bug, timeout: None, cluster, words };
+    let cell = Cell {
+        info,
+        kind: Kind::Bug,
+        timeout: None,
+        cluster,
+        client: ClientChoice::default(),
+        words,
+    };
     Ok(Labelled { cell, labels: [bug, "all"].map(|name| (Axis::Bug, name.to_owned())).to_vec() })
 }
 
