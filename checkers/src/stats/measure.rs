@@ -115,8 +115,8 @@ fn timed_out_sends(sends: &FunctionStats) -> Option<String> {
     let (timed_out, all) = (codes.map(|(_, count)| count).sum::<u64>(), sends.invoked);
     (timed_out as f64 > all as f64 * MAX_FRACTION).then(|| {
         format!(
-            "{timed_out} of {all} sends timed out without any fault: the cluster, host or \
-             producers cannot sustain --rate"
+            "{timed_out} of {all} sends timed out although no fault was injected: the cluster was \
+             unavailable, or it or this host cannot sustain --rate"
         )
     })
 }
