@@ -11,7 +11,9 @@ use crate::evidence::TestDir;
 pub(crate) fn correct_broker_has_no_findings() {
     let results = TestDir::new();
     let place = results.path().to_string_lossy();
-    let flags = ["--budget", "30s", "--jobs", "2", "--seed", "1", "--time-limit", "4s"];
+    // Without a warm-up, a producer may get its producer ID only after the last fault of such a
+    // short run, which makes the verdict unknown.
+    let flags = ["--budget=30s", "--jobs=2", "--seed=1", "--time-limit=4s", "--warm-up=2s"];
     let hunt = [&["hunt", "--results", &place, "--format", "json"], &flags[..]].concat();
     let hunted = highwater(&hunt);
     assert_eq!(hunted.status.code(), Some(0), "{}", output_text(&hunted));
