@@ -98,7 +98,7 @@ pub(crate) fn second_signal_aborts() {
         Running::start("highwater", &results, &["--time-limit", "60s", "--nemesis", "none"]);
     run.await_log("ready after");
     run.signal(SIGINT);
-    run.await_log("interrupted: healing");
+    run.await_log("interrupted: finishing");
     run.signal(SIGINT);
     let (code, text) = run.wait();
     assert_eq!(code, Some(2), "{text}");
