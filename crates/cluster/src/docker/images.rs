@@ -85,8 +85,8 @@ pub async fn ensure_image(
             },
             Err(error) => (
                 format!("Docker has no image {reference} and cannot pull it: {error}"),
-                "Check the name, or build or load the image. For Kafka, you can also omit \
-                 --kafka-image and run `highwater image build`."
+                "Check the name, build the image, or load it with `docker load`. For Kafka, you \
+                 can also omit --kafka-image and run `highwater image build`."
                     .into(),
             ),
         },
