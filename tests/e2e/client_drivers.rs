@@ -50,6 +50,8 @@ fn java_is_valid() {
     let results = TestDir::new();
     let flags = [
         "--client=java",
+        // A cold JVM needs several seconds for its first acknowledgement.
+        "--warm-up=12s",
         "--time-limit=6s",
         "--nemesis-script=3s kill n1 as f; 4s heal f",
         // librdkafka, which does the closing writes, would reject this config.
