@@ -62,6 +62,8 @@ fn retention_is_not_a_loss() {
         "--time-limit=4s",
         "--nemesis=none",
         "--partitions=1",
+        // The values alone must exceed the retention: a busy host sends fewer batch headers.
+        "--value-bytes=100",
         "--topic-config=retention.bytes=20000",
         "--topic-config=segment.bytes=5000",
         "--system-config=log.retention.check.interval.ms=200",
