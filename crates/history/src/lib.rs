@@ -35,6 +35,7 @@ mod shortage;
 mod slo;
 pub mod source;
 mod system;
+mod transactions;
 pub mod wait;
 
 pub use admin::{
@@ -71,3 +72,8 @@ pub use shortage::{BUSY, BusyValue, Resource, SHORTAGE, ShortageValue};
 pub use slo::{Measured, SLO, SloLimit};
 pub use source::{SOURCE, SourceValue};
 pub use system::{Capability, LogMeaning, LogPattern, SYSTEM, SystemValue};
+pub use transactions::{
+    Derived, ISOLATION, IsolationLevel, IsolationValue, LSO, LSO_WAIT, LsoValue, LsoWaitValue,
+    TXN_END, TXN_INIT, TXN_LOG, TXN_OFFSETS, TXN_WORKLOAD, Transactions, TxnBatch, TxnBatchKind,
+    TxnEnd, TxnEndValue, TxnInitValue, TxnLogValue, TxnOffsetsValue, TxnWorkloadValue,
+};

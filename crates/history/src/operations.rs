@@ -31,6 +31,7 @@ use crate::shortage::{BusyValue, ShortageValue};
 use crate::slo::SloLimit;
 use crate::source::Provenance;
 use crate::system::SystemValue;
+use crate::transactions::Transactions;
 use crate::wait::{StarvedValue, WaitValue};
 
 /// The id of an operation. Ids follow completion order. Operations that never completed come last,
@@ -304,6 +305,7 @@ pub struct History {
     pub closing: Vec<At<ClosingValue>>,
     /// The offsets that leaders reported around the final reads.
     pub log_bounds: Vec<At<LogBoundsValue>>,
+    pub transactions: Transactions,
     /// Error counts by `f` and error code.
     pub errors: BTreeMap<(NameId, String), u64>,
     /// The files, lines and record ids of an imported history.

@@ -29,6 +29,8 @@ pub enum Capability {
     ShutdownWithoutController,
     /// The consumer group protocol of KIP-848.
     ConsumerGroupProtocol,
+    /// Transactional producers and `read_committed` consumers (KIP-98).
+    Transactions,
     /// A capability recorded by a later release.
     #[serde(other)]
     Unknown,

@@ -7,11 +7,16 @@ use super::observed;
 use super::processes::{Invocation, InvokedOp, Phase, Processes, State};
 use super::records::Records;
 use super::samples::Sample;
+use crate::commits::At;
 use crate::error::ReadError;
-use crate::event::{Kind, Process};
+use crate::event::{Kind, Pair, Process};
 use crate::names::NameId;
 use crate::operations::{
     Change, History, KeyLog, NEVER, Note, OpId, Operation, Outcome, Sent, Setup,
+};
+use crate::transactions::{
+    ISOLATION, IsolationLevel, IsolationValue, TXN_END, TXN_OFFSETS, TxnEnd, TxnEndValue,
+    TxnOffsetsValue,
 };
 
 type Checked = Result<(), LineError>;
@@ -23,6 +28,10 @@ pub(super) struct Assembly {
     processes: Processes,
     /// Indexed by partition name id.
     records: Vec<Records>,
+    /// Like `records`, for the polls of `read_uncommitted` consumers.
+    uncommitted_records: Vec<Records>,
+    /// The id of the function name `txn`.
+    txn: Option<NameId>,
     /// The number of lines in all previous chunks.
     lines: u64,
     time_went_back: bool,
@@ -72,6 +81,7 @@ impl Assembly {
             names: chunk.name_table.iter().map(|n| names.intern(n)).collect(),
             functions: (chunk.function_table.iter()).map(|name| functions.intern(name)).collect(),
         };
+        self.txn = functions.find("txn");
         history.logs.resize_with(names.len(), KeyLog::default);
         self.records.resize_with(names.len(), Records::default);
         for event in &chunk.events {
@@ -92,12 +102,13 @@ impl Assembly {
 
     /// Returns the history. Invocations without a completion become [`Outcome::Open`].
     pub(super) fn finish(mut self) -> History {
-        for (process, invocation) in self.processes.take_open() {
+        for (process, mut invocation) in self.processes.take_open() {
             let op =
                 self.push_operation(process, &invocation, Outcome::Open, NEVER, invocation.time_ns);
             for invoked in &invocation.ops {
                 self.push_invoked(op, *invoked);
             }
+            self.push_txn_events(op, &mut invocation);
         }
         self.history.processes = self.processes.into_numbers();
         self.history
@@ -123,7 +134,7 @@ impl Assembly {
         self.watch_clock(event);
         match event.process {
             Process::Client(number) => self.client_event(event, number, index, part),
-            Process::Nemesis | Process::Observer => self.note(event, part),
+            Process::Nemesis | Process::Observer => self.note(event, index, part),
         }
     }
 
@@ -140,7 +151,10 @@ impl Assembly {
         }
     }
 
-    fn note(&mut self, event: &RawEvent, part: &Part<'_>) -> Checked {
+    fn note(&mut self, event: &RawEvent, index: u32, part: &Part<'_>) -> Checked {
+        if let RawValue::TxnEnd(position) = event.value {
+            return self.end_txn(part.chunk.txn_ends[position as usize], index, event.time_ns);
+        }
         let function = part.chunk.function_table.get(event.function);
         let value = json(event, part);
         if event.process == Process::Observer {
@@ -150,7 +164,23 @@ impl Assembly {
             {
                 return observed::take_sample(&mut self.history, at, sample);
             }
-            return observed::take(&mut self.history, function, at, value);
+            return match function {
+                TXN_END => self.end_txn(observed::read(value, "a commit or abort")?, index, at.1),
+                TXN_OFFSETS => {
+                    let value: TxnOffsetsValue = observed::read(value, "transactional offsets")?;
+                    let offsets = &mut self.open_txn(value.process)?.txn_offsets;
+                    offsets.push(At { index: at.0, time_ns: at.1, value });
+                    Ok(())
+                }
+                ISOLATION => {
+                    let value: IsolationValue = observed::read(value, "an isolation level")?;
+                    if value.level == IsolationLevel::ReadUncommitted {
+                        self.processes.set_reads_uncommitted(value.process);
+                    }
+                    Ok(())
+                }
+                _ => observed::take(&mut self.history, function, at, value),
+            };
         }
         self.history.nemesis.push(Note {
             index: event.index,
@@ -159,6 +189,30 @@ impl Assembly {
             value: value.clone(),
         });
         Ok(())
+    }
+
+    fn open_txn(&mut self, process: u64) -> Result<&mut Invocation, LineError> {
+        let open = self.processes.in_flight(process).filter(|op| Some(op.function) == self.txn);
+        open.ok_or_else(|| {
+            LineError::new(format!("a `txn` operation of process {process} in flight"), "none")
+        })
+    }
+
+    fn end_txn(&mut self, value: TxnEndValue, index: u32, time_ns: u64) -> Checked {
+        let TxnEndValue { process, producer, commit } = value;
+        let end = &mut self.open_txn(process)?.txn_end;
+        if end.is_none_or(|earlier| commit && !earlier.commit) {
+            *end = Some(TxnEnd { op: NEVER, index, time_ns, producer, commit });
+        }
+        Ok(())
+    }
+
+    fn push_txn_events(&mut self, op: OpId, invocation: &mut Invocation) {
+        let transactions = &mut self.history.transactions;
+        if let Some(end) = invocation.txn_end.take() {
+            column::push(&mut transactions.ends, TxnEnd { op, ..end });
+        }
+        transactions.offsets.extend(invocation.txn_offsets.drain(..).map(|event| (op, event)));
     }
 
     fn client_event(
@@ -191,8 +245,8 @@ impl Assembly {
         state.phase = if event.kind == Kind::Info { Phase::Retired } else { Phase::Idle };
         state.ended = index;
         // Take the invocation and put it back, so that each process reuses one allocation.
-        let invocation = std::mem::take(&mut state.invocation);
-        let result = self.complete(event, process, &invocation, index, part);
+        let mut invocation = std::mem::take(&mut state.invocation);
+        let result = self.complete(event, process, &mut invocation, index, part);
         self.processes.state(process).invocation = invocation;
         result
     }
@@ -201,7 +255,7 @@ impl Assembly {
         &mut self,
         event: &RawEvent,
         process: u32,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         index: u32,
         part: &Part<'_>,
     ) -> Checked {
@@ -210,9 +264,17 @@ impl Assembly {
             Kind::Fail => Outcome::Fail,
             Kind::Info | Kind::Invoke => Outcome::Info,
         };
+        let is_txn = Some(invocation.function) == self.txn;
+        // An interactive transaction does not know its sends when it begins.
+        if is_txn && invocation.ops.is_empty() {
+            list_ops(invocation, event, part);
+        }
         let op = self.push_operation(process, invocation, outcome, index, event.time_ns);
+        if is_txn {
+            self.push_txn_events(op, invocation);
+        }
         if let RawValue::Ops(span) = event.value {
-            self.push_ops(op, invocation, &part.chunk.ops[span.range()], part)?;
+            self.push_ops(op, process, invocation, &part.chunk.ops[span.range()], part)?;
         } else {
             for invoked in &invocation.ops {
                 self.push_invoked(op, *invoked);
@@ -268,6 +330,7 @@ impl Assembly {
     fn push_ops(
         &mut self,
         op: OpId,
+        process: u32,
         invocation: &Invocation,
         ops: &[RawOp],
         part: &Part<'_>,
@@ -290,7 +353,11 @@ impl Assembly {
                 RawOp::Batch { key, pairs } => {
                     let key = part.name(key) as usize;
                     let pairs = &part.chunk.pairs[pairs.range()];
-                    self.records[key].add(&mut self.history.logs[key], op, pairs);
+                    if self.processes.state(process).reads_uncommitted {
+                        self.push_uncommitted(op, key, pairs);
+                    } else {
+                        self.records[key].add(&mut self.history.logs[key], op, pairs);
+                    }
                 }
             }
         }
@@ -298,6 +365,13 @@ impl Assembly {
             None => Ok(()),
             missing => Err(self.mismatch(missing, "no further send or poll".to_owned())),
         }
+    }
+
+    fn push_uncommitted(&mut self, op: OpId, key: usize, pairs: &[Pair]) {
+        let logs = &mut self.history.transactions.uncommitted_polls;
+        logs.resize_with(self.records.len(), KeyLog::default);
+        self.uncommitted_records.resize_with(self.records.len(), Records::default);
+        self.uncommitted_records[key].add(&mut logs[key], op, pairs);
     }
 
     fn push_sent(
@@ -392,6 +466,11 @@ fn begin(
     invocation.time_ns = event.time_ns;
     invocation.wanted_ns = event.scheduled_ns.unwrap_or(event.time_ns);
     invocation.ops.clear();
+    list_ops(invocation, event, part);
+}
+
+/// Appends the sends and polls of `event` to `invocation`.
+fn list_ops(invocation: &mut Invocation, event: &RawEvent, part: &Part<'_>) {
     if let RawValue::Ops(span) = event.value {
         let ops = part.chunk.ops[span.range()].iter();
         invocation.ops.extend(ops.filter_map(|op| match *op {

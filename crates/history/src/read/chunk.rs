@@ -9,6 +9,7 @@ use super::samples::Sample;
 use crate::event::{Event, Function, Kind, MicroOp, Pair, Process, Value};
 use crate::names::{NameId, Names};
 use crate::operations::Sent;
+use crate::transactions::TxnEndValue;
 
 /// An index range in a column.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -40,6 +41,8 @@ pub(crate) enum RawValue {
     Json(u32),
     /// The next element of `samples`.
     Sample,
+    /// An index into `txn_ends`.
+    TxnEnd(u32),
 }
 
 /// One read or write; a poll is followed by its batches.
@@ -79,6 +82,7 @@ pub(crate) struct Chunk {
     pub(crate) names: Vec<NameId>,
     pub(crate) jsons: Vec<serde_json::Value>,
     pub(crate) samples: Vec<Sample>,
+    pub(crate) txn_ends: Vec<TxnEndValue>,
     /// Partition and topic names.
     pub(crate) name_table: Names,
     /// Values of `f`.

@@ -10,6 +10,7 @@ use super::scanner::Scanner;
 use crate::event::{Kind, Process};
 use crate::names::NameId;
 use crate::operations::Sent;
+use crate::transactions::{TXN_END, TxnEndValue};
 
 /// Parses one line, given without its newline.
 pub(crate) fn parse(line: &[u8], chunk: &mut Chunk) -> Option<RawEvent> {
@@ -40,6 +41,11 @@ pub(crate) fn parse(line: &[u8], chunk: &mut Chunk) -> Option<RawEvent> {
         once(&mut fields.function, Known::Send)?;
         once(&mut fields.value, scanner.ops(fields.kind?, Known::Send, chunk)?)?;
     }
+    if scanner.skip(br#","f":"txn","value":"#) {
+        fields.process?;
+        once(&mut fields.function, Known::Txn)?;
+        once(&mut fields.value, scanner.ops(fields.kind?, Known::Txn, chunk)?)?;
+    }
     if scanner.skip(br#","scheduled":"#) {
         once(&mut fields.scheduled_ns, scanner.unsigned()?)?;
     }
@@ -52,7 +58,8 @@ pub(crate) fn parse(line: &[u8], chunk: &mut Chunk) -> Option<RawEvent> {
     }
 }
 
-/// Parses the rest of an observer event, starting at the value of `f`, if it is a [`Sample`].
+/// Parses the rest of an observer event, starting at the value of `f`, if it is a [`Sample`] or
+/// a `txn-end`.
 fn sample(
     index: u64,
     time_ns: u64,
@@ -61,7 +68,13 @@ fn sample(
 ) -> Option<RawEvent> {
     let function = str::from_utf8(scanner.string()?).ok()?;
     let value = scanner.rest.strip_prefix(br#","value":"#)?.strip_suffix(b"}")?;
-    chunk.samples.push(Sample::parse(function, str::from_utf8(value).ok()?)?);
+    let value = if function == TXN_END {
+        chunk.txn_ends.push(txn_end(value)?);
+        RawValue::TxnEnd(u32::try_from(chunk.txn_ends.len() - 1).ok()?)
+    } else {
+        chunk.samples.push(Sample::parse(function, str::from_utf8(value).ok()?)?);
+        RawValue::Sample
+    };
     Some(RawEvent {
         index,
         time_ns,
@@ -72,9 +85,28 @@ fn sample(
         kind: Kind::Info,
         seek_to_beginning: false,
         error: None,
-        value: RawValue::Sample,
+        value,
         rebalanced: Span::default(),
     })
+}
+
+/// Parses the value of a `txn-end` event, of which there is one per transaction.
+fn txn_end(value: &[u8]) -> Option<TxnEndValue> {
+    let mut scanner = Scanner { rest: value };
+    let (mut process, mut producer, mut commit) = (None, None, None);
+    for separator in *b"{,," {
+        scanner.expect(separator)?;
+        let name = scanner.string()?;
+        scanner.expect(b':')?;
+        match name {
+            b"process" => process = Some(scanner.unsigned()?),
+            b"producer" => producer = Some(scanner.unsigned()?),
+            b"commit" => commit = Some(scanner.boolean()?),
+            _ => return None,
+        }
+    }
+    (scanner.rest == b"}").then_some(())?;
+    Some(TxnEndValue { process: process?, producer: producer?, commit: commit? })
 }
 
 /// The fields parsed so far. Each may occur only once.

@@ -29,6 +29,9 @@ use crate::shortage::{BUSY, SHORTAGE};
 use crate::slo::SLO;
 use crate::source::{SOURCE, SOURCE_IDS, SOURCE_INFO, SOURCE_LINES, SourceValue};
 use crate::system::SYSTEM;
+use crate::transactions::{
+    ISOLATION, LSO, LSO_WAIT, TXN_END, TXN_INIT, TXN_LOG, TXN_OFFSETS, TXN_WORKLOAD,
+};
 use crate::wait::{STARVED, WAIT};
 
 /// The known observer event names. Other observer events are discarded.
@@ -74,6 +77,14 @@ const KNOWN_EVENTS: &[&str] = &[
     CONFORMANCE,
     DELETED,
     ISR_CHANGE,
+    TXN_WORKLOAD,
+    TXN_INIT,
+    TXN_END,
+    TXN_OFFSETS,
+    TXN_LOG,
+    ISOLATION,
+    LSO,
+    LSO_WAIT,
 ];
 
 const CUSTOM_PREFIX: &str = "custom.";
@@ -119,6 +130,7 @@ pub(super) fn take(
         KEYED_RECORDS => history.keyed_records.push(read(value, "record keys")?),
         PLAN => history.plan = Some(read(value, "a plan")?),
         RETENTION => history.retention.push(read(value, "a retention change")?),
+        TXN_WORKLOAD => history.transactions.workloads.push(read(value, "a workload")?),
         SLO => history.slos.push(read(value, "an SLO")?),
         DELETED => {
             let value: DeletedValue = read(value, "a topic deletion")?;
@@ -211,6 +223,10 @@ fn push_unchanged(
         ANSWER => push(&mut history.answers, at, value, "a response mismatch"),
         CONFORMANCE => push(&mut history.conformance, at, value, "a conformance attempt"),
         PROMISE => push(&mut history.promises, at, value, "durability configs"),
+        TXN_INIT => push(&mut history.transactions.inits, at, value, "an initialized producer"),
+        TXN_LOG => push(&mut history.transactions.logs, at, value, "transactional batches"),
+        LSO => push(&mut history.transactions.lso_samples, at, value, "an LSO sample"),
+        LSO_WAIT => push(&mut history.transactions.lso_waits, at, value, "a wait for the LSO"),
         _ => Ok(()),
     }
 }
@@ -252,6 +268,6 @@ fn probe(names: &mut Names, (index, answered_ns): (u64, u64), seen: ProbeValue) 
     }
 }
 
-fn read<T: DeserializeOwned>(value: &Json, what: &str) -> Result<T, LineError> {
+pub(super) fn read<T: DeserializeOwned>(value: &Json, what: &str) -> Result<T, LineError> {
     T::deserialize(value).map_err(|error| LineError::new(what, error.to_string()))
 }

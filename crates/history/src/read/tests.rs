@@ -126,7 +126,7 @@ fn describe(chunk: &Chunk) -> Vec<String> {
     };
     let events = chunk.events.iter().map(|event| {
         let value: Vec<String> = match event.value {
-            RawValue::Nothing | RawValue::Sample => Vec::new(),
+            RawValue::Nothing | RawValue::Sample | RawValue::TxnEnd(_) => Vec::new(),
             RawValue::Ops(span) => chunk.ops[span.range()].iter().map(op).collect(),
             RawValue::Names(span) => chunk.names[span.range()].iter().map(name).collect(),
             RawValue::Json(place) => vec![chunk.jsons[place as usize].to_string()],
@@ -415,4 +415,43 @@ fn compressed_history_is_read_and_warns_if_truncated() {
     let cut = History::read(cut).unwrap();
     assert!(cut.warnings.iter().any(|warning| warning.contains("is truncated")), "{cut:?}");
     assert_eq!(History::read(&b""[..]).unwrap().events, 0);
+}
+
+const TRANSACTION: [&str; 8] = [
+    r#"{"index":0,"time":0,"process":"observer","type":"info","f":"isolation","value":{"level":"read_uncommitted","process":4}}"#,
+    r#"{"index":1,"time":1,"process":3,"type":"invoke","f":"txn","value":[]}"#,
+    r#"{"index":2,"time":2,"process":"observer","type":"info","f":"txn-offsets","value":{"process":3,"group":"g","offsets":{"in-0":5}}}"#,
+    r#"{"index":3,"time":3,"process":"observer","type":"info","f":"txn-end","value":{"commit":true,"process":3,"producer":9}}"#,
+    r#"{"index":4,"time":4,"process":"observer","type":"info","f":"txn-end","value":{"commit":false,"process":3,"producer":9}}"#,
+    r#"{"index":5,"time":5,"process":3,"type":"info","f":"txn","value":[["send","k-0",[7,1]],["send","k-0",[null,2]]]}"#,
+    r#"{"index":6,"time":6,"process":4,"type":"invoke","f":"poll","value":[["poll"]]}"#,
+    r#"{"index":7,"time":7,"process":4,"type":"ok","f":"poll","value":[["poll",{"k-0":[[7,1]]}]]}"#,
+];
+
+#[test]
+fn interactive_transaction_has_sends_of_its_completion_and_its_commit_request() {
+    let text = TRANSACTION.join("\n");
+    let history = History::read(text.as_bytes()).unwrap();
+    assert_eq!((history.op(0).sends, history.logs[0].sends[0].offset()), (2, Some(7)));
+    let end = history.transactions.end(0).unwrap();
+    assert_eq!((end.index, end.producer, end.commit), (3, 9, true));
+    assert_eq!(history.transactions.offsets[0].0, 0);
+    assert!(fast_path(TRANSACTION[3].as_bytes()).is_some());
+    let slow = text.replace(r#""producer":9"#, r#""producer":9,"unknown":0"#);
+    assert_eq!(History::read(slow.as_bytes()).unwrap(), history);
+}
+
+#[test]
+fn read_uncommitted_polls_are_stored_separately() {
+    let history = History::read(TRANSACTION.join("\n").as_bytes()).unwrap();
+    assert!(history.logs[0].records.is_empty());
+    assert_eq!(history.transactions.uncommitted_polls[0].records, [(7, 1)]);
+    assert_eq!(history.processes, [3, 4]);
+}
+
+#[test]
+fn commit_request_outside_transaction_is_rejected() {
+    let end = TRANSACTION[3].replace(r#""index":3"#, r#""index":1"#);
+    let (line, expected, _) = parse_error(&[INVOKE, &end]);
+    assert_eq!((line, expected.as_str()), (2, "a `txn` operation of process 3 in flight"));
 }
