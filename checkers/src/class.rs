@@ -31,6 +31,7 @@ impl Class {
     pub fn of(anomaly: &str) -> Self {
         match anomaly {
             "contradictory-reassignment"
+            | "hanging-txn"
             | "leaderless"
             | "node-crash"
             | "sequence-refused"

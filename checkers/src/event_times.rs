@@ -35,6 +35,9 @@ pub fn times_of(history: &History, indices: impl IntoIterator<Item = u64>) -> BT
     history.probes.iter().for_each(|probe| visit(probe.index, probe.answered_ns));
     history.fetches.iter().for_each(|fetched| visit(fetched.index, fetched.answered_ns));
     history.nemesis.iter().chain(&history.custom).for_each(|note| visit(note.index, note.time_ns));
+    let transactions = &history.transactions;
+    transactions.ends.iter().for_each(|end| visit(end.index.into(), end.time_ns));
+    transactions.offsets.iter().for_each(|(_, event)| visit(event.index, event.time_ns));
     let others = at(&history.recovery)
         .chain(at(&history.waits))
         .chain(at(&history.broker_events))
@@ -52,6 +55,9 @@ pub fn times_of(history: &History, indices: impl IntoIterator<Item = u64>) -> BT
         .chain(at(&history.topics))
         .chain(at(&history.reassignments))
         .chain(at(&history.users))
+        .chain(at(&transactions.inits))
+        .chain(at(&transactions.lso_samples))
+        .chain(at(&transactions.lso_waits))
         .chain(at(&history.answers));
     others.for_each(|(index, time_ns)| visit(index, time_ns));
     times

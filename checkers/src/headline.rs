@@ -65,6 +65,11 @@ impl Verdict {
         } else if ledger.unverified > 0 {
             let writes = counted(ledger.acknowledged, "acknowledged write");
             format!("{} of {writes} could not be verified", ledger.unverified)
+        } else if is_unknown(crate::checks::TXN_OUTCOMES) {
+            match ledger.transactions.map_or(0, |transactions| transactions.unverified) {
+                0 => "too few transactions committed".to_owned(),
+                count => format!("{} could not be verified", counted(count, "transaction")),
+            }
         } else if is_unknown(crate::checks::EXPOSURE) {
             "nothing was tested (no write was exposed to a fault)".to_owned()
         } else {

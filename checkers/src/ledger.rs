@@ -35,6 +35,27 @@ pub struct Ledger {
     /// Counts of lost records, keyed by the config that permits their loss, such as `acks=1`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub expected_losses: BTreeMap<String, u64>,
+    /// Absent unless Highwater's own clients ran transactions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub transactions: Option<TransactionLedger>,
+}
+
+/// Counts of transactions by outcome, without those that sent no record.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct TransactionLedger {
+    /// The commit succeeded, so the transaction's records count as acknowledged.
+    pub committed: u64,
+    /// No commit was requested, and the final reads skipped every record.
+    pub aborted: u64,
+    /// No commit was requested, but a `read_committed` consumer received a record.
+    pub aborted_but_read: u64,
+    /// The commit returned an error, and a `read_committed` consumer received a record.
+    pub indeterminate_committed: u64,
+    /// The commit returned an error, and the final reads skipped every record.
+    pub indeterminate_aborted: u64,
+    /// No commit succeeded, and the final reads did not reach every record.
+    pub unverified: u64,
 }
 
 impl Ledger {
@@ -56,6 +77,8 @@ impl Ledger {
         self.unverified += other.unverified;
         self.exposed_to_faults += other.exposed_to_faults;
         self.exposed_unacknowledged += other.exposed_unacknowledged;
+        // Only one checker counts transactions.
+        self.transactions = self.transactions.or(other.transactions);
         for (config, count) in other.expected_losses {
             *self.expected_losses.entry(config).or_default() += count;
         }

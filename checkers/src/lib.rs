@@ -43,7 +43,7 @@ pub use class::Class;
 pub use custom::{CustomChecker, CustomFindings};
 pub use event_times::times_of;
 pub use exhaustive::{MAX_OCCURRENCES, judge_exhaustively};
-pub use ledger::Ledger;
+pub use ledger::{Ledger, TransactionLedger};
 pub use lost_records::{LostRecord, lost_records};
 pub use stats::{
     Availability, FaultWindow, FunctionStats, GapTracker, KeyStats, Latency, Outcomes, RealtimeLag,

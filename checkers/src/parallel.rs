@@ -34,6 +34,18 @@ pub(crate) fn map_parallel<'a, T: Sync, R: Send>(
     }
 }
 
+/// Like [`map_parallel`], but consumes the items.
+pub(crate) fn into_map_parallel<T: Send, R: Send>(
+    items: Vec<T>,
+    work: impl Fn(T) -> R + Sync,
+) -> Vec<R> {
+    if is_on_pool() {
+        items.into_par_iter().with_max_len(1).map(&work).collect()
+    } else {
+        items.into_iter().map(work).collect()
+    }
+}
+
 /// Runs both closures, in parallel if called on a pool.
 pub(crate) fn join<A: Send, B: Send>(
     a: impl FnOnce() -> A + Send,

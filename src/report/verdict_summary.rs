@@ -1,6 +1,6 @@
 //! The rows that summarize a verdict in the terminal report and on the HTML page.
 
-use checkers::{CheckStatus, Validity, Verdict};
+use checkers::{CheckStatus, TransactionLedger, Validity, Verdict};
 
 /// Returns a label and a text for the ledger, for each anomaly class, and for the checks.
 pub(crate) fn summary_rows(verdict: &Verdict) -> Vec<(&'static str, String)> {
@@ -19,6 +19,7 @@ pub(crate) fn summary_rows(verdict: &Verdict) -> Vec<(&'static str, String)> {
             ledger.read_back, ledger.removed, ledger.lost, ledger.unverified
         );
         rows.push(("ledger", states));
+        rows.extend(ledger.transactions.map(|counts| ("transactions", transactions(&counts))));
     }
     for (class, valid) in &verdict.classes {
         let is_allowed = |name: &str| verdict.allowed.contains(name);
@@ -56,4 +57,19 @@ pub(crate) fn summary_rows(verdict: &Verdict) -> Vec<(&'static str, String)> {
         rows.push(("not checked", skipped.join(", ")));
     }
     rows
+}
+
+fn transactions(counts: &TransactionLedger) -> String {
+    let (committed, aborted) = (counts.indeterminate_committed, counts.indeterminate_aborted);
+    let read = match counts.aborted_but_read {
+        0 => String::new(),
+        count => format!(", {count} aborted but read"),
+    };
+    format!(
+        "{} committed, {} aborted{read}, {} indeterminate ({committed} committed), {} unverified",
+        counts.committed,
+        counts.aborted,
+        committed + aborted,
+        counts.unverified
+    )
 }

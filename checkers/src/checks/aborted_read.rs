@@ -28,13 +28,16 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
     }
 }
 
-fn example(order: &PartitionOrder<'_>, value: ValueId) -> Example {
+pub(super) fn example(order: &PartitionOrder<'_>, value: ValueId) -> Example {
     let number = order.value(value);
     let reader = order.reader(value).map(|batch| order.batch_op(batch));
     let line = reader.map(|op| op.completed);
     let offset = order.span(value).map(|(first, _)| order.offset(first));
     let writer = order.writer_op(value);
     let cause = match writer {
+        Some(op) if order.is_transactional(value) => {
+            format!("its transaction ended without a commit request (index {})", op.completed)
+        }
         Some(op) => format!("its send failed (index {})", op.completed),
         None => "no operation in this history sent it".to_owned(),
     };

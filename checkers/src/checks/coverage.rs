@@ -8,7 +8,7 @@ use super::unconfirmed_hooks::unconfirmed_hooks;
 use crate::class::Class;
 use crate::faults::faults;
 use crate::findings::Findings;
-use crate::order::{Orders, Partition};
+use crate::order::{Orders, Partition, polling_txn};
 
 /// The maximum number of partitions named in one message.
 const MAX_PARTITIONS_SHOWN: usize = 8;
@@ -91,7 +91,7 @@ fn unread_disks(history: &History) -> Option<String> {
 }
 
 fn no_poll(history: &History, last_fault: Option<u64>) -> Option<String> {
-    let polls = [history.functions.find("poll"), history.functions.find("txn")];
+    let polls = [history.functions.find("poll"), polling_txn(history)];
     let after = last_fault.unwrap_or(0);
     let polled = history.operations.iter().rev().any(|op| {
         op.outcome == Outcome::Ok

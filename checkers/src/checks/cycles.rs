@@ -86,7 +86,9 @@ struct Dependencies<'a, 'h> {
 }
 
 fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
-    if history.functions.find("txn").is_none() {
+    // Highwater's own transactions contain no polls, so any violation here is also a
+    // `read-beyond-lso`, which needs no graph.
+    if history.functions.find("txn").is_none() || history.transactions.is_recorded() {
         return;
     }
     // A wr edge is implied by real-time order if the write was acknowledged before the read began.

@@ -3,7 +3,7 @@
 //! Brokers detect retried batches by their sequence numbers. A producer that bumps its epoch
 //! renumbers all pending records, including those that may already be written. librdkafka does this
 //! for all partitions when one has a sequence gap. Duplicates across an epoch bump are therefore
-//! allowed.
+//! allowed, except in a transaction, which such a bump aborts.
 
 use history::Capability;
 
@@ -21,6 +21,10 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
     let mut renumbered: Option<Vec<i64>> = None;
     for value in order.value_ids() {
         if order.span(value).is_none_or(|(first, last)| first == last) {
+            continue;
+        }
+        if order.is_transactional(value) {
+            findings.add(NAME, Validity::False, || example(order, value, false));
             continue;
         }
         if lacks(order.history, Capability::KafkaDiskFormat)

@@ -10,27 +10,32 @@ pub(crate) const NAME: &str = "inconsistent-offsets";
 pub(super) const CHECKER: Checker = per_partition("inconsistent-offsets", &[NAME], check);
 
 fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
-    for (rank, values) in &order.conflicts {
-        findings.add(NAME, Validity::False, || {
-            let offset = order.offset(*rank);
-            let seen: Vec<(i64, u32)> = values
-                .iter()
-                .filter_map(|value| {
-                    let line = order.first_observation(*rank, *value)?;
-                    Some((order.value(*value), line))
-                })
-                .collect();
-            let listed: Vec<String> =
-                seen.iter().map(|(value, line)| format!("{value} (index {line})")).collect();
-            let text = format!(
-                "{}: different values were observed at offset {offset}: {}.",
-                order.name(),
-                listed.join(", ")
-            );
-            Example::new(order.name(), text)
-                .offsets([offset])
-                .values(seen.iter().map(|(value, _)| *value))
-                .lines(seen.iter().map(|(_, line)| *line))
-        });
+    for rank in order.conflicts.keys() {
+        report(order, *rank, findings);
     }
+}
+
+/// Reports the conflict at `rank`.
+pub(super) fn report(order: &PartitionOrder<'_>, rank: u32, findings: &mut Findings) {
+    findings.add(NAME, Validity::False, || {
+        let offset = order.offset(rank);
+        let seen: Vec<(i64, u32)> = order.conflicts[&rank]
+            .iter()
+            .filter_map(|value| {
+                let line = order.first_observation(rank, *value)?;
+                Some((order.value(*value), line))
+            })
+            .collect();
+        let listed: Vec<String> =
+            seen.iter().map(|(value, line)| format!("{value} (index {line})")).collect();
+        let text = format!(
+            "{}: different values were observed at offset {offset}: {}.",
+            order.name(),
+            listed.join(", ")
+        );
+        Example::new(order.name(), text)
+            .offsets([offset])
+            .values(seen.iter().map(|(value, _)| *value))
+            .lines(seen.iter().map(|(_, line)| *line))
+    });
 }

@@ -81,8 +81,8 @@ fn config_permitting_loss(order: &PartitionOrder<'_>, value: ValueId) -> Option<
             range.key == order.name() && (range.first..=range.last).contains(&order.value(value))
         });
     // acks=1 does not excuse the loss of a record that a consumer received, because that record was
-    // committed.
-    if is_acks_1 && !order.is_read(value) {
+    // committed. Transactions always use acks=all.
+    if is_acks_1 && !order.is_read(value) && !order.is_transactional(value) {
         return Some("acks=1");
     }
     let mut configs = history.promises.iter().filter_map(|event| event.value.of(order.name()));

@@ -41,6 +41,7 @@ mod sluggish;
 mod stuck_group;
 mod stuck_shutdown;
 mod torn_txn;
+mod transactions;
 mod unconfirmed_hooks;
 mod under_replicated;
 mod vanished;
@@ -61,6 +62,7 @@ pub use expectation::{Violation, violations};
 pub(crate) use exposure::NAME as EXPOSURE;
 use history::History;
 pub(crate) use realtime_order::NAME as REALTIME_ORDER;
+pub(crate) use transactions::outcomes::NAME as TXN_OUTCOMES;
 
 use crate::class::Class;
 use crate::custom::{self, CustomChecker};
@@ -93,6 +95,12 @@ const CHECKERS: &[&Checker] = &[
     &vanished::CHECKER,
     &torn_txn::CHECKER,
     &cycles::CHECKER,
+    &transactions::outcomes::CHECKER,
+    &transactions::zombie::CHECKER,
+    &transactions::exactly_once::CHECKER,
+    &transactions::last_stable::CHECKER,
+    &transactions::read_uncommitted::CHECKER,
+    &transactions::hanging::CHECKER,
     &recovery::CHECKER,
     &replica_state::CHECKER,
     &leader_epoch_caches::CHECKER,

@@ -5,6 +5,9 @@
 //! Commits may be concurrent, and an unacknowledged commit may take effect at any time, so its
 //! offset is always accepted. A later commit on the same connection would supersede it, but the
 //! history does not record the sender.
+//!
+//! Offsets in a transaction count as acknowledged if it committed, and as never sent if no commit
+//! was requested. Such a group's offsets are fetched with `require_stable`.
 
 use std::collections::BTreeMap;
 
@@ -36,11 +39,12 @@ struct Commit {
 
 pub(super) const CHECKER: Checker = overall("offset-commit", &[LOST, AHEAD], check);
 
-fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
+fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     if history.committed.is_empty() {
         return;
     }
-    let commits = commits(history);
+    let mut commits = commits(history);
+    add_transactional_commits(orders, history, &mut commits);
     let retention = OffsetRetention::new(history);
     for fetch in &history.committed {
         for (key, found) in &fetch.value.offsets {
@@ -92,6 +96,31 @@ fn commits(history: &History) -> BTreeMap<(&str, &str), Vec<Commit>> {
         }
     }
     per_partition
+}
+
+fn add_transactional_commits<'a>(
+    orders: &Orders<'_>,
+    history: &'a History,
+    commits: &mut BTreeMap<(&'a str, &'a str), Vec<Commit>>,
+) {
+    for (op, event) in &history.transactions.offsets {
+        let Some(end) = history.transactions.end(*op).filter(|end| end.commit) else { continue };
+        // From the commit request on, a stable fetch either waits for the offsets or returns them.
+        let acknowledged =
+            orders.is_committed(history, *op).then_some((end.time_ns, end.index.into()));
+        for (partition, offset) in &event.value.offsets {
+            commits.entry((&event.value.group, partition)).or_default().push(Commit {
+                offset: *offset,
+                sent: event.index,
+                sent_ns: event.time_ns,
+                acknowledged,
+                may_repeat: false,
+            });
+        }
+    }
+    for commits in commits.values_mut() {
+        commits.sort_by_key(|commit| commit.sent);
+    }
 }
 
 fn check_fetch(

@@ -45,7 +45,7 @@ struct Step<'a> {
 pub(super) const CHECKER: Checker =
     per_partition("poll-order", &[SKIP, BACK, INT_SKIP, INT_BACK], check);
 
-fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
+pub(super) fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
     let mut cursors = Cursors::new(order.history, order.id());
     let mut last: FxHashMap<u32, (Record, u32, Outcome)> = FxHashMap::default();
     let txn = order.history.functions.find("txn");

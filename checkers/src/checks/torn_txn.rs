@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use history::{History, NEVER, OpId, Outcome};
+use history::{History, NEVER, OpId, Outcome, Sent};
 
 use super::checker::{Checker, overall};
 use crate::findings::Findings;
@@ -21,40 +21,44 @@ type Write<'a, 'h> = (&'a PartitionOrder<'h>, ValueId);
 pub(super) const CHECKER: Checker = overall("torn-txn", &[NAME], check);
 
 fn check(orders: &Orders<'_>, _: &History, findings: &mut Findings) {
-    let mut writes: BTreeMap<OpId, Vec<Write<'_, '_>>> = BTreeMap::new();
+    let mut torn = BTreeMap::new();
     for order in &orders.transactional {
         // An unread write can be proven missing only if its transaction ended before this event
         // index, because no full read covers later transactions.
         let last = order.passes().iter().filter_map(|pass| read_whole(order, pass)).max();
-        for sent in &order.log.sends {
-            if orders.seen_txns.contains(&sent.op)
-                && let Some(value) = order.value_id(sent.value)
-                && (order.is_read(value) || Some(order.history.op(sent.op).completed) < last)
+        for (sent, op) in order.log.sends.iter().zip(&order.send_ops) {
+            if let Some(value) = order.value_id(sent.value)
+                && !order.is_read(value)
+                && orders.seen_txns.contains(sent.op)
+                && Some(op.completed) < last
+                && let Some(pass) = complete_pass(order, sent)
             {
-                writes.entry(sent.op).or_default().push((order, value));
+                torn.entry(sent.op).or_insert((order, value, pass));
             }
         }
     }
-    for (op, writes) in writes {
-        let (seen, unseen): (Vec<_>, Vec<_>) =
-            writes.into_iter().partition(|(order, value)| order.is_read(*value));
-        let torn = unseen
-            .iter()
-            .find_map(|(order, value)| Some((*order, *value, complete_pass(order, op)?)));
-        if let (Some(seen), Some(torn)) = (seen.first(), torn) {
-            findings.add(NAME, Validity::False, || example(op, *seen, torn));
+    for (op, missing) in torn {
+        let seen = orders.transactional.iter().find_map(|order| {
+            let mut values = order.sends_of(op).iter().filter_map(|it| order.value_id(it.value));
+            Some((order, values.find(|value| order.is_read(*value))?))
+        });
+        if let Some(seen) = seen {
+            findings.add(NAME, Validity::False, || example(op, seen, missing));
         }
     }
 }
 
-/// Returns a pass that read from the log start, began after `op` completed, and reached a record
-/// sent after `op`.
-fn complete_pass<'a>(order: &'a PartitionOrder<'_>, op: OpId) -> Option<&'a Pass> {
-    let op = order.history.op(op);
+/// Returns a pass that had to return `sent`: it read from the log start, began after the
+/// transaction completed, and reached a record sent after that.
+fn complete_pass<'a>(order: &'a PartitionOrder<'_>, sent: &Sent) -> Option<&'a Pass> {
+    let op = order.history.op(sent.op);
     if op.completed == NEVER || op.outcome == Outcome::Fail {
         return None;
     }
-    order.passes().iter().find(|pass| read_whole(order, pass) > Some(op.completed))
+    order.passes().iter().find(|pass| {
+        read_whole(order, pass) > Some(op.completed)
+            && !order.removal.permits(sent.offset().unwrap_or(0), Some(op), pass.completed_ns)
+    })
 }
 
 /// For a pass from the beginning, returns an event index such that the pass must contain every

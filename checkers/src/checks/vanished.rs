@@ -11,8 +11,9 @@
 //! only if the on-disk logs rule that out. Otherwise they make the verdict unknown, unless the
 //! history permits their deletion.
 //!
-//! Values of unacknowledged transactions are exempt, because a `read_uncommitted` consumer may see
-//! records that a `read_committed` consumer correctly skips.
+//! Values of aborted transactions are exempt, because reading them is `G1a`. So are those of
+//! indeterminate transactions in imported histories, which do not tell `read_uncommitted` consumers
+//! apart.
 
 use std::collections::BTreeMap;
 
@@ -118,7 +119,12 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
 
 fn is_uncommitted(order: &PartitionOrder<'_>, value: ValueId) -> bool {
     order.writer_op(value).is_some_and(|op| {
-        op.outcome != Outcome::Ok && order.history.functions.get(op.function) == "txn"
+        let is_exempt = match op.outcome {
+            Outcome::Ok => false,
+            Outcome::Fail => true,
+            Outcome::Info | Outcome::Open => !order.history.transactions.is_recorded(),
+        };
+        is_exempt && order.history.functions.get(op.function) == "txn"
     })
 }
 

@@ -6,14 +6,13 @@
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
-use history::{At, Change, History, KeyLog, LogBoundsValue, NameId, OpId};
-use rustc_hash::FxHashSet;
+use history::{At, Change, History, KeyLog, LogBoundsValue, NameId, OpId, Outcome};
 
 use super::PartitionOrder;
 use super::values::PartitionValues;
 use crate::horizon::Horizon;
 use crate::losses::kept;
-use crate::parallel::{join, map_parallel};
+use crate::parallel::{into_map_parallel, join, map_parallel};
 use crate::removal::Removals;
 
 /// The sends and polls of a partition, without its version order.
@@ -39,15 +38,36 @@ impl<'a> Partition<'a> {
     }
 }
 
+/// Returns the id of the function `txn` if Highwater's own clients recorded the transactions.
+/// Unlike imported ones, these contain no polls, and the isolation level of every poll is known.
+pub(crate) fn recorded_txn(history: &History) -> Option<NameId> {
+    history.transactions.is_recorded().then(|| history.functions.find("txn")).flatten()
+}
+
+/// Returns the id of the function `txn` if transactions may contain polls.
+pub(crate) fn polling_txn(history: &History) -> Option<NameId> {
+    history.functions.find("txn").filter(|_| !history.transactions.is_recorded())
+}
+
+/// A set of operations.
+#[derive(Default)]
+pub(crate) struct OpSet(Vec<bool>);
+
+impl OpSet {
+    pub(crate) fn contains(&self, op: OpId) -> bool {
+        self.0.get(op as usize) == Some(&true)
+    }
+}
+
 /// The partitions of a history and the state that their version orders share.
 pub(crate) struct Orders<'a> {
     /// The partitions that have sends or polls, sorted by name.
     pub(crate) partitions: Vec<Partition<'a>>,
     /// The orders of all `partitions` if the history has transactions, otherwise empty.
     pub(crate) transactional: Vec<PartitionOrder<'a>>,
-    /// Multi-send operations known to have committed, because one of their values was successfully
-    /// polled.
-    pub(crate) seen_txns: FxHashSet<OpId>,
+    /// Operations of which a value was successfully polled. Empty unless the history has
+    /// transactions.
+    pub(crate) seen_txns: OpSet,
     logs_rebalances: bool,
     kept: BTreeMap<&'a str, i64>,
     removals: Removals<'a>,
@@ -73,7 +93,7 @@ impl<'a> Orders<'a> {
         let mut orders = Self {
             partitions,
             transactional: Vec::new(),
-            seen_txns: FxHashSet::default(),
+            seen_txns: OpSet::default(),
             logs_rebalances: setups.any(|setup| matches!(setup.change, Change::Rebalance { .. })),
             kept: kept(history),
             removals: Removals::new(history),
@@ -81,12 +101,17 @@ impl<'a> Orders<'a> {
             horizon,
         };
         if has_multi_sends || history.functions.find("txn").is_some() {
-            let seen = map_parallel(&orders.partitions, |partition| {
-                partition.values().seen_txns(history, partition.log)
+            let values = map_parallel(&orders.partitions, Partition::values);
+            orders.seen_txns.0 = vec![false; history.operations.len()];
+            for (partition, values) in orders.partitions.iter().zip(&values) {
+                values
+                    .seen_ops(partition.log)
+                    .for_each(|op| orders.seen_txns.0[op as usize] = true);
+            }
+            let inputs = orders.partitions.iter().zip(values).collect();
+            orders.transactional = into_map_parallel(inputs, |(partition, values)| {
+                orders.build_from(partition, values)
             });
-            orders.seen_txns.extend(seen.into_iter().flatten());
-            orders.transactional =
-                map_parallel(&orders.partitions, |partition| orders.build(partition));
         }
         orders
     }
@@ -100,8 +125,27 @@ impl<'a> Orders<'a> {
         }
     }
 
+    /// Returns the version order of a partition, if the history has transactions.
+    pub(crate) fn find(&self, name: &str) -> Option<&PartitionOrder<'a>> {
+        let found = self.transactional.binary_search_by_key(&name, PartitionOrder::name);
+        found.ok().map(|position| &self.transactional[position])
+    }
+
+    /// Returns true if the transaction `op` succeeded, or is indeterminate and was read.
+    pub(crate) fn is_committed(&self, history: &History, op: OpId) -> bool {
+        match history.op(op).outcome {
+            Outcome::Ok => true,
+            Outcome::Fail => false,
+            Outcome::Info | Outcome::Open => self.seen_txns.contains(op),
+        }
+    }
+
     fn build(&self, partition: &Partition<'a>) -> PartitionOrder<'a> {
-        let (name, values) = (partition.name(), partition.values());
+        self.build_from(partition, partition.values())
+    }
+
+    fn build_from(&self, partition: &Partition<'a>, values: PartitionValues) -> PartitionOrder<'a> {
+        let name = partition.name();
         partition.has_resent_values.get_or_init(|| !values.resent.is_empty());
         PartitionOrder {
             logs_rebalances: self.logs_rebalances,
@@ -109,7 +153,13 @@ impl<'a> Orders<'a> {
             removal: self.removals.of(name, partition.log),
             bounds: self.bounds.get(name).cloned().unwrap_or_default(),
             horizon: self.horizon,
-            ..PartitionOrder::new(partition.history, partition.id, values, &self.seen_txns)
+            ..PartitionOrder::new(
+                partition.history,
+                partition.id,
+                partition.log,
+                values,
+                &self.seen_txns,
+            )
         }
     }
 

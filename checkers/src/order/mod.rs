@@ -14,13 +14,13 @@ use history::{
     At, Batch, History, KeyLog, LogBoundsValue, NameId, OpId, Operation, Outcome, RecordId, Run,
     Sent,
 };
-use rustc_hash::FxHashSet;
 
 use crate::horizon::Horizon;
 use crate::passes::{Pass, passes};
 use crate::ranks::Ranks;
 use crate::removal::Removal;
-pub(crate) use all::{Orders, Partition};
+use all::OpSet;
+pub(crate) use all::{Orders, Partition, polling_txn, recorded_txn};
 pub(crate) use values::OpSummary;
 use values::{NONE, PartitionValues, ValueFacts};
 
@@ -86,10 +86,10 @@ impl<'a> PartitionOrder<'a> {
     fn new(
         history: &'a History,
         key: NameId,
+        log: &'a KeyLog,
         known: PartitionValues,
-        seen_txns: &FxHashSet<OpId>,
+        seen_txns: &OpSet,
     ) -> Self {
-        let log = &history.logs[key as usize];
         let PartitionValues { values, facts, resent, first_read, send_ops, batch_ops } = known;
         let committed: Vec<bool> = log
             .sends
@@ -99,7 +99,7 @@ impl<'a> PartitionOrder<'a> {
                 Outcome::Ok => true,
                 Outcome::Fail => false,
                 Outcome::Info | Outcome::Open => {
-                    seen_txns.contains(&sent.op)
+                    seen_txns.contains(sent.op)
                         || values
                             .rank(sent.value)
                             .is_some_and(|value| facts[value as usize].reader != NONE)
@@ -138,6 +138,19 @@ impl<'a> PartitionOrder<'a> {
         order.place_records(&first_read);
         order.passes = passes(&order);
         order
+    }
+
+    /// Returns the version order of the same partition according to `log`.
+    pub(crate) fn with_log<'b>(&self, log: &'b KeyLog) -> PartitionOrder<'b>
+    where
+        'a: 'b,
+    {
+        let values = PartitionValues::new(self.history, log);
+        PartitionOrder {
+            logs_rebalances: self.logs_rebalances,
+            removal: self.removal.clone(),
+            ..PartitionOrder::new(self.history, self.key, log, values, &OpSet::default())
+        }
     }
 
     /// Returns true if `DeleteRecords` or retention may have removed `record` by `time_ns`.
@@ -227,6 +240,32 @@ impl<'a> PartitionOrder<'a> {
 
     pub(crate) fn offset(&self, rank: u32) -> i64 {
         self.offsets.number(rank).unwrap_or_default()
+    }
+
+    /// Returns the number of observed offsets below `offset`.
+    pub(crate) fn ranks_below(&self, offset: i64) -> u32 {
+        let (mut low, mut high) = (0, self.ranks());
+        while low < high {
+            let middle = low.midpoint(high);
+            if self.offset(middle) < offset { low = middle + 1 } else { high = middle }
+        }
+        low
+    }
+
+    /// Returns true if different values were observed at `offset`.
+    pub(crate) fn has_conflict_at(&self, offset: i64) -> bool {
+        self.offsets.rank(offset).is_some_and(|rank| self.conflicts.contains_key(&rank))
+    }
+
+    /// Returns the sends of `op` to this partition.
+    pub(crate) fn sends_of(&self, op: OpId) -> &'a [Sent] {
+        let sends = &self.log.sends[self.log.sends.partition_point(|sent| sent.op < op)..];
+        &sends[..sends.partition_point(|sent| sent.op == op)]
+    }
+
+    /// Returns true if one of Highwater's own transactions sent `value`.
+    pub(crate) fn is_transactional(&self, value: ValueId) -> bool {
+        self.writer_op(value).is_some_and(|op| Some(op.function) == recorded_txn(self.history))
     }
 
     /// Returns the value at `rank`, or the first one observed if there is a conflict.

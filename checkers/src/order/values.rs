@@ -111,16 +111,12 @@ impl PartitionValues {
         }
     }
 
-    /// Returns the multi-send operations with a value in this partition that was successfully
-    /// polled.
-    pub(super) fn seen_txns(&self, history: &History, log: &KeyLog) -> Vec<OpId> {
-        let several = log.sends.iter().filter(|sent| history.op(sent.op).sends > 1);
-        several
-            .filter(|sent| {
-                let value = self.values.rank(sent.value);
-                value.is_some_and(|value| self.facts[value as usize].reader != NONE)
-            })
-            .map(|sent| sent.op)
-            .collect()
+    /// Iterates over the operations with a value in this partition that was successfully polled.
+    pub(super) fn seen_ops<'a>(&'a self, log: &'a KeyLog) -> impl Iterator<Item = OpId> + 'a {
+        let seen = log.sends.iter().filter(|sent| {
+            let value = self.values.rank(sent.value);
+            value.is_some_and(|value| self.facts[value as usize].reader != NONE)
+        });
+        seen.map(|sent| sent.op)
     }
 }

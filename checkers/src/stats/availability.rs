@@ -1,10 +1,12 @@
-//! Finds the gaps in which sends were attempted and none was acknowledged.
+//! Finds the gaps in which sends were attempted and none was acknowledged. Highwater's own
+//! transactions do not count, because their clients pause and abort them on purpose.
 
 use std::collections::BTreeMap;
 
 use history::{History, KeyLog, Operation, Outcome};
 
 use super::Availability;
+use crate::order::recorded_txn;
 
 /// The number of event indices that are sorted at a time.
 const SORT_WINDOW: u32 = 1 << 15;
@@ -91,12 +93,16 @@ pub(crate) fn keep_longer(longest: &mut Option<Availability>, gap: Availability)
 }
 
 fn visit_cluster(history: &History, on_gap: impl FnMut(Availability)) {
-    let sends = history.operations.iter().filter(|op| op.sends > 0);
-    visit(send_invocations(&history.operations, SORT_WINDOW), sends, history.duration_ns, on_gap);
+    let txn = recorded_txn(history);
+    let is_send = |op: &&Operation| op.sends > 0 && Some(op.function) != txn;
+    let invocations = send_invocations(&history.operations, SORT_WINDOW, is_send);
+    visit(invocations, history.operations.iter().filter(is_send), history.duration_ns, on_gap);
 }
 
 fn visit_partition(history: &History, log: &KeyLog, on_gap: impl FnMut(Availability)) {
-    let sends = || log.sends.iter().map(|sent| history.op(sent.op));
+    let txn = recorded_txn(history);
+    let sends =
+        || log.sends.iter().map(|sent| history.op(sent.op)).filter(|op| Some(op.function) != txn);
     let mut sorted: Vec<_> = sends().map(|op| (op.invoked, op.invoked_ns)).collect();
     // The stable sort is close to linear on this nearly sorted input.
     sorted.sort_by_key(|(index, _)| *index);
@@ -127,7 +133,11 @@ fn visit<'a>(
 
 /// Yields the index and time of each send's invocation, in index order. Sorts `window` indices at a
 /// time to bound memory. Operations are nearly sorted, so few blocks overlap each window.
-fn send_invocations(ops: &[Operation], window: u32) -> impl Iterator<Item = (u32, u64)> {
+fn send_invocations(
+    ops: &[Operation],
+    window: u32,
+    is_send: impl Fn(&&Operation) -> bool,
+) -> impl Iterator<Item = (u32, u64)> {
     let span = |block: &[Operation]| {
         block
             .iter()
@@ -142,7 +152,7 @@ fn send_invocations(ops: &[Operation], window: u32) -> impl Iterator<Item = (u32
         for (_, block) in
             blocks.iter().filter(|((min, max), _)| *min < indices.end && *max >= start)
         {
-            for op in block.iter().filter(|op| op.sends > 0 && indices.contains(&op.invoked)) {
+            for op in block.iter().filter(|op| is_send(op) && indices.contains(&op.invoked)) {
                 times[(op.invoked - start) as usize] = Some(op.invoked_ns);
             }
         }
@@ -172,7 +182,10 @@ mod tests {
         let ops: Vec<_> = (0..101).map(|n| op(n * 7 % 101)).collect();
         for window in 1..110 {
             let expected = (0..101_u32).filter(|n| n % 3 > 0).map(|n| (n, u64::from(n)));
-            assert!(send_invocations(&ops, window).eq(expected), "window {window}");
+            assert!(
+                send_invocations(&ops, window, |op| op.sends > 0).eq(expected),
+                "window {window}"
+            );
         }
     }
 

@@ -9,7 +9,7 @@ use history::{Change, History, NameId, OpId, Outcome, Setup};
 use rustc_hash::FxHashMap;
 
 use super::RealtimeLag;
-use crate::order::PartitionOrder;
+use crate::order::{PartitionOrder, polling_txn};
 use crate::search::partition_point_near;
 
 /// The first evidence that a partition's log extends to `offset`.
@@ -82,7 +82,7 @@ pub(crate) struct Readers {
 
 impl Readers {
     pub(crate) fn new(history: &History) -> Self {
-        let functions = [history.functions.find("poll"), history.functions.find("txn")];
+        let functions = [history.functions.find("poll"), polling_txn(history)];
         let mut readers = Self::default();
         for (number, op) in (0..).zip(&history.operations) {
             if op.outcome == Outcome::Ok && functions.contains(&Some(op.function)) {
@@ -92,6 +92,11 @@ impl Readers {
                     invoked_ns: op.invoked_ns,
                 });
             }
+        }
+        // The polls of these processes are not in the version orders.
+        let uncommitted = history.transactions.uncommitted_polls.iter();
+        for batch in uncommitted.flat_map(|log| &log.batches) {
+            readers.polls.remove(&history.op(batch.op).process);
         }
         for (process, setups) in &history.setups {
             for setup in setups {

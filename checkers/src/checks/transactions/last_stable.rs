@@ -1,0 +1,245 @@
+//! Checks the last stable offset (LSO): `read-beyond-lso`, `lso-violation` and `lso-regression`.
+//!
+//! The LSO is at most the first offset of every open transaction. A transaction that committed was
+//! open until its commit was requested. Nothing similar is known about an aborted one, because the
+//! coordinator may abort it at any time.
+
+use std::collections::BTreeMap;
+
+use history::{At, Effect, History, LsoValue, NEVER, Sent, TxnEnd};
+
+use crate::checks::checker::{Checker, per_partition};
+use crate::findings::Findings;
+use crate::order::PartitionOrder;
+use crate::search::partition_point_near;
+use crate::verdict::{Example, Validity};
+
+pub(crate) const READ_BEYOND: &str = "read-beyond-lso";
+pub(crate) const VIOLATION: &str = "lso-violation";
+pub(crate) const REGRESSION: &str = "lso-regression";
+
+pub(in crate::checks) const CHECKER: Checker =
+    per_partition("last-stable-offset", &[READ_BEYOND, VIOLATION, REGRESSION], check);
+
+type Sample = At<LsoValue>;
+
+fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
+    let transactions = &order.history.transactions;
+    if !transactions.is_recorded() {
+        return;
+    }
+    // Offsets and epochs restart if a deleted topic is created again.
+    let is_deleted = order.history.deleted.contains(order.name());
+    let samples = transactions.lso_samples.iter();
+    let samples: Vec<&Sample> =
+        samples.filter(|sample| sample.value.partition == order.name() && !is_deleted).collect();
+    let reads = FirstReads::new(order);
+    let highest = running_maximum(&samples);
+    check_open_transactions(order, &reads, &highest, findings);
+    if samples.is_empty() {
+        return;
+    }
+    let may_lose = may_lose_committed_records(order.history, order.name());
+    check_samples(&samples, &highest, may_lose, findings);
+    if !may_lose {
+        check_earlier_reads(order, &reads, &samples, findings);
+    }
+}
+
+/// For each rank, the first poll that returned that rank or a higher one: its completion index and
+/// the returned rank.
+struct FirstReads(Vec<(u32, u32)>);
+
+impl FirstReads {
+    fn new(order: &PartitionOrder<'_>) -> Self {
+        let mut first = vec![(NEVER, 0); order.ranks() as usize + 1];
+        for id in order.record_ids() {
+            let rank = order.record(id).rank;
+            let read = (order.first_read_index(id).unwrap_or(NEVER), rank);
+            first[rank as usize] = first[rank as usize].min(read);
+        }
+        for rank in (1..first.len()).rev() {
+            first[rank - 1] = first[rank - 1].min(first[rank]);
+        }
+        Self(first)
+    }
+
+    fn at_or_above(&self, rank: u32) -> (u32, u32) {
+        self.0[rank as usize]
+    }
+}
+
+/// Returns, for each sample, the one with the highest LSO up to and including it.
+fn running_maximum<'a>(samples: &[&'a Sample]) -> Vec<&'a Sample> {
+    let mut highest: Vec<&Sample> = Vec::with_capacity(samples.len());
+    for sample in samples {
+        let earlier = highest.last().filter(|old| old.value.last_stable > sample.value.last_stable);
+        highest.push(earlier.unwrap_or(sample));
+    }
+    highest
+}
+
+/// Checks that neither a consumer nor the LSO passed a transaction before its commit was requested.
+fn check_open_transactions(
+    order: &PartitionOrder<'_>,
+    reads: &FirstReads,
+    highest: &[&Sample],
+    findings: &mut Findings,
+) {
+    let ends = &order.history.transactions.ends;
+    let (mut next_end, mut next_sample, mut previous) = (0, 0, None);
+    for (position, sent) in order.log.sends.iter().enumerate() {
+        let Some(rank) = order.written_rank(position) else { continue };
+        if previous.replace(sent.op) == Some(sent.op) {
+            continue;
+        }
+        next_end = partition_point_near(ends, next_end, |end| end.op < sent.op);
+        let Some(end) = ends.get(next_end).filter(|end| end.op == sent.op && end.commit) else {
+            continue;
+        };
+        // Evidence from before the transaction began concerns offsets that were reused after a loss.
+        let open = u64::from(order.send_ops[position].invoked)..u64::from(end.index);
+        let (poll, read) = reads.at_or_above(rank);
+        if open.contains(&poll.into()) {
+            findings.add(READ_BEYOND, Validity::False, || {
+                let action = format!("{} (index {poll})", describe_read(order, read));
+                passed(order, (sent, rank, end), &action).lines([poll])
+            });
+        }
+        let offset = sent.offset().unwrap_or_else(|| order.offset(rank));
+        next_sample =
+            partition_point_near(highest, next_sample, |sample| sample.value.last_stable <= offset);
+        if let Some(sample) = highest.get(next_sample).filter(|it| open.contains(&it.index)) {
+            findings.add(VIOLATION, Validity::False, || {
+                passed(order, (sent, rank, end), &describe(sample))
+                    .lines(u32::try_from(sample.index))
+            });
+        }
+    }
+}
+
+fn passed(order: &PartitionOrder<'_>, txn: (&Sent, u32, &TxnEnd), action: &str) -> Example {
+    let (sent, rank, end) = txn;
+    let (op, offset) = (order.history.op(sent.op), order.offset(rank));
+    let text = format!(
+        "{}: {action} while the transaction that wrote offset {offset} was open; its commit was \
+         requested later (index {}).",
+        order.name(),
+        end.index
+    );
+    Example::new(order.name(), text).offsets([offset]).values([sent.value]).lines([
+        op.invoked,
+        end.index,
+        op.completed,
+    ])
+}
+
+/// Checks each sample against its high watermark and the earlier samples.
+fn check_samples(
+    samples: &[&Sample],
+    highest: &[&Sample],
+    may_lose: bool,
+    findings: &mut Findings,
+) {
+    let mut reported = None;
+    for sample in samples {
+        let LsoValue { partition, last_stable, high_watermark, leader_epoch, .. } = &sample.value;
+        let example = |text: String, ops| Example {
+            ops,
+            ..Example::new(partition, format!("{partition}: {text}.")).offsets([*last_stable])
+        };
+        if last_stable > high_watermark {
+            findings.add(VIOLATION, Validity::False, || {
+                let text = format!("{}, above high watermark {high_watermark}", describe(sample));
+                example(text, vec![sample.index])
+            });
+        }
+        let earlier = samples.partition_point(|other| other.time_ns < sample.value.requested_ns);
+        let before = highest[..earlier].last().filter(|it| it.value.last_stable > *last_stable);
+        let Some(before) = before else { continue };
+        let allowed = if before.value.leader_epoch > *leader_epoch {
+            Some("a deposed leader responds until it learns of the election")
+        } else {
+            (may_lose && before.value.leader_epoch < *leader_epoch)
+                .then_some("an unclean election or a disk fault may have shortened the log")
+        };
+        // The following samples usually repeat the lower offset.
+        if reported.replace((before.index, allowed)) == Some((before.index, allowed)) {
+            continue;
+        }
+        let valid = if allowed.is_some() { Validity::True } else { Validity::False };
+        findings.add(REGRESSION, valid, || {
+            let allowed = allowed.map(|why| format!("; allowed because {why}")).unwrap_or_default();
+            let text = format!("{}, and then {}{allowed}", describe(before), describe(sample));
+            example(text, vec![before.index, sample.index])
+        });
+    }
+}
+
+/// Checks that no consumer had already received an offset at or above a sample's LSO.
+fn check_earlier_reads(
+    order: &PartitionOrder<'_>,
+    reads: &FirstReads,
+    samples: &[&Sample],
+    findings: &mut Findings,
+) {
+    let leads_until = leads_until(order, samples);
+    let mut reported = None;
+    for sample in samples {
+        let (poll, read) = reads.at_or_above(order.ranks_below(sample.value.last_stable));
+        let is_current = leads_until[&sample.value.leader_epoch] > sample.index;
+        if !is_current || u64::from(poll) > sample.index || reported == Some(poll) {
+            continue;
+        }
+        let operations = &order.history.operations;
+        let op = &operations[operations.partition_point(|op| op.completed < poll)];
+        if op.completed_ns >= sample.value.requested_ns {
+            continue;
+        }
+        reported = Some(poll);
+        findings.add(READ_BEYOND, Validity::False, || {
+            let (name, read_text) = (order.name(), describe_read(order, read));
+            let text = format!("{name}: {read_text} (index {poll}) before {}.", describe(sample));
+            Example::new(name, text)
+                .offsets([sample.value.last_stable, order.offset(read)])
+                .lines([poll])
+                .lines(u32::try_from(sample.index))
+        });
+    }
+}
+
+/// Maps each leader epoch to an event index before which it was the current one: the latest
+/// invocation of a send that the epoch's high watermark passed. A deposed leader reports an
+/// outdated LSO, but cannot commit new records.
+fn leads_until(order: &PartitionOrder<'_>, samples: &[&Sample]) -> BTreeMap<i32, u64> {
+    let mut high_watermarks: BTreeMap<i32, i64> = BTreeMap::new();
+    for At { value, .. } in samples.iter().copied() {
+        let highest = high_watermarks.entry(value.leader_epoch).or_default();
+        *highest = value.high_watermark.max(*highest);
+    }
+    let latest_send = |high_watermark| {
+        let last = order.ranks_below(high_watermark).checked_sub(1);
+        last.and_then(|rank| order.writer_summary(order.at(rank))).map_or(0, |op| op.invoked.into())
+    };
+    high_watermarks.into_iter().map(|(epoch, offset)| (epoch, latest_send(offset))).collect()
+}
+
+/// Returns true if a new leader may lack records that an earlier leader had committed.
+fn may_lose_committed_records(history: &History, partition: &str) -> bool {
+    let destructive = [Effect::UnsyncedDataLoss, Effect::DiskLoss, Effect::ReplicaCorruption];
+    let mut configs = history.promises.iter().filter_map(|event| event.value.of(partition));
+    configs.any(|topic| topic.unclean)
+        || history.nemesis.iter().any(|note| destructive.iter().any(|it| note.has_effect(*it)))
+}
+
+fn describe_read(order: &PartitionOrder<'_>, rank: u32) -> String {
+    format!("a read_committed consumer received offset {}", order.offset(rank))
+}
+
+fn describe(sample: &Sample) -> String {
+    let LsoValue { node, last_stable, leader_epoch, .. } = &sample.value;
+    format!(
+        "{node} reported last stable offset {last_stable} in leader epoch {leader_epoch} (index {})",
+        sample.index
+    )
+}

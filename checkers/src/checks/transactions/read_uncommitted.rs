@@ -1,0 +1,55 @@
+//! Checks the polls of `read_uncommitted` consumers. They may return aborted records, but must
+//! return every record at its offset and in order.
+
+use history::{KeyLog, Outcome};
+
+use crate::checks::aborted_read::{self, G1A, NO_WRITER};
+use crate::checks::checker::{Checker, per_partition};
+use crate::checks::{inconsistent_offsets, poll_order};
+use crate::findings::Findings;
+use crate::order::PartitionOrder;
+use crate::verdict::Validity;
+
+pub(in crate::checks) const CHECKER: Checker = per_partition(
+    "read-uncommitted",
+    &[
+        G1A,
+        NO_WRITER,
+        inconsistent_offsets::NAME,
+        poll_order::SKIP,
+        poll_order::BACK,
+        poll_order::INT_SKIP,
+        poll_order::INT_BACK,
+    ],
+    check,
+);
+
+fn check(committed: &PartitionOrder<'_>, findings: &mut Findings) {
+    let polls = committed.history.transactions.uncommitted_polls.get(committed.id() as usize);
+    let Some(polls) = polls.filter(|polls| !polls.is_empty()) else { return };
+    let mut log: KeyLog = polls.clone();
+    log.sends.clone_from(&committed.log.sends);
+    let order = committed.with_log(&log);
+    poll_order::check(&order, findings);
+    for rank in order.conflicts.keys() {
+        if !committed.has_conflict_at(order.offset(*rank)) {
+            inconsistent_offsets::report(&order, *rank, findings);
+        }
+    }
+    for value in order.value_ids().filter(|value| order.is_read(*value)) {
+        let example = || aborted_read::example(&order, value);
+        match order.writer_summary(value).map(|op| op.outcome) {
+            None => findings.add(NO_WRITER, Validity::Unknown, example),
+            Some(Outcome::Fail) if order.is_transactional(value) => {
+                findings.add(G1A, Validity::True, || {
+                    let mut example = example();
+                    example.text.pop();
+                    example.text += "; allowed because the consumer uses read_uncommitted.";
+                    example
+                });
+            }
+            Some(Outcome::Fail) => findings.add(G1A, Validity::False, example),
+            Some(_) => {}
+        }
+    }
+}
