@@ -33,7 +33,7 @@ fn places(cell: &str) -> Vec<Place> {
 fn rows() -> Vec<Row> {
     let text = fs::read_to_string(root().join("docs/rules.md")).expect("docs/rules.md");
     text.lines()
-        .filter(|line| line.starts_with("| R"))
+        .filter(|line| line.starts_with("| R") || line.starts_with("| T"))
         .map(|line| {
             let cells: Vec<&str> = line.trim_matches('|').split('|').map(str::trim).collect();
             assert_eq!(cells.len(), 4, "a row has four cells: {line}");
@@ -60,7 +60,9 @@ fn declares(place: &Place) -> Result<String, String> {
 fn every_rule_has_a_row_with_code_and_tests() {
     let rows = rows();
     let rules: Vec<&str> = rows.iter().map(|row| row.rule.as_str()).collect();
-    let expected: Vec<String> = (1..=36).map(|number| format!("R{number}")).collect();
+    let replication = (1..=36).map(|number| format!("R{number}"));
+    let transactions = (1..=16).map(|number| format!("T{number}"));
+    let expected: Vec<String> = replication.chain(transactions).collect();
     assert_eq!(rules, expected, "one row per rule, in order");
     for row in &rows {
         assert!(!row.held.is_empty(), "{}: no code", row.rule);

@@ -301,7 +301,7 @@ impl Requester {
                 };
                 self.call(version, &by_key);
                 if version >= 1 {
-                    // Key type 1 requests a transaction coordinator, which is not supported.
+                    // Key type 1 requests a transaction coordinator.
                     self.call(version, &by_key.with_key_type(1));
                 }
             }

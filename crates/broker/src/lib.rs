@@ -10,8 +10,9 @@
 //! | [`wire`] | framing and request validation |
 //! | [`replica`] | replicas: appending, fetching, following |
 //! | [`log`] | a partition's log on disk |
-//! | [`producers`] | idempotent producers |
+//! | [`producers`] | idempotent and transactional producers on a partition |
 //! | [`coordinator`] | the group coordinator |
+//! | [`transactions`] | the transaction coordinator |
 //! | [`controller`] | the active controller |
 //! | [`quorum`] | the metadata log |
 //! | [`lifecycle`] | registration, heartbeats, fencing and controlled shutdown of this broker |
@@ -42,6 +43,7 @@ cfg_if::cfg_if! {
         pub mod quorum;
         pub mod replica;
         pub mod server;
+        pub mod transactions;
         pub mod wire;
     }
 }

@@ -24,7 +24,9 @@ use thiserror::Error;
 
 pub use listeners::{HostPort, Listener};
 use reader::Reader;
-pub use settings::{Config, Durability, Fetching, GroupSettings, Limits, Roles, Times};
+pub use settings::{
+    Config, Durability, Fetching, GroupSettings, Limits, Roles, Times, TransactionSettings,
+};
 
 /// An error from loading the configuration.
 #[derive(Debug, Error)]

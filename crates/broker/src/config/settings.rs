@@ -90,6 +90,8 @@ settings! {
         fetching: Fetching = Fetching::take;
         /// Settings of the group coordinator.
         groups: GroupSettings = GroupSettings::take;
+        /// Configs of the transaction coordinator.
+        transactions: TransactionSettings = TransactionSettings::take;
         /// `seeded.bugs`: deliberate bugs to enable, in builds that include them.
         seeded_bugs: Vec<replication::seeded::Bug> = seeded_bugs;
         /// The unmodified entries of the properties file.
@@ -203,6 +205,40 @@ settings! {
     }
 }
 
+settings! {
+    /// Configs of the transaction coordinator.
+    TransactionSettings {
+        /// feature level advertised to clients; 2 enables the protocol of KIP-890; must be the same on all nodes
+        version: i16 = "transaction.version", parsed("2", MAX_TRANSACTION_VERSION, transaction_version);
+        /// partition count of `__transaction_state`
+        topic_partitions: i32 = "transaction.state.log.num.partitions", number(50, 1);
+        /// replication factor of `__transaction_state`
+        topic_replication_factor: i16 = "transaction.state.log.replication.factor", number(3, 1);
+        /// `min.insync.replicas` of `__transaction_state`
+        topic_min_isr: i32 = "transaction.state.log.min.isr", number(2, 1);
+        /// maximum `transaction.timeout.ms` of a producer
+        max_timeout_ms: i32 = "transaction.max.timeout.ms", number(900_000, 1);
+        /// interval between checks for timed-out transactions and expired transactional IDs (Kafka: 10000)
+        timeout_check: Duration = "transaction.abort.timed.out.transaction.cleanup.interval.ms", millis(1_000, 1);
+        /// time without a transaction after which a transactional ID expires
+        id_expiration_ms: u64 = "transactional.id.expiration.ms", number(604_800_000, 1);
+    }
+}
+
+impl Default for TransactionSettings {
+    fn default() -> Self {
+        Self::take(&mut Reader::new(BTreeMap::new()))
+    }
+}
+
+/// The highest supported level of the `transaction.version` feature.
+pub const MAX_TRANSACTION_VERSION: i16 = 2;
+
+fn transaction_version(text: &str) -> Result<i16, &'static str> {
+    let is_supported = |level: &i16| (0..=MAX_TRANSACTION_VERSION).contains(level);
+    text.parse().ok().filter(is_supported).ok_or("0, 1 or 2")
+}
+
 impl Default for GroupSettings {
     fn default() -> Self {
         Self::take(&mut Reader::new(BTreeMap::new()))
@@ -220,6 +256,7 @@ pub fn described() -> impl Iterator<Item = (Described, Option<String>)> {
         Limits::DESCRIBED,
         Fetching::DESCRIBED,
         GroupSettings::DESCRIBED,
+        TransactionSettings::DESCRIBED,
     ]
     .into_iter()
     .flatten()

@@ -9,9 +9,10 @@ use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use super::group::{Group, GroupState, NewMember};
+use super::pending_offsets::{PendingOffset, PendingOffsets};
 use super::records::{Key, StoredGroup, read_group, read_key, read_offset};
 use super::shard::{Offsets, Shard};
-use super::{Coordinator, StoredRecord};
+use super::{Coordinator, StoredRecord, TransactionalRecord};
 use crate::clock;
 
 /// Delay before retrying a failed read.
@@ -82,6 +83,7 @@ impl Coordinator {
             return;
         };
         shard.offsets = read.offsets;
+        shard.in_transactions = read.in_transactions;
         shard.offsets.complete(|(topic, index)| self.store.topic_id(topic, *index));
         let now_ms = clock::wall_ms();
         let restored = |(name, stored)| (name, restored(stored, now, now_ms));
@@ -107,16 +109,33 @@ impl Coordinator {
 struct Read {
     groups: BTreeMap<String, StoredGroup>,
     offsets: Offsets,
+    in_transactions: PendingOffsets,
 }
 
 impl Read {
     fn take(&mut self, record: StoredRecord) {
+        let producer_id = match record.transaction {
+            Some(TransactionalRecord::Marker(marker)) => {
+                for offset in self.in_transactions.end(&marker) {
+                    self.offsets.take(offset.group, offset.partition, Some(offset.committed));
+                }
+                return;
+            }
+            Some(TransactionalRecord::Data(producer_id)) => Some(producer_id),
+            None => None,
+        };
         match record.key.and_then(read_key) {
             Some(Key::Offset { group, topic, partition }) => match record.value.map(read_offset) {
                 Some(None) => {
                     warn!(offset = %record.offset, "unreadable offset commit in __consumer_offsets");
                 }
                 committed => {
+                    if let (Some(id), Some(Some(committed))) = (producer_id, &committed) {
+                        let (partition, committed) = ((topic, partition), committed.clone());
+                        let offset = PendingOffset { group, partition, committed };
+                        return self.in_transactions.add(id, vec![offset]);
+                    }
+                    self.in_transactions.supersede(&group, &(topic.clone(), partition));
                     self.offsets.take(group, (topic, partition), committed.flatten());
                 }
             },

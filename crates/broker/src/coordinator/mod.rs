@@ -7,6 +7,8 @@
 //! | committed and pending group state of one partition | `shard` |
 //! | JoinGroup, SyncGroup, Heartbeat, LeaveGroup | `membership` |
 //! | OffsetCommit, OffsetFetch, OffsetDelete | `offsets` |
+//! | TxnOffsetCommit and transaction markers | `transactional` |
+//! | offsets of open transactions | `pending_offsets` |
 //! | expiration of committed offsets | `expiry` |
 //! | removing the offsets of deleted topics | `deleted_topics` |
 //! | static members, and empty groups | `static_members` |
@@ -22,12 +24,15 @@ mod listing;
 mod loading;
 mod membership;
 mod offsets;
+mod pending_offsets;
 pub mod records;
 mod shard;
 mod static_members;
 mod subscription;
+mod transactional;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use async_trait::async_trait;
@@ -38,12 +43,14 @@ use replication::types::{LeaderEpoch, Offset, TopicId};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use crate::log::{Marker, ProducerEpoch};
+use crate::producers::Guard;
 use shard::{Change, Record, Shard};
 
 #[doc(hidden)]
 pub use crate::config::GroupSettings;
 
-/// The replicated topic that stores group metadata and offsets.
+/// The replicated topic that stores a coordinator's state, such as group metadata and offsets.
 #[async_trait]
 pub trait OffsetsTopic: Send + Sync + 'static {
     /// Returns the partition count, or 0 if the topic does not exist.
@@ -60,6 +67,29 @@ pub trait OffsetsTopic: Send + Sync + 'static {
         leader_epoch: LeaderEpoch,
         records: Vec<(Bytes, Option<Bytes>)>,
     ) -> Result<Offset, StoreError>;
+
+    /// Like [`append`](Self::append), within a producer's transaction. Fails by default, for stores
+    /// without transactions.
+    fn append_transactional(
+        &self,
+        _partition: i32,
+        _leader_epoch: LeaderEpoch,
+        _producer: (ProducerEpoch, Option<Guard>),
+        _records: Vec<(Bytes, Option<Bytes>)>,
+    ) -> Result<Offset, StoreError> {
+        Err(StoreError(ResponseError::UnsupportedForMessageFormat))
+    }
+
+    /// Appends a transaction marker and returns its offsets. They are an empty range at the log end
+    /// if the log already has the marker. Fails by default, for stores without transactions.
+    fn append_marker(
+        &self,
+        _partition: i32,
+        _leader_epoch: LeaderEpoch,
+        _marker: Marker,
+    ) -> Result<Range<Offset>, StoreError> {
+        Err(StoreError(ResponseError::UnsupportedForMessageFormat))
+    }
 
     /// Returns the high watermark. Fails unless this node leads in `leader_epoch`.
     fn committed(&self, partition: i32, leader_epoch: LeaderEpoch) -> Result<Offset, StoreError>;
@@ -113,6 +143,15 @@ pub struct StoredRecord {
     /// `None` for a tombstone.
     pub value: Option<Bytes>,
     pub timestamp_ms: i64,
+    pub transaction: Option<TransactionalRecord>,
+}
+
+/// The role of a record in a transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TransactionalRecord {
+    /// A record in the transaction of this producer ID.
+    Data(i64),
+    Marker(Marker),
 }
 
 /// The client that sent a request.
@@ -196,7 +235,15 @@ impl Coordinator {
         if group.is_empty() {
             return Err(ResponseError::InvalidGroupId);
         }
-        let partition = self.partition_of(group);
+        self.with_partition(self.partition_of(group), work)
+    }
+
+    /// Like [`with_shard`](Self::with_shard), for a partition of the offsets topic.
+    fn with_partition<T>(
+        &self,
+        partition: i32,
+        work: impl FnOnce(i32, &mut Shard) -> Result<T, ResponseError>,
+    ) -> Result<T, ResponseError> {
         let mut shards = self.lock();
         let shard = shards.get_mut(&partition).ok_or(ResponseError::NotCoordinator)?;
         if !shard.loaded {
@@ -267,4 +314,4 @@ struct Written {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

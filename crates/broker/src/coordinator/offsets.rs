@@ -1,5 +1,7 @@
 //! OffsetCommit, OffsetFetch and OffsetDelete.
 
+use std::collections::BTreeSet;
+
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::offset_commit_request::OffsetCommitRequestPartition;
 use kafka_protocol::messages::offset_commit_response::{
@@ -24,7 +26,7 @@ use super::group::{Group, GroupState};
 use super::membership::known_member;
 use super::shard::{Change, Shard};
 use super::subscription::topics;
-use super::{Caller, Committed, Coordinator, text};
+use super::{Caller, Committed, Coordinator, TopicPartition, text};
 use crate::clock;
 
 /// The protocol type of consumers.
@@ -83,19 +85,10 @@ impl Coordinator {
         let group = request.group_id.to_string();
         let change = |topic: &str, partition: &OffsetCommitRequestPartition| {
             let index = partition.partition_index;
-            let topic_id =
-                self.store.topic_id(topic, index).ok_or(ResponseError::UnknownTopicOrPartition)?;
-            let metadata = partition.committed_metadata.as_deref().unwrap_or_default();
-            if metadata.len() > self.settings.metadata_max_bytes {
-                return Err(ResponseError::OffsetMetadataTooLarge);
-            }
-            let committed = Committed {
-                offset: partition.committed_offset,
-                leader_epoch: partition.committed_leader_epoch,
-                metadata: metadata.to_owned(),
-                timestamp_ms,
-                topic: Some(topic_id),
-            };
+            let position = (partition.committed_offset, partition.committed_leader_epoch);
+            let metadata = partition.committed_metadata.as_deref();
+            let committed =
+                self.validate_offset((topic, index), position, metadata, timestamp_ms)?;
             let topic_partition = (topic.to_owned(), index);
             Ok(Change::Offset { group: group.clone(), topic_partition, committed: Some(committed) })
         };
@@ -104,6 +97,23 @@ impl Coordinator {
             .flat_map(|topic| topic.partitions.iter().map(move |partition| (topic, partition)))
             .map(|(topic, partition)| (partition.partition_index, change(&topic.name, partition)))
             .collect()
+    }
+
+    /// Checks that the partition exists and the metadata is within its limit.
+    pub(super) fn validate_offset(
+        &self,
+        (topic, index): (&str, i32),
+        (offset, leader_epoch): (i64, i32),
+        metadata: Option<&str>,
+        timestamp_ms: i64,
+    ) -> Result<Committed, ResponseError> {
+        let topic_id =
+            self.store.topic_id(topic, index).ok_or(ResponseError::UnknownTopicOrPartition)?;
+        let metadata = metadata.unwrap_or_default().to_owned();
+        if metadata.len() > self.settings.metadata_max_bytes {
+            return Err(ResponseError::OffsetMetadataTooLarge);
+        }
+        Ok(Committed { offset, leader_epoch, metadata, timestamp_ms, topic: Some(topic_id) })
     }
 
     pub async fn offset_fetch(
@@ -118,7 +128,8 @@ impl Coordinator {
                 });
                 let response =
                     OffsetFetchResponseGroup::default().with_group_id(group.group_id.clone());
-                match self.fetch(&group.group_id, topics.as_deref()) {
+                match self.fetch_stable(&group.group_id, topics.as_deref(), request.require_stable)
+                {
                     Err(error) => response.with_error_code(error.code()),
                     Ok(topics) => response.with_topics(topics.into_iter().map(of_group).collect()),
                 }
@@ -128,20 +139,46 @@ impl Coordinator {
         let topics = request.topics.as_ref().map(|topics| {
             requested(topics.iter().map(|topic| (&topic.name, &topic.partition_indexes)))
         });
-        match self.fetch(&request.group_id, topics.as_deref()) {
+        match self.fetch_stable(&request.group_id, topics.as_deref(), request.require_stable) {
             Err(error) => {
                 // Version 1 has only per-partition error codes.
                 let topics = topics.unwrap_or_default().into_iter().map(|(name, indexes)| {
-                    let partitions = indexes.into_iter().map(|index| (index, None)).collect();
-                    alone((name, partitions), error.code())
+                    let partitions = indexes.into_iter().map(|index| (index, Err(error))).collect();
+                    alone((name, partitions))
                 });
                 OffsetFetchResponse::default()
                     .with_error_code(error.code())
                     .with_topics(topics.collect())
             }
-            Ok(topics) => OffsetFetchResponse::default()
-                .with_topics(topics.into_iter().map(|topic| alone(topic, 0)).collect()),
+            Ok(topics) => {
+                OffsetFetchResponse::default().with_topics(topics.into_iter().map(alone).collect())
+            }
         }
+    }
+
+    /// T15: with `require_stable`, reports `UNSTABLE_OFFSET_COMMIT` for offsets that an open
+    /// transaction may still replace (KIP-447).
+    fn fetch_stable(
+        &self,
+        group: &str,
+        topics: Option<&[(String, Vec<i32>)]>,
+        require_stable: bool,
+    ) -> Result<Vec<FetchResult>, ResponseError> {
+        // Check first: a transaction that commits before the offsets are read is then included.
+        let unstable: BTreeSet<TopicPartition> = if require_stable {
+            self.with_shard(group, |_, shard| Ok(shard.unstable(group)))?
+        } else {
+            BTreeSet::new()
+        };
+        let check = |(topic, partitions): Fetched| {
+            let partitions = partitions.into_iter().map(|(index, committed)| {
+                let is_stable = unstable.is_empty() || !unstable.contains(&(topic.clone(), index));
+                (index, is_stable.then_some(committed).ok_or(ResponseError::UnstableOffsetCommit))
+            });
+            let partitions = partitions.collect();
+            (topic, partitions)
+        };
+        Ok(self.fetch(group, topics)?.into_iter().map(check).collect())
     }
 
     fn fetch(
@@ -277,6 +314,9 @@ fn requested<'a>(
 /// A topic and the committed offsets of its partitions.
 type Fetched = (String, Vec<(i32, Option<Committed>)>);
 
+/// A topic and the committed offset or error of each partition.
+type FetchResult = (String, Vec<(i32, Result<Option<Committed>, ResponseError>)>);
+
 /// Returns offset, leader epoch and metadata for `OffsetFetch`. They default to -1, -1 and empty.
 fn offset_epoch_metadata(committed: Option<Committed>) -> (i64, i32, Option<StrBytes>) {
     committed.map_or((-1, -1, Some(StrBytes::default())), |committed| {
@@ -284,9 +324,10 @@ fn offset_epoch_metadata(committed: Option<Committed>) -> (i64, i32, Option<StrB
     })
 }
 
-fn alone((name, partitions): Fetched, error: i16) -> OffsetFetchResponseTopic {
+fn alone((name, partitions): FetchResult) -> OffsetFetchResponseTopic {
     let partitions = partitions.into_iter().map(|(index, committed)| {
-        let (offset, leader_epoch, metadata) = offset_epoch_metadata(committed);
+        let error = committed.as_ref().err().map_or(0, ResponseError::code);
+        let (offset, leader_epoch, metadata) = offset_epoch_metadata(committed.unwrap_or(None));
         OffsetFetchResponsePartition::default()
             .with_partition_index(index)
             .with_error_code(error)
@@ -299,11 +340,13 @@ fn alone((name, partitions): Fetched, error: i16) -> OffsetFetchResponseTopic {
         .with_partitions(partitions.collect())
 }
 
-fn of_group((name, partitions): Fetched) -> OffsetFetchResponseTopics {
+fn of_group((name, partitions): FetchResult) -> OffsetFetchResponseTopics {
     let partitions = partitions.into_iter().map(|(index, committed)| {
-        let (offset, leader_epoch, metadata) = offset_epoch_metadata(committed);
+        let error = committed.as_ref().err().map_or(0, ResponseError::code);
+        let (offset, leader_epoch, metadata) = offset_epoch_metadata(committed.unwrap_or(None));
         OffsetFetchResponsePartitions::default()
             .with_partition_index(index)
+            .with_error_code(error)
             .with_committed_offset(offset)
             .with_committed_leader_epoch(leader_epoch)
             .with_metadata(metadata)

@@ -56,7 +56,7 @@ pub struct StoredMember {
     pub assignment: Bytes,
 }
 
-fn put_text(buffer: &mut BytesMut, text: &str) {
+pub(crate) fn put_text(buffer: &mut BytesMut, text: &str) {
     // Truncation is not expected: callers enforce much lower length limits.
     let length = i16::try_from(text.len()).unwrap_or(i16::MAX);
     buffer.put_i16(length);
@@ -76,7 +76,7 @@ fn put_bytes(buffer: &mut BytesMut, bytes: &Bytes) {
 }
 
 /// Reads a length-prefixed string. Returns `None` if it is truncated or null.
-pub(super) fn text(bytes: &mut Bytes) -> Option<String> {
+pub(crate) fn text(bytes: &mut Bytes) -> Option<String> {
     nullable(bytes)?
 }
 
@@ -96,7 +96,7 @@ fn block(bytes: &mut Bytes) -> Option<Bytes> {
     (length <= bytes.len()).then(|| bytes.split_to(length))
 }
 
-fn put_varint(buffer: &mut BytesMut, mut number: usize) {
+pub(crate) fn put_varint(buffer: &mut BytesMut, mut number: usize) {
     while number >= 0x80 {
         buffer.put_u8(u8::try_from(number & 0x7f).unwrap_or_default() | 0x80);
         number >>= 7;
@@ -104,7 +104,7 @@ fn put_varint(buffer: &mut BytesMut, mut number: usize) {
     buffer.put_u8(u8::try_from(number).unwrap_or_default());
 }
 
-fn varint(bytes: &mut Bytes) -> Option<u64> {
+pub(crate) fn varint(bytes: &mut Bytes) -> Option<u64> {
     let mut number = 0;
     for shift in (0..35).step_by(7) {
         let byte = bytes.try_get_u8().ok()?;
@@ -117,7 +117,7 @@ fn varint(bytes: &mut Bytes) -> Option<u64> {
 }
 
 /// Splits off `length` bytes, if available.
-fn taken(bytes: &mut Bytes, length: u64) -> Option<Bytes> {
+pub(crate) fn taken(bytes: &mut Bytes, length: u64) -> Option<Bytes> {
     let length = usize::try_from(length).ok().filter(|length| *length <= bytes.len())?;
     Some(bytes.split_to(length))
 }

@@ -4,7 +4,7 @@
 //! applied in that order once committed, whether or not a request still awaits them. The state
 //! therefore always reflects the committed log.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use kafka_protocol::ResponseError;
@@ -12,8 +12,10 @@ use replication::types::{LeaderEpoch, Offset, TopicId};
 use tokio::time::Instant;
 
 use super::group::{Group, GroupState};
+use super::pending_offsets::{PendingOffset, PendingOffsets};
 use super::records::{group_key, offset_key, offset_value};
 use super::{Committed, TopicPartition};
+use crate::log::Marker;
 
 /// A record's key and value. A `None` value is a tombstone.
 pub(super) type Record = (Bytes, Option<Bytes>);
@@ -94,12 +96,21 @@ impl Offsets {
     }
 }
 
+/// The state change that a transactional record represents.
+#[derive(Debug)]
+pub(super) enum TransactionChange {
+    /// Offsets in the transaction of a producer ID.
+    Offsets(i64, Vec<PendingOffset>),
+    Marker(Marker),
+}
+
 /// A write that has been appended to the log but is not committed yet.
 #[derive(Debug)]
 struct Pending {
     /// Log end offset after the append.
     end: Offset,
     changes: Vec<Change>,
+    transaction: Option<TransactionChange>,
 }
 
 /// The groups and offsets stored in one `__consumer_offsets` partition.
@@ -111,6 +122,7 @@ pub(super) struct Shard {
     pub(super) loaded: bool,
     pub(super) groups: BTreeMap<String, Group>,
     pub(super) offsets: Offsets,
+    pub(super) in_transactions: PendingOffsets,
     pending: VecDeque<Pending>,
 }
 
@@ -122,21 +134,41 @@ impl Shard {
             loaded: false,
             groups: BTreeMap::new(),
             offsets: Offsets::default(),
+            in_transactions: PendingOffsets::default(),
             pending: VecDeque::new(),
         }
     }
 
     /// Queues appended `changes` until the log is committed up to `end`.
     pub(super) fn wrote(&mut self, end: Offset, changes: Vec<Change>) {
-        self.pending.push_back(Pending { end, changes });
+        self.pending.push_back(Pending { end, changes, transaction: None });
+    }
+
+    /// Like [`wrote`](Self::wrote), for transactional offsets and markers.
+    pub(super) fn wrote_transactional(&mut self, end: Offset, change: TransactionChange) {
+        self.pending.push_back(Pending { end, changes: Vec::new(), transaction: Some(change) });
     }
 
     /// Applies the pending changes below `committed`, in log order.
     pub(super) fn settle(&mut self, committed: Offset, now: Instant) {
         while self.pending.front().is_some_and(|pending| pending.end <= committed) {
-            let Some(Pending { changes, .. }) = self.pending.pop_front() else { return };
+            let Some(Pending { changes, transaction, .. }) = self.pending.pop_front() else {
+                return;
+            };
             for change in changes {
                 self.make(change, now);
+            }
+            match transaction {
+                Some(TransactionChange::Offsets(producer_id, offsets)) => {
+                    self.in_transactions.add(producer_id, offsets);
+                }
+                Some(TransactionChange::Marker(marker)) => {
+                    for offset in self.in_transactions.end(&marker) {
+                        self.groups.entry(offset.group.clone()).or_default();
+                        self.offsets.take(offset.group, offset.partition, Some(offset.committed));
+                    }
+                }
+                None => {}
             }
         }
     }
@@ -147,6 +179,7 @@ impl Shard {
                 if committed.is_some() {
                     self.groups.entry(group.clone()).or_default();
                 }
+                self.in_transactions.supersede(&group, &topic_partition);
                 self.offsets.take(group, topic_partition, committed);
             }
             // Keep the group if a member has joined since. Its metadata is written later.
@@ -166,6 +199,17 @@ impl Shard {
         }
     }
 
+    /// T15: returns the partitions for which `group` has an offset in an open transaction, even if
+    /// that write is not replicated yet.
+    pub(super) fn unstable(&self, group: &str) -> BTreeSet<TopicPartition> {
+        let unreplicated = self.pending.iter().flat_map(|pending| match &pending.transaction {
+            Some(TransactionChange::Offsets(_, offsets)) => &offsets[..],
+            _ => &[],
+        });
+        let offsets = self.in_transactions.iter().chain(unreplicated);
+        offsets.filter(|it| it.group == group).map(|it| it.partition.clone()).collect()
+    }
+
     /// Returns the partitions for which `group` has a committed offset or a pending write.
     pub(super) fn topic_partitions(&self, group: &str) -> Vec<TopicPartition> {
         let mut topic_partitions: Vec<TopicPartition> = self
@@ -182,6 +226,7 @@ impl Shard {
             }
             _ => None,
         }));
+        topic_partitions.extend(self.unstable(group));
         topic_partitions.sort_unstable();
         topic_partitions.dedup();
         topic_partitions

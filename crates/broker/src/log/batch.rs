@@ -10,8 +10,8 @@ pub const OVERHEAD_BYTES: usize = 12;
 const CRC_COVERS_FROM: usize = 21;
 /// Set if the base timestamp holds the delete horizon for tombstones (KIP-534).
 const DELETE_HORIZON: i16 = 0x40;
-const CONTROL: i16 = 0x20;
-const TRANSACTIONAL: i16 = 0x10;
+pub(super) const CONTROL: i16 = 0x20;
+pub(super) const TRANSACTIONAL: i16 = 0x10;
 const LOG_APPEND_TIME: i16 = 0x08;
 const CODEC: i16 = 0x07;
 
@@ -263,13 +263,27 @@ pub fn batches(bytes: &[u8]) -> impl Iterator<Item = Result<(usize, Batch), Batc
 
 #[cfg(test)]
 pub(crate) mod tests {
+    use bytes::Bytes;
     use proptest::prelude::*;
 
     use super::*;
+    use crate::log::ProducerEpoch;
 
     /// A batch of `count` empty-keyed records with one-byte values, without a producer.
     pub(crate) fn batch(base_offset: i64, epoch: i32, count: i32) -> Vec<u8> {
         from_producer(base_offset, epoch, count, -1, -1, -1)
+    }
+
+    /// A transactional batch of one record with a one-byte key.
+    pub(crate) fn transactional(producer: ProducerEpoch, sequence: i32, key: u8) -> Bytes {
+        let mut bytes = from_producer(0, 0, 1, producer.id, producer.epoch, sequence);
+        bytes[21..23].copy_from_slice(&TRANSACTIONAL.to_be_bytes());
+        bytes.truncate(HEADER_BYTES);
+        bytes.extend([16, 0, 0, 0, 2, key, 2, b'v', 0]);
+        let contents =
+            Contents { codec: 0, count: 1, max_timestamp: 1_000, delete_horizon_ms: None };
+        reseal(&mut bytes, contents);
+        bytes.into()
     }
 
     /// Like [`batch`], for an idempotent producer.

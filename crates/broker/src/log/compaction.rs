@@ -2,8 +2,9 @@
 //! `swap` replaces the files.
 //!
 //! As in Kafka, records keep their offsets, which leaves gaps. The active segment and records at or
-//! above the high watermark are never compacted. Tombstones are retained for `delete.retention.ms`,
-//! so a consumer that reads the whole log within that time sees them.
+//! above the last stable offset are never compacted. Tombstones are retained for
+//! `delete.retention.ms`, so a consumer that reads the whole log within that time sees them. Aborted
+//! records are removed and never replace a key's value (T14).
 
 use std::collections::HashMap;
 use std::os::unix::fs::FileExt as _;
@@ -14,7 +15,11 @@ use replication::types::Offset;
 use crate::log::batch::{Batch, Contents, HEADER_BYTES, reseal};
 use crate::log::cleaned::Cleaned;
 use crate::log::compression::{Compressor, compress};
+use crate::log::marker::with_delete_horizon;
 use crate::log::records::{Record, RecordsError, each_record, put_length, rebased};
+use crate::log::transaction_filter::{
+    AbortedRanges, AbortedTransaction, MarkerAction, MarkerFilter,
+};
 use crate::log::{Log, LogError};
 
 /// Limit on key bytes in the offset map. Later segments wait for the next pass.
@@ -45,7 +50,11 @@ pub struct Compaction {
     pub(super) now_ms: i64,
     /// Delete horizon for tombstones first seen in this pass.
     pub(super) horizon_ms: i64,
+    aborted: AbortedRanges,
 }
+
+/// Base offsets of each producer's last data batch (`false`) and last marker (`true`).
+type LastBatches = HashMap<(i64, bool), Offset>;
 
 /// The last offset of each key.
 type LastOffsets = HashMap<Vec<u8>, Offset>;
@@ -192,6 +201,12 @@ fn each_batch(
 }
 
 impl Compaction {
+    /// Sets the aborted transactions, whose records the pass removes.
+    #[must_use]
+    pub fn with_aborted(self, aborted: &[AbortedTransaction]) -> Self {
+        Self { aborted: AbortedRanges::new(aborted), ..self }
+    }
+
     fn records(
         &self,
         old: &Old,
@@ -221,7 +236,7 @@ impl Compaction {
                 break;
             }
             each_batch(&self.dir, old, |batch, bytes| {
-                if batch.is_control() {
+                if batch.is_control() || self.aborted.contains(batch) {
                     return Ok(());
                 }
                 self.records(old, bytes, batch, |record| {
@@ -237,13 +252,13 @@ impl Compaction {
         Ok((last, end))
     }
 
-    /// Returns the base offset of each producer's last batch, whose header must be retained.
-    fn last_batches(&self, end: Offset) -> Result<HashMap<i64, Offset>, LogError> {
+    /// Finds the batches that must be retained, at least as headers, to rebuild producer state.
+    fn last_batches(&self, end: Offset) -> Result<LastBatches, LogError> {
         let mut last = HashMap::new();
         for old in self.segments.iter().filter(|old| old.next <= end) {
             each_batch(&self.dir, old, |batch, _| {
                 if batch.has_producer() {
-                    last.insert(batch.producer_id, batch.base_offset);
+                    last.insert((batch.producer_id, batch.is_control()), batch.base_offset);
                 }
                 Ok(())
             })?;
@@ -258,33 +273,62 @@ impl Compaction {
         let within: Vec<Old> =
             self.segments.iter().filter(|old| old.next <= end).cloned().collect();
         let mut done = groups(&within, self.segment_bytes);
+        let mut markers = MarkerFilter::default();
         for group in &mut done {
-            self.rewrite(group, &last, &producers)?;
+            self.rewrite(group, &last, &producers, &mut markers)?;
         }
-        Ok(Compacted { dir: self.dir, groups: done, cuts: self.cuts, cleaned_to: end })
+        Ok(Compacted {
+            dir: self.dir,
+            groups: done,
+            cuts: self.cuts,
+            cleaned_to: end,
+            removed_markers: markers.removed,
+        })
+    }
+
+    fn filter_marker(
+        &self,
+        bytes: &[u8],
+        batch: &Batch,
+        action: MarkerAction,
+    ) -> Result<Filtered, RecordsError> {
+        Ok(match action {
+            MarkerAction::Retain => Filtered::All,
+            MarkerAction::SetDeleteHorizon => {
+                Filtered::Some(with_delete_horizon(bytes, batch, self.horizon_ms)?)
+            }
+            MarkerAction::Remove => Filtered::Nothing,
+        })
     }
 
     fn rewrite(
         &self,
         group: &mut Group,
         last: &LastOffsets,
-        producers: &HashMap<i64, Offset>,
+        producers: &LastBatches,
+        markers: &mut MarkerFilter,
     ) -> Result<(), LogError> {
         let mut out = Cleaned::create(&self.dir, group.base(), group.end())?;
         let mut is_same = group.old.len() == 1;
         for old in &group.old {
             each_batch(&self.dir, old, |batch, bytes| {
-                if batch.is_control() {
-                    return out.append(bytes);
-                }
-                let is_needed = producers.get(&batch.producer_id) == Some(&batch.base_offset);
+                let producer = (batch.producer_id, batch.is_control());
+                let is_needed = producers.get(&producer) == Some(&batch.base_offset);
                 let is_old =
                     batch.delete_horizon_ms().is_some_and(|until_ms| until_ms <= self.now_ms);
-                let left = filter_batch(bytes, batch, is_needed, self.horizon_ms, |record| {
-                    let offset = batch.base_offset + record.offset_delta;
-                    stays(offset, record, last, offset < self.cleaned_to, is_old)
-                })
+                let left = if batch.is_control() {
+                    self.filter_marker(bytes, batch, markers.decide(batch, is_needed, self.now_ms))
+                } else {
+                    let is_aborted = self.aborted.contains(batch);
+                    filter_batch(bytes, batch, is_needed, self.horizon_ms, |record| {
+                        let offset = batch.base_offset + record.offset_delta;
+                        !is_aborted && stays(offset, record, last, offset < self.cleaned_to, is_old)
+                    })
+                }
                 .map_err(|error| self.unreadable(old, batch, &error))?;
+                if !batch.is_control() && left != Filtered::Nothing {
+                    markers.retain(batch);
+                }
                 match left {
                     Filtered::All => out.append(bytes),
                     Filtered::Some(bytes) => {
@@ -310,6 +354,14 @@ pub struct Compacted {
     pub(super) groups: Vec<Group>,
     pub(super) cuts: u64,
     pub(super) cleaned_to: Offset,
+    removed_markers: Vec<Offset>,
+}
+
+impl Compacted {
+    /// Returns the offsets of the transaction markers that the pass removed, ascending.
+    pub fn removed_markers(&self) -> &[Offset] {
+        &self.removed_markers
+    }
 }
 
 impl Log {
@@ -364,6 +416,7 @@ impl Log {
             segment_bytes: self.settings.segment_bytes,
             now_ms,
             horizon_ms,
+            aborted: AbortedRanges::default(),
         })
     }
 }

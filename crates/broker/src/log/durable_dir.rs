@@ -21,7 +21,7 @@ pub(crate) fn sync(dir: &Path) -> io::Result<()> {
 }
 
 /// Makes the creation, renaming or removal of `path` durable.
-pub(super) fn sync_parent(path: &Path) -> io::Result<()> {
+pub(crate) fn sync_parent(path: &Path) -> io::Result<()> {
     sync(parent(path))
 }
 

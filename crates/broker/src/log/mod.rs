@@ -4,6 +4,7 @@
 //! |---|---|
 //! | v2 batches as bytes | [`batch`] |
 //! | the records inside them | `records` |
+//! | transaction markers | `marker` |
 //! | validation of produced records | [`validate`] |
 //! | one segment: records, offset index, time index | [`segment`] |
 //! | all segments: append, roll, truncate, retention | [`log`] |
@@ -12,6 +13,7 @@
 //! | scanning a segment, rebuilding its indexes | `scan` |
 //! | log recovery | `recover` |
 //! | compaction: which records are retained | [`compaction`] |
+//! | compaction of aborted records and markers | `transaction_filter` |
 //! | writing compacted segments | `cleaned` |
 //! | swapping in compacted segments | `swap` |
 //! | compression, also by `compression.type` | `compression` |
@@ -29,6 +31,7 @@ pub mod directory;
 pub(crate) mod durable_dir;
 #[expect(clippy::module_inception, reason = "the module defines the `Log` type")]
 pub mod log;
+mod marker;
 pub mod offset_checkpoints;
 mod read;
 pub(crate) mod records;
@@ -37,6 +40,7 @@ mod scan;
 pub mod segment;
 mod slice;
 mod swap;
+mod transaction_filter;
 pub mod validate;
 
 use std::io;
@@ -50,9 +54,11 @@ pub use batch::{Batch, BatchError, batches};
 pub use compression::Compressor;
 pub use directory::LogDirectory;
 pub use log::{Log, SyncTicket};
+pub use marker::{Marker, Outcome, ProducerEpoch};
 pub use offset_checkpoints::OffsetCheckpoint;
 pub use recover::RecoveryReport;
 pub use slice::LogSlice;
+pub use transaction_filter::AbortedTransaction;
 pub use validate::{RejectedRecord, ValidationError, validate_from_producer};
 
 /// The configuration of a log.

@@ -9,6 +9,7 @@ use replication::types::Offset;
 use crate::log::LogError;
 use crate::log::batch::Batch;
 use crate::log::log::Log;
+use crate::log::marker::Marker;
 use crate::log::records::each_record;
 use crate::log::segment::Segment;
 use crate::log::slice::LogSlice;
@@ -146,12 +147,21 @@ impl Log {
 
     /// Calls `each` with every batch header from offset `from` onward.
     pub fn each_batch(&self, from: Offset, mut each: impl FnMut(&Batch)) -> Result<(), LogError> {
+        self.replay(from, |batch, _| each(batch))
+    }
+
+    /// Like [`each_batch`](Self::each_batch), and also decodes transaction markers.
+    pub fn replay(
+        &self,
+        from: Offset,
+        mut each: impl FnMut(&Batch, Option<Marker>),
+    ) -> Result<(), LogError> {
         let first = self.segments.range(..=from).next_back().map_or(from, |(base, _)| *base);
         for segment in self.segments.range(first..).map(|(_, segment)| segment) {
             let mut position = if segment.base < from { segment.floor(from) } else { 0 };
             while let Some(batch) = segment.header_at(position)? {
                 if batch.last_offset() >= from {
-                    each(&batch);
+                    each(&batch, marker_at(segment, position, &batch)?);
                 }
                 position += batch.bytes as u64;
             }
@@ -187,20 +197,37 @@ fn slice_from(
     // Use the index to skip ahead.
     let known = segment.last_entry_within(end, limit).filter(|known| *known > position);
     let mut behind = known.unwrap_or(position + first.bytes as u64);
+    let mut end_offset = first.next_offset();
     while let Some(batch) = segment.header_at(behind)? {
         let next = behind + batch.bytes as u64;
         if batch.last_offset() >= end || next > limit {
+            end_offset = batch.base_offset;
             break;
         }
         behind = next;
+        end_offset = batch.next_offset();
     }
     Ok(Some(LogSlice {
         file: segment.file.clone(),
         path: segment.log_path(),
         position,
         bytes: usize::try_from(behind - position).unwrap_or(usize::MAX),
+        end_offset,
         cuts: (segment.cuts.clone(), segment.cuts.load(Ordering::Acquire)),
     }))
+}
+
+fn bytes_at(segment: &Segment, position: u64, batch: &Batch) -> Result<Vec<u8>, LogError> {
+    let mut bytes = vec![0; batch.bytes];
+    segment.file.read_exact_at(&mut bytes, position).map_err(LogError::disk(segment.log_path()))?;
+    Ok(bytes)
+}
+
+fn marker_at(segment: &Segment, position: u64, batch: &Batch) -> Result<Option<Marker>, LogError> {
+    if !batch.is_control() {
+        return Ok(None);
+    }
+    Ok(Marker::decode(&bytes_at(segment, position, batch)?, batch))
 }
 
 fn records_at(
@@ -208,8 +235,7 @@ fn records_at(
     position: u64,
     batch: &Batch,
 ) -> Result<Vec<(i64, Offset)>, LogError> {
-    let mut bytes = vec![0; batch.bytes];
-    segment.file.read_exact_at(&mut bytes, position).map_err(LogError::disk(segment.log_path()))?;
+    let bytes = bytes_at(segment, position, batch)?;
     let mut found = Vec::new();
     each_record(&bytes, batch, |record| {
         let timestamp = if batch.has_log_append_time() {

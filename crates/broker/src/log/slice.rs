@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
+use replication::types::Offset;
 
 use crate::log::LogError;
 use crate::log::log::owned;
@@ -19,6 +20,8 @@ pub struct LogSlice {
     pub(super) path: PathBuf,
     pub(super) position: u64,
     pub(super) bytes: usize,
+    /// An offset after the last batch, and not after the start of the next one.
+    pub(super) end_offset: Offset,
     /// The segment's truncation counter, and its value when the slice was created.
     pub(super) cuts: (Arc<AtomicU64>, u64),
 }
@@ -26,6 +29,11 @@ pub struct LogSlice {
 impl LogSlice {
     pub const fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    /// Returns the exclusive upper bound of the slice's offsets.
+    pub const fn end_offset(&self) -> Offset {
+        self.end_offset
     }
 
     /// Returns the file and the slice's position in it.

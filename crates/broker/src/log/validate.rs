@@ -22,7 +22,7 @@ pub enum ValidationError {
     /// A batch is too large.
     #[error("batch size {bytes} exceeds max.message.bytes ({most})")]
     TooLarge { bytes: usize, most: usize },
-    /// A control batch, a transactional batch, or more than one batch for a partition.
+    /// A control batch, a transactional batch without a producer ID, or several batches.
     #[error("{0}")]
     NotAllowed(&'static str),
     /// The header's record count does not match its last offset delta.
@@ -107,8 +107,8 @@ fn checked(records: &Bytes, settings: &LogSettings, now_ms: i64) -> Result<Batch
     if batch.is_control() {
         return Err(ValidationError::NotAllowed("producers may not write control batches"));
     }
-    if batch.is_transactional() {
-        return Err(ValidationError::NotAllowed("transactions are not supported"));
+    if batch.is_transactional() && !batch.has_producer() {
+        return Err(ValidationError::NotAllowed("a transactional batch requires a producer ID"));
     }
     if batch.count != batch.last_offset_delta.saturating_add(1) || batch.count <= 0 {
         let (records, last_offset_delta) = (batch.count, batch.last_offset_delta);

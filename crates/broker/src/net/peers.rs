@@ -9,7 +9,7 @@ use tokio::time::timeout;
 
 use crate::net::connection::{Connection, RequestError};
 
-/// Idle connections kept for one address.
+/// Default number of idle connections kept for one address.
 const MAX_IDLE_CONNECTIONS: usize = 4;
 /// A request waits for a connection for at most its timeout divided by this.
 const CONNECT_SHARE: u32 = 2;
@@ -20,12 +20,24 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 type Idle = Mutex<HashMap<String, Vec<Connection>>>;
 
 /// A connection pool. Each request has its own connection, so a slow response blocks no others.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Peers {
     idle: Arc<Idle>,
+    max_idle: usize,
+}
+
+impl Default for Peers {
+    fn default() -> Self {
+        Self::with_max_idle(MAX_IDLE_CONNECTIONS)
+    }
 }
 
 impl Peers {
+    /// Creates a pool that keeps up to `max_idle` idle connections for each address.
+    pub fn with_max_idle(max_idle: usize) -> Self {
+        Self { idle: Arc::default(), max_idle }
+    }
+
     /// Returns an idle connection to `address`, or opens one within half of `limit`. Pass it to
     /// `done` after the request.
     ///
@@ -41,13 +53,13 @@ impl Peers {
         if let Some(connection) = self.take(address) {
             return Ok(connection);
         }
-        let (idle, to) = (Arc::clone(&self.idle), address.to_owned());
+        let (idle, to, max_idle) = (Arc::clone(&self.idle), address.to_owned(), self.max_idle);
         let limit = limit / CONNECT_SHARE;
         let (sender, opened) = oneshot::channel();
         tokio::spawn(async move {
             let opened = Connection::open(&to, limit.max(CONNECT_TIMEOUT)).await;
             if let Err(Ok(late)) = sender.send(opened) {
-                return_to_pool(&idle, late);
+                return_to_pool(&idle, max_idle, late);
             }
         });
         match timeout(limit, opened).await {
@@ -62,7 +74,7 @@ impl Peers {
     /// Returns `connection` to the pool if the request succeeded.
     pub fn done<T>(&self, connection: Connection, response: &Result<T, RequestError>) {
         match response {
-            Ok(_) => return_to_pool(&self.idle, connection),
+            Ok(_) => return_to_pool(&self.idle, self.max_idle, connection),
             // Other connections to this address have probably failed too.
             Err(_) => self.forget(connection.address()),
         }
@@ -78,10 +90,10 @@ impl Peers {
     }
 }
 
-fn return_to_pool(idle: &Idle, connection: Connection) {
+fn return_to_pool(idle: &Idle, max_idle: usize, connection: Connection) {
     let mut idle = idle.lock().unwrap_or_else(PoisonError::into_inner);
     let kept = idle.entry(connection.address().to_owned()).or_default();
-    if kept.len() < MAX_IDLE_CONNECTIONS {
+    if kept.len() < max_idle {
         kept.push(connection);
     }
 }

@@ -1,14 +1,23 @@
-//! The state of idempotent producers (KIP-98), and their ids.
+//! The state of idempotent and transactional producers (KIP-98), and their ids.
 //!
 //! | subject | module |
 //! |---|---|
 //! | epochs, sequences, the last five batches | [`states`] |
+//! | open and aborted transactions | `transactions` |
+//! | guards for transaction verification | `verification` |
 //! | producer state snapshots | `snapshot` |
 //! | producer ID allocation | [`ids`] |
 
 pub mod ids;
 mod snapshot;
 pub mod states;
+mod transactions;
+mod verification;
 
 pub use snapshot::Snapshot;
-pub use states::{BatchFacts, ProducerStates, ProducerSummary, SequenceError, Verdict};
+pub use states::{
+    BatchFacts, ProducerStates, ProducerSummary, SequenceError, TransactionError, Verdict,
+};
+pub use transactions::PartitionTransactions;
+pub use verification::Guard;
+pub(crate) use verification::Verifications;

@@ -16,6 +16,7 @@ use tracing::warn;
 use super::ProducerStates;
 use crate::log::LogError;
 use crate::log::checkpoint::write_atomically;
+use crate::log::durable_dir::sync_parent;
 
 const FILE: &str = "producers.json";
 const VERSION: u32 = 1;
@@ -69,6 +70,15 @@ impl Snapshot {
             && snapshot.epoch.is_some()
             && snapshot.epoch == epoch_before(snapshot.offset, epochs);
         Ok(is_of_this_log.then_some((snapshot.producers, snapshot.offset)))
+    }
+
+    /// Removes the snapshot in `dir` durably, if there is one.
+    pub(crate) fn remove(dir: &Path) -> Result<(), LogError> {
+        let path = dir.join(FILE);
+        match fs::remove_file(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            removed => removed.and_then(|()| sync_parent(&path)).map_err(LogError::disk(&path)),
+        }
     }
 
     fn parse(bytes: &[u8]) -> Option<Self> {

@@ -1,5 +1,5 @@
-//! Tracks each producer's epoch, sequence numbers and last five batches. Followers track the same
-//! state, so a new leader deduplicates identically.
+//! Tracks each producer's epoch, sequence numbers, last five batches and last marker (T11).
+//! Followers track the same state, so a new leader deduplicates identically.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -8,7 +8,8 @@ use replication::types::Offset;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use crate::log::Batch;
+use crate::log::{Batch, Marker, ProducerEpoch};
+use crate::producers::transactions::PartitionTransactions;
 
 /// Batches cached per producer, equal to the maximum number in flight.
 const RETAINED_BATCHES: usize = 5;
@@ -90,14 +91,49 @@ impl SequenceError {
     }
 }
 
+/// A write that conflicts with a producer's transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+pub enum TransactionError {
+    #[error("producer {0} has an open transaction, but the batch is not transactional")]
+    NotTransactional(i64),
+    #[error("the transaction of producer {0} has ended or does not include this partition")]
+    Unverified(i64),
+    #[error("the coordinator is fenced: the current coordinator epoch is {current}, not {found}")]
+    StaleCoordinator { current: i32, found: i32 },
+}
+
+impl TransactionError {
+    /// Returns the Kafka error code.
+    pub const fn response(&self) -> ResponseError {
+        match self {
+            Self::NotTransactional(_) | Self::Unverified(_) => ResponseError::InvalidTxnState,
+            Self::StaleCoordinator { .. } => ResponseError::TransactionCoordinatorFenced,
+        }
+    }
+}
+
+/// The origin of a producer's last marker. See [`Marker`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct LastMarker {
+    coordinator_epoch: i32,
+    decided_at: Option<Offset>,
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Producer {
     epoch: i16,
     batches: VecDeque<BatchFacts>,
     last_timestamp_ms: i64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    last_marker: Option<LastMarker>,
 }
 
 impl Producer {
+    fn new(epoch: i16, last_timestamp_ms: i64) -> Self {
+        let batches = VecDeque::with_capacity(RETAINED_BATCHES);
+        Self { epoch, batches, last_timestamp_ms, last_marker: None }
+    }
+
     fn last_sequence(&self) -> i32 {
         self.batches.back().map_or(-1, |batch| batch.last_sequence)
     }
@@ -111,12 +147,18 @@ pub struct ProducerSummary {
     pub last_sequence: i32,
     /// Timestamp of its last batch.
     pub last_timestamp_ms: i64,
+    /// Coordinator epoch of its last marker.
+    pub coordinator_epoch: Option<i32>,
+    /// First offset of its open transaction.
+    pub transaction_start: Option<Offset>,
 }
 
 /// The state of a partition's idempotent producers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProducerStates {
     producers: BTreeMap<i64, Producer>,
+    #[serde(default, skip_serializing_if = "PartitionTransactions::is_empty")]
+    pub(crate) transactions: PartitionTransactions,
 }
 
 impl ProducerStates {
@@ -166,11 +208,10 @@ impl ProducerStates {
 
     /// Records a batch appended as leader or follower.
     pub fn appended(&mut self, facts: &BatchFacts) {
-        let producer = self.producers.entry(facts.producer_id).or_insert_with(|| Producer {
-            epoch: facts.producer_epoch,
-            batches: VecDeque::with_capacity(RETAINED_BATCHES),
-            last_timestamp_ms: facts.timestamp_ms,
-        });
+        let producer = self
+            .producers
+            .entry(facts.producer_id)
+            .or_insert_with(|| Producer::new(facts.producer_epoch, facts.timestamp_ms));
         if producer.epoch != facts.producer_epoch {
             producer.epoch = facts.producer_epoch;
             producer.batches.clear();
@@ -182,14 +223,79 @@ impl ProducerStates {
         producer.last_timestamp_ms = facts.timestamp_ms;
     }
 
-    /// Removes all producer state.
-    pub fn clear(&mut self) {
-        self.producers.clear();
+    /// Updates producer and transaction state for any batch in the log. `marker` is the content of
+    /// a control batch.
+    pub fn apply(&mut self, batch: &Batch, marker: Option<Marker>) {
+        if let Some(marker) = marker {
+            return self.marker_appended(batch, marker);
+        }
+        let Some(facts) = BatchFacts::of(batch).filter(|_| !batch.is_control()) else { return };
+        self.appended(&facts);
+        if batch.is_transactional() {
+            self.transactions.batch_appended(batch.producer_id, batch.base_offset);
+        }
     }
 
-    /// Removes producers whose last timestamp is before `since_ms`.
+    fn marker_appended(&mut self, batch: &Batch, marker: Marker) {
+        let Marker { producer: ProducerEpoch { id, epoch }, outcome, .. } = marker;
+        let producer =
+            self.producers.entry(id).or_insert_with(|| Producer::new(epoch, batch.max_timestamp));
+        if producer.epoch != epoch {
+            producer.epoch = epoch;
+            producer.batches.clear();
+        }
+        producer.last_timestamp_ms = batch.max_timestamp;
+        let Marker { coordinator_epoch, decided_at, .. } = marker;
+        producer.last_marker = Some(LastMarker { coordinator_epoch, decided_at });
+        self.transactions.marker_appended(id, outcome, batch.base_offset);
+    }
+
+    /// Returns the producer's current epoch, or `None` if the producer is unknown.
+    pub fn epoch_of(&self, producer_id: i64) -> Option<i16> {
+        self.producers.get(&producer_id).map(|producer| producer.epoch)
+    }
+
+    /// Returns true if the producer has an open transaction in that epoch.
+    pub fn is_in_transaction(&self, producer: ProducerEpoch) -> bool {
+        self.transactions.first_offset(producer.id).is_some()
+            && self.epoch_of(producer.id) == Some(producer.epoch)
+    }
+
+    /// Checks the epoch of a write without sequence numbers: a marker or transactional offsets.
+    pub fn check_epoch(&self, producer: ProducerEpoch) -> Result<(), SequenceError> {
+        match self.epoch_of(producer.id) {
+            Some(current) if producer.epoch < current => Err(SequenceError::StaleEpoch {
+                producer_id: producer.id,
+                current,
+                found: producer.epoch,
+            }),
+            _ => Ok(()),
+        }
+    }
+
+    /// T11: returns true if the log already has this marker. Appending a delayed copy would end
+    /// the producer's next transaction. Fails if a newer coordinator has written a marker.
+    pub fn has_marker(&self, marker: &Marker) -> Result<bool, TransactionError> {
+        let producer = self.producers.get(&marker.producer.id);
+        let Some(last) = producer.and_then(|it| it.last_marker) else { return Ok(false) };
+        let (current, found) = (last.coordinator_epoch, marker.coordinator_epoch);
+        if found < current {
+            return Err(TransactionError::StaleCoordinator { current, found });
+        }
+        Ok(found == current && marker.decided_at.is_some() && marker.decided_at <= last.decided_at)
+    }
+
+    /// Removes all producer state.
+    pub fn clear(&mut self) {
+        *self = Self::default();
+    }
+
+    /// Removes producers whose last timestamp is before `since_ms`, unless they have an open
+    /// transaction.
     pub fn expire(&mut self, since_ms: i64) {
-        self.producers.retain(|_, producer| producer.last_timestamp_ms >= since_ms);
+        self.producers.retain(|id, producer| {
+            producer.last_timestamp_ms >= since_ms || self.transactions.first_offset(*id).is_some()
+        });
     }
 
     pub fn summaries(&self) -> impl Iterator<Item = ProducerSummary> {
@@ -198,6 +304,8 @@ impl ProducerStates {
             epoch: producer.epoch,
             last_sequence: producer.last_sequence(),
             last_timestamp_ms: producer.last_timestamp_ms,
+            coordinator_epoch: producer.last_marker.map(|marker| marker.coordinator_epoch),
+            transaction_start: self.transactions.first_offset(*id),
         })
     }
 }

@@ -7,9 +7,10 @@ use replication::types::{LeaderEpoch, Offset};
 use tokio::time::{Instant, timeout_at};
 
 use crate::clock;
-use crate::log::{RejectedRecord, SyncTicket, ValidationError};
+use crate::log::{Marker, ProducerEpoch, RejectedRecord, SyncTicket, ValidationError};
+use crate::producers::Guard;
 use crate::replica::partition::{Partition, Role};
-use crate::replica::store::{Checked, StoreError};
+use crate::replica::store::{Checked, StoreError, Writer};
 
 /// The result of a leader append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,10 +51,59 @@ impl Partition {
         acks_all: bool,
         epoch: Option<LeaderEpoch>,
     ) -> Result<Appended, Refused> {
+        self.append_from(Writer::Client(None), records, acks_all, epoch)
+    }
+
+    /// Starts verifying a transactional write whose sequence numbers start at `sequence` or lower.
+    /// Returns `None` if the producer's transaction is already open on this partition.
+    pub fn start_verification(&self, producer: ProducerEpoch, sequence: i32) -> Option<Guard> {
+        self.lock().store.start_verification(producer, sequence)
+    }
+
+    /// Like [`Partition::append`], for a batch that may open a transaction. `guard` must have been
+    /// taken before the coordinator confirmed that the transaction includes this partition.
+    pub fn append_verified(
+        &self,
+        records: &Bytes,
+        acks_all: bool,
+        guard: Option<Guard>,
+    ) -> Result<Appended, Refused> {
+        self.append_from(Writer::Client(guard), records, acks_all, None)
+    }
+
+    /// Appends a transaction marker, which requires `min.insync.replicas`. If the log already has
+    /// it, appends nothing, and `base_offset` and `required` are both the log end offset.
+    pub fn append_marker(
+        &self,
+        marker: Marker,
+        epoch: Option<LeaderEpoch>,
+    ) -> Result<Appended, Refused> {
+        let now_ms = clock::wall_ms();
+        let checked = Checked::marker(marker, now_ms).map_err(|error| rejected(&error))?;
+        self.append_checked(&checked, true, epoch, now_ms)
+    }
+
+    pub(super) fn append_from(
+        &self,
+        writer: Writer,
+        records: &Bytes,
+        acks_all: bool,
+        epoch: Option<LeaderEpoch>,
+    ) -> Result<Appended, Refused> {
         // Validation is expensive, so it runs outside the lock.
         let settings = self.lock().settings.log.clone();
         let now_ms = clock::wall_ms();
         let checked = Checked::new(records, &settings, now_ms).map_err(|error| rejected(&error))?;
+        self.append_checked(&checked.written_by(writer), acks_all, epoch, now_ms)
+    }
+
+    fn append_checked(
+        &self,
+        checked: &Checked,
+        acks_all: bool,
+        epoch: Option<LeaderEpoch>,
+        now_ms: i64,
+    ) -> Result<Appended, Refused> {
         let mut guard = self.lock();
         let state = &mut *guard;
         let Role::Leader(leader) = &mut state.role else {
@@ -83,9 +133,10 @@ impl Partition {
         }
         let written = state
             .store
-            .append(&checked, leader_epoch, now_ms)
+            .append(checked, leader_epoch, now_ms)
             .inspect_err(|error| self.wrote_nothing(error))
             .map_err(|error| rejected(&error))?;
+        state.store.prune_transactions(leader.high_watermark());
         let appended = Appended {
             base_offset: written.base_offset,
             required: written.last_offset + 1,

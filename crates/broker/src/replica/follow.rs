@@ -187,6 +187,7 @@ impl Partition {
             if start > log_start {
                 state.store.advance_log_start(start)?;
             }
+            state.store.prune_transactions(taken.value);
         }
         self.publish(&guard);
         Ok(grown)

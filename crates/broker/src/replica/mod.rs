@@ -12,7 +12,7 @@
 //! | the replica fetcher, one task per source broker (R32) | [`fetcher`] |
 //! | AlterPartition, one request at a time (R16) | [`isr_requests`] |
 //! | group commit under `log.durability=fsync` | [`sync`] |
-//! | `__consumer_offsets` | [`offsets_topic`] |
+//! | `__consumer_offsets` and `__transaction_state` | [`offsets_topic`] |
 //! | syncing, retention, deleting one replica | `sync_and_retention` |
 //! | assertions in test builds | `invariants` |
 //! | settings of a topic | `topic_settings` |
@@ -37,7 +37,7 @@ mod topic_settings;
 pub use append::{Appended, Refused};
 pub use describe::{Description, FollowerDescription};
 pub use partition::{Partition, Progress};
-pub use read::{FetchedByFollower, Found, ReadRequest, Requester};
+pub use read::{FetchedByFollower, Found, Isolation, ReadRequest, Requester};
 pub use replicas::{Changes, LeadershipChange, Replicas, ReplicasContext};
 
 #[doc(hidden)]

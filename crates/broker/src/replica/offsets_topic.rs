@@ -1,5 +1,6 @@
-//! Gives the group coordinator read and write access to `__consumer_offsets`.
+//! Gives the coordinators read and write access to `__consumer_offsets` and `__transaction_state`.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,17 +14,23 @@ use replication::types::{LeaderEpoch, Offset, TopicId};
 use tokio::time::Instant;
 
 use crate::clock;
-use crate::coordinator::{OffsetsTopic, StoreError, StoredRecord};
+use crate::coordinator::{OffsetsTopic, StoreError, StoredRecord, TransactionalRecord};
+use crate::log::{Marker, ProducerEpoch};
+use crate::producers::Guard;
+use crate::replica::store::Writer;
 use crate::replica::{Partition, ReadRequest, Replicas, Requester};
 
 /// The topic in which groups keep their offsets.
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
+/// The topic in which transaction coordinators keep their state.
+pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 /// Read size when a coordinator loads a partition.
 const CHUNK_BYTES: usize = 1024 * 1024;
 
-/// The replicas of [`OFFSETS_TOPIC`] on this node.
+/// The replicas of [`OFFSETS_TOPIC`] or [`TRANSACTIONS_TOPIC`] on this node.
 #[derive(Debug)]
 pub struct ReplicatedOffsets {
+    topic: &'static str,
     replicas: Arc<Replicas>,
     /// `offsets.commit.timeout.ms`.
     commit_timeout: Duration,
@@ -32,12 +39,17 @@ pub struct ReplicatedOffsets {
 impl ReplicatedOffsets {
     /// Creates a store whose commits fail unless replicated within `commit_timeout`.
     pub const fn new(replicas: Arc<Replicas>, commit_timeout: Duration) -> Self {
-        Self { replicas, commit_timeout }
+        Self { topic: OFFSETS_TOPIC, replicas, commit_timeout }
+    }
+
+    /// Like [`new`](Self::new), for [`TRANSACTIONS_TOPIC`].
+    pub const fn of_transactions(replicas: Arc<Replicas>, commit_timeout: Duration) -> Self {
+        Self { topic: TRANSACTIONS_TOPIC, replicas, commit_timeout }
     }
 
     fn replica(&self, partition: i32) -> Result<Arc<Partition>, StoreError> {
         self.replicas
-            .by_name(OFFSETS_TOPIC, partition)
+            .by_name(self.topic, partition)
             .ok_or(StoreError(ResponseError::NotCoordinator))
     }
 }
@@ -45,7 +57,7 @@ impl ReplicatedOffsets {
 #[async_trait]
 impl OffsetsTopic for ReplicatedOffsets {
     fn partitions(&self) -> i32 {
-        self.replicas.partition_count(OFFSETS_TOPIC)
+        self.replicas.partition_count(self.topic)
     }
 
     fn topic_id(&self, name: &str, partition: i32) -> Option<TopicId> {
@@ -59,11 +71,37 @@ impl OffsetsTopic for ReplicatedOffsets {
         records: Vec<(Bytes, Option<Bytes>)>,
     ) -> Result<Offset, StoreError> {
         let replica = self.replica(partition)?;
-        let batch = encode(records)?;
+        let batch = encode(records, None)?;
         let appended = replica
             .append(&batch, true, Some(leader_epoch))
             .map_err(|rejected| StoreError(rejected.error))?;
         Ok(appended.required)
+    }
+
+    fn append_transactional(
+        &self,
+        partition: i32,
+        leader_epoch: LeaderEpoch,
+        (producer, guard): (ProducerEpoch, Option<Guard>),
+        records: Vec<(Bytes, Option<Bytes>)>,
+    ) -> Result<Offset, StoreError> {
+        let batch = encode(records, Some(producer))?;
+        self.replica(partition)?
+            .append_from(Writer::GroupCoordinator(guard), &batch, true, Some(leader_epoch))
+            .map(|appended| appended.required)
+            .map_err(|rejected| StoreError(rejected.error))
+    }
+
+    fn append_marker(
+        &self,
+        partition: i32,
+        leader_epoch: LeaderEpoch,
+        marker: Marker,
+    ) -> Result<Range<Offset>, StoreError> {
+        self.replica(partition)?
+            .append_marker(marker, Some(leader_epoch))
+            .map(|appended| appended.base_offset..appended.required)
+            .map_err(|rejected| StoreError(rejected.error))
     }
 
     fn committed(&self, partition: i32, leader_epoch: LeaderEpoch) -> Result<Offset, StoreError> {
@@ -108,26 +146,30 @@ impl OffsetsTopic for ReplicatedOffsets {
                 records_progress: false,
             })
             .map_err(StoreError)?;
-        decode(found.records, from)
+        decode(&found.records, from)
     }
 }
 
-fn encode(records: Vec<(Bytes, Option<Bytes>)>) -> Result<Bytes, StoreError> {
+/// Encodes one batch, which is transactional if it has a `producer`.
+fn encode(
+    records: Vec<(Bytes, Option<Bytes>)>,
+    producer: Option<ProducerEpoch>,
+) -> Result<Bytes, StoreError> {
     let now = clock::wall_ms();
     let records: Vec<Record> = records
         .into_iter()
         .zip(0_i32..)
         .map(|((key, value), offset)| Record {
-            transactional: false,
+            transactional: producer.is_some(),
             control: false,
             delete_horizon: false,
             partition_leader_epoch: -1,
-            producer_id: -1,
-            producer_epoch: -1,
+            producer_id: producer.map_or(-1, |producer| producer.id),
+            producer_epoch: producer.map_or(-1, |producer| producer.epoch),
             timestamp_type: TimestampType::Creation,
             offset: i64::from(offset),
             // The encoder emits one batch if sequences advance with offsets. The base sequence is
-            // -1, as there is no producer ID.
+            // -1, as coordinators do not use sequence numbers.
             sequence: offset - 1,
             timestamp: now,
             key: Some(key),
@@ -142,27 +184,32 @@ fn encode(records: Vec<(Bytes, Option<Bytes>)>) -> Result<Bytes, StoreError> {
     Ok(batch.freeze())
 }
 
-fn decode(mut batches: Bytes, from: Offset) -> Result<(Vec<StoredRecord>, Offset), StoreError> {
-    let damaged = |_| StoreError(ResponseError::CorruptMessage);
-    // Resume at the end of the batch. Compaction may have removed its last record, so record
-    // offsets could lead to the same batch again.
-    let last = crate::log::batches(&batches).filter_map(Result::ok).last();
-    let next = last.map_or(from, |(_, batch)| batch.next_offset().max(from));
+fn decode(batches: &Bytes, from: Offset) -> Result<(Vec<StoredRecord>, Offset), StoreError> {
+    const DAMAGED: StoreError = StoreError(ResponseError::CorruptMessage);
     let mut stored = Vec::new();
-    while !batches.is_empty() {
-        let set = RecordBatchDecoder::decode(&mut batches).map_err(damaged)?;
-        for record in set.records {
-            let offset = Offset(record.offset);
-            if offset < from || record.control {
-                continue;
+    let mut next = from;
+    for batch in crate::log::batches(batches) {
+        let (at, batch) = batch.map_err(|_| DAMAGED)?;
+        // Resume at the end of the batch. Compaction may have removed its last record, so record
+        // offsets could lead to the same batch again.
+        next = batch.next_offset().max(from);
+        let mut bytes = batches.slice(at..at + batch.bytes);
+        let transaction = match Marker::decode(&bytes, &batch) {
+            Some(marker) => Some(TransactionalRecord::Marker(marker)),
+            None if batch.is_control() => continue,
+            None => {
+                batch.is_transactional().then_some(TransactionalRecord::Data(batch.producer_id))
             }
-            stored.push(StoredRecord {
-                offset,
-                key: record.key,
-                value: record.value,
-                timestamp_ms: record.timestamp,
-            });
-        }
+        };
+        let records = RecordBatchDecoder::decode(&mut bytes).map_err(|_| DAMAGED)?.records;
+        let records = records.into_iter().filter(|record| record.offset >= from.0);
+        stored.extend(records.map(|record| StoredRecord {
+            offset: Offset(record.offset),
+            key: record.key,
+            value: record.value,
+            timestamp_ms: record.timestamp,
+            transaction,
+        }));
     }
     Ok((stored, next))
 }
@@ -194,7 +241,7 @@ mod tests {
         }
         let compaction = log.begin_compaction(log.end(), i64::MAX).unwrap();
         log.finish_compaction(&compaction.run().unwrap()).unwrap();
-        let read = |from| decode(log.read(from, log.end(), 1, true).unwrap(), from).unwrap();
+        let read = |from| decode(&log.read(from, log.end(), 1, true).unwrap(), from).unwrap();
         let (records, next) = read(Offset(0));
         assert_eq!((records.len(), next), (1, Offset(2)));
         assert_eq!(read(next).1, Offset(3));

@@ -95,6 +95,9 @@ pub struct Partition {
     /// Self-reference for outbox messages.
     own: Weak<Self>,
     state: Mutex<State>,
+    /// Held while a producer snapshot is taken and written, and while compaction may remove it.
+    /// Locked before `state`.
+    snapshot_file: Mutex<()>,
     progress: watch::Sender<Progress>,
 }
 
@@ -134,6 +137,7 @@ impl Partition {
             outbox,
             own: Weak::clone(own),
             state: Mutex::new(state),
+            snapshot_file: Mutex::default(),
             progress: watch::Sender::new(progress),
         })
     }
@@ -156,6 +160,10 @@ impl Partition {
         // Ignore lock poisoning: after a handler panics, its append has either happened or not, so
         // the log is still usable.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn lock_snapshot_file(&self) -> MutexGuard<'_, ()> {
+        self.snapshot_file.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Becomes leader, or updates the assignment within the current epoch. If the new epoch cannot

@@ -11,7 +11,7 @@ use replication::types::{BrokerEpoch, LeaderEpoch, NodeId, Offset};
 use tracing::info;
 
 use crate::clock;
-use crate::log::LogSlice;
+use crate::log::{AbortedTransaction, LogSlice};
 use crate::replica::partition::{Partition, Role, State};
 
 /// The origin of a read.
@@ -26,6 +26,21 @@ pub enum Requester {
     Follower(FetchedByFollower),
     /// A debugging client (`replica_id` -2), which reads any replica up to its log end.
     Observer,
+}
+
+/// A consumer's `isolation.level`. It does not apply to other requesters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Isolation {
+    ReadUncommitted,
+    /// Reads end at the last stable offset (T12) and list the aborted transactions (T13).
+    ReadCommitted,
+}
+
+impl Isolation {
+    /// Converts the `isolation_level` of a Fetch or ListOffsets request.
+    pub const fn from_level(level: i8) -> Self {
+        if level == 1 { Self::ReadCommitted } else { Self::ReadUncommitted }
+    }
 }
 
 /// The follower state in a Fetch request.
@@ -66,27 +81,37 @@ pub struct Found {
     pub log_start: Offset,
     /// The diverging epoch. If set, no records were read (R23).
     pub diverging: Option<EpochEnd>,
+    pub last_stable_offset: Offset,
+    /// The aborted transactions among the records of a `read_committed` read.
+    pub aborted: Vec<AbortedTransaction>,
 }
 
 impl Partition {
-    /// Reads records. A follower's read also updates its progress on the leader (R7).
+    /// Reads records, including those of open and aborted transactions.
     pub fn read(&self, request: &ReadRequest) -> Result<Found, ResponseError> {
+        self.read_isolated(request, Isolation::ReadUncommitted)
+    }
+
+    /// Reads records. A follower's read also updates its progress on the leader (R7).
+    pub fn read_isolated(
+        &self,
+        request: &ReadRequest,
+        isolation: Isolation,
+    ) -> Result<Found, ResponseError> {
         let mut guard = self.lock();
         self.may_read(&guard, request)?;
         let state = &mut *guard;
         let (log_start, log_end) = (state.store.log_start(), state.store.log_end());
         let high_watermark = state.role.high_watermark();
-        let mut found = Found { high_watermark, log_start, ..Found::default() };
+        let last_stable_offset = state.store.last_stable_offset(high_watermark);
+        let mut found = Found { high_watermark, log_start, last_stable_offset, ..Found::default() };
         if let Some(epoch) = request.last_fetched_epoch {
             found.diverging = diverging(state.store.epochs(), log_end, epoch, request.from);
             if found.diverging.is_some() {
                 return Ok(found);
             }
         }
-        let end = match request.asker {
-            Requester::Consumer { .. } => visible_end(found.high_watermark, log_end),
-            Requester::Follower(_) | Requester::Observer => log_end,
-        };
+        let end = readable_end(state, &request.asker, isolation);
         if request.from < log_start || request.from > log_end {
             if matches!(request.asker, Requester::Consumer { .. }) {
                 info!(
@@ -106,7 +131,7 @@ impl Partition {
             });
         }
         if request.from < end && request.max_bytes > 0 {
-            (found.records, found.slice) = read_or_slice(state, request, end)?;
+            read_or_slice(state, request, (end, isolation), &mut found)?;
         }
         let Requester::Follower(follower) = request.asker else { return Ok(found) };
         if !request.records_progress {
@@ -145,13 +170,25 @@ impl Partition {
 
     /// Estimates the bytes available to `requester` from offset `from`, for long polling.
     pub fn readable_bytes(&self, requester: &Requester, from: Offset) -> u64 {
+        self.readable_bytes_isolated(requester, from, Isolation::ReadUncommitted)
+    }
+
+    /// Like [`Partition::readable_bytes`], at an isolation level.
+    pub fn readable_bytes_isolated(
+        &self,
+        requester: &Requester,
+        from: Offset,
+        isolation: Isolation,
+    ) -> u64 {
         let state = self.lock();
-        let log_end = state.store.log_end();
-        let end = match requester {
-            Requester::Consumer { .. } => visible_end(state.role.high_watermark(), log_end),
-            Requester::Follower(_) | Requester::Observer => log_end,
-        };
+        let end = readable_end(&state, requester, isolation);
         if from < end { state.store.bytes_between(from, end) } else { 0 }
+    }
+
+    /// Returns the leader's last stable offset.
+    pub fn last_stable_offset(&self) -> Result<Offset, ResponseError> {
+        let state = self.leading_for(&Requester::Consumer { leader_only: true }, None)?;
+        Ok(state.store.last_stable_offset(state.role.high_watermark()))
     }
 
     /// Returns the latest offset visible to `requester` (`ListOffsets` timestamp -1, R34). After an
@@ -239,6 +276,17 @@ impl Partition {
     }
 }
 
+/// Returns the offset after the last record that `requester` may read (R34, T12).
+fn readable_end(state: &State, requester: &Requester, isolation: Isolation) -> Offset {
+    let log_end = state.store.log_end();
+    let Requester::Consumer { .. } = requester else { return log_end };
+    let visible = visible_end(state.role.high_watermark(), log_end);
+    match isolation {
+        Isolation::ReadUncommitted => visible,
+        Isolation::ReadCommitted => state.store.last_stable_offset(visible),
+    }
+}
+
 /// The timestamp, offset and epoch of a record.
 type TimestampOffset = (i64, Offset, Option<LeaderEpoch>);
 
@@ -279,23 +327,28 @@ fn fetch_of(follower: &FetchedByFollower, offset: Offset) -> FollowerFetch {
 /// Smaller reads are copied and written together with the rest of the response.
 const MIN_SLICE_BYTES: usize = 32 * 1024;
 
-/// Returns the requested records in memory or, for a large consumer read, as a file slice.
+/// Adds the requested records to `found`, in memory or, for a large consumer read, as a file slice.
 fn read_or_slice(
     state: &State,
     request: &ReadRequest,
-    end: Offset,
-) -> Result<(Bytes, Option<LogSlice>), ResponseError> {
+    (end, isolation): (Offset, Isolation),
+    found: &mut Found,
+) -> Result<(), ResponseError> {
     let slice = state
         .store
         .slice(request.from, end, request.max_bytes, request.at_least_one)
         .map_err(|error| error.response())?;
-    let Some(slice) = slice else { return Ok((Bytes::new(), None)) };
+    let Some(slice) = slice else { return Ok(()) };
     let is_committed = matches!(request.asker, Requester::Consumer { .. });
-    if is_committed && slice.bytes() >= MIN_SLICE_BYTES {
-        return Ok((Bytes::new(), Some(slice)));
+    if is_committed && isolation == Isolation::ReadCommitted {
+        found.aborted = state.store.aborted_between(request.from, slice.end_offset());
     }
-    let records = slice.read().map_err(|error| error.response())?;
-    Ok((records, None))
+    if is_committed && slice.bytes() >= MIN_SLICE_BYTES {
+        found.slice = Some(slice);
+    } else {
+        found.records = slice.read().map_err(|error| error.response())?;
+    }
+    Ok(())
 }
 
 /// Validates the request's current leader epoch (R31).

@@ -13,11 +13,12 @@ use crate::clock;
 use crate::log::batch::{place, stamp};
 use crate::log::compaction::{Compacted, Compaction};
 use crate::log::{
-    Batch, Log, LogDirectory, LogError, LogSettings, LogSlice, OffsetCheckpoint, SyncTicket,
-    ValidationError, validate_from_producer,
+    AbortedTransaction, Batch, Log, LogDirectory, LogError, LogSettings, LogSlice, Marker,
+    OffsetCheckpoint, ProducerEpoch, SyncTicket, ValidationError, validate_from_producer,
 };
 use crate::producers::{
-    BatchFacts, ProducerStates, ProducerSummary, SequenceError, Snapshot, Verdict,
+    BatchFacts, Guard, PartitionTransactions, ProducerStates, ProducerSummary, SequenceError,
+    Snapshot, TransactionError, Verdict, Verifications,
 };
 
 /// An error appending to, reading or truncating a log.
@@ -29,6 +30,8 @@ pub enum StoreError {
     /// The producer epoch or sequence number is invalid.
     #[error(transparent)]
     Sequence(#[from] SequenceError),
+    #[error(transparent)]
+    Transaction(#[from] TransactionError),
     #[error(transparent)]
     Log(#[from] LogError),
     /// Any other fatal error.
@@ -46,6 +49,7 @@ impl StoreError {
         match self {
             Self::Invalid(error) => error.response(),
             Self::Sequence(error) => error.response(),
+            Self::Transaction(error) => error.response(),
             Self::Log(error) => error.response(),
             Self::Broken(_) => ResponseError::KafkaStorageError,
         }
@@ -54,7 +58,7 @@ impl StoreError {
     /// Returns true for invalid input, as opposed to a storage failure.
     pub fn is_bad_data(&self) -> bool {
         match self {
-            Self::Invalid(_) | Self::Sequence(_) => true,
+            Self::Invalid(_) | Self::Sequence(_) | Self::Transaction(_) => true,
             Self::Log(error) => !error.is_disk(),
             Self::Broken(_) => false,
         }
@@ -69,18 +73,39 @@ pub(super) struct Written {
     pub(super) log_append_time_ms: Option<i64>,
 }
 
+/// The writer of a batch, which determines the checks that apply. A transactional batch needs a
+/// guard unless its transaction is already open on the partition.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Writer {
+    Client(Option<Guard>),
+    /// The group coordinator, whose transactional offsets have no sequence numbers.
+    GroupCoordinator(Option<Guard>),
+    Marker(Marker),
+}
+
 /// A produced batch that was validated outside the lock.
 #[derive(Clone, Debug)]
 pub struct Checked {
     bytes: Bytes,
     batch: Batch,
+    writer: Writer,
 }
 
 impl Checked {
     /// Validates produced records at `now_ms`.
     pub fn new(bytes: &Bytes, settings: &LogSettings, now_ms: i64) -> Result<Self, StoreError> {
         let (bytes, batch) = validate_from_producer(bytes, settings, now_ms)?;
-        Ok(Self { bytes, batch })
+        Ok(Self { bytes, batch, writer: Writer::Client(None) })
+    }
+
+    pub(super) fn written_by(self, writer: Writer) -> Self {
+        Self { writer, ..self }
+    }
+
+    pub(super) fn marker(marker: Marker, now_ms: i64) -> Result<Self, StoreError> {
+        let bytes = Bytes::from(marker.encode(now_ms));
+        let batch = Batch::header(&bytes).map_err(LogError::from)?;
+        Ok(Self { bytes, batch, writer: Writer::Marker(marker) })
     }
 }
 
@@ -92,6 +117,7 @@ pub struct Store {
     id: PartitionId,
     log: Log,
     producers: ProducerStates,
+    verifications: Verifications,
     /// Cached copy of the checkpointed log start offset, so that appends do not wait for checkpoint
     /// I/O.
     checkpointed_start: Offset,
@@ -124,6 +150,7 @@ impl Store {
             id,
             log,
             producers: ProducerStates::default(),
+            verifications: Verifications::default(),
             checkpointed_start: directory.checkpointed(OffsetCheckpoint::LogStart, topic, id.index),
             snapshotted_producers: Offset::ZERO,
             flushed_at: clock::now(),
@@ -142,11 +169,14 @@ impl Store {
         let log = &self.log;
         let noted = Snapshot::read(log.dir(), log.end(), log.epochs())?;
         (self.producers, self.snapshotted_producers) = noted.unwrap_or_default();
+        self.verifications.clear();
         let producers = &mut self.producers;
-        log.each_batch(log.start().max(self.snapshotted_producers), |batch| {
-            if let Some(facts) = BatchFacts::of(batch) {
-                producers.appended(&facts);
-            }
+        if self.snapshotted_producers < log.start() {
+            // The markers of the snapshot's open transactions may have been deleted.
+            producers.transactions = PartitionTransactions::default();
+        }
+        log.replay(log.start().max(self.snapshotted_producers), |batch, marker| {
+            producers.apply(batch, marker);
         })?;
         Ok(())
     }
@@ -178,7 +208,8 @@ impl Store {
             && now.since(self.flushed_at) >= self.log.settings().flush_ms
     }
 
-    /// Appends a batch as leader. For a duplicate, returns the original offsets.
+    /// Appends a batch as leader. For a duplicate, returns the original offsets, or an empty range
+    /// at the log end if it is a marker.
     pub(super) fn append(
         &mut self,
         checked: &Checked,
@@ -191,25 +222,94 @@ impl Store {
         // Track the timestamp stored in the log, as followers do.
         let in_log =
             Batch { max_timestamp: log_append_time_ms.unwrap_or(placed.max_timestamp), ..placed };
-        let facts = BatchFacts::of(&in_log);
-        if let Some(facts) = &facts
+        if let Writer::Client(_) = checked.writer
+            && let Some(facts) = &BatchFacts::of(&in_log)
             && let Verdict::Duplicate { base_offset, last_offset, timestamp_ms } =
                 self.producers.check(facts)?
         {
             let log_append_time_ms = log_append_time_ms.and(Some(timestamp_ms));
             return Ok(Written { base_offset, last_offset, log_append_time_ms });
         }
+        let marker = match checked.writer {
+            Writer::Client(guard) => self.check_transaction(&in_log, guard).map(|()| None)?,
+            Writer::GroupCoordinator(guard) => {
+                self.producers.check_epoch(in_log.producer())?;
+                self.check_transaction(&in_log, guard).map(|()| None)?
+            }
+            Writer::Marker(marker) if self.producers.has_marker(&marker)? => {
+                let last_offset = Offset(base_offset.0 - 1);
+                return Ok(Written { base_offset, last_offset, log_append_time_ms: None });
+            }
+            Writer::Marker(marker) => {
+                self.producers.check_epoch(marker.producer).map(|()| Some(marker))?
+            }
+        };
         let mut bytes = BytesMut::from(&checked.bytes[..]);
         if log_append_time_ms.is_some() {
             stamp(&mut bytes, now_ms);
         }
         place(&mut bytes, base_offset, epoch);
         self.log.append(&bytes)?;
-        if let Some(facts) = &facts {
-            self.producers.appended(facts);
-        }
+        self.track(&in_log, marker);
         self.flush_if_over_threshold()?;
         Ok(Written { base_offset, last_offset: placed.last_offset(), log_append_time_ms })
+    }
+
+    /// T10: checks that a data batch is transactional exactly if its producer has an open or
+    /// verified transaction.
+    fn check_transaction(&self, batch: &Batch, guard: Option<Guard>) -> Result<(), StoreError> {
+        let producer_id = batch.producer_id;
+        if !batch.is_transactional() {
+            return match self.producers.transactions.first_offset(producer_id) {
+                Some(_) => Err(TransactionError::NotTransactional(producer_id).into()),
+                None => Ok(()),
+            };
+        }
+        if self.producers.is_in_transaction(batch.producer()) {
+            return Ok(());
+        }
+        let lowest = guard.and_then(|it| self.verifications.lowest_sequence(producer_id, it));
+        let lowest = lowest.ok_or(TransactionError::Unverified(producer_id))?;
+        // An unknown producer may start at any sequence, but must not overtake an earlier batch
+        // whose verification failed and that it will retry.
+        if batch.base_sequence > lowest && self.producers.epoch_of(producer_id).is_none() {
+            let found = batch.base_sequence;
+            return Err(SequenceError::OutOfOrder { producer_id, last: -1, found }.into());
+        }
+        Ok(())
+    }
+
+    /// Returns a guard, or `None` if the producer's transaction is open and needs no verification.
+    pub(super) fn start_verification(
+        &mut self,
+        producer: ProducerEpoch,
+        sequence: i32,
+    ) -> Option<Guard> {
+        (!self.producers.is_in_transaction(producer))
+            .then(|| self.verifications.start(producer, sequence, clock::wall_ms()))
+    }
+
+    /// Updates producer state for a batch appended as leader or follower.
+    fn track(&mut self, batch: &Batch, marker: Option<Marker>) {
+        self.producers.apply(batch, marker);
+        if batch.is_transactional() {
+            self.verifications.invalidate(batch.producer_id);
+        }
+    }
+
+    /// Returns the last stable offset, which is never below the log start offset.
+    pub(super) fn last_stable_offset(&self, high_watermark: Offset) -> Offset {
+        let stable = self.producers.transactions.last_stable_offset(high_watermark);
+        stable.max(self.log.start().min(high_watermark))
+    }
+
+    pub(super) fn aborted_between(&self, from: Offset, end: Offset) -> Vec<AbortedTransaction> {
+        self.producers.transactions.aborted_between(from, end)
+    }
+
+    /// Frees the state of transactions that are replicated or deleted.
+    pub(super) fn prune_transactions(&mut self, high_watermark: Offset) {
+        self.producers.transactions.prune(self.log.start(), high_watermark);
     }
 
     /// Verifies CRCs and appends batches as a follower.
@@ -218,10 +318,11 @@ impl Store {
             let (at, batch) = batch.map_err(LogError::from)?;
             crate::log::batch::check(&bytes[at..at + batch.bytes]).map_err(LogError::from)?;
         }
+        let mut rest = bytes;
         for batch in self.log.append(bytes)? {
-            if let Some(facts) = BatchFacts::of(&batch) {
-                self.producers.appended(&facts);
-            }
+            let whole;
+            (whole, rest) = rest.split_at(batch.bytes);
+            self.track(&batch, Marker::decode(whole, &batch));
         }
         self.flush_if_over_threshold()?;
         self.checkpoint_log_start(self.log.start())
@@ -273,6 +374,7 @@ impl Store {
     /// Removes all records and producer state, and restarts the log at `offset`.
     pub(super) fn truncate_fully_and_start_at(&mut self, offset: Offset) -> Result<(), StoreError> {
         self.producers.clear();
+        self.verifications.clear();
         self.snapshotted_producers = Offset::ZERO;
         self.cut_checkpoints(offset)?;
         Ok(self.log.truncate_fully_and_start_at(offset)?)
@@ -362,25 +464,36 @@ impl Store {
         self.log.size()
     }
 
+    /// T14: applies retention below the last stable offset.
     pub(super) fn apply_retention(
         &mut self,
         high_watermark: Offset,
         now_ms: i64,
     ) -> Result<u64, StoreError> {
-        Ok(self.log.apply_retention(high_watermark, now_ms)?)
+        let freed = self.log.apply_retention(self.last_stable_offset(high_watermark), now_ms)?;
+        self.prune_transactions(high_watermark);
+        Ok(freed)
     }
 
-    /// Prepares a compaction pass if one is due.
+    /// T14: prepares a compaction pass below the last stable offset, if one is due.
     pub(super) fn begin_compaction(
         &self,
         high_watermark: Offset,
         now_ms: i64,
     ) -> Option<Compaction> {
-        self.log.begin_compaction(high_watermark, now_ms)
+        let stable = self.last_stable_offset(high_watermark);
+        let compaction = self.log.begin_compaction(stable, now_ms)?;
+        Some(compaction.with_aborted(&self.aborted_between(Offset::ZERO, stable)))
     }
 
     /// Swaps in the compacted segments and returns the bytes freed.
     pub(super) fn finish_compaction(&mut self, done: &Compacted) -> Result<u64, StoreError> {
+        if !done.removed_markers().is_empty() {
+            // The snapshot may list transactions that only these markers end.
+            Snapshot::remove(self.log.dir())?;
+            self.snapshotted_producers = Offset::ZERO;
+            self.producers.transactions.markers_removed(done.removed_markers());
+        }
         Ok(self.log.finish_compaction(done)?)
     }
 
@@ -390,6 +503,7 @@ impl Store {
 
     pub(super) fn expire_producers(&mut self, since_ms: i64) {
         self.producers.expire(since_ms);
+        self.verifications.expire(since_ms);
     }
 
     pub(super) fn producers(&self) -> Vec<ProducerSummary> {

@@ -44,6 +44,7 @@ impl Partition {
 
     /// Writes a producer snapshot if one is due.
     pub(super) fn write_producer_snapshot(&self) -> Result<(), StoreError> {
+        let _snapshot_file = self.lock_snapshot_file();
         let noted = self.lock().store.producer_snapshot_due(false);
         match noted {
             Some((dir, snapshot)) => Ok(snapshot.write(&dir)?),
@@ -82,6 +83,7 @@ impl Partition {
         };
         let Some(compaction) = compaction else { return Ok(0) };
         let done = compaction.run()?;
+        let _snapshot_file = self.lock_snapshot_file();
         let mut state = self.lock();
         if self.progress().closed {
             return Ok(0);

@@ -3,9 +3,12 @@
 use std::sync::Arc;
 
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::api_versions_response::ApiVersion;
+use kafka_protocol::messages::api_versions_response::{
+    ApiVersion, FinalizedFeatureKey, SupportedFeatureKey,
+};
 use kafka_protocol::messages::{ApiKey, ApiVersionsRequest, ApiVersionsResponse};
 
+use crate::config::settings::MAX_TRANSACTION_VERSION;
 use crate::server::api;
 use crate::server::listener_kind::ListenerKind;
 use crate::server::request::{IncomingRequest, Reply, encode};
@@ -14,8 +17,7 @@ use crate::server::services::Services;
 use crate::wire::field::{Request, string};
 use crate::wire::header::Header;
 
-/// All supported APIs, ordered by key. Transaction APIs are omitted so that transactional clients
-/// fail with a clear error.
+/// All supported APIs, ordered by key.
 pub static SERVED_APIS: &[&ServedApi] = &[
     &api::produce::PRODUCE,
     &api::fetch::FETCH,
@@ -36,6 +38,11 @@ pub static SERVED_APIS: &[&ServedApi] = &[
     &api::delete_records::DELETE_RECORDS,
     &api::init_producer_id::INIT_PRODUCER_ID,
     &api::leader_epoch::OFFSET_FOR_LEADER_EPOCH,
+    &api::transactions::ADD_PARTITIONS_TO_TXN,
+    &api::transactions::ADD_OFFSETS_TO_TXN,
+    &api::transactions::END_TXN,
+    &api::transactions::WRITE_TXN_MARKERS,
+    &api::transactions::TXN_OFFSET_COMMIT,
     &api::configs::DESCRIBE_CONFIGS,
     &api::configs::ALTER_CONFIGS,
     &api::log_dirs::DESCRIBE_LOG_DIRS,
@@ -55,11 +62,19 @@ pub static SERVED_APIS: &[&ServedApi] = &[
     &api::controllers::BROKER_REGISTRATION,
     &api::controllers::BROKER_HEARTBEAT,
     &api::controllers::UNREGISTER_BROKER,
+    &api::transaction_listing::DESCRIBE_TRANSACTIONS,
+    &api::transaction_listing::LIST_TRANSACTIONS,
     &api::controllers::ALLOCATE_PRODUCER_IDS,
     &api::groups::CONSUMER_GROUP_HEARTBEAT,
     &api::configs::LIST_CONFIG_RESOURCES,
     &api::topic_partitions::DESCRIBE_TOPIC_PARTITIONS,
 ];
+
+const TRANSACTION_VERSION: &str = "transaction.version";
+/// First version with feature levels (KIP-584).
+const FIRST_WITH_FEATURES: i16 = 3;
+/// First version whose clients accept a minimum feature level of 0.
+const FIRST_WITH_LEVEL_ZERO: i16 = 4;
 
 static API_VERSIONS: ServedApi = ServedApi::by_all(
     (0, 4),
@@ -83,9 +98,27 @@ pub(super) fn find(listener_kind: ListenerKind, key: ApiKey) -> Option<&'static 
 async fn handle(
     _request: ApiVersionsRequest,
     incoming: &IncomingRequest,
-    _services: &Arc<Services>,
+    services: &Arc<Services>,
 ) -> ApiVersionsResponse {
-    announcement(incoming.origin.listener_kind)
+    let response = announcement(incoming.origin.listener_kind);
+    let version = incoming.header.api_version;
+    if version < FIRST_WITH_FEATURES {
+        return response;
+    }
+    let level = services.config.transactions.version;
+    let supported = SupportedFeatureKey::default()
+        .with_name(TRANSACTION_VERSION.into())
+        .with_min_version(i16::from(version < FIRST_WITH_LEVEL_ZERO))
+        .with_max_version(MAX_TRANSACTION_VERSION);
+    let finalized = FinalizedFeatureKey::default()
+        .with_name(TRANSACTION_VERSION.into())
+        .with_min_version_level(level)
+        .with_max_version_level(level);
+    // The level comes from the config file, so its epoch never changes.
+    response
+        .with_supported_features(vec![supported])
+        .with_finalized_features_epoch(0)
+        .with_finalized_features((level > 0).then_some(finalized).into_iter().collect())
 }
 
 fn announcement(listener_kind: ListenerKind) -> ApiVersionsResponse {
@@ -145,7 +178,7 @@ mod tests {
     fn apis_are_served_only_on_their_listeners() {
         assert!(find(ListenerKind::Controllers, ApiKey::Produce).is_none());
         assert!(find(ListenerKind::Clients, ApiKey::AlterPartition).is_none());
-        assert!(find(ListenerKind::Clients, ApiKey::AddPartitionsToTxn).is_none());
+        assert!(find(ListenerKind::Controllers, ApiKey::AddPartitionsToTxn).is_none());
     }
 
     /// Clients of every version parse this error response as version 0.

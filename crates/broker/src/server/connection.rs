@@ -20,7 +20,7 @@ use tracing::{debug, warn};
 use crate::server::budget::Share;
 use crate::server::dispatch;
 use crate::server::limits::ConnectionLimits;
-use crate::server::request::{Origin, Pending, Reply};
+use crate::server::request::{Handling, Origin, Pending, Reply};
 use crate::server::sender::{SendError, Sender};
 use crate::server::services::Services;
 use crate::wire::frame::{FrameError, read_body, read_length};
@@ -111,13 +111,12 @@ async fn read_requests(
         let share = limits.requests.take(length as usize).await;
         let body = timeout(limits.idle, read_body(&mut read, length)).await;
         let frame: Bytes = body.map_err(|_| End::Idle)?.map_err(|error| end(&error))?;
-        match dispatch::begin(frame, origin, services) {
-            Ok(pending) => {
-                if in_flight.send(InFlight { pending, _share: share }).await.is_err() {
-                    return Err(End::Closed);
-                }
-            }
-            Err(reason) => return Err(End::InvalidRequest(reason)),
+        let pending = match dispatch::begin(frame, origin, services).map_err(End::InvalidRequest)? {
+            Handling::Started(pending) => pending,
+            Handling::Starting(starting) => starting.await,
+        };
+        if in_flight.send(InFlight { pending, _share: share }).await.is_err() {
+            return Err(End::Closed);
         }
     }
 }

@@ -9,13 +9,13 @@ use crate::net::quorum_link::QUORUM_KEY;
 use crate::server::api::forwarding;
 use crate::server::api_versions;
 use crate::server::listener_kind::ListenerKind;
-use crate::server::request::{IncomingRequest, Origin, Pending, Reply};
+use crate::server::request::{Handling, IncomingRequest, Origin, Reply};
 use crate::server::services::Services;
 use crate::wire::header::read_header;
 use crate::wire::shape;
 
-/// Starts handling `frame`. Produce appends before this returns; all other work happens in the
-/// returned future.
+/// Starts handling `frame`. Produce appends before this returns, unless it must first verify a
+/// transaction. All other work happens in the response future.
 ///
 /// # Errors
 ///
@@ -24,7 +24,7 @@ pub(super) fn begin(
     mut frame: Bytes,
     origin: &Origin,
     services: &Arc<Services>,
-) -> Result<Pending, String> {
+) -> Result<Handling, String> {
     let services = Arc::clone(services);
     if frame.get(..2) == Some(&QUORUM_KEY.to_be_bytes())
         && origin.listener_kind != ListenerKind::Clients
@@ -38,7 +38,7 @@ pub(super) fn begin(
     let (oldest, newest) = api.versions;
     if version < oldest || version > newest {
         if key == ApiKey::ApiVersions {
-            return Ok(Box::pin(async move {
+            return Ok(Handling::started(async move {
                 Reply::or_close(api_versions::unsupported(&header), &header)
             }));
         }
@@ -52,7 +52,7 @@ pub(super) fn begin(
     let is_controller =
         services.controller.is_some() && origin.listener_kind == ListenerKind::Controllers;
     Ok(match api.decided_by_controller() {
-        Some(error_codes) if !is_controller => Box::pin(async move {
+        Some(error_codes) if !is_controller => Handling::started(async move {
             let response = forwarding::forward(key, error_codes, &incoming, &services).await;
             Reply::or_close(response, &incoming.header)
         }),
@@ -61,11 +61,11 @@ pub(super) fn begin(
 }
 
 /// Handles a metadata quorum message: API key, version, correlation ID and payload.
-fn quorum(mut frame: Bytes, services: Arc<Services>) -> Result<Pending, String> {
+fn quorum(mut frame: Bytes, services: Arc<Services>) -> Result<Handling, String> {
     let cut = |_| "truncated metadata quorum message".to_owned();
     frame.try_get_i32().map_err(cut)?;
     let correlation_id = frame.try_get_i32().map_err(cut)?;
-    Ok(Box::pin(async move {
+    Ok(Handling::started(async move {
         let payload = services.quorum.handle(frame).await;
         let mut bytes = BytesMut::with_capacity(payload.len() + 8);
         let Ok(length) = u32::try_from(payload.len() + 4) else {

@@ -59,6 +59,19 @@ impl Reply {
 /// The future response to a request.
 pub(super) type Pending = Pin<Box<dyn Future<Output = Reply> + Send>>;
 
+/// A request whose handler has returned.
+pub(super) enum Handling {
+    Started(Pending),
+    /// Work remains that must finish before the connection's next request starts.
+    Starting(Pin<Box<dyn Future<Output = Pending> + Send>>),
+}
+
+impl Handling {
+    pub(super) fn started(response: impl Future<Output = Reply> + Send + 'static) -> Self {
+        Self::Started(Box::pin(response))
+    }
+}
+
 /// A request with a parsed header and an undecoded body.
 #[derive(Debug)]
 pub(super) struct IncomingRequest {

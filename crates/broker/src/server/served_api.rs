@@ -6,13 +6,13 @@ use bytes::Bytes;
 use kafka_protocol::protocol::Decodable;
 
 use crate::server::listener_kind::ListenerKind;
-use crate::server::request::{IncomingRequest, Pending};
+use crate::server::request::{Handling, IncomingRequest};
 use crate::server::services::Services;
 use crate::wire::field::Request;
 
 /// Handles a request. Work that must follow the connection's request order is done before
-/// returning, and the rest in the returned future.
-pub(super) type Handler = fn(IncomingRequest, Arc<Services>) -> Pending;
+/// returning or in [`Handling::Starting`], and the rest in the response future.
+pub(super) type Handler = fn(IncomingRequest, Arc<Services>) -> Handling;
 
 /// Extracts the error codes from a response body of the given version.
 pub(super) type ErrorCodes = fn(&Bytes, i16) -> Vec<i16>;
@@ -114,7 +114,7 @@ pub(super) fn error_codes<T: Decodable>(
 macro_rules! handled_by {
     ($reply:path) => {
         |incoming, services| {
-            Box::pin(async move {
+            $crate::server::request::Handling::started(async move {
                 let reply = match $crate::server::request::decode(&incoming) {
                     Ok(request) => {
                         let response = $reply(request, &incoming, &services).await;

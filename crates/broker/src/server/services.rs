@@ -21,9 +21,10 @@ use crate::coordinator::Coordinator;
 use crate::net::controllers::Controllers;
 use crate::producers::ids::{Blocks, NoBlock, ProducerIds};
 use crate::quorum::{Applied, Quorum};
-use crate::replica::offsets_topic::ReplicatedOffsets;
+use crate::replica::offsets_topic::{ReplicatedOffsets, TRANSACTIONS_TOPIC};
 use crate::replica::{Changes, Partition, Replicas};
 use crate::server::budget::Budget;
+use crate::transactions::{Leaders, MarkerWriter, TransactionCoordinator, Verifier};
 
 pub use crate::replica::offsets_topic::OFFSETS_TOPIC;
 
@@ -59,6 +60,9 @@ pub struct Services {
     pub replicas: Arc<Replicas>,
     pub coordinator: Arc<Coordinator>,
     pub producer_ids: Arc<ProducerIds>,
+    pub transactions: Arc<TransactionCoordinator>,
+    pub(super) markers: Arc<MarkerWriter>,
+    pub(super) verifier: Verifier,
     /// Memory budget for unsent responses.
     pub responses: Budget,
     pub metrics: Arc<Metrics>,
@@ -109,6 +113,19 @@ impl Services {
             controllers: Arc::clone(&controllers),
             limit: config.times.controller_request.min(Duration::from_secs(3)),
         };
+        let producer_ids = Arc::new(ProducerIds::new(Arc::new(blocks)));
+        let leaders = Arc::new(Leaders::new(&config, quorum.state()));
+        let markers = Arc::new(MarkerWriter {
+            leaders: Arc::clone(&leaders),
+            replicas: Arc::clone(&replicas),
+            groups: Arc::clone(&coordinator),
+        });
+        let transactions = TransactionCoordinator::new(
+            config.transactions.clone(),
+            Arc::new(ReplicatedOffsets::of_transactions(Arc::clone(&replicas), commit_timeout)),
+            Arc::clone(&producer_ids),
+            Arc::<MarkerWriter>::clone(&markers),
+        );
         Self {
             state: quorum.state(),
             quorum,
@@ -116,7 +133,10 @@ impl Services {
             controllers,
             replicas,
             coordinator,
-            producer_ids: Arc::new(ProducerIds::new(Arc::new(blocks))),
+            producer_ids,
+            verifier: Verifier { leaders, coordinator: Arc::clone(&transactions) },
+            transactions,
+            markers,
             responses: Budget::new(config.limits.all_responses_bytes),
             metrics: Arc::default(),
             config,
@@ -170,13 +190,14 @@ impl Services {
     }
 
     fn notify_coordinator(&self, changes: &Changes) {
-        let leadership = changes.leadership.iter();
-        for change in leadership.filter(|change| &*change.partition.topic == OFFSETS_TOPIC) {
-            let index = change.partition.id.index;
-            if change.leads {
-                self.coordinator.elected(index, change.leader_epoch);
-            } else {
-                self.coordinator.resigned(index);
+        for change in &changes.leadership {
+            let (index, epoch) = (change.partition.id.index, change.leader_epoch);
+            match (&*change.partition.topic, change.leads) {
+                (OFFSETS_TOPIC, true) => self.coordinator.elected(index, epoch),
+                (OFFSETS_TOPIC, false) => self.coordinator.resigned(index),
+                (TRANSACTIONS_TOPIC, true) => self.transactions.elected(index, epoch),
+                (TRANSACTIONS_TOPIC, false) => self.transactions.resigned(index),
+                _ => {}
             }
         }
         self.coordinator.topics_deleted(&changes.topics_deleted);

@@ -24,7 +24,7 @@ use crate::config::Config;
 use crate::log::records::tests::encoded;
 use crate::net::connection::Connection;
 
-const TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Large enough for a batch to be sent with sendfile.
 const VALUE_BYTES: usize = 100_000;
@@ -37,11 +37,11 @@ pub(crate) struct TestNode {
     _disk: TempDir,
 }
 
-fn topic() -> TopicName {
+pub(crate) fn topic() -> TopicName {
     TopicName("t".into())
 }
 
-async fn retry<T>(action: &str, mut attempt: impl AsyncFnMut() -> Option<T>) -> T {
+pub(crate) async fn retry<T>(action: &str, mut attempt: impl AsyncFnMut() -> Option<T>) -> T {
     let attempts = async {
         loop {
             match attempt().await {
@@ -70,6 +70,8 @@ impl TestNode {
             ("auto.create.topics.enable", "true".to_owned()),
             ("offsets.topic.num.partitions", "1".to_owned()),
             ("offsets.topic.replication.factor", "1".to_owned()),
+            ("transaction.state.log.num.partitions", "1".to_owned()),
+            ("transaction.state.log.replication.factor", "1".to_owned()),
         ];
         let config =
             Config::from_settings(settings.map(|(name, value)| (name.to_owned(), value)).into())

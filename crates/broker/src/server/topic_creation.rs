@@ -1,4 +1,4 @@
-//! Automatic creation of `__consumer_offsets` and of topics that clients request.
+//! Automatic creation of the coordinators' topics and of topics that clients request.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,10 +10,12 @@ use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
 
-use crate::server::services::{OFFSETS_TOPIC, Services};
+use crate::config::Config;
+use crate::replica::offsets_topic::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use crate::server::services::Services;
 
-/// Configs of `__consumer_offsets`, however it is created.
-const OFFSETS_SETTINGS: [(&str, &str); 3] = [
+/// Configs of a coordinator's topic, however it is created.
+const COORDINATOR_TOPIC_CONFIGS: [(&str, &str); 3] = [
     ("cleanup.policy", "compact"),
     ("segment.bytes", "104857600"),
     ("compression.type", "producer"),
@@ -52,16 +54,23 @@ pub(super) async fn create(
     }
 }
 
-/// Adds an internal topic's configs to `settings`. Fails on a conflict that would lose committed
-/// offsets.
+/// Adds an internal topic's configs to `settings`. Fails on a conflict that would lose a
+/// coordinator's state.
 pub(super) fn add_own_settings(
     topic: &str,
     settings: &mut BTreeMap<String, String>,
+    transactions_min_isr: i32,
 ) -> Result<(), String> {
-    if topic != OFFSETS_TOPIC {
-        return Ok(());
+    match topic {
+        OFFSETS_TOPIC => {}
+        TRANSACTIONS_TOPIC => {
+            let min_isr = transactions_min_isr.to_string();
+            settings.entry("min.insync.replicas".to_owned()).or_insert(min_isr);
+            settings.entry("unclean.leader.election.enable".to_owned()).or_insert("false".into());
+        }
+        _ => return Ok(()),
     }
-    for (name, value) in OFFSETS_SETTINGS {
+    for (name, value) in COORDINATOR_TOPIC_CONFIGS {
         let requested = settings.entry(name.to_owned()).or_insert_with(|| value.to_owned());
         if name == "cleanup.policy" && requested != value {
             return Err(format!("{topic} requires {name} `{value}`"));
@@ -70,16 +79,31 @@ pub(super) fn add_own_settings(
     Ok(())
 }
 
-pub(super) async fn create_offsets_topic(services: &Arc<Services>) -> Result<(), String> {
+/// Returns the default partition count and replication factor of `topic`.
+pub(super) fn default_layout(topic: &str, config: &Config) -> (i32, i16) {
+    let transactions = &config.transactions;
+    match topic {
+        OFFSETS_TOPIC => (config.offsets_topic_partitions, config.offsets_topic_replication_factor),
+        TRANSACTIONS_TOPIC => {
+            (transactions.topic_partitions, transactions.topic_replication_factor)
+        }
+        _ => (config.default_partitions, config.default_replication_factor),
+    }
+}
+
+/// Creates `__consumer_offsets` or `__transaction_state`.
+pub(super) async fn create_coordinator_topic(
+    services: &Arc<Services>,
+    topic: &str,
+) -> Result<(), String> {
     let brokers = services.image().0.brokers().filter(|broker| !broker.fenced).count();
-    let requested = services.config.offsets_topic_replication_factor;
-    let possible = i16::try_from(brokers).unwrap_or(i16::MAX);
-    if possible < requested {
+    let (partitions, factor) = default_layout(topic, &services.config);
+    if i16::try_from(brokers).unwrap_or(i16::MAX) < factor {
         return Err(format!(
-            "offsets.topic.replication.factor is {requested}, but only {possible} brokers are active"
+            "the replication factor of {topic} is {factor}, but only {brokers} brokers are active"
         ));
     }
-    create(services, OFFSETS_TOPIC, services.config.offsets_topic_partitions, requested).await
+    create(services, topic, partitions, factor).await
 }
 
 #[cfg(test)]
@@ -89,10 +113,10 @@ mod tests {
     #[test]
     fn offsets_topic_is_always_compacted() {
         let mut settings = BTreeMap::new();
-        add_own_settings(OFFSETS_TOPIC, &mut settings).unwrap();
+        add_own_settings(OFFSETS_TOPIC, &mut settings, 2).unwrap();
         assert_eq!(settings["cleanup.policy"], "compact");
         settings.insert("cleanup.policy".to_owned(), "delete".to_owned());
-        assert!(add_own_settings(OFFSETS_TOPIC, &mut settings).is_err());
-        assert!(add_own_settings("orders", &mut settings).is_ok());
+        assert!(add_own_settings(OFFSETS_TOPIC, &mut settings, 2).is_err());
+        assert!(add_own_settings("orders", &mut settings, 2).is_ok());
     }
 }

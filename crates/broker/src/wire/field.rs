@@ -248,6 +248,10 @@ pub(crate) const fn int32s(name: &'static str) -> Field {
     Field::array(name, Value::Fixed(4))
 }
 
+pub(crate) const fn int64s(name: &'static str) -> Field {
+    Field::array(name, Value::Fixed(8))
+}
+
 pub(crate) const fn uuids(name: &'static str) -> Field {
     Field::array(name, Value::Fixed(16))
 }

@@ -6,10 +6,9 @@ use rdkafka::Offset;
 use rdkafka::admin::AdminOptions;
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer as _};
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
-use rdkafka::producer::{FutureProducer, Producer as _};
 
-use crate::client::{Client, config};
-use crate::node::{Cluster, TIMEOUT, eventually};
+use crate::client::Client;
+use crate::node::{Cluster, eventually};
 use crate::topics::committed;
 
 /// Returns a consumer of `t` once it has an assignment.
@@ -165,17 +164,4 @@ pub(crate) fn kip_848_protocol_is_rejected() {
         assert_eq!(code, RDKafkaErrorCode::UnsupportedVersion);
         Some(())
     });
-}
-
-/// Regression: librdkafka retried until it timed out.
-pub(crate) fn transactions_fail_fast() {
-    let cluster = Cluster::start(1, &[]);
-    Client::of(&cluster).create_with_retry("t", 1, &[]);
-    let mut config = config(&cluster.bootstrap());
-    let producer: FutureProducer = config.set("transactional.id", "x").create().unwrap();
-    let started = Instant::now();
-    let result = producer.init_transactions(TIMEOUT).unwrap_err();
-    let code = RDKafkaErrorCode::TransactionalIdAuthorizationFailed;
-    assert_eq!(result.rdkafka_error_code(), Some(code), "{result}");
-    assert!(started.elapsed() < TIMEOUT / 2, "{:?}", started.elapsed());
 }

@@ -10,6 +10,7 @@ mod records;
 mod settings;
 mod stored;
 mod topics;
+mod transactions;
 
 use libtest_mimic::{Arguments, Trial};
 
@@ -44,7 +45,8 @@ fn main() {
         groups::empty_group_can_be_deleted_after_restart,
         groups::commit_for_unknown_topic_is_rejected,
         groups::kip_848_protocol_is_rejected,
-        groups::transactions_fail_fast,
+        transactions::aborted_and_fenced_transactions_are_invisible,
+        transactions::open_transaction_survives_killing_every_broker,
         nodes::single_node_recovers_quickly_after_kill,
         nodes::simultaneous_shutdown_does_not_hang,
         nodes::connection_limit_does_not_block_replication,

@@ -18,18 +18,15 @@ pub const PROGRAM_IN_IMAGE: &str = "/usr/local/bin/highwater";
 /// Port of a node's HTTP admin endpoint.
 pub const ADMIN_PORT: u16 = 9644;
 
-/// Configs that the rig sets for Kafka but this broker lacks: those for the JVM, transactions and
-/// share groups, and the fetch timeout of the pull-based KRaft quorum.
-const KAFKA_ONLY_CONFIGS: [&str; 10] = [
+/// Configs that the rig sets for Kafka but this broker lacks: those for the JVM and share groups,
+/// and the fetch timeout of the pull-based KRaft quorum.
+const KAFKA_ONLY_CONFIGS: [&str; 7] = [
     "controller.quorum.fetch.timeout.ms",
     "log.cleaner.dedupe.buffer.size",
     "num.network.threads",
     "share.coordinator.state.topic.min.isr",
     "share.coordinator.state.topic.num.partitions",
     "share.coordinator.state.topic.replication.factor",
-    "transaction.state.log.min.isr",
-    "transaction.state.log.num.partitions",
-    "transaction.state.log.replication.factor",
     "listener.security.protocol.map",
 ];
 
@@ -61,6 +58,7 @@ impl Highwater {
         Capability::SmallSegments,
         Capability::ImmediateRetention,
         Capability::ShutdownWithoutController,
+        Capability::Transactions,
     ];
 
     /// Creates the system. The cluster id is derived from `seed`.

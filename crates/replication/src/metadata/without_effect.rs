@@ -46,14 +46,24 @@ const WITHOUT_EFFECT: &[&str] = &[
     "ssl.",
     "telemetry.max.bytes",
     "transaction.",
-    "transactional.id.expiration.ms",
+];
+
+/// Configs that match a prefix in [`WITHOUT_EFFECT`] but are implemented.
+const IMPLEMENTED: &[&str] = &[
+    "transaction.abort.timed.out.transaction.cleanup.interval.ms",
+    "transaction.max.timeout.ms",
+    "transaction.state.log.min.isr",
+    "transaction.state.log.num.partitions",
+    "transaction.state.log.replication.factor",
+    "transaction.version",
 ];
 
 /// Returns true if ignoring this Kafka config can affect only performance.
 pub fn is_without_effect(name: &str) -> bool {
-    WITHOUT_EFFECT
-        .iter()
-        .any(|known| name == *known || (known.ends_with('.') && name.starts_with(known)))
+    !IMPLEMENTED.contains(&name)
+        && WITHOUT_EFFECT
+            .iter()
+            .any(|known| name == *known || (known.ends_with('.') && name.starts_with(known)))
 }
 
 #[cfg(test)]
@@ -65,6 +75,7 @@ mod tests {
         assert!(is_without_effect("num.network.threads"));
         assert!(is_without_effect("metrics.num.samples"));
         assert!(is_without_effect("sasl.kerberos.min.time.before.relogin"));
+        assert!(!is_without_effect("transaction.version"));
         assert!(!is_without_effect("num.network.threadz"));
         assert!(!is_without_effect("authorizer.class.name"));
     }

@@ -7,8 +7,8 @@ use crate::types::Offset;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OffsetNotAvailable;
 
-/// R34: the offset after the last record that a consumer may see. Without transactions that is
-/// the high watermark.
+/// R34: the offset after the last record that a consumer may see. With `read_committed`, the
+/// last stable offset limits it further.
 pub fn visible_end(high_watermark: Offset, log_end: Offset) -> Offset {
     high_watermark.min(log_end)
 }

@@ -4,6 +4,7 @@ mod deleted_topics;
 mod edge_cases;
 mod kept;
 mod static_members;
+mod transactional;
 
 use std::time::Duration;
 
@@ -27,13 +28,13 @@ use super::*;
 
 /// An in-memory partition that can reject appends and delay commits.
 #[derive(Default)]
-struct Memory {
+pub(crate) struct Memory {
     records: Mutex<Vec<(Bytes, Option<Bytes>)>>,
     refuses: AtomicBool,
     /// Number of times topic `t` was recreated.
     recreated: AtomicU64,
     /// If set, appends are not committed automatically.
-    is_slow: AtomicBool,
+    pub(crate) is_slow: AtomicBool,
     progress: watch::Sender<(LeaderEpoch, Offset)>,
 }
 
@@ -41,17 +42,17 @@ struct Memory {
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Memory {
-    fn end(&self) -> Offset {
+    pub(crate) fn end(&self) -> Offset {
         Offset(i64::try_from(self.records.lock().unwrap().len()).unwrap())
     }
 
-    fn commit_all(&self) {
+    pub(crate) fn commit_all(&self) {
         let end = self.end();
         self.progress.send_modify(|(_, committed)| *committed = end);
     }
 
     /// Simulates the election of a leader whose log ends at `end`. Later records are lost.
-    fn elect(&self, end: Offset) -> LeaderEpoch {
+    pub(crate) fn elect(&self, end: Offset) -> LeaderEpoch {
         self.records.lock().unwrap().truncate(usize::try_from(end.0).unwrap());
         self.progress.send_modify(|(epoch, _)| *epoch = LeaderEpoch(epoch.0 + 1));
         self.progress.borrow().0
@@ -129,6 +130,7 @@ impl OffsetsTopic for Memory {
                 key: Some(key.clone()),
                 value: value.clone(),
                 timestamp_ms: 0,
+                transaction: None,
             })
             .collect();
         let next = from + i64::try_from(some.len()).unwrap();

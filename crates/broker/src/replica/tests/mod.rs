@@ -5,6 +5,7 @@ mod compaction;
 mod durability;
 pub(crate) mod edge_cases;
 mod recreated;
+mod transactions;
 
 use std::fs;
 use std::sync::Arc;
@@ -50,9 +51,18 @@ fn brokers() -> Arc<Brokers> {
 }
 
 fn open(node: i32, disk: TempDir, high_watermark: i64, fsync: bool) -> Replica {
+    open_with(node, disk, high_watermark, fsync, LogSettings::default())
+}
+
+fn open_with(
+    node: i32,
+    disk: TempDir,
+    high_watermark: i64,
+    fsync: bool,
+    log: LogSettings,
+) -> Replica {
     let directory = LogDirectory::open(disk.path(), NodeId(node), "c").unwrap();
     let id = PartitionId { topic: TopicId(Uuid::from_u128(1)), index: 0 };
-    let log = LogSettings::default();
     let store = Store::open(&directory, "t", id, &log).unwrap();
     let (proposals, proposed) = mpsc::unbounded_channel();
     let (sync, unsynced) = mpsc::unbounded_channel();

@@ -8,7 +8,8 @@ use futures_util::future::select_all;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::FetchPartition;
 use kafka_protocol::messages::fetch_response::{
-    EpochEndOffset, FetchableTopicResponse, LeaderIdAndEpoch, NodeEndpoint, PartitionData,
+    AbortedTransaction, EpochEndOffset, FetchableTopicResponse, LeaderIdAndEpoch, NodeEndpoint,
+    PartitionData,
 };
 use kafka_protocol::messages::{FetchRequest, FetchResponse, fetch_request};
 use kafka_protocol::protocol::StrBytes;
@@ -16,9 +17,9 @@ use replication::types::{BrokerEpoch, LeaderEpoch, NodeId, Offset};
 use tokio::time::{Instant, timeout};
 
 use crate::log::LogSlice;
-use crate::replica::{FetchedByFollower, Found, Partition, ReadRequest, Requester};
+use crate::replica::{FetchedByFollower, Found, Isolation, Partition, ReadRequest, Requester};
 use crate::server::budget::Share;
-use crate::server::request::{IncomingRequest, Part, Pending, Reply, decode, encode};
+use crate::server::request::{Handling, IncomingRequest, Part, Reply, decode, encode};
 use crate::server::served_api::ServedApi;
 use crate::server::services::{Services, TopicRef};
 use crate::wire::field::{Request, array, int8, int32, int32s, int64, string, structure, uuid};
@@ -38,6 +39,7 @@ struct FetchTarget {
     index: i32,
     replica: Result<Arc<Partition>, ResponseError>,
     read: ReadRequest,
+    isolation: Isolation,
 }
 
 pub(in crate::server) static FETCH: ServedApi = ServedApi::by_brokers(
@@ -79,8 +81,8 @@ pub(in crate::server) static FETCH: ServedApi = ServedApi::by_brokers(
     begin,
 );
 
-fn begin(incoming: IncomingRequest, services: Arc<Services>) -> Pending {
-    Box::pin(async move {
+fn begin(incoming: IncomingRequest, services: Arc<Services>) -> Handling {
+    Handling::started(async move {
         let respond = match decode(&incoming) {
             Ok(request) => respond(request, &incoming, &services).await,
             Err(error) => Err(error),
@@ -193,6 +195,7 @@ fn targets(request: &FetchRequest, version: i16, services: &Services) -> Vec<Fet
                 index: partition.partition,
                 replica: services.replica(of, partition.partition),
                 read: read_request(partition, follower, version),
+                isolation: Isolation::from_level(request.isolation_level),
             });
         }
     }
@@ -243,7 +246,8 @@ impl FetchTarget {
     fn readable_bytes(&self) -> u64 {
         let Ok(replica) = &self.replica else { return 0 };
         let most = self.read.max_bytes as u64;
-        let readable = replica.readable_bytes(&self.read.asker, self.read.from);
+        let readable =
+            replica.readable_bytes_isolated(&self.read.asker, self.read.from, self.isolation);
         // The first batch is returned regardless of its size.
         if most == 0 { readable } else { readable.min(most.max(MIN_RESERVATION_BYTES as u64)) }
     }
@@ -304,11 +308,12 @@ fn read_all(
     let mut slices = Vec::new();
     for target in targets {
         let outcome = target.replica.as_ref().map_err(|error| *error).and_then(|replica| {
-            replica.read(&ReadRequest {
+            let read = ReadRequest {
                 max_bytes: target.read.max_bytes.min(left),
                 at_least_one: nothing_yet && left > 0,
                 ..target.read
-            })
+            };
+            replica.read_isolated(&read, target.isolation)
         });
         let mut data = PartitionData::default().with_partition_index(target.index);
         match outcome {
@@ -354,12 +359,16 @@ fn bytes_of(found: &Found) -> usize {
 }
 
 fn partition_data(data: PartitionData, found: Found) -> PartitionData {
+    let aborted = found.aborted.iter().map(|aborted| {
+        AbortedTransaction::default()
+            .with_producer_id(aborted.producer_id.into())
+            .with_first_offset(aborted.first_offset.0)
+    });
     let data = data
         .with_high_watermark(found.high_watermark.0)
-        // Without transactions, the last stable offset is the high watermark.
-        .with_last_stable_offset(found.high_watermark.0)
+        .with_last_stable_offset(found.last_stable_offset.0)
         .with_log_start_offset(found.log_start.0)
-        .with_aborted_transactions(None)
+        .with_aborted_transactions((!found.aborted.is_empty()).then(|| aborted.collect()))
         .with_records(Some(found.records));
     match found.diverging {
         None => data,
@@ -430,7 +439,13 @@ mod tests {
     fn consumer_fetch(replica: &Arc<Partition>) -> FetchTarget {
         let partition = FetchPartition::default().with_partition_max_bytes(1_000);
         let read = read_request(&partition, None, FIRST_WITH_FOLLOWER_FETCH);
-        FetchTarget { topic: 0, index: 0, replica: Ok(Arc::clone(replica)), read }
+        FetchTarget {
+            topic: 0,
+            index: 0,
+            replica: Ok(Arc::clone(replica)),
+            read,
+            isolation: Isolation::ReadCommitted,
+        }
     }
 
     #[tokio::test(start_paused = true)]

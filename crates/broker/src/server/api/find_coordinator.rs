@@ -1,4 +1,4 @@
-//! `FindCoordinator`: locates a group's coordinator.
+//! `FindCoordinator`: locates the coordinator of a group or transactional ID.
 
 use std::sync::Arc;
 
@@ -10,6 +10,7 @@ use replication::metadata::{Image, Topic};
 use tracing::debug;
 
 use crate::coordinator::partition_for;
+use crate::replica::offsets_topic::TRANSACTIONS_TOPIC;
 use crate::server::request::IncomingRequest;
 use crate::server::served_api::{ServedApi, handled_by};
 use crate::server::services::{Endpoint, OFFSETS_TOPIC, Services, endpoint};
@@ -72,8 +73,7 @@ async fn handle(
 /// Returns the error message for an unsupported key type.
 fn reason(key_type: i8) -> Option<StrBytes> {
     match key_type {
-        GROUP => None,
-        TRANSACTION => Some("transactions are not supported by this broker"),
+        GROUP | TRANSACTION => None,
         _ => Some("share groups are not supported by this broker"),
     }
     .map(StrBytes::from_static_str)
@@ -85,24 +85,22 @@ async fn find(
     listener: &str,
     services: &Arc<Services>,
 ) -> Result<Endpoint, ResponseError> {
-    match key_type {
-        GROUP => {}
-        // This error fails `init_transactions` immediately. Clients retry others until they time
-        // out.
-        TRANSACTION => return Err(ResponseError::TransactionalIdAuthorizationFailed),
+    let name = match key_type {
+        GROUP => OFFSETS_TOPIC,
+        TRANSACTION => TRANSACTIONS_TOPIC,
         _ => return Err(ResponseError::InvalidRequest),
-    }
+    };
     let metadata = services.image();
-    let Some(topic) = metadata.0.topic_by_name(OFFSETS_TOPIC) else {
-        if let Err(rejected) = topic_creation::create_offsets_topic(services).await {
-            debug!(rejected, "cannot create __consumer_offsets");
+    let Some(topic) = metadata.0.topic_by_name(name) else {
+        if let Err(rejected) = topic_creation::create_coordinator_topic(services, name).await {
+            debug!(rejected, "cannot create {name}");
         }
         return Err(ResponseError::CoordinatorNotAvailable);
     };
     coordinator_of(key, &metadata.0, topic, listener).ok_or(ResponseError::CoordinatorNotAvailable)
 }
 
-/// Returns the endpoint, on `listener`, of the leader of the partition that stores group `key`.
+/// Returns the endpoint, on `listener`, of the leader of the partition that stores `key`.
 fn coordinator_of(key: &str, image: &Image, topic: &Topic, listener: &str) -> Option<Endpoint> {
     let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
     let leader = topic.partitions.get(&partition_for(key, count))?.leader?;

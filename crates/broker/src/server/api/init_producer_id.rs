@@ -1,4 +1,4 @@
-//! InitProducerId: assigns IDs to idempotent producers.
+//! InitProducerId: assigns IDs and epochs to idempotent and transactional producers.
 
 use std::sync::Arc;
 
@@ -6,14 +6,19 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse, ProducerId};
 use tracing::debug;
 
+use super::transactions::error_code;
+use crate::log::ProducerEpoch;
 use crate::producers::ids::ProducerIds;
 use crate::server::request::IncomingRequest;
 use crate::server::served_api::{ServedApi, handled_by};
 use crate::server::services::Services;
 use crate::wire::field::{Request, int16, int32, int64, string};
 
+/// First version with `PRODUCER_FENCED`.
+const FIRST_WITH_PRODUCER_FENCED: i16 = 4;
+
 pub(in crate::server) static INIT_PRODUCER_ID: ServedApi = ServedApi::by_brokers(
-    (0, 4),
+    (0, 5),
     Request::of::<InitProducerIdRequest>(&[
         string("transactional_id").nullable(),
         int32("transaction_timeout_ms"),
@@ -25,30 +30,42 @@ pub(in crate::server) static INIT_PRODUCER_ID: ServedApi = ServedApi::by_brokers
 
 async fn handle(
     request: InitProducerIdRequest,
-    _incoming: &IncomingRequest,
+    incoming: &IncomingRequest,
     services: &Arc<Services>,
 ) -> InitProducerIdResponse {
-    respond(&request, &services.producer_ids).await
+    let Some(id) = &request.transactional_id else {
+        return respond(&request, &services.producer_ids).await;
+    };
+    let expected = match (request.producer_id.0, request.producer_epoch) {
+        (-1, -1) => None,
+        (-1, _) | (_, -1) => return rejected(ResponseError::InvalidRequest.code()),
+        (id, epoch) => Some(ProducerEpoch { id, epoch }),
+    };
+    match services.transactions.init_producer(id, expected, request.transaction_timeout_ms).await {
+        Ok(producer) => accepted(producer),
+        Err(error) => {
+            rejected(error_code(error, incoming.header.api_version >= FIRST_WITH_PRODUCER_FENCED))
+        }
+    }
+}
+
+fn accepted(producer: ProducerEpoch) -> InitProducerIdResponse {
+    InitProducerIdResponse::default()
+        .with_producer_id(ProducerId(producer.id))
+        .with_producer_epoch(producer.epoch)
+}
+
+fn rejected(error_code: i16) -> InitProducerIdResponse {
+    accepted(ProducerEpoch { id: -1, epoch: -1 }).with_error_code(error_code)
 }
 
 /// Assigns a new ID to a non-transactional producer, even if it already has one (KIP-360).
 async fn respond(request: &InitProducerIdRequest, ids: &ProducerIds) -> InitProducerIdResponse {
-    let rejected = |error: ResponseError| {
-        InitProducerIdResponse::default()
-            .with_error_code(error.code())
-            .with_producer_id(ProducerId(-1))
-            .with_producer_epoch(-1)
-    };
-    if request.transactional_id.is_some() {
-        return rejected(ResponseError::TransactionalIdAuthorizationFailed);
-    }
     match ids.next().await {
-        Ok(id) => InitProducerIdResponse::default()
-            .with_producer_id(ProducerId(id))
-            .with_producer_epoch(0),
+        Ok(id) => accepted(ProducerEpoch { id, epoch: 0 }),
         Err(error) => {
-            debug!(%error, "cannot allocate a producer ID");
-            rejected(ResponseError::CoordinatorLoadInProgress)
+            debug!(%error, previous_id = request.producer_id.0, "cannot allocate a producer ID");
+            rejected(ResponseError::CoordinatorLoadInProgress.code())
         }
     }
 }

@@ -11,7 +11,7 @@ use kafka_protocol::messages::{ListOffsetsRequest, ListOffsetsResponse, list_off
 use replication::types::{BrokerEpoch, LeaderEpoch, NodeId, Offset};
 use uuid::Uuid;
 
-use crate::replica::{FetchedByFollower, Partition, Requester};
+use crate::replica::{FetchedByFollower, Isolation, Partition, Requester};
 use crate::server::request::IncomingRequest;
 use crate::server::served_api::{ServedApi, handled_by};
 use crate::server::services::{Services, TopicRef};
@@ -61,12 +61,18 @@ async fn handle(
         _ => Requester::Consumer { leader_only: true },
     };
     let supports_epochs = incoming.header.api_version >= FIRST_WITH_EPOCHS;
+    let is_read_committed = matches!(origin, Requester::Consumer { .. })
+        && Isolation::from_level(request.isolation_level) == Isolation::ReadCommitted;
     let topics = request.topics.iter().map(|topic| {
         let of = TopicRef { name: &topic.name, id: Uuid::nil() };
         let partitions = topic.partitions.iter().map(|requested| {
-            let found = services
-                .replica(of, requested.partition_index)
-                .and_then(|replica| find(&replica, requested, &origin));
+            let found = services.replica(of, requested.partition_index).and_then(|replica| {
+                let found = find(&replica, requested, &origin)?;
+                if is_read_committed {
+                    return Ok(stable(found, requested.timestamp, replica.last_stable_offset()?));
+                }
+                Ok(found)
+            });
             let response = ListOffsetsPartitionResponse::default()
                 .with_partition_index(requested.partition_index);
             match found {
@@ -90,6 +96,16 @@ async fn handle(
 }
 
 type TimestampOffset = (i64, Offset, Option<LeaderEpoch>);
+
+/// T12: limits the result of a lookup to the last stable offset.
+fn stable(found: TimestampOffset, timestamp: i64, last_stable_offset: Offset) -> TimestampOffset {
+    match timestamp {
+        EARLIEST | EARLIEST_LOCAL => found,
+        LATEST => (found.0, found.1.min(last_stable_offset), found.2),
+        _ if found.1 < last_stable_offset => found,
+        _ => (-1, Offset::UNDEFINED, None),
+    }
+}
 
 fn find(
     replica: &Partition,

@@ -173,7 +173,7 @@ async fn is_created(name: &str, services: &Arc<Services>) -> bool {
     let config = &services.config;
     let (partitions, factor) = (config.default_partitions, config.default_replication_factor);
     let made = match name {
-        OFFSETS_TOPIC => topic_creation::create_offsets_topic(services).await,
+        OFFSETS_TOPIC => topic_creation::create_coordinator_topic(services, name).await,
         // Other internal topics are created by the components that own them.
         name if topics::is_internal(name) || name == METADATA_LOG => return false,
         name => topic_creation::create(services, name, partitions, factor).await,

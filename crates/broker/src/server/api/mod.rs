@@ -25,3 +25,5 @@ pub(super) mod reassignments;
 pub(super) mod scram;
 pub(super) mod topic_partitions;
 pub(super) mod topics;
+pub(super) mod transaction_listing;
+pub(super) mod transactions;

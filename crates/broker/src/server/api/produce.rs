@@ -1,5 +1,6 @@
 //! Produce: appends immediately and responds once `acks` is satisfied.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,15 +14,28 @@ use kafka_protocol::messages::produce_response::{
 use kafka_protocol::messages::{ProduceRequest, ProduceResponse, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use replication::controller::topics;
+use replication::types::PartitionId;
 use tokio::time::Instant;
 use uuid::Uuid;
 
 use crate::log::batch::Batch;
+use crate::producers::Guard;
 use crate::replica::{Appended, Partition, Refused};
-use crate::server::request::{IncomingRequest, Origin, Pending, Reply, decode, encode};
+use crate::server::request::{Handling, IncomingRequest, Origin, Pending, Reply, decode, encode};
 use crate::server::served_api::ServedApi;
 use crate::server::services::{Services, TopicRef};
+use crate::transactions::state::Protocol;
 use crate::wire::field::{Request, array, bytes, int16, int32, string, uuid};
+
+/// First version with `TRANSACTION_ABORTABLE`.
+const FIRST_WITH_ABORTABLE: i16 = 11;
+/// First version with transaction version 2.
+const FIRST_WITH_V2: i16 = 12;
+
+/// The guards for the transactional batches of a request, or the reason to reject all its batches.
+type Verified = Result<Guards, Refused>;
+/// The guard of each verified partition, or `None` if the transaction was already open on it.
+type Guards = BTreeMap<PartitionId, Option<Guard>>;
 
 /// The append result for one partition.
 struct InFlight {
@@ -52,18 +66,81 @@ pub(in crate::server) static PRODUCE: ServedApi = ServedApi::by_brokers(
     begin,
 );
 
-/// Appends the request's batches in order. The returned future waits for replication if required.
-fn begin(incoming: IncomingRequest, services: Arc<Services>) -> Pending {
+/// Appends the request's batches. Transactional ones are verified first, which delays the
+/// connection's later requests to keep the batches in order.
+fn begin(incoming: IncomingRequest, services: Arc<Services>) -> Handling {
     let request: ProduceRequest = match decode(&incoming) {
         Ok(request) => request,
         Err(error) => {
-            return Box::pin(async move { Reply::or_close(Err(error), &incoming.header) });
+            return Handling::started(async move { Reply::or_close(Err(error), &incoming.header) });
         }
     };
+    if transactional_batches(&request).next().is_none() {
+        return Handling::Started(start(request, &Ok(BTreeMap::new()), incoming, services));
+    }
+    Handling::Starting(Box::pin(async move {
+        let verified = verify(&request, incoming.header.api_version, &services).await;
+        start(request, &verified, incoming, services)
+    }))
+}
+
+fn transactional_batches(
+    request: &ProduceRequest,
+) -> impl Iterator<Item = (TopicRef<'_>, i32, Batch)> {
+    request.topic_data.iter().flat_map(|topic| {
+        topic.partition_data.iter().filter_map(|data| {
+            let batch = Batch::header(data.records.as_deref()?).ok()?;
+            let topic = TopicRef { name: &topic.name, id: topic.topic_id };
+            batch.is_transactional().then_some((topic, data.index, batch))
+        })
+    })
+}
+
+/// T10: confirms that the producer's transaction includes the partitions that this broker leads.
+async fn verify(request: &ProduceRequest, version: i16, services: &Services) -> Verified {
+    let Some(id) = &request.transactional_id else {
+        let reason = "a transactional batch requires a transactional ID";
+        return Err(Refused::new(ResponseError::TransactionalIdAuthorizationFailed, reason));
+    };
+    let (mut producer, mut writes) = (None, Vec::new());
+    for (topic, index, batch) in transactional_batches(request) {
+        if *producer.get_or_insert(batch.producer()) != batch.producer() {
+            let reason = "transactional batches of one request must have the same producer";
+            return Err(Refused::new(ResponseError::InvalidProducerIdMapping, reason));
+        }
+        // The append reports the error for any other partition.
+        let replica = services.replica(topic, index).ok();
+        let replica = replica.filter(|it| it.progress().leads && !topics::is_internal(&it.topic));
+        writes.extend(replica.map(|replica| (replica, batch.base_sequence)));
+    }
+    let Some(producer) = producer else { return Ok(BTreeMap::new()) };
+    let protocol = Protocol::of(version, FIRST_WITH_V2);
+    let guards =
+        services.verifier.verify(id, producer, &writes, protocol).await.map_err(|cause| {
+            let error = match cause {
+                ResponseError::TransactionAbortable if version < FIRST_WITH_ABORTABLE => {
+                    ResponseError::InvalidTxnState
+                }
+                // As in Kafka: producers retry this error, but not the coordinator errors.
+                ResponseError::CoordinatorNotAvailable => ResponseError::NotEnoughReplicas,
+                error => error,
+            };
+            Refused::new(error, format!("cannot verify the partition's transaction: {cause:?}"))
+        })?;
+    Ok(writes.iter().zip(guards).map(|((replica, _), guard)| (replica.id, guard)).collect())
+}
+
+/// Appends the request's batches in order. The returned future waits for replication if required.
+fn start(
+    request: ProduceRequest,
+    verified: &Verified,
+    incoming: IncomingRequest,
+    services: Arc<Services>,
+) -> Pending {
     let acks = request.acks;
     let until = Instant::now()
         + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or_default());
-    let topics = append_all(request, &services);
+    let topics = append_all(request, verified, &services);
     if acks == 0 {
         let failed = topics.iter().flat_map(|topic| &topic.partitions).find_map(|started| {
             started.outcome.as_ref().err().map(|rejected| rejected.reason.clone())
@@ -83,14 +160,12 @@ fn without_acks(failed: Option<String>) -> Reply {
     })
 }
 
-fn append_all(request: ProduceRequest, services: &Services) -> Vec<InFlightTopic> {
+fn append_all(
+    request: ProduceRequest,
+    verified: &Verified,
+    services: &Services,
+) -> Vec<InFlightTopic> {
     let acks = request.acks;
-    let mut batches = request.topic_data.iter().flat_map(|topic| &topic.partition_data);
-    let transactional = request.transactional_id.is_some()
-        || batches.any(|data| {
-            let records = data.records.as_deref().unwrap_or_default();
-            Batch::header(records).is_ok_and(|batch| batch.is_transactional())
-        });
     let append_topic = |topic: TopicProduceData| {
         let partitions = topic
             .partition_data
@@ -98,14 +173,8 @@ fn append_all(request: ProduceRequest, services: &Services) -> Vec<InFlightTopic
             .map(|data| {
                 let of = TopicRef { name: &topic.name, id: topic.topic_id };
                 let index = data.index;
-                let outcome = if transactional {
-                    Err(Refused::new(
-                        ResponseError::TransactionalIdAuthorizationFailed,
-                        "transactions are not supported",
-                    ))
-                } else {
-                    append(data, of, acks, services)
-                };
+                let guards = verified.as_ref().map_err(Refused::clone);
+                let outcome = guards.and_then(|guards| append(data, of, acks, guards, services));
                 InFlight { index, outcome }
             })
             .collect();
@@ -118,6 +187,7 @@ fn append(
     data: PartitionProduceData,
     topic: TopicRef<'_>,
     acks: i16,
+    guards: &Guards,
     services: &Services,
 ) -> Result<(Arc<Partition>, Appended), Refused> {
     let partition = services.replica(topic, data.index);
@@ -142,7 +212,15 @@ fn append(
         ));
     }
     let records: Bytes = data.records.unwrap_or_default();
-    let appended = partition.append(&records, acks == -1, None)?;
+    let guard = match guards.get(&partition.id) {
+        Some(guard) => *guard,
+        None if Batch::header(&records).is_ok_and(|batch| batch.is_transactional()) => {
+            let reason = "this replica was not the leader when the transaction was verified";
+            return Err(Refused::new(ResponseError::NotLeaderOrFollower, reason));
+        }
+        None => None,
+    };
+    let appended = partition.append_verified(&records, acks == -1, guard)?;
     services.metrics.appended(records.len());
     Ok((partition, appended))
 }

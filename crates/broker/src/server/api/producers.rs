@@ -1,4 +1,4 @@
-//! DescribeProducers: the idempotent producer state of a partition's leader.
+//! DescribeProducers: the producer state of a partition's leader.
 
 use std::sync::Arc;
 
@@ -42,8 +42,10 @@ async fn handle(
                             .with_producer_epoch(i32::from(producer.epoch))
                             .with_last_sequence(producer.last_sequence)
                             .with_last_timestamp(producer.last_timestamp_ms)
-                            .with_coordinator_epoch(-1)
-                            .with_current_txn_start_offset(-1)
+                            .with_coordinator_epoch(producer.coordinator_epoch.unwrap_or(-1))
+                            .with_current_txn_start_offset(
+                                producer.transaction_start.map_or(-1, |offset| offset.0),
+                            )
                     });
                     response.with_active_producers(states.collect())
                 }

@@ -30,7 +30,7 @@ use crate::config::Config;
 use crate::controller::ControllerResult;
 use crate::server::request::IncomingRequest;
 use crate::server::served_api::{ServedApi, error_codes, handled_by};
-use crate::server::services::{OFFSETS_TOPIC, Services};
+use crate::server::services::Services;
 use crate::server::topic_creation;
 use crate::wire::field::{Request, array, boolean, int16, int32, int32s, string, strings, uuid};
 
@@ -101,7 +101,11 @@ async fn create_topic(
         .iter()
         .filter_map(|config| Some((config.name.to_string(), config.value.as_ref()?.to_string())))
         .collect();
-    if let Err(reason) = topic_creation::add_own_settings(&topic.name, &mut settings) {
+    if let Err(reason) = topic_creation::add_own_settings(
+        &topic.name,
+        &mut settings,
+        services.config.transactions.topic_min_isr,
+    ) {
         return result
             .with_error_code(ResponseError::InvalidConfig.code())
             .with_error_message(Some(StrBytes::from_string(reason)));
@@ -168,11 +172,7 @@ fn layout(topic: &CreatableTopic, config: &Config) -> Layout {
         });
         return Layout::Explicit(explicit.collect());
     }
-    let (partitions, factor) = if topic.name.as_str() == OFFSETS_TOPIC {
-        (config.offsets_topic_partitions, config.offsets_topic_replication_factor)
-    } else {
-        (config.default_partitions, config.default_replication_factor)
-    };
+    let (partitions, factor) = topic_creation::default_layout(&topic.name, config);
     Layout::Spread {
         partitions: if topic.num_partitions == -1 { partitions } else { topic.num_partitions },
         factor: if topic.replication_factor == -1 { factor } else { topic.replication_factor },

@@ -1,0 +1,446 @@
+//! Runs the transaction state machine on the partitions of `__transaction_state` that this broker
+//! leads.
+//!
+//! A decision builds on the latest appended state, so a producer's writes are pipelined. No
+//! response or marker reveals that state before it is committed (T9).
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use kafka_protocol::ResponseError;
+use replication::types::{LeaderEpoch, Offset};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout_at};
+use tracing::{debug, info, warn};
+
+use super::records::{decode_key, decode_value, encode_key, encode_value};
+use super::state::{self, Context, Decided, Decision, Partitions, Protocol, State, Transaction};
+use crate::clock;
+use crate::config::TransactionSettings;
+use crate::coordinator::{OffsetsTopic, StoreError, StoredRecord, partition_for};
+use crate::log::{Marker, Outcome, ProducerEpoch};
+use crate::producers::ids::ProducerIds;
+
+/// Maximum time that a request waits for the previous transaction's markers. Waiting here is faster
+/// than the client's backoff after `CONCURRENT_TRANSACTIONS`.
+const MARKER_WAIT: Duration = Duration::from_millis(500);
+/// Delay before retrying a failed read, append or marker.
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
+/// Limit of the record key's length field.
+const MAX_ID_BYTES: usize = i16::MAX as usize;
+
+/// The partitions that receive a coordinator's markers.
+#[async_trait]
+pub(crate) trait MarkerSink: Send + Sync + 'static {
+    /// Sends `marker` to the leaders of `partitions` once. Returns the partitions that still need
+    /// it.
+    async fn write(&self, marker: Marker, partitions: Partitions) -> Partitions;
+}
+
+/// A partition of `__transaction_state` in one leader epoch of this broker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Term {
+    partition: i32,
+    epoch: LeaderEpoch,
+}
+
+/// The latest appended state of a transactional ID.
+#[derive(Debug)]
+struct Entry {
+    transaction: Transaction,
+    /// The offset after its record.
+    end: Offset,
+    /// Monotonic time in ms of the transaction's timeout or the ID's expiry.
+    due_ms: Option<u64>,
+    /// Dropped with the entry, which wakes the requests that wait for the next state.
+    replaced: watch::Sender<()>,
+}
+
+#[derive(Debug)]
+struct Shard {
+    term: Term,
+    is_loaded: bool,
+    entries: HashMap<String, Entry>,
+}
+
+/// The next step of a request.
+enum Step {
+    /// Respond once the log is committed up to the offset.
+    Respond(Term, Offset, Result<ProducerEpoch, ResponseError>),
+    Wait(watch::Receiver<()>),
+    AllocateProducerId,
+}
+
+/// Coordinates the transactional IDs whose partitions this broker leads.
+pub struct TransactionCoordinator {
+    settings: TransactionSettings,
+    store: Arc<dyn OffsetsTopic>,
+    producer_ids: Arc<ProducerIds>,
+    markers: Arc<dyn MarkerSink>,
+    shards: Mutex<BTreeMap<i32, Shard>>,
+}
+
+impl std::fmt::Debug for TransactionCoordinator {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("TransactionCoordinator").finish_non_exhaustive()
+    }
+}
+
+impl TransactionCoordinator {
+    /// Creates an empty coordinator and starts its timer.
+    pub(crate) fn new(
+        settings: TransactionSettings,
+        store: Arc<dyn OffsetsTopic>,
+        producer_ids: Arc<ProducerIds>,
+        markers: Arc<dyn MarkerSink>,
+    ) -> Arc<Self> {
+        let interval = settings.timeout_check;
+        let coordinator =
+            Arc::new(Self { settings, store, producer_ids, markers, shards: Mutex::default() });
+        tokio::spawn(run_timer(Arc::downgrade(&coordinator), interval));
+        coordinator
+    }
+
+    /// Handles InitProducerId and returns the producer's new ID and epoch.
+    pub async fn init_producer(
+        self: &Arc<Self>,
+        id: &str,
+        expected: Option<ProducerEpoch>,
+        timeout_ms: i32,
+    ) -> Result<ProducerEpoch, ResponseError> {
+        if !(1..=self.settings.max_timeout_ms).contains(&timeout_ms) {
+            return Err(ResponseError::InvalidTransactionTimeout);
+        }
+        self.execute(id, |current, at| state::init_producer(current, expected, timeout_ms, at))
+            .await
+    }
+
+    /// Adds partitions at the request of a version 1 producer.
+    pub async fn add_partitions(
+        self: &Arc<Self>,
+        id: &str,
+        producer: ProducerEpoch,
+        partitions: &Partitions,
+    ) -> Result<(), ResponseError> {
+        let added = self.execute(id, |current, context| {
+            state::add_partitions(current, producer, (partitions, Protocol::V1), context.now_ms)
+        });
+        added.await.map(drop)
+    }
+
+    /// Verifies or implicitly adds partitions at the request of their leader.
+    pub async fn admit_write(
+        self: &Arc<Self>,
+        id: &str,
+        producer: ProducerEpoch,
+        partitions: &Partitions,
+        verify_only: bool,
+    ) -> Result<(), ResponseError> {
+        let admitted = self.execute(id, |current, context| {
+            if verify_only {
+                return state::verify_partitions(current, producer, partitions);
+            }
+            state::add_partitions(current, producer, (partitions, Protocol::V2), context.now_ms)
+        });
+        admitted.await.map(drop)
+    }
+
+    /// Handles EndTxn and returns the ID and epoch for the next transaction. Responds once the
+    /// outcome is committed, without waiting for the markers.
+    pub async fn end_transaction(
+        self: &Arc<Self>,
+        id: &str,
+        producer: ProducerEpoch,
+        request: (Outcome, Protocol),
+    ) -> Result<ProducerEpoch, ResponseError> {
+        self.execute(id, |current, at| state::end_transaction(current, producer, request, at)).await
+    }
+
+    /// Returns the committed state of a transactional ID.
+    pub async fn describe(&self, id: &str) -> Result<Transaction, ResponseError> {
+        let (term, end, transaction) = self.with_shard(id, |shard| {
+            let entry = shard.entries.get(id).ok_or(ResponseError::TransactionalIdNotFound)?;
+            Ok((shard.term, entry.end, entry.transaction.clone()))
+        })?;
+        self.await_commit(term, end).await.map(|()| transaction)
+    }
+
+    /// Returns the committed states that match `filter`, by transactional ID.
+    pub async fn list(
+        &self,
+        filter: impl Fn(&Transaction) -> bool,
+    ) -> Result<BTreeMap<String, Transaction>, ResponseError> {
+        let (mut listed, mut ends) = (BTreeMap::new(), Vec::new());
+        for shard in self.lock().values() {
+            if !shard.is_loaded {
+                return Err(ResponseError::CoordinatorLoadInProgress);
+            }
+            let matching = shard.entries.iter().filter(|(_, entry)| filter(&entry.transaction));
+            ends.extend(matching.clone().map(|(_, it)| it.end).max().map(|end| (shard.term, end)));
+            listed.extend(matching.map(|(id, entry)| (id.clone(), entry.transaction.clone())));
+        }
+        for (term, end) in ends {
+            // Clients retry ListTransactions only after this error.
+            let retry = |_| ResponseError::CoordinatorLoadInProgress;
+            self.await_commit(term, end).await.map_err(retry)?;
+        }
+        Ok(listed)
+    }
+
+    /// Returns the partition of `__transaction_state` that stores `id`.
+    pub(super) fn partition_of(&self, id: &str) -> i32 {
+        partition_for(id, self.store.partitions())
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<i32, Shard>> {
+        self.shards.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Runs `work` on the shard of `id`. Fails if it is on another broker or still loading.
+    fn with_shard<T>(
+        &self,
+        id: &str,
+        work: impl FnOnce(&mut Shard) -> Result<T, ResponseError>,
+    ) -> Result<T, ResponseError> {
+        if id.is_empty() || id.len() > MAX_ID_BYTES {
+            return Err(ResponseError::InvalidRequest);
+        }
+        let partition = self.partition_of(id);
+        match self.lock().get_mut(&partition) {
+            Some(shard) if shard.is_loaded => work(shard),
+            Some(_) => Err(ResponseError::CoordinatorLoadInProgress),
+            None => Err(ResponseError::NotCoordinator),
+        }
+    }
+
+    /// Runs `work` on the shard of `term`. Returns `None` if the term has ended.
+    fn during<T>(&self, term: Term, work: impl FnOnce(&mut Shard) -> T) -> Option<T> {
+        self.lock().get_mut(&term.partition).filter(|shard| shard.term == term).map(work)
+    }
+
+    fn is_current(&self, term: Term) -> bool {
+        self.during(term, |_| ()).is_some()
+    }
+
+    /// Carries out the decisions of `rule` until there is a response.
+    async fn execute(
+        self: &Arc<Self>,
+        id: &str,
+        rule: impl Fn(Option<&Transaction>, Context) -> Decided,
+    ) -> Result<ProducerEpoch, ResponseError> {
+        let until = Instant::now() + MARKER_WAIT;
+        let mut unused_producer_id = None;
+        loop {
+            let context = Context { now_ms: clock::wall_ms(), unused_producer_id };
+            let step = self.with_shard(id, |shard| {
+                let decided = rule(shard.entries.get(id).map(|entry| &entry.transaction), context);
+                self.carry_out(shard, id, decided)
+            })?;
+            match step {
+                Step::Respond(term, end, response) => {
+                    self.await_commit(term, end).await?;
+                    return response;
+                }
+                Step::Wait(mut replaced) => {
+                    let woken = timeout_at(until, replaced.changed()).await;
+                    woken.map(drop).map_err(|_| ResponseError::ConcurrentTransactions)?;
+                }
+                Step::AllocateProducerId => {
+                    let allocated = self.producer_ids.next().await.map_err(|error| {
+                        debug!(%error, "cannot allocate a producer ID");
+                        ResponseError::CoordinatorLoadInProgress
+                    });
+                    unused_producer_id = Some(allocated?);
+                }
+            }
+        }
+    }
+
+    fn carry_out(
+        self: &Arc<Self>,
+        shard: &mut Shard,
+        id: &str,
+        decided: Decided,
+    ) -> Result<Step, ResponseError> {
+        let must_wait = matches!(decided, Ok(Decision::AbortFirst(_) | Decision::AwaitMarkers));
+        let error = match decided {
+            Ok(Decision::AllocateProducerId) => return Ok(Step::AllocateProducerId),
+            Ok(Decision::Write(next) | Decision::AbortFirst(next)) => {
+                self.write(shard, id, Some(next)).map(|()| None)?
+            }
+            Ok(Decision::Accept | Decision::AwaitMarkers) => None,
+            Err(error) => Some(error),
+        };
+        let Some(entry) = shard.entries.get(id) else {
+            return Err(error.unwrap_or(ResponseError::InvalidProducerIdMapping));
+        };
+        if must_wait {
+            return Ok(Step::Wait(entry.replaced.subscribe()));
+        }
+        let response = error.map_or_else(|| Ok(entry.transaction.next_producer()), Err);
+        Ok(Step::Respond(shard.term, entry.end, response))
+    }
+
+    /// Appends the next state of `id`, or a tombstone. Nothing changes on error.
+    fn write(
+        self: &Arc<Self>,
+        shard: &mut Shard,
+        id: &str,
+        next: Option<Transaction>,
+    ) -> Result<(), ResponseError> {
+        let record = (encode_key(id), next.as_ref().map(encode_value));
+        let Term { partition, epoch } = shard.term;
+        let end = self.store.append(partition, epoch, vec![record]).map_err(client_error)?;
+        match next {
+            Some(next) => self.install(shard, id.to_owned(), next, end),
+            None => drop(shard.entries.remove(id)),
+        }
+        Ok(())
+    }
+
+    /// Makes an appended or loaded state current, and starts writing its markers if it has any.
+    fn install(self: &Arc<Self>, shard: &mut Shard, id: String, next: Transaction, end: Offset) {
+        if let State::Prepare(outcome) = next.state {
+            let (term, id, next) = (shard.term, id.clone(), next.clone());
+            tokio::spawn(Arc::clone(self).complete(term, id, (next, end), outcome));
+        }
+        let due_ms = match shard.entries.get(&id) {
+            // Keep the monotonic deadline, which a step of the wall clock must not move.
+            Some(entry) if [entry.transaction.state, next.state] == [State::Ongoing; 2] => {
+                entry.due_ms
+            }
+            _ => next
+                .remaining_ms(self.settings.id_expiration_ms, clock::wall_ms())
+                .map(|remaining_ms| clock::now().0.saturating_add(remaining_ms)),
+        };
+        let replaced = watch::Sender::new(());
+        shard.entries.insert(id, Entry { transaction: next, end, due_ms, replaced });
+    }
+
+    /// T9: waits until the log is committed up to `end`. After an error, it still may be later.
+    async fn await_commit(&self, term: Term, end: Offset) -> Result<(), ResponseError> {
+        let Term { partition, epoch } = term;
+        if self.store.committed(partition, epoch).map_err(client_error)? >= end {
+            return Ok(());
+        }
+        self.store.await_committed(partition, epoch, end).await.map_err(client_error)
+    }
+
+    /// T9: writes the markers of a committed decision, then records the completion. Retries until
+    /// the term ends, after which the next coordinator takes over.
+    async fn complete(
+        self: Arc<Self>,
+        term: Term,
+        id: String,
+        (transaction, end): (Transaction, Offset),
+        outcome: Outcome,
+    ) {
+        let (producer, coordinator_epoch) = (transaction.producer, term.epoch.0);
+        let marker = Marker { producer, outcome, coordinator_epoch, decided_at: Some(end) };
+        let mut remaining = transaction.partitions.clone();
+        while self.is_current(term) {
+            if self.await_commit(term, end).await.is_ok() {
+                remaining = self.markers.write(marker, remaining).await;
+                if remaining.is_empty() {
+                    let next = Some(transaction.completed(outcome, clock::wall_ms()));
+                    if self.during(term, |shard| self.write(shard, &id, next)) == Some(Ok(())) {
+                        return;
+                    }
+                }
+            }
+            sleep(RETRY_BACKOFF).await;
+        }
+    }
+
+    /// Aborts timed-out transactions (T7) and removes expired IDs (T8). The next run retries failed
+    /// writes.
+    fn expire(self: &Arc<Self>) {
+        let now_ms = clock::now().0;
+        for shard in self.lock().values_mut() {
+            let is_due = |entry: &Entry| entry.due_ms.is_some_and(|due_ms| due_ms <= now_ms);
+            let due = shard.entries.iter().filter(|(_, entry)| is_due(entry));
+            let due: Vec<_> = due.map(|(id, it)| (id.clone(), it.transaction.clone())).collect();
+            for (id, transaction) in due {
+                let is_ongoing = transaction.state == State::Ongoing;
+                let next = is_ongoing.then(|| transaction.timed_out(clock::wall_ms()));
+                match self.write(shard, &id, next) {
+                    Ok(()) if is_ongoing => info!(id, "transaction timed out; aborting it"),
+                    Ok(()) => debug!(id, "transactional ID expired"),
+                    Err(_) => break,
+                }
+            }
+        }
+    }
+
+    /// Starts loading `partition` in the background after this broker becomes its leader.
+    pub fn elected(self: &Arc<Self>, partition: i32, epoch: LeaderEpoch) {
+        let term = Term { partition, epoch };
+        self.lock().insert(partition, Shard { term, is_loaded: false, entries: HashMap::new() });
+        tokio::spawn(Arc::clone(self).load(term));
+    }
+
+    /// Unloads `partition` after this broker loses leadership.
+    pub fn resigned(&self, partition: i32) {
+        self.lock().remove(&partition);
+    }
+
+    /// Replays the whole log. Records above the high watermark may have been acknowledged by the
+    /// previous leader, and count as appended in this term.
+    async fn load(self: Arc<Self>, term: Term) {
+        let Term { partition, epoch } = term;
+        let (mut from, mut loaded) = (Offset::ZERO, HashMap::new());
+        while self.is_current(term) {
+            match self.store.read(partition, epoch, from).await {
+                Ok((_, next)) if next == from => break,
+                Ok((records, next)) => {
+                    for record in records {
+                        replay(&mut loaded, record);
+                    }
+                    from = next;
+                    tokio::task::yield_now().await;
+                }
+                Err(StoreError(error)) => {
+                    warn!(partition, ?error, "cannot load __transaction_state yet");
+                    sleep(RETRY_BACKOFF).await;
+                }
+            }
+        }
+        self.during(term, |shard| {
+            let (leader_epoch, transactional_ids) = (epoch.0, loaded.len());
+            for (id, (transaction, end)) in loaded {
+                self.install(shard, id, transaction, end);
+            }
+            shard.is_loaded = true;
+            info!(partition, leader_epoch, transactional_ids, "loaded __transaction_state");
+        });
+    }
+}
+
+fn replay(loaded: &mut HashMap<String, (Transaction, Offset)>, record: StoredRecord) {
+    // Admin clients can write markers to any partition.
+    if record.transaction.is_some() {
+        return;
+    }
+    match (record.key.and_then(decode_key), record.value.map(decode_value)) {
+        (Some(id), Some(Some(state))) => drop(loaded.insert(id, (state, record.offset + 1))),
+        (Some(id), None) => drop(loaded.remove(&id)),
+        _ => warn!(offset = %record.offset, "unreadable record in __transaction_state"),
+    }
+}
+
+fn client_error(error: StoreError) -> ResponseError {
+    match error.0 {
+        ResponseError::MessageTooLarge => ResponseError::UnknownServerError,
+        _ => error.response(),
+    }
+}
+
+async fn run_timer(coordinator: Weak<TransactionCoordinator>, interval: Duration) {
+    loop {
+        sleep(interval).await;
+        let Some(coordinator) = coordinator.upgrade() else { return };
+        coordinator.expire();
+    }
+}

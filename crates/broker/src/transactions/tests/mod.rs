@@ -1,0 +1,5 @@
+//! Tests of the transaction rules.
+
+mod failover;
+mod requests;
+mod state;
