@@ -9,11 +9,11 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import org.apache.kafka.clients.consumer.ConsumerConfig;
+import org.apache.kafka.clients.consumer.ConsumerGroupMetadata;
 import org.apache.kafka.clients.consumer.ConsumerRebalanceListener;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.consumer.NoOffsetForPartitionException;
-import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.StringDeserializer;
@@ -29,7 +29,7 @@ final class ConsumerClient extends Client implements ConsumerRebalanceListener {
 
     private final List<Map<String, ?>> rebalances = new ArrayList<>();
     private final Set<TopicPartition> everAssigned = new HashSet<>();
-    private KafkaConsumer<String, String> consumer;
+    private volatile KafkaConsumer<String, String> consumer;
     private boolean fromBeginning;
 
     @Override
@@ -101,12 +101,8 @@ final class ConsumerClient extends Client implements ConsumerRebalanceListener {
     }
 
     private void commit(Request request) {
-        var offsets = new HashMap<TopicPartition, OffsetAndMetadata>();
-        for (var next : request.partitions) {
-            offsets.put(next.id(), new OffsetAndMetadata(next.offset()));
-        }
         consumer.commitAsync(
-                offsets,
+                request.offsets(),
                 (committed, error) -> {
                     if (error == null) {
                         request.ok(Map.of());
@@ -123,6 +119,11 @@ final class ConsumerClient extends Client implements ConsumerRebalanceListener {
                         .filter(it -> it.getValue() != null)
                         .map(it -> Request.Partition.of(it.getKey(), it.getValue().offset()));
         request.ok(Map.of("partitions", partitions.toList()));
+    }
+
+    /** Called on a producer's thread. The rig sends this consumer no request meanwhile. */
+    ConsumerGroupMetadata groupMetadata() {
+        return consumer.groupMetadata();
     }
 
     private static Set<TopicPartition> ids(Request request) {

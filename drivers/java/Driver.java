@@ -53,6 +53,10 @@ public final class Driver {
             case "hello" -> request.ok(Map.of("driver", handshake()));
             case "open-producer" -> open(new ProducerClient(), request);
             case "open-consumer" -> open(new ConsumerClient(), request);
+            case "send-offsets" -> {
+                request.member = (ConsumerClient) clients.get(request.consumer);
+                clients.get(request.client).submit(request);
+            }
             case "close" -> clients.remove(request.client).close(request);
             default -> clients.get(request.client).submit(request);
         }
@@ -73,7 +77,7 @@ public final class Driver {
                 "name", "kafka-clients",
                 "version", build.getProperty("version"),
                 "config_names", "java",
-                "features", List.of("producer", "consumer"));
+                "features", List.of("producer", "consumer", "transactions"));
     }
 
     /** Flushes only when idle, so that the responses for one batch share a system call. */

@@ -30,12 +30,27 @@ final class ProducerClient extends Client {
                 opened(request, ProducerConfig.configNames());
             }
             case "send" -> send(request);
+            case "init-transactions" -> call(request, producer::initTransactions);
+            case "begin-transaction" -> call(request, producer::beginTransaction);
+            case "send-offsets" -> call(request, () -> sendOffsets(request));
+            case "commit-transaction" -> call(request, producer::commitTransaction);
+            case "abort-transaction" -> call(request, producer::abortTransaction);
             case "close" -> {
                 inFlight.forEach(send -> send.error(Outcome.INFO, CLOSED, Map.of()));
                 request.ok(Map.of());
             }
             default -> throw new UnsupportedOperationException(request.op);
         }
+    }
+
+    /** An exception propagates and is reported as indeterminate. */
+    private static void call(Request request, Runnable call) {
+        call.run();
+        request.ok(Map.of());
+    }
+
+    private void sendOffsets(Request request) {
+        producer.sendOffsetsToTransaction(request.offsets(), request.member.groupMetadata());
     }
 
     private void send(Request request) {

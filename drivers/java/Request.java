@@ -3,6 +3,7 @@ import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Queue;
+import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.TopicPartition;
 
@@ -31,9 +32,17 @@ final class Request {
     List<String> topics;
     boolean fromBeginning;
     long timeoutMs;
+    long consumer;
 
+    transient ConsumerClient member;
     transient Queue<Map<String, Object>> responses;
     private transient boolean hasResponse;
+
+    Map<TopicPartition, OffsetAndMetadata> offsets() {
+        var offsets = new HashMap<TopicPartition, OffsetAndMetadata>();
+        partitions.forEach(next -> offsets.put(next.id(), new OffsetAndMetadata(next.offset())));
+        return offsets;
+    }
 
     void ok(Map<String, ?> fields) {
         respond(Outcome.OK, new HashMap<>(fields));

@@ -4,9 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use cluster::probe::{CoordinatorKind, coordinator};
 use cluster::{Cluster, NodeName};
 use history::{Draft, Process, Record};
 use rand::SeedableRng;
+use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value as Json, json};
 use tokio::sync::watch;
@@ -100,6 +102,8 @@ pub struct NemesisRunner {
     /// Number of unscheduled terminations, used to assign their fault IDs.
     ended: u64,
     hooks: Option<Arc<Hooks>>,
+    /// The group IDs and transactional IDs that the clients use.
+    coordinated: BTreeMap<CoordinatorKind, Vec<String>>,
 }
 
 impl NemesisRunner {
@@ -111,7 +115,23 @@ impl NemesisRunner {
         let (open, failed, by_label) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
         let context =
             Context { recorder, recovery_timeout: DEFAULT_RECOVERY_TIMEOUT, step_timeout: None };
-        Self { cluster, context, active, open, failed, by_label, ended: 0, hooks: None }
+        let coordinated = BTreeMap::new();
+        Self {
+            cluster,
+            context,
+            active,
+            open,
+            failed,
+            by_label,
+            ended: 0,
+            hooks: None,
+            coordinated,
+        }
+    }
+
+    /// Sets the IDs among whose coordinators a coordinator target of this `kind` chooses.
+    pub fn set_coordinated_ids(&mut self, kind: CoordinatorKind, ids: Vec<String>) {
+        self.coordinated.insert(kind, ids);
     }
 
     /// Injects all faults through `hooks` instead of the cluster's backend.
@@ -360,8 +380,18 @@ impl NemesisRunner {
 
     async fn inject(&mut self, id: u64, inject: &Inject) -> Status {
         let mut rng = ChaCha8Rng::seed_from_u64(inject.choice);
-        let situation = self.situation().await;
+        let mut situation = self.situation().await;
         let (target, shape) = (inject.target.as_ref(), inject.partition);
+        if let Some(target @ Target::Leader(Some(key))) = target
+            && let Some(kind) = target.coordinator()
+        {
+            let leader = match self.coordinated.get(&kind).and_then(|ids| ids.choose(&mut rng)) {
+                Some(id) => coordinator(self.cluster.nodes(), kind, id).await,
+                None => None,
+            };
+            let replicas = situation.brokers();
+            situation.keys.insert(key.clone(), Leadership { leader, replicas });
+        }
         let mut sampler = Sampler { id, target, shape, situation: &situation, rng: &mut rng };
         let fault = match inject.fault.spec().by_schedule {
             Some(build) => build(&mut sampler).map_err(|error| error.to_string()),

@@ -5,6 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use cluster::network::Plane;
+use cluster::probe::CoordinatorKind;
 use cluster::{NodeName, nearest};
 use history::Key;
 use rand::seq::{IndexedRandom, IteratorRandom};
@@ -28,7 +29,7 @@ pub enum Target {
     All,
     /// Any number of brokers, at least one.
     Random,
-    /// The leader of the given partition, or of a random one.
+    /// The leader of the given partition, or of a random one. See also [`Target::coordinator`].
     Leader(Option<Key>),
     /// The followers of the given partition, or of a random one.
     Followers(Option<Key>),
@@ -64,6 +65,12 @@ pub enum TargetError {
     NoSuchNode(NodeName),
 }
 
+/// The kind, target name and internal topic of each coordinator.
+const COORDINATORS: [(CoordinatorKind, &str, &str); 2] = [
+    (CoordinatorKind::Transaction, "txn-coordinator", "__transaction_state"),
+    (CoordinatorKind::Group, "group-coordinator", "__consumer_offsets"),
+];
+
 impl Target {
     /// Targets a schedule may choose from when the user names none.
     pub const USUAL: [Self; 8] = [
@@ -76,6 +83,15 @@ impl Target {
         Self::Followers(None),
         Self::Controller,
     ];
+
+    /// Returns the kind of coordinator that the target selects, if any.
+    ///
+    /// A coordinator is the leader of a partition of an internal topic. Its target has only that
+    /// topic's name, because the partition depends on the ID that is chosen when the fault fires.
+    pub fn coordinator(&self) -> Option<CoordinatorKind> {
+        let Self::Leader(Some(key)) = self else { return None };
+        COORDINATORS.iter().find(|(.., topic)| *topic == key.as_str()).map(|(kind, ..)| *kind)
+    }
 
     /// Returns true if the target specifies only a number of brokers.
     const fn is_of_size(&self) -> bool {
@@ -154,6 +170,11 @@ pub(crate) fn choose_partition<'a>(
 
 impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some((_, name, _)) =
+            COORDINATORS.iter().find(|(kind, ..)| self.coordinator() == Some(*kind))
+        {
+            return f.write_str(name);
+        }
         let of_key = |f: &mut fmt::Formatter<'_>, name: &str, key: &Option<Key>| match key {
             Some(key) => write!(f, "{name}:{key}"),
             None => f.write_str(name),
@@ -176,8 +197,18 @@ impl fmt::Display for Target {
 }
 
 /// Target keywords, for suggestions in error messages.
-const NAMES: [&str; 8] =
-    ["one", "minority", "majority", "all", "random", "leader", "followers", "controller"];
+const NAMES: [&str; 10] = [
+    "one",
+    "minority",
+    "majority",
+    "all",
+    "random",
+    "leader",
+    "followers",
+    "controller",
+    "txn-coordinator",
+    "group-coordinator",
+];
 
 impl FromStr for Target {
     type Err = String;
@@ -191,6 +222,9 @@ impl FromStr for Target {
             None => Ok(target),
             Some(key) => Err(format!("target `{name}` takes no partition, got `:{key}`")),
         };
+        if let Some((.., topic)) = COORDINATORS.iter().find(|(_, known, _)| *known == name) {
+            return plain(Self::Leader(Some(Key::from(*topic))));
+        }
         match name {
             "one" => plain(Self::One),
             "minority" => plain(Self::Minority),
@@ -209,8 +243,8 @@ impl FromStr for Target {
                     }
                     format!(
                         "unknown target `{text}`; expected one, minority, majority, all, \
-                         random, leader[:PARTITION], followers[:PARTITION], controller, or node \
-                         names joined by +, such as n1+n3"
+                         random, leader[:PARTITION], followers[:PARTITION], controller, \
+                         txn-coordinator, group-coordinator, or node names joined by +, such as n1+n3"
                     )
                 })
             }
@@ -319,6 +353,10 @@ mod tests {
     fn target_round_trips_through_text() {
         for text in ["one", "leader", "leader:orders-0", "followers:a-b-1", "n1+n2", "controller"] {
             assert_eq!(text.parse::<Target>().unwrap().to_string(), text);
+        }
+        for (kind, name, _) in COORDINATORS {
+            let target: Target = name.parse().unwrap();
+            assert_eq!((target.coordinator(), target.to_string()), (Some(kind), name.to_owned()));
         }
         assert!("one:t-0".parse::<Target>().unwrap_err().contains("takes no partition"));
         assert!("everyone".parse::<Target>().unwrap_err().contains("followers[:PARTITION]"));

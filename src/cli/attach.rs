@@ -171,7 +171,9 @@ fn prefix_topics(plan: &mut Plan, prefix: &str) {
         _ => None,
     });
     for target in scripted.chain(&mut plan.nemesis.targets) {
-        if let Target::Leader(Some(key)) | Target::Followers(Some(key)) = target {
+        if target.coordinator().is_none()
+            && let Target::Leader(Some(key)) | Target::Followers(Some(key)) = target
+        {
             *key = Key::from(format!("{prefix}{key}").as_str());
         }
     }

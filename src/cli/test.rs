@@ -244,7 +244,8 @@ pub(crate) struct NemesisArgs {
     /// Comma-separated fault targets.
     ///
     /// Each is one, minority, majority, all, random, leader[:PARTITION], followers[:PARTITION],
-    /// controller, or a node set such as n1+n3. Defaults to any of these.
+    /// controller, txn-coordinator, group-coordinator, or a node set such as n1+n3. Defaults to
+    /// any of the first eight.
     #[arg(long, value_delimiter = ',', value_name = "TARGETS")]
     pub(crate) target: Vec<String>,
     /// Comma-separated network partition shapes.

@@ -7,6 +7,7 @@ pub(crate) mod existing;
 pub(crate) mod fault_schedule;
 pub(crate) mod final_steps;
 pub(crate) mod flag;
+mod groups;
 pub(crate) mod guarantee;
 mod portable;
 pub(crate) mod preflight;
@@ -17,6 +18,7 @@ pub(crate) mod swarm;
 pub(crate) mod system;
 pub(crate) mod text;
 pub(crate) mod toml_error;
+pub(crate) mod transactions;
 mod validate;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -296,8 +298,10 @@ impl Plan {
     /// Fills in the fields that derive from others, and validates the plan.
     pub(crate) fn resolve(mut self) -> Result<Self, Failure> {
         self.queue.time_limit_ms = self.duration_ms();
+        self.add_workload_topics();
         self.validate()?;
         self.add_broker_configs(&self.workloads());
+        self.add_group_protocol_configs();
         self.cluster.node_needs.extend(self.nemesis.needs().map(|(_, needs)| needs));
         self.cluster.client_proxies |=
             self.nemesis.needs().any(|(fault, _)| fault.intercepts_clients());

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use cluster::probe::CoordinatorKind;
 use cluster::{NodeName, no_such};
 use history::Capability;
 use nemesis::{Known, Rhythm, Selector, Step, StepAction, Target};
@@ -68,6 +69,8 @@ impl Plan {
         self.client.check_configs(&self.queue).map_err(Failure::usage)?;
         self.validate_faults()?;
         self.validate_isr_use()?;
+        self.check_transactions().map_err(Failure::usage)?;
+        self.check_group_protocol().map_err(Failure::usage)?;
         let brokers = self.cluster.brokers;
         if !(1..=brokers).contains(&self.replication_factor) {
             return Err(Failure::usage(format!(
@@ -117,6 +120,15 @@ impl Plan {
             return Err(Failure::usage("--partition is set, but `partition` is not in --nemesis"));
         }
         check_targets(&nemesis.targets, cluster, queue)?;
+        let scripted = nemesis.script.iter().filter_map(|step| match &step.action {
+            StepAction::Inject(inject) => inject.target.as_ref(),
+            _ => None,
+        });
+        let mut coordinators = scripted.chain(&nemesis.targets).filter_map(Target::coordinator);
+        if coordinators.any(|kind| kind == CoordinatorKind::Transaction) && !self.has_transactions()
+        {
+            return Err(Failure::usage("the target txn-coordinator needs --workload txn or eos"));
+        }
         let no_fault_fits = nemesis.interval_ms.saturating_mul(7) / 10 > *time_limit_ms;
         if !nemesis.faults.is_empty() && no_fault_fits {
             return Err(Failure::usage(format!(
@@ -213,6 +225,7 @@ fn check_targets(
     let nodes = cluster.roles();
     for target in targets {
         match target {
+            _ if target.coordinator().is_some() => {}
             Target::Leader(Some(key)) | Target::Followers(Some(key)) if !keys.contains(key) => {
                 return Err(Failure::usage(format!(
                     "--target {target}: this run has no partition `{key}`; its first is `{}`",

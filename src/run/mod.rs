@@ -15,6 +15,7 @@ pub(crate) mod recorder;
 mod recovery;
 pub(crate) mod store;
 mod topic_configs;
+mod transactions;
 
 pub(crate) use attachment::{Attachment, TopicSource};
 pub(crate) use bring_up::{BringUp, Prepared, bring_up, prepare, run_id};

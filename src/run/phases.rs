@@ -5,7 +5,7 @@
 //! 3. Heal all faults and wait for recovery.
 //! 4. Apply `--final-restart` and `--final-election`, and wait for recovery after each.
 //! 5. Finish the workloads other than `queue`, then let them restart nodes.
-//! 6. Send the closing writes.
+//! 6. Wait for open transactions to end, and send the closing writes.
 //! 7. Do the final reads.
 //! 8. Stop the nodes and read their disks.
 //! 9. Destroy the cluster.
@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use checkers::Verdict;
 use cluster::docker::Lifetime;
-use cluster::probe;
+use cluster::probe::{self, CoordinatorKind};
 use cluster::{Cluster, scan_log_for_exhaustion};
 use futures_util::future::join_all;
 use history::{
@@ -32,7 +32,7 @@ use serde_json::json;
 use tokio::sync::{OnceCell, watch};
 use tokio::task::JoinSet;
 use tracing::{info, warn};
-use workloads::{ClusterControl as _, QueueClients, Setup, Stop, Workload};
+use workloads::{ClientDriver, ClusterControl as _, QueueClients, Setup, Stop, Workload};
 
 use super::attachment::Attachment;
 use super::bring_up::{BringUp, Prepared, bring_up};
@@ -43,6 +43,7 @@ use super::judge::judge;
 use super::observer::{Observer, ProbeMethod, watch_cpu_contention, watch_starvation};
 use super::read_back::ReadBack;
 use super::recovery::Recovery;
+use super::transactions;
 use crate::plan::Plan;
 use crate::plan::guarantee::promise;
 use crate::plan::run_config::{compacted_topics, run_config};
@@ -145,8 +146,7 @@ impl Run<'_> {
     ) -> Result<(), Failure> {
         // Start the client driver first, so that a wrong command does not cost a cluster startup.
         let starting = async {
-            let (client, dir) = (&self.plan.client, self.stored.path());
-            let driver = client_driver::start(client, dir, self.recorder.clone()).await?;
+            let driver = self.start_client_driver().await?;
             test.versions.extend(driver.iter().map(|driver| ("client".to_owned(), driver.name())));
             Ok::<_, Failure>((driver, self.bring_up(prepared, test).await?))
         };
@@ -186,6 +186,9 @@ impl Run<'_> {
             nemesis_runner.set_hooks(hooks.begin(self.stored)?);
         }
         nemesis_runner.set_recovery_timeout(Duration::from_millis(self.plan.recovery_limit_ms));
+        nemesis_runner.set_coordinated_ids(CoordinatorKind::Group, self.plan.groups());
+        nemesis_runner
+            .set_coordinated_ids(CoordinatorKind::Transaction, self.plan.transactional_ids());
         let mut watching = self.observe(&cluster);
         match self.plan.steps() {
             None => Box::pin(self.run_with_faults(&clients, &mut nemesis_runner)).await?,
@@ -229,6 +232,20 @@ impl Run<'_> {
         self.record_shortages(&cluster).await;
         drop(progress);
         result
+    }
+
+    async fn start_client_driver(&self) -> Result<Option<Arc<ClientDriver>>, Failure> {
+        let (client, dir) = (&self.plan.client, self.stored.path());
+        match client_driver::start(client, dir, self.recorder.clone()).await? {
+            Some(driver) if self.plan.has_transactions() && !driver.has_transactions() => {
+                Err(Failure::usage(format!(
+                    "--client: this run uses transactions, which need the driver features \
+                     `producer`, `consumer` and `transactions`; {} lacks one",
+                    driver.name()
+                )))
+            }
+            driver => Ok(driver),
+        }
     }
 
     /// Stores the file system calls that each node made, if they were traced for fault injection.
@@ -300,6 +317,9 @@ impl Run<'_> {
         };
         let (cluster, took) = bring_up(&options, prepared, written).await?;
         self.create_workload_topics(&cluster).await?;
+        if let Some(id) = self.plan.transactional_ids().first() {
+            transactions::await_coordinator(&cluster, id).await;
+        }
         test.ready_ms = u64::try_from(took.as_millis()).ok();
         test.effective_settings = effective_settings(&cluster).await;
         self.stored.write_test(test)?;
@@ -328,6 +348,9 @@ impl Run<'_> {
         let probing = &self.plan.probing;
         if probing.interval_ms == 0 {
             return watching;
+        }
+        if self.plan.has_transactions() {
+            watching.spawn(transactions::observe_lso(Arc::clone(cluster), self.recorder.clone()));
         }
         if let Some(mut isr_changes) = cluster.isr_changes() {
             let recorder = Arc::clone(&self.recorder);
@@ -409,8 +432,13 @@ impl Run<'_> {
             recorder: &*self.recorder,
             write_timeout: closing_limit,
             read_timeout: reads_limit,
-        }
-        .run();
+        };
+        let reading = async {
+            match self.plan.transaction_timeouts() {
+                Some(timeouts) => reading.run_after_transactions(timeouts).await,
+                None => reading.run().await,
+            }
+        };
         if clients.restarts_nodes().await && !self.interrupts.is_stopped() {
             finishing.await;
             // The final read must follow the last fault, which is this restart.

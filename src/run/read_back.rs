@@ -12,14 +12,19 @@ use serde_json::json;
 use tracing::{info, warn};
 use workloads::{QueueClients, Stop};
 
+use super::transactions;
+use crate::plan::transactions::TransactionTimeouts;
 use crate::process::exit::Failure;
 
 /// Timeout for querying log bounds. It is short because a new leader rejects `ListOffsets` only
 /// until its high watermark has caught up.
 const BOUNDS_TIMEOUT: Duration = Duration::from_secs(3);
 const BOUNDS_BACKOFF: Duration = Duration::from_millis(200);
+/// Time without a new record after which a read gives up, if a transaction is known to block it.
+const BLOCKED_READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The last phase of the queue workload, on a healed cluster.
+#[derive(Clone, Copy)]
 pub(crate) struct ReadBack<'a> {
     pub(crate) clients: &'a QueueClients,
     pub(crate) cluster: &'a Cluster,
@@ -31,6 +36,23 @@ pub(crate) struct ReadBack<'a> {
 impl ReadBack<'_> {
     pub(crate) async fn run(self) -> Result<(), Failure> {
         self.run_with(&Stop::new()).await
+    }
+
+    /// Like [`Self::run`], but first waits for open transactions, which would block the reads, and
+    /// finally records the transaction markers.
+    pub(crate) async fn run_after_transactions(
+        mut self,
+        timeouts: TransactionTimeouts,
+    ) -> Result<(), Failure> {
+        let TransactionTimeouts { transaction_ms, resolution } = timeouts;
+        if !transactions::await_stable(self.cluster, self.recorder, transaction_ms, resolution)
+            .await
+        {
+            self.read_timeout = self.read_timeout.min(BLOCKED_READ_TIMEOUT);
+        }
+        self.run().await?;
+        transactions::record_logs(self.cluster, self.recorder, &self.query_bounds().await).await;
+        Ok(())
     }
 
     /// Like [`Self::run`], but `stop_writes` ends the closing writes early.

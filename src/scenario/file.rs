@@ -48,6 +48,9 @@ pub(crate) struct Scenario {
     /// librdkafka config for all consumers.
     #[serde(default)]
     pub(crate) consumer: BTreeMap<String, String>,
+    /// The scenario depends on the behavior of the Java client.
+    #[serde(default)]
+    pub(crate) needs_java_client: bool,
     /// Expected verdict, by system.
     #[serde(default)]
     pub(crate) expect: BTreeMap<String, Expectation>,
@@ -122,6 +125,8 @@ pub(crate) struct LoadShape {
     pub(crate) consumers: u32,
     /// Partition assignment mode: assign, subscribe or mixed.
     pub(crate) consumer_mode: ConsumerMode,
+    /// Transactional workloads, which run during the first `load on`.
+    pub(crate) workloads: Vec<String>,
 }
 
 impl Default for LoadShape {
@@ -132,6 +137,7 @@ impl Default for LoadShape {
             producers: 1,
             consumers: 2,
             consumer_mode: ConsumerMode::Assign,
+            workloads: Vec::new(),
         }
     }
 }
@@ -151,6 +157,8 @@ pub(crate) struct Variant {
     /// Overrides of the topic config.
     #[serde(default, alias = "topic-config")]
     pub(crate) topic_settings: BTreeMap<String, String>,
+    #[serde(default)]
+    pub(crate) needs_java_client: bool,
     /// Overrides of the expected verdict, by system.
     #[serde(default)]
     pub(crate) expect: BTreeMap<String, Expectation>,
@@ -217,6 +225,7 @@ impl Scenario {
                     own.extend(settings.clone());
                 }
                 one.topic.settings.extend(variant.topic_settings.clone());
+                one.needs_java_client |= variant.needs_java_client;
                 one.expect.extend(variant.expect.clone());
                 one
             })

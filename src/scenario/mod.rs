@@ -50,5 +50,5 @@ pub(crate) use outcome::{Outcome, compare};
 pub(crate) use plan::PROBE_INTERVAL;
 pub(crate) use play::Player;
 pub(crate) use problems::{problems, system_problems};
-pub(crate) use step::configured_values;
 pub(crate) use step::{Action, Step, parse_steps};
+pub(crate) use step::{configured_values, transactional_ids};

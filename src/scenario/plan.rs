@@ -7,6 +7,7 @@ use workloads::{ConsumerPlan, ProducerPlan, QueuePlan};
 use super::file::{Expectation, Scenario};
 use super::step::{Action, Step, parse_steps};
 use super::support::unsupported;
+use crate::plan::client::ClientChoice;
 use crate::plan::config_validation::{check_system_settings, check_topic_settings};
 use crate::plan::{Plan, ScenarioPlan};
 use crate::process::exit::Failure;
@@ -26,12 +27,15 @@ impl Scenario {
         let mut plan = base;
         let system = plan.cluster.system;
         let mut configs = self.node_configs(system);
+        let lacks_client = self.needs_java_client && !matches!(plan.client, ClientChoice::Java(_));
         let expected = unsupported(self, system)
+            .or_else(|| lacks_client.then(|| "it needs --client java".to_owned()))
             .map_or_else(|| self.expected(system), Expectation::Unsupported);
         plan.queue = self.workload();
         plan.queue.validate().map_err(|error| Failure::bad_data(error.to_string()))?;
         plan.client.check_configs(&plan.queue).map_err(Failure::bad_data)?;
-        if !matches!(expected, Expectation::Unsupported(_)) {
+        let is_supported = !matches!(expected, Expectation::Unsupported(_));
+        if is_supported {
             check_topic_settings(Some(system), &self.topic.settings).map_err(Failure::bad_data)?;
             check_system_settings(system, &configs).map_err(Failure::bad_data)?;
         }
@@ -43,11 +47,20 @@ impl Scenario {
         plan.name = format!("scenario-{}", self.name.replace('/', "-"));
         plan.replication_factor = self.replication_factor();
         plan.topic_config.clone_from(&self.topic.settings);
-        plan.with_scenario(ScenarioPlan {
-            name: self.name.clone(),
-            steps: self.steps.clone(),
-            expected,
-        })
+        for name in &self.load.workloads {
+            if plan.workload.split(',').all(|known| known != name) {
+                plan.workload = format!("{},{name}", plan.workload);
+            }
+        }
+        plan.add_workload_topics();
+        plan.add_broker_configs(&plan.workloads());
+        plan.add_group_protocol_configs();
+        let (name, steps) = (self.name.clone(), self.steps.clone());
+        let plan = plan.with_scenario(ScenarioPlan { name, steps, expected })?;
+        if is_supported {
+            plan.check_transactions().map_err(Failure::bad_data)?;
+        }
+        Ok(plan)
     }
 
     /// Returns the workload that `load on` starts.

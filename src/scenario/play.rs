@@ -15,7 +15,9 @@ use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::sleep;
 use tracing::{debug, info, warn};
-use workloads::{ClientError, QueueClients, QueueSummary, ScriptedClient, Sent, Stop};
+use workloads::{
+    ClientError, QueueClients, QueueSummary, ScriptedClient, ScriptedTransactions, Sent, Stop,
+};
 
 use super::node_names::NodeNames;
 use super::states::sample_states;
@@ -52,6 +54,7 @@ pub(crate) struct Player<'a> {
     node_names: NodeNames<'a>,
     /// Producers for `send` steps. Replaced when a topic is deleted.
     producer: ScriptedClient,
+    transactions: ScriptedTransactions,
     load: Option<Load>,
     faults: u64,
     /// The steps were generated: they end at the first failed expectation or at the time limit.
@@ -96,6 +99,7 @@ impl<'a> Player<'a> {
             seed,
             node_names: NodeNames::new(cluster),
             producer,
+            transactions: ScriptedTransactions::new(clients),
             load: None,
             faults: 0,
             is_generated: false,
@@ -216,6 +220,10 @@ impl<'a> Player<'a> {
                 self.producer.set_record_key(record_key.clone());
                 let sent = self.producer.send(key, *count, *acks, *limit, *must).await;
                 send_result(&sent.map_err(StepError::because)?, must.then_some(*count))
+            }
+            Action::Transaction(producer, action) => {
+                let result = self.transactions.execute(producer, action).await;
+                result.map(|()| Json::Null).map_err(StepError)
             }
             Action::Read(key) => self
                 .clients

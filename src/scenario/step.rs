@@ -8,7 +8,7 @@ use std::time::Duration;
 use cluster::no_such;
 use history::Key;
 use nemesis::{FaultStep, HealStep, Needs, Selector, key_of, names, nodes, spaced};
-use workloads::{Acks, RecordKey};
+use workloads::{Acks, RecordKey, TransactionStep};
 
 use super::condition_syntax::{Condition, condition, expectable_condition, offset_of};
 
@@ -29,6 +29,8 @@ pub(crate) enum Action {
         must: bool,
         record_key: Option<RecordKey>,
     },
+    /// An action of the transactional producer with this name.
+    Transaction(String, TransactionStep),
     /// Reads the partition.
     Read(Key),
     /// Starts or stops the background workload.
@@ -152,6 +154,16 @@ pub(crate) fn configured_values(steps: &str, topic: &str, name: &str) -> Vec<Str
         .collect()
 }
 
+/// Returns the transactional IDs of the `begin` steps.
+pub(crate) fn transactional_ids(steps: &str) -> impl Iterator<Item = String> {
+    numbered_steps(steps).filter_map(|(_, _, step)| match step.ok()?.action {
+        Action::Transaction(_, TransactionStep::Begin { transactional_id }) => {
+            Some(transactional_id)
+        }
+        _ => None,
+    })
+}
+
 impl FromStr for Step {
     type Err = String;
 
@@ -183,6 +195,10 @@ fn parse(words: &[&str]) -> Result<Action, String> {
     };
     let timed = limit.unwrap_or(DEFAULT_TIMEOUT);
     let action = match words {
+        ["send", count, "to", key, "in", producer] if limit.is_none() => {
+            let (partition, count) = (key_of(key)?, count_of(count)?);
+            transaction(producer, TransactionStep::Send { partition, count })?
+        }
         ["send", rest @ ..] => send(rest, timed, true)?,
         ["attempt", rest @ ..] => send(rest, timed, false)?,
         ["await", rest @ ..] => Action::Await(condition(rest)?, timed),
@@ -206,6 +222,12 @@ fn parse(words: &[&str]) -> Result<Action, String> {
                 rest.iter().position(|word| *word == "=").ok_or("expected `let NAME = NODES`")?;
             Action::Let(names(&rest[..at])?, nodes(&rest[at + 1..])?)
         }
+        ["begin", id @ producer] | ["begin", producer, "as", id] => {
+            transaction(producer, TransactionStep::Begin { transactional_id: (*id).to_owned() })?
+        }
+        ["commit", producer] => transaction(producer, TransactionStep::Commit)?,
+        ["abort", producer] => transaction(producer, TransactionStep::Abort)?,
+        ["abandon", producer] => transaction(producer, TransactionStep::Abandon)?,
         ["heal"] => Action::HealAll,
         ["read", key] => Action::Read(key_of(key)?),
         ["load", "on"] => Action::Load(true),
@@ -239,8 +261,16 @@ fn parse(words: &[&str]) -> Result<Action, String> {
     Ok(action)
 }
 
+fn transaction(producer: &str, step: TransactionStep) -> Result<Action, String> {
+    Ok(Action::Transaction(names(&[producer])?.concat(), step))
+}
+
+fn count_of(word: &str) -> Result<usize, String> {
+    word.parse().map_err(|_| format!("`{word}` is not a number of sends"))
+}
+
 /// Step keywords other than the fault and heal verbs.
-const VERBS: [&str; 22] = [
+const VERBS: [&str; 26] = [
     "try",
     "then",
     "wait",
@@ -249,6 +279,10 @@ const VERBS: [&str; 22] = [
     "let",
     "send",
     "attempt",
+    "begin",
+    "commit",
+    "abort",
+    "abandon",
     "read",
     "load",
     "writes",
@@ -295,7 +329,7 @@ fn rejected_action(words: &[&str]) -> Result<Action, String> {
 }
 
 fn send(words: &[&str], limit: Duration, must: bool) -> Result<Action, String> {
-    const USAGE: &str = "expected `N to PARTITION [acks=all|1|0] [key=NAME [tombstone]]`";
+    const USAGE: &str = "expected `N to PARTITION [acks=all|1|0] [key=NAME [tombstone]]`, or `send N to PARTITION in PRODUCER` without options";
     let [count, "to", key, options @ ..] = words else { return Err(USAGE.into()) };
     let (mut options, mut acks, mut name, mut is_tombstone) = (options, Acks::All, None, false);
     while !options.is_empty() {
@@ -312,7 +346,7 @@ fn send(words: &[&str], limit: Duration, must: bool) -> Result<Action, String> {
         return Err("a tombstone needs `key=NAME`".into());
     }
     let record_key = name.map(|name| RecordKey { name, is_tombstone });
-    let count = count.parse().map_err(|_| format!("`{count}` is not a number of sends"))?;
+    let count = count_of(count)?;
     Ok(Action::Send { count, key: key_of(key)?, acks, limit, must, record_key })
 }
 

@@ -13,6 +13,15 @@ pub(super) fn unsupported(scenario: &Scenario, system: SystemKind) -> Option<Str
     if scenario.cluster.brokers > definition.topology().max_brokers {
         return Some(format!("it needs {} brokers", scenario.cluster.brokers));
     }
+    if !scenario.load.workloads.is_empty() && !system.supports(Capability::Transactions) {
+        return Some(format!("its load needs the capability {}", Capability::Transactions));
+    }
+    let protocol = scenario.consumer.get("group.protocol");
+    if protocol.is_some_and(|name| name.eq_ignore_ascii_case("consumer"))
+        && !system.supports(Capability::ConsumerGroupProtocol)
+    {
+        return Some(format!("it needs the capability {}", Capability::ConsumerGroupProtocol));
+    }
     let configs = scenario.node_configs(system);
     if let Some(name) = configs.keys().find(|name| !definition.receives_config(name)) {
         return Some(format!("it needs the broker config {name}"));
@@ -39,6 +48,7 @@ fn capability(step: &Step) -> Option<Capability> {
                 | Condition::Commits(_)
         )
         .then_some(Capability::ReplicaProbes),
+        Action::Transaction(..) => Some(Capability::Transactions),
         Action::FaultStep(fault) => {
             fault.kind().spec().effects.iter().find_map(|effect| match effect {
                 Effect::ReplicaCorruption => Some(Capability::KafkaDiskFormat),

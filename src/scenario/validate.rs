@@ -7,7 +7,8 @@ use checkers::ANOMALIES;
 use cluster::no_such;
 use history::Key;
 use nemesis::{HealTarget, Known as Scope, Selector};
-use workloads::Acks;
+use workloads::registry::TRANSACTIONAL;
+use workloads::{Acks, TransactionStep};
 
 use super::condition_syntax::Condition;
 use super::file::{Expectation, Scenario};
@@ -58,6 +59,16 @@ pub(super) fn check(scenario: &Scenario, steps: &[Step]) -> Result<(), String> {
             return Err(no_such("anomaly", name, ANOMALIES.iter().copied()));
         }
     }
+    let workloads = &scenario.load.workloads;
+    if let Some(name) = workloads.iter().find(|name| !TRANSACTIONAL.contains(&name.as_str())) {
+        return Err(no_such("transactional workload", name, TRANSACTIONAL));
+    }
+    let any_step = |matches: fn(&Action) -> bool| steps.iter().any(|step| matches(&step.action));
+    if (!workloads.is_empty() || any_step(|it| matches!(it, Action::Transaction(..))))
+        && any_step(|it| matches!(it, Action::Delete(_)))
+    {
+        return Err("a scenario with transactions cannot delete a topic".into());
+    }
     let steps: Vec<(usize, Step)> = steps.iter().map(|step| (0, step.clone())).collect();
     all(scenario, &steps).into_iter().next().map_or(Ok(()), |(_, reason)| Err(reason))
 }
@@ -102,6 +113,8 @@ struct Known<'a> {
     is_loaded: bool,
     /// Existing SCRAM users.
     users: BTreeSet<&'a str>,
+    /// The transactional ID of each producer, and whether it has an open transaction.
+    producers: BTreeMap<&'a str, (&'a str, bool)>,
 }
 
 impl<'a> Known<'a> {
@@ -130,6 +143,7 @@ impl<'a> Known<'a> {
             is_combined: scenario.cluster.controllers == 0,
             is_loaded: false,
             users: BTreeSet::new(),
+            producers: BTreeMap::new(),
         }
     }
 
@@ -189,9 +203,33 @@ impl<'a> Known<'a> {
                 self.scope.keys.extend(partitions);
             }
             Action::Reassign(..) => self.replicas = None,
+            Action::Transaction(producer, step) => self.transact(producer, step)?,
             _ => {}
         }
         if step.may_fail { Ok(()) } else { self.check_feasible(&step.action) }
+    }
+
+    fn transact(&mut self, name: &'a str, step: &'a TransactionStep) -> Result<(), String> {
+        match (step, self.producers.get_mut(name)) {
+            (TransactionStep::Begin { .. }, Some((_, true))) => {
+                return Err(format!("{name} already has an open transaction"));
+            }
+            (TransactionStep::Begin { transactional_id }, Some((id, _)))
+                if id != transactional_id =>
+            {
+                return Err(format!(
+                    "{name} has the transactional ID {id}; use `begin {name} as {id}`"
+                ));
+            }
+            (TransactionStep::Begin { transactional_id }, _) => {
+                self.producers.insert(name, (transactional_id, true));
+            }
+            (_, Some((_, is_open @ true))) => {
+                *is_open = matches!(step, TransactionStep::Send { .. })
+            }
+            _ => return Err(format!("{name} has no open transaction; add `begin {name}` first")),
+        }
+        Ok(())
     }
 
     /// Rejects a step that would fail on every cluster.
@@ -208,7 +246,10 @@ impl<'a> Known<'a> {
             Action::Send { acks: Acks::None | Acks::Leader, .. } if self.requires_idempotence => {
                 "enable.idempotence=true in `[producer]` requires acks=all".into()
             }
-            Action::Send { count, .. } if *count > MAX_RECORDS => {
+            Action::Send { count, .. }
+            | Action::Transaction(_, TransactionStep::Send { count, .. })
+                if *count > MAX_RECORDS =>
+            {
                 format!("a step can send at most {MAX_RECORDS} records")
             }
             Action::HealStep(_) if self.labels.is_empty() => {
@@ -287,6 +328,7 @@ fn references(action: &Action) -> References<'_> {
         | Action::CancelReassign(key)
         | Action::Configure(key, ..)
         | Action::DeleteRecords(key, _)
+        | Action::Transaction(_, TransactionStep::Send { partition: key, .. })
         | Action::Send { key, .. } => References::key(key),
         Action::Reassign(key, who) => References::both(key, who),
         Action::Let(_, who) | Action::Sync(who) | Action::Boot(who) => References::who(who),
@@ -303,6 +345,7 @@ fn references(action: &Action) -> References<'_> {
         | Action::ExpectFor(condition, _) => in_condition(condition),
         Action::ExpectRejected(request) => references(request),
         Action::Load(_)
+        | Action::Transaction(..)
         | Action::Delete(_)
         | Action::Create(_)
         | Action::User(..)

@@ -1,7 +1,7 @@
 //! State shared by all clients of a run.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use history::conformance::{AttemptValue, CONFORMANCE};
 use serde_json::json;
@@ -11,6 +11,7 @@ use crate::driver::api::{ConsumerSpec, Driver, ProducerSpec};
 use crate::driver::librdkafka::Librdkafka;
 use crate::journal::Journal;
 use crate::partitions::PartitionTable;
+use crate::values::FIRST_TRANSACTIONAL_VALUE;
 use crate::{ProducerPlan, QueuePlan};
 
 /// Context shared by all clients of a run.
@@ -27,6 +28,7 @@ pub struct Context {
     pub(crate) closing: BackgroundClose,
     /// While set, producers skip their scheduled sends.
     pub(crate) writes_paused: Arc<AtomicBool>,
+    pub(crate) next_transactional_value: Arc<AtomicI64>,
 }
 
 impl Context {
@@ -42,6 +44,10 @@ impl Context {
         self
     }
 
+    pub(crate) fn has_transactional_sends(&self) -> bool {
+        self.next_transactional_value.load(Ordering::Relaxed) > FIRST_TRANSACTIONAL_VALUE
+    }
+
     pub(crate) fn record_attempts(&self, attempts: &[AttemptValue]) {
         for attempt in attempts {
             self.journal.observe(CONFORMANCE, json!(attempt));
@@ -53,6 +59,7 @@ impl Context {
             plan,
             bootstrap: Arc::clone(&self.bootstrap),
             client_id: client_id.to_owned(),
+            transactional_id: None,
         }
     }
 

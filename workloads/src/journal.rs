@@ -110,6 +110,20 @@ impl ProcessPool {
 pub(crate) mod tests {
     use super::*;
 
+    #[derive(Default)]
+    pub(crate) struct Events(pub(crate) Mutex<Vec<Draft>>);
+
+    impl Record for Events {
+        fn record(&self, event: Draft) -> u64 {
+            self.0.lock().unwrap().push(event);
+            0
+        }
+
+        fn now_ns(&self) -> u64 {
+            0
+        }
+    }
+
     pub(crate) struct Deaf;
 
     impl Record for Deaf {

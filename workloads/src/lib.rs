@@ -27,6 +27,7 @@ mod stop;
 #[doc(hidden)]
 pub mod thread;
 mod topics;
+mod transactions;
 mod values;
 mod workload;
 
@@ -36,7 +37,7 @@ pub use compat::*;
 pub use conformance::{differences, record};
 pub use context::Context;
 pub use driver::external::{ClientDriver, StartError};
-pub use driver::librdkafka::config::check_settings;
+pub use driver::librdkafka::config::{check_settings, transaction_timeout_ms};
 pub use futures_util::future::BoxFuture;
 pub use live::{Counts, KeyProgress, LiveStats};
 pub use log::topics::{
@@ -56,4 +57,5 @@ pub use queue::{ConsumerAction, ConsumerSchedule, PlannedSend, PlannedStep, Send
 pub use restart::snapshot::{Since, Snapshot};
 pub use stop::Stop;
 pub use thread::ClientError;
+pub use transactions::scripted::{ScriptedTransactions, TransactionStep};
 pub use workload::{Clients, ClusterControl, Recovered, Setup, Workload};

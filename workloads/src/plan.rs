@@ -332,6 +332,11 @@ impl ConsumerPlan {
         }
     }
 
+    /// Returns true if `group.protocol` selects the consumer group protocol of KIP-848.
+    pub fn uses_consumer_protocol(&self) -> bool {
+        self.extra.get("group.protocol").is_some_and(|name| name.eq_ignore_ascii_case("consumer"))
+    }
+
     /// Returns true if the consumer with 0-based index `number` joins the shared group.
     pub const fn subscribes(&self, number: u32) -> bool {
         match self.mode {

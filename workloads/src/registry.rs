@@ -14,10 +14,15 @@ pub static REGISTRY: &[&dyn Workload] = &[
     &crate::admin::Admin,
     &crate::conformance::workload::ConformanceChecks,
     &crate::restart::workload::Restart,
+    &crate::transactions::txn::Txn,
+    &crate::transactions::eos::Eos,
 ];
 
 /// The workloads that `--extra-topics` selects.
 pub const EXTRA_TOPICS: [&str; 4] = ["log", "groups", "admin", "conformance"];
+
+/// The workloads that use transactions.
+pub const TRANSACTIONAL: [&str; 2] = ["txn", "eos"];
 
 /// Returns each registered workload in `names` once, in registry order.
 pub fn select(names: &[&str]) -> Vec<&'static dyn Workload> {

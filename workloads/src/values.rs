@@ -2,6 +2,9 @@
 
 use std::sync::atomic::{AtomicI64, Ordering};
 
+/// The first value of transactional sends. Far above the values of other sends to a partition.
+pub(crate) const FIRST_TRANSACTIONAL_VALUE: i64 = 1_000_000_000;
+
 /// The next unused value of each partition.
 #[derive(Debug)]
 pub(crate) struct NextValues(Vec<AtomicI64>);

@@ -29,6 +29,22 @@ pub trait Workload: Sync {
         Vec::new()
     }
 
+    /// The minimum number of `queue` topics, for a workload that uses them.
+    fn min_queue_topics(&self) -> usize {
+        1
+    }
+
+    /// The clients' transactional IDs. If there are any, the run needs a system and a client with
+    /// transactions, and observes the last stable offsets of the `queue` topics.
+    fn transactional_ids(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// The groups that commit offsets of the `queue` topics. The run fetches them at its end.
+    fn groups(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Creates the clients without connecting. All their randomness must derive from `seed`.
     fn clients(&self, context: &Context, seed: u64) -> Box<dyn Clients>;
 }

@@ -1,6 +1,6 @@
 //! Parses record batch headers (magic 2), as found in Fetch responses and log segments.
 
-use history::BatchMark;
+use history::{BatchMark, TxnBatch, TxnBatchKind};
 
 /// Size of the base offset and batch length fields.
 pub(crate) const LENGTH_END: usize = 12;
@@ -9,6 +9,10 @@ pub(crate) const HEADER_BYTES: usize = 61;
 /// The value of the length field in a batch without records.
 const MIN_LENGTH: usize = HEADER_BYTES - LENGTH_END;
 const MAGIC: u8 = 2;
+/// Position of the low byte of the attributes, and two of its flags.
+const ATTRIBUTES: usize = 22;
+const TRANSACTIONAL: u8 = 1 << 4;
+const CONTROL: u8 = 1 << 5;
 
 /// Parses a 61-byte batch header. Returns the batch's summary and total size in bytes, or `None` if
 /// the header is invalid.
@@ -36,21 +40,52 @@ pub(crate) struct Numbers {
     pub(crate) first: i32,
     /// Last sequence number. Sequence numbers wrap to 0 after `i32::MAX`.
     pub(crate) last: i32,
+    /// A transactional producer's epoch bump aborts its transaction, so it excuses no duplicate.
+    pub(crate) is_transactional: bool,
 }
 
 /// Returns the batch's sequence numbers, or `None` for a non-idempotent or control batch.
 pub(crate) fn read_numbers(header: &[u8; HEADER_BYTES]) -> Option<Numbers> {
-    const CONTROL: u8 = 1 << 5;
     let number =
         |at: usize| -> Option<i32> { Some(i32::from_be_bytes(*header.get(at..)?.first_chunk()?)) };
-    let id = i64::from_be_bytes(*header.get(43..)?.first_chunk()?);
-    let epoch = i16::from_be_bytes(*header.get(51..)?.first_chunk()?);
+    let (id, epoch) = read_producer(header)?;
     let (first, span) = (number(53)?, number(23)?);
-    if id < 0 || first < 0 || header[22] & CONTROL != 0 {
+    if id < 0 || first < 0 || header[ATTRIBUTES] & CONTROL != 0 {
         return None;
     }
     let last = (i64::from(first) + i64::from(span)) % (i64::from(i32::MAX) + 1);
-    Some(Numbers { producer: (id, epoch), first, last: i32::try_from(last).ok()? })
+    let is_transactional = header[ATTRIBUTES] & TRANSACTIONAL != 0;
+    Some(Numbers {
+        producer: (id, epoch),
+        first,
+        last: i32::try_from(last).ok()?,
+        is_transactional,
+    })
+}
+
+fn read_producer(header: &[u8]) -> Option<(i64, i16)> {
+    let id = i64::from_be_bytes(*header.get(43..)?.first_chunk()?);
+    Some((id, i16::from_be_bytes(*header.get(51..)?.first_chunk()?)))
+}
+
+/// Summarizes a complete batch, if it holds transactional records or a transaction marker.
+pub(crate) fn read_transactional(batch: &[u8]) -> Option<TxnBatch> {
+    let (BatchMark { first, last, .. }, _) = read_header(batch)?;
+    let (producer_id, producer_epoch) = read_producer(batch)?;
+    let kind = match batch[ATTRIBUTES] & (TRANSACTIONAL | CONTROL) {
+        TRANSACTIONAL => TxnBatchKind::Data,
+        0 | CONTROL => return None,
+        _ => {
+            let (records, _) = wire::records::decode_batches(batch.to_vec().into(), first).ok()?;
+            // A marker's key is a version and a type, of two bytes each.
+            match records.first()?.key.as_deref()? {
+                [_, _, 0, 0] => TxnBatchKind::Abort,
+                [_, _, 0, 1] => TxnBatchKind::Commit,
+                _ => return None,
+            }
+        }
+    };
+    Some(TxnBatch { first, last, producer_id, producer_epoch, kind })
 }
 
 /// Parses the complete batches in fetched data, ignoring a trailing partial batch.

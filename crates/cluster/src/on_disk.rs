@@ -99,7 +99,7 @@ impl ReplicaLog {
                 let mut older = self.last_sequences.range((id, i16::MIN)..(id, epoch));
                 let had_older = older.next().is_some();
                 let last = self.last_sequences.insert(numbers.producer, numbers.last);
-                if had_older && last.is_none() {
+                if had_older && last.is_none() && !numbers.is_transactional {
                     self.replica.renumbered.push(batch.mark.first);
                 }
                 let next = last.map(|last| last.checked_add(1).unwrap_or(0));

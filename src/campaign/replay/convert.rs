@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use workloads::registry::TRANSACTIONAL;
 use workloads::{Acks, Compression, ProducerPlan, QueuePlan};
 
 use crate::plan::Plan;
@@ -21,6 +22,7 @@ pub(crate) fn to_scenario(plan: &Plan, steps: &str) -> Scenario {
         consumer,
         ..
     } = &plan.queue;
+    let transactional = plan.workload.split(',').filter(|name| TRANSACTIONAL.contains(name));
     let mut scenario = Scenario {
         name: "replay".to_owned(),
         steps: steps.to_owned(),
@@ -44,6 +46,7 @@ pub(crate) fn to_scenario(plan: &Plan, steps: &str) -> Scenario {
             producers: *producers,
             consumers: *consumers,
             consumer_mode: consumer.mode,
+            workloads: transactional.map(str::to_owned).collect(),
         },
         producer: producer_configs(&producer.clone().settled()),
         consumer: consumer.extra.clone(),
@@ -67,6 +70,10 @@ pub(crate) fn with_acks(steps: &str, acks: Acks) -> String {
         let mut words: Vec<&str> = text.split(' ').collect();
         let verb = words.iter().position(|word| !["then", "try"].contains(word))?;
         let ["send" | "attempt", _, "to", _, ..] = words[verb..] else { return None };
+        // A transactional send always has acks=all.
+        if words.get(verb + 4) == Some(&"in") {
+            return None;
+        }
         let current = words.iter().position(|word| word.starts_with("acks="));
         if current.map_or("acks=all", |index| words.remove(index)) == option {
             return None;

@@ -42,6 +42,7 @@ pub(crate) fn nemeses() -> Result<Exit, Failure> {
     let targeted = targeted.filter(|fault| fault.victims != Victims::Nobody);
     let targeted: Vec<&str> = targeted.map(|fault| fault.name).collect();
     let _ = writeln!(text, "\ntargets of {}: {}", targeted.join(", "), targets.join(", "));
+    text.push_str("only with --target: txn-coordinator, group-coordinator\n");
     text.push_str(&here(&namespaces));
     print(&text)?;
     Ok(Exit::Valid)

@@ -16,9 +16,8 @@ use rand::seq::IndexedRandom as _;
 use workloads::rng::{Stream, stream};
 
 use self::support::is_supported;
-use self::timeouts::{
-    CONSUMER_PROTOCOL_CONFIGS, SHORT_JVM_TIMEOUTS, SHORT_SESSIONS, SHORT_TIMEOUTS,
-};
+pub(super) use self::timeouts::CONSUMER_PROTOCOL_CONFIGS;
+use self::timeouts::{SHORT_JVM_TIMEOUTS, SHORT_SESSIONS, SHORT_TIMEOUTS};
 use crate::plan::fault_schedule::FETCH_SIZE_CONFIGS;
 use crate::plan::flag::GivenFlag;
 use crate::plan::system::SystemKind;

@@ -39,7 +39,7 @@ pub(super) const SHORT_SESSIONS: [(&str, &str); 3] = [
 
 /// Configs for KIP-848 consumer groups. The coordinator sets their session timeout, here to match
 /// that of classic groups.
-pub(super) const CONSUMER_PROTOCOL_CONFIGS: [(&str, &str); 5] = [
+pub(crate) const CONSUMER_PROTOCOL_CONFIGS: [(&str, &str); 5] = [
     ("consumer-config", "group.protocol=consumer"),
     ("system-config", "group.consumer.min.session.timeout.ms=6000"),
     ("system-config", "group.consumer.session.timeout.ms=6000"),

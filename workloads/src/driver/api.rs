@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use history::{Key, Kind, Pair, Rebalance};
+use history::{Draft, Function, Key, Kind, MicroOp, Pair, Process, Rebalance, Value};
 use wire::TopicPartition;
 
 use crate::journal::Journal;
@@ -38,6 +38,36 @@ pub(crate) trait Driver: Send + Sync {
 pub(crate) trait Producer: Send + Sync {
     /// Enqueues a record. Exactly one delivery report follows, even if the record is rejected.
     fn send(&self, send: OpenSend, record: &ProducerRecord<'_>) -> Queued;
+
+    /// Makes a call of the transaction API, and waits about [`TRANSACTION_CALL_TIMEOUT`] for it.
+    ///
+    /// Every error is indeterminate. Libraries retry requests and report only the last attempt, so
+    /// even `PRODUCER_FENCED` can follow an `EndTxn` that took effect.
+    fn transact(&self, call: &TransactionCall<'_>) -> Result<(), DriverError>;
+}
+
+/// Timeout of [`Producer::transact`].
+pub(crate) const TRANSACTION_CALL_TIMEOUT: Duration = Duration::from_secs(8);
+
+/// A call of a transactional producer.
+pub(crate) enum TransactionCall<'a> {
+    /// Fences earlier producers with the same transactional ID, and ends their transaction.
+    Init,
+    Begin,
+    /// Adds a group's next offsets to read to the transaction.
+    SendOffsets {
+        offsets: &'a [(TopicPartition, i64)],
+        member: &'a GroupMember,
+    },
+    Commit,
+    Abort,
+}
+
+/// The identity with which a consumer's offsets are committed in a transaction.
+pub(crate) enum GroupMember {
+    Librdkafka(rdkafka::consumer::ConsumerGroupMetadata),
+    /// The number of a consumer in the client driver.
+    External(u64),
 }
 
 /// Receives a producer's results, on any thread.
@@ -70,6 +100,9 @@ pub(crate) trait Consumer: Send {
         &self,
         partitions: &[TopicPartition],
     ) -> Result<BTreeMap<String, Option<i64>>, DriverError>;
+
+    /// Returns the consumer's identity in its group. Fails if it has lost its partitions.
+    fn group_member(&self) -> Result<GroupMember, DriverError>;
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -90,6 +123,7 @@ pub(crate) struct ProducerSpec {
     pub(crate) plan: ProducerPlan,
     pub(crate) bootstrap: Arc<str>,
     pub(crate) client_id: String,
+    pub(crate) transactional_id: Option<String>,
 }
 
 pub(crate) struct ConsumerSpec<'a> {
@@ -166,6 +200,22 @@ pub(crate) struct Batch {
     pub(crate) rebalances: Vec<Rebalance>,
     /// The poll's error. Set only if the batch has no records.
     pub(crate) fault: Option<PollError>,
+}
+
+impl Batch {
+    /// Returns the event that completes the poll of `process`.
+    pub(crate) fn completion(&self, process: u64) -> Draft {
+        let (kind, op) = match self.fault.as_ref().map(|fault| fault.aftermath) {
+            None => (Kind::Ok, MicroOp::Polled(self.records.clone())),
+            Some(Aftermath::GoesOn) => (Kind::Fail, MicroOp::Poll),
+            Some(Aftermath::Lost) => (Kind::Info, MicroOp::Poll),
+        };
+        Draft {
+            error: self.fault.as_ref().map(|fault| fault.error.clone()),
+            rebalance_log: self.rebalances.clone(),
+            ..Draft::new(Process::Client(process), kind, Function::Poll, Value::Ops(vec![op]))
+        }
+    }
 }
 
 /// The outcome of an unsuccessful operation.

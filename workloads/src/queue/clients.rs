@@ -24,7 +24,7 @@ use crate::registry;
 use crate::rng::stream;
 use crate::stop::Stop;
 use crate::thread::{ClientError, on_thread};
-use crate::values::NextValues;
+use crate::values::{FIRST_TRANSACTIONAL_VALUE, NextValues};
 use crate::workload::{Clients, ClusterControl, Recovered, Workload};
 use crate::{ConsumerSchedule, PlannedSend, QueuePlan, SendSchedule};
 
@@ -59,7 +59,7 @@ pub struct QueueClients {
     /// Pipelined producers that may still have unacknowledged batches.
     pipelined: Mutex<Vec<PipelinedProducer>>,
     /// The workloads that run beside the queue clients.
-    workloads: Vec<&'static dyn Workload>,
+    pub(super) workloads: Vec<&'static dyn Workload>,
     /// The clients of `workloads`, created by the first call to [`run`](Self::run).
     extra: tokio::sync::Mutex<Vec<Box<dyn Clients>>>,
     /// SCRAM users altered by scenario steps.
@@ -91,6 +91,7 @@ impl QueueClients {
             partitions: Arc::new(PartitionTable::new(&keys)),
             closing: BackgroundClose::default(),
             writes_paused: Arc::default(),
+            next_transactional_value: Arc::new(FIRST_TRANSACTIONAL_VALUE.into()),
         };
         Ok(Self {
             users: tokio::sync::Mutex::new(ScramUsers::new(&context, stream(0, "users"))),

@@ -21,7 +21,7 @@ pub type SilentGroups = BTreeMap<String, String>;
 
 impl QueueClients {
     /// Fetches and records the committed offsets of every group, retrying until `limit` or `stop`.
-    /// Returns the groups for which that failed. Does nothing if the run made no commits.
+    /// Returns the groups for which that failed. Skips the queue's groups if they made no commits.
     ///
     /// # Errors
     /// Fails only if a thread cannot be spawned or panics.
@@ -31,20 +31,23 @@ impl QueueClients {
         stop: &Stop,
     ) -> Result<SilentGroups, ClientError> {
         let context = self.context().with_own_client();
-        if !context.journal.has_commits() {
-            return Ok(SilentGroups::new());
-        }
+        let plan = &context.plan;
+        let of_queue = (0..plan.consumers).map(|number| plan.consumer.group_of(number));
+        let of_queue = of_queue.filter(|_| context.journal.has_commits());
+        let groups = of_queue.chain(self.workloads.iter().flat_map(|it| it.groups())).collect();
         let stop = stop.clone();
-        on_thread("committed", move || fetch_all(&context, Instant::now() + limit, &stop))?
+        on_thread("committed", move || fetch_all(&context, groups, Instant::now() + limit, &stop))?
             .joined()
             .await
     }
 }
 
-fn fetch_all(context: &Context, until: Instant, stop: &Stop) -> SilentGroups {
-    let plan = &context.plan;
-    let groups: BTreeSet<String> =
-        (0..plan.consumers).map(|number| plan.consumer.group_of(number)).collect();
+fn fetch_all(
+    context: &Context,
+    groups: BTreeSet<String>,
+    until: Instant,
+    stop: &Stop,
+) -> SilentGroups {
     let mut silent = SilentGroups::new();
     for group in groups {
         loop {

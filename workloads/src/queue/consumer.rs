@@ -258,27 +258,13 @@ impl Consumer {
         let plan = &self.context.plan.consumer;
         let journal = Arc::clone(&self.context.journal);
         let invocation = Value::Ops(vec![MicroOp::Poll]);
-        journal.invoke(self.process, Function::Poll, invocation.clone(), Some(scheduled_ns));
+        journal.invoke(self.process, Function::Poll, invocation, Some(scheduled_ns));
         let batch = client.poll(
             Duration::from_millis(plan.max_poll_wait_ms.into()),
             plan.max_poll_records as usize,
         );
+        journal.record(batch.completion(self.process));
         let Batch { records, rebalances, fault, .. } = batch;
-        let mut event = match &fault {
-            None => {
-                let read = Value::Ops(vec![MicroOp::Polled(records.clone())]);
-                self.complete(Kind::Ok, Function::Poll, read)
-            }
-            Some(fault) => {
-                let kind = match fault.aftermath {
-                    Aftermath::GoesOn => Kind::Fail,
-                    Aftermath::Lost => Kind::Info,
-                };
-                self.complete(kind, Function::Poll, invocation).with_error(fault.error.clone())
-            }
-        };
-        event.rebalance_log.clone_from(&rebalances);
-        journal.record(event);
         match fault {
             None => self.after_records(&records, &rebalances),
             Some(fault) if fault.aftermath == Aftermath::Lost => {

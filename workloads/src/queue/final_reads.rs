@@ -98,6 +98,7 @@ impl QueueClients {
         limit: Duration,
         stop: &Stop,
     ) -> Result<UnreadKeys, ClientError> {
+        let has_transactions = self.context().has_transactional_sends();
         let mut unread = UnreadKeys::new();
         let mut topics: BTreeMap<String, BTreeMap<i32, Progress>> = BTreeMap::new();
         for key in keys {
@@ -106,10 +107,12 @@ impl QueueClients {
                 continue;
             };
             let closing = closing.get(key).and_then(|result| result.as_ref().ok());
+            // The last offset may hold a transaction marker, which consumers do not return.
+            let bounds = bounds.get(key).filter(|_| closing.is_none() || !has_transactions);
             topics.entry(topic.to_owned()).or_default().insert(
                 partition,
                 Progress {
-                    target: Target::new(bounds.get(key), closing),
+                    target: Target::new(bounds, closing),
                     target_seen: false,
                     highest_offset: None,
                     at_end: false,
@@ -266,25 +269,11 @@ impl<'a> TopicReader<'a> {
             return false;
         };
         let invocation = Value::Ops(vec![MicroOp::Poll]);
-        self.context.journal.invoke(self.process, Function::Poll, invocation.clone(), None);
+        self.context.journal.invoke(self.process, Function::Poll, invocation, None);
         let batch = client.poll(POLL_WAIT, POLL_RECORDS);
         self.note(&batch, deadline);
-        let Batch { records, fault, .. } = batch;
-        let event = match &fault {
-            None => {
-                let read = Value::Ops(vec![MicroOp::Polled(records)]);
-                self.event(Kind::Ok, Function::Poll, read)
-            }
-            Some(fault) => {
-                let kind = match fault.aftermath {
-                    Aftermath::GoesOn => Kind::Fail,
-                    Aftermath::Lost => Kind::Info,
-                };
-                self.event(kind, Function::Poll, invocation).with_error(fault.error.clone())
-            }
-        };
-        self.context.journal.record(event);
-        let Some(fault) = fault else {
+        self.context.journal.record(batch.completion(self.process));
+        let Some(fault) = batch.fault else {
             return true;
         };
         let unreadable = fault.unreadable.and_then(|p| self.keys.get_mut(&p));

@@ -18,6 +18,8 @@ use crate::system::{ClockSource, System, SystemError, SystemOptions};
 /// The in-repo broker's config for eligible leader replicas (KIP-966). The rig accepts it for Kafka
 /// too, so one override disables ELR in both systems.
 const ELR: &str = "eligible.leader.replicas.enable";
+/// A cluster feature (KIP-890) that the rig accepts as a config.
+const TRANSACTION_VERSION: &str = "transaction.version";
 
 /// An Apache Kafka distribution and its cluster-wide options.
 #[derive(Clone, Debug)]
@@ -35,6 +37,7 @@ impl Kafka {
         Capability::ReplicaProbes,
         Capability::KafkaDiskFormat,
         Capability::ConsumerGroupProtocol,
+        Capability::Transactions,
     ];
 
     /// Creates the system. The cluster id is derived from `seed`.
@@ -92,6 +95,7 @@ impl System for Kafka {
     fn settings(&self, node: &NodeSpec, all: &[NodeSpec]) -> BTreeMap<String, String> {
         let mut settings = settings(node, all, &self.options);
         settings.remove(ELR);
+        settings.remove(TRANSACTION_VERSION);
         settings
     }
 
@@ -127,6 +131,9 @@ impl System for Kafka {
         if self.options.overrides.get(ELR).is_some_and(|on| on == "false") {
             arguments.extend(["--feature", "eligible.leader.replicas.version=0"]);
         }
+        let level = self.options.overrides.get(TRANSACTION_VERSION);
+        let feature = level.map(|level| format!("{TRANSACTION_VERSION}={level}"));
+        arguments.extend(feature.iter().flat_map(|feature| ["--feature", feature]));
         let flags = [JVM.as_slice(), &["-Xmx128m"]].concat();
         vec![self.java(node, &flags, "kafka.tools.StorageTool", &arguments)]
     }

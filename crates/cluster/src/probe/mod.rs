@@ -5,9 +5,11 @@ mod by_protocol;
 pub(crate) mod client;
 pub(crate) mod compat;
 mod configs;
+mod coordinator;
 mod epoch_bumps;
 mod leader_epoch_caches;
 mod log_bounds;
+mod log_scan;
 mod offsets;
 mod partition_metadata;
 mod progress;
@@ -18,6 +20,7 @@ mod recovery;
 mod replicas;
 pub(crate) mod retries;
 mod topics;
+mod transactions;
 mod view;
 
 pub(crate) use admin_page::admin_page;
@@ -26,6 +29,7 @@ pub use client::send_once;
 #[doc(hidden)]
 pub use compat::*;
 pub use configs::{EffectiveConfig, effective_configs};
+pub use coordinator::{CoordinatorKind, coordinator};
 pub use epoch_bumps::epoch_bumps;
 pub use log_bounds::log_bounds;
 pub use offsets::{LogOffset, Offsets, offsets};
@@ -36,6 +40,7 @@ pub use ready::{await_brokers, await_full_isr, await_leaders, await_open_replica
 pub use recovery::{RecoveryReport, RecoveryWait, StuckHw, await_recovery, watch_recovery};
 pub use replicas::{EpochStart, Replica, replicas};
 pub use topics::{Placement, TopicSpec, create_topics, create_topics_with, delete_topic};
+pub use transactions::{stable_offsets, transactional_batches};
 pub use view::{
     BrokerMetadata, PartitionView, Replication, View, cluster_view, metadata_request,
     partition_view, quick_view,

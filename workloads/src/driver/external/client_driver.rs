@@ -86,6 +86,12 @@ impl ClientDriver {
         self.session.finish();
     }
 
+    /// Returns true if the driver can run the transactional workloads.
+    pub fn has_transactions(&self) -> bool {
+        let features = [Feature::Producer, Feature::Consumer, Feature::Transactions];
+        features.iter().all(|feature| self.supports(feature))
+    }
+
     fn supports(&self, feature: &Feature) -> bool {
         self.handshake.features.contains(feature)
     }

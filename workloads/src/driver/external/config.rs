@@ -4,7 +4,7 @@ use rdkafka::ClientConfig;
 
 use super::protocol::{Config, ConfigNames};
 use crate::ProducerPlan;
-use crate::driver::api::{ConsumerSpec, ProducerSpec};
+use crate::driver::api::{ConsumerSpec, ProducerSpec, TRANSACTION_CALL_TIMEOUT};
 use crate::driver::librdkafka::config as librdkafka;
 
 /// Pairs of librdkafka and Java names. Scenarios, `--swarm` and the rig's defaults use the former.
@@ -33,9 +33,13 @@ const LIBRDKAFKA_ONLY: &[&str] = &[
     "socket.timeout.ms",
 ];
 
+/// The configs without which a run would test something other than its plan.
+const REQUIRED: &[&str] =
+    &["acks", "bootstrap.servers", "group.id", "security.protocol", "transactional.id"];
+
 pub(super) fn producer(names: ConfigNames, spec: &ProducerSpec) -> Config {
     let plan = &spec.plan;
-    let mut config = entries(&librdkafka::producer(plan, &spec.bootstrap, &spec.client_id));
+    let mut config = entries(&librdkafka::producer_for(spec));
     if names == ConfigNames::Librdkafka {
         return config;
     }
@@ -44,6 +48,10 @@ pub(super) fn producer(names: ConfigNames, spec: &ProducerSpec) -> Config {
     // `buffer.memory`.
     if plan.batch_bytes == ProducerPlan::default().batch_bytes {
         config.remove("batch.size");
+    }
+    if spec.transactional_id.is_some() {
+        // Java's transaction calls have no timeout parameter.
+        config.insert("max.block.ms".to_owned(), TRANSACTION_CALL_TIMEOUT.as_millis().to_string());
     }
     let mut config = to_java(config, &plan.extra);
     let millis = |name| config.get(name).and_then(|ms| ms.parse::<u32>().ok()).unwrap_or(0);
@@ -95,8 +103,7 @@ fn to_java(mut config: Config, overrides: &Config) -> Config {
 /// neither library knows is probably misspelled.
 pub(super) fn may_be_ignored(name: &str, overrides: &Config) -> bool {
     let is_known = |value| ClientConfig::new().set(name, value).create_native_config().is_ok();
-    !["acks", "bootstrap.servers", "group.id", "security.protocol"].contains(&name)
-        && overrides.get(name).is_none_or(is_known)
+    !REQUIRED.contains(&name) && overrides.get(name).is_none_or(is_known)
 }
 
 #[cfg(test)]
@@ -109,7 +116,8 @@ mod tests {
 
     fn config(names: ConfigNames, overrides: &[(&str, &str)]) -> Config {
         let plan = ProducerPlan { extra: pairs(overrides), ..ProducerPlan::default() }.settled();
-        producer(names, &ProducerSpec { plan, bootstrap: "b:1".into(), client_id: "p".into() })
+        let (bootstrap, client_id) = ("b:1".into(), "p".into());
+        producer(names, &ProducerSpec { plan, bootstrap, client_id, transactional_id: None })
     }
 
     #[test]

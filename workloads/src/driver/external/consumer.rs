@@ -14,7 +14,8 @@ use super::process::excerpt;
 use super::protocol::{AssignmentChange, EARLIEST, LATEST, Partition, Request, Response, Status};
 use super::session::{Failure, Session};
 use crate::driver::api::{
-    Aftermath, Batch, Consumer, ConsumerSpec, DriverError, PollError, Position, VALUE_HEADER,
+    Aftermath, Batch, Consumer, ConsumerSpec, DriverError, GroupMember, PollError, Position,
+    VALUE_HEADER,
 };
 use crate::journal::{Journal, millis};
 use crate::partitions::PartitionTable;
@@ -170,6 +171,10 @@ impl Consumer for Client {
             (key.to_string(), found.offset.filter(|offset| *offset >= 0))
         });
         Ok(offsets.collect())
+    }
+
+    fn group_member(&self) -> Result<GroupMember, DriverError> {
+        Ok(GroupMember::External(self.number))
     }
 }
 

@@ -5,13 +5,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use history::Kind;
 
-use super::protocol::{Request, Response, Status};
+use super::protocol::{Partition, Request, Response, Status};
 use super::session::{Failure, Session};
 use crate::Acks;
 use crate::driver::api::{
-    DeliveryReports, OpenSend, Outcome, Producer, ProducerRecord, ProducerSpec, Queued,
-    VALUE_HEADER,
+    DeliveryReports, DriverError, GroupMember, OpenSend, Outcome, Producer, ProducerRecord,
+    ProducerSpec, Queued, TRANSACTION_CALL_TIMEOUT, TransactionCall, VALUE_HEADER,
 };
+use crate::journal::millis;
 
 pub(super) struct Client {
     number: u64,
@@ -78,6 +79,35 @@ impl Producer for Client {
         let complete = move |response| shared.complete(send, response);
         self.shared.session.request(self.number, &request, complete);
         Queued::Yes
+    }
+
+    fn transact(&self, call: &TransactionCall<'_>) -> Result<(), DriverError> {
+        let timeout_ms = millis(TRANSACTION_CALL_TIMEOUT);
+        let request = match call {
+            TransactionCall::Init => Request::InitTransactions { timeout_ms },
+            TransactionCall::Begin => Request::BeginTransaction,
+            TransactionCall::SendOffsets { offsets, member } => {
+                let GroupMember::External(consumer) = **member else {
+                    return Err(DriverError::new("foreign-consumer".to_owned()));
+                };
+                let partitions = offsets.iter().map(|(at, next)| Partition::new(at, Some(*next)));
+                Request::SendOffsets { consumer, partitions: partitions.collect(), timeout_ms }
+            }
+            TransactionCall::Commit => Request::CommitTransaction { timeout_ms },
+            TransactionCall::Abort => Request::AbortTransaction { timeout_ms },
+        };
+        // A late response does not mean that the driver hangs, because the call may be queued
+        // after sends that block. Closing the producer detects a hang.
+        let session = &self.shared.session;
+        let response = session.try_call(self.number, &request, 2 * TRANSACTION_CALL_TIMEOUT);
+        if let Some(error) = response.map_or(Some("timed-out".to_owned()), |it| it.error) {
+            return Err(DriverError::new(error));
+        }
+        // Sends report a fatal error until the failed transaction is aborted.
+        if matches!(call, TransactionCall::Abort) {
+            self.shared.is_broken.store(false, Ordering::Relaxed);
+        }
+        Ok(())
     }
 }
 

@@ -60,6 +60,21 @@ pub(super) enum Request<'a> {
         partitions: Vec<Partition>,
         timeout_ms: u64,
     },
+    InitTransactions {
+        timeout_ms: u64,
+    },
+    BeginTransaction,
+    SendOffsets {
+        consumer: u64,
+        partitions: Vec<Partition>,
+        timeout_ms: u64,
+    },
+    CommitTransaction {
+        timeout_ms: u64,
+    },
+    AbortTransaction {
+        timeout_ms: u64,
+    },
     Close,
 }
 
@@ -158,6 +173,7 @@ pub(super) enum ConfigNames {
 pub(super) enum Feature {
     Producer,
     Consumer,
+    Transactions,
     /// A feature of a later release.
     #[serde(untagged)]
     Unknown(String),

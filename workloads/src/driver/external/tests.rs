@@ -2,34 +2,21 @@
 
 use std::fs::{self, File};
 use std::process::Command;
-use std::sync::{Arc, Mutex, mpsc};
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use cluster::deadline::Deadline;
-use history::{Draft, Function, Key, Kind, Record};
+use history::{Function, Key, Kind};
 
 use super::client_driver::{ClientDriver, StartError};
 use super::session::Session;
 use crate::driver::api::{Aftermath, Batch, Queued};
+use crate::journal::tests::Events;
 use crate::queue::producer::{Completion, Producer};
 use crate::{Acks, Context, ProducerPlan, QueueClients, QueuePlan, Stop};
 
 const HELLO: &str = r#"ok 1 ',"driver":{"protocol":1,"name":"sh","version":"'$!'","config_names":"java","features":["producer","consumer","later"]}'"#;
 const TIMEOUT: Duration = Duration::from_secs(30);
-
-#[derive(Default)]
-struct Events(Mutex<Vec<Draft>>);
-
-impl Record for Events {
-    fn record(&self, event: Draft) -> u64 {
-        self.0.lock().unwrap().push(event);
-        0
-    }
-
-    fn now_ns(&self) -> u64 {
-        0
-    }
-}
 
 struct Rig {
     session: Arc<Session>,

@@ -6,6 +6,20 @@ use rdkafka::config::RDKafkaLogLevel;
 use rdkafka::error::KafkaError;
 use wire::security::{self, is_secret};
 
+use crate::driver::api::ProducerSpec;
+
+/// The default `transaction.timeout.ms`. Kafka's 60 s would let an abandoned transaction block
+/// `read_committed` consumers for most of a run.
+const TRANSACTION_TIMEOUT_MS: u32 = 10_000;
+/// Timeout of a transactional producer's requests. A retry fits into a call's timeout.
+const TRANSACTIONAL_SOCKET_TIMEOUT_MS: u32 = 5_000;
+
+/// Returns the `transaction.timeout.ms` of a producer with this plan.
+pub fn transaction_timeout_ms(plan: &ProducerPlan) -> u32 {
+    let configured = plan.extra.get("transaction.timeout.ms");
+    configured.and_then(|ms| ms.parse().ok()).unwrap_or(TRANSACTION_TIMEOUT_MS)
+}
+
 /// Returns the config common to all clients. Timeouts are shorter than librdkafka's defaults, so
 /// that clients recover within seconds after a fault is healed.
 fn base(bootstrap: &str, client_id: &str) -> ClientConfig {
@@ -61,6 +75,23 @@ pub fn producer(plan: &ProducerPlan, bootstrap: &str, client_id: &str) -> Client
     }
     for (key, value) in &plan.extra {
         config.set(key, value);
+    }
+    config
+}
+
+/// Like [`producer`], and adds the configs of a transactional producer if `spec` has an ID.
+pub(crate) fn producer_for(spec: &ProducerSpec) -> ClientConfig {
+    let mut config = producer(&spec.plan, &spec.bootstrap, &spec.client_id);
+    if let Some(id) = &spec.transactional_id {
+        let timeout_ms = transaction_timeout_ms(&spec.plan);
+        // A failed send aborts the transaction, so a gap needs no fatal error. librdkafka requires
+        // that the other timeouts do not exceed the transaction's.
+        config
+            .remove("enable.gapless.guarantee")
+            .set("transactional.id", id)
+            .set("transaction.timeout.ms", timeout_ms.to_string())
+            .set("message.timeout.ms", timeout_ms.to_string())
+            .set("socket.timeout.ms", timeout_ms.min(TRANSACTIONAL_SOCKET_TIMEOUT_MS).to_string());
     }
     config
 }
@@ -129,7 +160,7 @@ pub fn consumer(
     if let Some(instance) = instance {
         config.set("group.instance.id", instance);
     }
-    if plan.extra.get("group.protocol").is_some_and(|protocol| protocol == "consumer") {
+    if plan.uses_consumer_protocol() {
         // With KIP-848 the coordinator sets these, and librdkafka rejects them.
         config.remove("session.timeout.ms");
         config.remove("heartbeat.interval.ms");

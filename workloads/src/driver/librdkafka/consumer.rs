@@ -13,7 +13,8 @@ use wire::TopicPartition;
 use super::group::{GroupContext, committed_by_key, fetch_committed, settle};
 use super::{config, outcome};
 use crate::driver::api::{
-    Aftermath, Batch, Consumer, ConsumerSpec, DriverError, PollError, Position, VALUE_HEADER,
+    Aftermath, Batch, Consumer, ConsumerSpec, DriverError, GroupMember, PollError, Position,
+    VALUE_HEADER,
 };
 use crate::partitions::PartitionTable;
 use crate::values::value_in;
@@ -147,6 +148,14 @@ impl Consumer for Client {
             list.add_partition(topic, *partition);
         }
         Ok(committed_by_key(&self.keys, &fetch_committed(&self.consumer, &list)?)?)
+    }
+
+    fn group_member(&self) -> Result<GroupMember, DriverError> {
+        // An evicted member's metadata may have neither a member ID nor a generation, which the
+        // coordinator accepts without fencing. So check for eviction after taking it.
+        let metadata = self.consumer.group_metadata().filter(|_| !self.consumer.assignment_lost());
+        let member = metadata.map(GroupMember::Librdkafka);
+        member.ok_or_else(|| DriverError::new("assignment-lost".to_owned()))
     }
 }
 

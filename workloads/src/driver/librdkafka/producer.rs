@@ -6,16 +6,16 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use history::Kind;
-use rdkafka::ClientContext;
 use rdkafka::config::RDKafkaLogLevel;
 use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
 use rdkafka::message::{DeliveryResult, Header, Message, OwnedHeaders};
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _, ProducerContext};
+use rdkafka::{ClientContext, Offset, TopicPartitionList};
 
 use super::{config, logs, outcome};
 use crate::driver::api::{
-    DeliveryReports, OpenSend, Outcome, Producer, ProducerRecord, ProducerSpec, Queued,
-    VALUE_HEADER,
+    DeliveryReports, DriverError, GroupMember, OpenSend, Outcome, Producer, ProducerRecord,
+    ProducerSpec, Queued, TRANSACTION_CALL_TIMEOUT, TransactionCall, VALUE_HEADER,
 };
 
 struct DeliveryContext {
@@ -69,7 +69,7 @@ impl Client {
         spec: &ProducerSpec,
         reports: Arc<dyn DeliveryReports>,
     ) -> KafkaResult<Self> {
-        let config = config::producer(&spec.plan, &spec.bootstrap, &spec.client_id);
+        let config = config::producer_for(spec);
         let context =
             DeliveryContext { reports, is_acknowledged: config::is_acknowledged(&config) };
         let producer: Arc<BaseProducer<DeliveryContext>> =
@@ -108,6 +108,26 @@ impl Producer for Client {
         } else {
             Queued::Refused
         }
+    }
+
+    fn transact(&self, call: &TransactionCall<'_>) -> Result<(), DriverError> {
+        let (producer, timeout) = (&self.producer, TRANSACTION_CALL_TIMEOUT);
+        Ok(match call {
+            TransactionCall::Init => producer.init_transactions(timeout),
+            TransactionCall::Begin => producer.begin_transaction(),
+            TransactionCall::SendOffsets { offsets, member } => {
+                let GroupMember::Librdkafka(metadata) = member else {
+                    return Err(DriverError::new("foreign-consumer".to_owned()));
+                };
+                let mut list = TopicPartitionList::new();
+                for ((topic, partition), offset) in *offsets {
+                    list.add_partition_offset(topic, *partition, Offset::Offset(*offset))?;
+                }
+                producer.send_offsets_to_transaction(&list, metadata, timeout)
+            }
+            TransactionCall::Commit => producer.commit_transaction(timeout),
+            TransactionCall::Abort => producer.abort_transaction(timeout),
+        }?)
     }
 }
 

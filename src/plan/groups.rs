@@ -1,0 +1,74 @@
+//! The parts of a plan that concern consumer groups.
+
+use std::collections::BTreeSet;
+
+use history::Capability;
+
+use super::Plan;
+use super::swarm::CONSUMER_PROTOCOL_CONFIGS;
+
+/// Consumer configs that the coordinator replaces in KIP-848, and that both libraries reject there.
+const CLASSIC_CONFIGS: [&str; 3] =
+    ["session.timeout.ms", "heartbeat.interval.ms", "partition.assignment.strategy"];
+
+impl Plan {
+    /// Returns the groups that commit offsets of the `queue` topics.
+    pub(crate) fn groups(&self) -> Vec<String> {
+        let of_queue = (0..self.queue.consumers).map(|number| self.queue.consumer.group_of(number));
+        let others = self.workloads().into_iter().flat_map(workloads::Workload::groups);
+        of_queue.chain(others).collect::<BTreeSet<_>>().into_iter().collect()
+    }
+
+    /// Rejects `group.protocol=consumer` if the system or the other configs do not allow it.
+    pub(crate) fn check_group_protocol(&self) -> Result<(), String> {
+        let (system, consumer) = (self.cluster.system, &self.queue.consumer);
+        let needed = Capability::ConsumerGroupProtocol;
+        if !consumer.uses_consumer_protocol() {
+            return Ok(());
+        }
+        // An existing cluster declares no capabilities.
+        if self.cluster.existing.is_none() && !system.supports(needed) {
+            return Err(format!(
+                "group.protocol=consumer needs the capability {needed}, which {system} lacks"
+            ));
+        }
+        match CLASSIC_CONFIGS.iter().find(|name| consumer.extra.contains_key(**name)) {
+            Some(name) => Err(format!("{name} cannot be combined with group.protocol=consumer")),
+            None => Ok(()),
+        }
+    }
+
+    /// Shortens the sessions of KIP-848 groups, so that a crashed member is replaced within the run.
+    pub(crate) fn add_group_protocol_configs(&mut self) {
+        let cluster = &mut self.cluster;
+        // The brokers require these configs to be consistent, so the user sets all or none.
+        let configs = CONSUMER_PROTOCOL_CONFIGS.iter().filter(|(flag, _)| *flag == "system-config");
+        let configs: Vec<_> = configs.filter_map(|(_, pair)| pair.split_once('=')).collect();
+        if self.queue.consumer.uses_consumer_protocol()
+            && !cluster.stock_timeouts
+            && cluster.existing.is_none()
+            && !configs.iter().any(|(name, _)| cluster.system_config.contains_key(*name))
+        {
+            for (name, value) in configs {
+                cluster.add_default_config(name, value);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::system::SystemKind;
+
+    #[test]
+    fn consumer_protocol_gets_short_sessions_or_is_rejected() {
+        let mut plan = Plan::default();
+        plan.queue.consumer.extra.insert("group.protocol".into(), "consumer".into());
+        let error = plan.clone().resolve().unwrap_err().message;
+        assert!(error.contains("capability consumer-group-protocol"), "{error}");
+        plan.cluster.system = SystemKind::Kafka;
+        let configs = plan.resolve().unwrap().cluster.system_config;
+        assert_eq!(configs["group.consumer.session.timeout.ms"], "6000");
+    }
+}

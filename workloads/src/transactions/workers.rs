@@ -1,0 +1,118 @@
+//! Runs the threads of a transactional workload.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use async_trait::async_trait;
+use futures_util::future::{BoxFuture, join_all};
+use history::{TXN_WORKLOAD, TxnWorkloadValue};
+use serde_json::json;
+
+use super::producer::TransactionalProducer;
+use crate::context::Context;
+use crate::rng::{Stream, stream};
+use crate::stop::Stop;
+use crate::thread::on_thread;
+use crate::workload::Clients;
+
+pub(super) const WORKERS: usize = 3;
+
+/// Makes the coordinator abort a transaction soon after its timeout.
+pub(super) const BROKER_CONFIGS: &[(&str, &str)] =
+    &[("transaction.abort.timed.out.transaction.cleanup.interval.ms", "1000")];
+
+/// The default `transaction.timeout.ms`. It is short enough to expire during a fault.
+const TRANSACTION_TIMEOUT_MS: &str = "5000";
+/// Backoff after a client failed to start.
+const RESTART_BACKOFF: Duration = Duration::from_millis(300);
+
+/// Returns a worker's transactional ID.
+pub(super) fn worker_id(workload: &str, number: usize) -> String {
+    format!("highwater-{workload}-{number}")
+}
+
+pub(super) fn worker_ids(workload: &str) -> Vec<String> {
+    (0..WORKERS).map(|number| worker_id(workload, number)).collect()
+}
+
+/// The state of one thread, which outlives the clients that it uses.
+pub(super) struct Worker {
+    pub(super) context: Context,
+    pub(super) number: usize,
+    pub(super) id: String,
+    pub(super) rng: Stream,
+    stop: Stop,
+    end: Instant,
+}
+
+impl Worker {
+    /// Sleeps for `time`, and while writes are paused. Returns false if the workload has ended.
+    pub(super) fn sleep(&self, mut time: Duration) -> bool {
+        loop {
+            let left = self.end.saturating_duration_since(Instant::now());
+            if self.stop.wait(time.min(left)) || time >= left {
+                return false;
+            }
+            if !self.context.writes_paused.load(Ordering::Relaxed) {
+                return true;
+            }
+            time = RESTART_BACKOFF;
+        }
+    }
+
+    /// Starts a producer with the worker's transactional ID.
+    pub(super) fn start_producer(&self) -> Option<TransactionalProducer> {
+        self.started(TransactionalProducer::start(&self.context, &self.id))
+    }
+
+    /// Returns the client, or logs the error and backs off.
+    pub(super) fn started<T>(&self, client: Result<T, String>) -> Option<T> {
+        if let Err(error) = &client {
+            tracing::info!("{}: cannot start a client: {error}", self.id);
+            self.sleep(RESTART_BACKOFF);
+        }
+        client.ok()
+    }
+}
+
+/// The clients of a transactional workload.
+pub(super) struct Workers {
+    pub(super) context: Context,
+    pub(super) seed: u64,
+    pub(super) name: &'static str,
+    /// The group whose inputs must be processed exactly once.
+    pub(super) group: Option<&'static str>,
+    pub(super) work: fn(Worker),
+}
+
+#[async_trait(?Send)]
+impl Clients for Workers {
+    fn run<'a>(&'a mut self, duration: Duration, stop: &'a Stop) -> BoxFuture<'a, ()> {
+        let (name, work, end) = (self.name, self.work, Instant::now() + duration);
+        let plan = Arc::make_mut(&mut self.context.plan);
+        let timeout = plan.producer.extra.entry("transaction.timeout.ms".to_owned());
+        timeout.or_insert_with(|| TRANSACTION_TIMEOUT_MS.to_owned());
+        let value = TxnWorkloadValue {
+            name: name.to_owned(),
+            topics: plan.topics.clone(),
+            group: self.group.map(str::to_owned),
+        };
+        self.context.journal.observe(TXN_WORKLOAD, json!(value));
+        let threads =
+            (0..WORKERS).map(|number| {
+                let id = worker_id(name, number);
+                let (context, rng) = (self.context.clone(), stream(self.seed, &id));
+                let worker = Worker { context, number, id, rng, stop: stop.clone(), end };
+                async move {
+                    on_thread(&format!("{name}-{number}"), move || work(worker))?.joined().await
+                }
+            });
+        let threads = join_all(threads);
+        Box::pin(async move {
+            for error in threads.await.into_iter().filter_map(Result::err) {
+                tracing::error!("{error}");
+            }
+        })
+    }
+}
