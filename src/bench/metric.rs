@@ -19,19 +19,22 @@ pub(crate) enum Measure {
     Fetch,
     /// Latency at a modest, fixed rate.
     Latency,
+    /// Transaction throughput and commit latency.
+    Transactions,
     /// Time from the SIGKILL of a leader to the partition's next acknowledged send.
     Failover,
 }
 
 impl Measure {
     /// All measurements, in the order that a trial runs them.
-    pub(crate) const ALL: [Self; 7] = [
+    pub(crate) const ALL: [Self; 8] = [
         Self::Start,
         Self::Memory,
         Self::Produce,
         Self::Consume,
         Self::Fetch,
         Self::Latency,
+        Self::Transactions,
         Self::Failover,
     ];
 
@@ -44,6 +47,7 @@ impl Measure {
             Self::Consume => "consume",
             Self::Fetch => "fetch",
             Self::Latency => "latency",
+            Self::Transactions => "transactions",
             Self::Failover => "failover",
         }
     }
@@ -90,13 +94,17 @@ pub(crate) const ACK_P99_MS: &str = "ack_p99_ms";
 pub(crate) const ACK_P999_MS: &str = "ack_p999_ms";
 pub(crate) const END_TO_END_P50_MS: &str = "end_to_end_p50_ms";
 pub(crate) const END_TO_END_P99_MS: &str = "end_to_end_p99_ms";
+pub(crate) const TRANSACTIONS_PER_S: &str = "throughput_transactions_per_s";
+pub(crate) const COMMIT_P50_MS: &str = "commit_p50_ms";
+pub(crate) const COMMIT_P99_MS: &str = "commit_p99_ms";
+pub(crate) const TRANSACTION_P50_MS: &str = "transaction_p50_ms";
 pub(crate) const TIME_TO_OK_MS: &str = "time_to_ok_ms";
 pub(crate) const TIME_TO_LEADER_MS: &str = "time_to_leader_ms";
 
 /// All compared metrics, in table order.
-pub(crate) const METRICS: [Metric; 21] = {
+pub(crate) const METRICS: [Metric; 25] = {
     use Better::{Higher, Lower};
-    use Measure::{Consume, Failover, Fetch, Latency, Memory, Produce, Start};
+    use Measure::{Consume, Failover, Fetch, Latency, Memory, Produce, Start, Transactions};
     [
         metric(Start, COLD_START_MS, "first process to acks=all write, ms", Lower),
         metric(Start, COLD_START_WITH_FORMAT_MS, "including storage formatting, ms", Lower),
@@ -117,6 +125,10 @@ pub(crate) const METRICS: [Metric; 21] = {
         metric(Latency, ACK_P999_MS, "send to ack p99.9, ms", Lower),
         metric(Latency, END_TO_END_P50_MS, "send to read p50, ms", Lower),
         metric(Latency, END_TO_END_P99_MS, "send to read p99, ms", Lower),
+        metric(Transactions, TRANSACTIONS_PER_S, "throughput, transactions/s", Higher),
+        metric(Transactions, COMMIT_P50_MS, "commit p50, ms", Lower),
+        metric(Transactions, COMMIT_P99_MS, "commit p99, ms", Lower),
+        metric(Transactions, TRANSACTION_P50_MS, "begin to committed p50, ms", Lower),
         metric(Failover, TIME_TO_OK_MS, "SIGKILL to next ok send, ms", Lower),
         metric(Failover, TIME_TO_LEADER_MS, "SIGKILL to next leader, ms", Lower),
     ]

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
+use history::Capability;
 use serde::{Serialize, Serializer};
 
 use super::metric::Measure;
@@ -102,6 +103,23 @@ pub(crate) struct BenchPlan {
     pub(crate) kills: u32,
 }
 
+/// Returns the measurements in `only`, or by default all that every system supports.
+fn measures(only: &[Measure], systems: &[SystemPlan]) -> Result<BTreeSet<Measure>, Failure> {
+    let needed = Capability::Transactions;
+    let lacking = systems.iter().find(|it| !it.cluster.system.supports(needed));
+    match (only, lacking) {
+        ([], None) => Ok(Measure::ALL.into()),
+        ([], Some(_)) => {
+            Ok(Measure::ALL.into_iter().filter(|it| *it != Measure::Transactions).collect())
+        }
+        (_, Some(system)) if only.contains(&Measure::Transactions) => Err(Failure::usage(format!(
+            "--only transactions needs the capability {needed}, which {} lacks",
+            system.label
+        ))),
+        _ => Ok(only.iter().copied().collect()),
+    }
+}
+
 impl BenchPlan {
     /// Validates the command line and builds the plan.
     ///
@@ -139,12 +157,9 @@ impl BenchPlan {
         }
         Ok(Self {
             seed: args.seed.unwrap_or_else(fresh_seed),
+            measures: measures(&args.only, &systems)?,
             systems,
             rounds: args.rounds,
-            measures: match args.only.as_slice() {
-                [] => Measure::ALL.into(),
-                only => only.iter().copied().collect(),
-            },
             sizes: args.sizes.clone(),
             duration_ms: millis("--duration", args.duration, 100)?,
             warm_up_ms: match args.warm_up {

@@ -1,5 +1,7 @@
 //! The order of trials, and the steps within a trial.
 
+use client::bench::RECORDS_PER_TRANSACTION;
+
 use super::metric::Measure;
 use super::plan::{BenchPlan, RecordSize};
 
@@ -42,6 +44,8 @@ pub(crate) enum Work {
     Fetch(RecordSize),
     /// Produce at a fixed rate.
     Latency,
+    /// Commit transactions back to back.
+    Transactions,
     /// Kill leaders.
     Failover,
 }
@@ -53,6 +57,8 @@ pub(crate) struct Step {
     /// False if the step runs only as a prerequisite of later steps.
     pub(crate) reported: bool,
 }
+
+pub(crate) const TRANSACTIONAL_RECORD_BYTES: usize = 100;
 
 /// Failover case in which the leader is not the active controller.
 pub(crate) const LEADER: &str = "leader";
@@ -88,8 +94,11 @@ pub(crate) fn steps(plan: &BenchPlan) -> Vec<Step> {
             add(Work::Fetch(*size), true);
         }
     }
-    for (measure, work) in [(Measure::Latency, Work::Latency), (Measure::Failover, Work::Failover)]
-    {
+    for (measure, work) in [
+        (Measure::Latency, Work::Latency),
+        (Measure::Transactions, Work::Transactions),
+        (Measure::Failover, Work::Failover),
+    ] {
         if wanted(measure) {
             add(work, true);
         }
@@ -106,6 +115,7 @@ impl Work {
             Self::Consume(_) => Measure::Consume,
             Self::Fetch(_) => Measure::Fetch,
             Self::Latency => Measure::Latency,
+            Self::Transactions => Measure::Transactions,
             Self::Failover => Measure::Failover,
         }
     }
@@ -118,6 +128,9 @@ impl Work {
             Self::Memory(Moment::AfterProduce) => vec!["after produce".to_owned()],
             Self::Produce(size) | Self::Consume(size) | Self::Fetch(size) => vec![size.to_string()],
             Self::Latency => vec![format!("{}/s", plan.latency_rate_per_s)],
+            Self::Transactions => {
+                vec![format!("{RECORDS_PER_TRANSACTION}x{TRANSACTIONAL_RECORD_BYTES}B")]
+            }
             Self::Failover if plan.kills > 1 => vec![LEADER.to_owned(), CONTROLLER.to_owned()],
             Self::Failover => vec![LEADER.to_owned()],
         }
@@ -164,6 +177,7 @@ mod tests {
                 "fetch 100B",
                 "fetch 1KiB",
                 "latency 500/s",
+                "transactions 60x100B",
                 "failover leader, leader and controller",
             ]
         );

@@ -18,12 +18,12 @@ use tracing::{info, warn};
 
 use super::failover::failover;
 use super::metric::{
-    ACK_P50_MS, ACK_P99_MS, ACK_P999_MS, END_TO_END_P50_MS, END_TO_END_P99_MS, MB_PER_S, METRICS,
-    RECORDS_PER_S,
+    ACK_P50_MS, ACK_P99_MS, ACK_P999_MS, COMMIT_P50_MS, COMMIT_P99_MS, END_TO_END_P50_MS,
+    END_TO_END_P99_MS, MB_PER_S, METRICS, RECORDS_PER_S, TRANSACTION_P50_MS, TRANSACTIONS_PER_S,
 };
 use super::plan::{BenchPlan, RecordSize, SystemPlan};
 use super::record::{Measurement, Numbers, SystemFacts, Taken};
-use super::schedule::{Moment, Step, Work, steps};
+use super::schedule::{Moment, Step, TRANSACTIONAL_RECORD_BYTES, Work, steps};
 use super::warm_up::{LOOK, until_steady};
 use super::{memory, start};
 use crate::process::exit::Failure;
@@ -198,6 +198,7 @@ impl<'a> TurnOf<'a> {
                 self.read(cluster, work, size, produced.get(&size)).await
             }
             Work::Latency => self.latency(cluster).await,
+            Work::Transactions => self.transactions(cluster).await,
             Work::Failover => {
                 let topic = self.topic(cluster, "bench-failover");
                 match self.make(cluster, &topic).await {
@@ -335,6 +336,36 @@ impl<'a> TurnOf<'a> {
             "records": result.end_to_end.count,
             "ack_max_ms": millis(result.ack.max_us),
             "end_to_end_max_ms": millis(result.end_to_end.max_us),
+        })))
+    }
+
+    async fn transactions(&self, cluster: &Cluster) -> Result<Numbers, String> {
+        let topic = self.topic(cluster, "bench-transactions");
+        self.make(cluster, &topic).await?;
+        let run = async |warm_up, duration: Duration| {
+            let (record_bytes, seed) = (TRANSACTIONAL_RECORD_BYTES, self.plan.seed);
+            let options = Full { record_bytes, warm_up, duration, seed };
+            let result = load::transact(topic.clone(), options).await;
+            let result = result.map_err(|error| error.to_string())?;
+            Ok::<_, String>((result.commit.count as f64 / duration.as_secs_f64(), result))
+        };
+        if self.plan.warms_until_steady {
+            let sample = async || run(Duration::ZERO, LOOK).await.map(|(rate, _)| rate);
+            until_steady("transactions, 1/s", cluster, sample).await?;
+        }
+        let (rate, result) = run(self.plan.warm_up(), self.plan.duration()).await?;
+        // Delete the topic, so that its partitions do not slow down the failover.
+        probe::delete_topic(cluster.nodes(), &topic.name, CREATE_TOPIC_TIMEOUT).await?;
+        Ok(Numbers::new([
+            (TRANSACTIONS_PER_S, rate),
+            (COMMIT_P50_MS, millis(result.commit.p50_us)),
+            (COMMIT_P99_MS, millis(result.commit.p99_us)),
+            (TRANSACTION_P50_MS, millis(result.transaction.p50_us)),
+        ])
+        .with(json!({
+            "producers": load::TRANSACTIONAL_PRODUCERS,
+            "transactions": result.commit.count,
+            "commit_max_ms": millis(result.commit.max_us),
         })))
     }
 

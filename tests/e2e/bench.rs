@@ -82,6 +82,7 @@ fn every_case_has_numbers(written: &Value) {
         "fetch 100B",
         "fetch 1KiB",
         "latency 500/s",
+        "transactions 60x100B",
         "failover leader",
         "failover leader and controller",
     ];

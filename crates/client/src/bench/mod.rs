@@ -7,6 +7,7 @@
 //! | `read_back` | [`consume`]: consumer throughput |
 //! | `served` | [`fetch`]: raw Fetch throughput, without librdkafka |
 //! | `paced` | [`latency`]: acknowledgement and end-to-end latency at a fixed rate |
+//! | `transactional` | [`transact`]: transaction throughput and commit latency |
 //! | `beacon` | [`Beacon`]: time until a partition accepts writes again |
 //! | `polled`, `window` | a producer with a polling thread, and its in-flight limit |
 //! | `settings` | [`client_settings`]: librdkafka configs |
@@ -25,6 +26,7 @@ mod quantiles;
 mod read_back;
 mod served;
 mod settings;
+mod transactional;
 mod window;
 
 use std::time::Duration;
@@ -39,6 +41,7 @@ pub use quantiles::Quantiles;
 pub use read_back::{Consumed, ReadBack, consume};
 pub use served::fetch;
 pub use settings::client_settings;
+pub use transactional::{Committed, RECORDS_PER_TRANSACTION, TRANSACTIONAL_PRODUCERS, transact};
 use workloads::Stop;
 use workloads::background_close::BackgroundClose;
 use workloads::thread::{ClientError, on_thread};

@@ -43,6 +43,16 @@ pub(super) fn paced(bootstrap: &str) -> ClientConfig {
     config::producer(&plan, bootstrap, "highwater-bench-latency")
 }
 
+/// Returns the config of a transactional producer, except for its ID. The linger time lets each
+/// transaction write one batch per partition.
+pub(super) fn transactional(bootstrap: &str) -> ClientConfig {
+    let plan = ProducerPlan { linger_ms: 1, max_in_flight: 5, ..safe() };
+    let mut config = config::producer(&plan, bootstrap, "highwater-bench-transactions");
+    // librdkafka derives the message timeout from the transaction's.
+    config.remove("message.timeout.ms").remove("enable.gapless.guarantee");
+    config
+}
+
 /// Returns the config of the default workload producer, with linger disabled.
 pub(super) fn beacon(bootstrap: &str, idempotent: bool) -> ClientConfig {
     let plan = ProducerPlan { linger_ms: 0, idempotence: Some(idempotent), ..safe() };
@@ -96,6 +106,7 @@ pub fn client_settings() -> BTreeMap<String, BTreeMap<String, String>> {
         ("consume", bulk_reader("")),
         ("latency", paced("")),
         ("latency-reader", tail_reader("")),
+        ("transactions", transactional("")),
         ("failover", beacon("", true)),
         ("start", beacon("", false)),
     ]
