@@ -78,6 +78,8 @@ pub(crate) fn may_rewrite(history: &History, partition: &str) -> bool {
     let Some((topic, number)) = partition.rsplit_once('-') else { return false };
     let mut keyed =
         history.keyed_records.iter().filter_map(|group| group.partition.rsplit_once('-'));
+    // Even if every key is unique, the cleaner removes aborted records and obsolete markers.
     tombstone_retention_ms(history, topic).is_some()
-        && keyed.any(|(name, index)| index == number && refers_to(name, topic))
+        && (history.transactions.is_recorded()
+            || keyed.any(|(name, index)| index == number && refers_to(name, topic)))
 }

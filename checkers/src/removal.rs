@@ -47,6 +47,11 @@ impl Removal {
             || send.is_some_and(|send| self.may_compact(send, time_ns))
     }
 
+    /// Permits compaction to remove the records of `send` at any time.
+    pub(crate) fn permit_compaction(&mut self, send: &Operation) {
+        self.compactable.insert(send.invoked, 0);
+    }
+
     /// Returns true if compaction may have removed the record of `send` by `time_ns`.
     pub(crate) fn may_compact(&self, send: &Operation, time_ns: u64) -> bool {
         self.compactable.get(&send.invoked).is_some_and(|from_ns| *from_ns <= time_ns)

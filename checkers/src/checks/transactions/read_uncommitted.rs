@@ -6,13 +6,18 @@ use history::{KeyLog, Outcome};
 use crate::checks::aborted_read::{self, G1A, NO_WRITER};
 use crate::checks::checker::{Checker, per_partition};
 use crate::checks::{inconsistent_offsets, poll_order};
+use crate::compaction::may_rewrite;
 use crate::findings::Findings;
 use crate::order::PartitionOrder;
 use crate::verdict::Validity;
 
+/// Always allowed. It is not counted as `G1a`, where it would outnumber the violations.
+const DIRTY_READ: &str = "dirty-read";
+
 pub(in crate::checks) const CHECKER: Checker = per_partition(
     "read-uncommitted",
     &[
+        DIRTY_READ,
         G1A,
         NO_WRITER,
         inconsistent_offsets::NAME,
@@ -29,7 +34,17 @@ fn check(committed: &PartitionOrder<'_>, findings: &mut Findings) {
     let Some(polls) = polls.filter(|polls| !polls.is_empty()) else { return };
     let mut log: KeyLog = polls.clone();
     log.sends.clone_from(&committed.log.sends);
-    let order = committed.with_log(&log);
+    let mut order = committed.with_log(&log);
+    if may_rewrite(order.history, order.name()) {
+        // The log cleaner removes the records of aborted transactions, whatever their keys.
+        for value in committed.value_ids().filter(|value| !committed.is_committed(*value)) {
+            if let Some(txn) =
+                committed.writer_op(value).filter(|_| committed.is_transactional(value))
+            {
+                order.removal.permit_compaction(txn);
+            }
+        }
+    }
     poll_order::check(&order, findings);
     for rank in order.conflicts.keys() {
         if !committed.has_conflict_at(order.offset(*rank)) {
@@ -41,7 +56,7 @@ fn check(committed: &PartitionOrder<'_>, findings: &mut Findings) {
         match order.writer_summary(value).map(|op| op.outcome) {
             None => findings.add(NO_WRITER, Validity::Unknown, example),
             Some(Outcome::Fail) if order.is_transactional(value) => {
-                findings.add(G1A, Validity::True, || {
+                findings.add(DIRTY_READ, Validity::True, || {
                     let mut example = example();
                     example.text.pop();
                     example.text += "; allowed because the consumer uses read_uncommitted.";
