@@ -6,6 +6,8 @@ use checkers::{Availability, Verdict, cluster_gaps, partition_gaps};
 use history::{Change, History, NameId, Outcome, Probe};
 use serde::{Deserialize, Serialize};
 
+use crate::report::transaction_log::is_transaction;
+
 /// Settling time after a heal. Sends in this period count as neither fault-free nor under a fault.
 const SETTLE_NS: u64 = 3_000_000_000;
 /// Minimum gap between acknowledgements for which a partition counts as unavailable.
@@ -162,7 +164,8 @@ fn worst(known: &mut Option<f64>, other: Option<f64>) {
 /// Returns the invocation and completion time of each acknowledged send, sorted by completion.
 fn acknowledged(history: &History) -> Vec<(u64, u64)> {
     let ok = |op: &&history::Operation| op.sends > 0 && op.outcome == Outcome::Ok;
-    let sends = history.operations.iter().filter(ok);
+    let plain = (0..).zip(&history.operations).filter(|(id, _)| !is_transaction(history, *id));
+    let sends = plain.map(|(_, op)| op).filter(ok);
     let mut sends: Vec<_> = sends.map(|op| (op.invoked_ns, op.completed_ns)).collect();
     sends.sort_unstable_by_key(|(_, completed)| *completed);
     sends
@@ -199,7 +202,7 @@ fn measured(history: &History) -> Vec<Measured> {
         let seen = history.first_reads(log);
         for sent in &log.sends {
             let op = history.op(sent.op);
-            if op.outcome == Outcome::Ok {
+            if op.outcome == Outcome::Ok && !is_transaction(history, sent.op) {
                 all.push(Measured {
                     asked_ns: op.wanted_ns,
                     acknowledged_ns: op.completed_ns.saturating_sub(op.wanted_ns),

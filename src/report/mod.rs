@@ -12,4 +12,7 @@ pub(crate) mod page;
 pub(crate) mod plain_text;
 pub(crate) mod serve;
 pub(crate) mod terminal;
+pub(crate) mod timeline_event;
+pub(crate) mod transaction_events;
+pub(crate) mod transaction_log;
 pub(crate) mod verdict_summary;

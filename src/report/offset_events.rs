@@ -6,11 +6,13 @@ use std::str::FromStr;
 
 use history::source::Origin;
 use history::{History, Key, KeyLog, Note, OpId, Outcome, Probe, Sent};
-use serde::Serialize;
 
 use crate::report::diagnosis::{node_list, probes_of};
 use crate::report::history_lines::source_of;
 use crate::report::plain_text::sanitized;
+use crate::report::timeline_event::OffsetEvent;
+use crate::report::transaction_events::{end_event, log_events};
+use crate::report::transaction_log::is_transaction;
 
 /// An offset of a partition, written `orders-0@123`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,31 +52,9 @@ pub(crate) fn has_partition(history: &History, name: &str) -> bool {
         || history.broker_events.iter().any(|it| it.value.partition.as_deref() == Some(name))
 }
 
-/// One entry in the timeline of an offset.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct OffsetEvent {
-    /// History line number, starting at 1.
-    pub(crate) line: u64,
-    /// The file and line that the event was imported from.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    source: Option<String>,
-    /// Nanoseconds since the start of the run.
-    pub(crate) time_ns: u64,
-    /// The actor of the event, such as `process 17`, `n2` or `nemesis`.
-    #[serde(rename = "who")]
-    pub(crate) actor: String,
-    #[serde(rename = "what")]
-    pub(crate) description: String,
-}
-
-impl OffsetEvent {
-    pub(crate) fn new(index: u64, time_ns: u64, actor: &str, description: String) -> Self {
-        Self { line: index + 1, source: None, time_ns, actor: actor.to_owned(), description }
-    }
-}
-
 /// Returns the timeline of an offset: its sends and polls, each replica's log end offset and high
-/// watermark crossing it in either direction, concurrent faults, and the final state on disk.
+/// watermark and the last stable offset crossing it in either direction, concurrent faults, and the
+/// final state of the log.
 /// Returns `None` if the partition is not in the history.
 pub(crate) fn events_at(history: &History, at: &PartitionOffset) -> Option<Vec<OffsetEvent>> {
     let partition = Some(at.partition.as_str()).filter(|name| has_partition(history, name))?;
@@ -86,20 +66,13 @@ pub(crate) fn events_at(history: &History, at: &PartitionOffset) -> Option<Vec<O
             polled.map(|(_, value)| *value).chain(sent.map(|sent| sent.value)).collect();
         let sends = log.sends.iter().filter(|sent| values.contains(&sent.value));
         events.extend(sends.flat_map(|sent| send_events(history, sent)));
-        for batch in &log.batches {
-            let records = log.ids(batch).map(|id| log.records[id as usize]);
-            for (_, value) in records.filter(|(offset, _)| *offset == at.offset) {
-                let (poll, actor) = (history.op(batch.op), client(history, batch.op, "consumer"));
-                let text = format!("poll returned {}", history.source.id(value));
-                events.push(OffsetEvent::new(
-                    poll.completed.into(),
-                    poll.completed_ns,
-                    &actor,
-                    text,
-                ));
-            }
-        }
+        events.extend(poll_events(history, log, at.offset, "poll"));
     }
+    let uncommitted = &history.transactions.uncommitted_polls;
+    if let Some(log) = history.names.find(partition).and_then(|id| uncommitted.get(id as usize)) {
+        events.extend(poll_events(history, log, at.offset, "read_uncommitted poll"));
+    }
+    events.extend(log_events(history, partition, at.offset));
     for disk in history.disks.iter().filter(|disk| history.probed.get(disk.key) == partition) {
         let (start, end) = (disk.value.log_start, disk.value.log_end);
         let has = if (start..end).contains(&at.offset) { "has" } else { "lacks" };
@@ -117,6 +90,20 @@ pub(crate) fn events_at(history: &History, at: &PartitionOffset) -> Option<Vec<O
         event.source = source_of(history, event.line - 1);
     }
     Some(events)
+}
+
+/// Returns the polls in `log` that returned `offset`.
+fn poll_events(history: &History, log: &KeyLog, offset: i64, kind: &str) -> Vec<OffsetEvent> {
+    let mut events = Vec::new();
+    for batch in &log.batches {
+        let records = log.ids(batch).map(|id| log.records[id as usize]);
+        for (_, value) in records.filter(|(other, _)| *other == offset) {
+            let (poll, actor) = (history.op(batch.op), client(history, batch.op, "consumer"));
+            let text = format!("{kind} returned {}", history.source.id(value));
+            events.push(OffsetEvent::new(poll.completed.into(), poll.completed_ns, &actor, text));
+        }
+    }
+    events
 }
 
 /// Describes a nemesis event. Returns `None` for events that only announce an action.
@@ -149,9 +136,26 @@ fn client(history: &History, op: OpId, role: &str) -> String {
     }
 }
 
-/// Returns a send's invocation, if its time is known, and its completion.
+/// Returns a send's invocation, if its time is known, the request that ended its transaction, if
+/// any, and its completion.
 pub(crate) fn send_events(history: &History, sent: &Sent) -> Vec<OffsetEvent> {
     let (op, actor) = (history.op(sent.op), client(history, sent.op, "producer"));
+    let offset = sent.offset().map_or(String::new(), |offset| format!(" at offset {offset}"));
+    if is_transaction(history, sent.op) {
+        let outcome = match op.outcome {
+            Outcome::Ok => "committed",
+            Outcome::Fail => "not committed",
+            Outcome::Info | Outcome::Open => "indeterminate",
+        };
+        let event = |index: u32, time_ns, state: &str| {
+            let text = format!("transaction that sends {}{state}", sent.value);
+            OffsetEvent::new(index.into(), time_ns, &actor, text)
+        };
+        let mut events = vec![event(op.invoked, op.invoked_ns, ": begin")];
+        events.extend(history.transactions.end(sent.op).map(|end| end_event(history, end)));
+        events.push(event(op.completed, op.completed_ns, &format!("{offset}: {outcome}")));
+        return events;
+    }
     let event = |index: u32, time_ns, state: &str| {
         let text = format!("send {}: {state}", history.source.id(sent.value));
         OffsetEvent::new(index.into(), time_ns, &actor, text)
@@ -164,7 +168,6 @@ pub(crate) fn send_events(history: &History, sent: &Sent) -> Vec<OffsetEvent> {
         Outcome::Info => "indeterminate",
         Outcome::Open => return events,
     };
-    let offset = sent.offset().map_or(String::new(), |offset| format!(" at offset {offset}"));
     events.push(event(op.completed, op.completed_ns, &format!("{outcome}{offset}")));
     events
 }

@@ -45,6 +45,7 @@ impl<'a> Case<'a> {
         let mut exempt = history.exempt.iter().filter(|range| range.key == loss.partition);
         let stated = history.run_config.as_ref().map(|config| config.acks.as_str());
         match stated.or_else(|| history.source.config("acks")) {
+            _ if loss.is_transactional => Acks::All,
             Some("0") => Acks::Zero,
             _ if exempt.any(|range| (range.first..=range.last).contains(&loss.values.0)) => {
                 Acks::One

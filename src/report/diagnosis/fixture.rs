@@ -57,10 +57,51 @@ impl Fixture {
 
     /// Reads `values` from offset 0.
     pub(crate) fn read(&mut self, values: &[i64]) -> &mut Self {
-        let (process, records) =
-            (1000 + self.events.len(), (0..).zip(values).collect::<Vec<(i64, _)>>());
+        self.read_at(&(0..).zip(values.iter().copied()).collect::<Vec<_>>())
+    }
+
+    /// Reads (offset, value) pairs from the beginning.
+    pub(crate) fn read_at(&mut self, records: &[(i64, i64)]) -> &mut Self {
+        let process = 1000 + self.events.len();
         self.push(process, "invoke", "poll", json!([["poll"]]));
         self.push(process, "ok", "poll", json!([["poll", { "t-0": records }]]))
+    }
+
+    /// Initializes a producer. All have the same transactional id, and producer 1 runs the
+    /// transactions.
+    pub(crate) fn init(&mut self, producer: u64) -> &mut Self {
+        let init = json!({ "producer": producer, "transactional_id": "a", "requested_ns": self.time_ns + 1 });
+        self.observe("txn-init", init)
+    }
+
+    pub(crate) fn begin(&mut self) -> &mut Self {
+        self.push(1, "invoke", "txn", json!([]))
+    }
+
+    pub(crate) fn end(&mut self, commit: bool) -> &mut Self {
+        self.observe("txn-end", json!({ "process": 1, "producer": 1, "commit": commit }))
+    }
+
+    /// Completes a transaction that sent the (offset, value) pairs in `records`.
+    pub(crate) fn complete(&mut self, kind: &str, records: &[(i64, i64)]) -> &mut Self {
+        self.push(1, kind, "txn", records.iter().map(|it| json!(["send", "t-0", it])).collect())
+    }
+
+    pub(crate) fn last_stable(
+        &mut self,
+        epoch: i32,
+        offset: i64,
+        high_watermark: i64,
+    ) -> &mut Self {
+        let sample = json!({
+            "partition": "t-0", "node": "n1", "leader_epoch": epoch, "last_stable": offset,
+            "high_watermark": high_watermark, "requested_ns": self.time_ns + 1,
+        });
+        self.observe("lso", sample)
+    }
+
+    pub(crate) fn markers(&mut self, batches: Value) -> &mut Self {
+        self.observe("txn-log", json!({ "partition": "t-0" })).with("batches", batches)
     }
 
     /// Samples a leader with high watermark 1. Every epoch but 0 starts at offset 1.

@@ -9,9 +9,11 @@ use super::client::early_ack;
 use super::faults::{STOPPING, reassignments, steps};
 use super::finding::{Basis, Conclusion, node_list};
 use super::probes::recreated_name;
+use super::transactions::hidden_records;
 
 /// The first rule that applies determines the cause.
 const RULES: &[fn(&Case) -> Option<Conclusion>] = &[
+    hidden_records,
     log_start_advanced,
     early_ack,
     unclean_election,

@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use checkers::{LostRecord, Verdict};
 use history::{History, NEVER, NameId, Operation, Outcome};
 
+use crate::report::transaction_log::is_transaction;
+
 /// Lost records at non-adjacent offsets belong together if acknowledged within this time.
 const MAX_GAP_NS: u64 = 2_000_000_000;
 
@@ -23,6 +25,8 @@ pub(super) struct Loss<'a> {
     pub(super) last_acked_ns: u64,
     /// True if a consumer received any of the records.
     pub(super) was_read: bool,
+    /// True if any of the records was sent in one of Highwater's own transactions.
+    pub(super) is_transactional: bool,
     /// The first send of a different record that was assigned one of the lost offsets.
     pub(super) reused_by: Option<&'a Operation>,
     pub(super) events: Vec<u64>,
@@ -144,6 +148,7 @@ fn summarize<'a>(history: &'a History, records: &[LostRecord], writers: &Writers
         first_acked_ns: first_send.completed_ns,
         last_acked_ns: last_send.completed_ns,
         was_read: records.iter().any(|record| record.was_read),
+        is_transactional: records.iter().any(|record| is_transaction(history, record.send)),
         reused_by,
         events: events.filter(|index| *index != NEVER).map(u64::from).collect(),
     }

@@ -6,7 +6,7 @@
 //! | lost records to ranges | `losses.rs` |
 //! | evidence about one loss | `case.rs`, `failover.rs`, `probes.rs`, `broker_logs.rs`, `faults.rs` |
 //! | causes of a loss | `loss_causes.rs`, `acks_one.rs` |
-//! | causes of other anomalies | `patterns.rs`, `divergence.rs` |
+//! | causes of other anomalies | `patterns.rs`, `divergence.rs`, `transactions.rs` |
 //! | ids for known issues | `signatures.rs` |
 
 mod acks_one;
@@ -27,6 +27,9 @@ mod record;
 mod signatures;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod transaction_tests;
+mod transactions;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

@@ -96,6 +96,7 @@ impl Symptom<'_> {
                 let probes = probes_of(self.history, self.example.key.as_ref()?);
                 untruncated_follower(self.history, &probes, *self.example.offsets.first()?)
             }
+            _ if self.history.transactions.is_recorded() => self.conclude_transactional(anomaly),
             _ => None,
         }
     }

@@ -8,6 +8,7 @@ use super::divergence::untruncated_follower;
 use super::finding::Diagnosis;
 use super::losses::group;
 use super::probes::{contains, probes_of};
+use crate::report::transaction_log::logged_at;
 
 /// Returns a summary and its supporting events, or `None` if no replica state covers the record.
 pub(crate) fn record_fate(
@@ -30,6 +31,9 @@ pub(crate) fn record_fate(
     if let Some(loss) = losses.first().filter(|loss| loss.reused_by.is_some()) {
         let case = Case::new(history, &[], loss);
         return fate(case.outcome(), [&loss.events[..], &case.failover.events].concat());
+    }
+    if let Some(logged) = logged_at(history, partition, offset) {
+        return fate(format!("Offset {offset} holds {}.", logged.describe()), vec![logged.index]);
     }
     let disks = history.disks.iter().filter(|disk| {
         disk.value.key == partition && (disk.value.log_start..disk.value.log_end).contains(&offset)

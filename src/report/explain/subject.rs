@@ -9,6 +9,7 @@ use serde::Serialize;
 
 use crate::report::diagnosis::{Diagnosis, probes_of};
 use crate::report::offset_events::{has_partition, log};
+use crate::report::transaction_log::samples;
 
 /// The maximum number of partitions whose timelines are shown without being selected.
 const MAX_PARTITIONS: usize = 5;
@@ -219,5 +220,6 @@ fn records<'a>(
 /// Returns the highest offset that clients or samples saw, plus one.
 fn observed_end(history: &History, partition: &str) -> Option<i64> {
     let sampled = probes_of(history, partition).into_iter().map(|probe| probe.state.log_end);
+    let sampled = sampled.chain(samples(history, partition).map(|it| it.value.high_watermark));
     records(history, partition).map(|(offset, _)| offset.saturating_add(1)).chain(sampled).max()
 }

@@ -14,8 +14,10 @@ use super::{broker_events, node_logs};
 use crate::report::diagnosis::{events_of, probes_of};
 use crate::report::history_lines::source_of;
 use crate::report::offset_events::{
-    OffsetEvent, PartitionOffset, events_at, fault_event, log, sample_event, send_events,
+    PartitionOffset, events_at, fault_event, log, sample_event, send_events,
 };
+use crate::report::timeline_event::OffsetEvent;
+use crate::report::transaction_events::cited_events;
 use crate::run::input::Input;
 use crate::run::store::RunDir;
 
@@ -88,6 +90,7 @@ pub(super) fn timeline(context: &Context, subject: &Subject) -> Vec<Entry> {
     let sends = log(history, partition).into_iter().flat_map(|log| &log.sends);
     let sends = sends.filter(|sent| cited.contains(&history.op(sent.op).completed.into()));
     events.extend(sends.filter_map(|sent| send_events(history, sent).pop()));
+    events.extend(cited_events(history, partition, &cited));
     if let Some(record) = &subject.record {
         events.extend(
             events_at(history, &PartitionOffset::new(partition, record.offset)).unwrap_or_default(),

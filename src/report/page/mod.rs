@@ -14,6 +14,7 @@
 //! Charts use uPlot, which is vendored in `uplot/` with its license.
 
 mod lanes;
+mod last_stable;
 mod partitions;
 mod rates;
 mod stored;

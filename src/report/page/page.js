@@ -292,6 +292,7 @@ function drawPartition(key) {
     items.push([rows.length - 1, ...loss.acknowledged_ns.map((ns) => ns / 1e9), lossLabel(loss), { color: "bad", text: true }]);
   }
   strip(parent, "Leader, ISR and consumers of " + key, rows, items);
+  if (partition.last_stable) lastStable(parent, partition.last_stable, losses);
   const replicas = partition.replicas.filter((replica) => replica.t.length > 0);
   if (replicas.length === 0) {
     parent.append(element("p", { class: "hint" }, "No replica samples for this partition."));
@@ -306,6 +307,47 @@ function drawPartition(key) {
   ]);
   const title = "Log end offsets and high watermarks (dashed); gaps have no samples";
   plot(parent, title, data, series, { unit: "offset", height: 260, draw: (self) => drawLosses(self, losses) });
+}
+
+function lastStable(parent, { t, lso, hw, markers, marker_count: count }, losses) {
+  const shown = markers.length < count ? "; " + markers.length + " of " + count.toLocaleString("en") + " are shown" : "";
+  const title = "Last stable offset and markers (dot: commit, cross: abort" + shown + ")";
+  const series = [line("last stable offset", "info"), line("high watermark", "faint", [5, 4])];
+  const draw = (self) => {
+    drawMarkers(self, markers);
+    drawLosses(self, losses);
+  };
+  // Fit the offsets in view, because the LSO trails the high watermark by only a few of them.
+  const scale = { range: (_, min, max) => [Math.max((min ?? 0) - 1, 0), (max ?? 0) + 1] };
+  plot(parent, title, [t, lso, hw], series, { unit: "offset", height: 260, scale, draw });
+}
+
+function drawMarkers(plot, markers) {
+  const { ctx, bbox } = plot;
+  const size = 2.5 * devicePixelRatio;
+  const [commitColor, abortColor] = [color("ok"), color("fail")];
+  ctx.save();
+  ctx.beginPath();
+  ctx.rect(bbox.left, bbox.top, bbox.width, bbox.height);
+  ctx.clip();
+  ctx.setLineDash([]);
+  ctx.lineWidth = devicePixelRatio;
+  for (const [at, offset, isCommit] of markers) {
+    const [x, y] = [plot.valToPos(at, "x", true), plot.valToPos(offset, "y", true)];
+    ctx.fillStyle = ctx.strokeStyle = isCommit ? commitColor : abortColor;
+    ctx.beginPath();
+    if (isCommit) {
+      ctx.arc(x, y, size * 0.7, 0, 2 * Math.PI);
+      ctx.fill();
+      continue;
+    }
+    for (const slope of [1, -1]) {
+      ctx.moveTo(x - size, y - size * slope);
+      ctx.lineTo(x + size, y + size * slope);
+    }
+    ctx.stroke();
+  }
+  ctx.restore();
 }
 
 const lossLabel = (loss) => (loss.offsets ? "lost offsets " + [...new Set(loss.offsets)].join("-") : "lost");

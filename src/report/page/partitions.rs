@@ -6,6 +6,7 @@ use history::broker::BrokerChange;
 use history::{Effect, History, NameId, Probe};
 use serde::Serialize;
 
+use super::last_stable::{LastStable, last_stable};
 use super::rates::rounded;
 use crate::report::diagnosis::{Fault, events_of, faults};
 
@@ -40,6 +41,8 @@ pub(super) struct Partition {
     pub(super) isrs: Vec<Span<Vec<i32>>>,
     /// Process, start time and end time of each period of consumption.
     pub(super) readers: Vec<(u64, f64, f64)>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) last_stable: Option<LastStable>,
 }
 
 /// The offsets that a replica reported over time.
@@ -102,6 +105,7 @@ pub(super) fn partitions(history: &History, first: &BTreeSet<String>) -> Vec<Par
             partition.observe_logs(history);
         }
         partition.readers = readers(history, name);
+        partition.last_stable = last_stable(history, name);
         partitions.push(partition);
     }
     partitions

@@ -7,6 +7,8 @@ use history::source::Origin;
 use history::{History, Outcome};
 use serde::Serialize;
 
+use crate::report::transaction_log::is_transaction;
+
 /// Maximum number of time buckets, chosen for the resolution of a wide screen.
 const MAX_BUCKETS: u64 = 1_000;
 const MIN_BUCKET_NS: u64 = 100_000_000;
@@ -59,7 +61,7 @@ pub(super) fn rates(history: &History) -> Rates {
     let width_s = buckets.width_ns as f64 / 1e9;
     let mut counts = vec![[0_u32; 3]; buckets.count];
     let mut latencies: Vec<Vec<u64>> = vec![Vec::new(); buckets.count];
-    for op in &history.operations {
+    for (id, op) in (0..).zip(&history.operations) {
         let at = buckets.at(op.completed_ns);
         let ended = match op.outcome {
             Outcome::Ok => 0,
@@ -68,7 +70,7 @@ pub(super) fn rates(history: &History) -> Rates {
         };
         counts[at][ended] += 1;
         let is_timed = !history.source.origin(op.invoked).has(Origin::UNTIMED);
-        if is_timed && op.sends > 0 && op.outcome == Outcome::Ok {
+        if is_timed && op.sends > 0 && op.outcome == Outcome::Ok && !is_transaction(history, id) {
             latencies[at].push(op.completed_ns.saturating_sub(op.wanted_ns));
         }
     }

@@ -1,0 +1,232 @@
+//! Determines the causes of transactional anomalies from the markers in the final logs and from
+//! samples of the last stable offset (LSO).
+
+use std::collections::BTreeSet;
+
+use history::{History, OpId, Outcome};
+
+use super::case::Case;
+use super::faults::Fault;
+use super::finding::{Basis, Conclusion};
+use super::patterns::Symptom;
+use crate::report::transaction_log::{Logged, is_transaction, logged_at, samples};
+
+/// A record of a transaction, as the final log holds it.
+struct Write<'a> {
+    op: OpId,
+    partition: &'a str,
+    offset: i64,
+    logged: Logged,
+}
+
+impl Write<'_> {
+    fn conclude(&self, cause: &'static str, basis: Basis, text: &str) -> Conclusion {
+        let Self { partition, offset, logged, .. } = self;
+        let marker = logged.describe_marker();
+        let text = format!("Offset {offset} of {partition} is followed by {marker}. {text}");
+        Conclusion::new(cause, basis, text).citing([logged.index])
+    }
+}
+
+fn writes(history: &History, op: OpId) -> Vec<Write<'_>> {
+    let partitions = history.names.iter().zip(&history.logs);
+    let writes = partitions.flat_map(|(partition, log)| {
+        let start = log.sends.partition_point(|sent| sent.op < op);
+        log.sends[start..].iter().take_while(move |sent| sent.op == op).filter_map(move |sent| {
+            let offset = sent.offset()?;
+            Some(Write { op, partition, offset, logged: logged_at(history, partition, offset)? })
+        })
+    });
+    writes.collect()
+}
+
+/// Returns the transactions that own one of `events`, in completion order.
+fn cited_transactions(history: &History, events: &[u64]) -> BTreeSet<OpId> {
+    let completed = events.iter().filter_map(|index| {
+        let op = history.operations.binary_search_by_key(index, |op| op.completed.into());
+        OpId::try_from(op.ok()?).ok()
+    });
+    let offsets = history.transactions.offsets.iter().filter(|(_, it)| events.contains(&it.index));
+    completed.chain(offsets.map(|(op, _)| *op)).filter(|op| is_transaction(history, *op)).collect()
+}
+
+/// Explains a loss of records that are still in the log.
+pub(super) fn hidden_records(case: &Case) -> Option<Conclusion> {
+    let Case { history, loss, faults, .. } = case;
+    let (first, last) = loss.offsets.filter(|_| loss.reused_by.is_none())?;
+    let is_lost =
+        |write: &Write| write.partition == loss.partition && (first..=last).contains(&write.offset);
+    cited_transactions(history, &loss.events).into_iter().find_map(|op| {
+        let writes = writes(history, op);
+        let lost = writes.iter().find(|write| is_lost(write))?;
+        wrong_marker(history, faults, &writes).or_else(|| {
+            let text = "The record is committed, but read_committed consumers skipped it.";
+            lost.logged.is_committed()?.then(|| {
+                lost.conclude("transaction.committed-records-skipped", Basis::Observed, text)
+            })
+        })
+    })
+}
+
+/// Finds a marker that contradicts the outcome of its transaction, or another of its markers.
+fn wrong_marker(history: &History, faults: &[Fault], writes: &[Write]) -> Option<Conclusion> {
+    let has = |commit| writes.iter().any(|write| write.logged.is_committed() == Some(commit));
+    let is_mixed = has(true) && has(false);
+    let outcome = history.op(writes.first()?.op).outcome;
+    let wrong = writes.iter().filter(|write| match (outcome, write.logged.is_committed()) {
+        (_, None) => false,
+        (Outcome::Ok, Some(commit)) => !commit,
+        (Outcome::Fail, Some(commit)) => commit,
+        (Outcome::Info | Outcome::Open, Some(_)) => is_mixed,
+    });
+    let text = match outcome {
+        Outcome::Ok => "The commit of its transaction succeeded.",
+        Outcome::Fail => "Its producer never requested a commit.",
+        Outcome::Info | Outcome::Open => {
+            "Other records of its transaction have the opposite marker."
+        }
+    };
+    wrong.clone().find_map(|write| delayed_end_txn(history, faults, write)).or_else(|| {
+        Some(wrong.clone().next()?.conclude("transaction.wrong-marker", Basis::Observed, text))
+    })
+}
+
+/// Attributes an unrequested marker to KAFKA-17754. That needs transaction version 1, in which a
+/// marker has the epoch of its records, and an earlier request for such a marker during a fault.
+fn delayed_end_txn(history: &History, faults: &[Fault], write: &Write) -> Option<Conclusion> {
+    let Logged { batch, marker, .. } = write.logged;
+    marker.filter(|marker| marker.producer_epoch == batch.producer_epoch)?;
+    let process = history.op(write.op).process;
+    let earlier = history.transactions.ends.iter().rfind(|end| {
+        let op = history.op(end.op);
+        end.op < write.op
+            && op.process == process
+            && Some(end.commit) == write.logged.is_committed()
+            && faults.iter().any(|fault| fault.overlaps(end.time_ns, op.completed_ns))
+    })?;
+    let text = "Likely cause: a delayed EndTxn request of an earlier transaction ended this one, \
+                because both have the same producer epoch (transaction version 1).";
+    let conclusion = write.conclude("transaction.delayed-end-txn", Basis::Inferred, text);
+    Some(conclusion.citing([earlier.index.into()]))
+}
+
+fn inferred(cause: &'static str, text: &str) -> Conclusion {
+    Conclusion::new(cause, Basis::Inferred, format!("Likely cause: {text}."))
+}
+
+impl Symptom<'_> {
+    /// Determines the cause of an anomaly that may involve transactions.
+    pub(super) fn conclude_transactional(&self, anomaly: &str) -> Option<Conclusion> {
+        let Self { history, faults, example } = *self;
+        let txns: Vec<OpId> = cited_transactions(history, &example.ops).into_iter().collect();
+        let writes: Vec<Vec<Write>> = txns.iter().map(|op| writes(history, *op)).collect();
+        let subject = writes.iter().flatten().find(|write| {
+            example.key.as_deref() == Some(write.partition)
+                && example.offsets.first() == Some(&write.offset)
+        });
+        let by_marker = |commit, cause, text| {
+            let write = subject.filter(|write| write.logged.is_committed() == Some(commit))?;
+            Some(write.conclude(cause, Basis::Observed, text))
+        };
+        let wrong_marker = || writes.iter().find_map(|all| wrong_marker(history, faults, all));
+        match anomaly {
+            "hanging-txn" => self.hanging(),
+            "lso-regression" => self.regression(),
+            "read-beyond-lso" | "lso-violation" => self.passed_open_transaction(subject, &writes),
+            "zombie-write" => by_marker(
+                true,
+                "transaction.zombie-committed",
+                "The takeover neither aborted the transaction nor fenced its producer.",
+            ),
+            "G1a" => wrong_marker().or_else(|| {
+                let text = "The broker or the client did not filter out the aborted record.";
+                by_marker(false, "transaction.aborted-records-served", text)
+            }),
+            "duplicate-output" => wrong_marker().or_else(|| duplicate_output(history, &txns)),
+            "missing-output" => wrong_marker().or_else(|| {
+                let text = "the group's offsets advanced although their transaction was aborted";
+                (history.op(*txns.first()?).outcome != Outcome::Ok)
+                    .then(|| inferred("transaction.aborted-offsets-applied", text))
+            }),
+            "torn-txn" | "offset-commit-lost" => wrong_marker(),
+            _ => None,
+        }
+    }
+
+    fn hanging(&self) -> Option<Conclusion> {
+        let (partition, offset) = (self.example.key.as_deref()?, *self.example.offsets.first()?);
+        let mut waits = self.history.transactions.lso_waits.iter();
+        let target = waits.find(|wait| self.example.ops.contains(&wait.index))?.value.target?;
+        let logged = logged_at(self.history, partition, offset)?;
+        let (cause, text) = match logged.marker {
+            None => ("transaction.missing-marker", "The coordinator never ended it there."),
+            Some(marker) if marker.first < target => {
+                ("lso.marker-ignored", "The leader did not advance its LSO.")
+            }
+            Some(_) => return None,
+        };
+        let text = format!("The log has {}. {text}", logged.describe());
+        Some(Conclusion::new(cause, Basis::Observed, text).citing([logged.index]))
+    }
+
+    fn regression(&self) -> Option<Conclusion> {
+        let samples = samples(self.history, self.example.key.as_deref()?);
+        let mut cited = samples.filter(|sample| self.example.ops.contains(&sample.index));
+        let (before, after) = cited.next().zip(cited.next())?;
+        let text =
+            "the new leader responded to ListOffsets before its high watermark had caught up";
+        (before.value.leader_epoch < after.value.leader_epoch
+            && after.value.high_watermark < before.value.high_watermark)
+            .then(|| inferred("lso.stale-after-election", text))
+    }
+
+    fn passed_open_transaction(
+        &self,
+        subject: Option<&Write>,
+        writes: &[Vec<Write>],
+    ) -> Option<Conclusion> {
+        let Self { history, faults, example } = *self;
+        let offset = *example.offsets.first()?;
+        let samples = samples(history, example.key.as_deref()?);
+        let requested = subject.and_then(|write| history.transactions.end(write.op));
+        let while_open = samples.clone().find(|sample| {
+            sample.value.last_stable > offset
+                && requested.is_some_and(|end| sample.index < u64::from(end.index))
+        });
+        if let Some((write, marker)) = subject.and_then(|write| Some((write, write.logged.marker?)))
+        {
+            let is_early = while_open.is_some_and(|it| it.value.high_watermark > marker.first)
+                || (writes.iter().flatten())
+                    .any(|other| other.partition == write.partition && other.offset > marker.first);
+            if is_early {
+                let text = "The marker was written before the producer requested a commit.";
+                return delayed_end_txn(history, faults, write).or_else(|| {
+                    Some(write.conclude("transaction.wrong-marker", Basis::Observed, text))
+                });
+            }
+        }
+        if let Some(sample) = while_open {
+            let text = "the leader lost track of the open transaction";
+            return Some(inferred("lso.open-transaction-ignored", text).citing([sample.index]));
+        }
+        let poll = history.operations.iter().find(|op| {
+            example.ops.contains(&op.completed.into())
+                && history.functions.get(op.function) == "poll"
+        })?;
+        let mut later = samples.filter(|sample| sample.value.requested_ns > poll.completed_ns);
+        let sample = later.next().filter(|sample| sample.value.last_stable <= offset)?;
+        let text = "the LSO was correct, but Fetch returned records beyond it";
+        Some(inferred("fetch.lso-ignored", text).citing([sample.index]))
+    }
+}
+
+fn duplicate_output(history: &History, txns: &[OpId]) -> Option<Conclusion> {
+    let [first, second] = txns.first_chunk()?.map(|op| history.op(op));
+    Some(if second.invoked < first.completed {
+        let text = "two group members processed the partition at once, and neither was fenced";
+        inferred("transaction.member-not-fenced", text)
+    } else {
+        let text = "the group resumed without the offsets that the first transaction committed";
+        inferred("transaction.offsets-not-applied", text)
+    })
+}
