@@ -158,7 +158,7 @@ impl<'a> Orders<'a> {
                 partition.id,
                 partition.log,
                 values,
-                &self.seen_txns,
+                |sent, outcome| outcome != Outcome::Fail && self.seen_txns.contains(sent.op),
             )
         }
     }

@@ -19,7 +19,6 @@ use crate::horizon::Horizon;
 use crate::passes::{Pass, passes};
 use crate::ranks::Ranks;
 use crate::removal::Removal;
-use all::OpSet;
 pub(crate) use all::{Orders, Partition, polling_txn, recorded_txn};
 pub(crate) use values::OpSummary;
 use values::{NONE, PartitionValues, ValueFacts};
@@ -83,27 +82,28 @@ pub(crate) struct PartitionOrder<'a> {
 }
 
 impl<'a> PartitionOrder<'a> {
+    /// `is_written` selects the unsuccessful sends that must be in the log even if nobody read them.
     fn new(
         history: &'a History,
         key: NameId,
         log: &'a KeyLog,
         known: PartitionValues,
-        seen_txns: &OpSet,
+        is_written: impl Fn(&Sent, Outcome) -> bool,
     ) -> Self {
         let PartitionValues { values, facts, resent, first_read, send_ops, batch_ops } = known;
         let committed: Vec<bool> = log
             .sends
             .iter()
             .zip(&send_ops)
-            .map(|(sent, op)| match op.outcome {
-                Outcome::Ok => true,
-                Outcome::Fail => false,
-                Outcome::Info | Outcome::Open => {
-                    seen_txns.contains(sent.op)
-                        || values
-                            .rank(sent.value)
-                            .is_some_and(|value| facts[value as usize].reader != NONE)
-                }
+            .map(|(sent, op)| {
+                let is_read = || {
+                    values
+                        .rank(sent.value)
+                        .is_some_and(|value| facts[value as usize].reader != NONE)
+                };
+                op.outcome == Outcome::Ok
+                    || is_written(sent, op.outcome)
+                    || (op.outcome != Outcome::Fail && is_read())
             })
             .collect();
         let placed = log
@@ -140,7 +140,8 @@ impl<'a> PartitionOrder<'a> {
         order
     }
 
-    /// Returns the version order of the same partition according to `log`.
+    /// Returns the version order of the same partition according to `log`, the polls of
+    /// `read_uncommitted` consumers. It includes the acknowledged records of aborted transactions.
     pub(crate) fn with_log<'b>(&self, log: &'b KeyLog) -> PartitionOrder<'b>
     where
         'a: 'b,
@@ -149,7 +150,9 @@ impl<'a> PartitionOrder<'a> {
         PartitionOrder {
             logs_rebalances: self.logs_rebalances,
             removal: self.removal.clone(),
-            ..PartitionOrder::new(self.history, self.key, log, values, &OpSet::default())
+            ..PartitionOrder::new(self.history, self.key, log, values, |sent, _| {
+                sent.offset().is_some()
+            })
         }
     }
 

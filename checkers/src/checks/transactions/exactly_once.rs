@@ -1,7 +1,7 @@
 //! `duplicate-output` and `missing-output`: a group that consumes, transforms and produces in
 //! transactions must have exactly one visible output for each input below its committed offset.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use history::{At, CommittedValue, History, OpId, Operation, Outcome, Sent};
 
@@ -46,7 +46,19 @@ struct Input<'a> {
 }
 
 fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
-    for group in history.transactions.workloads.iter().filter_map(|it| it.group.as_deref()) {
+    let transforming = history.transactions.workloads.iter().filter_map(|it| it.group.as_deref());
+    // Without a final fetch, `offset-commit` has nothing to compare a group's commits with.
+    let others: BTreeSet<&str> =
+        history.transactions.offsets.iter().map(|(_, event)| event.value.group.as_str()).collect();
+    for group in others.difference(&transforming.clone().collect()) {
+        if final_offsets(history, group).is_none() {
+            findings.unknown(
+                Class::Safety,
+                format!("the final offsets of group {group} were not read"),
+            );
+        }
+    }
+    for group in transforming {
         let mut inputs = inputs(orders, history, group);
         let fetch = final_offsets(history, group);
         for (partition, offset) in fetch.iter().flat_map(|fetch| &fetch.value.offsets) {

@@ -35,15 +35,11 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
         samples.filter(|sample| sample.value.partition == order.name() && !is_deleted).collect();
     let reads = FirstReads::new(order);
     let highest = running_maximum(&samples);
-    check_open_transactions(order, &reads, &highest, findings);
-    if samples.is_empty() {
-        return;
-    }
-    let may_lose = may_lose_committed_records(order.history, order.name());
-    check_samples(&samples, &highest, may_lose, findings);
-    if !may_lose {
-        check_earlier_reads(order, &reads, &samples, findings);
-    }
+    let loss_ns = first_possible_loss_ns(order.history, order.name());
+    check_open_transactions(order, &reads, &highest, loss_ns, findings);
+    check_samples(&samples, &highest, loss_ns, findings);
+    let intact = samples.partition_point(|sample| sample.time_ns < loss_ns);
+    check_earlier_reads(order, &reads, &samples[..intact], findings);
 }
 
 /// For each rank, the first poll that returned that rank or a higher one: its completion index and
@@ -84,6 +80,7 @@ fn check_open_transactions(
     order: &PartitionOrder<'_>,
     reads: &FirstReads,
     highest: &[&Sample],
+    loss_ns: u64,
     findings: &mut Findings,
 ) {
     let ends = &order.history.transactions.ends;
@@ -97,19 +94,27 @@ fn check_open_transactions(
         let Some(end) = ends.get(next_end).filter(|end| end.op == sent.op && end.commit) else {
             continue;
         };
+        let offset = sent.offset().unwrap_or_else(|| order.offset(rank));
+        // A record that is no longer in the log does not hold back the LSO.
+        let may_be_gone = || {
+            order.removal.permits(offset, Some(order.history.op(sent.op)), end.time_ns)
+                || (loss_ns <= end.time_ns
+                    && order.value_id(sent.value).is_none_or(|value| !order.is_read(value)))
+        };
         // Evidence from before the transaction began concerns offsets that were reused after a loss.
         let open = u64::from(order.send_ops[position].invoked)..u64::from(end.index);
         let (poll, read) = reads.at_or_above(rank);
-        if open.contains(&poll.into()) {
+        if open.contains(&poll.into()) && !may_be_gone() {
             findings.add(READ_BEYOND, Validity::False, || {
                 let action = format!("{} (index {poll})", describe_read(order, read));
                 passed(order, (sent, rank, end), &action).lines([poll])
             });
         }
-        let offset = sent.offset().unwrap_or_else(|| order.offset(rank));
         next_sample =
             partition_point_near(highest, next_sample, |sample| sample.value.last_stable <= offset);
-        if let Some(sample) = highest.get(next_sample).filter(|it| open.contains(&it.index)) {
+        if let Some(sample) = highest.get(next_sample).filter(|it| open.contains(&it.index))
+            && !may_be_gone()
+        {
             findings.add(VIOLATION, Validity::False, || {
                 passed(order, (sent, rank, end), &describe(sample))
                     .lines(u32::try_from(sample.index))
@@ -135,12 +140,7 @@ fn passed(order: &PartitionOrder<'_>, txn: (&Sent, u32, &TxnEnd), action: &str) 
 }
 
 /// Checks each sample against its high watermark and the earlier samples.
-fn check_samples(
-    samples: &[&Sample],
-    highest: &[&Sample],
-    may_lose: bool,
-    findings: &mut Findings,
-) {
+fn check_samples(samples: &[&Sample], highest: &[&Sample], loss_ns: u64, findings: &mut Findings) {
     let mut reported = None;
     for sample in samples {
         let LsoValue { partition, last_stable, high_watermark, leader_epoch, .. } = &sample.value;
@@ -160,7 +160,7 @@ fn check_samples(
         let allowed = if before.value.leader_epoch > *leader_epoch {
             Some("a deposed leader responds until it learns of the election")
         } else {
-            (may_lose && before.value.leader_epoch < *leader_epoch)
+            (loss_ns <= sample.time_ns && before.value.leader_epoch < *leader_epoch)
                 .then_some("an unclean election or a disk fault may have shortened the log")
         };
         // The following samples usually repeat the lower offset.
@@ -224,12 +224,16 @@ fn leads_until(order: &PartitionOrder<'_>, samples: &[&Sample]) -> BTreeMap<i32,
     high_watermarks.into_iter().map(|(epoch, offset)| (epoch, latest_send(offset))).collect()
 }
 
-/// Returns true if a new leader may lack records that an earlier leader had committed.
-fn may_lose_committed_records(history: &History, partition: &str) -> bool {
+/// Returns the time from which a new leader may lack records that an earlier leader had committed,
+/// or `u64::MAX`.
+fn first_possible_loss_ns(history: &History, partition: &str) -> u64 {
     let destructive = [Effect::UnsyncedDataLoss, Effect::DiskLoss, Effect::ReplicaCorruption];
-    let mut configs = history.promises.iter().filter_map(|event| event.value.of(partition));
-    configs.any(|topic| topic.unclean)
-        || history.nemesis.iter().any(|note| destructive.iter().any(|it| note.has_effect(*it)))
+    let faults = history.nemesis.iter();
+    let faults = faults.filter(|note| destructive.iter().any(|effect| note.has_effect(*effect)));
+    let configs = history.promises.iter();
+    let unclean = configs.filter(|event| event.value.of(partition).is_some_and(|it| it.unclean));
+    let times = faults.map(|note| note.time_ns).chain(unclean.map(|event| event.time_ns));
+    times.min().unwrap_or(u64::MAX)
 }
 
 fn describe_read(order: &PartitionOrder<'_>, rank: u32) -> String {

@@ -1,7 +1,7 @@
 //! Adds the outcome of every transaction to the ledger, and makes the verdict unknown if one is
 //! unverified or a transactional workload committed nothing.
 
-use history::{History, Outcome, TxnWorkloadValue};
+use history::{History, OpId, Outcome, TxnWorkloadValue};
 
 use super::final_read::FinalRead;
 use crate::checks::checker::{Checker, overall};
@@ -71,7 +71,10 @@ fn missing_evidence(orders: &Orders<'_>, workload: &TxnWorkloadValue) -> Option<
         let first = order.log.sends.iter().find_map(|sent| {
             let op = order.history.op(sent.op);
             let is_commit = Some(op.function) == function && op.outcome == Outcome::Ok;
-            (is_commit && order.is_read(order.value_id(sent.value)?)).then_some(op)
+            (is_commit
+                && !is_of_other_workload(order.history, workload, sent.op)
+                && order.is_read(order.value_id(sent.value)?))
+            .then_some(op)
         })?;
         Some(order.horizon.last_fault.is_none_or(|fault| u64::from(first.invoked) < fault))
     });
@@ -80,4 +83,13 @@ fn missing_evidence(orders: &Orders<'_>, workload: &TxnWorkloadValue) -> Option<
         Some(false) => Some("committed no transaction that began before the last fault ended"),
         Some(true) => None,
     }
+}
+
+/// Workloads may share topics, but a transaction with another workload's group is not `workload`'s.
+fn is_of_other_workload(history: &History, workload: &TxnWorkloadValue, op: OpId) -> bool {
+    let (workloads, offsets) = (&history.transactions.workloads, &history.transactions.offsets);
+    offsets.binary_search_by_key(&op, |(op, _)| *op).is_ok_and(|found| {
+        let group = Some(&offsets[found].1.value.group);
+        workloads.iter().any(|other| other != workload && other.group.as_ref() == group)
+    })
 }
