@@ -11,6 +11,7 @@ use crate::driver::api::{ConsumerSpec, Driver, ProducerSpec};
 use crate::driver::librdkafka::Librdkafka;
 use crate::journal::Journal;
 use crate::partitions::PartitionTable;
+use crate::thread::ClientError;
 use crate::values::FIRST_TRANSACTIONAL_VALUE;
 use crate::{ProducerPlan, QueuePlan};
 
@@ -29,6 +30,8 @@ pub struct Context {
     /// While set, producers skip their scheduled sends.
     pub(crate) writes_paused: Arc<AtomicBool>,
     pub(crate) next_transactional_value: Arc<AtomicI64>,
+    /// An error of a workload's thread, which fails the run.
+    pub(crate) failure: Arc<tokio::sync::Mutex<Option<ClientError>>>,
 }
 
 impl Context {

@@ -65,7 +65,7 @@ pub(crate) enum TransactionCall<'a> {
 
 /// The identity with which a consumer's offsets are committed in a transaction.
 pub(crate) enum GroupMember {
-    Librdkafka(rdkafka::consumer::ConsumerGroupMetadata),
+    Librdkafka(Arc<rdkafka::consumer::ConsumerGroupMetadata>),
     /// The number of a consumer in the client driver.
     External(u64),
 }

@@ -91,6 +91,7 @@ impl QueueClients {
             partitions: Arc::new(PartitionTable::new(&keys)),
             closing: BackgroundClose::default(),
             writes_paused: Arc::default(),
+            failure: Arc::default(),
             next_transactional_value: Arc::new(FIRST_TRANSACTIONAL_VALUE.into()),
         };
         Ok(Self {
@@ -291,6 +292,7 @@ impl QueueClients {
         };
         let (sent, pipelined, ()) = tokio::join!(sending.joined(), join_all(pipelined), extra);
         let given_up_sends = sent?;
+        context.failure.lock().await.take().map_or(Ok(()), Err)?;
         self.pipelined.lock().unwrap_or_else(PoisonError::into_inner).extend(pipelined);
         let mut lost_consumers = 0;
         let until = tokio::time::Instant::now() + CONSUMER_STOP_TIMEOUT;

@@ -56,6 +56,7 @@ struct Transaction {
     in_flight: usize,
     /// The first error, after which the transaction must not commit.
     error: Option<String>,
+    is_commit_requested: bool,
 }
 
 impl Transaction {
@@ -99,13 +100,14 @@ impl TransactionalProducer {
     /// Creates a producer, which fences the earlier ones with the transactional ID `id`.
     pub(super) fn start(context: &Context, id: &str) -> Result<Self, String> {
         let number = context.journal.new_process();
-        let plan = ProducerPlan {
+        let mut plan = ProducerPlan {
             acks: Acks::All,
             idempotence: Some(true),
             retries: None,
             max_in_flight: context.plan.producer.max_in_flight.min(5),
             ..context.plan.producer.clone()
         };
+        plan.extra.retain(|name, _| !name.starts_with("max.in.flight"));
         let spec = ProducerSpec {
             transactional_id: Some(id.to_owned()),
             ..context.producer_spec(plan, &format!("highwater-transactional-{number}"))
@@ -224,6 +226,9 @@ impl TransactionalProducer {
     }
 
     fn end(&mut self, commit: bool) -> Result<(), String> {
+        if let Some(open) = &mut self.open {
+            open.is_commit_requested = commit;
+        }
         let end = TxnEndValue { process: self.number, producer: self.number, commit };
         self.context.journal.observe(TXN_END, json!(end));
         let call = if commit { TransactionCall::Commit } else { TransactionCall::Abort };
@@ -250,7 +255,9 @@ impl TransactionalProducer {
 
 impl Drop for TransactionalProducer {
     fn drop(&mut self) {
-        self.complete(Kind::Fail, Some(CRASHED.to_owned()));
+        // A panic can unwind from a commit.
+        let may_commit = self.open.as_ref().is_some_and(|open| open.is_commit_requested);
+        self.complete(if may_commit { Kind::Info } else { Kind::Fail }, Some(CRASHED.to_owned()));
         self.close();
     }
 }
@@ -265,13 +272,13 @@ mod tests {
     use crate::{QueueClients, QueuePlan};
 
     /// A library in which one kind of call fails.
-    struct Failing {
+    struct FakeLibrary {
         failing: &'static str,
         calls: Arc<Mutex<Vec<&'static str>>>,
         reports: Option<Arc<dyn DeliveryReports>>,
     }
 
-    impl Driver for Failing {
+    impl Driver for FakeLibrary {
         fn producer(
             &self,
             _: &ProducerSpec,
@@ -285,7 +292,7 @@ mod tests {
         }
     }
 
-    impl Producer for Failing {
+    impl Producer for FakeLibrary {
         fn send(&self, send: OpenSend, _: &ProducerRecord<'_>) -> Queued {
             let reports = self.reports.as_ref().unwrap();
             if self.failing == "send" {
@@ -323,7 +330,7 @@ mod tests {
         ] {
             let (events, calls) = (Arc::new(Events::default()), Arc::new(Mutex::default()));
             let clients = QueueClients::new(QueuePlan::default(), "", events.clone()).unwrap();
-            let driver = Arc::new(Failing { failing, calls: calls.clone(), reports: None });
+            let driver = Arc::new(FakeLibrary { failing, calls: calls.clone(), reports: None });
             let context = Context { driver, ..clients.context() };
             let mut producer = TransactionalProducer::start(&context, "id").unwrap();
             producer.begin().unwrap();

@@ -110,8 +110,8 @@ impl Clients for Workers {
             });
         let threads = join_all(threads);
         Box::pin(async move {
-            for error in threads.await.into_iter().filter_map(Result::err) {
-                tracing::error!("{error}");
+            if let Some(error) = threads.await.into_iter().find_map(Result::err) {
+                *self.context.failure.lock().await = Some(error);
             }
         })
     }

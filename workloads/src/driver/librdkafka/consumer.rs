@@ -154,7 +154,7 @@ impl Consumer for Client {
         // An evicted member's metadata may have neither a member ID nor a generation, which the
         // coordinator accepts without fencing. So check for eviction after taking it.
         let metadata = self.consumer.group_metadata().filter(|_| !self.consumer.assignment_lost());
-        let member = metadata.map(GroupMember::Librdkafka);
+        let member = metadata.map(Arc::new).map(GroupMember::Librdkafka);
         member.ok_or_else(|| DriverError::new("assignment-lost".to_owned()))
     }
 }

@@ -1,7 +1,7 @@
 //! A librdkafka producer and the thread that serves its delivery reports.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, mpsc};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
@@ -123,12 +123,30 @@ impl Producer for Client {
                 for ((topic, partition), offset) in *offsets {
                     list.add_partition_offset(topic, *partition, Offset::Offset(*offset))?;
                 }
-                producer.send_offsets_to_transaction(&list, metadata, timeout)
+                let (producer, metadata) = (Arc::clone(producer), Arc::clone(metadata));
+                // librdkafka 2.12 waits for this call's result without a timeout, and can block
+                // indefinitely after a coordinator has failed.
+                call_within(timeout, move || {
+                    producer.send_offsets_to_transaction(&list, &metadata, timeout)
+                })?
             }
             TransactionCall::Commit => producer.commit_transaction(timeout),
             TransactionCall::Abort => producer.abort_transaction(timeout),
         }?)
     }
+}
+
+/// Runs `call` on a new thread, which is abandoned if it has not returned after `timeout`.
+fn call_within<T: Send + 'static>(
+    timeout: Duration,
+    call: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, DriverError> {
+    let (sender, result) = mpsc::channel();
+    thread::Builder::new()
+        .name("bounded-call".to_owned())
+        .spawn(move || drop(sender.send(call())))
+        .map_err(|error| DriverError::new(error.to_string()))?;
+    result.recv_timeout(timeout).map_err(|_| DriverError::new("operation-timed-out".to_owned()))
 }
 
 impl Drop for Client {
@@ -140,5 +158,18 @@ impl Drop for Client {
         {
             tracing::error!("the thread that serves delivery reports has panicked");
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn blocked_call_times_out() {
+        let (_release, blocked) = mpsc::channel::<()>();
+        let error = call_within(Duration::from_millis(1), move || blocked.recv()).unwrap_err();
+        assert_eq!(error.code, "operation-timed-out");
+        assert_eq!(call_within(Duration::from_secs(60), || 7).unwrap(), 7);
     }
 }
