@@ -88,6 +88,7 @@ pub(crate) fn all() {
     settings_are_changed(&tools);
     replicas_are_moved_and_leaders_elected(&tools);
     records_and_topics_are_deleted(&tools);
+    transactions_are_listed_and_described(&tools);
 }
 
 fn topics_are_created_and_described(tools: &Tools) {
@@ -106,6 +107,22 @@ fn topics_are_created_and_described(tools: &Tools) {
         let isr = isr.split_whitespace().next().expect("members");
         assert_eq!(isr.split(',').count(), 3, "{line}");
     }
+}
+
+fn transactions_are_listed_and_described(tools: &Tools) {
+    const COMMAND: &str = "TransactionsCommand";
+    tools.run("TopicCommand", &["--create", "--topic", "orders", "--partitions", "1"]);
+    let load = ["--topic", "orders", "--num-records", "3", "--record-size", "1"];
+    let mode = ["--throughput", "-1", "--transactional-id", "checkout"];
+    tools.run("ProducerPerformance", &[load.as_slice(), &mode].concat());
+    eventually("the transaction to complete", || {
+        tools.run(COMMAND, &["list"]).contains("CompleteCommit")
+    });
+    let described = tools.run(COMMAND, &["describe", "--transactional-id", "checkout"]);
+    let id = column(&described, "ProducerId", line(&described, &["checkout", "CompleteCommit"]));
+    let producers =
+        tools.run(COMMAND, &["describe-producers", "--topic", "orders", "--partition", "0"]);
+    line(&producers, &[&id.to_string(), "None"]);
 }
 
 fn console_producer_and_consumer(tools: &Tools) {

@@ -6,7 +6,7 @@
 //! `delete.retention.ms`, so a consumer that reads the whole log within that time sees them. Aborted
 //! records are removed and never replace a key's value (T14).
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::os::unix::fs::FileExt as _;
 use std::sync::Arc;
 
@@ -51,6 +51,8 @@ pub struct Compaction {
     /// Delete horizon for tombstones first seen in this pass.
     pub(super) horizon_ms: i64,
     aborted: AbortedRanges,
+    /// The producers whose state has not expired.
+    live_producers: HashSet<i64>,
 }
 
 /// Base offsets of each producer's last data batch (`false`) and last marker (`true`).
@@ -201,10 +203,15 @@ fn each_batch(
 }
 
 impl Compaction {
-    /// Sets the aborted transactions, whose records the pass removes.
+    /// Sets the aborted transactions, whose records the pass removes, and the producers whose last
+    /// transactional batch and marker it retains.
     #[must_use]
-    pub fn with_aborted(self, aborted: &[AbortedTransaction]) -> Self {
-        Self { aborted: AbortedRanges::new(aborted), ..self }
+    pub fn with_transactions(
+        self,
+        aborted: &[AbortedTransaction],
+        live_producers: HashSet<i64>,
+    ) -> Self {
+        Self { aborted: AbortedRanges::new(aborted), live_producers, ..self }
     }
 
     fn records(
@@ -257,7 +264,9 @@ impl Compaction {
         let mut last = HashMap::new();
         for old in self.segments.iter().filter(|old| old.next <= end) {
             each_batch(&self.dir, old, |batch, _| {
-                if batch.has_producer() {
+                let is_expired =
+                    batch.is_transactional() && !self.live_producers.contains(&batch.producer_id);
+                if batch.has_producer() && !is_expired {
                     last.insert((batch.producer_id, batch.is_control()), batch.base_offset);
                 }
                 Ok(())
@@ -417,6 +426,7 @@ impl Log {
             now_ms,
             horizon_ms,
             aborted: AbortedRanges::default(),
+            live_producers: HashSet::new(),
         })
     }
 }

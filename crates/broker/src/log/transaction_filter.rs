@@ -61,8 +61,8 @@ impl MarkerFilter {
     }
 
     /// Decides the action for a marker. It outlives its transaction's batches by
-    /// `delete.retention.ms`, so that a reader that saw them also sees the outcome. A producer's
-    /// last marker (`is_last`) is retained, because it holds the epochs that fence zombies.
+    /// `delete.retention.ms`, so that a reader that saw them also sees the outcome. A live
+    /// producer's last marker (`is_last`) is retained, because it holds the epochs that fence zombies.
     pub(super) fn decide(&mut self, marker: &Batch, is_last: bool, now_ms: i64) -> MarkerAction {
         if self.with_batches.remove(&marker.producer_id) || is_last {
             return MarkerAction::Retain;

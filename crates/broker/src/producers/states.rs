@@ -273,8 +273,8 @@ impl ProducerStates {
         }
     }
 
-    /// T11: returns true if the log already has this marker. Appending a delayed copy would end
-    /// the producer's next transaction. Fails if a newer coordinator has written a marker.
+    /// T11: returns true if the log already has this marker. Appending a delayed copy, even
+    /// from a later coordinator, would end the producer's next transaction. Fails if a newer coordinator has written a marker.
     pub fn has_marker(&self, marker: &Marker) -> Result<bool, TransactionError> {
         let producer = self.producers.get(&marker.producer.id);
         let Some(last) = producer.and_then(|it| it.last_marker) else { return Ok(false) };
@@ -282,7 +282,7 @@ impl ProducerStates {
         if found < current {
             return Err(TransactionError::StaleCoordinator { current, found });
         }
-        Ok(found == current && marker.decided_at.is_some() && marker.decided_at <= last.decided_at)
+        Ok(marker.decided_at.is_some() && marker.decided_at <= last.decided_at)
     }
 
     /// Removes all producer state.

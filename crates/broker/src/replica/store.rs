@@ -483,7 +483,8 @@ impl Store {
     ) -> Option<Compaction> {
         let stable = self.last_stable_offset(high_watermark);
         let compaction = self.log.begin_compaction(stable, now_ms)?;
-        Some(compaction.with_aborted(&self.aborted_between(Offset::ZERO, stable)))
+        let live = self.producers.summaries().map(|producer| producer.id).collect();
+        Some(compaction.with_transactions(&self.aborted_between(Offset::ZERO, stable), live))
     }
 
     /// Swaps in the compacted segments and returns the bytes freed.
@@ -492,9 +493,14 @@ impl Store {
             // The snapshot may list transactions that only these markers end.
             Snapshot::remove(self.log.dir())?;
             self.snapshotted_producers = Offset::ZERO;
+        }
+        let cleaned_to = self.log.cleaned_to();
+        let freed = self.log.finish_compaction(done)?;
+        // A discarded pass leaves the aborted records in the log.
+        if self.log.cleaned_to() > cleaned_to {
             self.producers.transactions.markers_removed(done.removed_markers());
         }
-        Ok(self.log.finish_compaction(done)?)
+        Ok(freed)
     }
 
     pub(super) const fn cleaned_to(&self) -> Offset {

@@ -122,13 +122,13 @@ impl Partition {
         }
     }
 
-    /// Lists the idempotent producers. Returns `NOT_LEADER_OR_FOLLOWER` on a follower.
+    /// Lists the replica's producers. Followers respond too, as in Kafka, because
+    /// `kafka-transactions.sh find-hanging` queries every replica of a broker.
     pub fn active_producers(&self) -> Result<Vec<ProducerSummary>, ResponseError> {
-        let state = self.lock();
-        match &state.role {
-            Role::Leader(_) => Ok(state.store.producers()),
-            Role::Follower(_) => Err(ResponseError::NotLeaderOrFollower),
+        if self.progress().closed {
+            return Err(ResponseError::NotLeaderOrFollower);
         }
+        Ok(self.lock().store.producers())
     }
 
     /// Handles `DeleteRecords`: advances the log start offset to `before`, or to the high watermark

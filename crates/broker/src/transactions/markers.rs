@@ -109,7 +109,7 @@ impl MarkerSink for MarkerWriter {
                         partitions.remove(&partition);
                     }
                     Some(error) => {
-                        debug!(?partition, ?error, "cannot write transaction marker yet")
+                        debug!(?partition, ?error, "cannot write transaction marker yet");
                     }
                 }
             }

@@ -134,7 +134,7 @@ impl Transaction {
         self.producer.epoch >= MAX_PRODUCER_EPOCH
     }
 
-    const fn bumped(&self) -> ProducerEpoch {
+    fn bumped(&self) -> ProducerEpoch {
         ProducerEpoch { id: self.producer.id, epoch: self.producer.epoch.saturating_add(1) }
     }
 
@@ -287,8 +287,12 @@ pub fn end_transaction(
             Protocol::V2 => current.previous,
         };
         if ended_by == Some(producer) {
-            let is_same = decided == outcome;
-            return is_same.then_some(Decision::Accept).ok_or(ResponseError::InvalidTxnState);
+            return match (decided, outcome, protocol) {
+                _ if decided == outcome => Ok(Decision::Accept),
+                // The transaction timed out. Report that as in version 1, where the epoch differs.
+                (Outcome::Abort, _, Protocol::V2) => Err(ResponseError::ProducerFenced),
+                _ => Err(ResponseError::InvalidTxnState),
+            };
         }
     }
     current.check_owner(producer)?;

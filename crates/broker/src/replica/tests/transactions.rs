@@ -90,6 +90,7 @@ fn t11_stale_or_resent_marker_does_not_end_the_next_transaction() {
     leader.partition.lead(assignment(2, &[1])).unwrap();
     let send = |marker| leader.partition.append_marker(marker, None).err().map(|it| it.error);
     assert_eq!(send(first), None);
+    assert_eq!(send(Marker { coordinator_epoch: 6, ..first }), None);
     let fenced = send(Marker { coordinator_epoch: 4, ..first });
     assert_eq!(fenced, Some(ResponseError::TransactionCoordinatorFenced));
     assert_eq!(leader.partition.last_stable_offset(), Ok(Offset(2)));
@@ -113,6 +114,7 @@ fn t12_follower_and_restarted_replica_serve_the_same_committed_records() {
     assert_eq!(ends(&follower), (4, 4));
     assert_eq!(read_committed(&leader), expected);
     assert_eq!(read_committed(&follower), expected);
+    assert_eq!(follower.partition.active_producers(), leader.partition.active_producers());
     end(&leader, B, Commit);
     assert_eq!(read_committed(&leader), expected, "the marker is not replicated");
     assert_eq!(read_committed(&restart(leader)), expected);
@@ -140,6 +142,7 @@ fn t14_compaction_removes_aborted_records_and_then_their_markers() {
     let leader = sole_leader_with(LogSettings {
         segment_bytes: 1,
         compacts: true,
+        deletes: false,
         min_dirty_ratio: 0.0,
         delete_retention_ms: 0,
         ..LogSettings::default()
@@ -156,7 +159,18 @@ fn t14_compaction_removes_aborted_records_and_then_their_markers() {
     leader.partition.compact().unwrap();
     let expected = (vec![0, 1, 4, 5, 8], vec![6]);
     assert_eq!(read_committed(&leader), expected);
-    assert_eq!(read_committed(&restart(leader)).0, expected.0);
+    let leader = restart(leader);
+    assert_eq!(read_committed(&leader).0, expected.0);
+
+    leader.partition.lead(assignment(2, &[1])).unwrap();
+    for (id, key) in [(3, 4), (4, 5)] {
+        leader.partition.apply_retention(i64::MAX).unwrap();
+        write(&leader, ProducerEpoch { id, epoch: 0 }, 0, key);
+        end(&leader, ProducerEpoch { id, epoch: 0 }, Commit);
+        leader.partition.compact().unwrap();
+    }
+    let expected = (vec![0, 1, 4, 5, 9, 10, 11, 12], vec![]);
+    assert_eq!(read_committed(&leader), expected, "the expired producer's marker is removed");
 }
 
 #[test]

@@ -78,10 +78,12 @@ fn begin(incoming: IncomingRequest, services: Arc<Services>) -> Handling {
     if transactional_batches(&request).next().is_none() {
         return Handling::Started(start(request, &Ok(BTreeMap::new()), incoming, services));
     }
-    Handling::Starting(Box::pin(async move {
+    #[expect(clippy::async_yields_async, reason = "the connection awaits the response separately")]
+    let starting = async move {
         let verified = verify(&request, incoming.header.api_version, &services).await;
         start(request, &verified, incoming, services)
-    }))
+    };
+    Handling::Starting(Box::pin(starting))
 }
 
 fn transactional_batches(

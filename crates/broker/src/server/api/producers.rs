@@ -1,4 +1,4 @@
-//! DescribeProducers: the producer state of a partition's leader.
+//! DescribeProducers: the producer state of a replica.
 
 use std::sync::Arc;
 

@@ -163,7 +163,7 @@ fn t7_timeout_counts_from_the_first_partition_and_fences_the_producer() {
     assert_eq!((aborting.state, aborting.producer), (State::Prepare(Abort), epoch(4)));
     assert_eq!(end(&aborting, 3, Commit, V1), Err(ProducerFenced));
     let aborting = Transaction { protocol: V2, ..both }.timed_out(62_000);
-    assert_eq!(end(&aborting, 3, Commit, V2), Err(InvalidTxnState));
+    assert_eq!(end(&aborting, 3, Commit, V2), Err(ProducerFenced));
     assert_eq!(end(&aborting, 3, Abort, V2), Ok(Decision::Accept));
 }
 
