@@ -24,6 +24,7 @@ use crate::config::Fetching;
 use crate::fatal::Fatal;
 use crate::net::connection::{Connection, RequestError};
 use crate::replica::follow::{FetchFrom, FromLeader};
+use crate::replica::leader_session::LeaderSession;
 use crate::replica::partition::Partition;
 use crate::replica::sync::sync_all;
 
@@ -151,7 +152,7 @@ struct PartitionFetch {
 /// Runs the fetch loop for one source broker until the process exits. Sleeps while there are no
 /// partitions to fetch.
 async fn run(source: Arc<Source>, context: FetcherContext) {
-    let mut connection: Option<Connection> = None;
+    let mut connection: Option<(Connection, LeaderSession)> = None;
     let mut turn = 0_usize;
     loop {
         turn = turn.wrapping_add(1);
@@ -171,7 +172,7 @@ async fn run(source: Arc<Source>, context: FetcherContext) {
             // Abandon the long poll to fetch a newly added partition immediately.
             () = source.changed.notified() => continue,
         };
-        let (mut open, response) = match fetched {
+        let ((mut open, session), response) = match fetched {
             Ok(fetched) => fetched,
             Err(error) => {
                 debug!(source = source.id.0, %error, "fetch from leader failed");
@@ -182,7 +183,7 @@ async fn run(source: Arc<Source>, context: FetcherContext) {
         if let Err(reason) = take(&source, &context, &mut open, &requested, response).await {
             return context.fatal.stop(reason);
         }
-        connection = Some(open);
+        connection = Some((open, session));
     }
 }
 
@@ -234,20 +235,21 @@ fn ready(source: &Source) -> Result<BTreeMap<PartitionId, PartitionFetch>, Strin
 async fn fetch(
     source: &Source,
     context: &FetcherContext,
-    connection: Option<Connection>,
+    connection: Option<(Connection, LeaderSession)>,
     (requested, turn): (&BTreeMap<PartitionId, PartitionFetch>, usize),
-) -> Result<(Connection, FetchResponse), RequestError> {
+) -> Result<((Connection, LeaderSession), FetchResponse), RequestError> {
     let limit = context.settings.socket_timeout;
-    let mut connection = if let Some(connection) = connection {
+    let (mut connection, mut session) = if let Some(connection) = connection {
         connection
     } else {
         let address = lock(&source.address).clone();
-        Connection::open(&address, limit).await?
+        (Connection::open(&address, limit).await?, LeaderSession::default())
     };
-    let request = request(context, requested, turn);
+    let request = request(context, &mut session, requested, turn);
     let response =
         connection.call(FETCH_VERSION, &request, limit + context.settings.wait_max).await?;
-    Ok((connection, response))
+    session.on_response(response.session_id);
+    Ok(((connection, session), response))
 }
 
 /// Iterates over `all`, rotated by `turn`.
@@ -256,16 +258,20 @@ fn round_robin<K, V>(all: &BTreeMap<K, V>, turn: usize) -> impl Iterator<Item = 
     all.iter().skip(first).chain(all.iter().take(first))
 }
 
-/// Builds a Fetch request. The partition order rotates so that the response size limit does not
-/// starve the last ones.
+/// Builds a Fetch request with the partitions that changed in `session`. Their order rotates so that
+/// the response size limit does not starve the last ones of a leader that keeps no session.
 fn request(
     context: &FetcherContext,
+    session: &mut LeaderSession,
     requested: &BTreeMap<PartitionId, PartitionFetch>,
     turn: usize,
 ) -> FetchRequest {
     let settings = &context.settings;
     let mut topics: Vec<FetchTopic> = Vec::new();
     for (id, PartitionFetch { epoch, from, .. }) in round_robin(requested, turn) {
+        if !session.update(*id, (*epoch, *from)) {
+            continue;
+        }
         let partition = FetchPartition::default()
             .with_partition(id.index)
             .with_current_leader_epoch(epoch.0)
@@ -292,7 +298,9 @@ fn request(
         .with_max_wait_ms(i32::try_from(settings.wait_max.as_millis()).unwrap_or(i32::MAX))
         .with_min_bytes(settings.min_bytes)
         .with_max_bytes(settings.response_bytes)
-        .with_session_epoch(-1)
+        .with_session_id(session.id)
+        .with_session_epoch(session.epoch)
+        .with_forgotten_topics_data(session.forget_others(requested))
         .with_topics(topics)
 }
 

@@ -10,6 +10,7 @@
 //! | reading a replica (R7, R23, R31, R34) | `read` |
 //! | a follower: append, truncate, high watermark (R20, R23, R26, R33) | `follow` |
 //! | the replica fetcher, one task per source broker (R32) | [`fetcher`] |
+//! | the fetcher's incremental fetch session | `leader_session` |
 //! | AlterPartition, one request at a time (R16) | [`isr_requests`] |
 //! | group commit under `log.durability=fsync` | [`sync`] |
 //! | `__consumer_offsets` and `__transaction_state` | [`offsets_topic`] |
@@ -25,6 +26,7 @@ mod follow;
 pub mod housekeeping;
 mod invariants;
 pub mod isr_requests;
+mod leader_session;
 pub mod offsets_topic;
 pub mod partition;
 mod read;

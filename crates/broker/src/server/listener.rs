@@ -48,6 +48,7 @@ pub async fn serve(
             listener: name.clone(),
             listener_kind,
             heartbeats_of: Arc::new(AtomicI32::new(-1)),
+            fetch_session: Arc::default(),
         };
         let (limits, services, stop) = (Arc::clone(&limits), Arc::clone(&services), stop.clone());
         tokio::spawn(async move {

@@ -14,6 +14,7 @@
 //! | API declarations | [`served_api`] |
 //! | request dispatch | `dispatch` |
 //! | the handlers | [`api`] |
+//! | incremental fetch sessions | `fetch_session` |
 //! | automatic topic creation | `topic_creation` |
 //! | components shared by the handlers | [`services`] |
 
@@ -23,6 +24,7 @@ pub mod api_versions;
 pub mod budget;
 mod connection;
 mod dispatch;
+mod fetch_session;
 pub mod limits;
 pub mod listener;
 pub mod listener_kind;

@@ -8,9 +8,11 @@ use std::sync::atomic::AtomicI32;
 
 use bytes::Bytes;
 use kafka_protocol::protocol::{Encodable, HeaderVersion, Request};
+use tokio::sync::Mutex;
 
 use crate::log::LogSlice;
 use crate::server::budget::Share;
+use crate::server::fetch_session::FetchSession;
 use crate::server::listener_kind::ListenerKind;
 use crate::wire::frame::encode_response;
 use crate::wire::header::Header;
@@ -24,6 +26,8 @@ pub(super) struct Origin {
     pub listener_kind: ListenerKind,
     /// ID of the broker that sends heartbeats on this connection, or negative if none does.
     pub heartbeats_of: Arc<AtomicI32>,
+    /// The connection's fetch session. Never contended, because fetches run one at a time.
+    pub fetch_session: Arc<Mutex<Option<FetchSession>>>,
 }
 
 /// The outcome of handling a request.

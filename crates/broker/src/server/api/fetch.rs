@@ -19,6 +19,7 @@ use tokio::time::{Instant, timeout};
 use crate::log::LogSlice;
 use crate::replica::{FetchedByFollower, Found, Isolation, Partition, ReadRequest, Requester};
 use crate::server::budget::Share;
+use crate::server::fetch_session::FetchSession;
 use crate::server::request::{Handling, IncomingRequest, Part, Reply, decode, encode};
 use crate::server::served_api::ServedApi;
 use crate::server::services::{Services, TopicRef};
@@ -93,14 +94,14 @@ fn begin(incoming: IncomingRequest, services: Arc<Services>) -> Handling {
 
 /// Builds the Fetch response, which holds its memory reservation until it is sent.
 async fn respond(
-    request: FetchRequest,
+    mut request: FetchRequest,
     incoming: &IncomingRequest,
     services: &Services,
 ) -> anyhow::Result<Reply> {
-    if request.session_id != 0 || request.session_epoch > 0 {
-        // Fetch sessions are not supported. Make the client restart with a full fetch.
-        let error = ResponseError::FetchSessionIdNotFound.code();
-        return encode(&incoming.header, &FetchResponse::default().with_error_code(error));
+    let mut session = incoming.origin.fetch_session.lock().await;
+    if let Err(error) = FetchSession::apply(&mut session, &mut request, incoming.header.api_version)
+    {
+        return encode(&incoming.header, &FetchResponse::default().with_error_code(error.code()));
     }
     let millis = u64::try_from(request.max_wait_ms).unwrap_or(0);
     let until = Instant::now() + Duration::from_millis(millis);
@@ -120,7 +121,14 @@ async fn respond(
     let readable = readable(&targets).min(most as u64);
     let share = share(services, usize::try_from(readable).unwrap_or(most)).await;
     let most = share.as_ref().map_or(0, Share::bytes).min(most);
-    let (response, slices) = read_all(&request, &targets, most, incoming, services);
+    let (mut response, mut slices) = read_all(&request, &targets, most, incoming, services);
+    if let Some(open) = session.as_mut().filter(|_| FetchSession::is_used_by(&request)) {
+        omit_unchanged(open, &mut response, &mut slices);
+        match open.id_if_open() {
+            Some(id) => response.session_id = id,
+            None => *session = None,
+        }
+    }
     if slices.is_empty() {
         return Ok(match encode(&incoming.header, &response)? {
             Reply::Frame { bytes, .. } => Reply::Frame { bytes, held: share },
@@ -135,6 +143,30 @@ struct SliceAt {
     /// Index of the topic in the response, and of the partition in the topic.
     place: (usize, usize),
     slice: LogSlice,
+}
+
+/// Removes the partitions that the session's client already knows, and moves `slices` accordingly.
+fn omit_unchanged(
+    session: &mut FetchSession,
+    response: &mut FetchResponse,
+    slices: &mut [SliceAt],
+) {
+    let mut slices = slices.iter_mut().peekable();
+    for (number, mut topic) in std::mem::take(&mut response.responses).into_iter().enumerate() {
+        for (index, data) in std::mem::take(&mut topic.partitions).into_iter().enumerate() {
+            let slice = slices.next_if(|slice| slice.place == (number, index));
+            let is_buffered = data.records.as_ref().is_some_and(|records| !records.is_empty());
+            if session.must_send(&topic, &data, is_buffered || slice.is_some()) {
+                if let Some(slice) = slice {
+                    slice.place = (response.responses.len(), topic.partitions.len());
+                }
+                topic.partitions.push(data);
+            }
+        }
+        if !topic.partitions.is_empty() {
+            response.responses.push(topic);
+        }
+    }
 }
 
 fn parts(

@@ -1,0 +1,256 @@
+//! Incremental fetch sessions (KIP-227): requests and responses omit unchanged partitions.
+//!
+//! A connection has at most one session, which ends with it. That needs neither a shared cache nor
+//! eviction. Clients start a new session after reconnecting anyway.
+
+use std::sync::atomic::{AtomicI32, Ordering};
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::error::ParseResponseErrorCode as _;
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::fetch_response::{FetchableTopicResponse, PartitionData};
+use kafka_protocol::messages::{FetchRequest, TopicName};
+use kafka_protocol::protocol::StrBytes;
+use uuid::Uuid;
+
+/// The session epoch of a full fetch that creates a session.
+const INITIAL_EPOCH: i32 = 0;
+/// The session epoch of a full fetch without a session.
+const FINAL_EPOCH: i32 = -1;
+/// First Fetch version that identifies topics by ID.
+const FIRST_WITH_TOPIC_IDS: i16 = 13;
+/// Memory limit for a session's partitions that do not exist. The metadata bounds the others.
+const MAX_UNKNOWN_BYTES: usize = 64 * 1024;
+
+/// Topic ID, topic name and partition index. One of the first two is empty.
+type Key<'a> = (Uuid, &'a str, i32);
+
+/// High watermark, last stable offset and log start offset.
+type Offsets = (i64, i64, i64);
+
+#[derive(Debug)]
+struct CachedPartition {
+    topic_id: Uuid,
+    topic: TopicName,
+    request: FetchPartition,
+    /// The offsets that the client knows, or `None` if the next response must include the partition.
+    sent: Option<Offsets>,
+}
+
+impl CachedPartition {
+    fn key(&self) -> Key<'_> {
+        (self.topic_id, &self.topic, self.request.partition)
+    }
+}
+
+/// The partitions that a client fetches on one connection.
+#[derive(Debug)]
+pub(super) struct FetchSession {
+    id: i32,
+    next_epoch: i32,
+    uses_topic_ids: bool,
+    /// Sorted by key.
+    partitions: Vec<CachedPartition>,
+    /// The position at which the next fetch starts: after the last partition that returned records,
+    /// so that the response size limit starves none.
+    first: usize,
+    /// Size of the unknown partitions in the current response.
+    unknown_bytes: usize,
+}
+
+impl FetchSession {
+    /// Applies `request` to the connection's `session`, and completes an incremental request with
+    /// the session's other partitions. Leaves the session unchanged on error.
+    pub(super) fn apply(
+        session: &mut Option<Self>,
+        request: &mut FetchRequest,
+        version: i16,
+    ) -> Result<(), ResponseError> {
+        let uses_topic_ids = version >= FIRST_WITH_TOPIC_IDS;
+        match request.session_epoch {
+            FINAL_EPOCH => drop(session.take_if(|session| session.id == request.session_id)),
+            INITIAL_EPOCH => session.insert(Self::new(uses_topic_ids)).update(request),
+            epoch => {
+                let session = session.as_mut().filter(|session| session.id == request.session_id);
+                let session = session.ok_or(ResponseError::FetchSessionIdNotFound)?;
+                if epoch != session.next_epoch {
+                    return Err(ResponseError::InvalidFetchSessionEpoch);
+                }
+                if uses_topic_ids != session.uses_topic_ids {
+                    return Err(ResponseError::FetchSessionTopicIdError);
+                }
+                session.update(request);
+                request.topics = session.topics();
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns true if `request` creates or continues a session.
+    pub(super) const fn is_used_by(request: &FetchRequest) -> bool {
+        request.session_epoch != FINAL_EPOCH
+    }
+
+    fn new(uses_topic_ids: bool) -> Self {
+        static LAST_ID: AtomicI32 = AtomicI32::new(0);
+        let id = LAST_ID.fetch_add(1, Ordering::Relaxed).rem_euclid(i32::MAX) + 1;
+        let next_epoch = INITIAL_EPOCH;
+        Self { id, next_epoch, uses_topic_ids, partitions: Vec::new(), first: 0, unknown_bytes: 0 }
+    }
+
+    fn position(&self, key: Key<'_>) -> Option<usize> {
+        self.partitions.binary_search_by(|cached| cached.key().cmp(&key)).ok()
+    }
+
+    fn update(&mut self, request: &FetchRequest) {
+        self.next_epoch = self.next_epoch.checked_add(1).unwrap_or(1);
+        self.unknown_bytes = 0;
+        let mut added = Vec::new();
+        for topic in &request.topics {
+            let mut name = None;
+            for partition in &topic.partitions {
+                // Copy everything that would keep the request's frame in memory.
+                let mut request = partition.clone();
+                request.unknown_tagged_fields.clear();
+                if let Some(at) = self.position((topic.topic_id, &topic.topic, request.partition)) {
+                    (self.partitions[at].request, self.partitions[at].sent) = (request, None);
+                    continue;
+                }
+                let copy = || TopicName(StrBytes::from_string(topic.topic.to_string()));
+                let (topic_id, topic) = (topic.topic_id, name.get_or_insert_with(copy).clone());
+                added.push(CachedPartition { topic_id, topic, request, sent: None });
+            }
+        }
+        if !added.is_empty() {
+            self.partitions.append(&mut added);
+            self.partitions.sort_by(|a, b| a.key().cmp(&b.key()));
+            self.partitions.dedup_by(|a, b| a.key() == b.key());
+        }
+        let mut forgotten: Vec<Key<'_>> = Vec::new();
+        for topic in &request.forgotten_topics_data {
+            let name = topic.topic.as_str();
+            forgotten.extend(topic.partitions.iter().map(|index| (topic.topic_id, name, *index)));
+        }
+        if !forgotten.is_empty() {
+            forgotten.sort_unstable();
+            self.partitions
+                .retain(|it| forgotten.binary_search_by(|key| key.cmp(&it.key())).is_err());
+        }
+    }
+
+    /// Returns all partitions in the form of a full request.
+    fn topics(&self) -> Vec<FetchTopic> {
+        let (head, tail) = self.partitions.split_at(self.first.min(self.partitions.len()));
+        let is_same_topic = |a: &CachedPartition, b: &CachedPartition| {
+            a.topic_id == b.topic_id && a.topic == b.topic
+        };
+        let topics = tail.chunk_by(is_same_topic).chain(head.chunk_by(is_same_topic));
+        let topics = topics.map(|partitions| {
+            FetchTopic::default()
+                .with_topic_id(partitions[0].topic_id)
+                .with_topic(partitions[0].topic.clone())
+                .with_partitions(partitions.iter().map(|cached| cached.request.clone()).collect())
+        });
+        topics.collect()
+    }
+
+    /// Records the result for a partition. Returns true if the response must include it.
+    pub(super) fn must_send(
+        &mut self,
+        topic: &FetchableTopicResponse,
+        data: &PartitionData,
+        has_records: bool,
+    ) -> bool {
+        let key = (topic.topic_id, topic.topic.as_str(), data.partition_index);
+        let Some(at) = self.position(key) else { return true };
+        let error = data.error_code.err();
+        if let Some(ResponseError::UnknownTopicOrPartition | ResponseError::UnknownTopicId) = error
+        {
+            self.unknown_bytes += size_of::<CachedPartition>() + topic.topic.len();
+        }
+        if has_records {
+            self.first = at + 1;
+        }
+        let is_ordinary = error.is_none() && data.diverging_epoch.epoch < 0;
+        let offsets = (data.high_watermark, data.last_stable_offset, data.log_start_offset);
+        let known =
+            std::mem::replace(&mut self.partitions[at].sent, is_ordinary.then_some(offsets));
+        has_records || !is_ordinary || known != Some(offsets)
+    }
+
+    /// Returns the session ID for the response, or `None` if the session must be closed.
+    pub(super) fn id_if_open(&self) -> Option<i32> {
+        (!self.partitions.is_empty() && self.unknown_bytes <= MAX_UNKNOWN_BYTES).then_some(self.id)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kafka_protocol::messages::fetch_request::ForgottenTopic;
+
+    use super::*;
+    use crate::server::tests::{TIMEOUT, TestNode, topic};
+
+    /// Builds a request for (partition, fetch offset) pairs with room for one batch.
+    fn request((id, epoch): (i32, i32), offsets: &[(i32, i64)]) -> FetchRequest {
+        let partitions = offsets.iter().map(|(index, offset)| {
+            let partition = FetchPartition::default().with_partition_max_bytes(1_000);
+            partition.with_partition(*index).with_fetch_offset(*offset)
+        });
+        let topic = FetchTopic::default().with_topic(topic()).with_partitions(partitions.collect());
+        FetchRequest::default()
+            .with_session_id(id)
+            .with_session_epoch(epoch)
+            .with_topics(vec![topic])
+    }
+
+    /// Returns the session ID, and for each partition in the response whether it has records.
+    async fn fetch(
+        node: &mut TestNode,
+        request: FetchRequest,
+    ) -> Result<(i32, Vec<(i32, bool)>), ResponseError> {
+        let response = node.client.call(12, &request, TIMEOUT).await.unwrap();
+        let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
+        let has_records = |data: &PartitionData| !data.records.as_ref().unwrap().is_empty();
+        let partitions = partitions.map(|data| (data.partition_index, has_records(data))).collect();
+        response.error_code.err().map_or(Ok((response.session_id, partitions)), Err)
+    }
+
+    #[tokio::test]
+    async fn incremental_response_has_only_changed_partitions_and_starves_none() {
+        let node = &mut TestNode::start().await;
+        node.produce(0, 1).await;
+        node.produce(1, 1).await;
+        let (id, full) = fetch(node, request((0, 0), &[(0, 1), (1, 1)])).await.unwrap();
+        assert_eq!(full, [(0, false), (1, false)]);
+        assert_eq!(fetch(node, request((id, 1), &[])).await, Ok((id, vec![])));
+        node.produce(1, 1).await;
+        assert_eq!(fetch(node, request((id, 2), &[])).await, Ok((id, vec![(1, true)])));
+        node.produce(0, 1).await;
+        assert_eq!(fetch(node, request((id, 3), &[])).await, Ok((id, vec![(0, true)])));
+        assert_eq!(fetch(node, request((id, 4), &[])).await, Ok((id, vec![(1, true)])));
+
+        let forgotten = ForgottenTopic::default().with_topic(topic()).with_partitions(vec![1]);
+        let caught_up = request((id, 5), &[(0, 2)]).with_forgotten_topics_data(vec![forgotten]);
+        assert_eq!(fetch(node, caught_up).await, Ok((id, vec![(0, false)])));
+        node.delete_records(1).await;
+        assert_eq!(fetch(node, request((id, 6), &[])).await, Ok((id, vec![(0, false)])));
+        assert_eq!(fetch(node, request((id, 7), &[])).await, Ok((id, vec![])));
+    }
+
+    #[tokio::test]
+    async fn invalid_closed_and_oversized_sessions_are_rejected() {
+        let node = &mut TestNode::start().await;
+        let not_found = Err(ResponseError::FetchSessionIdNotFound);
+        let (id, _) = fetch(node, request((0, 0), &[(0, 0)])).await.unwrap();
+        assert_eq!(fetch(node, request((id + 1, 1), &[])).await, not_found);
+        let skipped = fetch(node, request((id, 2), &[])).await;
+        assert_eq!(skipped, Err(ResponseError::InvalidFetchSessionEpoch));
+        assert_eq!(fetch(node, request((id, -1), &[])).await, Ok((0, vec![])));
+        assert_eq!(fetch(node, request((id, 1), &[])).await, not_found);
+
+        let unknown: Vec<(i32, i64)> = (2..2_000).map(|index| (index, 0)).collect();
+        assert_eq!(fetch(node, request((0, 0), &unknown)).await.unwrap().0, 0);
+        assert_ne!(fetch(node, request((0, 0), &unknown[..10])).await.unwrap().0, 0);
+    }
+}
