@@ -21,7 +21,8 @@ const FILES: &[(&str, &str)] = embed![
     "producers",
     "quorum",
     "replica",
-    "server"
+    "server",
+    "transactions"
 ];
 
 /// One seeded bug.
@@ -32,7 +33,7 @@ pub struct Definition {
     pub name: String,
     /// The incorrect behavior, as a lowercase clause.
     pub description: String,
-    /// The replication rule that the bug violates, such as `R7`.
+    /// The rule that the bug violates, such as `R7` or `T12`.
     pub rule: Option<String>,
     /// Scenarios written to expose the bug, most effective first.
     #[serde(default)]
