@@ -113,7 +113,8 @@ mod tests {
 
     #[test]
     fn configs_that_defeat_the_checkers_are_rejected_only_with_transactions() {
-        let changes: [(fn(&mut Plan), &str); 3] = [
+        type Change = fn(&mut Plan);
+        let changes: [(Change, &str); 3] = [
             (|plan| plan.queue.consumer.isolation = Isolation::ReadUncommitted, "isolation.level"),
             (|plan| plan.topic_config = [("retention.ms".into(), "9".into())].into(), "retention"),
             (|plan| plan.nemesis.faults.clear(), ""),

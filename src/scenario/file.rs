@@ -125,7 +125,7 @@ pub(crate) struct LoadShape {
     pub(crate) consumers: u32,
     /// Partition assignment mode: assign, subscribe or mixed.
     pub(crate) consumer_mode: ConsumerMode,
-    /// Transactional workloads, which run during the first `load on`.
+    /// Transactional workloads, which need exactly one `load on`.
     pub(crate) workloads: Vec<String>,
 }
 

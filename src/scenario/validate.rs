@@ -64,6 +64,10 @@ pub(super) fn check(scenario: &Scenario, steps: &[Step]) -> Result<(), String> {
         return Err(no_such("transactional workload", name, TRANSACTIONAL));
     }
     let any_step = |matches: fn(&Action) -> bool| steps.iter().any(|step| matches(&step.action));
+    let loads = steps.iter().filter(|step| step.action == Action::Load(true)).count();
+    if !workloads.is_empty() && loads != 1 {
+        return Err("`load.workloads` needs exactly one `load on` step".into());
+    }
     if (!workloads.is_empty() || any_step(|it| matches!(it, Action::Transaction(..))))
         && any_step(|it| matches!(it, Action::Delete(_)))
     {
@@ -225,7 +229,7 @@ impl<'a> Known<'a> {
                 self.producers.insert(name, (transactional_id, true));
             }
             (_, Some((_, is_open @ true))) => {
-                *is_open = matches!(step, TransactionStep::Send { .. })
+                *is_open = matches!(step, TransactionStep::Send { .. });
             }
             _ => return Err(format!("{name} has no open transaction; add `begin {name}` first")),
         }

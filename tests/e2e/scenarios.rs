@@ -23,6 +23,7 @@ const PLAYED: &[(&str, &str, &[Need])] = &[
     ("highwater", "raised-min-isr", &[]),
     ("kafka", "moved-away-and-back", &[Need::Kafka]),
     ("kafka", "kip-966-last-replica-standing/elr-off", &[Need::Kafka, Need::Disks]),
+    ("kafka", "kafka-17754-delayed-end-txn/version-1", &[Need::Kafka]),
     ("kafka", "spoofed-fetch", &[Need::Kafka]),
     ("kafka", "crash-between-calls", &[Need::Kafka]),
     ("kafka", "failed-calls", &[Need::Kafka]),
@@ -64,7 +65,32 @@ pub(crate) fn trials() -> Vec<Trial> {
         &[Need::Namespaces],
         expectations_are_reported_as_checks,
     ));
+    trials.push(trial(
+        "scenarios::transactional_workloads_are_valid",
+        &[Need::Namespaces],
+        transactional_workloads_are_valid,
+    ));
     trials
+}
+
+/// Waits for an offset instead of a fixed time, so that a slow host completes as many transactions.
+fn transactional_workloads_are_valid() {
+    const SCENARIO: &str = r#"
+        title = "Transactional load"
+        about = ""
+        steps = "load on\nawait hw of t-output-0 on n1 reaches 600 within 120s"
+        cluster = { brokers = 1, controllers = 0 }
+        load = { rate = 20.0, workloads = ["txn", "eos"] }
+        topic.names = ["t", "t-output"]
+    "#;
+    let test_dir = TestDir::new();
+    let file = test_dir.path().join("load.toml");
+    fs::write(&file, SCENARIO).expect("a scenario");
+    play("highwater", &file.display().to_string(), test_dir.path());
+    let verdict = json(&test_dir.path().join("scenario-load"), "verdict.json");
+    for outcome in ["committed", "aborted"] {
+        assert!(verdict["ledger"]["transactions"][outcome].as_u64() > Some(0), "{verdict}");
+    }
 }
 
 fn expectations_are_reported_as_checks() {
