@@ -100,7 +100,8 @@ impl Model<'_> {
     }
 
     fn continue_txn(&mut self, slot: usize, mut producer: Producer, mut txn: OpenTxn) -> Producer {
-        if self.trouble() {
+        let crashes = self.trouble();
+        if crashes {
             self.abandon(&mut producer, txn);
         } else if txn.is_commit_requested {
             self.commit(txn.id);

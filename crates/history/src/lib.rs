@@ -58,7 +58,7 @@ pub use names::{NameId, Names};
 pub use on_disk::{DISK, DiskValue, LOG, LogValue, OnDisk, Stored, UNREAD, Unread, UnreadValue};
 pub use operations::{
     Batch, Change, History, KeyLog, NEVER, Note, OpId, Operation, Outcome, RecordId, Run, Sent,
-    Setup,
+    Setup, Transactions, TxnEnd,
 };
 pub use probe::{PROBE, Probe, ProbeValue, ReplicaState};
 pub use promise::{EXEMPT, ExemptValue, PROMISE, PromiseValue, TopicPromise};
@@ -74,6 +74,6 @@ pub use source::{SOURCE, SourceValue};
 pub use system::{Capability, LogMeaning, LogPattern, SYSTEM, SystemValue};
 pub use transactions::{
     Derived, ISOLATION, IsolationLevel, IsolationValue, LSO, LSO_WAIT, LsoValue, LsoWaitValue,
-    TXN_END, TXN_INIT, TXN_LOG, TXN_OFFSETS, TXN_WORKLOAD, Transactions, TxnBatch, TxnBatchKind,
-    TxnEnd, TxnEndValue, TxnInitValue, TxnLogValue, TxnOffsetsValue, TxnWorkloadValue,
+    TXN_END, TXN_INIT, TXN_LOG, TXN_OFFSETS, TXN_WORKLOAD, TxnBatch, TxnBatchKind, TxnEndValue,
+    TxnInitValue, TxnLogValue, TxnOffsetsValue, TxnWorkloadValue,
 };

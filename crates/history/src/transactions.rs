@@ -9,8 +9,6 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::commits::At;
-use crate::operations::{KeyLog, OpId};
 use crate::wait::Timing;
 
 /// Event name (`f`) recorded once, before the clients of a transactional workload start.
@@ -174,53 +172,4 @@ impl From<TxnBatch> for TxnBatchTuple {
 pub struct TxnLogValue {
     pub partition: String,
     pub batches: Vec<TxnBatch>,
-}
-
-/// A parsed `txn-end` event.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TxnEnd {
-    pub op: OpId,
-    /// Index of the event.
-    pub index: u32,
-    /// Nanoseconds since the start of the run.
-    pub time_ns: u64,
-    /// See [`TxnInitValue::producer`].
-    pub producer: u64,
-    /// False for an abort.
-    pub commit: bool,
-}
-
-/// The transactional events of a history.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Transactions {
-    pub workloads: Vec<TxnWorkloadValue>,
-    pub inits: Vec<At<TxnInitValue>>,
-    /// Each transaction's first commit request, or else its first abort request. Sorted by `op`.
-    pub ends: Vec<TxnEnd>,
-    /// Sorted by operation.
-    pub offsets: Vec<(OpId, At<TxnOffsetsValue>)>,
-    /// The polls of `read_uncommitted` consumers, indexed by partition name id. They are not in
-    /// [`History::logs`](crate::History::logs), where a poll implies that its records committed.
-    pub uncommitted_polls: Vec<KeyLog>,
-    pub lso_samples: Vec<At<LsoValue>>,
-    pub lso_waits: Vec<At<LsoWaitValue>>,
-    pub logs: Vec<At<TxnLogValue>>,
-}
-
-impl Transactions {
-    /// Returns true if the history's `txn` operations follow the rules of this module. Imported
-    /// ones do not.
-    pub fn is_recorded(&self) -> bool {
-        !self.inits.is_empty() || !self.workloads.is_empty()
-    }
-
-    /// Returns the request that ended the transaction `op`.
-    pub fn end(&self, op: OpId) -> Option<&TxnEnd> {
-        self.ends.binary_search_by_key(&op, |end| end.op).ok().map(|found| &self.ends[found])
-    }
-
-    /// Iterates over the `txn-log` events of a partition, in offset order.
-    pub fn logs_of<'a>(&'a self, partition: &'a str) -> impl Iterator<Item = &'a At<TxnLogValue>> {
-        self.logs.iter().filter(move |event| event.value.partition == partition)
-    }
 }

@@ -12,11 +12,10 @@ use crate::error::ReadError;
 use crate::event::{Kind, Pair, Process};
 use crate::names::NameId;
 use crate::operations::{
-    Change, History, KeyLog, NEVER, Note, OpId, Operation, Outcome, Sent, Setup,
+    Change, History, KeyLog, NEVER, Note, OpId, Operation, Outcome, Sent, Setup, TxnEnd,
 };
 use crate::transactions::{
-    ISOLATION, IsolationLevel, IsolationValue, TXN_END, TXN_OFFSETS, TxnEnd, TxnEndValue,
-    TxnOffsetsValue,
+    ISOLATION, IsolationLevel, IsolationValue, TXN_END, TXN_OFFSETS, TxnEndValue, TxnOffsetsValue,
 };
 
 type Checked = Result<(), LineError>;

@@ -4,7 +4,8 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::commits::At;
 use crate::names::NameId;
-use crate::transactions::{TxnEnd, TxnOffsetsValue};
+use crate::operations::TxnEnd;
+use crate::transactions::TxnOffsetsValue;
 
 /// Process numbers below this index a vector. Larger ones use a hash map.
 const SMALL: u64 = 1 << 20;
