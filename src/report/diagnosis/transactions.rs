@@ -53,16 +53,16 @@ fn cited_transactions(history: &History, events: &[u64]) -> BTreeSet<OpId> {
 /// Explains a loss of records that are still in the log.
 pub(super) fn hidden_records(case: &Case) -> Option<Conclusion> {
     let Case { history, loss, faults, .. } = case;
-    let (first, last) = loss.offsets.filter(|_| loss.reused_by.is_none())?;
+    let (low, high) = loss.offsets.filter(|_| loss.reused_by.is_none())?;
     let is_lost =
-        |write: &Write| write.partition == loss.partition && (first..=last).contains(&write.offset);
+        |write: &Write| write.partition == loss.partition && (low..=high).contains(&write.offset);
     cited_transactions(history, &loss.events).into_iter().find_map(|op| {
         let writes = writes(history, op);
-        let lost = writes.iter().find(|write| is_lost(write))?;
+        let hidden = writes.iter().find(|write| is_lost(write))?;
         wrong_marker(history, faults, &writes).or_else(|| {
             let text = "The record is committed, but read_committed consumers skipped it.";
-            lost.logged.is_committed()?.then(|| {
-                lost.conclude("transaction.committed-records-skipped", Basis::Observed, text)
+            hidden.logged.is_committed()?.then(|| {
+                hidden.conclude("transaction.committed-records-skipped", Basis::Observed, text)
             })
         })
     })
