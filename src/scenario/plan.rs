@@ -11,6 +11,7 @@ use crate::plan::client::ClientChoice;
 use crate::plan::config_validation::{check_system_settings, check_topic_settings};
 use crate::plan::{Plan, ScenarioPlan};
 use crate::process::exit::Failure;
+use crate::systems::SystemKind;
 
 /// Default replica probe interval. Kept low because scenarios are short.
 pub(crate) const PROBE_INTERVAL: Duration = Duration::from_millis(500);
@@ -18,6 +19,15 @@ pub(crate) const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 const TIME_LIMIT: Duration = Duration::from_secs(600);
 
 impl Scenario {
+    /// Returns the declared expectation for `system`, unless it or `client` lacks something that
+    /// the scenario uses.
+    pub(crate) fn expectation(&self, system: SystemKind, client: &ClientChoice) -> Expectation {
+        let lacks_client = self.needs_java_client && !matches!(client, ClientChoice::Java(_));
+        unsupported(self, system)
+            .or_else(|| lacks_client.then(|| "it needs --client java".to_owned()))
+            .map_or_else(|| self.expected(system), Expectation::Unsupported)
+    }
+
     /// Builds the plan for running this scenario. `base` supplies what a scenario file does not
     /// specify, such as the system, backend and seed. Its node configs override the scenario's.
     ///
@@ -27,10 +37,7 @@ impl Scenario {
         let mut plan = base;
         let system = plan.cluster.system;
         let mut configs = self.node_configs(system);
-        let lacks_client = self.needs_java_client && !matches!(plan.client, ClientChoice::Java(_));
-        let expected = unsupported(self, system)
-            .or_else(|| lacks_client.then(|| "it needs --client java".to_owned()))
-            .map_or_else(|| self.expected(system), Expectation::Unsupported);
+        let expected = self.expectation(system, &plan.client);
         plan.queue = self.workload();
         plan.queue.validate().map_err(|error| Failure::bad_data(error.to_string()))?;
         plan.client.check_configs(&plan.queue).map_err(Failure::bad_data)?;

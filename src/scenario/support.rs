@@ -5,6 +5,7 @@ use history::{Capability, Effect};
 use super::condition_syntax::Condition;
 use super::file::Scenario;
 use super::step::{Action, Step, parse_steps};
+use super::validate::names_node_by_id;
 use crate::systems::SystemKind;
 
 /// Returns the reason why `system` cannot run `scenario` on any host.
@@ -26,7 +27,11 @@ pub(super) fn unsupported(scenario: &Scenario, system: SystemKind) -> Option<Str
     if let Some(name) = configs.keys().find(|name| !definition.receives_config(name)) {
         return Some(format!("it needs the broker config {name}"));
     }
+    let first_id = scenario.cluster.first_id;
     parse_steps(&scenario.steps).ok()?.iter().find_map(|step| {
+        if first_id != definition.topology().first_id && names_node_by_id(step) {
+            return Some(format!("`{step}` needs node IDs that start at {first_id}"));
+        }
         let lacking = capability(step).filter(|needed| !system.supports(*needed));
         let lacking = lacking.map(|needed| format!("the capability {needed}"));
         let lacking = lacking

@@ -325,6 +325,10 @@ impl<'a> References<'a> {
     }
 }
 
+pub(super) fn names_node_by_id(step: &Step) -> bool {
+    references(&step.action).who.into_iter().flatten().any(|who| matches!(who, Selector::Node(_)))
+}
+
 fn references(action: &Action) -> References<'_> {
     match action {
         Action::Read(key)

@@ -115,3 +115,20 @@ fn client_flag_also_applies_to_scenarios() {
         assert_eq!(scenario.words.last().unwrap(), "--client=exec:x");
     }
 }
+
+#[test]
+fn scenario_that_the_system_cannot_run_is_unsupported() {
+    for (manifest, scenario, expected) in [
+        ("max-brokers = 1", "calm", "it needs 3 brokers"),
+        ("first-id = 0", "simultaneous-expiries", "needs node IDs that start at 1"),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let manifest = format!(
+            "program = 'sh'\nargs = ['{{{{properties}}}}']\ncapabilities = ['replica-probes']\n{manifest}"
+        );
+        std::fs::write(dir.path().join("system.toml"), manifest).unwrap();
+        let suite = format!("systems = ['{}']\nscenarios = ['{scenario}']", dir.path().display());
+        let info = cells(&suite, &[]).unwrap().pop().unwrap().info;
+        assert!(info.optional && info.unsupported.as_ref().unwrap().contains(expected), "{info:?}");
+    }
+}
