@@ -8,10 +8,11 @@ use tracing::warn;
 
 use super::known::KnownIssues;
 use super::record::{Assessment, Finding, Release, Signature, findings_of};
+use crate::plan::ScenarioPlan;
 use crate::process::exit::Failure;
 use crate::report::diagnosis::violations;
 use crate::run::store::RunDir;
-use crate::scenario::{self, Expectation};
+use crate::scenario::{self, Expectation::Anomalies};
 
 /// The combined result of a job's runs. A scenario with variants has several.
 #[derive(Debug, Default)]
@@ -19,6 +20,8 @@ pub(super) struct Assessed {
     pub(super) assessment: Assessment,
     /// True if a scenario lacked an expected anomaly, which no known issue excuses.
     pub(super) missed_expectation: bool,
+    /// True if the scenario of a known issue was valid.
+    pub(super) not_reproduced: bool,
     /// True if a run ended without a verdict.
     pub(super) lacks_verdict: bool,
 }
@@ -41,15 +44,32 @@ pub(super) fn assess(runs: &[RunDir], known: Option<&KnownIssues>) -> Result<Ass
             }
             _ => findings_of(&verdict),
         };
-        let expected = plan.as_ref().and_then(|plan| Some(&plan.scenario.as_ref()?.expected));
-        let expected = expected.filter(|it| matches!(it, Expectation::Anomalies(_)));
-        match expected.map(|expected| scenario::compare(expected, &verdict)) {
-            // The anomalies are the scenario's purpose, but they show that an issue reproduces.
-            Some(scenario::Outcome::AsExpected) => {
-                let is_known = |finding: &Finding| known.is_some_and(|it| it.matches(finding));
-                result.assessment.known.extend(findings().into_iter().filter(is_known));
+        let scenario = plan.as_ref().and_then(|plan| Some((plan, plan.scenario.as_ref()?)));
+        let Some((plan, ScenarioPlan { name, expected: expected @ Anomalies(required), .. })) =
+            scenario
+        else {
+            result.assessment.add(&verdict, findings());
+            continue;
+        };
+        let shows_known_issue =
+            || known.is_some_and(|it| it.has_scenario(name, &Release::of(&plan.cluster)));
+        match scenario::compare(expected, &verdict) {
+            scenario::Outcome::AsExpected => {
+                let (accepted, mut others): (Vec<_>, Vec<_>) =
+                    findings().into_iter().partition(|it| known.is_some_and(|all| all.matches(it)));
+                result.assessment.known.extend(accepted);
+                others.retain(|finding| !is_explained_by(required, finding));
+                let classes = others.iter().map(|finding| (finding.class, Validity::False));
+                result.assessment.classes.extend(classes);
+                result.assessment.findings.extend(others);
             }
-            Some(scenario::Outcome::Otherwise(_)) => {
+            scenario::Outcome::Otherwise(_)
+                if verdict.valid == Validity::True && shows_known_issue() =>
+            {
+                result.not_reproduced = true;
+                result.assessment.add(&verdict, Vec::new());
+            }
+            scenario::Outcome::Otherwise(_) => {
                 result.missed_expectation = true;
                 result.assessment.add(&verdict, findings_of(&verdict));
             }
@@ -57,6 +77,13 @@ pub(super) fn assess(runs: &[RunDir], known: Option<&KnownIssues>) -> Result<Ass
         }
     }
     Ok(result)
+}
+
+/// Returns true if `finding` can be a consequence of the anomalies that a scenario provokes. A loss
+/// appears under many names, but a stuck replica or a wrong response never excuses one.
+fn is_explained_by(required: &[String], finding: &Finding) -> bool {
+    finding.class != Class::Safety
+        || required.iter().any(|name| *name == finding.anomaly || Class::of(name) == Class::Safety)
 }
 
 fn signed_findings(run: &RunDir, verdict: &Verdict, release: &Release) -> Vec<Finding> {
@@ -95,20 +122,52 @@ mod tests {
     use checkers::Anomaly;
 
     use super::*;
-    use crate::plan::{Plan, ScenarioPlan};
+    use crate::campaign::known::tests::{ENTRY, known};
+    use crate::plan::Plan;
     use crate::run::store::TestFile;
+    use crate::scenario::Expectation;
 
-    /// Assesses a scenario that lost a write, and whose history is missing.
-    fn assess_loss(expected: Expectation) -> Assessed {
+    /// Assesses a run of the scenario `s` whose history is missing.
+    fn assess_run(expected: Expectation, found: &[&str], known: &KnownIssues) -> Assessed {
         let dir = tempfile::tempdir().unwrap();
         let run = RunDir::open(dir.path().to_owned());
-        let scenario = Some(ScenarioPlan { name: String::new(), steps: String::new(), expected });
+        let scenario = Some(ScenarioPlan { name: "s".into(), steps: String::new(), expected });
         let plan = Plan { scenario, ..Plan::default() };
         run.write_test(&TestFile::begin(plan, BTreeMap::new())).unwrap();
-        let valid = Validity::False;
-        let anomalies = [("lost-write".to_owned(), Anomaly { valid, ..Anomaly::default() })].into();
+        let valid = if found.is_empty() { Validity::True } else { Validity::False };
+        let anomaly = |name: &&str| ((*name).to_owned(), Anomaly { valid, ..Anomaly::default() });
+        let anomalies = found.iter().map(anomaly).collect();
         run.write_verdict(&Verdict { valid, anomalies, ..Verdict::default() }).unwrap();
-        assess(&[run], Some(&KnownIssues::default())).unwrap()
+        assess(&[run], Some(known)).unwrap()
+    }
+
+    fn assess_loss(expected: Expectation) -> Assessed {
+        assess_run(expected, &["lost-write"], &KnownIssues::default())
+    }
+
+    #[test]
+    fn expected_liveness_anomaly_does_not_hide_a_loss() {
+        let findings = |expected: &str| {
+            let found = ["lost-write", "realtime-order", "stuck-hw", "stuck-replica"];
+            let expected = Anomalies(vec![expected.into()]);
+            assess_run(expected, &found, &KnownIssues::default()).assessment.anomalies()
+        };
+        assert_eq!(findings("stuck-replica"), ["lost-write", "realtime-order"]);
+        assert!(findings("lost-write").is_empty());
+    }
+
+    #[test]
+    fn only_the_scenario_of_a_known_issue_may_be_valid_instead() {
+        for (system, scenario, found, excused) in [
+            ("highwater", "s", [].as_slice(), true),
+            ("highwater", "s", &["duplicate"], false),
+            ("highwater", "other", &[], false),
+            ("kafka", "s", &[], false),
+        ] {
+            let issue = format!("{}scenario = '{scenario}'", ENTRY.replace("kafka", system));
+            let result = assess_run(Anomalies(vec!["lost-write".into()]), found, &known(&issue));
+            assert_eq!((result.not_reproduced, result.missed_expectation), (excused, !excused));
+        }
     }
 
     #[test]

@@ -95,12 +95,19 @@ pub(super) async fn execute(
         took,
     };
     let mut record = with_status(record, status);
-    if let Some(known) = known.filter(|_| record.has_findings() && !assessed.missed_expectation) {
+    let may_be_known = record.has_findings() || assessed.not_reproduced;
+    if let Some(known) = known.filter(|_| may_be_known && !assessed.missed_expectation) {
         if assessed.lacks_verdict {
             let reason = "a variant of the scenario ended without a verdict".to_owned();
             record.assessment.reasons.insert("no-verdict".to_owned(), reason);
         }
-        record.accept_known(|finding| known.matches(finding));
+        if record.has_findings() {
+            record.accept_known(|finding| known.matches(finding));
+        } else if record.assessment.reasons.is_empty() {
+            record.outcome = Outcome::Passed;
+        } else {
+            record.outcome = Outcome::Unknown;
+        }
     }
     Ok(record)
 }

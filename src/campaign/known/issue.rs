@@ -18,6 +18,9 @@ pub(crate) struct Issue {
     /// Restricts the issue to one anomaly. A check can report several.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) anomaly: Option<String>,
+    /// The scenario that demonstrates the issue.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) scenario: Option<String>,
     pub(crate) link: String,
     /// The last UTC day on which the issue matches, as `YYYY-MM-DD`.
     #[serde(default, deserialize_with = "date", skip_serializing_if = "Option::is_none")]
@@ -53,6 +56,13 @@ impl KnownIssues {
 
     pub(crate) fn matches(&self, finding: &Finding) -> bool {
         self.issues.iter().any(|issue| issue.describes(finding) && !self.has_expired(issue))
+    }
+
+    /// Returns true if `scenario` demonstrates an issue in any version of the system. Other
+    /// versions are expected not to reproduce it.
+    pub(crate) fn has_scenario(&self, scenario: &str, release: &Release) -> bool {
+        let mut issues = self.issues.iter().filter(|issue| issue.system == release.system);
+        issues.any(|issue| issue.scenario.as_deref() == Some(scenario))
     }
 
     pub(super) fn has_expired(&self, issue: &Issue) -> bool {

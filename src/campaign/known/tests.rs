@@ -144,6 +144,10 @@ fn built_in_issues_cover_the_documented_defects() {
     for anchor in anchors {
         assert!(issues.iter().any(|issue| issue.link.ends_with(anchor)), "{anchor}");
     }
+    for scenario in issues.iter().filter_map(|issue| issue.scenario.as_ref()) {
+        let source = crate::scenario::source_of(scenario).unwrap();
+        assert!(source.contains("kafka.anomalies"), "{scenario}");
+    }
     let causes = include_str!("../../../docs/explain.md");
     for Issue { signature, .. } in issues.iter().filter(|issue| issue.anomaly.is_none()) {
         assert!(causes.contains(&format!("`{signature}` *")), "{signature}");
