@@ -43,6 +43,9 @@ pub(super) fn test_with_shuffles(
             tests.push(Test { experiment, metric, pooled, observed, reached: 0 });
         }
     }
+    if tests.is_empty() {
+        return shifts;
+    }
     tests.sort_by(|one, other| one.observed.abs().total_cmp(&other.observed.abs()));
     for _ in 0..shuffles {
         for split in &mut splits {

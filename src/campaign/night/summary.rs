@@ -129,7 +129,8 @@ pub(crate) fn summary<'a>(
     let tested = cells.iter().filter(|cell| verdict(cell, tonight).is_some());
     let tested: Vec<_> = tested.map(|cell| &cell.release).collect();
     let earlier: Vec<_> = nights.iter().map(|night| assessments(night)).collect();
-    let is_complete = has_all_shards && untested.iter().all(|it| it.cell.optional);
+    let is_complete =
+        has_all_shards && !frame.interrupted && untested.iter().all(|it| it.cell.optional);
     Summary {
         outcome: outcome(tonight, is_complete),
         new_findings: new_findings(cells, tonight, &frame.dir),
@@ -156,8 +157,8 @@ pub(crate) fn summary<'a>(
     }
 }
 
-/// Returns the worst outcome of any run. A night that lacks a shard or the verdict of a required
-/// cell is unknown at best.
+/// Returns the worst outcome of any run. A night that was interrupted, or that lacks a shard or
+/// the verdict of a required cell, is unknown at best.
 fn outcome(tonight: &[Entry], is_complete: bool) -> Outcome {
     match tonight.iter().min_by_key(|entry| entry.precedence()).map(|entry| entry.outcome) {
         Some(Outcome::Passed | Outcome::Known) if !is_complete => Outcome::Unknown,
