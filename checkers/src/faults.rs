@@ -39,7 +39,7 @@ pub(crate) fn clocks_jumped(history: &History) -> bool {
     installed.any(|note| note.has_effect(Effect::ClockSkew))
 }
 
-/// Returns the ranges of event indices in which a fault held back client requests. A broker may
+/// Returns the ranges of event indices in which a fault held back offset commits. A broker may
 /// receive such a request at any later time, even after it has acknowledged a retry.
 pub(crate) fn reordered_requests(history: &History) -> Vec<Range<u64>> {
     let mut windows = BTreeMap::new();
@@ -48,8 +48,10 @@ pub(crate) fn reordered_requests(history: &History) -> Vec<Range<u64>> {
         if note.value["reorders_requests"] == true {
             windows.entry(id).or_insert(note.index..u64::MAX);
         }
-        if note.value["outcome"] == "healed" {
-            windows.entry(id).and_modify(|window| window.end = note.index);
+        match note.value["outcome"].as_str() {
+            Some("healed") => drop(windows.entry(id).and_modify(|window| window.end = note.index)),
+            Some("skipped") => drop(windows.remove(&id)),
+            _ => {}
         }
     }
     windows.into_values().collect()
@@ -209,5 +211,15 @@ mod tests {
         assert_eq!(target(request, shape.clone()).as_deref(), Some("halves: n1, n2"));
         assert_eq!(target(none(), shape).as_deref(), Some("halves"));
         assert_eq!(target(none(), json!({"nodes": []})), None);
+    }
+
+    #[test]
+    fn skipped_fault_reorders_no_requests() {
+        let request = json!({"id": 1, "phase": "asked", "reorders_requests": true});
+        let windows = |outcome| {
+            reordered_requests(&history(&[("hold", request.clone()), ("hold", done(1, outcome))]))
+        };
+        assert_eq!(windows("installed"), [Range { start: 0, end: u64::MAX }]);
+        assert_eq!(windows("skipped"), []);
     }
 }

@@ -154,7 +154,7 @@ impl Fault for InterceptClients {
     fn victims(&self) -> Value {
         json!({
             "messages": self.rule.to_string(),
-            "reorders_requests": self.rule.reorders_requests(),
+            "reorders_requests": self.rule.reorders_commits(),
         })
     }
 

@@ -147,9 +147,11 @@ pub struct ClientRule {
 }
 
 impl ClientRule {
-    /// Returns true if a broker may receive a request after its retry and after later requests.
-    pub fn reorders_requests(&self) -> bool {
+    /// Returns true if a broker may receive an `OffsetCommit` after its retry and after later ones.
+    /// Clients send Produce and Fetch on other connections than their group's requests.
+    pub fn reorders_commits(&self) -> bool {
         self.side == Side::Requests
+            && ![ClientApi::PRODUCE, ClientApi::FETCH].contains(&self.api)
             && !matches!(self.action, ClientAction::Drop | ClientAction::Reject(_))
     }
 

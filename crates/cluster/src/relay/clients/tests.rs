@@ -193,3 +193,14 @@ fn acks_is_found_after_any_transactional_id() {
         }
     }
 }
+
+#[test]
+fn holding_produce_or_fetch_reorders_no_commits() {
+    for (api, expected) in
+        [("Produce", false), ("Fetch", false), ("OffsetCommit", true), ("any", true)]
+    {
+        let (action, side, api) = (ClientAction::Hold, Side::Requests, api.parse().unwrap());
+        let rule = ClientRule { action, side, api, brokers: [].into(), skip: 0, limit: None };
+        assert_eq!(rule.reorders_commits(), expected, "{api}");
+    }
+}
