@@ -1,7 +1,7 @@
 //! Derives the intervals in which faults were active from nemesis events.
 //!
 //! A fault has four events with the same `id`: the request and the completion of its injection and
-//! of its heal. Only confirmed injections count. Nemesis events in other tools' formats yield no
+//! of its heal. Nemesis events in other tools' formats yield no
 //! faults.
 
 use std::collections::BTreeMap;
@@ -10,7 +10,7 @@ use std::ops::Range;
 use history::{Effect, History, Note};
 use serde_json::Value as Json;
 
-/// A fault whose injection was confirmed.
+/// An injected fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Fault {
     pub(crate) id: u64,
@@ -18,7 +18,7 @@ pub(crate) struct Fault {
     pub(crate) name: String,
     /// Description of the affected nodes or links.
     pub(crate) target: Option<String>,
-    /// Index and time of the event that confirmed the injection.
+    /// Index and time of the event that reported the injection.
     pub(crate) installed: (u64, u64),
     /// Index and time of the event that reported the result of the heal.
     pub(crate) ended: Option<(u64, u64)>,
@@ -58,16 +58,22 @@ pub(crate) fn reordered_requests(history: &History) -> Vec<Range<u64>> {
 }
 
 /// Returns a fault that was active at event `index`, whatever its target. Any node that is down may
-/// hold the only copy of the latest records, or be needed for the controller quorum.
+/// hold the only copy of the latest records, or be needed for the controller quorum. An
+/// injection that could not be confirmed may still have taken effect.
 pub(crate) fn not_healed_by(history: &History, index: u64) -> Option<Fault> {
     let healed = |fault: &Fault| fault.healed && fault.ended.is_some_and(|(end, _)| end < index);
-    faults(history)
+    injections(history, &["installed", "indeterminate"])
         .into_iter()
         .find(|fault| fault.installed.0 < index && !healed(fault) && !fault.is_admin_only)
 }
 
 /// Returns the confirmed faults in injection order.
 pub(crate) fn faults(history: &History) -> Vec<Fault> {
+    injections(history, &["installed"])
+}
+
+/// Returns the faults whose injection had one of `outcomes`.
+fn injections(history: &History, outcomes: &[&str]) -> Vec<Fault> {
     let mut faults: Vec<Fault> = Vec::new();
     let mut by_id: BTreeMap<u64, usize> = BTreeMap::new();
     let mut request: BTreeMap<u64, &Note> = BTreeMap::new();
@@ -82,7 +88,7 @@ pub(crate) fn faults(history: &History) -> Vec<Fault> {
         }
         let here = (note.index, note.time_ns);
         match text("outcome") {
-            Some("installed") => {
+            Some(outcome) if outcomes.contains(&outcome) => {
                 by_id.insert(id, faults.len());
                 faults.push(Fault {
                     id,
@@ -221,5 +227,12 @@ mod tests {
         };
         assert_eq!(windows("installed"), [Range { start: 0, end: u64::MAX }]);
         assert_eq!(windows("skipped"), []);
+    }
+
+    #[test]
+    fn unconfirmed_fault_is_active_until_heal_succeeds() {
+        let history = history(&[("cut", done(1, "indeterminate")), ("join", done(1, "healed"))]);
+        assert!(not_healed_by(&history, 1).is_some() && not_healed_by(&history, 2).is_none());
+        assert_eq!(faults(&history), []);
     }
 }
