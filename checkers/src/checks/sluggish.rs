@@ -54,7 +54,7 @@ fn fault_free(history: &History) -> Vec<(u64, u64)> {
         times.fold((time_ns, time_ns), |(min, max), ns| (min.min(ns), max.max(ns)));
     let mut fault_free = Vec::new();
     let mut since_ns = first_ns + WARM_UP_NS;
-    let mut open = BTreeSet::new();
+    let (mut open, mut hooks) = (BTreeSet::new(), BTreeSet::new());
     for note in history.nemesis.iter().filter(|note| note.function != "step") {
         let id = note.value["id"].as_u64();
         if open.is_empty() && since_ns < note.time_ns {
@@ -69,12 +69,28 @@ fn fault_free(history: &History) -> Vec<(u64, u64)> {
                 open.insert(id)
             };
         }
-        since_ns = note.time_ns + SETTLE_NS;
+        if note.value["hook"] == true {
+            hooks.insert(id);
+        }
+        // A hook that starts a broker returns before the broker serves requests.
+        let is_hook_heal = note.value["outcome"] == "healed" && hooks.contains(&id);
+        let end_ns = if is_hook_heal { writable_at(history, note.time_ns) } else { note.time_ns };
+        since_ns = since_ns.max(end_ns.saturating_add(SETTLE_NS));
     }
     if open.is_empty() && since_ns < last_ns {
         fault_free.push((since_ns, last_ns));
     }
     fault_free
+}
+
+/// Returns the time by which the partitions had each acknowledged a send invoked after `since_ns`.
+fn writable_at(history: &History, since_ns: u64) -> u64 {
+    let first_acknowledgements = history.logs.iter().filter_map(|log| {
+        let earlier = log.sends.partition_point(|sent| history.op(sent.op).completed_ns < since_ns);
+        let mut later = log.sends[earlier..].iter().map(|sent| history.op(sent.op));
+        later.find(|op| op.outcome == Outcome::Ok && op.invoked_ns >= since_ns)
+    });
+    first_acknowledgements.map(|op| op.completed_ns).max().unwrap_or(since_ns)
 }
 
 /// Removes the intervals of CPU contention or starvation, and the time to drain their backlog.
@@ -432,5 +448,19 @@ mod tests {
         // The median must also reach 500 ms.
         assert_eq!(validity(10, 499), Validity::True);
         assert_eq!(validity(10, 500), Validity::False);
+    }
+
+    #[test]
+    fn fault_of_a_hook_lasts_until_a_new_send_is_acknowledged() {
+        for (is_hook, expected) in [(false, 23 * S), (true, 33 * S)] {
+            let mut lines = Vec::new();
+            send(&mut lines, 0, 0);
+            lines.push(fault(10 * S, 1, "installed"));
+            lines[2].4["hook"] = is_hook.into();
+            lines.push(fault(20 * S, 1, "healed"));
+            send(&mut lines, 21 * S, 30 * S);
+            send(&mut lines, 60 * S, 61 * S);
+            assert_eq!(fault_free(&history(&lines)), [(S, 10 * S), (expected, 61 * S)]);
+        }
     }
 }
