@@ -1,9 +1,11 @@
 //! Reads hooks files, and reports faults that a run left active.
 
 use std::fs;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use nemesis::hooks::{HookFile, Hooks, Journal};
+use nemesis::hooks::{HookFile, Hooks, Journal, JournalError};
+use tracing::{info, warn};
 
 use crate::plan::toml_error::describe;
 use crate::process::exit::Failure;
@@ -43,6 +45,17 @@ impl HookSource {
         Ok(self.resume(journal))
     }
 
+    /// Heals the faults that `run` left active because it ended with an error.
+    pub(super) async fn heal_after_error(&self, run: &RunDir) {
+        let Ok(journal) = Journal::open(run.path()) else { return };
+        let hooks = self.resume(journal);
+        let healing = hooks.heal_all(|fault, result| match result {
+            Ok(()) => info!("healed {fault}"),
+            Err(error) => warn!("cannot heal {fault}: {error}"),
+        });
+        healing.await;
+    }
+
     pub(crate) fn resume(&self, journal: Journal) -> Hooks {
         Hooks::new(self.file.clone(), &self.path, journal).show_output(self.shows_output)
     }
@@ -60,10 +73,14 @@ fn without_value(message: &str) -> String {
     }
 }
 
-/// Fails if `run` has ended and its journal has faults that were not healed.
+/// Fails if `run` has ended and its journal is unreadable or has faults that were not healed.
 pub(crate) fn require_healed(run: &RunDir) -> Result<(), Failure> {
-    let unhealed = Journal::open(run.path()).map(|journal| journal.unhealed());
-    let faults: Vec<String> = unhealed.iter().flatten().map(ToString::to_string).collect();
+    let faults: Vec<String> = match Journal::open(run.path()) {
+        Ok(journal) => journal.unhealed().iter().map(ToString::to_string).collect(),
+        Err(JournalError::Locked) => Vec::new(),
+        Err(JournalError::Io(error)) if error.kind() == ErrorKind::NotFound => Vec::new(),
+        Err(error) => vec![format!("cannot read {}: {error}", Journal::FILE_NAME)],
+    };
     if faults.is_empty() {
         return Ok(());
     }
@@ -96,5 +113,28 @@ mod tests {
             let message = HookSource::read(file.path(), false).err().unwrap().message;
             assert!(message.contains(expected) && !message.contains("s3cret"), "{message}");
         }
+    }
+
+    #[test]
+    fn unreadable_journal_does_not_count_as_healed() {
+        let dir = tempfile::tempdir().unwrap();
+        let run = RunDir::open(dir.path().to_owned());
+        assert!(require_healed(&run).is_ok());
+        fs::write(dir.path().join(Journal::FILE_NAME), "damaged\n").unwrap();
+        assert!(require_healed(&run).unwrap_err().message.contains("line 1 is invalid"));
+    }
+
+    #[tokio::test]
+    async fn faults_are_healed_after_an_error() {
+        let dir = tempfile::tempdir().unwrap();
+        let (run, path) = (RunDir::open(dir.path().to_owned()), dir.path().join("hooks.toml"));
+        let hooks = "[faults.pause]\ninject.command = ['true']\nverify.command = ['false']\n\
+                     heal.command = ['touch', 'healed-${id}']";
+        fs::write(&path, hooks).unwrap();
+        let injection = r#"{"id":1,"fault":"pause","node":{"name":"n2","endpoint":null}}"#;
+        let journal = format!("{{\"entry\":\"inject\",\"number\":0,\"injection\":{injection}}}\n");
+        fs::write(dir.path().join(Journal::FILE_NAME), journal).unwrap();
+        HookSource::read(&path, false).unwrap().heal_after_error(&run).await;
+        assert!(dir.path().join("healed-2").exists() && require_healed(&run).is_ok());
     }
 }

@@ -114,6 +114,14 @@ pub(crate) async fn run_test(
     }
     run_dir.remove_program();
     let closed = run.recorder.close();
+    if let (Some(hooks), Some(result)) = (&run.hooks, &outcome)
+        && (result.is_err() || closed.is_err())
+    {
+        tokio::select! {
+            () = interrupts.aborted() => {}
+            () = hooks.heal_after_error(run_dir) => {}
+        }
+    }
     match outcome {
         None => return Ok(Ended::Aborted),
         Some(result) => result?,

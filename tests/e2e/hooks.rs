@@ -48,7 +48,7 @@ pub(crate) fn fault_is_healed_after_driver_is_killed() {
     assert!(!is_paused());
     heal(0, "no faults are active");
 
-    let (code, stderr) = test("500ms pause leader as p; 1s heal p", "2s").wait();
+    let (code, stderr) = test("500ms pause n1 as p; 1s heal p", "2s").wait();
     assert!(code == Some(0) && !stderr.contains("s3cret"), "{stderr}");
     assert_eq!(json(dir.path(), "verdict.json")["stats"]["fault_windows"][0]["healed"], true);
     for entry in fs::read_dir(dir.path().join("latest")).unwrap().flatten() {

@@ -61,6 +61,11 @@ fn heal_run(run: &RunDir, args: &HealArgs) -> Result<usize, Failure> {
         unhealed.iter().try_for_each(|fault| print(&format!("  would heal {fault}")))?;
         return Ok(unhealed.len());
     }
+    if args.hooks.is_none() && may_be_bundled(path, run) {
+        return Err(Failure::usage(
+            "the hooks file may have come with the run; review it and name it with --hooks",
+        ));
+    }
     let hooks = HookSource::read(path, args.show_hook_output)?.resume(journal);
     super::runtime()?.block_on(hooks.heal_all(|fault, result| match result {
         Ok(()) => report(format!("  healed {fault}")),
@@ -72,4 +77,28 @@ fn heal_run(run: &RunDir, args: &HealArgs) -> Result<usize, Failure> {
     Err(Failure::unavailable(
         "FAULTS MAY STILL BE ACTIVE; fix the cause and repeat (--show-hook-output shows details)",
     ))
+}
+
+/// Returns true if a run that someone else sent could have supplied the hooks file that it names.
+fn may_be_bundled(hooks: &Path, run: &RunDir) -> bool {
+    let run = run.path().canonicalize().unwrap_or_default();
+    // The driver records a canonical path.
+    hooks.canonicalize().is_ok_and(|real| real != hooks || real.starts_with(run))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hooks_file_inside_the_run_or_behind_an_indirect_path_is_not_trusted() {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = dir.path().canonicalize().unwrap();
+        std::fs::create_dir(dir.join("run")).unwrap();
+        let run = RunDir::open(dir.join("run"));
+        for (path, expected) in [("a.toml", false), ("run/a.toml", true), ("run/../a.toml", true)] {
+            std::fs::write(dir.join(path), "").unwrap();
+            assert_eq!(may_be_bundled(&dir.join(path), &run), expected, "{path}");
+        }
+    }
 }
