@@ -1,6 +1,8 @@
 //! The rows that summarize a verdict in the terminal report and on the HTML page.
 
-use checkers::{CheckStatus, TransactionLedger, Validity, Verdict};
+use std::collections::BTreeSet;
+
+use checkers::{ANOMALIES, CheckStatus, TransactionLedger, Validity, Verdict};
 
 /// Returns a label and a text for the ledger, for each anomaly class, and for the checks.
 pub(crate) fn summary_rows(verdict: &Verdict) -> Vec<(&'static str, String)> {
@@ -52,7 +54,8 @@ pub(crate) fn summary_rows(verdict: &Verdict) -> Vec<(&'static str, String)> {
     let is_skipped = |name: &&str| {
         verdict.checks.get(*name).is_some_and(|check| check.status == CheckStatus::Skipped)
     };
-    let skipped: Vec<_> = verdict.checkers.keys().map(String::as_str).filter(is_skipped).collect();
+    let names = verdict.checkers.keys().map(String::as_str).chain(ANOMALIES.iter().copied());
+    let skipped = Vec::from_iter(names.filter(is_skipped).collect::<BTreeSet<_>>());
     if !skipped.is_empty() {
         rows.push(("not checked", skipped.join(", ")));
     }

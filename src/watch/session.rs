@@ -88,10 +88,10 @@ impl Session<'_> {
         let note = |name, value: Value| monitor.record(Draft::note(Process::Observer, name, value));
         // The replica checkers must know of every replaced disk and reassignment, but the history
         // does not show what the operator does. The probes still serve to explain a loss.
-        note(
-            SYSTEM,
-            json!(SystemValue { capabilities: Vec::new(), ..cluster.system().describe() }),
-        );
+        let mut system = SystemValue { capabilities: Vec::new(), ..cluster.system().describe() };
+        let reason = "a watch does not check offset commits";
+        system.unobserved.insert("offset-commit".to_owned(), reason.to_owned());
+        note(SYSTEM, json!(system));
         let config = run_config(plan);
         note(RUN_CONFIG, json!(config));
         if let Some(promise) = promise(plan, cluster) {

@@ -207,6 +207,9 @@ impl Suite<'_> {
             }
             all.append(report(checker.name, findings));
         }
+        for (id, reason) in history.system.iter().flat_map(|system| &system.unobserved) {
+            all.skipped(id, Class::of(id), reason.clone());
+        }
         for checker in custom {
             let id = format!("custom.{}", checker.name());
             all.append(report(

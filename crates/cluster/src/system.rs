@@ -54,6 +54,11 @@ pub trait System: Send + Sync {
         &[]
     }
 
+    /// Returns the checkers or anomalies for which the rig gets no evidence, with the reasons.
+    fn unobserved(&self) -> BTreeMap<String, String> {
+        BTreeMap::new()
+    }
+
     /// Returns the messages to look for in the nodes' logs. If several match a line, only the first
     /// is used.
     fn log_patterns(&self) -> Vec<LogPattern> {
@@ -78,6 +83,7 @@ pub trait System: Send + Sync {
             version: self.version().to_owned(),
             capabilities: self.capabilities().to_vec(),
             log_patterns: self.log_patterns(),
+            unobserved: self.unobserved(),
         }
     }
 }

@@ -1,5 +1,6 @@
 //! The `system` event, which identifies the system under test and lists its capabilities.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -71,4 +72,7 @@ pub struct SystemValue {
     /// The messages for which the nodes' logs are scanned.
     #[serde(default)]
     pub log_patterns: Vec<LogPattern>,
+    /// The checkers or anomalies for which the run records no evidence, with the reasons.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub unobserved: BTreeMap<String, String>,
 }

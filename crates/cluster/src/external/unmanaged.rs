@@ -50,6 +50,10 @@ impl System for ExternalSystem {
         &self.0
     }
 
+    fn unobserved(&self) -> BTreeMap<String, String> {
+        [("node-crash".into(), "the brokers' processes and logs are not observed".into())].into()
+    }
+
     fn log_patterns(&self) -> Vec<LogPattern> {
         Vec::new()
     }
