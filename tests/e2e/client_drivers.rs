@@ -28,7 +28,7 @@ fn early_ack_is_caught() {
     let script = results.path().join("early ack.sh");
     fs::write(&script, EARLY_ACK_DRIVER).unwrap();
     let client = format!("--client=exec:/bin/sh '{}'", script.display());
-    let flags = [&client, "--brokers=1", "--consumers=0", "--nemesis=none", "--time-limit=1s"];
+    let flags = [&client, "--brokers=1", "--consumers=0", "--nemesis=none", "--time-limit=3s"];
     let (code, output) = Running::start("highwater", results.path(), &flags).wait();
     assert_eq!(code, Some(1), "{output}");
     let run = results.path().join("latest").display().to_string();

@@ -12,7 +12,7 @@ use crate::evidence::TestDir;
 
 const SUITE: &str = r#"
 systems = ["highwater"]
-flags = "--time-limit 4s --recovery-limit 10s --rate 100 --nemesis-interval 1500ms"
+flags = "--warm-up 2s --time-limit 4s --recovery-limit 10s --rate 100 --nemesis-interval 1500ms"
 scenarios = ["calm"]
 [faults]
 kill = "--nemesis kill"

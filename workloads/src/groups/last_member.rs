@@ -30,7 +30,8 @@ pub(crate) async fn join_last(context: &Context, has_stuck_clients: bool) {
     if has_stuck_clients {
         return log.skip("a consumer that has not closed may still own partitions");
     }
-    let joining = context.clone();
+    // A client driver may omit rebalances from a failed poll.
+    let joining = context.clone().with_own_client();
     let joined = async {
         let settings = |reason: DriverError| ClientError::Settings {
             client: "consumer",
