@@ -96,7 +96,7 @@ pub(crate) async fn bring_up(
     let definition = plan.system.definition();
     // The two capability lists must agree: planning uses the definition's, and the checkers use the
     // system's.
-    debug_assert_eq!(system.capabilities(), definition.capabilities());
+    debug_assert_eq!(system.capabilities(), definition.capabilities_of(system.version()));
     let keys = partitions_of(topics);
     let started_at = Instant::now();
     let mut cluster = Cluster::create(system, backend, &plan.roles(), dir, keys.clone())

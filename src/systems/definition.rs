@@ -21,8 +21,13 @@ pub(crate) trait Definition: Sync {
     /// Returns the version that `--system NAME` selects.
     fn default_version(&self) -> &'static str;
 
-    /// Returns the same list as [`System::capabilities`].
+    /// Returns the capabilities of the default version.
     fn capabilities(&self) -> &'static [Capability];
+
+    /// Returns the same list as [`System::capabilities`].
+    fn capabilities_of(&self, _version: &str) -> &'static [Capability] {
+        self.capabilities()
+    }
 
     /// Locates the software, and downloads it if necessary. Blocks the thread. Called again inside
     /// the sandbox, which has no network, so downloads must be cached.

@@ -32,6 +32,10 @@ impl Definition for ApacheKafka {
         Kafka::CAPABILITIES
     }
 
+    fn capabilities_of(&self, version: &str) -> &'static [Capability] {
+        Kafka::capabilities_of(version)
+    }
+
     fn install(&self, plan: &ClusterPlan) -> Result<Arc<dyn Installation>, Failure> {
         if plan.backend == BackendKind::Docker {
             let image = match &plan.kafka_image {

@@ -64,8 +64,9 @@ pub(crate) fn swarm_plan(args: &TestArgs, given: &[GivenFlag]) -> Result<Plan, F
     let seed = args.seed.unwrap_or_else(fresh_seed);
     let cluster = ClusterPlan::from_args(&args.cluster)?;
     let brokers = given.iter().any(|flag| flag.name == "brokers").then_some(cluster.brokers);
+    let faults = all_faults(&cluster).0;
     let environment =
-        Environment { system: cluster.system, brokers, faults: all_faults(&cluster).0 };
+        Environment { system: cluster.system, version: cluster.version, brokers, faults };
     let drawn = draw(seed, &environment, given);
     let mut plan = Plan::from_args(&parse_test_args(&drawn, given)?)?;
     plan.seed = seed;

@@ -106,8 +106,12 @@ fn override_changes_only_the_given_flags() {
 #[test]
 fn randomized_flags_always_form_a_valid_plan() {
     for system in SystemKind::ALL {
-        let environment =
-            Environment { system, brokers: None, faults: FaultKind::scheduled().collect() };
+        let environment = Environment {
+            system,
+            version: String::new(),
+            brokers: None,
+            faults: FaultKind::scheduled().collect(),
+        };
         for seed in 0..500 {
             let drawn = draw(seed, &environment, &[]);
             let plan = Plan::from_args(&parse_test_args(&drawn, &[]).unwrap());

@@ -27,6 +27,7 @@ use crate::systems::Tuning;
 #[derive(Clone, Debug)]
 pub(crate) struct Environment {
     pub(crate) system: SystemKind,
+    pub(crate) version: String,
     /// The broker count, if set explicitly.
     pub(crate) brokers: Option<u32>,
     /// Faults available on this host.
@@ -149,7 +150,9 @@ const CONSUMER_CONFIGS: &[Choice] = &[
 /// Generates the flags for `seed`, omitting those that `given` already sets.
 pub(crate) fn draw(seed: u64, environment: &Environment, given: &[GivenFlag]) -> Vec<GivenFlag> {
     let (system, tuning) = (environment.system, environment.system.tuning());
-    let mut draw = Draw { system, tuning, rng: stream(seed, "swarm"), drawn: Vec::new() };
+    let capabilities = system.definition().capabilities_of(&environment.version);
+    let mut draw =
+        Draw { system, capabilities, tuning, rng: stream(seed, "swarm"), drawn: Vec::new() };
     let interval = *["1500ms", "2500ms", "4s"].choose(&mut draw.rng).unwrap_or(&"3s");
     draw.flag("nemesis-interval", interval);
     let brokers = *[3, 3, 4, 5].choose(&mut draw.rng).unwrap_or(&3);
@@ -257,6 +260,7 @@ fn is_given(drawn: &GivenFlag, given: &[GivenFlag]) -> bool {
 
 struct Draw {
     system: SystemKind,
+    capabilities: &'static [Capability],
     tuning: Tuning,
     rng: Stream,
     drawn: Vec<GivenFlag>,
@@ -378,7 +382,7 @@ impl Draw {
         if rng.random_bool(0.5) {
             self.flag("static-members", "false");
         }
-        if rng.random_bool(0.3) && self.system.supports(Capability::ConsumerGroupProtocol) {
+        if rng.random_bool(0.3) && self.capabilities.contains(&Capability::ConsumerGroupProtocol) {
             for (flag, setting) in CONSUMER_PROTOCOL_CONFIGS {
                 self.flag(flag, setting);
             }
@@ -480,6 +484,7 @@ mod tests {
     fn environment() -> Environment {
         Environment {
             system: SystemKind::Highwater,
+            version: String::new(),
             brokers: None,
             faults: FaultKind::scheduled().collect(),
         }
@@ -492,8 +497,7 @@ mod tests {
     #[test]
     fn small_indexes_are_not_chosen_for_kafka() {
         for (system, expected) in [(SystemKind::Highwater, true), (SystemKind::Kafka, false)] {
-            let faults = FaultKind::scheduled().collect();
-            let environment = Environment { system, brokers: None, faults };
+            let environment = Environment { system, ..environment() };
             let flags = (0..50).flat_map(|seed| draw(seed, &environment, &[]));
             let mut values = flags.flat_map(|flag| flag.values);
             assert_eq!(values.any(|value| value.starts_with("segment.index.bytes=")), expected);
@@ -581,6 +585,16 @@ mod tests {
         }
         for (name, _) in SMALL_SEGMENT_CONFIGS.iter().chain(EXTENSION_CONFIGS) {
             assert!(!all.contains(name), "{name}");
+        }
+    }
+
+    #[test]
+    fn consumer_group_protocol_is_not_chosen_before_kafka_4() {
+        for (version, expected) in [("3.9.1", false), ("7.6.1-ccs", false), ("4.0.0", true)] {
+            let (system, version) = (SystemKind::Kafka, version.to_owned());
+            let kafka = Environment { system, version, ..environment() };
+            let all: String = (0..50).map(|seed| words(&draw(seed, &kafka, &[]))).collect();
+            assert_eq!(all.contains("group.protocol=consumer"), expected, "{}", kafka.version);
         }
     }
 }

@@ -32,13 +32,23 @@ pub struct Kafka {
 }
 
 impl Kafka {
-    /// The value of [`System::capabilities`], for planning a run before the system is installed.
+    /// The capabilities of the default release.
     pub const CAPABILITIES: &[Capability] = &[
         Capability::ReplicaProbes,
         Capability::KafkaDiskFormat,
         Capability::ConsumerGroupProtocol,
         Capability::Transactions,
     ];
+
+    /// Returns the capabilities of one release. KIP-848 is off by default in Kafka 3, which
+    /// Confluent numbers 7.
+    pub fn capabilities_of(version: &str) -> &'static [Capability] {
+        if version.starts_with("3.") || (version.starts_with("7.") && version.contains("-c")) {
+            &[Capability::ReplicaProbes, Capability::KafkaDiskFormat, Capability::Transactions]
+        } else {
+            Self::CAPABILITIES
+        }
+    }
 
     /// Creates the system. The cluster id is derived from `seed`.
     ///
@@ -113,7 +123,7 @@ impl System for Kafka {
     }
 
     fn capabilities(&self) -> &[Capability] {
-        Self::CAPABILITIES
+        Self::capabilities_of(&self.distribution.version)
     }
 
     fn log_patterns(&self) -> Vec<LogPattern> {
