@@ -206,7 +206,8 @@ impl Network {
         self.impaired.lock().await.insert(id, impaired);
         let mut measurements = Vec::new();
         for link in links {
-            let measured = impair::probe(&*self.backend, self.driver, *link, &impairment).await;
+            let probe = || impair::probe(&*self.backend, self.driver, *link, &impairment);
+            let measured = impair::confirm(&impairment, probe).await;
             if let Err(error) = &measured {
                 tracing::debug!("{error}");
             }

@@ -21,6 +21,8 @@ use crate::backend::{Backend, BackendError};
 use crate::node::{CLIENT_PORT, NodeName};
 use crate::packets::{Packets, Port};
 
+const MAX_MEASUREMENTS: usize = 3;
+
 /// Returns the filters that match a sender's packets to these endpoints.
 pub(super) fn matches(
     from: Endpoint,
@@ -47,6 +49,22 @@ pub(super) fn matches(
         all.extend(of_clients(port).map(|packets| Packets { port: packets.port, ..there }));
     }
     all
+}
+
+/// Repeats `probe` until it shows the `configured` impairment. A stall of the driver hides the
+/// jitter of a single measurement, and chance can hide its losses.
+pub(super) async fn confirm<F: Future<Output = Result<Option<Measured>, BackendError>>>(
+    configured: &Impairment,
+    mut probe: impl FnMut() -> F,
+) -> Result<Option<Measured>, BackendError> {
+    for _ in 1..MAX_MEASUREMENTS {
+        match probe().await? {
+            // If nothing arrives, another fault blocks the link.
+            Some(seen) if seen.arrived > 0 && seen.differs(configured).is_some() => {}
+            settled => return Ok(settled),
+        }
+    }
+    probe().await
 }
 
 /// Measures a link. Returns `None` if an endpoint has no network namespace.
@@ -108,5 +126,17 @@ mod tests {
                 "to 10.0.0.11, tcp to port 9192"
             ]
         );
+    }
+
+    #[tokio::test]
+    async fn measurement_that_misses_the_impairment_is_repeated_twice() {
+        let configured = "jitter=30ms".parse().unwrap();
+        for (spreads, expected) in [([1, 20, 25, 26], 20), ([1, 2, 3, 26], 3)] {
+            let seen =
+                |spread_ms| Measured { sent: 1, arrived: 1, spread_ms, ..Measured::default() };
+            let mut spreads = spreads.into_iter().map(f64::from);
+            let probe = || std::future::ready(Ok(spreads.next().map(seen)));
+            assert_eq!(confirm(&configured, probe).await.unwrap(), Some(seen(f64::from(expected))));
+        }
     }
 }
