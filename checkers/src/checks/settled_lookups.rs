@@ -1,7 +1,7 @@
 //! Checks lookups on idle partitions of the log workload. After a full read, a lookup by offset or
 //! timestamp must return the first matching record of that read.
 //!
-//! A mismatch is `wrong-lookup`, or `lookup-at-deleted` if a deleted record explains it.
+//! A mismatch is `wrong-lookup`, or `lookup-at-deleted` if a deleted or compacted record explains it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -69,14 +69,17 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
                     continue;
                 }
                 let deleted_below = deletions.get(partition).copied().unwrap_or(0);
-                let is_deleted_as_late = |time_ms: i64| {
+                // A match that precedes the first kept one is subject to compaction if it has a key.
+                let is_removable = |record: &ExtraRecord| {
+                    record.offset < deleted_below
+                        || (record.key.is_some() && record.offset < passed.offset)
+                };
+                let matches_removed = |time_ms: i64| {
                     let mut written = written.get(partition).into_iter().flatten();
-                    written.any(|record| record.offset < deleted_below && record.time_ms >= time_ms)
+                    written.any(|record| is_removable(record) && record.time_ms >= time_ms)
                 };
                 let anomaly = match from {
-                    ReadFrom::Time(time_ms)
-                        if records.is_empty() && is_deleted_as_late(*time_ms) =>
-                    {
+                    ReadFrom::Time(time_ms) if records.is_empty() && matches_removed(*time_ms) => {
                         LOOKUP_AT_DELETED
                     }
                     _ => WRONG_LOOKUP,

@@ -44,7 +44,7 @@ fn drops_replica() -> Conclusion {
 fn empty_lookup() -> Conclusion {
     inferred(
         "list-offsets.empty-after-delete-records",
-        "ListOffsets searched only a segment whose matching records had been deleted",
+        "ListOffsets searched only a segment whose matching records had been deleted or compacted",
     )
 }
 
