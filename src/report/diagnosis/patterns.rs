@@ -9,7 +9,7 @@ use checkers::Example;
 use history::conformance::Outcome;
 use history::observation::{Check, Metadata, Observed, WriteOutcome};
 use history::wait::{PartitionState, Response, WaitValue};
-use history::{Effect, History, Note};
+use history::{At, Effect, ExtraValue, History, Note, ReadFrom};
 
 use super::divergence::untruncated_follower;
 use super::faults::{Fault, STOPPING, reassignments, steps};
@@ -78,7 +78,9 @@ impl Symptom<'_> {
         match anomaly {
             "contradictory-reassignment" => Some(never_completes()),
             "lookup-at-deleted" => Some(empty_lookup()),
-            "wrong-lookup" => self.lookup_after_deletion(),
+            "wrong-lookup" => {
+                self.lookup_after_deletion().or_else(|| self.lookup_after_power_loss())
+            }
             "wrong-topic" => self.replicas_of_replaced_request(),
             "wrong-user" => self.lost_user(),
             "stuck-replica" => self
@@ -126,6 +128,31 @@ impl Symptom<'_> {
         let deletion = steps(self.history, &prefix).find(|step| self.follows(step.index))?;
         matches!(self.wait()?.observed.response, Some(Response::Offset(..0)))
             .then(|| empty_lookup().citing([deletion.index]))
+    }
+
+    /// Matches only a timestamp lookup that found an intact, but too late, record.
+    fn lookup_after_power_loss(&self) -> Option<Conclusion> {
+        let power_loss = self.faults.iter().rfind(|fault| {
+            fault.has_any(&[Effect::UnsyncedDataLoss]) && self.follows(fault.event.index)
+        })?;
+        let events = &self.history.extra;
+        let is_too_late = match events.iter().rfind(|it| self.example.ops.last() == Some(&it.index))
+        {
+            Some(At {
+                value: ExtraValue::Read { from: ReadFrom::Time(time_ms), records, .. },
+                ..
+            }) => {
+                let found = records.first().filter(|found| found.time_ms >= *time_ms)?;
+                events.iter().any(|event| {
+                    matches!(&event.value, ExtraValue::Wrote { records, .. } if records.contains(found))
+                })
+            }
+            Some(_) => false,
+            None => matches!(self.wait()?.observed.response, Some(Response::Offset(1..))),
+        };
+        let text = "ListOffsets skipped closed segments whose time indexes were not synced";
+        let cause = || inferred("list-offsets.time-index-lost", text);
+        is_too_late.then(|| cause().citing([power_loss.event.index]))
     }
 
     /// Matches only if topics gained overrides. A lost or changed override is another defect.

@@ -227,6 +227,28 @@ fn known_defects_are_diagnosed_only_with_matching_fault_and_response() {
 }
 
 #[test]
+fn lost_time_index_needs_a_power_loss_and_a_late_but_intact_record() {
+    let record = |value| json!([{ "offset": 8, "value": value, "time_ms": 70 }]);
+    for (fault, from, value, cause) in [
+        ("power-off", json!({ "time": 60 }), 1, "list-offsets.time-index-lost"),
+        ("kill", json!({ "time": 60 }), 1, "wrong-lookup.unexplained"),
+        ("power-off", json!({ "time": 80 }), 1, "wrong-lookup.unexplained"),
+        ("power-off", json!({ "offset": 5 }), 1, "wrong-lookup.unexplained"),
+        ("power-off", json!({ "time": 60 }), 2, "wrong-lookup.unexplained"),
+    ] {
+        let mut fixture = Fixture::default();
+        fixture
+            .observe("extra", json!({ "did": "wrote", "partition": "t-0", "records": record(1) }));
+        let read = json!({
+            "did": "read", "partition": "t-0", "asked_ns": 0, "from": from, "log_start": 0,
+            "high_watermark": 9, "records": record(value),
+        });
+        fixture.fault(fault, "n1").heal().observe("extra", read);
+        assert_eq!(fixture.cause_of("wrong-lookup"), cause, "{fault} {from} {value}");
+    }
+}
+
+#[test]
 fn divergence_is_reported_at_first_differing_batch_but_not_for_shorter_log() {
     let compare = |other: Value| {
         let mut fixture = Fixture::default();
