@@ -179,7 +179,7 @@ mod tests {
     #[test]
     fn scenario_misses_its_expectation_only_without_the_expected_anomaly() {
         for (expected, missed) in [("lost-write", false), ("duplicate", true)] {
-            let result = assess_loss(Expectation::Anomalies(vec![expected.into()]));
+            let result = assess_loss(Anomalies(vec![expected.into()]));
             assert_eq!(result.missed_expectation, missed);
             assert_eq!(result.assessment.findings.len(), usize::from(missed));
         }

@@ -233,8 +233,7 @@ fn known_finding_passes_and_a_new_cause_of_the_same_anomaly_is_listed_first() {
 
 #[test]
 fn interrupted_night_does_not_pass() {
-    let cells = super::suite::cells("systems = ['highwater']", &[]).unwrap();
-    let cells: Vec<_> = cells.into_iter().map(|cell| cell.info).collect();
+    let cells = cells("systems = ['highwater']");
     let tonight = [Entry::example("highwater", Outcome::Passed)];
     for (interrupted, expected) in [(false, Outcome::Passed), (true, Outcome::Unknown)] {
         let frame = Frame { interrupted, ..Frame::default() };

@@ -72,7 +72,7 @@ mod tests {
         session.on_response(9);
         assert_eq!((session.id, session.epoch), (9, 1));
         assert!(!session.update(id(0), at(5)) && session.update(id(0), at(6)));
-        let forgotten = session.forget_others(&BTreeMap::from([(id(0), ())]));
+        let forgotten = session.forget_others(&BTreeMap::from([(id(0), at(6))]));
         assert_eq!(forgotten.iter().map(|it| &it.partitions[..]).collect::<Vec<_>>(), [[1]]);
         assert!(session.update(id(1), at(5)));
         session.on_response(0);
