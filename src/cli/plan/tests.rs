@@ -112,9 +112,10 @@ fn randomized_flags_always_form_a_valid_plan() {
             brokers: None,
             faults: FaultKind::scheduled().collect(),
         };
+        let given = [GivenFlag { name: "system".into(), values: vec![system.name().into()] }];
         for seed in 0..500 {
-            let drawn = draw(seed, &environment, &[]);
-            let plan = Plan::from_args(&parse_test_args(&drawn, &[]).unwrap());
+            let drawn = draw(seed, &environment, &given);
+            let plan = Plan::from_args(&parse_test_args(&drawn, &given).unwrap());
             assert!(plan.is_ok(), "seed {seed}: {plan:?}: {drawn:?}");
         }
     }
