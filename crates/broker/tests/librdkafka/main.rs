@@ -47,6 +47,7 @@ fn main() {
         groups::kip_848_protocol_is_rejected,
         transactions::aborted_and_fenced_transactions_are_invisible,
         transactions::open_transaction_survives_killing_every_broker,
+        transactions::transactions_written_by_8b6e0c5_are_readable,
         nodes::single_node_recovers_quickly_after_kill,
         nodes::simultaneous_shutdown_does_not_hang,
         nodes::connection_limit_does_not_block_replication,
