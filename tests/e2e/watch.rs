@@ -45,6 +45,10 @@ pub(crate) fn outage_is_reported_and_verdict_is_valid() {
     send(Signal::SIGCONT, cluster.process(0));
     let (code, stderr) = run.wait();
     assert_eq!(code, Some(0), "{stderr}");
+    let checks = json(dir.path(), "verdict.json")["checks"].take();
+    for unobserved in ["node-crash", "offset-commit"] {
+        assert_eq!(checks[unobserved]["status"], "skipped", "{checks}");
+    }
     let outages = json(dir.path(), "availability.json")["outages"].take();
     assert!(outages.as_array().unwrap().iter().any(|it| it["leader"] == "n1"), "{outages}");
     let history = fs::read_to_string(dir.path().join("latest/history.jsonl")).unwrap();
