@@ -162,7 +162,9 @@ fn has_expected_outcome(system: &str, name: &str) {
     let test_dir = TestDir::new();
     let lines = play(system, name, test_dir.path());
     assert!(!lines.is_empty(), "no scenario ran");
-    for line in &lines {
+    // The scenarios run with the built-in client.
+    let needs_java = |line: &&Value| line["outcome"]["unsupported"] == "it needs --client java";
+    for line in lines.iter().filter(|line| name != "all" || !needs_java(line)) {
         assert_eq!(line["outcome"], "as-expected", "{line}");
     }
 }
