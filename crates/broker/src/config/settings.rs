@@ -90,8 +90,6 @@ settings! {
         fetching: Fetching = Fetching::take;
         /// Settings of the group coordinator.
         groups: GroupSettings = GroupSettings::take;
-        /// Configs of the transaction coordinator.
-        transactions: TransactionSettings = TransactionSettings::take;
         /// `seeded.bugs`: deliberate bugs to enable, in builds that include them.
         seeded_bugs: Vec<replication::seeded::Bug> = seeded_bugs;
         /// The unmodified entries of the properties file.
@@ -248,7 +246,7 @@ impl Default for GroupSettings {
 /// Returns every broker config with its default, if any.
 pub fn described() -> impl Iterator<Item = (Described, Option<String>)> {
     let mut reader = Reader::new(BTreeMap::new());
-    Config::take(&mut reader);
+    Config::taken_from(&mut reader);
     let defaults = reader.take_defaults();
     [
         Config::DESCRIBED,
@@ -264,9 +262,16 @@ pub fn described() -> impl Iterator<Item = (Described, Option<String>)> {
 }
 
 impl Config {
+    /// Parses the configs of the transaction coordinator. Like any later group of configs, they are
+    /// not a field, because a new field would break callers' struct literals.
+    pub fn transactions(&self) -> TransactionSettings {
+        TransactionSettings::take(&mut Reader::new(self.in_file.clone()))
+    }
+
     /// Consumes all broker configs from `reader`, which records invalid and missing ones.
     pub(super) fn taken_from(reader: &mut Reader) -> Self {
         let mut config = Self::take(reader);
+        TransactionSettings::take(reader);
         if config.advertised.is_empty() {
             config.advertised.clone_from(&config.listeners);
         }

@@ -12,7 +12,7 @@ use super::group::{Group, GroupState, NewMember};
 use super::pending_offsets::{PendingOffset, PendingOffsets};
 use super::records::{Key, StoredGroup, read_group, read_key, read_offset};
 use super::shard::{Offsets, Shard};
-use super::{Coordinator, StoredRecord, TransactionalRecord};
+use super::{Coordinator, LoggedRecord, TransactionalRecord};
 use crate::clock;
 
 /// Delay before retrying a failed read.
@@ -54,7 +54,7 @@ impl Coordinator {
             }
             // Records above the local high watermark may have been acknowledged by the previous
             // leader, or may still be truncated. Wait until everything read is committed.
-            let read_on = match self.store.read(partition, epoch, from).await {
+            let read_on = match self.store.read_with_transactions(partition, epoch, from).await {
                 Ok((_, next)) if next == from => {
                     let counts = self.store.await_committed(partition, epoch, from).await;
                     match self.store.committed(partition, epoch) {
@@ -113,8 +113,8 @@ struct Read {
 }
 
 impl Read {
-    fn take(&mut self, record: StoredRecord) {
-        let producer_id = match record.transaction {
+    fn take(&mut self, (record, transaction): LoggedRecord) {
+        let producer_id = match transaction {
             Some(TransactionalRecord::Marker(marker)) => {
                 for offset in self.in_transactions.end(&marker) {
                     self.offsets.take(offset.group, offset.partition, Some(offset.committed));

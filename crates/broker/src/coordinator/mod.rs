@@ -31,9 +31,10 @@ mod static_members;
 mod subscription;
 mod transactional;
 
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -113,7 +114,21 @@ pub trait OffsetsTopic: Send + Sync + 'static {
         leader_epoch: LeaderEpoch,
         from: Offset,
     ) -> Result<(Vec<StoredRecord>, Offset), StoreError>;
+
+    /// Like [`OffsetsTopic::read`], but also returns markers and the records of transactions.
+    async fn read_with_transactions(
+        &self,
+        partition: i32,
+        leader_epoch: LeaderEpoch,
+        from: Offset,
+    ) -> Result<(Vec<LoggedRecord>, Offset), StoreError> {
+        let (records, next) = self.read(partition, leader_epoch, from).await?;
+        Ok((records.into_iter().map(|record| (record, None)).collect(), next))
+    }
 }
+
+/// A record, and its role in a transaction if it has one.
+pub type LoggedRecord = (StoredRecord, Option<TransactionalRecord>);
 
 /// A failure to read or write the offsets topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -143,7 +158,6 @@ pub struct StoredRecord {
     /// `None` for a tombstone.
     pub value: Option<Bytes>,
     pub timestamp_ms: i64,
-    pub transaction: Option<TransactionalRecord>,
 }
 
 /// The role of a record in a transaction.
@@ -187,6 +201,8 @@ pub struct Coordinator {
     shards: Mutex<BTreeMap<i32, Shard>>,
     /// Wakes the timer task when a session or rebalance deadline changes.
     changed: Notify,
+    /// Storage for the node components that depend on this coordinator; see `Services::parts`.
+    pub(crate) dependents: OnceLock<Box<dyn Any + Send + Sync>>,
 }
 
 impl std::fmt::Debug for Coordinator {
@@ -210,8 +226,13 @@ pub fn partition_for(group: &str, partitions: i32) -> i32 {
 impl Coordinator {
     /// Creates an empty coordinator and starts its session and rebalance timer.
     pub fn new(settings: GroupSettings, store: Arc<dyn OffsetsTopic>) -> Arc<Self> {
-        let coordinator =
-            Arc::new(Self { settings, store, shards: Mutex::default(), changed: Notify::new() });
+        let coordinator = Arc::new(Self {
+            settings,
+            store,
+            shards: Mutex::default(),
+            changed: Notify::new(),
+            dependents: OnceLock::new(),
+        });
         tokio::spawn(membership::watch_deadlines(Arc::downgrade(&coordinator)));
         let check = coordinator.settings.retention_check;
         tokio::spawn(expiry::run(Arc::downgrade(&coordinator), check));

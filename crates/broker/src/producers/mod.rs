@@ -16,7 +16,8 @@ mod verification;
 
 pub use snapshot::Snapshot;
 pub use states::{
-    BatchFacts, ProducerStates, ProducerSummary, SequenceError, TransactionError, Verdict,
+    BatchFacts, ProducerDescription, ProducerStates, ProducerSummary, SequenceError,
+    TransactionError, Verdict,
 };
 pub use transactions::PartitionTransactions;
 pub use verification::Guard;

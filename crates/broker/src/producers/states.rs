@@ -147,6 +147,13 @@ pub struct ProducerSummary {
     pub last_sequence: i32,
     /// Timestamp of its last batch.
     pub last_timestamp_ms: i64,
+}
+
+/// A read-only view of a producer's state and transactions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ProducerDescription {
+    pub summary: ProducerSummary,
     /// Coordinator epoch of its last marker.
     pub coordinator_epoch: Option<i32>,
     /// First offset of its open transaction.
@@ -299,11 +306,17 @@ impl ProducerStates {
     }
 
     pub fn summaries(&self) -> impl Iterator<Item = ProducerSummary> {
-        self.producers.iter().map(|(id, producer)| ProducerSummary {
-            id: *id,
-            epoch: producer.epoch,
-            last_sequence: producer.last_sequence(),
-            last_timestamp_ms: producer.last_timestamp_ms,
+        self.descriptions().map(|description| description.summary)
+    }
+
+    pub fn descriptions(&self) -> impl Iterator<Item = ProducerDescription> {
+        self.producers.iter().map(|(id, producer)| ProducerDescription {
+            summary: ProducerSummary {
+                id: *id,
+                epoch: producer.epoch,
+                last_sequence: producer.last_sequence(),
+                last_timestamp_ms: producer.last_timestamp_ms,
+            },
             coordinator_epoch: producer.last_marker.map(|marker| marker.coordinator_epoch),
             transaction_start: self.transactions.first_offset(*id),
         })

@@ -10,7 +10,7 @@ use crate::clock;
 use crate::log::{Marker, ProducerEpoch, RejectedRecord, SyncTicket, ValidationError};
 use crate::producers::Guard;
 use crate::replica::partition::{Partition, Role};
-use crate::replica::store::{Checked, StoreError, Writer};
+use crate::replica::store::{AppendError, Checked, StoreError, Writer};
 
 /// The result of a leader append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -131,11 +131,16 @@ impl Partition {
                 format!("ISR size {} is below min.insync.replicas ({})", few.in_sync, few.min),
             ));
         }
-        let written = state
-            .store
-            .append(checked, leader_epoch, now_ms)
-            .inspect_err(|error| self.wrote_nothing(error))
-            .map_err(|error| rejected(&error))?;
+        let written =
+            state.store.append(checked, leader_epoch, now_ms).map_err(|error| match error {
+                AppendError::Transaction(error) => {
+                    Refused::new(error.response(), error.to_string())
+                }
+                AppendError::Store(error) => {
+                    self.wrote_nothing(&error);
+                    rejected(&error)
+                }
+            })?;
         state.store.prune_transactions(leader.high_watermark());
         let appended = Appended {
             base_offset: written.base_offset,

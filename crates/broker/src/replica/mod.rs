@@ -39,7 +39,7 @@ mod topic_settings;
 pub use append::{Appended, Refused};
 pub use describe::{Description, FollowerDescription};
 pub use partition::{Partition, Progress};
-pub use read::{FetchedByFollower, Found, Isolation, ReadRequest, Requester};
+pub use read::{FetchedByFollower, Found, FoundTransactions, Isolation, ReadRequest, Requester};
 pub use replicas::{Changes, LeadershipChange, Replicas, ReplicasContext};
 
 #[doc(hidden)]

@@ -14,7 +14,9 @@ use replication::types::{LeaderEpoch, Offset, TopicId};
 use tokio::time::Instant;
 
 use crate::clock;
-use crate::coordinator::{OffsetsTopic, StoreError, StoredRecord, TransactionalRecord};
+use crate::coordinator::{
+    LoggedRecord, OffsetsTopic, StoreError, StoredRecord, TransactionalRecord,
+};
 use crate::log::{Marker, ProducerEpoch};
 use crate::producers::Guard;
 use crate::replica::store::Writer;
@@ -131,6 +133,17 @@ impl OffsetsTopic for ReplicatedOffsets {
         leader_epoch: LeaderEpoch,
         from: Offset,
     ) -> Result<(Vec<StoredRecord>, Offset), StoreError> {
+        let (records, next) = self.read_with_transactions(partition, leader_epoch, from).await?;
+        let plain = records.into_iter().filter(|(_, transaction)| transaction.is_none());
+        Ok((plain.map(|(record, _)| record).collect(), next))
+    }
+
+    async fn read_with_transactions(
+        &self,
+        partition: i32,
+        leader_epoch: LeaderEpoch,
+        from: Offset,
+    ) -> Result<(Vec<LoggedRecord>, Offset), StoreError> {
         let replica = self.replica(partition)?;
         let requester = Requester::Observer;
         let (start, _) = replica.earliest(&requester, None).map_err(StoreError)?;
@@ -184,7 +197,7 @@ fn encode(
     Ok(batch.freeze())
 }
 
-fn decode(batches: &Bytes, from: Offset) -> Result<(Vec<StoredRecord>, Offset), StoreError> {
+fn decode(batches: &Bytes, from: Offset) -> Result<(Vec<LoggedRecord>, Offset), StoreError> {
     const DAMAGED: StoreError = StoreError(ResponseError::CorruptMessage);
     let mut stored = Vec::new();
     let mut next = from;
@@ -203,12 +216,11 @@ fn decode(batches: &Bytes, from: Offset) -> Result<(Vec<StoredRecord>, Offset), 
         };
         let records = RecordBatchDecoder::decode(&mut bytes).map_err(|_| DAMAGED)?.records;
         let records = records.into_iter().filter(|record| record.offset >= from.0);
-        stored.extend(records.map(|record| StoredRecord {
-            offset: Offset(record.offset),
-            key: record.key,
-            value: record.value,
-            timestamp_ms: record.timestamp,
-            transaction,
+        stored.extend(records.map(|Record { offset, key, value, timestamp, .. }| {
+            (
+                StoredRecord { offset: Offset(offset), key, value, timestamp_ms: timestamp },
+                transaction,
+            )
         }));
     }
     Ok((stored, next))

@@ -81,6 +81,11 @@ pub struct Found {
     pub log_start: Offset,
     /// The diverging epoch. If set, no records were read (R23).
     pub diverging: Option<EpochEnd>,
+}
+
+/// The transactional part of the result of a read.
+#[derive(Clone, Debug, Default)]
+pub struct FoundTransactions {
     pub last_stable_offset: Offset,
     /// The aborted transactions among the records of a `read_committed` read.
     pub aborted: Vec<AbortedTransaction>,
@@ -89,7 +94,7 @@ pub struct Found {
 impl Partition {
     /// Reads records, including those of open and aborted transactions.
     pub fn read(&self, request: &ReadRequest) -> Result<Found, ResponseError> {
-        self.read_isolated(request, Isolation::ReadUncommitted)
+        self.read_isolated(request, Isolation::ReadUncommitted).map(|(found, _)| found)
     }
 
     /// Reads records. A follower's read also updates its progress on the leader (R7).
@@ -97,18 +102,19 @@ impl Partition {
         &self,
         request: &ReadRequest,
         isolation: Isolation,
-    ) -> Result<Found, ResponseError> {
+    ) -> Result<(Found, FoundTransactions), ResponseError> {
         let mut guard = self.lock();
         self.may_read(&guard, request)?;
         let state = &mut *guard;
         let (log_start, log_end) = (state.store.log_start(), state.store.log_end());
         let high_watermark = state.role.high_watermark();
         let last_stable_offset = state.store.last_stable_offset(high_watermark);
-        let mut found = Found { high_watermark, log_start, last_stable_offset, ..Found::default() };
+        let mut transactions = FoundTransactions { last_stable_offset, aborted: Vec::new() };
+        let mut found = Found { high_watermark, log_start, ..Found::default() };
         if let Some(epoch) = request.last_fetched_epoch {
             found.diverging = diverging(state.store.epochs(), log_end, epoch, request.from);
             if found.diverging.is_some() {
-                return Ok(found);
+                return Ok((found, transactions));
             }
         }
         let end = readable_end(state, &request.asker, isolation);
@@ -131,11 +137,11 @@ impl Partition {
             });
         }
         if request.from < end && request.max_bytes > 0 {
-            read_or_slice(state, request, (end, isolation), &mut found)?;
+            transactions.aborted = read_or_slice(state, request, (end, isolation), &mut found)?;
         }
-        let Requester::Follower(follower) = request.asker else { return Ok(found) };
+        let Requester::Follower(follower) = request.asker else { return Ok((found, transactions)) };
         if !request.records_progress {
-            return Ok(found);
+            return Ok((found, transactions));
         }
         let Role::Leader(leader) = &mut state.role else {
             return Err(ResponseError::NotLeaderOrFollower);
@@ -148,7 +154,7 @@ impl Partition {
             })?;
         found.high_watermark = leader.high_watermark();
         self.settle(guard, effects);
-        Ok(found)
+        Ok((found, transactions))
     }
 
     fn may_read(&self, state: &State, request: &ReadRequest) -> Result<(), ResponseError> {
@@ -328,27 +334,30 @@ fn fetch_of(follower: &FetchedByFollower, offset: Offset) -> FollowerFetch {
 const MIN_SLICE_BYTES: usize = 32 * 1024;
 
 /// Adds the requested records to `found`, in memory or, for a large consumer read, as a file slice.
+/// Returns the aborted transactions among them, if the requester filters those.
 fn read_or_slice(
     state: &State,
     request: &ReadRequest,
     (end, isolation): (Offset, Isolation),
     found: &mut Found,
-) -> Result<(), ResponseError> {
+) -> Result<Vec<AbortedTransaction>, ResponseError> {
     let slice = state
         .store
         .slice(request.from, end, request.max_bytes, request.at_least_one)
         .map_err(|error| error.response())?;
-    let Some(slice) = slice else { return Ok(()) };
+    let Some(slice) = slice else { return Ok(Vec::new()) };
     let is_committed = matches!(request.asker, Requester::Consumer { .. });
-    if is_committed && isolation == Isolation::ReadCommitted {
-        found.aborted = state.store.aborted_between(request.from, slice.end_offset());
-    }
+    let aborted = if is_committed && isolation == Isolation::ReadCommitted {
+        state.store.aborted_between(request.from, slice.end_offset())
+    } else {
+        Vec::new()
+    };
     if is_committed && slice.bytes() >= MIN_SLICE_BYTES {
         found.slice = Some(slice);
     } else {
         found.records = slice.read().map_err(|error| error.response())?;
     }
-    Ok(())
+    Ok(aborted)
 }
 
 /// Validates the request's current leader epoch (R31).

@@ -17,7 +17,7 @@ use crate::log::{
     OffsetCheckpoint, ProducerEpoch, SyncTicket, ValidationError, validate_from_producer,
 };
 use crate::producers::{
-    BatchFacts, Guard, PartitionTransactions, ProducerStates, ProducerSummary, SequenceError,
+    BatchFacts, Guard, PartitionTransactions, ProducerDescription, ProducerStates, SequenceError,
     Snapshot, TransactionError, Verdict, Verifications,
 };
 
@@ -30,8 +30,6 @@ pub enum StoreError {
     /// The producer epoch or sequence number is invalid.
     #[error(transparent)]
     Sequence(#[from] SequenceError),
-    #[error(transparent)]
-    Transaction(#[from] TransactionError),
     #[error(transparent)]
     Log(#[from] LogError),
     /// Any other fatal error.
@@ -49,7 +47,6 @@ impl StoreError {
         match self {
             Self::Invalid(error) => error.response(),
             Self::Sequence(error) => error.response(),
-            Self::Transaction(error) => error.response(),
             Self::Log(error) => error.response(),
             Self::Broken(_) => ResponseError::KafkaStorageError,
         }
@@ -58,10 +55,29 @@ impl StoreError {
     /// Returns true for invalid input, as opposed to a storage failure.
     pub fn is_bad_data(&self) -> bool {
         match self {
-            Self::Invalid(_) | Self::Sequence(_) | Self::Transaction(_) => true,
+            Self::Invalid(_) | Self::Sequence(_) => true,
             Self::Log(error) => !error.is_disk(),
             Self::Broken(_) => false,
         }
+    }
+}
+
+/// An error appending as leader.
+#[derive(Debug)]
+pub(super) enum AppendError {
+    Store(StoreError),
+    Transaction(TransactionError),
+}
+
+impl<E: Into<StoreError>> From<E> for AppendError {
+    fn from(error: E) -> Self {
+        Self::Store(error.into())
+    }
+}
+
+impl From<TransactionError> for AppendError {
+    fn from(error: TransactionError) -> Self {
+        Self::Transaction(error)
     }
 }
 
@@ -215,7 +231,7 @@ impl Store {
         checked: &Checked,
         epoch: LeaderEpoch,
         now_ms: i64,
-    ) -> Result<Written, StoreError> {
+    ) -> Result<Written, AppendError> {
         let log_append_time_ms = self.log.settings().log_append_time.then_some(now_ms);
         let base_offset = self.log.end();
         let placed = Batch { base_offset, ..checked.batch };
@@ -257,7 +273,7 @@ impl Store {
 
     /// T10: checks that a data batch is transactional exactly if its producer has an open or
     /// verified transaction.
-    fn check_transaction(&self, batch: &Batch, guard: Option<Guard>) -> Result<(), StoreError> {
+    fn check_transaction(&self, batch: &Batch, guard: Option<Guard>) -> Result<(), AppendError> {
         let producer_id = batch.producer_id;
         if !batch.is_transactional() {
             return match self.producers.transactions.first_offset(producer_id) {
@@ -512,8 +528,8 @@ impl Store {
         self.verifications.expire(since_ms);
     }
 
-    pub(super) fn producers(&self) -> Vec<ProducerSummary> {
-        self.producers.summaries().collect()
+    pub(super) fn producers(&self) -> Vec<ProducerDescription> {
+        self.producers.descriptions().collect()
     }
 
     pub(super) fn close(&mut self) -> Result<(), StoreError> {

@@ -9,7 +9,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::admin::metrics::Summary;
 use crate::clock;
 use crate::log::SyncTicket;
-use crate::producers::ProducerSummary;
+use crate::producers::{ProducerDescription, ProducerSummary};
 use crate::replica::partition::{Partition, Role};
 use crate::replica::store::StoreError;
 
@@ -122,9 +122,14 @@ impl Partition {
         }
     }
 
+    /// Like [`Partition::describe_producers`], without transactions.
+    pub fn active_producers(&self) -> Result<Vec<ProducerSummary>, ResponseError> {
+        Ok(self.describe_producers()?.iter().map(|description| description.summary).collect())
+    }
+
     /// Lists the replica's producers. Followers respond too, as in Kafka, because
     /// `kafka-transactions.sh find-hanging` queries every replica of a broker.
-    pub fn active_producers(&self) -> Result<Vec<ProducerSummary>, ResponseError> {
+    pub fn describe_producers(&self) -> Result<Vec<ProducerDescription>, ResponseError> {
         if self.progress().closed {
             return Err(ResponseError::NotLeaderOrFollower);
         }

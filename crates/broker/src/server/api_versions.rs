@@ -105,7 +105,7 @@ async fn handle(
     if version < FIRST_WITH_FEATURES {
         return response;
     }
-    let level = services.config.transactions.version;
+    let level = services.parts().transaction_settings.version;
     let supported = SupportedFeatureKey::default()
         .with_name(TRANSACTION_VERSION.into())
         .with_min_version(i16::from(version < FIRST_WITH_LEVEL_ZERO))

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use crate::admin::metrics::Metrics;
-use crate::config::Config;
+use crate::config::{Config, TransactionSettings};
 use crate::controller::entry::Metadata;
 use crate::controller::{Controller, ControllerResult};
 use crate::coordinator::Coordinator;
@@ -60,12 +60,40 @@ pub struct Services {
     pub replicas: Arc<Replicas>,
     pub coordinator: Arc<Coordinator>,
     pub producer_ids: Arc<ProducerIds>,
-    pub transactions: Arc<TransactionCoordinator>,
-    pub(super) markers: Arc<MarkerWriter>,
-    pub(super) verifier: Verifier,
     /// Memory budget for unsent responses.
     pub responses: Budget,
     pub metrics: Arc<Metrics>,
+}
+
+/// See [`Services::parts`].
+pub(super) struct Parts {
+    pub(super) transaction_settings: TransactionSettings,
+    pub(super) transactions: Arc<TransactionCoordinator>,
+    pub(super) markers: Arc<MarkerWriter>,
+    pub(super) verifier: Verifier,
+}
+
+impl Parts {
+    fn new(services: &Services) -> Self {
+        let Services { config, replicas, .. } = services;
+        let leaders = Arc::new(Leaders::new(config, services.quorum.state()));
+        let markers = Arc::new(MarkerWriter {
+            leaders: Arc::clone(&leaders),
+            replicas: Arc::clone(replicas),
+            groups: Arc::downgrade(&services.coordinator),
+        });
+        let log =
+            ReplicatedOffsets::of_transactions(Arc::clone(replicas), config.offsets_commit_limit);
+        let transaction_settings = config.transactions();
+        let transactions = TransactionCoordinator::new(
+            transaction_settings.clone(),
+            Arc::new(log),
+            Arc::clone(&services.producer_ids),
+            Arc::<MarkerWriter>::clone(&markers),
+        );
+        let verifier = Verifier { leaders, coordinator: Arc::clone(&transactions) };
+        Self { transaction_settings, transactions, markers, verifier }
+    }
 }
 
 /// Allocates producer ID blocks from the active controller.
@@ -114,19 +142,7 @@ impl Services {
             limit: config.times.controller_request.min(Duration::from_secs(3)),
         };
         let producer_ids = Arc::new(ProducerIds::new(Arc::new(blocks)));
-        let leaders = Arc::new(Leaders::new(&config, quorum.state()));
-        let markers = Arc::new(MarkerWriter {
-            leaders: Arc::clone(&leaders),
-            replicas: Arc::clone(&replicas),
-            groups: Arc::clone(&coordinator),
-        });
-        let transactions = TransactionCoordinator::new(
-            config.transactions.clone(),
-            Arc::new(ReplicatedOffsets::of_transactions(Arc::clone(&replicas), commit_timeout)),
-            Arc::clone(&producer_ids),
-            Arc::<MarkerWriter>::clone(&markers),
-        );
-        Self {
+        let services = Self {
             state: quorum.state(),
             quorum,
             controller,
@@ -134,13 +150,19 @@ impl Services {
             replicas,
             coordinator,
             producer_ids,
-            verifier: Verifier { leaders, coordinator: Arc::clone(&transactions) },
-            transactions,
-            markers,
             responses: Budget::new(config.limits.all_responses_bytes),
             metrics: Arc::default(),
             config,
-        }
+        };
+        services.parts();
+        services
+    }
+
+    /// Returns the components that are not fields. All fields are public, so a new one would break
+    /// callers' struct literals.
+    pub(super) fn parts(&self) -> &Parts {
+        let parts = self.coordinator.dependents.get_or_init(|| Box::new(Parts::new(self)));
+        parts.downcast_ref().unwrap_or_else(|| unreachable!("only `Parts` is stored"))
     }
 
     /// Applies metadata updates to replicas and groups, and publishes the applied index. Starts at
@@ -195,8 +217,8 @@ impl Services {
             match (&*change.partition.topic, change.leads) {
                 (OFFSETS_TOPIC, true) => self.coordinator.elected(index, epoch),
                 (OFFSETS_TOPIC, false) => self.coordinator.resigned(index),
-                (TRANSACTIONS_TOPIC, true) => self.transactions.elected(index, epoch),
-                (TRANSACTIONS_TOPIC, false) => self.transactions.resigned(index),
+                (TRANSACTIONS_TOPIC, true) => self.parts().transactions.elected(index, epoch),
+                (TRANSACTIONS_TOPIC, false) => self.parts().transactions.resigned(index),
                 _ => {}
             }
         }

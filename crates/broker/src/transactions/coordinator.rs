@@ -419,10 +419,6 @@ impl TransactionCoordinator {
 }
 
 fn replay(loaded: &mut HashMap<String, (Transaction, Offset)>, record: StoredRecord) {
-    // Admin clients can write markers to any partition.
-    if record.transaction.is_some() {
-        return;
-    }
     match (record.key.and_then(decode_key), record.value.map(decode_value)) {
         (Some(id), Some(Some(state))) => drop(loaded.insert(id, (state, record.offset + 1))),
         (Some(id), None) => drop(loaded.remove(&id)),

@@ -130,7 +130,6 @@ impl OffsetsTopic for Memory {
                 key: Some(key.clone()),
                 value: value.clone(),
                 timestamp_ms: 0,
-                transaction: None,
             })
             .collect();
         let next = from + i64::try_from(some.len()).unwrap();

@@ -39,7 +39,7 @@ fn producer_state_and_retry_use_original_log_append_time() {
     let mut times = |now_ms| {
         let checked = Checked::new(&records, &settings, now_ms).unwrap();
         let written = store.append(&checked, LeaderEpoch(0), now_ms).unwrap();
-        (written.log_append_time_ms, store.producers()[0].last_timestamp_ms)
+        (written.log_append_time_ms, store.producers()[0].summary.last_timestamp_ms)
     };
     assert_eq!([5_000, 9_000].map(&mut times), [(Some(5_000), 5_000); 2]);
 }

@@ -39,12 +39,13 @@ fn read_committed(replica: &Replica) -> (Vec<i64>, Vec<i64>) {
     let mut from = replica.partition.describe().log_start.0;
     loop {
         let request = read_as(Requester::Consumer { leader_only: false }, from, None);
-        let found = replica.partition.read_isolated(&request, Isolation::ReadCommitted).unwrap();
+        let (found, transactions) =
+            replica.partition.read_isolated(&request, Isolation::ReadCommitted).unwrap();
         if found.records.is_empty() {
             aborted.dedup();
             return (offsets, aborted);
         }
-        aborted.extend(found.aborted.iter().map(|it| it.first_offset.0));
+        aborted.extend(transactions.aborted.iter().map(|it| it.first_offset.0));
         for (_, batch) in batches(&found.records).map(Result::unwrap) {
             offsets.extend((batch.count > 0).then_some(batch.base_offset.0));
             from = batch.next_offset().0;
@@ -114,7 +115,7 @@ fn t12_follower_and_restarted_replica_serve_the_same_committed_records() {
     assert_eq!(ends(&follower), (4, 4));
     assert_eq!(read_committed(&leader), expected);
     assert_eq!(read_committed(&follower), expected);
-    assert_eq!(follower.partition.active_producers(), leader.partition.active_producers());
+    assert_eq!(follower.partition.describe_producers(), leader.partition.describe_producers());
     end(&leader, B, Commit);
     assert_eq!(read_committed(&leader), expected, "the marker is not replicated");
     assert_eq!(read_committed(&restart(leader)), expected);
@@ -183,7 +184,10 @@ fn t14_retention_and_producer_expiry_keep_open_transactions() {
     append(&leader, 1).unwrap();
     leader.partition.apply_retention(i64::MAX).unwrap();
     assert_eq!(leader.partition.describe().log_start, Offset(1));
-    assert_eq!(leader.partition.active_producers().unwrap()[0].transaction_start, Some(Offset(1)));
+    assert_eq!(
+        leader.partition.describe_producers().unwrap()[0].transaction_start,
+        Some(Offset(1))
+    );
     end(&leader, A, Commit);
     leader.partition.apply_retention(i64::MAX).unwrap();
     assert_eq!(leader.partition.describe().log_start, Offset(4));

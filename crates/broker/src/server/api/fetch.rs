@@ -17,7 +17,9 @@ use replication::types::{BrokerEpoch, LeaderEpoch, NodeId, Offset};
 use tokio::time::{Instant, timeout};
 
 use crate::log::LogSlice;
-use crate::replica::{FetchedByFollower, Found, Isolation, Partition, ReadRequest, Requester};
+use crate::replica::{
+    FetchedByFollower, Found, FoundTransactions, Isolation, Partition, ReadRequest, Requester,
+};
 use crate::server::budget::Share;
 use crate::server::fetch_session::FetchSession;
 use crate::server::request::{Handling, IncomingRequest, Part, Reply, decode, encode};
@@ -349,13 +351,13 @@ fn read_all(
         });
         let mut data = PartitionData::default().with_partition_index(target.index);
         match outcome {
-            Ok(mut found) => {
+            Ok((mut found, transactions)) => {
                 let bytes = bytes_of(&found);
                 let slice = found.slice.take();
                 left = left.saturating_sub(bytes);
                 nothing_yet &= bytes == 0;
                 services.metrics.fetched(bytes);
-                data = partition_data(data, found);
+                data = partition_data(data, found, &transactions);
                 let index = topics.get(target.topic).map_or(0, |topic| topic.partitions.len());
                 slices.extend(slice.map(|slice| SliceAt { place: (target.topic, index), slice }));
             }
@@ -390,17 +392,21 @@ fn bytes_of(found: &Found) -> usize {
     found.slice.as_ref().map_or(found.records.len(), LogSlice::bytes)
 }
 
-fn partition_data(data: PartitionData, found: Found) -> PartitionData {
-    let aborted = found.aborted.iter().map(|aborted| {
+fn partition_data(
+    data: PartitionData,
+    found: Found,
+    transactions: &FoundTransactions,
+) -> PartitionData {
+    let aborted = transactions.aborted.iter().map(|aborted| {
         AbortedTransaction::default()
             .with_producer_id(aborted.producer_id.into())
             .with_first_offset(aborted.first_offset.0)
     });
     let data = data
         .with_high_watermark(found.high_watermark.0)
-        .with_last_stable_offset(found.last_stable_offset.0)
+        .with_last_stable_offset(transactions.last_stable_offset.0)
         .with_log_start_offset(found.log_start.0)
-        .with_aborted_transactions((!found.aborted.is_empty()).then(|| aborted.collect()))
+        .with_aborted_transactions((!transactions.aborted.is_empty()).then(|| aborted.collect()))
         .with_records(Some(found.records));
     match found.diverging {
         None => data,

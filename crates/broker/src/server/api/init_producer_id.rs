@@ -41,7 +41,12 @@ async fn handle(
         (-1, _) | (_, -1) => return rejected(ResponseError::InvalidRequest.code()),
         (id, epoch) => Some(ProducerEpoch { id, epoch }),
     };
-    match services.transactions.init_producer(id, expected, request.transaction_timeout_ms).await {
+    match services
+        .parts()
+        .transactions
+        .init_producer(id, expected, request.transaction_timeout_ms)
+        .await
+    {
         Ok(producer) => accepted(producer),
         Err(error) => {
             rejected(error_code(error, incoming.header.api_version >= FIRST_WITH_PRODUCER_FENCED))

@@ -117,8 +117,8 @@ async fn verify(request: &ProduceRequest, version: i16, services: &Services) -> 
     }
     let Some(producer) = producer else { return Ok(BTreeMap::new()) };
     let protocol = Protocol::of(version, FIRST_WITH_V2);
-    let guards =
-        services.verifier.verify(id, producer, &writes, protocol).await.map_err(|cause| {
+    let guards = services.parts().verifier.verify(id, producer, &writes, protocol).await.map_err(
+        |cause| {
             let error = match cause {
                 ResponseError::TransactionAbortable if version < FIRST_WITH_ABORTABLE => {
                     ResponseError::InvalidTxnState
@@ -128,7 +128,8 @@ async fn verify(request: &ProduceRequest, version: i16, services: &Services) -> 
                 error => error,
             };
             Refused::new(error, format!("cannot verify the partition's transaction: {cause:?}"))
-        })?;
+        },
+    )?;
     Ok(writes.iter().zip(guards).map(|((replica, _), guard)| (replica.id, guard)).collect())
 }
 

@@ -34,14 +34,14 @@ async fn handle(
         let of = TopicRef { name: &topic.name, id: Uuid::nil() };
         let partitions = topic.partition_indexes.iter().map(|index| {
             let response = PartitionResponse::default().with_partition_index(*index);
-            match services.replica(of, *index).and_then(|replica| replica.active_producers()) {
+            match services.replica(of, *index).and_then(|replica| replica.describe_producers()) {
                 Ok(producers) => {
                     let states = producers.into_iter().map(|producer| {
                         ProducerState::default()
-                            .with_producer_id(ProducerId(producer.id))
-                            .with_producer_epoch(i32::from(producer.epoch))
-                            .with_last_sequence(producer.last_sequence)
-                            .with_last_timestamp(producer.last_timestamp_ms)
+                            .with_producer_id(ProducerId(producer.summary.id))
+                            .with_producer_epoch(i32::from(producer.summary.epoch))
+                            .with_last_sequence(producer.summary.last_sequence)
+                            .with_last_timestamp(producer.summary.last_timestamp_ms)
                             .with_coordinator_epoch(producer.coordinator_epoch.unwrap_or(-1))
                             .with_current_txn_start_offset(
                                 producer.transaction_start.map_or(-1, |offset| offset.0),

@@ -104,7 +104,7 @@ async fn create_topic(
     if let Err(reason) = topic_creation::add_own_settings(
         &topic.name,
         &mut settings,
-        services.config.transactions.topic_min_isr,
+        services.parts().transaction_settings.topic_min_isr,
     ) {
         return result
             .with_error_code(ResponseError::InvalidConfig.code())

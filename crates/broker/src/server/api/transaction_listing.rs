@@ -33,7 +33,7 @@ async fn describe(
 ) -> DescribeTransactionsResponse {
     let mut response = DescribeTransactionsResponse::default();
     for id in request.transactional_ids {
-        let state = match services.transactions.describe(&id).await {
+        let state = match services.parts().transactions.describe(&id).await {
             Ok(transaction) => description(&transaction),
             Err(error) => described::TransactionState::default().with_error_code(error.code()),
         };
@@ -74,7 +74,8 @@ async fn list(
     services: &Arc<Services>,
 ) -> ListTransactionsResponse {
     let now_ms = clock::wall_ms();
-    let found = services.transactions.list(|transaction| matches(&request, transaction, now_ms));
+    let found =
+        services.parts().transactions.list(|transaction| matches(&request, transaction, now_ms));
     let transactions = match found.await {
         Ok(transactions) => transactions,
         Err(error) => return ListTransactionsResponse::default().with_error_code(error.code()),

@@ -110,7 +110,7 @@ async fn add(
     incoming: &IncomingRequest,
     services: &Services,
 ) -> Vec<AddPartitionsToTxnTopicResult> {
-    let (id, coordinator) = (&request.transactional_id, &services.transactions);
+    let (id, coordinator) = (&request.transactional_id, &services.parts().transactions);
     let producer = ProducerEpoch { id: request.producer_id.0, epoch: request.producer_epoch };
     let partitions: Partitions = request
         .topics
@@ -165,7 +165,7 @@ async fn add_offsets(
     let index = offsets_partition(&request.group_id, services);
     let partitions = Partitions::from([(OFFSETS_TOPIC.to_owned(), index)]);
     let id = &request.transactional_id;
-    let result = services.transactions.add_partitions(id, producer, &partitions).await;
+    let result = services.parts().transactions.add_partitions(id, producer, &partitions).await;
     AddOffsetsToTxnResponse::default().with_error_code(result_code(&result, incoming))
 }
 
@@ -197,7 +197,8 @@ async fn end(
     let outcome = Outcome::from_committed(request.committed);
     let protocol = Protocol::of(incoming.header.api_version, FIRST_WITH_V2);
     let id = &request.transactional_id;
-    let result = services.transactions.end_transaction(id, producer, (outcome, protocol)).await;
+    let result =
+        services.parts().transactions.end_transaction(id, producer, (outcome, protocol)).await;
     let response = EndTxnResponse::default().with_error_code(result_code(&result, incoming));
     match (result, protocol) {
         (Ok(next), Protocol::V2) => {
@@ -239,7 +240,7 @@ async fn write_marker(entry: &WritableTxnMarker, services: &Services) -> Writabl
     };
     let topics = entry.topics.iter().map(|topic| async move {
         let partitions = topic.partition_indexes.iter().map(|index| async move {
-            let result = services.markers.write_local(marker, &topic.name, *index).await;
+            let result = services.parts().markers.write_local(marker, &topic.name, *index).await;
             WritableTxnMarkerPartitionResult::default()
                 .with_partition_index(*index)
                 .with_error_code(result.err().map_or(0, |error| error.code()))
@@ -303,6 +304,6 @@ async fn verify_offsets(
     let replica = replica.filter(|it| it.progress().leads).ok_or(ResponseError::NotCoordinator)?;
     let producer = ProducerEpoch { id: request.producer_id.0, epoch: request.producer_epoch };
     let (id, protocol) = (&request.transactional_id, Protocol::of(version, FIRST_WITH_V2));
-    let guards = services.verifier.verify(id, producer, &[(replica, 0)], protocol).await?;
+    let guards = services.parts().verifier.verify(id, producer, &[(replica, 0)], protocol).await?;
     Ok(guards.into_iter().next().flatten())
 }
