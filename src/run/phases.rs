@@ -5,7 +5,7 @@
 //! 3. Heal all faults and wait for recovery.
 //! 4. Apply `--final-restart` and `--final-election`, and wait for recovery after each.
 //! 5. Finish the workloads other than `queue`, then let them restart nodes.
-//! 6. Wait for open transactions to end, and send the closing writes.
+//! 6. Wait for open transactions to end, and send the closing transactions and writes.
 //! 7. Do the final reads.
 //! 8. Stop the nodes and read their disks.
 //! 9. Destroy the cluster.

@@ -39,7 +39,7 @@ impl ReadBack<'_> {
     }
 
     /// Like [`Self::run`], but first waits for open transactions, which would block the reads, and
-    /// finally records the transaction markers.
+    /// commits the closing transactions. Finally records the transaction markers.
     pub(crate) async fn run_after_transactions(
         mut self,
         timeouts: TransactionTimeouts,
@@ -50,6 +50,7 @@ impl ReadBack<'_> {
         {
             self.read_timeout = self.read_timeout.min(BLOCKED_READ_TIMEOUT);
         }
+        self.clients.closing_transactions(self.write_timeout).await;
         self.run().await?;
         transactions::record_logs(self.cluster, self.recorder, &self.query_bounds().await).await;
         Ok(())

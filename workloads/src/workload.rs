@@ -71,6 +71,10 @@ pub trait Clients: Send {
     /// Restarts nodes while all other clients are idle, and leaves the cluster recovered.
     async fn restart(&mut self, _control: &mut dyn ClusterControl) {}
 
+    /// Writes once more to the `queue` partitions of the recovered cluster, after open transactions
+    /// have ended and before the final reads. Called only in runs with transactions.
+    async fn write_closing(&mut self, _timeout: Duration) {}
+
     /// Reads acknowledged records back again, after any workload has restarted nodes.
     async fn read_back(&mut self, _timeout: Duration) {}
 }

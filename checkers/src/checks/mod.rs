@@ -101,6 +101,7 @@ const CHECKERS: &[&Checker] = &[
     &transactions::last_stable::CHECKER,
     &transactions::read_uncommitted::CHECKER,
     &transactions::hanging::CHECKER,
+    &transactions::closing::CHECKER,
     &recovery::CHECKER,
     &replica_state::CHECKER,
     &leader_epoch_caches::CHECKER,

@@ -116,7 +116,10 @@ impl Model<'_> {
         self.observe(RUN_CONFIG, json!({"acks": "all"}));
         let (name, topics) = ("txn".to_owned(), vec![TOPIC.to_owned()]);
         let group = self.shape.transforms.then(|| GROUP.to_owned());
-        self.observe(TXN_WORKLOAD, TxnWorkloadValue { name, topics, group });
+        self.observe(
+            TXN_WORKLOAD,
+            TxnWorkloadValue { name, topics, group, transactional_ids: vec![] },
+        );
         self.producers = (0..self.shape.producers).map(|slot| self.init_producer(slot)).collect();
         let mut consumers = [false, false, true].map(|uncommitted| self.consumer(uncommitted));
         while self.truth.begun < self.shape.transactions {

@@ -74,6 +74,6 @@ pub use source::{SOURCE, SourceValue};
 pub use system::{Capability, LogMeaning, LogPattern, SYSTEM, SystemValue};
 pub use transactions::{
     Derived, ISOLATION, IsolationLevel, IsolationValue, LSO, LSO_WAIT, LsoValue, LsoWaitValue,
-    TXN_END, TXN_INIT, TXN_LOG, TXN_OFFSETS, TXN_WORKLOAD, TxnBatch, TxnBatchKind, TxnEndValue,
-    TxnInitValue, TxnLogValue, TxnOffsetsValue, TxnWorkloadValue,
+    TXN_CLOSING, TXN_END, TXN_INIT, TXN_LOG, TXN_OFFSETS, TXN_WORKLOAD, TxnBatch, TxnBatchKind,
+    TxnClosingValue, TxnEndValue, TxnInitValue, TxnLogValue, TxnOffsetsValue, TxnWorkloadValue,
 };

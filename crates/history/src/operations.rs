@@ -32,7 +32,8 @@ use crate::slo::SloLimit;
 use crate::source::Provenance;
 use crate::system::SystemValue;
 use crate::transactions::{
-    LsoValue, LsoWaitValue, TxnInitValue, TxnLogValue, TxnOffsetsValue, TxnWorkloadValue,
+    LsoValue, LsoWaitValue, TxnClosingValue, TxnInitValue, TxnLogValue, TxnOffsetsValue,
+    TxnWorkloadValue,
 };
 use crate::wait::{StarvedValue, WaitValue};
 
@@ -242,6 +243,7 @@ pub struct Transactions {
     pub uncommitted_polls: Vec<KeyLog>,
     pub lso_samples: Vec<At<LsoValue>>,
     pub lso_waits: Vec<At<LsoWaitValue>>,
+    pub closing: Vec<At<TxnClosingValue>>,
     pub logs: Vec<At<TxnLogValue>>,
 }
 

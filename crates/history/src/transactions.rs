@@ -27,6 +27,8 @@ pub const ISOLATION: &str = "isolation";
 pub const LSO: &str = "lso";
 /// Event name (`f`) recorded after the wait for a partition's open transactions to end.
 pub const LSO_WAIT: &str = "lso-wait";
+/// Event name (`f`) recorded after the attempts to commit a transaction on the recovered cluster.
+pub const TXN_CLOSING: &str = "txn-closing";
 
 /// A workload that must commit transactions for the run to be valid.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,6 +38,22 @@ pub struct TxnWorkloadValue {
     /// The consumer group that must produce exactly one output for each input record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
+    /// The transactional ids that must each commit a closing transaction.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub transactional_ids: Vec<String>,
+}
+
+/// The attempts of one transactional id to commit a transaction after recovery.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TxnClosingValue {
+    pub transactional_id: String,
+    /// Time of the first attempt, in nanoseconds since the start of the run.
+    pub requested_ns: u64,
+    /// The error of the last attempt, or `None` if it committed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+    #[serde(flatten)]
+    pub timing: Timing,
 }
 
 /// A successful `InitProducerId`, which fences earlier producers with the same transactional id.

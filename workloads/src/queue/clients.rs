@@ -225,6 +225,12 @@ impl QueueClients {
         }
     }
 
+    /// Commits the closing transactions, retrying for `timeout`.
+    pub async fn closing_transactions(&self, timeout: Duration) {
+        let mut extra = self.extra.lock().await;
+        join_all(extra.iter_mut().map(|clients| clients.write_closing(timeout))).await;
+    }
+
     /// Repeats the other workloads' final reads after [`restart`](Self::restart).
     pub async fn reread_extra(&self, limit: Duration) {
         let mut extra = self.extra.lock().await;

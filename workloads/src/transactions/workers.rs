@@ -5,8 +5,9 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
+use cluster::deadline::Deadline;
 use futures_util::future::{BoxFuture, join_all};
-use history::{TXN_WORKLOAD, TxnWorkloadValue};
+use history::{TXN_CLOSING, TXN_WORKLOAD, TxnClosingValue, TxnWorkloadValue};
 use serde_json::json;
 
 use super::producer::TransactionalProducer;
@@ -97,6 +98,7 @@ impl Clients for Workers {
             name: name.to_owned(),
             topics: plan.topics.clone(),
             group: self.group.map(str::to_owned),
+            transactional_ids: worker_ids(name),
         };
         self.context.journal.observe(TXN_WORKLOAD, json!(value));
         let threads =
@@ -115,4 +117,38 @@ impl Clients for Workers {
             }
         })
     }
+
+    async fn write_closing(&mut self, timeout: Duration) {
+        let threads = worker_ids(self.name).into_iter().enumerate().map(|(number, id)| {
+            let context = self.context.clone();
+            let work = move || commit_closing(&context, id, number, timeout);
+            async move { on_thread("closing-txn", work)?.joined().await }
+        });
+        // The checkers report an id without a closing event.
+        for error in join_all(threads).await.into_iter().filter_map(Result::err) {
+            tracing::warn!("cannot run a closing transaction: {error}");
+        }
+    }
+}
+
+/// Commits one record as `id`, which shows that its coordinator is available.
+fn commit_closing(context: &Context, id: String, number: usize, timeout: Duration) {
+    let (requested_ns, deadline) = (context.journal.now_ns(), Deadline::after(timeout));
+    let attempt = || {
+        let mut producer = TransactionalProducer::start(context, &id)?;
+        producer.begin()?;
+        producer.send(number % context.partitions.all().len().max(1));
+        producer.commit()
+    };
+    let (error, expiry) = loop {
+        let error = attempt().err();
+        let expiry = error.as_ref().and_then(|_| deadline.expiry());
+        if error.is_none() || expiry.is_some() {
+            break (error, expiry);
+        }
+        std::thread::sleep(RESTART_BACKOFF);
+    };
+    let timing = deadline.timing(expiry);
+    let value = TxnClosingValue { transactional_id: id, requested_ns, error, timing };
+    context.journal.observe(TXN_CLOSING, json!(value));
 }

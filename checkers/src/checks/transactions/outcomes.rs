@@ -60,7 +60,7 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     findings.ledger.transactions = Some(ledger);
 }
 
-/// Other workloads run at the same time, and their records alone would satisfy the ledger.
+/// The records of other workloads or of closing transactions alone would satisfy the ledger.
 fn missing_evidence(orders: &Orders<'_>, workload: &TxnWorkloadValue) -> Option<&'static str> {
     let is_own = |order: &&PartitionOrder<'_>| {
         let topic = order.name().rsplit_once('-').map(|(topic, _)| topic);
@@ -68,10 +68,13 @@ fn missing_evidence(orders: &Orders<'_>, workload: &TxnWorkloadValue) -> Option<
     };
     let commits = orders.transactional.iter().filter(is_own).filter_map(|order| {
         let function = recorded_txn(order.history);
+        let closing = order.history.transactions.closing.iter();
+        let end_ns = closing.map(|it| it.value.requested_ns).min().unwrap_or(u64::MAX);
         let first = order.log.sends.iter().find_map(|sent| {
             let op = order.history.op(sent.op);
             let is_commit = Some(op.function) == function && op.outcome == Outcome::Ok;
             (is_commit
+                && op.invoked_ns < end_ns
                 && !is_of_other_workload(order.history, workload, sent.op)
                 && order.is_read(order.value_id(sent.value)?))
             .then_some(op)

@@ -30,7 +30,7 @@ use crate::slo::SLO;
 use crate::source::{SOURCE, SOURCE_IDS, SOURCE_INFO, SOURCE_LINES, SourceValue};
 use crate::system::SYSTEM;
 use crate::transactions::{
-    ISOLATION, LSO, LSO_WAIT, TXN_END, TXN_INIT, TXN_LOG, TXN_OFFSETS, TXN_WORKLOAD,
+    ISOLATION, LSO, LSO_WAIT, TXN_CLOSING, TXN_END, TXN_INIT, TXN_LOG, TXN_OFFSETS, TXN_WORKLOAD,
 };
 use crate::wait::{STARVED, WAIT};
 
@@ -85,6 +85,7 @@ const KNOWN_EVENTS: &[&str] = &[
     ISOLATION,
     LSO,
     LSO_WAIT,
+    TXN_CLOSING,
 ];
 
 const CUSTOM_PREFIX: &str = "custom.";
@@ -227,6 +228,7 @@ fn push_unchanged(
         TXN_LOG => push(&mut history.transactions.logs, at, value, "transactional batches"),
         LSO => push(&mut history.transactions.lso_samples, at, value, "an LSO sample"),
         LSO_WAIT => push(&mut history.transactions.lso_waits, at, value, "a wait for the LSO"),
+        TXN_CLOSING => push(&mut history.transactions.closing, at, value, "a closing transaction"),
         _ => Ok(()),
     }
 }

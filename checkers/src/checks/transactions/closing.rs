@@ -1,0 +1,61 @@
+//! Reports `unavailable` if a transactional id cannot commit after all faults were healed.
+
+use history::{At, Expiry, History, Outcome, TxnClosingValue};
+
+use crate::checks::after_recovery::UNAVAILABLE;
+use crate::checks::checker::{Checker, overall};
+use crate::class::Class;
+use crate::faults::not_healed_by;
+use crate::findings::Findings;
+use crate::order::{Orders, recorded_txn};
+use crate::verdict::Example;
+
+const CHECK: &str = "recovery.commits-transactions";
+
+pub(in crate::checks) const CHECKER: Checker = overall("txn-closing", &[UNAVAILABLE], check);
+
+fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
+    let transactions = &history.transactions;
+    for id in transactions.workloads.iter().flat_map(|workload| &workload.transactional_ids) {
+        let Some(closing) = transactions.closing.iter().find(|it| it.value.transactional_id == *id)
+        else {
+            let reason = format!("{id} did not attempt a transaction after recovery");
+            findings.inconclusive(CHECK, Class::Liveness, reason);
+            continue;
+        };
+        let At { index, value: TxnClosingValue { error, timing, .. }, .. } = closing;
+        let Some(error) = error else {
+            findings.passed(CHECK, Class::Liveness);
+            continue;
+        };
+        let observed = format!(
+            "{id} committed no transaction within {} ms after recovery (index {index}): {error}",
+            timing.waited_ms
+        );
+        match unconfirmed(history, closing) {
+            Some(reason) => {
+                findings.inconclusive(CHECK, Class::Liveness, format!("{observed}; {reason}"));
+            }
+            None => findings.failed(CHECK, Class::Liveness, UNAVAILABLE, || Example {
+                ops: vec![*index],
+                ..Example::new(id, format!("{observed}."))
+            }),
+        }
+    }
+}
+
+/// Returns why the failure does not prove that the cluster is unavailable.
+fn unconfirmed(history: &History, closing: &At<TxnClosingValue>) -> Option<String> {
+    if let Some(fault) = not_healed_by(history, closing.index) {
+        return Some(format!("the {} fault was not healed", fault.name));
+    }
+    let function = recorded_txn(history);
+    let mut transactions = history.operations.iter().filter(|op| Some(op.function) == function);
+    let reason = match closing.value.timing.expiry {
+        None => "the client stopped before its deadline",
+        Some(Expiry::HardLimit) => "the wait reached its hard limit",
+        Some(Expiry::Elapsed) if transactions.any(|op| op.outcome == Outcome::Ok) => return None,
+        Some(Expiry::Elapsed) => "no transaction ever committed, so check the configs",
+    };
+    Some(reason.to_owned())
+}
