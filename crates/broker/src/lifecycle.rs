@@ -114,6 +114,7 @@ impl Lifecycle {
             .with_cluster_id(StrBytes::from_string(self.config.cluster_id.clone()))
             .with_incarnation_id(incarnation)
             .with_listeners(listeners.collect())
+            .with_rack(self.config.racks().rack.map(StrBytes::from_string))
             .with_previous_broker_epoch(self.previous_epoch.0)
     }
 

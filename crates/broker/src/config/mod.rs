@@ -25,7 +25,8 @@ use thiserror::Error;
 pub use listeners::{HostPort, Listener};
 use reader::Reader;
 pub use settings::{
-    Config, Durability, Fetching, GroupSettings, Limits, Roles, Times, TransactionSettings,
+    Config, Durability, Fetching, GroupSettings, Limits, RackSettings, Roles, Times,
+    TransactionSettings,
 };
 
 /// An error from loading the configuration.

@@ -223,6 +223,26 @@ settings! {
     }
 }
 
+settings! {
+    /// Configs for fetching from followers (KIP-392).
+    RackSettings {
+        /// rack of this broker; it does not affect replica placement
+        rack: Option<String> = "broker.rack", or_none(rack);
+        /// `org.apache.kafka.common.replica.RackAwareReplicaSelector` directs a consumer to an in-sync replica in its `client.rack`
+        selects_by_rack: bool = "replica.selector.class", or_none(replica_selector);
+    }
+}
+
+#[expect(clippy::unnecessary_wraps, reason = "matches the other config parsers")]
+fn rack(text: &str) -> Result<Option<String>, &'static str> {
+    Ok((!text.is_empty()).then(|| text.to_owned()))
+}
+
+fn replica_selector(class: &str) -> Result<bool, &'static str> {
+    const RACK_AWARE: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
+    if class.is_empty() || class == RACK_AWARE { Ok(!class.is_empty()) } else { Err(RACK_AWARE) }
+}
+
 impl Default for TransactionSettings {
     fn default() -> Self {
         Self::take(&mut Reader::new(BTreeMap::new()))
@@ -255,6 +275,7 @@ pub fn described() -> impl Iterator<Item = (Described, Option<String>)> {
         Fetching::DESCRIBED,
         GroupSettings::DESCRIBED,
         TransactionSettings::DESCRIBED,
+        RackSettings::DESCRIBED,
     ]
     .into_iter()
     .flatten()
@@ -268,10 +289,16 @@ impl Config {
         TransactionSettings::take(&mut Reader::new(self.in_file.clone()))
     }
 
+    /// Parses the configs for fetching from followers.
+    pub fn racks(&self) -> RackSettings {
+        RackSettings::take(&mut Reader::new(self.in_file.clone()))
+    }
+
     /// Consumes all broker configs from `reader`, which records invalid and missing ones.
     pub(super) fn taken_from(reader: &mut Reader) -> Self {
         let mut config = Self::take(reader);
         TransactionSettings::take(reader);
+        RackSettings::take(reader);
         if config.advertised.is_empty() {
             config.advertised.clone_from(&config.listeners);
         }

@@ -7,7 +7,7 @@ use replication::partition::{
     Truncation, follower_high_watermark, on_becoming_follower, on_diverging,
 };
 use replication::types::{LeaderEpoch, NodeId, Offset};
-use tracing::{debug, info};
+use tracing::{debug, info, warn};
 
 use crate::replica::partition::{Follower, Partition, Role, State};
 use crate::replica::store::StoreError;
@@ -109,6 +109,13 @@ impl Partition {
             reason = cause,
             "truncating log"
         );
+        let high_watermark = state.role.high_watermark();
+        if offset < high_watermark {
+            let partition = self.key();
+            warn!(
+                "truncating {partition} to offset {offset} below high watermark {high_watermark}"
+            );
+        }
         let cut = state.store.truncate_to(offset);
         self.bound_high_watermark(state);
         cut?;

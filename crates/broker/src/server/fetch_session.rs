@@ -171,11 +171,18 @@ impl FetchSession {
         if has_records {
             self.first = at + 1;
         }
-        let is_ordinary = error.is_none() && data.diverging_epoch.epoch < 0;
+        let is_ordinary =
+            error.is_none() && data.diverging_epoch.epoch < 0 && data.preferred_read_replica.0 < 0;
         let offsets = (data.high_watermark, data.last_stable_offset, data.log_start_offset);
         let known =
             std::mem::replace(&mut self.partitions[at].sent, is_ordinary.then_some(offsets));
         has_records || !is_ordinary || known != Some(offsets)
+    }
+
+    /// Returns the high watermark last sent for a partition, unless the client has moved since.
+    pub(super) fn sent_high_watermark(&self, topic: &FetchTopic, index: i32) -> Option<i64> {
+        let at = self.position((topic.topic_id, &topic.topic, index))?;
+        self.partitions[at].sent.map(|(high_watermark, ..)| high_watermark)
     }
 
     /// Returns the session ID for the response, or `None` if the session must be closed.

@@ -28,6 +28,7 @@ mod fetch_session;
 pub mod limits;
 pub mod listener;
 pub mod listener_kind;
+mod read_replica;
 mod request;
 mod sender;
 pub mod served_api;

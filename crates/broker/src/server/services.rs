@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use kafka_protocol::ResponseError;
 use kafka_protocol::error::ParseResponseErrorCode;
 use kafka_protocol::messages::{AllocateProducerIdsRequest, BrokerId, TopicName};
+use kafka_protocol::protocol::StrBytes;
 use replication::metadata::{Image, PartitionState};
 use replication::types::{BrokerEpoch, LeaderEpoch, NodeId, PartitionId, TopicId};
 use tokio::sync::watch;
@@ -71,6 +72,8 @@ pub(super) struct Parts {
     pub(super) transactions: Arc<TransactionCoordinator>,
     pub(super) markers: Arc<MarkerWriter>,
     pub(super) verifier: Verifier,
+    /// See [`crate::config::RackSettings::selects_by_rack`].
+    pub(super) selects_by_rack: bool,
 }
 
 impl Parts {
@@ -92,7 +95,8 @@ impl Parts {
             Arc::<MarkerWriter>::clone(&markers),
         );
         let verifier = Verifier { leaders, coordinator: Arc::clone(&transactions) };
-        Self { transaction_settings, transactions, markers, verifier }
+        let selects_by_rack = config.racks().selects_by_rack;
+        Self { transaction_settings, transactions, markers, verifier, selects_by_rack }
     }
 }
 
@@ -321,6 +325,10 @@ fn includes_registration(index: i64, registered: BrokerEpoch) -> bool {
 
 pub(super) fn leader_of(partition: &PartitionState) -> Option<(NodeId, LeaderEpoch)> {
     Some((partition.leader?, partition.leader_epoch))
+}
+
+pub(super) fn rack_of(image: &Image, broker: NodeId) -> Option<StrBytes> {
+    image.broker(broker)?.rack.clone().map(StrBytes::from_string)
 }
 
 /// Returns the endpoint of `broker` on `listener`.

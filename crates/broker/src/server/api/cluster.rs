@@ -91,6 +91,7 @@ async fn handle(
             .with_broker_id(BrokerId(endpoint.id.0))
             .with_host(StrBytes::from_string(endpoint.host))
             .with_port(endpoint.port)
+            .with_rack(crate::server::services::rack_of(image, endpoint.id))
             .with_is_fenced(is_fenced && request.include_fenced_brokers)
     });
     response

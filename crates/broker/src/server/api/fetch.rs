@@ -22,6 +22,7 @@ use crate::replica::{
 };
 use crate::server::budget::Share;
 use crate::server::fetch_session::FetchSession;
+use crate::server::read_replica::preferred_follower;
 use crate::server::request::{Handling, IncomingRequest, Part, Reply, decode, encode};
 use crate::server::served_api::ServedApi;
 use crate::server::services::{Services, TopicRef};
@@ -43,6 +44,10 @@ struct FetchTarget {
     replica: Result<Arc<Partition>, ResponseError>,
     read: ReadRequest,
     isolation: Isolation,
+    /// The follower to which the consumer is directed instead of receiving records.
+    redirect: Option<NodeId>,
+    /// For a follower that serves consumers, the high watermark that it knows, or -1.
+    known_high_watermark: Option<i64>,
 }
 
 pub(in crate::server) static FETCH: ServedApi = ServedApi::by_brokers(
@@ -110,8 +115,14 @@ async fn respond(
     let most = size(request.max_bytes).min(services.config.limits.fetch_bytes);
     let least = size(request.min_bytes).min(most);
     let mut targets = targets(&request, incoming.header.api_version, services);
+    if services.parts().selects_by_rack {
+        let session = session.as_ref().filter(|_| FetchSession::is_used_by(&request));
+        enable_follower_reads(&mut targets, &request, session, services);
+    }
     let statuses = targets.iter().map(|target| match target.inspect() {
-        Some(found) if found.diverging.is_none() => FetchStatus::CanWait,
+        Some(found) if found.diverging.is_none() && target.redirect.is_none() => {
+            FetchStatus::CanWait
+        }
         _ => FetchStatus::Settled,
     });
     if !is_settled(statuses) {
@@ -230,10 +241,40 @@ fn targets(request: &FetchRequest, version: i16, services: &Services) -> Vec<Fet
                 replica: services.replica(of, partition.partition),
                 read: read_request(partition, follower, version),
                 isolation: Isolation::from_level(request.isolation_level),
+                redirect: None,
+                known_high_watermark: None,
             });
         }
     }
     all
+}
+
+/// Directs consumers to their rack, and ends a follower's wait when the high watermark advances, so
+/// that its consumers do not lag by `replica.fetch.wait.max.ms` (KIP-392).
+fn enable_follower_reads(
+    targets: &mut [FetchTarget],
+    request: &FetchRequest,
+    session: Option<&FetchSession>,
+    services: &Services,
+) {
+    let metadata = services.image();
+    for target in targets {
+        match (&target.replica, target.read.asker) {
+            (_, Requester::Follower(_)) => {
+                let topic = &request.topics[target.topic];
+                target.known_high_watermark =
+                    session.map(|it| it.sent_high_watermark(topic, target.index).unwrap_or(-1));
+            }
+            (Ok(replica), _) if !request.rack_id.is_empty() => {
+                target.redirect =
+                    preferred_follower(replica, &metadata.0, &request.rack_id, target.read.from);
+                if target.redirect.is_some() {
+                    target.read.max_bytes = 0;
+                }
+            }
+            _ => {}
+        }
+    }
 }
 
 /// Returns the fetching broker, or `None` for a consumer (replica ID -1).
@@ -277,6 +318,11 @@ impl FetchTarget {
         replica.read(&ReadRequest { max_bytes: 0, ..self.read }).ok()
     }
 
+    fn has_new_high_watermark(&self) -> bool {
+        let known = self.known_high_watermark.zip(self.replica.as_ref().ok());
+        known.is_some_and(|(known, replica)| replica.progress().high_watermark.0 != known)
+    }
+
     fn readable_bytes(&self) -> u64 {
         let Ok(replica) = &self.replica else { return 0 };
         let most = self.read.max_bytes as u64;
@@ -307,6 +353,9 @@ async fn await_bytes(targets: &[FetchTarget], least: u64, until: Instant) {
         })
         .collect();
     while readable(targets) < least {
+        if targets.iter().any(FetchTarget::has_new_high_watermark) {
+            return;
+        }
         if watches.is_empty() {
             return tokio::time::sleep_until(until).await;
         }
@@ -358,6 +407,7 @@ fn read_all(
                 nothing_yet &= bytes == 0;
                 services.metrics.fetched(bytes);
                 data = partition_data(data, found, &transactions);
+                data.preferred_read_replica = target.redirect.map_or(-1, |id| id.0).into();
                 let index = topics.get(target.topic).map_or(0, |topic| topic.partitions.len());
                 slices.extend(slice.map(|slice| SliceAt { place: (target.topic, index), slice }));
             }
@@ -483,6 +533,8 @@ mod tests {
             replica: Ok(Arc::clone(replica)),
             read,
             isolation: Isolation::ReadCommitted,
+            redirect: None,
+            known_high_watermark: None,
         }
     }
 

@@ -91,6 +91,7 @@ async fn handle(
             .with_node_id(BrokerId(endpoint.id.0))
             .with_host(StrBytes::from_string(endpoint.host))
             .with_port(endpoint.port)
+            .with_rack(crate::server::services::rack_of(image, endpoint.id))
     });
     MetadataResponse::default()
         .with_brokers(brokers.collect())
