@@ -31,6 +31,8 @@ impl Class {
     pub fn of(anomaly: &str) -> Self {
         match anomaly {
             "contradictory-reassignment"
+            | "dead-thread"
+            | "fatal-fault"
             | "hanging-txn"
             | "leaderless"
             | "node-crash"

@@ -33,7 +33,11 @@ pub fn times_of(history: &History, indices: impl IntoIterator<Item = u64>) -> BT
         }
     }
     history.probes.iter().for_each(|probe| visit(probe.index, probe.answered_ns));
-    history.fetches.iter().for_each(|fetched| visit(fetched.index, fetched.answered_ns));
+    history
+        .fetches
+        .iter()
+        .chain(&history.follower_fetches)
+        .for_each(|fetched| visit(fetched.index, fetched.answered_ns));
     history.nemesis.iter().chain(&history.custom).for_each(|note| visit(note.index, note.time_ns));
     let transactions = &history.transactions;
     transactions.ends.iter().for_each(|end| visit(end.index.into(), end.time_ns));
@@ -41,10 +45,12 @@ pub fn times_of(history: &History, indices: impl IntoIterator<Item = u64>) -> BT
     let others = at(&history.recovery)
         .chain(at(&history.waits))
         .chain(at(&history.broker_events))
+        .chain(at(&history.node_logs))
         .chain(at(&history.closing))
         .chain(at(&history.log_bounds))
         .chain(at(&history.commits))
         .chain(at(&history.committed))
+        .chain(at(&history.committed_unread))
         .chain(at(&history.isr_changes))
         .chain(at(&history.conformance))
         .chain(at(&history.extra))

@@ -33,6 +33,19 @@ pub(crate) fn disk_may_be_full(history: &History) -> bool {
     history.nemesis.iter().any(|note| note.has_effect(Effect::DiskFull))
 }
 
+/// Returns the first request for a fault after which replicas may lack committed records.
+pub(crate) fn first_destructive(history: &History) -> Option<&Note> {
+    const EFFECTS: [Effect; 6] = [
+        Effect::UnsyncedDataLoss,
+        Effect::DiskLoss,
+        Effect::ReplicaCorruption,
+        Effect::ForgedFetches,
+        Effect::DiskFull,
+        Effect::DiskError,
+    ];
+    history.nemesis.iter().find(|note| EFFECTS.iter().any(|effect| note.has_effect(*effect)))
+}
+
 /// Returns true if a clock fault was injected, which can make a broker expire records early.
 pub(crate) fn clocks_jumped(history: &History) -> bool {
     let mut installed = history.nemesis.iter().filter(|note| note.value["outcome"] == "installed");

@@ -32,6 +32,10 @@ pub(crate) static CATALOG: &[&FaultSpec] = &[
     &f::corrupt::FAULT,
     &f::spoof::FAULT,
     &f::intercept_clients::FAULT,
+    &f::reconfigure::FAULT,
+    &f::log_dir_error::FAULT,
+    &f::upgrade::FAULT,
+    &f::upgrade::FINALIZE,
 ];
 
 /// An entry in the fault catalog. Serialized by name.
@@ -56,6 +60,10 @@ impl FaultKind {
     /// Returns true if the fault needs proxies between clients and brokers.
     pub fn intercepts_clients(self) -> bool {
         self.spec().name == f::intercept_clients::FAULT.name
+    }
+
+    pub fn has_effect(self, effect: history::Effect) -> bool {
+        self.spec().effects.contains(&effect)
     }
 
     /// Returns true if the fault takes a network partition shape.

@@ -21,6 +21,9 @@ pub(crate) trait Fault: Send {
     /// Injects the fault and remembers the affected targets for healing.
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome;
 
+    /// Waits for the work that [`Fault::inject`] left running in the background. Cancel safe.
+    async fn completion(&mut self) {}
+
     /// Reverts only the changes made by [`Fault::inject`].
     async fn heal(&mut self, cluster: &Arc<Cluster>) -> Outcome;
 

@@ -12,6 +12,7 @@
 //! | network partition shapes | `partition.rs` | yes |
 //! | the schedule of faults and heals, from a seed | `schedule.rs` | yes |
 //! | scripted schedules | `script.rs` | yes |
+//! | faults that start on a logged event | `trigger.rs` | no |
 //! | execution of schedules and single steps | `runner.rs` | no |
 
 mod catalog;
@@ -33,6 +34,7 @@ mod situation;
 mod spec;
 mod synonyms;
 mod target;
+mod trigger;
 
 pub use catalog::FaultKind;
 #[doc(hidden)]
@@ -50,3 +52,4 @@ pub use situation::{Leadership, Situation};
 pub use spec::{FaultSpec, HealedBy, Needs, Victims};
 pub use synonyms::canonical_label;
 pub use target::{Target, TargetError};
+pub use trigger::Triggers;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use cluster::probe::{CoordinatorKind, coordinator};
 use cluster::{Cluster, NodeName};
-use history::{Draft, Process, Record};
+use history::{Draft, NodeEvent, Process, Record};
 use rand::SeedableRng;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
@@ -24,9 +24,10 @@ use crate::progress::progress;
 use crate::schedule::{Inject, Step, StepAction};
 use crate::selector::Names;
 use crate::situation::{Leadership, Situation};
-use crate::spec::{HealFallback, Sampler};
+use crate::spec::{HealFallback, Sampler, Victims};
 use crate::synonyms::canonical_label;
 use crate::target::Target;
+use crate::trigger::Triggers;
 
 /// Backoff before retrying a skipped fault.
 const RETRY_BACKOFF_MS: u64 = 1_000;
@@ -104,6 +105,9 @@ pub struct NemesisRunner {
     hooks: Option<Arc<Hooks>>,
     /// The group IDs and transactional IDs that the clients use.
     coordinated: BTreeMap<CoordinatorKind, Vec<String>>,
+    triggers: Option<Triggers>,
+    /// Whether a triggered fault targets the node that logged the event.
+    targets_trigger: bool,
 }
 
 impl NemesisRunner {
@@ -126,7 +130,15 @@ impl NemesisRunner {
             ended: 0,
             hooks: None,
             coordinated,
+            triggers: None,
+            targets_trigger: false,
         }
+    }
+
+    /// Lets logged events start scheduled faults early. With `targets_node`, such a fault targets
+    /// the node that logged the event.
+    pub fn set_triggers(&mut self, triggers: Triggers, targets_node: bool) {
+        (self.triggers, self.targets_trigger) = (Some(triggers), targets_node);
     }
 
     /// Sets the IDs among whose coordinators a coordinator target of this `kind` chooses.
@@ -150,25 +162,35 @@ impl NemesisRunner {
         self.context.step_timeout = timeout;
     }
 
-    /// Executes `steps`, timed from now, until all are done or `stop` becomes true. Call
+    /// Executes `steps`, timed from now, until all are done or `stop_signal` is true. Call
     /// [`NemesisRunner::heal_all`] afterwards to heal any remaining faults.
     ///
     /// A skipped fault, such as one whose targets are all down, is retried every second until its
     /// heal is due.
-    pub async fn run(&mut self, steps: &[Step], mut stop: watch::Receiver<bool>) {
+    pub async fn run(&mut self, steps: &[Step], mut stop_signal: watch::Receiver<bool>) {
         let started_at = Instant::now();
         let mut pending: BTreeMap<(u64, u64), Step> =
             steps.iter().map(|step| ((step.at_ms, step.id), step.clone())).collect();
-        while let Some((_, step)) = pending.pop_first() {
-            let due = started_at + Duration::from_millis(step.at_ms);
-            tokio::select! {
+        let time_of = |(at_ms, _): (u64, u64)| (started_at + Duration::from_millis(at_ms)).into();
+        while let Some(first) = pending.keys().next().copied() {
+            let injection =
+                pending.iter().find(|(_, it)| matches!(it.action, StepAction::Inject(_)));
+            let next_trigger = async {
+                match self.triggers.as_mut().zip(injection) {
+                    Some((triggers, (key, _))) => (*key, Some(triggers.next(time_of(*key)).await)),
+                    None => std::future::pending().await,
+                }
+            };
+            let (key, trigger) = tokio::select! {
                 biased;
-                _ = stop.wait_for(|stopped| *stopped) => return,
-                () = sleep_until(due.into()) => {}
-            }
+                _ = stop_signal.wait_for(|stopped| *stopped) => return,
+                () = sleep_until(time_of(first)) => (first, None),
+                early = next_trigger => early,
+            };
+            let Some(step) = pending.remove(&key) else { continue };
             match &step.action {
                 StepAction::Inject(inject) => {
-                    let status = self.inject(step.id, inject).await;
+                    let status = self.inject(step.id, inject, trigger).await;
                     // Back off from the current time, since a slow fault may have delayed this
                     // step.
                     let again_ms = millis(started_at.elapsed())
@@ -202,7 +224,7 @@ impl NemesisRunner {
         let inject =
             Inject { fault, target: Some(Target::Nodes(nodes)), partition: None, choice: 0 };
         self.ended += 1;
-        self.inject(LAST_ID + self.ended, &inject).await;
+        self.inject(LAST_ID + self.ended, &inject, None).await;
     }
 
     /// Restarts the nodes terminated by the last call to [`Self::end`].
@@ -378,7 +400,19 @@ impl NemesisRunner {
         outcomes
     }
 
-    async fn inject(&mut self, id: u64, inject: &Inject) -> Status {
+    async fn inject(
+        &mut self,
+        id: u64,
+        inject: &Inject,
+        trigger: Option<(NodeName, NodeEvent)>,
+    ) -> Status {
+        let mut inject = inject.clone();
+        if let Some((node, _)) = trigger
+            && self.targets_trigger
+            && inject.fault.spec().victims == Victims::Target
+        {
+            inject.target = Some(Target::Nodes([node].into()));
+        }
         let mut rng = ChaCha8Rng::seed_from_u64(inject.choice);
         let mut situation = self.situation().await;
         let (target, shape) = (inject.target.as_ref(), inject.partition);
@@ -400,6 +434,7 @@ impl NemesisRunner {
         let mut origin = json!({});
         add(&mut origin, "target", inject.target.as_ref().map(ToString::to_string));
         add(&mut origin, "partition", inject.partition.as_ref().map(ToString::to_string));
+        add(&mut origin, "trigger", trigger.map(|(node, event)| format!("{event} on {node}")));
         self.execute(id, inject.fault, &inject.to_string(), origin, fault).await.status
     }
 
@@ -443,6 +478,13 @@ impl NemesisRunner {
         outcome
     }
 
+    /// Waits until fault `id`, such as a rolling restart, has finished its background work.
+    pub async fn completion(&mut self, id: u64) {
+        if let Some(open) = self.open.get_mut(&id) {
+            open.fault.completion().await;
+        }
+    }
+
     /// Heals fault `id` if it is still active.
     pub async fn heal(&mut self, id: u64) -> Option<Outcome> {
         self.heal_in_part(id, &BTreeSet::new()).await
@@ -476,7 +518,8 @@ impl NemesisRunner {
         Some(outcome)
     }
 
-    async fn situation(&self) -> Situation {
+    /// Queries the cluster's current state.
+    pub async fn situation(&self) -> Situation {
         let view = self.cluster.view().await;
         let mut alive = BTreeSet::new();
         for node in self.cluster.nodes() {

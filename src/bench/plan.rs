@@ -9,7 +9,7 @@ use serde::{Serialize, Serializer};
 
 use super::metric::Measure;
 use super::warm_up::WarmUp;
-use crate::cli::{BenchArgs, ClusterArgs};
+use crate::cli::{BenchArgs, ClusterArgs, ReleaseArgs};
 use crate::plan::{ClusterPlan, fresh_seed};
 use crate::process::exit::Failure;
 
@@ -196,6 +196,11 @@ fn cluster_args(args: &BenchArgs, system: &str) -> ClusterArgs {
         stock_timeouts: args.stock_timeouts,
         stock_jvm: args.stock_jvm,
         node_log: None,
+        follower_reads: false,
+        log_dirs: 1,
+        tiered_storage: false,
+        releases: ReleaseArgs::default(),
+        rollback: false,
         kafka_home: args.kafka_home.clone(),
         kafka_image: args.kafka_image.clone(),
         ready_limit: args.ready_limit,

@@ -1,5 +1,5 @@
 //! The runner and the result record shared by the commands that start many runs: `hunt`,
-//! `nightly`, `compare`, `prove`, `replay` and `shrink`.
+//! `nightly`, `compare`, `prove`, `track-record`, `replay` and `shrink`.
 //!
 //! | file | purpose | pure |
 //! |---|---|---|
@@ -36,6 +36,7 @@ mod runner;
 mod scheduler;
 mod shard;
 mod throttle;
+pub(crate) mod track_record;
 
 pub(crate) use archive::{Archive, Priority};
 pub(crate) use artifacts::{copy_tree, strip};

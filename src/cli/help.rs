@@ -13,7 +13,10 @@ const GROUPS: &[(&str, &[&str])] = &[
     ("Investigate an incident", &["check", "explain", "replay", "shrink", "import", "export"]),
     ("Browse results", &["runs", "show", "report", "serve"]),
     ("Run a cluster", &["cluster", "broker", "image"]),
-    ("About Highwater", &["nemeses", "workloads", "prove", "completions", "manual"]),
+    (
+        "About Highwater",
+        &["nemeses", "workloads", "prove", "track-record", "completions", "manual"],
+    ),
 ];
 
 /// The flags of `test` that `-h` shows. `--help` shows all of them.

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use history::Effect;
 use nemesis::hooks::HookFile;
 use nemesis::{FaultKind, Needs, Rhythm, StepAction};
 
@@ -53,6 +54,11 @@ impl HookArgs {
     }
 }
 
+/// A hook erases a disk without waiting until no partition depends on it, so no schedule may.
+fn can_schedule(fault: FaultKind) -> bool {
+    fault.spec().is_scheduled() && !fault.spec().effects.contains(&Effect::DiskLoss)
+}
+
 /// Replaces the plan's default faults and shapes with those of `file`, and checks that the hooks
 /// can inject every planned fault on every broker.
 pub(crate) fn plan_faults(
@@ -64,11 +70,14 @@ pub(crate) fn plan_faults(
     let names_all = |names: &String| names.split(',').any(|name| name.trim() == "all");
     let flag = given.iter().find(|flag| flag.name == "nemesis");
     if nemesis.script.is_empty() && flag.is_none_or(|flag| flag.values.iter().any(names_all)) {
-        nemesis.faults = file.faults().filter(|fault| fault.spec().is_scheduled()).collect();
+        nemesis.faults = file.faults().filter(|fault| can_schedule(*fault)).collect();
         nemesis.left_out.clear();
         if nemesis.faults.is_empty() {
             return Err(Failure::usage("--hooks: the file has no fault that can be scheduled"));
         }
+    }
+    if let Some(fault) = nemesis.faults.iter().find(|fault| !can_schedule(**fault)) {
+        return Err(Failure::usage(format!("--hooks: {fault} can only be a step of a script")));
     }
     if nemesis.rhythm == Rhythm::Incidents {
         return Err(Failure::usage("--hooks supports --nemesis-rhythm steady and bursts"));
@@ -128,6 +137,15 @@ mod tests {
                 (faults, shapes)
             );
         }
+    }
+
+    #[test]
+    fn schedule_never_erases_a_disk() {
+        let given = [GivenFlag { name: "nemesis".into(), values: vec!["replace-disk".into()] }];
+        let mut plan = Plan::default();
+        plan.nemesis.faults = vec!["replace-disk".parse().unwrap()];
+        let error = plan_faults(&mut plan, &example("strimzi.toml"), &given).unwrap_err();
+        assert!(error.message.contains("replace-disk can only be a step of a script"), "{error}");
     }
 
     #[test]

@@ -27,6 +27,7 @@ mod report;
 mod scenario;
 mod size;
 mod test;
+mod track_record;
 mod watch;
 
 use std::path::PathBuf;
@@ -47,7 +48,7 @@ pub(crate) use self::prove::ProveArgs;
 pub(crate) use self::replay::{By, IncidentArgs, ReplayArgs, ShrinkArgs};
 pub(crate) use self::report::{ExplainArgs, ReportArgs, ServeArgs, ShowArgs};
 pub(crate) use self::scenario::{ScenarioArgs, ScenarioCommand};
-pub(crate) use self::test::{ClusterArgs, TestArgs};
+pub(crate) use self::test::{ClusterArgs, ReleaseArgs, TestArgs};
 pub(crate) use crate::plan::flag::GivenFlag;
 
 /// Injects faults into Kafka-compatible clusters and checks their guarantees.
@@ -119,6 +120,11 @@ pub(crate) enum Command {
     /// Enables one bug at a time. Exits with 0 if every bug was detected and every control run was
     /// clean, and with 1 otherwise.
     Prove(Box<ProveArgs>),
+    /// Reproduce fixed Kafka bugs, and check that their fixes pass.
+    ///
+    /// Plays each bug's scenario on the affected and the fixed release. Exits with 0 if every bug
+    /// was reproduced and every fixed release was valid, 1 if not, and 2 if that is unknown.
+    TrackRecord(track_record::TrackRecordArgs),
     /// Search for violations with many short, randomized runs.
     ///
     /// Runs execute concurrently, and each derives its configs, clients and faults from its seed.

@@ -70,6 +70,8 @@ pub(crate) struct ScenarioArgs {
     /// different version.
     #[arg(long, value_name = "DIR")]
     pub(crate) kafka_home: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) releases: super::test::ReleaseArgs,
     /// Seed for all random choices.
     ///
     /// Defaults to a random seed, which is printed and recorded.

@@ -16,6 +16,7 @@ use crate::plan::system::BackendKind;
 /// Options for the system under test and its backend.
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Cluster")]
+#[expect(clippy::struct_excessive_bools, reason = "command-line flags")]
 pub(crate) struct ClusterArgs {
     /// System under test: highwater, kafka, kafka:VERSION or ./DIR.
     ///
@@ -60,12 +61,45 @@ pub(crate) struct ClusterArgs {
     /// Log filter for the in-repo broker, e.g. broker=debug.
     #[arg(long, value_name = "FILTER")]
     pub(crate) node_log: Option<Targets>,
+    /// Let consumers read from followers (KIP-392).
+    ///
+    /// Gives each broker its own rack, and spreads the consumers over the racks.
+    #[arg(long, num_args = 0..=1, default_value_t = false, default_missing_value = "true", value_name = "BOOL", action = clap::ArgAction::Set)]
+    pub(crate) follower_reads: bool,
+    /// Log directories per broker (Kafka 3.7 or later).
+    #[arg(long, default_value_t = 1, value_name = "N")]
+    pub(crate) log_dirs: u32,
+    /// Move closed segments to remote storage (Kafka 3.6 or later).
+    ///
+    /// Uses the `LocalTieredStorage` plugin, with a directory that the brokers share.
+    #[arg(long)]
+    pub(crate) tiered_storage: bool,
+    #[command(flatten)]
+    pub(crate) releases: ReleaseArgs,
+    /// Undo the upgrade node by node, instead of raising metadata.version.
+    #[arg(long, requires = "upgrade_to")]
+    pub(crate) rollback: bool,
     /// Timeout for cluster startup.
     ///
     /// The cluster is ready when every broker is registered and every test partition has a leader
     /// and, if the system has ISRs, a full one.
     #[arg(long, visible_alias = "startup-timeout", default_value = "120s", value_name = "TIME", value_parser = duration)]
     pub(crate) ready_limit: Duration,
+}
+
+/// Options that select another build of the system.
+#[derive(Debug, Default, Args)]
+pub(crate) struct ReleaseArgs {
+    /// Release to upgrade the nodes to, one at a time.
+    ///
+    /// Takes kafka:VERSION, highwater (this build), or the path of an unpacked Kafka distribution
+    /// or of a highwater executable. A test then raises metadata.version. In a scenario, steps
+    /// control the upgrade.
+    #[arg(long, value_name = "NAME[:VERSION]|PATH")]
+    pub(crate) upgrade_to: Option<String>,
+    /// Run the in-repo broker from this highwater executable.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) program: Option<PathBuf>,
 }
 
 /// Workload options.
@@ -219,6 +253,7 @@ pub(crate) struct ConsumerArgs {
 /// Fault injection options.
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Nemesis")]
+#[expect(clippy::struct_excessive_bools, reason = "command-line flags")]
 pub(crate) struct NemesisArgs {
     /// Faults to inject.
     ///
@@ -241,6 +276,17 @@ pub(crate) struct NemesisArgs {
     /// each starts as soon as the previous one has taken effect.
     #[arg(long, visible_alias = "nemesis-pattern", default_value = "steady", value_parser = ["steady", "bursts", "incidents"])]
     pub(crate) nemesis_rhythm: String,
+    /// Comma-separated events that start the next fault early.
+    ///
+    /// A fault starts as soon as a node logs one of them, at most one interval before it is due.
+    /// Without --target, it targets that node.
+    #[arg(long, value_delimiter = ',', value_name = "EVENTS", value_parser = crate::plan::fault_schedule::TRIGGERS)]
+    pub(crate) nemesis_trigger: Vec<String>,
+    /// Pause writes across every second scheduled fault.
+    ///
+    /// A new write can hide a loss, for example by replacing a group's lost offset.
+    #[arg(long, num_args = 0..=1, default_value_t = false, default_missing_value = "true", value_name = "BOOL", action = clap::ArgAction::Set)]
+    pub(crate) pause_writes: bool,
     /// Comma-separated fault targets.
     ///
     /// Each is one, minority, majority, all, random, leader[:PARTITION], followers[:PARTITION],
@@ -317,6 +363,11 @@ pub(crate) struct TestArgs {
     /// the chosen values.
     #[arg(long, help_heading = "Run")]
     pub(crate) swarm: bool,
+    /// Seed for the options of --swarm (default: --seed).
+    ///
+    /// With the seed of an earlier run, a new --seed gives its options another fault schedule.
+    #[arg(long, value_name = "N", help_heading = "Run", requires = "swarm")]
+    pub(crate) swarm_seed: Option<u64>,
     /// Run a stored plan.
     ///
     /// Takes a run's test.json, or the plan object from it. Cannot be combined with flags that

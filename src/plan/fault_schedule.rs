@@ -7,6 +7,9 @@ use workloads::rng::stream;
 use crate::plan::Plan;
 use crate::scenario::{Ground, incidents};
 
+/// The values of `--nemesis-trigger`, as [`history::NodeEvent`] serializes them.
+pub(crate) const TRIGGERS: [&str; 4] = ["election", "isr-expansion", "truncation", "snapshot"];
+
 /// Typical minimum duration of an incident.
 const MIN_INCIDENT_MS: u64 = 500;
 

@@ -6,28 +6,51 @@ use history::Capability;
 
 use super::Plan;
 use super::swarm::CONSUMER_PROTOCOL_CONFIGS;
+use crate::scenario::offset_groups;
 
 /// Consumer configs that the coordinator replaces in KIP-848, and that both libraries reject there.
 const CLASSIC_CONFIGS: [&str; 3] =
     ["session.timeout.ms", "heartbeat.interval.ms", "partition.assignment.strategy"];
 
+/// The config that enables the preview of KIP-848 in Kafka 3.
+const REBALANCE_PROTOCOLS: &str = "group.coordinator.rebalance.protocols";
+
 impl Plan {
     /// Returns the groups that commit offsets of the `queue` topics.
     pub(crate) fn groups(&self) -> Vec<String> {
-        let of_queue = (0..self.queue.consumers).map(|number| self.queue.consumer.group_of(number));
+        let of_queue = self.queue_groups().into_iter();
         let others = self.workloads().into_iter().flat_map(workloads::Workload::groups);
-        of_queue.chain(others).collect::<BTreeSet<_>>().into_iter().collect()
+        of_queue
+            .chain(others)
+            .chain(self.scripted_groups())
+            .collect::<BTreeSet<_>>()
+            .into_iter()
+            .collect()
+    }
+
+    /// Returns the groups of the `queue` workload's consumers.
+    pub(crate) fn queue_groups(&self) -> Vec<String> {
+        let groups = (0..self.queue.consumers).map(|number| self.queue.consumer.group_of(number));
+        groups.collect::<BTreeSet<_>>().into_iter().collect()
+    }
+
+    /// Returns the groups of the scenario's `send-offsets` steps.
+    pub(crate) fn scripted_groups(&self) -> Vec<String> {
+        self.scenario.iter().flat_map(|scenario| offset_groups(&scenario.steps)).collect()
     }
 
     /// Rejects `group.protocol=consumer` if the system or the other configs do not allow it.
     pub(crate) fn check_group_protocol(&self) -> Result<(), String> {
-        let (system, consumer) = (self.cluster.system, &self.queue.consumer);
+        let (cluster, consumer) = (&self.cluster, &self.queue.consumer);
         let needed = Capability::ConsumerGroupProtocol;
         if !consumer.uses_consumer_protocol() {
             return Ok(());
         }
         // An existing cluster declares no capabilities.
-        if self.cluster.existing.is_none() && !system.supports(needed) {
+        let is_enabled = cluster.system_config.contains_key(REBALANCE_PROTOCOLS)
+            && cluster.system.supports(needed);
+        if cluster.existing.is_none() && !cluster.supports(needed) && !is_enabled {
+            let system = cluster.label();
             return Err(format!(
                 "group.protocol=consumer needs the capability {needed}, which {system} lacks"
             ));
@@ -67,7 +90,7 @@ mod tests {
         plan.queue.consumer.extra.insert("group.protocol".into(), "consumer".into());
         let error = plan.clone().resolve().unwrap_err().message;
         assert!(error.contains("capability consumer-group-protocol"), "{error}");
-        plan.cluster.system = SystemKind::Kafka;
+        (plan.cluster.system, plan.cluster.version) = (SystemKind::Kafka, "4.0.0".to_owned());
         let configs = plan.resolve().unwrap().cluster.system_config;
         assert_eq!(configs["group.consumer.session.timeout.ms"], "6000");
     }

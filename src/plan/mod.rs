@@ -5,6 +5,7 @@ pub(crate) mod config_validation;
 pub(crate) mod durations;
 pub(crate) mod existing;
 pub(crate) mod fault_schedule;
+pub(crate) mod features;
 pub(crate) mod final_steps;
 pub(crate) mod flag;
 mod groups;
@@ -27,7 +28,7 @@ use std::path::PathBuf;
 use cluster::probe::{Placement, TopicSpec};
 use cluster::security::hide_secret;
 use cluster::{NodeName, Role, SystemOptions};
-use history::SloLimit;
+use history::{NodeEvent, SloLimit};
 use nemesis::{FaultKind, Needs, NemesisPlan, Rhythm};
 use serde::{Deserialize, Serialize};
 use tracing_subscriber::filter::Targets;
@@ -35,6 +36,7 @@ use workloads::{ProducerPlan, QueuePlan, Workload, registry};
 
 use crate::plan::client::ClientChoice;
 use crate::plan::existing::ExistingPlan;
+use crate::plan::features::{Features, UpgradePlan};
 use crate::plan::final_steps::LastSteps;
 use crate::plan::probing::Probing;
 use crate::plan::system::{BackendKind, SystemKind};
@@ -83,6 +85,13 @@ pub struct ClusterPlan {
     /// replay starts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) existing: Option<ExistingPlan>,
+    #[serde(flatten)]
+    pub(crate) features: Features,
+    /// The executable with the in-repo broker, or `None` for this one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) program: Option<PathBuf>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) upgrade: Option<UpgradePlan>,
 }
 
 /// The complete description of a run.
@@ -105,6 +114,12 @@ pub struct Plan {
     pub topic_config: BTreeMap<String, String>,
     /// The faults to inject.
     pub nemesis: NemesisPlan,
+    /// The logged events that start a scheduled fault early.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) triggers: Vec<NodeEvent>,
+    /// Pause the workload's writes across every second scheduled fault.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) pause_writes: bool,
     /// Duration of the workload and faults.
     pub time_limit_ms: u64,
     /// Duration of the workload before the time limit and the fault schedule start.
@@ -154,9 +169,12 @@ impl ClusterPlan {
 
     /// Names the system and version, or the existing cluster, for reports.
     pub(crate) fn label(&self) -> String {
-        match &self.existing {
-            Some(existing) => format!("cluster at {}", existing.bootstrap),
-            None => format!("{} {}", self.system, self.version),
+        match (&self.existing, &self.upgrade) {
+            (Some(existing), _) => format!("cluster at {}", existing.bootstrap),
+            (None, Some(upgrade)) => {
+                format!("{} {} to {}", self.system, self.version, upgrade.version)
+            }
+            (None, None) => format!("{} {}", self.system, self.version),
         }
     }
 
@@ -173,8 +191,10 @@ impl ClusterPlan {
     }
 
     pub(crate) fn system_options(&self) -> SystemOptions {
+        let mut overrides = self.features.broker_configs();
+        overrides.extend(self.system_config.clone());
         SystemOptions {
-            overrides: self.system_config.clone(),
+            overrides,
             stock_timeouts: self.stock_timeouts,
             stock_jvm: self.stock_jvm,
             own_clocks: self.node_needs.contains(&Needs::Clocks),
@@ -209,6 +229,9 @@ impl Default for ClusterPlan {
             node_needs: BTreeSet::new(),
             client_proxies: false,
             existing: None,
+            features: Features::default(),
+            program: None,
+            upgrade: None,
         }
     }
 }
@@ -246,6 +269,8 @@ impl Default for Plan {
                 rhythm: Rhythm::Steady,
                 script: Vec::new(),
             },
+            triggers: Vec::new(),
+            pause_writes: false,
             time_limit_ms: 60_000,
             warm_up_ms: 0,
             probing: Probing { interval_ms: 1_000, jitter_percent: 50 },
@@ -302,6 +327,7 @@ impl Plan {
         self.validate()?;
         self.add_broker_configs(&self.workloads());
         self.add_group_protocol_configs();
+        self.add_feature_configs();
         self.cluster.node_needs.extend(self.nemesis.needs().map(|(_, needs)| needs));
         self.cluster.client_proxies |=
             self.nemesis.needs().any(|(fault, _)| fault.intercepts_clients());
@@ -323,14 +349,11 @@ pub(crate) fn all_faults(cluster: &ClusterPlan) -> (Vec<FaultKind>, BTreeMap<Fau
     let mut faults = Vec::new();
     let mut left_out = BTreeMap::new();
     for kind in FaultKind::scheduled() {
-        let fault = kind.spec();
-        let availability =
-            if fault.needs != Needs::Nothing && cluster.backend != BackendKind::Namespaces {
-                Err("it needs --backend namespaces".to_owned())
-            } else {
-                preflight::fault_prerequisite(fault.needs, cluster.system)
-                    .map_err(|failure| failure.message)
-            };
+        let availability = match cluster.lacks_for(kind) {
+            Some(lacking) => Err(format!("it needs {lacking}")),
+            None => preflight::fault_prerequisite(kind.spec().needs, cluster.system)
+                .map_err(|failure| failure.message),
+        };
         match availability {
             Ok(()) => faults.push(kind),
             Err(why) => drop(left_out.insert(kind, why)),

@@ -5,6 +5,7 @@
 //! applied when writing and when reading.
 
 use super::client::ClientChoice;
+use super::features::UpgradePlan;
 use super::system::BackendKind;
 use super::{ClusterPlan, Plan};
 
@@ -35,6 +36,8 @@ impl Plan {
             fixed_placement: original.fixed_placement,
             node_needs: original.node_needs,
             client_proxies: original.client_proxies,
+            features: original.features,
+            upgrade: original.upgrade.map(|upgrade| UpgradePlan { path: None, ..upgrade }),
             backend: BackendKind::default(),
             ..ClusterPlan::default()
         };

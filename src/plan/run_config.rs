@@ -31,6 +31,7 @@ pub(crate) fn run_config(plan: &Plan) -> RunConfigValue {
         max_record_bytes: u64::from(producer.value_bytes) + MAX_RECORD_OVERHEAD_BYTES,
         compacted_topics: compacted_topics(plan),
         tombstone_retention_ms: None,
+        tiered_storage: plan.cluster.features.tiered_storage,
         offsets_retention_ms: config("offsets.retention.minutes")
             .and_then(|minutes| minutes.trim().parse::<u64>().ok())
             .map(|minutes| minutes.saturating_mul(60_000)),

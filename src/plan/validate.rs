@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use cluster::probe::CoordinatorKind;
 use cluster::{NodeName, no_such};
 use history::Capability;
-use nemesis::{Known, Rhythm, Selector, Step, StepAction, Target};
+use nemesis::{FaultKind, Known, Rhythm, Selector, Step, StepAction, Target};
 use workloads::QueuePlan;
 use workloads::registry::{QUEUE, REGISTRY};
 
@@ -49,6 +49,7 @@ impl ClusterPlan {
         if self.kafka_image.is_some() && self.backend != BackendKind::Docker {
             return Err(Failure::usage("--kafka-image needs --backend docker"));
         }
+        self.check_features().map_err(Failure::usage)?;
         check_system_settings(self.system, &self.system_config)
             .map_err(|reason| Failure::usage(format!("--system-config: {reason}")))
     }
@@ -108,6 +109,22 @@ impl Plan {
             && let Some((fault, _)) = nemesis.needs().next()
         {
             return Err(Failure::usage(format!("{fault} needs --backend namespaces")));
+        }
+        for fault in FaultKind::all().filter(|fault| nemesis.uses(*fault)) {
+            if let Some(lacking) = cluster.lacks_for(fault) {
+                return Err(Failure::usage(format!("{fault} needs {lacking}")));
+            }
+        }
+        // An incident expects progress, which a node that is being upgraded may prevent.
+        for (is_used, flag) in [
+            (cluster.upgrade.is_some(), "--upgrade-to"),
+            (!self.triggers.is_empty(), "--nemesis-trigger"),
+        ] {
+            if is_used && nemesis.rhythm == Rhythm::Incidents {
+                return Err(Failure::usage(format!(
+                    "{flag} needs --nemesis-rhythm steady or bursts"
+                )));
+            }
         }
         let nodes = cluster.roles().len();
         if let Some(shape) = nemesis.partitions.iter().find(|shape| shape.min_nodes() > nodes) {

@@ -26,6 +26,8 @@ use crate::systems::{Installation, Setup};
 #[derive(Clone, Debug)]
 pub(crate) struct Prepared {
     pub(crate) installation: Arc<dyn Installation>,
+    /// The release to upgrade to.
+    pub(crate) upgrade: Option<Arc<dyn Installation>>,
     /// The container image, if the backend is Docker.
     pub(crate) image: Option<ImageChoice>,
     pub(crate) extensions: Extensions,
@@ -55,7 +57,9 @@ pub(crate) fn prepare(plan: &ClusterPlan) -> Result<Prepared, Failure> {
     if !in_namespaces && image.is_none() {
         return Err(Failure::usage(format!("{} needs --backend namespaces", plan.system)));
     }
-    Ok(Prepared { installation, image, extensions: Extensions::default() })
+    let upgrade =
+        plan.upgraded().map(|plan| plan.system.definition().install(&plan)).transpose()?;
+    Ok(Prepared { installation, upgrade, image, extensions: Extensions::default() })
 }
 
 /// Parameters of [`bring_up`].
@@ -105,6 +109,10 @@ pub(crate) async fn bring_up(
     for (node, config) in cluster.settings() {
         let checked = definition.check_node_config(config);
         checked.map_err(|error| Failure::usage(format!("{node}: {error}")))?;
+    }
+    if let Some((target, plan)) = prepared.upgrade.zip(plan.upgraded().as_ref()) {
+        let options = plan.system_options();
+        cluster.set_upgrade_target(target.configure(Setup { plan, options, dir, seed })?);
     }
     let slowed = plan.node_needs.contains(&Needs::SlowDisks);
     if slowed || plan.node_needs.contains(&Needs::Disks) {

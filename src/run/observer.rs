@@ -8,7 +8,9 @@ use cluster::deadline::Stopwatch;
 use cluster::probe::{ProbeError, RawConsumer, Replica, replicas, replicas_by_protocol};
 use cluster::{CpuTimes, NodeSpec};
 use history::wait::{STARVED, StarvedValue};
-use history::{BUSY, BusyValue, Capability, Draft, FETCH, FetchValue, Key, Process, Record};
+use history::{
+    BUSY, BusyValue, Capability, Draft, FETCH, FOLLOWER_FETCH, FetchValue, Key, Process, Record,
+};
 use rand::RngExt as _;
 use serde_json::json;
 use tokio::time::sleep;
@@ -102,6 +104,7 @@ pub(crate) struct Observer {
     method: ProbeMethod,
     keys: Arc<[Key]>,
     consumer: RawConsumer,
+    follower_consumer: Option<RawConsumer>,
     rng: Stream,
     assignment: Assignment,
 }
@@ -122,6 +125,7 @@ impl Observer {
             method,
             keys,
             consumer: RawConsumer::default(),
+            follower_consumer: None,
             rng,
             assignment: Assignment::new(),
         }
@@ -133,6 +137,11 @@ impl Observer {
         Self { assignment, ..self }
     }
 
+    /// Also fetches as a consumer from the partitions that the node follows (KIP-392).
+    pub(crate) fn with_follower_fetches(self) -> Self {
+        Self { follower_consumer: Some(RawConsumer::of_followers()), ..self }
+    }
+
     fn is_reassigned(&self, replica: &Replica) -> bool {
         let own_id = self.node.name.id().cast_signed();
         self.assignment.get(&Key::from(&*replica.key)).is_some_and(|assigned| {
@@ -140,11 +149,16 @@ impl Observer {
         })
     }
 
-    /// Fetches from the partitions that the node leads and records the responses. Returns true if
-    /// any is suspicious.
-    async fn fetch(&mut self, recorder: &dyn Record) -> bool {
+    /// Fetches from the partitions that the node leads, or else follows, and records the responses.
+    /// Returns true if any is suspicious.
+    async fn fetch(&mut self, recorder: &dyn Record, leads: bool) -> bool {
+        let (consumer, event) = match &mut self.follower_consumer {
+            _ if leads => (&mut self.consumer, FETCH),
+            Some(consumer) => (consumer, FOLLOWER_FETCH),
+            None => return false,
+        };
         let asked_ns = recorder.now_ns();
-        let fetched = match self.consumer.fetch(&self.node, &self.keys, PROBE_TIMEOUT).await {
+        let fetched = match consumer.fetch(&self.node, &self.keys, PROBE_TIMEOUT).await {
             Ok(fetched) => fetched,
             Err(error) => {
                 debug!("Fetch probe of {} failed: {error}", self.node.name);
@@ -152,9 +166,9 @@ impl Observer {
             }
         };
         let suspicious = fetched.iter().any(FetchValue::is_suspicious);
-        for one in fetched {
+        for one in fetched.into_iter().filter(|one| leads || !one.batches.is_empty()) {
             let seen = json!(FetchValue { asked_ns, ..one });
-            recorder.record(Draft::note(Process::Observer, FETCH, seen));
+            recorder.record(Draft::note(Process::Observer, event, seen));
         }
         suspicious
     }
@@ -173,9 +187,10 @@ impl Observer {
                 Err(error) => debug!("replica probe of {} failed: {error}", self.node.name),
             }
             // Repeat a suspicious fetch immediately, so that a second response can confirm it.
-            if self.fetch(&*recorder).await {
-                self.fetch(&*recorder).await;
+            if self.fetch(&*recorder, true).await {
+                self.fetch(&*recorder, true).await;
             }
+            self.fetch(&*recorder, false).await;
         }
     }
 }

@@ -1,8 +1,8 @@
 //! The phases of a run.
 //!
 //! 1. Start the cluster.
-//! 2. Run the clients and the nemesis until the time limit.
-//! 3. Heal all faults and wait for recovery.
+//! 2. Run the clients, the nemesis and any upgrade until the time limit.
+//! 3. Heal all faults and wait for recovery. Complete the upgrade.
 //! 4. Apply `--final-restart` and `--final-election`, and wait for recovery after each.
 //! 5. Finish the workloads other than `queue`, then let them restart nodes.
 //! 6. Wait for open transactions to end, and send the closing transactions and writes.
@@ -20,14 +20,14 @@ use std::time::Duration;
 
 use checkers::Verdict;
 use cluster::docker::Lifetime;
-use cluster::probe::{self, CoordinatorKind};
+use cluster::probe::{self, CoordinatorKind, Replication};
 use cluster::{Cluster, scan_log_for_exhaustion};
 use futures_util::future::join_all;
 use history::{
     Capability, Draft, INTERRUPTED, ISR_CHANGE, Key, PLAN, PROMISE, Process, PromiseValue,
     RUN_CONFIG, Record, Resource, SHORTAGE, SLO, SYSTEM, ShortageValue,
 };
-use nemesis::{ActiveFaults, NemesisRunner};
+use nemesis::{ActiveFaults, NemesisRunner, Triggers};
 use serde_json::json;
 use tokio::sync::{OnceCell, watch};
 use tokio::task::JoinSet;
@@ -38,12 +38,15 @@ use super::attachment::Attachment;
 use super::bring_up::{BringUp, Prepared, bring_up};
 use super::client_driver;
 use super::disks;
+use super::hidden_losses::{pause_writes, sample_offsets};
 use super::hooks::HookSource;
 use super::judge::judge;
+use super::node_logs::NodeLogs;
 use super::observer::{Observer, ProbeMethod, watch_cpu_contention, watch_starvation};
 use super::read_back::ReadBack;
 use super::recovery::Recovery;
 use super::transactions;
+use super::upgrade::Upgrade;
 use crate::plan::Plan;
 use crate::plan::guarantee::promise;
 use crate::plan::run_config::{compacted_topics, run_config};
@@ -189,17 +192,17 @@ impl Run<'_> {
         recorder.record(Draft::note(Process::Observer, SYSTEM, json!(cluster.system().describe())));
         let promise = promise(self.plan, &cluster);
         self.record_promises(promise.as_ref());
-        let mut nemesis_runner = NemesisRunner::new(Arc::clone(&cluster), recorder, faults);
-        if let Some(hooks) = &self.hooks {
-            nemesis_runner.set_hooks(hooks.begin(self.stored)?);
-        }
-        nemesis_runner.set_recovery_timeout(Duration::from_millis(self.plan.recovery_limit_ms));
-        nemesis_runner.set_coordinated_ids(CoordinatorKind::Group, self.plan.groups());
-        nemesis_runner
-            .set_coordinated_ids(CoordinatorKind::Transaction, self.plan.transactional_ids());
+        let node_logs =
+            Arc::new(NodeLogs::new(&cluster, Arc::clone(&recorder), self.plan.triggers.clone()));
+        let mut upgrade =
+            Upgrade::new(self.plan, Arc::clone(&cluster), recorder, Arc::clone(&faults));
+        let mut nemesis_runner = self.nemesis_runner(&cluster, faults, &node_logs)?;
         let mut watching = self.observe(&cluster);
+        watching.spawn(Arc::clone(&node_logs).follow());
         match self.plan.steps() {
-            None => Box::pin(self.run_with_faults(&clients, &mut nemesis_runner)).await?,
+            None => {
+                Box::pin(self.run_with_faults(&clients, &mut nemesis_runner, &mut upgrade)).await?;
+            }
             Some(steps) => {
                 let steps = parse_steps(&steps).map_err(Failure::bad_data)?;
                 let recorder: Arc<dyn Record> = Arc::clone(&self.recorder) as Arc<dyn Record>;
@@ -229,17 +232,40 @@ impl Run<'_> {
             recorder: &*self.recorder,
             timeout: Duration::from_millis(self.plan.recovery_limit_ms),
         };
-        self.recover_after_faults(&mut recovery).await;
+        self.recover_after_faults(&mut recovery, &mut upgrade).await;
         phase.send_replace("reading back");
         let result = self.read_back(&clients, &mut recovery).await;
         client_driver::finish(driver).await?;
         drop(watching);
+        node_logs.poll();
         phase.send_replace("reading disks");
         self.read_disks(&cluster).await;
         self.store_file_calls(&cluster);
         self.record_shortages(&cluster).await;
         drop(progress);
         result
+    }
+
+    fn nemesis_runner(
+        &self,
+        cluster: &Arc<Cluster>,
+        faults: Arc<ActiveFaults>,
+        node_logs: &NodeLogs,
+    ) -> Result<NemesisRunner, Failure> {
+        let plan = self.plan;
+        let mut runner = NemesisRunner::new(Arc::clone(cluster), self.recorder.clone(), faults);
+        if let Some(hooks) = &self.hooks {
+            runner.set_hooks(hooks.begin(self.stored)?);
+        }
+        runner.set_recovery_timeout(Duration::from_millis(plan.recovery_limit_ms));
+        runner.set_coordinated_ids(CoordinatorKind::Group, plan.groups());
+        runner.set_coordinated_ids(CoordinatorKind::Transaction, plan.transactional_ids());
+        if !plan.triggers.is_empty() {
+            let lead = Duration::from_millis(plan.nemesis.interval_ms);
+            let chooses_targets = plan.nemesis.targets.is_empty() && plan.nemesis.script.is_empty();
+            runner.set_triggers(Triggers::new(node_logs.subscribe(), lead), chooses_targets);
+        }
+        Ok(runner)
     }
 
     async fn start_client_driver(&self) -> Result<Option<Arc<ClientDriver>>, Failure> {
@@ -271,8 +297,12 @@ impl Run<'_> {
 
     /// Waits for recovery both before and after the final restart and election, because either
     /// could hide that the cluster was stuck.
-    async fn recover_after_faults(&self, recovery: &mut Recovery<'_>) {
+    async fn recover_after_faults(&self, recovery: &mut Recovery<'_>, upgrade: &mut Upgrade) {
         recovery.wait("recovery.after-heal").await;
+        if !upgrade.is_complete() {
+            upgrade.finish(|| self.interrupts.is_stopped()).await;
+            recovery.wait("recovery.after-upgrade").await;
+        }
         if self.plan.last_steps.final_restart && !self.interrupts.is_stopped() {
             recovery.restart_all(false).await;
         }
@@ -360,6 +390,20 @@ impl Run<'_> {
         if self.plan.has_transactions() {
             watching.spawn(transactions::observe_lso(Arc::clone(cluster), self.recorder.clone()));
         }
+        // A scenario may recreate a topic, whose partitions the history then names differently.
+        if self.plan.scenario.is_none()
+            && cluster.replication() == Replication::Isr
+            && !cluster.is_external()
+        {
+            let (groups, interval) =
+                (self.plan.queue_groups(), Duration::from_millis(probing.interval_ms));
+            watching.spawn(sample_offsets(
+                Arc::clone(cluster),
+                groups,
+                interval,
+                self.recorder.clone(),
+            ));
+        }
         if let Some(mut isr_changes) = cluster.isr_changes() {
             let recorder = Arc::clone(&self.recorder);
             watching.spawn(async move {
@@ -377,7 +421,10 @@ impl Run<'_> {
         let keys: Arc<[Key]> = cluster.keys().into();
         for node in cluster.nodes().iter().filter(|node| node.role.is_broker()) {
             let (node, method, keys) = (node.clone(), method.clone(), Arc::clone(&keys));
-            let observer = Observer::new(node, probing.clone(), method, keys, self.plan.seed);
+            let mut observer = Observer::new(node, probing.clone(), method, keys, self.plan.seed);
+            if cluster.replication() == Replication::Isr && !cluster.is_external() {
+                observer = observer.with_follower_fetches();
+            }
             let recorder: Arc<dyn Record> = Arc::clone(&self.recorder) as Arc<dyn Record>;
             watching.spawn(observer.with_assignment(assignment.clone()).observe(recorder));
         }
@@ -389,17 +436,24 @@ impl Run<'_> {
         &self,
         clients: &QueueClients,
         nemesis_runner: &mut NemesisRunner,
+        upgrade: &mut Upgrade,
     ) -> Result<(), Failure> {
         let plan = self.plan;
         let steps = self.plan.schedule();
         let stop = Stop::new();
         let (nemesis_stop, nemesis_stopped) = watch::channel(false);
         let work = async {
-            let summary = clients.run(plan.seed, &stop).await;
+            let summary = tokio::select! {
+                summary = clients.run(plan.seed, &stop) => summary,
+                never = pause_writes(clients, &steps), if plan.pause_writes => never,
+            };
+            clients.hold_writes(false);
             nemesis_stop.send_replace(true);
             summary
         };
-        let both = async { tokio::join!(work, nemesis_runner.run(&steps, nemesis_stopped)).0 };
+        let upgrading = Box::pin(upgrade.run(plan, nemesis_stopped.clone()));
+        let both =
+            async { tokio::join!(work, nemesis_runner.run(&steps, nemesis_stopped), upgrading).0 };
         tokio::pin!(both);
         let summary = tokio::select! {
             biased;
@@ -440,6 +494,7 @@ impl Run<'_> {
             recorder: &*self.recorder,
             write_timeout: closing_limit,
             read_timeout: reads_limit,
+            scripted_groups: &self.plan.scripted_groups(),
         };
         let reading = async {
             match self.plan.transaction_timeouts() {

@@ -31,6 +31,8 @@ pub(crate) struct ReadBack<'a> {
     pub(crate) recorder: &'a dyn Record,
     pub(crate) write_timeout: Duration,
     pub(crate) read_timeout: Duration,
+    /// The groups for which scenario steps commit offsets.
+    pub(crate) scripted_groups: &'a [String],
 }
 
 impl ReadBack<'_> {
@@ -82,7 +84,10 @@ impl ReadBack<'_> {
             }
         }
         self.record(&bounds);
-        for (group, reason) in &clients.committed(self.write_timeout, &stop).await? {
+        for (group, reason) in &clients
+            .committed_with(self.scripted_groups.to_vec(), self.write_timeout, &stop)
+            .await?
+        {
             warn!("cannot fetch the committed offsets of group {group}: {reason}");
         }
         Ok(())

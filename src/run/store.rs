@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use checkers::Verdict;
-use chrono::{SecondsFormat, Utc};
+use chrono::{DateTime, SecondsFormat, Utc};
 use cluster::{CallSeen, NodeName};
 use nix::unistd::{AccessFlags, access};
 use serde::de::DeserializeOwned;
@@ -80,6 +80,21 @@ pub(crate) fn can_store_in(results: &Path) -> Result<(), Failure> {
     })
 }
 
+/// Creates a directory in `parent` that is named after `time`, or after the next free millisecond
+/// if a concurrent run took that name. Returns its absolute path.
+fn create_timestamped(parent: &Path, mut time: DateTime<Utc>) -> io::Result<PathBuf> {
+    fs::create_dir_all(parent)?;
+    loop {
+        let dir = parent.join(time.format("%Y%m%dT%H%M%S%.3fZ").to_string());
+        match fs::create_dir(&dir) {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
+                time += chrono::Duration::milliseconds(1);
+            }
+            created => return created.and_then(|()| dir.canonicalize()),
+        }
+    }
+}
+
 impl RunDir {
     /// Creates a run directory and points both `NAME/latest` and the top-level `latest` at it.
     pub(crate) fn create(results: &Path, name: &str) -> Result<Self, Failure> {
@@ -93,21 +108,14 @@ impl RunDir {
     /// Creates the directory of a campaign and points only `NAME/latest` at it. The top-level
     /// `latest` keeps pointing at the most recent single run.
     pub(crate) fn create_beside(results: &Path, name: &str) -> Result<Self, Failure> {
-        let stamp = Utc::now().format("%Y%m%dT%H%M%S%.3fZ").to_string();
         let parent = results.join(name);
-        let make = || -> io::Result<PathBuf> {
-            fs::create_dir_all(&parent)?;
-            let dir = parent.join(&stamp);
-            fs::create_dir(&dir)?;
-            dir.canonicalize()
-        };
-        let dir = make().map_err(|error| {
+        let dir = create_timestamped(&parent, Utc::now()).map_err(|error| {
             let parent = parent.display();
             Failure::usage(format!(
                 "--results: cannot create the run directory in {parent}: {error}"
             ))
         })?;
-        let _ = point_latest(&parent.join("latest"), Path::new(&stamp));
+        let _ = point_latest(&parent.join("latest"), dir.file_name().unwrap_or_default().as_ref());
         Ok(Self(dir))
     }
 
@@ -290,4 +298,17 @@ pub(crate) fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T> {
     let text =
         fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
     serde_json::from_str(&text).with_context(|| format!("{} is broken", path.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn runs_that_start_in_the_same_millisecond_get_their_own_directories() {
+        let results = tempfile::tempdir().unwrap();
+        let create = || create_timestamped(results.path(), DateTime::UNIX_EPOCH).unwrap();
+        assert!(create().ends_with("19700101T000000.000Z"));
+        assert!(create().ends_with("19700101T000000.001Z"));
+    }
 }

@@ -10,10 +10,12 @@ use workloads::ConsumerMode;
 
 use super::step::{Step, parse_steps};
 use super::validate;
+use crate::plan::features::Features;
 use crate::plan::system::SystemKind;
 use crate::process::exit::Failure;
 
 static BUILT_IN: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/scenarios");
+const TRACK_RECORD: &str = "track-record";
 
 /// A named incident.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -57,6 +59,22 @@ pub(crate) struct Scenario {
     /// Variations of the scenario with different configs.
     #[serde(default)]
     pub(crate) variant: Vec<Variant>,
+    /// The fixed Kafka bug that the scenario reproduces, for `track-record`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) bug: Option<Bug>,
+}
+
+/// A Kafka bug that was fixed between two releases.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub(crate) struct Bug {
+    pub(crate) affected: String,
+    pub(crate) fixed: String,
+    /// The anomaly that counts as a reproduction.
+    pub(crate) anomaly: String,
+    /// The release that the cluster starts on, if steps upgrade it to one of the other two.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) upgrade_from: Option<String>,
 }
 
 /// The cluster's size and config.
@@ -74,6 +92,20 @@ pub(crate) struct ClusterShape {
     /// Per-system overrides of `settings`.
     #[serde(alias = "system-config")]
     pub(crate) settings_of: BTreeMap<String, BTreeMap<String, String>>,
+    pub(crate) follower_reads: bool,
+    /// Log directories per broker.
+    pub(crate) log_dirs: u32,
+    pub(crate) tiered_storage: bool,
+}
+
+impl ClusterShape {
+    pub(super) fn features(&self) -> Features {
+        Features {
+            follower_reads: self.follower_reads,
+            log_dirs: Some(self.log_dirs).filter(|count| *count != 1),
+            tiered_storage: self.tiered_storage,
+        }
+    }
 }
 
 impl Default for ClusterShape {
@@ -84,6 +116,9 @@ impl Default for ClusterShape {
             first_id: 1,
             settings: BTreeMap::new(),
             settings_of: BTreeMap::new(),
+            follower_reads: false,
+            log_dirs: 1,
+            tiered_storage: false,
         }
     }
 }
@@ -125,6 +160,8 @@ pub(crate) struct LoadShape {
     pub(crate) consumers: u32,
     /// Partition assignment mode: assign, subscribe or mixed.
     pub(crate) consumer_mode: ConsumerMode,
+    /// Whether subscribed consumers set `group.instance.id`.
+    pub(crate) static_members: bool,
     /// Transactional workloads, which need exactly one `load on`.
     pub(crate) workloads: Vec<String>,
 }
@@ -137,6 +174,7 @@ impl Default for LoadShape {
             producers: 1,
             consumers: 2,
             consumer_mode: ConsumerMode::Assign,
+            static_members: true,
             workloads: Vec::new(),
         }
     }
@@ -248,8 +286,17 @@ pub(crate) fn guide() -> &'static str {
 /// # Errors
 /// Fails if an embedded file is invalid, which the unit tests rule out.
 pub(crate) fn ours() -> Result<Vec<Scenario>, Failure> {
+    parse_files(&BUILT_IN)
+}
+
+/// Returns the scenarios of fixed Kafka bugs, which need old releases and are not part of `all`.
+pub(crate) fn track_record() -> Result<Vec<Scenario>, Failure> {
+    BUILT_IN.get_dir(TRACK_RECORD).map_or(Ok(Vec::new()), parse_files)
+}
+
+fn parse_files(dir: &Dir<'_>) -> Result<Vec<Scenario>, Failure> {
     let mut all = Vec::new();
-    for file in BUILT_IN.files() {
+    for file in dir.files() {
         let path = file.path();
         if path.extension().is_none_or(|extension| extension != "toml") {
             continue;
@@ -277,7 +324,8 @@ pub(crate) fn written_text(path: &Path) -> Result<String, Failure> {
 /// Returns the TOML source of a built-in scenario.
 pub(crate) fn source_of(name: &str) -> Option<&'static str> {
     let stem = name.split('/').next().unwrap_or_default();
-    BUILT_IN.get_file(format!("{stem}.toml")).and_then(include_dir::File::contents_utf8)
+    let paths = [format!("{stem}.toml"), format!("{TRACK_RECORD}/{stem}.toml")];
+    paths.iter().find_map(|path| BUILT_IN.get_file(path)?.contents_utf8())
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use cluster::no_such;
 
-use super::file::{Scenario, ours, written_text};
+use super::file::{Scenario, ours, track_record, written_text};
 use super::problems::problems;
 use crate::process::exit::Failure;
 
@@ -28,6 +28,7 @@ pub(crate) fn find(arguments: &[String]) -> Result<Vec<Scenario>, Failure> {
                 found.push(scenario);
             }
         }
+        found.extend(track_record()?.into_iter().filter(|scenario| scenario.name == *text));
         if found.len() == before && path.is_file() {
             found.extend(from_file(path)?.variants());
         } else if found.len() == before {

@@ -40,8 +40,8 @@ mod validate;
 mod write;
 
 pub(crate) use file::{
-    ClusterShape, Expectation, LoadShape, Scenario, TopicShape, guide, ours, source_of,
-    written_text,
+    Bug, ClusterShape, Expectation, LoadShape, Scenario, TopicShape, guide, ours, source_of,
+    track_record, written_text,
 };
 pub(crate) use incidents::{Ground, incidents};
 pub(crate) use lookup::find;
@@ -51,4 +51,4 @@ pub(crate) use plan::PROBE_INTERVAL;
 pub(crate) use play::Player;
 pub(crate) use problems::{problems, system_problems};
 pub(crate) use step::{Action, Step, parse_steps};
-pub(crate) use step::{configured_values, transactional_ids};
+pub(crate) use step::{configured_values, offset_groups, transactional_ids};

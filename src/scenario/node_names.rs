@@ -1,12 +1,18 @@
 //! Resolves a scenario's names and selectors to nodes.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-use cluster::probe::View;
+use cluster::deadline::Deadline;
+use cluster::probe::{CoordinatorKind, View, coordinator};
 use cluster::{Cluster, NodeName};
 use nemesis::{Leadership, Names, Selector, Situation};
+use serde_json::{Value, json};
 
+use super::step::DEFAULT_TIMEOUT;
 use super::step_error::StepError;
+
+const RETRY_BACKOFF: Duration = Duration::from_millis(200);
 
 /// A selector resolver that holds a scenario's `let` bindings.
 pub(crate) struct NodeNames<'a> {
@@ -53,6 +59,24 @@ impl<'a> NodeNames<'a> {
             self.names.insert(name.clone(), BTreeSet::from([node]));
         }
         Ok(())
+    }
+
+    /// Binds `name` to the coordinator of `id`, once it has one.
+    pub(super) async fn name_coordinator(
+        &mut self,
+        name: &str,
+        kind: CoordinatorKind,
+        id: &str,
+    ) -> Result<Value, StepError> {
+        let deadline = Deadline::after(DEFAULT_TIMEOUT);
+        while deadline.expiry().is_none() {
+            if let Some(node) = coordinator(self.cluster.nodes(), kind, id).await {
+                self.names.insert(name.to_owned(), [node].into());
+                return Ok(json!([node]));
+            }
+            tokio::time::sleep(RETRY_BACKOFF).await;
+        }
+        Err(StepError(format!("{id} has no coordinator")))
     }
 
     pub(super) async fn nodes(&self, who: &[Selector]) -> Result<BTreeSet<NodeName>, StepError> {

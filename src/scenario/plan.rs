@@ -9,9 +9,8 @@ use super::step::{Action, Step, parse_steps};
 use super::support::unsupported;
 use crate::plan::client::ClientChoice;
 use crate::plan::config_validation::{check_system_settings, check_topic_settings};
-use crate::plan::{Plan, ScenarioPlan};
+use crate::plan::{ClusterPlan, Plan, ScenarioPlan};
 use crate::process::exit::Failure;
-use crate::systems::SystemKind;
 
 /// Default replica probe interval. Kept low because scenarios are short.
 pub(crate) const PROBE_INTERVAL: Duration = Duration::from_millis(500);
@@ -19,13 +18,13 @@ pub(crate) const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 const TIME_LIMIT: Duration = Duration::from_secs(600);
 
 impl Scenario {
-    /// Returns the declared expectation for `system`, unless it or `client` lacks something that
+    /// Returns the declared expectation for `cluster`, unless it or `client` lacks something that
     /// the scenario uses.
-    pub(crate) fn expectation(&self, system: SystemKind, client: &ClientChoice) -> Expectation {
+    pub(crate) fn expectation(&self, cluster: &ClusterPlan, client: &ClientChoice) -> Expectation {
         let lacks_client = self.needs_java_client && !matches!(client, ClientChoice::Java(_));
-        unsupported(self, system)
+        unsupported(self, cluster)
             .or_else(|| lacks_client.then(|| "it needs --client java".to_owned()))
-            .map_or_else(|| self.expected(system), Expectation::Unsupported)
+            .map_or_else(|| self.expected(cluster.system), Expectation::Unsupported)
     }
 
     /// Builds the plan for running this scenario. `base` supplies what a scenario file does not
@@ -37,7 +36,7 @@ impl Scenario {
         let mut plan = base;
         let system = plan.cluster.system;
         let mut configs = self.node_configs(system);
-        let expected = self.expectation(system, &plan.client);
+        let expected = self.expectation(&plan.cluster, &plan.client);
         plan.queue = self.workload();
         plan.queue.validate().map_err(|error| Failure::bad_data(error.to_string()))?;
         plan.client.check_configs(&plan.queue).map_err(Failure::bad_data)?;
@@ -48,6 +47,7 @@ impl Scenario {
         }
         configs.append(&mut plan.cluster.system_config);
         plan.cluster.system_config = configs;
+        plan.cluster.features = self.cluster.features();
         plan.cluster.brokers = self.cluster.brokers;
         let has_controllers = system.definition().topology().has_controllers;
         plan.cluster.controllers = if has_controllers { self.cluster.controllers } else { 0 };
@@ -62,6 +62,7 @@ impl Scenario {
         plan.add_workload_topics();
         plan.add_broker_configs(&plan.workloads());
         plan.add_group_protocol_configs();
+        plan.add_feature_configs();
         let (name, steps) = (self.name.clone(), self.steps.clone());
         let plan = plan.with_scenario(ScenarioPlan { name, steps, expected })?;
         if is_supported {
@@ -82,6 +83,7 @@ impl Scenario {
             producer: ProducerPlan { extra: self.producer.clone(), ..ProducerPlan::default() },
             consumer: ConsumerPlan {
                 mode: self.load.consumer_mode,
+                static_membership: self.load.static_members,
                 extra: self.consumer.clone(),
                 ..ConsumerPlan::default()
             },
@@ -109,6 +111,7 @@ impl Plan {
         });
         self.nemesis = Self::default().nemesis;
         self.nemesis.faults.clear();
+        self.triggers.clear();
         self.scenario = Some(scenario);
         Ok(self)
     }

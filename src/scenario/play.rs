@@ -216,6 +216,9 @@ impl<'a> Player<'a> {
                 self.node_names.name(names, nodes)?;
                 Ok(found)
             }
+            Action::LetCoordinator(name, kind, id) => {
+                self.node_names.name_coordinator(name, *kind, id).await
+            }
             Action::Send { count, key, acks, limit, must, record_key } => {
                 self.producer.set_record_key(record_key.clone());
                 let sent = self.producer.send(key, *count, *acks, *limit, *must).await;

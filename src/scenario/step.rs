@@ -6,6 +6,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use cluster::no_such;
+use cluster::probe::CoordinatorKind;
 use history::Key;
 use nemesis::{FaultStep, HealStep, Needs, Selector, key_of, names, nodes, spaced};
 use workloads::{Acks, RecordKey, TransactionStep};
@@ -20,6 +21,8 @@ pub(super) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) enum Action {
     /// Binds one name to all selected nodes, or several names to one node each.
     Let(Vec<String>, Vec<Selector>),
+    /// Binds a name to the coordinator of this group or transactional ID.
+    LetCoordinator(String, CoordinatorKind, String),
     /// Produces `count` records. If `must` is set, all must be acknowledged.
     Send {
         count: usize,
@@ -164,6 +167,14 @@ pub(crate) fn transactional_ids(steps: &str) -> impl Iterator<Item = String> {
     })
 }
 
+/// Returns the groups of the `send-offsets` steps.
+pub(crate) fn offset_groups(steps: &str) -> impl Iterator<Item = String> {
+    numbered_steps(steps).filter_map(|(_, _, step)| match step.ok()?.action {
+        Action::Transaction(_, TransactionStep::SendOffsets { group, .. }) => Some(group),
+        _ => None,
+    })
+}
+
 impl FromStr for Step {
     type Err = String;
 
@@ -217,6 +228,16 @@ fn parse(words: &[&str]) -> Result<Action, String> {
         ["sleep" | "wait", time] => Action::Wait(
             humantime::parse_duration(time).map_err(|error| format!("`{time}`: {error}"))?,
         ),
+        ["let", name, "=", "txn-coordinator", "of", id] => Action::LetCoordinator(
+            names(&[name])?.concat(),
+            CoordinatorKind::Transaction,
+            (*id).to_owned(),
+        ),
+        ["let", name, "=", "group-coordinator", "of", id] => Action::LetCoordinator(
+            names(&[name])?.concat(),
+            CoordinatorKind::Group,
+            (*id).to_owned(),
+        ),
         ["let", rest @ ..] => {
             let at =
                 rest.iter().position(|word| *word == "=").ok_or("expected `let NAME = NODES`")?;
@@ -224,6 +245,11 @@ fn parse(words: &[&str]) -> Result<Action, String> {
         }
         ["begin", id @ producer] | ["begin", producer, "as", id] => {
             transaction(producer, TransactionStep::Begin { transactional_id: (*id).to_owned() })?
+        }
+        ["send-offsets", key, "at", offset, "for", group, "in", producer] => {
+            let (partition, offset, group) =
+                (key_of(key)?, offset_of(offset)?, (*group).to_owned());
+            transaction(producer, TransactionStep::SendOffsets { partition, offset, group })?
         }
         ["commit", producer] => transaction(producer, TransactionStep::Commit)?,
         ["abort", producer] => transaction(producer, TransactionStep::Abort)?,
@@ -270,7 +296,7 @@ fn count_of(word: &str) -> Result<usize, String> {
 }
 
 /// Step keywords other than the fault and heal verbs.
-const VERBS: [&str; 26] = [
+const VERBS: [&str; 27] = [
     "try",
     "then",
     "wait",
@@ -278,6 +304,7 @@ const VERBS: [&str; 26] = [
     "heal",
     "let",
     "send",
+    "send-offsets",
     "attempt",
     "begin",
     "commit",

@@ -6,20 +6,25 @@ use super::condition_syntax::Condition;
 use super::file::Scenario;
 use super::step::{Action, Step, parse_steps};
 use super::validate::names_node_by_id;
-use crate::systems::SystemKind;
+use crate::plan::ClusterPlan;
 
-/// Returns the reason why `system` cannot run `scenario` on any host.
-pub(super) fn unsupported(scenario: &Scenario, system: SystemKind) -> Option<String> {
+/// Returns the reason why the system of `cluster` cannot run `scenario` on any host.
+pub(super) fn unsupported(scenario: &Scenario, cluster: &ClusterPlan) -> Option<String> {
+    let (system, features) = (cluster.system, scenario.cluster.features());
+    let cluster = ClusterPlan { features, ..cluster.clone() };
+    if let Err(reason) = cluster.check_features() {
+        return Some(reason);
+    }
     let definition = system.definition();
     if scenario.cluster.brokers > definition.topology().max_brokers {
         return Some(format!("it needs {} brokers", scenario.cluster.brokers));
     }
-    if !scenario.load.workloads.is_empty() && !system.supports(Capability::Transactions) {
+    if !scenario.load.workloads.is_empty() && !cluster.supports(Capability::Transactions) {
         return Some(format!("its load needs the capability {}", Capability::Transactions));
     }
     let protocol = scenario.consumer.get("group.protocol");
     if protocol.is_some_and(|name| name.eq_ignore_ascii_case("consumer"))
-        && !system.supports(Capability::ConsumerGroupProtocol)
+        && !cluster.supports(Capability::ConsumerGroupProtocol)
     {
         return Some(format!("it needs the capability {}", Capability::ConsumerGroupProtocol));
     }
@@ -32,7 +37,11 @@ pub(super) fn unsupported(scenario: &Scenario, system: SystemKind) -> Option<Str
         if first_id != definition.topology().first_id && names_node_by_id(step) {
             return Some(format!("`{step}` needs node IDs that start at {first_id}"));
         }
-        let lacking = capability(step).filter(|needed| !system.supports(*needed));
+        let changes_release = matches!(&step.action, Action::FaultStep(it) if it.kind().has_effect(Effect::ReleaseChange));
+        if changes_release && cluster.upgrade.is_none() {
+            return Some("it needs --upgrade-to".to_owned());
+        }
+        let lacking = capability(step).filter(|needed| !cluster.supports(*needed));
         let lacking = lacking.map(|needed| format!("the capability {needed}"));
         let lacking = lacking
             .or_else(|| step.needs().find_map(|needs| definition.lacks(needs)).map(str::to_owned));
@@ -58,6 +67,7 @@ fn capability(step: &Step) -> Option<Capability> {
             fault.kind().spec().effects.iter().find_map(|effect| match effect {
                 Effect::ReplicaCorruption => Some(Capability::KafkaDiskFormat),
                 Effect::ForgedFetches => Some(Capability::ReplicaProbes),
+                Effect::BrokerConfigChange => Some(Capability::DynamicBrokerConfigs),
                 _ => None,
             })
         }

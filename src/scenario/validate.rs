@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use checkers::ANOMALIES;
 use cluster::no_such;
-use history::Key;
+use history::{Effect, Key};
 use nemesis::{HealTarget, Known as Scope, Selector};
 use workloads::registry::TRANSACTIONAL;
 use workloads::{Acks, TransactionStep};
@@ -59,6 +59,11 @@ pub(super) fn check(scenario: &Scenario, steps: &[Step]) -> Result<(), String> {
             return Err(no_such("anomaly", name, ANOMALIES.iter().copied()));
         }
     }
+    if let Some(bug) =
+        scenario.bug.as_ref().filter(|bug| !ANOMALIES.contains(&bug.anomaly.as_str()))
+    {
+        return Err(no_such("anomaly", &bug.anomaly, ANOMALIES.iter().copied()));
+    }
     let workloads = &scenario.load.workloads;
     if let Some(name) = workloads.iter().find(|name| !TRANSACTIONAL.contains(&name.as_str())) {
         return Err(no_such("transactional workload", name, TRANSACTIONAL));
@@ -97,6 +102,7 @@ pub(super) fn all(scenario: &Scenario, steps: &[(usize, Step)]) -> Vec<(Option<u
 }
 
 /// The names and state established by the steps validated so far.
+#[allow(clippy::struct_excessive_bools, reason = "independent facts about earlier steps")]
 struct Known<'a> {
     scope: Scope,
     brokers: u32,
@@ -115,6 +121,8 @@ struct Known<'a> {
     is_combined: bool,
     /// Whether the background workload is running.
     is_loaded: bool,
+    is_finalized: bool,
+    log_dirs: u32,
     /// Existing SCRAM users.
     users: BTreeSet<&'a str>,
     /// The transactional ID of each producer, and whether it has an open transaction.
@@ -146,6 +154,8 @@ impl<'a> Known<'a> {
             deleted_at: BTreeMap::new(),
             is_combined: scenario.cluster.controllers == 0,
             is_loaded: false,
+            is_finalized: false,
+            log_dirs: scenario.cluster.log_dirs,
             users: BTreeSet::new(),
             producers: BTreeMap::new(),
         }
@@ -174,9 +184,21 @@ impl<'a> Known<'a> {
                 check_topic_settings(None, &[(name.clone(), value.clone())].into())?;
             }
             Action::Let(names, _) => self.scope.names.extend(names.iter().cloned()),
+            Action::LetCoordinator(name, ..) => drop(self.scope.names.insert(name.clone())),
+            Action::FaultStep(step) if step.kind().has_effect(Effect::ReleaseChange) => {
+                let text = step.to_string();
+                if self.is_finalized && text.contains("downgrade") {
+                    return Err("an upgrade cannot be rolled back after `finalize-upgrade`".into());
+                }
+                self.is_finalized |= text == "finalize-upgrade";
+            }
             Action::FaultStep(step)
-                if self.is_combined
-                    && step.kind().spec().effects.contains(&history::Effect::DiskLoss) =>
+                if step.kind().has_effect(Effect::LogDirFailure) && self.log_dirs < 2 =>
+            {
+                return Err("`[cluster]` needs `log-dirs = 2` or more".into());
+            }
+            Action::FaultStep(step)
+                if self.is_combined && step.kind().has_effect(Effect::DiskLoss) =>
             {
                 return Err("replacing the disk of a combined node would erase its Raft vote; `[cluster]` needs `controllers = 1`".into());
             }
@@ -229,7 +251,10 @@ impl<'a> Known<'a> {
                 self.producers.insert(name, (transactional_id, true));
             }
             (_, Some((_, is_open @ true))) => {
-                *is_open = matches!(step, TransactionStep::Send { .. });
+                *is_open = matches!(
+                    step,
+                    TransactionStep::Send { .. } | TransactionStep::SendOffsets { .. }
+                );
             }
             _ => return Err(format!("{name} has no open transaction; add `begin {name}` first")),
         }
@@ -336,7 +361,11 @@ fn references(action: &Action) -> References<'_> {
         | Action::CancelReassign(key)
         | Action::Configure(key, ..)
         | Action::DeleteRecords(key, _)
-        | Action::Transaction(_, TransactionStep::Send { partition: key, .. })
+        | Action::Transaction(
+            _,
+            TransactionStep::Send { partition: key, .. }
+            | TransactionStep::SendOffsets { partition: key, .. },
+        )
         | Action::Send { key, .. } => References::key(key),
         Action::Reassign(key, who) => References::both(key, who),
         Action::Let(_, who) | Action::Sync(who) | Action::Boot(who) => References::who(who),
@@ -353,6 +382,7 @@ fn references(action: &Action) -> References<'_> {
         | Action::ExpectFor(condition, _) => in_condition(condition),
         Action::ExpectRejected(request) => references(request),
         Action::Load(_)
+        | Action::LetCoordinator(..)
         | Action::Transaction(..)
         | Action::Delete(_)
         | Action::Create(_)

@@ -144,15 +144,25 @@ pub(crate) enum SystemFlag {
     KafkaHome,
     KafkaImage,
     NodeLog,
+    FollowerReads,
+    LogDirs,
+    TieredStorage,
+    UpgradeTo,
+    Program,
 }
 
 impl SystemFlag {
-    pub(super) const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Version => "NAME:VERSION",
             Self::KafkaHome => "--kafka-home",
             Self::KafkaImage => "--kafka-image",
             Self::NodeLog => "--node-log",
+            Self::FollowerReads => "--follower-reads",
+            Self::LogDirs => "--log-dirs",
+            Self::TieredStorage => "--tiered-storage",
+            Self::UpgradeTo => "--upgrade-to",
+            Self::Program => "--program",
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The in-repo broker, which is part of this executable.
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
@@ -33,12 +34,17 @@ impl Definition for InRepoBroker {
         Highwater::CAPABILITIES
     }
 
-    fn install(&self, _plan: &ClusterPlan) -> Result<Arc<dyn Installation>, Failure> {
-        Ok(Arc::new(Executable::current()?))
+    fn install(&self, plan: &ClusterPlan) -> Result<Arc<dyn Installation>, Failure> {
+        Ok(Arc::new(plan.program.clone().map(Executable).map_or_else(Executable::current, Ok)?))
     }
 
     fn flags(&self) -> &'static [SystemFlag] {
-        &[SystemFlag::NodeLog]
+        &[
+            SystemFlag::NodeLog,
+            SystemFlag::FollowerReads,
+            SystemFlag::UpgradeTo,
+            SystemFlag::Program,
+        ]
     }
 
     fn tuning(&self) -> Tuning {
@@ -55,6 +61,7 @@ impl Definition for InRepoBroker {
                 "leader.elections.per.pass",
                 "metadata.log.entries.between.snapshots",
             ],
+            background_configs: &[],
         }
     }
 
@@ -115,8 +122,12 @@ impl Executable {
 
     /// Links or copies the executable into `dir`, so that restarted nodes run the same binary even
     /// after a rebuild.
-    fn pin_in(&self, dir: &Path) -> Result<PathBuf, Failure> {
-        let parent = dir.join("program");
+    fn pin_in(&self, dir: &Path, is_other_build: bool) -> Result<PathBuf, Failure> {
+        let mut parent = dir.join("program");
+        if is_other_build {
+            let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(&self.0);
+            parent.push(format!("{hash:016x}"));
+        }
         let path = parent.join("highwater");
         fs::create_dir_all(&parent)
             .and_then(|()| match fs::hard_link(&self.0, &path) {
@@ -137,7 +148,7 @@ impl Installation for Executable {
         let Setup { plan, options, dir, seed } = setup;
         let program = match plan.backend {
             BackendKind::Docker => Program::InImage,
-            BackendKind::Namespaces => Program::OnHost(self.pin_in(dir)?),
+            BackendKind::Namespaces => Program::OnHost(self.pin_in(dir, plan.program.is_some())?),
         };
         let broker = Highwater::new(program, &plan.version, options, seed);
         Ok(Box::new(broker.logging(plan.node_log.clone())))

@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use cluster::docker::{Engine, ImageChoice, ImageInfo, build_images};
 use cluster::kafka::{
-    DEFAULT_VERSION, Distribution, DistributionError, Kafka, check_clock_support, find_java,
+    DEFAULT_VERSION, Distribution, DistributionError, Kafka, TieredStorage, check_clock_support,
+    find_java,
 };
 use cluster::{BackendError, System};
 use history::Capability;
@@ -16,6 +17,7 @@ use tracing::info;
 
 use super::definition::{Definition, Installation, Setup, SystemFlag};
 use super::kafka_configs::{self, ConfigError};
+use super::tuning::Tuning;
 use crate::plan::ClusterPlan;
 use crate::plan::system::BackendKind;
 use crate::process::console::print_notice;
@@ -43,13 +45,24 @@ impl Definition for ApacheKafka {
                 None => ImageChoice::Kafka(plan.version.clone()),
             };
             let distribution = Distribution::in_image(&plan.version);
-            return Ok(Arc::new(Installed { distribution, image: Some(image) }));
+            return Ok(Arc::new(Installed {
+                distribution,
+                image: Some(image),
+                tiered_storage: None,
+            }));
         }
         // Logging is not initialized outside the sandbox.
         let is_logged = tracing::dispatcher::has_been_set();
         let mut log = |text: &str| if is_logged { info!("{text}") } else { print_notice(text) };
         match Distribution::resolve(&plan.version, plan.kafka_home.as_deref(), &mut log) {
-            Ok(distribution) => Ok(Arc::new(Installed { distribution, image: None })),
+            Ok(distribution) => {
+                let plugin = || TieredStorage::resolve(&distribution.version, &mut log);
+                let tiered_storage = plan.features.tiered_storage.then(plugin).transpose();
+                let tiered_storage = tiered_storage.map_err(|reason| {
+                    Failure::unavailable(format!("--tiered-storage: {reason}"))
+                })?;
+                Ok(Arc::new(Installed { distribution, image: None, tiered_storage }))
+            }
             Err(error @ DistributionError::NoRelease { .. }) => {
                 Err(Failure::usage(format!("--system: {error}")))
             }
@@ -58,7 +71,26 @@ impl Definition for ApacheKafka {
     }
 
     fn flags(&self) -> &'static [SystemFlag] {
-        &[SystemFlag::Version, SystemFlag::KafkaHome, SystemFlag::KafkaImage]
+        &[
+            SystemFlag::Version,
+            SystemFlag::KafkaHome,
+            SystemFlag::KafkaImage,
+            SystemFlag::FollowerReads,
+            SystemFlag::LogDirs,
+            SystemFlag::TieredStorage,
+            SystemFlag::UpgradeTo,
+        ]
+    }
+
+    fn tuning(&self) -> Tuning {
+        let background_configs = &[
+            "log.flush.scheduler.interval.ms",
+            "log.flush.start.offset.checkpoint.interval.ms",
+            "log.initial.task.delay.ms",
+            "metadata.log.max.record.bytes.between.snapshots",
+            "producer.id.expiration.check.interval.ms",
+        ];
+        Tuning { background_configs, ..Tuning::CONSERVATIVE }
     }
 
     fn check_broker_config(&self, name: &str) -> Result<(), ConfigError> {
@@ -89,10 +121,18 @@ impl Definition for ApacheKafka {
 struct Installed {
     distribution: Distribution,
     image: Option<ImageChoice>,
+    tiered_storage: Option<TieredStorage>,
 }
 
 impl Installation for Installed {
-    fn configure(&self, setup: Setup<'_>) -> Result<Box<dyn System>, Failure> {
+    fn configure(&self, mut setup: Setup<'_>) -> Result<Box<dyn System>, Failure> {
+        if let Some(plugin) = &self.tiered_storage {
+            // The run removes it like a node's data directory.
+            let mut configs =
+                plugin.broker_configs(&setup.dir.join("remote/data"), setup.plan.brokers);
+            configs.append(&mut setup.options.overrides);
+            setup.options.overrides = configs;
+        }
         Ok(Box::new(Kafka::new(self.distribution.clone(), setup.options, setup.seed)?))
     }
 

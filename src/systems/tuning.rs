@@ -19,6 +19,8 @@ pub(crate) struct Tuning {
     pub(crate) fsync_config: &'static str,
     /// Names of the non-Kafka broker configs that may be randomized.
     pub(crate) extension_configs: &'static [&'static str],
+    /// The configs that pace background work, and that the in-repo broker's table lacks.
+    pub(crate) background_configs: &'static [&'static str],
 }
 
 impl Tuning {
@@ -32,6 +34,7 @@ impl Tuning {
         tolerates_unsynced_power_off: false,
         fsync_config: "log.flush.interval.messages=1",
         extension_configs: &[],
+        background_configs: &[],
     };
 
     /// Returns true if `config`, given as `NAME` or `NAME=VALUE`, is one of the extension configs.

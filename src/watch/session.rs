@@ -208,6 +208,7 @@ impl Session<'_> {
             stop.stop();
         });
         let read_back = ReadBack {
+            scripted_groups: &[],
             clients,
             cluster: &self.cluster,
             recorder: monitor,

@@ -162,9 +162,12 @@ fn has_expected_outcome(system: &str, name: &str) {
     let test_dir = TestDir::new();
     let lines = play(system, name, test_dir.path());
     assert!(!lines.is_empty(), "no scenario ran");
-    // The scenarios run with the built-in client.
-    let needs_java = |line: &&Value| line["outcome"]["unsupported"] == "it needs --client java";
-    for line in lines.iter().filter(|line| name != "all" || !needs_java(line)) {
+    // The scenarios run with the built-in client and on one release.
+    let needs_flag = |line: &&Value| {
+        let reason = line["outcome"]["unsupported"].as_str();
+        matches!(reason, Some("it needs --client java" | "it needs --upgrade-to"))
+    };
+    for line in lines.iter().filter(|line| name != "all" || !needs_flag(line)) {
         assert_eq!(line["outcome"], "as-expected", "{line}");
     }
 }

@@ -332,6 +332,21 @@ impl ConsumerPlan {
         }
     }
 
+    /// Returns the plan of consumer `number` if `client.rack` lists several racks, which consumers
+    /// then take in turn. `None` selects no rack, so that the consumer reads from leaders.
+    pub(crate) fn in_rack(&self, number: Option<u64>) -> Self {
+        let mut plan = self.clone();
+        if let Some(racks) = self.extra.get("client.rack").filter(|racks| racks.contains(',')) {
+            let count = racks.split(',').count() as u64;
+            let index = number.and_then(|number| usize::try_from(number % count).ok());
+            match index.and_then(|index| racks.split(',').nth(index)) {
+                Some(rack) => plan.extra.insert("client.rack".to_owned(), rack.to_owned()),
+                None => plan.extra.remove("client.rack"),
+            };
+        }
+        plan
+    }
+
     /// Returns true if `group.protocol` selects the consumer group protocol of KIP-848.
     pub fn uses_consumer_protocol(&self) -> bool {
         self.extra.get("group.protocol").is_some_and(|name| name.eq_ignore_ascii_case("consumer"))

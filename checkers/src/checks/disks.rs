@@ -87,7 +87,7 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
         topic
             .is_some_and(|topic| topic_ids.newest(fetched.key).is_none_or(|newest| newest == topic))
     };
-    for fetched in history.fetches.iter().filter(is_there) {
+    for fetched in history.fetches.iter().chain(&history.follower_fetches).filter(is_there) {
         if let Some((replicas, starts)) = keys.get(&fetched.key) {
             check_served_batches(history, fetched, replicas, starts, findings);
         }

@@ -9,6 +9,7 @@ mod after_recovery;
 mod checker;
 mod client_driver;
 mod client_logs;
+mod committed_prefix;
 mod conformance;
 mod coverage;
 mod cycles;
@@ -25,21 +26,25 @@ mod isr_changes;
 mod isr_thrash;
 mod leader_epoch_caches;
 mod lost_write;
+mod node_logs;
 mod observations;
 mod offset_commit;
 mod poll_order;
 mod precommitted_read;
 mod raw_fetch;
+mod readable_offsets;
 mod realtime_order;
 mod recovery;
 mod replica_state;
 mod send_order;
 mod sequence_refused;
+mod served_batches;
 mod settled_lookups;
 mod shortage;
 mod sluggish;
 mod stuck_group;
 mod stuck_shutdown;
+mod tiered_storage;
 mod torn_txn;
 mod transactions;
 mod unconfirmed_hooks;
@@ -104,8 +109,12 @@ const CHECKERS: &[&Checker] = &[
     &transactions::closing::CHECKER,
     &recovery::CHECKER,
     &replica_state::CHECKER,
+    &committed_prefix::CHECKER,
     &leader_epoch_caches::CHECKER,
     &raw_fetch::CHECKER,
+    &served_batches::CHECKER,
+    &node_logs::CHECKER,
+    &tiered_storage::CHECKER,
     &isr_changes::CHECKER,
     &early_high_watermark::CHECKER,
     &stuck_shutdown::CHECKER,
@@ -114,6 +123,7 @@ const CHECKERS: &[&Checker] = &[
     &under_replicated::CHECKER,
     &disks::CHECKER,
     &writable::CHECKER,
+    &readable_offsets::CHECKER,
     &coverage::CHECKER,
     &exposure::CHECKER,
     &client_driver::CHECKER,

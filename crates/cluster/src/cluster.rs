@@ -26,6 +26,7 @@ use crate::node::{CLIENT_PORT, NodeName, NodeSpec, OBSERVER_PORT, Role};
 use crate::probe::{self, RecoveryReport, RecoveryWait, Replication, View};
 use crate::relay::{ClientProxies, ClientRules, Relays, Rule, Stopped};
 use crate::system::{System, SystemError};
+use crate::upgrade::UpgradeTarget;
 
 /// Timeout for a killed process to exit. Tearing down a large address space takes time.
 pub const KILL_TIMEOUT: Duration = Duration::from_secs(20);
@@ -44,6 +45,7 @@ pub struct Cluster {
     disks: Option<Arc<Disks>>,
     relays: Option<Relays>,
     client_proxies: Option<ClientProxies>,
+    pub(crate) upgrade: Option<UpgradeTarget>,
     /// Nodes that had a process killed externally, with a description of each incident.
     killed_by_others: Mutex<BTreeMap<NodeName, String>>,
 }
@@ -97,6 +99,7 @@ impl Cluster {
             disks,
             relays,
             client_proxies: None,
+            upgrade: None,
             killed_by_others,
         })
     }
@@ -115,6 +118,7 @@ impl Cluster {
             disks: None,
             relays: None,
             client_proxies: None,
+            upgrade: None,
             killed_by_others,
         }
     }
@@ -166,7 +170,17 @@ impl Cluster {
 
     /// Adds an interception rule under `id`. Fails if no proxies are installed.
     pub fn intercept(&self, id: u64, rule: Rule) -> Result<(), BackendError> {
-        self.relays()?.add(id, rule);
+        self.intercept_first(id, rule, None)
+    }
+
+    /// Like [`Cluster::intercept`], for at most `limit` messages.
+    pub fn intercept_first(
+        &self,
+        id: u64,
+        rule: Rule,
+        limit: Option<u64>,
+    ) -> Result<(), BackendError> {
+        self.relays()?.add(id, rule, limit);
         Ok(())
     }
 
@@ -342,7 +356,7 @@ impl Cluster {
     }
 
     pub(crate) async fn prepare(&self, node: &NodeSpec) -> Result<(), SystemError> {
-        for launch in self.system.prepare(node, &self.nodes) {
+        for launch in self.system_of(node.name).prepare(node, &self.nodes) {
             let output = self.backend.exec(node, &launch, hard_limit(FORMAT_TIMEOUT)).await?;
             if output.code != 0 {
                 let printed = format!("{}\n{}", output.stdout, output.stderr);
@@ -399,7 +413,7 @@ impl Cluster {
         let spec = self.spec(node)?;
         self.note_killed_by_others(node).await;
         self.mount_disk(node)?;
-        let launch = self.system.launch(spec, &self.nodes);
+        let launch = self.system_of(node).launch(spec, &self.nodes);
         let dropped = self.network.dropped(node).await;
         self.backend.start(spec, &launch, &dropped).await?;
         if let Ok(Status::Running { pid }) = self.backend.status(node).await {

@@ -33,7 +33,7 @@ impl Corruption {
     /// # Errors
     /// Fails on an I/O error or if there is nothing to corrupt.
     pub fn apply(self, node: &NodeSpec, key: &Key) -> io::Result<Value> {
-        let dir = node.data_dir().join(key.as_str());
+        let dir = node.log_dir_of(key).join(key.as_str());
         match self {
             Self::CutTail(bytes) => {
                 let (path, length) = tail(&dir)?;
@@ -99,7 +99,7 @@ fn without_newest(text: &str, dropped: usize) -> Option<String> {
 }
 
 fn set_high_watermark(node: &NodeSpec, key: &Key, offset: i64) -> io::Result<Value> {
-    let path = node.data_dir().join(HIGH_WATERMARKS);
+    let path = node.log_dir_of(key).join(HIGH_WATERMARKS);
     let text = fs::read_to_string(&path)?;
     let (topic, partition) =
         key.split().ok_or_else(|| io::Error::other("invalid partition name"))?;

@@ -17,8 +17,10 @@ mod file_calls;
 pub mod highwater;
 mod impostor;
 pub mod kafka;
+mod log_dirs;
 mod log_excerpt;
 pub mod log_patterns;
+mod log_tail;
 pub mod namespaces;
 mod netlink;
 mod netns;
@@ -40,6 +42,7 @@ mod shutdown;
 mod slow_image;
 mod suggestions;
 mod system;
+mod upgrade;
 
 pub use backend::{Backend, BackendError, Output, Signal, Status};
 pub use cluster::{Cluster, KILL_TIMEOUT};
@@ -56,10 +59,12 @@ pub use file_calls::{
     AtCall, AwaitedCalls, CallMet, CallPattern, CallSeen, Crashed, FileCall, FileError, Side,
 };
 pub use impostor::pretend_caught_up;
+pub use log_dirs::log_dir_configs;
+pub use log_tail::LogTail;
 pub use node::{Launch, NodeName, NodeSpec, Role};
 pub use not_done::NotDone;
 pub use on_disk::ReplicaLog;
-pub use operations::{Operation, elect_preferred_leaders};
+pub use operations::{Operation, elect_preferred_leaders, set_broker_config};
 #[doc(hidden)]
 pub use probe::compat::crate_root::*;
 pub use proc_stat::start_ticks;
@@ -69,4 +74,5 @@ pub use shortage::scan_log_for_exhaustion;
 pub use slow_image::serve_disk_image_if_requested;
 pub use suggestions::{nearest, no_such};
 pub use system::{ClockSource, ReadyCheck, System, SystemError, SystemOptions};
+pub use upgrade::Release;
 pub use wire::security;

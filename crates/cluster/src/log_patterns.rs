@@ -1,7 +1,6 @@
-//! Log messages with which common runtimes report resource exhaustion. Each system under test
-//! selects those that apply to its nodes.
+//! Log messages with a known meaning. Each system under test selects those that apply to its nodes.
 
-use history::{LogMeaning, LogPattern, Resource};
+use history::{LogMeaning, LogPattern, NodeEvent, Resource};
 
 fn exhaustion(messages: &[(&str, Resource)]) -> Vec<LogPattern> {
     let pattern = |&(text, resource): &(&str, Resource)| LogPattern {
@@ -43,4 +42,52 @@ pub fn rust() -> Vec<LogPattern> {
 /// Returns the resource exhaustion messages of every known runtime.
 pub fn all() -> Vec<LogPattern> {
     [jvm(), rust(), libc()].concat()
+}
+
+fn events(messages: &[(&str, NodeEvent)]) -> Vec<LogPattern> {
+    let pattern = |&(text, event): &(&str, NodeEvent)| LogPattern {
+        text: text.to_owned(),
+        meaning: LogMeaning::Event { event },
+    };
+    messages.iter().map(pattern).collect()
+}
+
+/// Returns the state changes and failures that Kafka 3.3 and later log.
+pub fn kafka_events() -> Vec<LogPattern> {
+    events(&[
+        ("] Leader {partition} {}starts at leader epoch", NodeEvent::Election),
+        ("] Follower {partition} {}starts at leader epoch", NodeEvent::Following),
+        ("[Partition {partition} {}Shrinking ISR", NodeEvent::IsrShrink),
+        ("[Partition {partition} {}ISR updated to", NodeEvent::IsrExpansion),
+        ("Log partition={partition}, {}Truncating to offset {offset}", NodeEvent::Truncation),
+        ("Successfully wrote snapshot", NodeEvent::Snapshot),
+        ("Creating a new snapshot", NodeEvent::Snapshot),
+        (
+            "partition={partition}, {}Non-monotonic update of high watermark {} to (offset={offset}",
+            NodeEvent::HighWatermarkDecrease,
+        ),
+        (
+            "Truncating {partition} to offset {offset} below high watermark",
+            NodeEvent::TruncationBelowHighWatermark,
+        ),
+        ("]: Error due to", NodeEvent::ThreadDeath),
+        ("Uncaught exception in thread", NodeEvent::ThreadDeath),
+        ("Encountered fatal fault", NodeEvent::FatalFault),
+    ])
+}
+
+/// Returns the state changes and failures that the in-repo broker logs.
+pub fn highwater_events() -> Vec<LogPattern> {
+    events(&[
+        ("became leader partition=\"{partition}\"", NodeEvent::Election),
+        ("ISR changed partition=\"{partition}\" {}expanded=true", NodeEvent::IsrExpansion),
+        ("truncating log partition=\"{partition}\" {}to_offset={offset}", NodeEvent::Truncation),
+        ("created metadata snapshot", NodeEvent::Snapshot),
+        (
+            "truncating {partition} to offset {offset} below high watermark",
+            NodeEvent::TruncationBelowHighWatermark,
+        ),
+        ("fatal error; shutting down", NodeEvent::FatalFault),
+        ("panicked at", NodeEvent::Panic),
+    ])
 }

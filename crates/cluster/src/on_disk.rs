@@ -36,7 +36,7 @@ struct Segment {
 impl ReplicaLog {
     /// Opens the node's replica of partition `key`. Returns `None` if it has none.
     pub fn open(node: &NodeSpec, key: &Key) -> io::Result<Option<Self>> {
-        let data = node.data_dir();
+        let data = node.log_dir_of(key);
         let dir = data.join(key.as_str());
         let mut segments = match segments(&dir) {
             // A missing data directory is an error, unlike a missing replica.

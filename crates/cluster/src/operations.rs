@@ -98,6 +98,27 @@ pub async fn elect_preferred_leaders(nodes: &[NodeSpec], timeout: Duration) -> R
     until_accepted(nodes, timeout, |node| elect(node, None)).await
 }
 
+/// Sets or deletes a dynamic config of `broker`, or the default of all brokers if it is `None`.
+///
+/// # Errors
+/// Fails on a non-retriable error or after `timeout`.
+pub async fn set_broker_config(
+    nodes: &[NodeSpec],
+    broker: Option<&NodeSpec>,
+    (name, value): (&str, Option<&str>),
+    timeout: Duration,
+) -> Result<(), NotDone> {
+    let id = broker.map(|broker| broker.name.id().to_string()).unwrap_or_default();
+    let request = &requests::set_broker_config(&id, name, value);
+    // A broker validates its own configs before it forwards the request.
+    until_accepted(broker.map_or(nodes, std::slice::from_ref), timeout, |node| async move {
+        let response =
+            send(node, versions::INCREMENTAL_ALTER_CONFIGS, request, ATTEMPT_TIMEOUT).await?;
+        Ok(response.responses.iter().map(|resource| resource.error_code).collect())
+    })
+    .await
+}
+
 async fn reassign(
     node: &NodeSpec,
     topic: &str,

@@ -3,12 +3,15 @@
 use std::fs;
 use std::io;
 use std::path::Path;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
 use crate::backend::BackendError;
 use crate::cluster::Cluster;
 use crate::node::NodeName;
+use crate::probe::retries::Retries;
+use crate::probe::{PartitionView, all_partitions};
 use crate::system::SystemError;
 
 impl Cluster {
@@ -33,6 +36,31 @@ impl Cluster {
         self.prepare(spec).await?;
         Ok(json!({ "gone": true, "removed": removed }))
     }
+
+    /// Waits until every partition of a stopped broker has another leader and an ISR without it.
+    /// The broker's disk then holds no committed record that could not be recovered.
+    pub async fn await_out_of_sync(&self, node: NodeName, timeout: Duration) -> Result<(), String> {
+        let others: Vec<_> = self.nodes().iter().filter(|it| it.name != node).cloned().collect();
+        let mut retries = Retries::new(&others, timeout);
+        while let Some(broker) = retries.next_broker().await {
+            retries.last_error = match all_partitions(broker).await {
+                // A broker that still lists the node may not have seen its last ISR expansion.
+                Ok(metadata) if metadata.brokers.contains(&node) => format!("{node} is not fenced"),
+                Ok(metadata) => match metadata.keys.iter().find(|(_, it)| depends_on(it, node)) {
+                    Some((partition, _)) => format!("{partition} may need its replica on {node}"),
+                    None if metadata.keys.is_empty() => "no partition is known".to_owned(),
+                    None => return Ok(()),
+                },
+                Err(error) => error.to_string(),
+            };
+        }
+        Err(retries.timed_out("the wait for the broker to leave its ISRs").to_string())
+    }
+}
+
+fn depends_on(partition: &PartitionView, node: NodeName) -> bool {
+    partition.replicas.contains(&node)
+        && (partition.leader.is_none() || partition.isr.contains(&node))
 }
 
 /// Removes a directory's contents and returns the number of entries.
@@ -48,4 +76,23 @@ fn empty(dir: &Path) -> io::Result<usize> {
         removed += 1;
     }
     Ok(removed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn partition_depends_on_a_replica_that_is_in_sync_or_may_be_elected() {
+        let [n1, n2, n3] = [1, 2, 3].map(NodeName::new);
+        let led = PartitionView {
+            leader: Some(n1),
+            isr: [n1].into(),
+            replicas: vec![n1, n2],
+            ..PartitionView::default()
+        };
+        assert!(depends_on(&led, n1) && !depends_on(&led, n2));
+        let leaderless = PartitionView { leader: None, ..led };
+        assert!(depends_on(&leaderless, n2) && !depends_on(&leaderless, n3));
+    }
 }

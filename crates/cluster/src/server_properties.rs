@@ -20,7 +20,8 @@ const AT_MOST_BROKERS: [&str; 5] = [
 const AT_MOST_BROKERS_INTERNAL: [&str; 2] =
     ["transaction.state.log.min.isr", "share.coordinator.state.topic.min.isr"];
 
-/// Merges `defaults`, the node's identity and the user's overrides, in increasing precedence.
+/// Merges `defaults`, the node's identity and the user's overrides, in increasing precedence. In an
+/// override, `{{id}}` and `{{data-dir}}` stand for the node's own.
 pub fn settings(
     node: &NodeSpec,
     all: &[NodeSpec],
@@ -37,7 +38,10 @@ pub fn settings(
         }
     }
     map.extend(identity(node, all).map(|(key, value)| (key.to_owned(), value)));
-    map.extend(options.overrides.clone());
+    map.extend(options.overrides.iter().map(|(name, value)| {
+        let value = value.replace("{{id}}", &node.name.id().to_string());
+        (name.clone(), value.replace("{{data-dir}}", &node.data_dir().display().to_string()))
+    }));
     map
 }
 

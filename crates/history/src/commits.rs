@@ -6,11 +6,15 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::wait::Timing;
+
 /// Event name (`f`) recorded when an offset commit is sent, and again when it completes.
 pub const COMMIT: &str = "commit";
 /// Event name (`f`) for a fetch of a group's committed offsets. They are fetched when a member is
 /// assigned partitions, and after all faults are healed.
 pub const COMMITTED: &str = "committed";
+/// Event name (`f`) recorded instead of the last `committed` event if its fetch kept failing.
+pub const COMMITTED_UNREAD: &str = "committed-unread";
 
 /// The state of an offset commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,6 +47,16 @@ pub struct CommittedValue {
     pub asked_ns: u64,
     /// Committed offsets by partition. `None` if the group has no committed offset.
     pub offsets: BTreeMap<String, Option<i64>>,
+}
+
+/// The value of a `committed-unread` event.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CommittedUnreadValue {
+    pub group: String,
+    /// The error of the last attempt.
+    pub error: String,
+    #[serde(flatten)]
+    pub timing: Timing,
 }
 
 /// An event's value with its position in the history.

@@ -45,6 +45,12 @@ pub enum Effect {
     Reassignment,
     /// The fault only sends ordinary admin requests, so it does not excuse an outage.
     AdminOnly,
+    /// Makes one log directory of `nodes` inaccessible, without destroying its data.
+    LogDirFailure,
+    /// Changes the configs of running brokers.
+    BrokerConfigChange,
+    /// Changes the release that `nodes` run, or the cluster's `metadata.version`.
+    ReleaseChange,
 }
 
 /// (fault name, heal name, effects) for events that list no effects: those of imported histories

@@ -20,6 +20,7 @@ mod group_member;
 mod isr_change;
 mod keyed_records;
 mod names;
+mod node_log;
 pub mod observation;
 mod on_disk;
 mod operations;
@@ -42,7 +43,10 @@ pub use admin::{
     ANSWER, AnswerValue, DELETED, DeletedValue, PRODUCER_ID, ProducerIdValue, REASSIGNMENT,
     ReassignmentValue, TOPIC, TopicValue, USER, UserValue,
 };
-pub use commits::{At, COMMIT, COMMITTED, CommitPhase, CommitValue, CommittedValue};
+pub use commits::{
+    At, COMMIT, COMMITTED, COMMITTED_UNREAD, CommitPhase, CommitValue, CommittedUnreadValue,
+    CommittedValue,
+};
 pub use effect::Effect;
 pub use error::ReadError;
 pub use event::{
@@ -50,11 +54,12 @@ pub use event::{
 };
 pub use expiry::Expiry;
 pub use extra_topics::{EXTRA, ExtraRecord, ExtraValue, ReadFrom};
-pub use fetched::{BatchMark, Edges, FETCH, FetchValue, Fetched, SERVED};
+pub use fetched::{BatchMark, Edges, FETCH, FOLLOWER_FETCH, FetchValue, Fetched, SERVED};
 pub use group_member::{MEMBER, MemberValue};
 pub use isr_change::{ISR_CHANGE, IsrChangeValue};
 pub use keyed_records::{KEYED_RECORDS, KeyedRecordsValue};
 pub use names::{NameId, Names};
+pub use node_log::{NODE_LOG, NodeEvent, NodeLogValue};
 pub use on_disk::{DISK, DiskValue, LOG, LogValue, OnDisk, Stored, UNREAD, Unread, UnreadValue};
 pub use operations::{
     Batch, Change, History, KeyLog, NEVER, Note, OpId, Operation, Outcome, RecordId, Run, Sent,

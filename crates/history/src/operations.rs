@@ -10,7 +10,7 @@ use std::ops::Range;
 use crate::admin::{AnswerValue, ProducerIdValue, ReassignmentValue, TopicValue, UserValue};
 use crate::broker::BrokerEvent;
 use crate::client::ClientValue;
-use crate::commits::{At, CommitValue, CommittedValue};
+use crate::commits::{At, CommitValue, CommittedUnreadValue, CommittedValue};
 use crate::conformance::AttemptValue;
 use crate::event::Pair;
 use crate::extra_topics::ExtraValue;
@@ -19,6 +19,7 @@ use crate::group_member::MemberValue;
 use crate::isr_change::IsrChangeValue;
 use crate::keyed_records::KeyedRecordsValue;
 use crate::names::{NameId, Names};
+use crate::node_log::NodeLogValue;
 use crate::observation::Observation;
 use crate::on_disk::{OnDisk, Stored, Unread};
 use crate::probe::Probe;
@@ -328,6 +329,10 @@ pub struct History {
     pub probes: Vec<Probe>,
     /// `fetch` events: leaders' responses to raw Fetch requests.
     pub fetches: Vec<Fetched>,
+    /// `follower-fetch` events: followers' responses to the same requests.
+    pub follower_fetches: Vec<Fetched>,
+    /// `node-log` events.
+    pub node_logs: Vec<At<NodeLogValue>>,
     /// `disk` events: the on-disk state of replicas after the nodes stopped.
     pub disks: Vec<OnDisk>,
     /// `disk-unread` events: replicas that could not be read from disk.
@@ -338,6 +343,7 @@ pub struct History {
     pub commits: Vec<At<CommitValue>>,
     /// `committed` events: fetches of committed offsets.
     pub committed: Vec<At<CommittedValue>>,
+    pub committed_unread: Vec<At<CommittedUnreadValue>>,
     /// Durability configs: the initial ones, then each change, recorded before it was requested.
     /// Empty if the history does not state them.
     pub promises: Vec<At<PromiseValue>>,

@@ -32,6 +32,9 @@ pub struct RunConfigValue {
     /// What earlier releases recorded instead of `compacted_topics`. It applies to every topic.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tombstone_retention_ms: Option<u64>,
+    /// The workload's topics use remote storage, which the final reads must cover.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub tiered_storage: bool,
 }
 
 /// Retention limits of a topic. `None` means unlimited.

@@ -5,6 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::node_log::NodeEvent;
 use crate::shortage::Resource;
 
 /// Event name (`f`) recorded once, before the workload starts.
@@ -32,6 +33,12 @@ pub enum Capability {
     ConsumerGroupProtocol,
     /// Transactional producers and `read_committed` consumers (KIP-98).
     Transactions,
+    /// `IncrementalAlterConfigs` changes a running broker's configs.
+    DynamicBrokerConfigs,
+    /// Closed segments can move to remote storage (KIP-405).
+    TieredStorage,
+    /// A broker keeps running if one of its log directories fails (KIP-858).
+    MultipleLogDirs,
     /// A capability recorded by a later release.
     #[serde(other)]
     Unknown,
@@ -46,7 +53,8 @@ impl fmt::Display for Capability {
 /// A message in a node's log that has a known meaning.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogPattern {
-    /// A substring of the log line.
+    /// A substring of the log line. For an event, `{partition}` and `{offset}` match those values,
+    /// and `{}` matches any text.
     pub text: String,
     pub meaning: LogMeaning,
 }
@@ -58,6 +66,8 @@ pub struct LogPattern {
 pub enum LogMeaning {
     /// The host ran out of a resource.
     Exhausted { resource: Resource },
+    /// The line is recorded as a `node-log` event.
+    Event { event: NodeEvent },
     /// A meaning recorded by a later release.
     #[serde(other)]
     Unknown,

@@ -26,11 +26,11 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     healed_by: HealedBy::Words("let-through"),
     steps: &[
         StepForm {
-            pattern: "hold SIDE MESSAGE from NODES to NODES [after N]",
+            pattern: "hold SIDE MESSAGE from NODES to NODES [after N] [first COUNT]",
             read: |args| intercepts(RelayAction::Hold, args),
         },
         StepForm {
-            pattern: "lose SIDE MESSAGE from NODES to NODES [after N]",
+            pattern: "lose SIDE MESSAGE from NODES to NODES [after N] [first COUNT]",
             read: |args| intercepts(RelayAction::Lose, args),
         },
         StepForm {
@@ -52,7 +52,7 @@ fn sample(sampler: &mut Sampler<'_>) -> Result<Box<dyn Fault>, TargetError> {
     let everyone = situation.nodes.keys().copied().collect();
     let (from, to) = if rng.random_bool(0.5) { (victims, everyone) } else { (everyone, victims) };
     let rule = Rule { action: RelayAction::Hold, side, message, from, to, spared: 0 };
-    Ok(Box::new(Intercept::new(sampler.id, rule)))
+    Ok(Box::new(Intercept { id: sampler.id, rule, limit: None }))
 }
 
 /// Parses the arguments of `hold` and `lose`: side, message type and an optional number of messages
@@ -63,37 +63,35 @@ fn intercepts(action: RelayAction, args: &Arguments) -> Result<Constructor, Stri
         "answers" => Side::Answers,
         other => return Err(format!("expected `requests` or `responses`, got `{other}`")),
     };
-    rule(action, side, args.word(1), args.words.get(2))
+    rule(action, side, args.word(1), args)
 }
 
 /// Parses the arguments of `refuse`: message type, an optional number of messages to let through
 /// first, and error code.
 fn refuses(args: &Arguments) -> Result<Constructor, String> {
-    let (message, spared, error) = match args.words.as_slice() {
-        [message, spared, error] => (message, Some(spared), error),
-        [message, error] => (message, None, error),
-        _ => return Err("expected an API name and an error code".into()),
-    };
+    let (message, error) = (args.word(0), args.named("ERROR").unwrap_or_default());
     if message != "AlterPartition" {
         return Err("only AlterPartition requests can be rejected".into());
     }
-    rule(RelayAction::Refuse(error.parse()?), Side::Requests, message, spared)
+    rule(RelayAction::Refuse(error.parse()?), Side::Requests, message, args)
 }
 
 fn rule(
     action: RelayAction,
     side: Side,
     message: &str,
-    spared: Option<&String>,
+    args: &Arguments,
 ) -> Result<Constructor, String> {
     let message = message.parse()?;
-    let spared = match spared {
-        None => 0,
-        Some(text) => text.parse().map_err(|_| format!("`{text}` is not a number of messages"))?,
+    let count = |placeholder| {
+        let parse =
+            |text: &str| text.parse().map_err(|_| format!("`{text}` is not a number of messages"));
+        args.named(placeholder).map(parse).transpose()
     };
+    let (spared, limit) = (count("N")?.unwrap_or(0), count("COUNT")?);
     constructor(move |step| {
         let (from, to) = (step.nodes_at(0), step.nodes_at(1));
-        Intercept::new(step.id, Rule { action, side, message, from, to, spared })
+        Intercept { id: step.id, rule: Rule { action, side, message, from, to, spared }, limit }
     })
 }
 
@@ -101,12 +99,8 @@ fn rule(
 pub(crate) struct Intercept {
     id: u64,
     rule: Rule,
-}
-
-impl Intercept {
-    pub(crate) fn new(id: u64, rule: Rule) -> Self {
-        Self { id, rule }
-    }
+    /// The maximum number of messages to intercept.
+    limit: Option<u64>,
 }
 
 #[async_trait]
@@ -117,7 +111,9 @@ impl Fault for Intercept {
 
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
         let mut results = TargetResults::default();
-        let evidence = cluster.intercept(self.id, self.rule.clone()).map(|()| json!("in force"));
+        let evidence = cluster
+            .intercept_first(self.id, self.rule.clone(), self.limit)
+            .map(|()| json!("in force"));
         let installed = results.add(&"relays", evidence);
         Outcome::of_injection(results, installed)
     }

@@ -15,10 +15,12 @@ pub(crate) mod intercept;
 pub(crate) mod intercept_clients;
 pub(crate) mod io_error_at;
 pub(crate) mod kill;
+pub(crate) mod log_dir_error;
 pub(crate) mod partition;
 pub(crate) mod pause;
 pub(crate) mod power_off;
 pub(crate) mod reassign;
+pub(crate) mod reconfigure;
 pub(crate) mod replace_disk;
 pub(crate) mod restart;
 mod restart_nodes;
@@ -27,6 +29,7 @@ pub(crate) mod slow_disk;
 pub(crate) mod spoof;
 pub(crate) mod stop;
 pub(crate) mod topics;
+pub(crate) mod upgrade;
 
 // Re-exported so that the former import paths of these types keep working.
 pub use crate::outcome::{Outcome, Status};

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
-use cluster::{Cluster, NodeName};
+use cluster::{Cluster, NodeName, Role};
 use history::Effect;
 use serde_json::{Value, json};
 
@@ -14,29 +15,52 @@ use crate::form::{StepForm, constructor};
 use crate::outcome::{Outcome, TargetResults};
 use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
+/// Time for a killed broker to be fenced, with Kafka's default session timeout of 9 s.
+const FENCING_TIMEOUT: Duration = Duration::from_secs(12);
+
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "replace-disk",
     heal_name: "start",
-    sentence: "Kill a broker that is not a controller and erase its disk (scenarios only). \
-        Healed by restarting it.",
+    sentence: "Kill a broker that is not a controller and erase its disk; a schedule first waits \
+        until it has left its ISRs. Healed by restarting it.",
     effects: &[Effect::Crash, Effect::DiskLoss],
     needs: Needs::Nothing,
     victims: Victims::Target,
     healed_by: HealedBy::Nodes,
     steps: &[StepForm {
         pattern: "replace-disk NODES",
-        read: |_| {
-            constructor(|step| ReplaceDisk { nodes: step.nodes(), injected: BTreeSet::new() })
-        },
+        read: |_| constructor(|step| ReplaceDisk::new(step.nodes(), false)),
     }],
-    by_schedule: None,
+    by_schedule: Some(|sampler| {
+        let (nodes, situation) = (sampler.nodes()?, sampler.situation);
+        let brokers = nodes.into_iter().filter(|it| situation.nodes.get(it) == Some(&Role::Broker));
+        Ok(Box::new(ReplaceDisk::new(brokers.take(1).collect(), true)))
+    }),
     heal_fallback: HealFallback::AcceptIfHealthy,
 };
 
 /// Empties the disks of `nodes`.
 struct ReplaceDisk {
     nodes: BTreeSet<NodeName>,
+    /// Whether to erase a disk only if that cannot lose a committed record.
+    is_safe: bool,
     injected: BTreeSet<NodeName>,
+}
+
+impl ReplaceDisk {
+    const fn new(nodes: BTreeSet<NodeName>, is_safe: bool) -> Self {
+        Self { nodes, is_safe, injected: BTreeSet::new() }
+    }
+}
+
+/// Kills a broker and waits until no partition depends on its disk.
+async fn drain(cluster: &Cluster, node: NodeName) -> Result<(), String> {
+    cluster.kill(node).await.map_err(|error| error.to_string())?;
+    cluster.await_out_of_sync(node, FENCING_TIMEOUT).await?;
+    match cluster.backend().status(node).await {
+        Ok(status) if !status.is_alive() => Ok(()),
+        _ => Err("a rolling restart has started the broker again".to_owned()),
+    }
 }
 
 #[async_trait]
@@ -50,6 +74,12 @@ impl Fault for ReplaceDisk {
         for node in &self.nodes {
             // Mark the node for healing, because it may be killed even if the replacement fails.
             self.injected.insert(*node);
+            if self.is_safe
+                && let Err(reason) = drain(cluster, *node).await
+            {
+                results.problems.insert(node.to_string(), format!("its disk was kept: {reason}"));
+                continue;
+            }
             results.add(node, cluster.replace_disk(*node).await);
         }
         Outcome::of_injection(results, !self.injected.is_empty())

@@ -9,7 +9,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use cluster::deadline::Deadline;
 use cluster::probe::View;
-use cluster::{Cluster, NodeName, Signal};
+use cluster::{Cluster, NodeName, Release, Signal};
 use history::Effect;
 use history::wait::Expectation;
 use serde_json::{Value, json};
@@ -48,6 +48,8 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
 pub(crate) struct Restart {
     nodes: BTreeSet<NodeName>,
     all: bool,
+    /// The release that the nodes restart with, if it changes.
+    release: Option<Release>,
     roll: Option<Roll>,
     context: Option<Context>,
 }
@@ -57,6 +59,7 @@ struct Roll {
     keep_going: Arc<AtomicBool>,
     /// The background task, or `None` once it has been joined.
     work: Option<JoinHandle<TargetResults>>,
+    results: TargetResults,
 }
 
 impl Drop for Roll {
@@ -70,12 +73,18 @@ impl Drop for Roll {
 impl Restart {
     /// Creates a restart that runs in the background until it finishes or is healed.
     pub(crate) fn new(nodes: BTreeSet<NodeName>) -> Self {
-        Self { nodes, all: false, roll: None, context: None }
+        Self { nodes, all: false, release: None, roll: None, context: None }
     }
 
     /// Creates a restart whose injection waits until all nodes have been restarted.
     pub(crate) fn of_all(nodes: BTreeSet<NodeName>) -> Self {
         Self { all: true, ..Self::new(nodes) }
+    }
+
+    /// Restarts the nodes with `release`.
+    pub(crate) fn with_release(mut self, release: Release) -> Self {
+        self.release = Some(release);
+        self
     }
 }
 
@@ -94,17 +103,19 @@ impl Fault for Restart {
             return Outcome::skipped("the rolling restart was not configured");
         };
         if self.all {
-            let results = roll(cluster, &context, &self.nodes, &AtomicBool::new(true), None).await;
+            let results =
+                roll(cluster, &context, (&self.nodes, self.release), &AtomicBool::new(true), None)
+                    .await;
             return Outcome::of_injection(results, true);
         }
         let keep_going = Arc::new(AtomicBool::new(true));
         let (first, ended) = oneshot::channel();
         let work = tokio::spawn({
             let (cluster, nodes) = (Arc::clone(cluster), self.nodes.clone());
-            let keep_going = Arc::clone(&keep_going);
-            async move { roll(&cluster, &context, &nodes, &keep_going, Some(first)).await }
+            let (keep_going, release) = (Arc::clone(&keep_going), self.release);
+            async move { roll(&cluster, &context, (&nodes, release), &keep_going, Some(first)).await }
         });
-        self.roll = Some(Roll { keep_going, work: Some(work) });
+        self.roll = Some(Roll { keep_going, work: Some(work), results: TargetResults::default() });
         let mut results = TargetResults::default();
         match Deadline::for_attempt(FIRST_EXIT_TIMEOUT).run(ended).await {
             Ok(Ok((node, down))) => drop(results.evidence.insert(node.to_string(), down)),
@@ -122,6 +133,16 @@ impl Fault for Restart {
         Outcome::of_injection(results, true)
     }
 
+    async fn completion(&mut self) {
+        let Some(roll) = &mut self.roll else { return };
+        let Some(work) = &mut roll.work else { return };
+        match work.await {
+            Ok(results) => roll.results = results,
+            Err(error) => drop(roll.results.problems.insert("all".to_owned(), error.to_string())),
+        }
+        roll.work = None;
+    }
+
     async fn heal(&mut self, _: &Arc<Cluster>) -> Outcome {
         Outcome::of_heal(self.end().await)
     }
@@ -130,16 +151,11 @@ impl Fault for Restart {
 impl Restart {
     /// Waits for the current node's restart and skips the remaining nodes.
     async fn end(&mut self) -> TargetResults {
-        let Some(mut roll) = self.roll.take() else { return TargetResults::default() };
-        roll.keep_going.store(false, Ordering::Relaxed);
-        let Some(work) = &mut roll.work else { return TargetResults::default() };
-        let ended = work.await;
-        roll.work = None;
-        ended.unwrap_or_else(|error| {
-            let mut results = TargetResults::default();
-            results.problems.insert("all".to_owned(), error.to_string());
-            results
-        })
+        if let Some(roll) = &self.roll {
+            roll.keep_going.store(false, Ordering::Relaxed);
+        }
+        self.completion().await;
+        self.roll.take().map(|mut roll| std::mem::take(&mut roll.results)).unwrap_or_default()
     }
 }
 
@@ -148,7 +164,7 @@ impl Restart {
 async fn roll(
     cluster: &Cluster,
     context: &Context,
-    nodes: &BTreeSet<NodeName>,
+    (nodes, release): (&BTreeSet<NodeName>, Option<Release>),
     keep_going: &AtomicBool,
     mut first: Option<oneshot::Sender<(NodeName, Value)>>,
 ) -> TargetResults {
@@ -157,6 +173,11 @@ async fn roll(
         if !keep_going.load(Ordering::Relaxed) {
             break;
         }
+        // Install first, because another fault's heal may be the one that starts the node.
+        if let Some(Err(error)) = release.map(|release| cluster.install(*node, release)) {
+            results.problems.insert(node.to_string(), error.to_string());
+            continue;
+        }
         let mut evidence = match bring_down(cluster, *node).await {
             Ok(down) => down,
             Err(error) => {
@@ -164,6 +185,9 @@ async fn roll(
                 continue;
             }
         };
+        if release.is_some() {
+            evidence["version"] = json!(cluster.system_of(*node).version());
+        }
         if let Some(first) = first.take() {
             // Ignore a send error: the receiver is dropped if `inject` has timed out.
             let _ = first.send((*node, evidence.clone()));

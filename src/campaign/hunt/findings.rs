@@ -78,6 +78,8 @@ pub(crate) struct Findings {
     pub(crate) crashes: BTreeMap<String, u64>,
     /// The file system calls at which `crash-at` could have killed a node.
     pub(crate) file_calls: BTreeSet<String>,
+    /// The number of runs that reached each state transition of a replica.
+    pub(crate) transitions: BTreeMap<String, u64>,
 }
 
 impl Findings {
@@ -151,6 +153,12 @@ pub(crate) fn text(findings: &Findings) -> String {
     let seconds = findings.took_ms as f64 / 1000.0;
     let mut text =
         format!("{runs} runs in {seconds:.0} s, from seed {seed}: {}\n", findings.counts());
+    if !findings.transitions.is_empty() {
+        let once = findings.transitions.values().filter(|runs| **runs == 1).count();
+        let count = findings.transitions.len();
+        let _ =
+            writeln!(text, "coverage: {count} state transitions, {once} of them in only one run");
+    }
     if let Some(shard) = findings.shard {
         let _ = writeln!(text, "shard {shard}");
     }

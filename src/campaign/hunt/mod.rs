@@ -4,8 +4,12 @@
 //! | file | purpose | pure |
 //! |---|---|---|
 //! | `search.rs` | generates jobs and stores their results | no |
+//! | `coverage.rs` | the state transitions of a run | yes |
+//! | `corpus.rs` | the runs to mutate | reads a file |
 //! | `findings.rs` | groups results and formats the summary | yes |
 
+mod corpus;
+mod coverage;
 mod findings;
 mod search;
 

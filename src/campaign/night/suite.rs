@@ -273,7 +273,7 @@ fn scenario_cell(
     let mut info = info(format!("{system} scenario {name}"), system, &cluster);
     let mut unsupported = Vec::new();
     for variant in variants {
-        if let Expectation::Unsupported(reason) = variant.expectation(kind, client) {
+        if let Expectation::Unsupported(reason) = variant.expectation(&cluster, client) {
             unsupported.push(reason);
             continue;
         }

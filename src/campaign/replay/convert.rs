@@ -32,6 +32,9 @@ pub(crate) fn to_scenario(plan: &Plan, steps: &str) -> Scenario {
             first_id: plan.cluster.system.definition().topology().first_id,
             settings: plan.cluster.system_config.clone(),
             settings_of: BTreeMap::new(),
+            follower_reads: plan.cluster.features.follower_reads,
+            log_dirs: plan.cluster.features.log_dirs.unwrap_or(1),
+            tiered_storage: plan.cluster.features.tiered_storage,
         },
         topic: TopicShape {
             names: topics.clone(),
@@ -41,6 +44,7 @@ pub(crate) fn to_scenario(plan: &Plan, steps: &str) -> Scenario {
             settings: plan.topic_config.clone(),
         },
         load: LoadShape {
+            static_members: consumer.static_membership,
             rate: *rate_per_s,
             poll_share: *poll_share,
             producers: *producers,

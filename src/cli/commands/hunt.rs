@@ -31,6 +31,7 @@ const OWN: &[&str] = &[
     "verbose",
     "swarm",
     "shard",
+    "corpus",
     "known-issues",
     "notify",
     "notify-format",
@@ -42,7 +43,9 @@ pub(super) fn hunt(args: &HuntArgs) -> Result<Exit, Failure> {
     let passed_on = given.into_iter().filter(|flag| !OWN.contains(&flag.name.as_str()));
     let mut flags: Vec<GivenFlag> = passed_on.collect();
     let (system, _) = parse_system(&args.test.cluster.system)?;
-    for (name, value) in run_flags(system) {
+    // Restarting every node takes longer than a normal run of a hunt.
+    let for_upgrade = args.test.cluster.releases.upgrade_to.as_ref().map(|_| ("time-limit", "60s"));
+    for (name, value) in for_upgrade.into_iter().chain(run_flags(system)) {
         if !flags.iter().any(|flag| flag.name == name) {
             flags.push(GivenFlag { name: name.to_owned(), values: vec![value.to_owned()] });
         }
@@ -81,6 +84,7 @@ pub(super) fn hunt(args: &HuntArgs) -> Result<Exit, Failure> {
         timeout: Timeout::of_plan(&run_plan),
         args: command.chain(flags.iter().flat_map(GivenFlag::words)).collect(),
         keep_bytes: args.keep,
+        corpus: args.corpus.clone(),
         results: dir.path().to_owned(),
     };
     info!("seed {seed}; up to {} runs at a time, stored in {}", plan.jobs, dir.path().display());

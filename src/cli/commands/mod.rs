@@ -20,6 +20,7 @@ mod scenario;
 mod serve;
 mod stored;
 pub(super) mod test;
+mod track_record;
 mod watch;
 
 use std::process::ExitStatus;
@@ -50,6 +51,7 @@ pub(crate) fn dispatch(cli: Cli) -> Result<Exit, Failure> {
         Command::Cluster(command) => cluster::dispatch(command),
         Command::Image(command) => image::dispatch(&command),
         Command::Prove(args) => prove::prove(&args),
+        Command::TrackRecord(args) => track_record::track_record(&args),
         Command::Hunt(args) => hunt::hunt(&args),
         Command::Nightly(args) => nightly::nightly(&args),
         Command::Compare(args) => compare::compare(&args),

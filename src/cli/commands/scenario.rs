@@ -108,17 +108,20 @@ fn describe(expected: &Expectation) -> String {
 fn base_plan(args: &ScenarioArgs) -> Result<Plan, Failure> {
     let home = KafkaHome::from_flag_or_env(args.kafka_home.as_deref());
     let choice = SystemChoice::for_backend(&args.system, home, args.backend)?;
+    let mut cluster = ClusterPlan {
+        system: choice.system,
+        version: choice.version,
+        kafka_home: choice.kafka_home,
+        backend: args.backend,
+        system_config: pairs("--system-config", &args.system_config)?,
+        node_log: node_log(choice.system, args.node_log.as_ref())?,
+        ..ClusterPlan::default()
+    };
+    args.releases.apply(&mut cluster)?;
+    cluster.check_features().map_err(Failure::usage)?;
     Ok(Plan {
         seed: args.seed.unwrap_or_else(fresh_seed),
-        cluster: ClusterPlan {
-            system: choice.system,
-            version: choice.version,
-            kafka_home: choice.kafka_home,
-            backend: args.backend,
-            system_config: pairs("--system-config", &args.system_config)?,
-            node_log: node_log(choice.system, args.node_log.as_ref())?,
-            ..ClusterPlan::default()
-        },
+        cluster,
         probing: Probing::from_args(&args.probing, PROBE_INTERVAL)?,
         recovery_limit_ms: millis("--recovery-limit", args.recovery_limit)?,
         client: args.client.choice.clone(),
@@ -139,8 +142,11 @@ fn start(args: &ScenarioArgs) -> Result<Exit, Failure> {
     let is_unsupported = |plan: &Plan| {
         matches!(plan.scenario, Some(ScenarioPlan { expected: Expectation::Unsupported(_), .. }))
     };
-    let first = plans.iter().find(|plan| !is_unsupported(plan));
-    let download = || first.map_or(Ok(()), |plan| prepare(&plan.cluster).map(drop));
+    // Only tiered storage adds to what the first plan downloads.
+    let supported = plans.iter().filter(|plan| !is_unsupported(plan)).enumerate();
+    let mut needed =
+        supported.filter(|(index, plan)| *index == 0 || plan.cluster.features.tiered_storage);
+    let mut download = || needed.try_for_each(|(_, plan)| prepare(&plan.cluster).map(drop));
     crate::run::client_driver::prepare(&args.client.choice)?;
     if args.jobs > 1 {
         download()?;

@@ -120,7 +120,7 @@ async fn run_in(
     info!("seed {}; the run is stored in {}", plan.seed, run_dir.path().display());
     let extensions = options.extensions.clone();
     let prepared = match extensions.attachment.clone() {
-        Some(installation) => Prepared { installation, image: None, extensions },
+        Some(installation) => Prepared { installation, upgrade: None, image: None, extensions },
         None => Prepared { extensions, ..prepare(&plan.cluster)? },
     };
     let mut test = TestFile::begin(plan, versions(&prepared));
@@ -171,6 +171,8 @@ pub(super) fn versions(prepared: &Prepared) -> BTreeMap<String, String> {
         ("librdkafka".to_owned(), client::librdkafka_version()),
     ]);
     versions.extend(prepared.installation.versions());
+    let upgrade = prepared.upgrade.iter().flat_map(|target| target.versions());
+    versions.extend(upgrade.map(|(name, version)| (format!("{name} after the upgrade"), version)));
     if let Some(image) = &prepared.image {
         versions.insert("image".to_owned(), image.reference());
     }

@@ -39,8 +39,10 @@ async fn run(args: &WatchArgs, plan: Plan, attachment: Arc<Attachment>) -> Resul
     let console = &console.context("cannot write driver.log")?;
     info!("the run is stored in {}", run.path().display());
     let (installation, extensions) = (Arc::clone(&attachment), Extensions::default());
-    let mut test =
-        TestFile::begin(plan, versions(&Prepared { installation, image: None, extensions }));
+    let mut test = TestFile::begin(
+        plan,
+        versions(&Prepared { installation, upgrade: None, image: None, extensions }),
+    );
     let recorded = Box::pin(async {
         let created = tokio::select! {
             () = interrupts.stopped() => Err(Failure::interrupted_before_start()),

@@ -4,12 +4,14 @@ use std::path::Path;
 use std::time::Duration;
 
 use clap::Parser as _;
+use history::Capability;
 use nemesis::{Rhythm, Step};
 use workloads::{Acks, Compression, ConsumerMode, ConsumerPlan, ProducerPlan};
 
-use super::test::{ConsumerArgs, NemesisArgs, ProducerArgs, WorkloadArgs};
+use super::test::{ConsumerArgs, NemesisArgs, ProducerArgs, ReleaseArgs, WorkloadArgs};
 use super::{Cli, ClusterArgs, Command, GivenFlag, TestArgs};
 use crate::plan::durations::{millis, millis_or_zero, small_millis};
+use crate::plan::features::{UpgradePlan, executable};
 use crate::plan::probing::Probing;
 use crate::plan::swarm::{Environment, draw};
 use crate::plan::system::{KafkaHome, SystemChoice};
@@ -23,6 +25,19 @@ impl ClusterPlan {
         let mut cluster = Self::default();
         Flags::All.apply_cluster(args, &mut cluster)?;
         Ok(cluster)
+    }
+}
+
+impl ReleaseArgs {
+    /// Applies the flags that are set to `plan`.
+    pub(super) fn apply(&self, plan: &mut ClusterPlan) -> Result<(), Failure> {
+        if let Some(path) = &self.program {
+            plan.program = Some(executable("--program", path)?);
+        }
+        if let Some(target) = &self.upgrade_to {
+            plan.upgrade = Some(UpgradePlan::parse(target, plan)?);
+        }
+        Ok(())
     }
 }
 
@@ -64,10 +79,13 @@ pub(crate) fn swarm_plan(args: &TestArgs, given: &[GivenFlag]) -> Result<Plan, F
     let seed = args.seed.unwrap_or_else(fresh_seed);
     let cluster = ClusterPlan::from_args(&args.cluster)?;
     let brokers = given.iter().any(|flag| flag.name == "brokers").then_some(cluster.brokers);
-    let faults = all_faults(&cluster).0;
+    // Include the faults that only need a flag, which can be randomized too.
+    let mut equipped = ClusterPlan { controllers: 1, ..cluster.clone() };
+    equipped.features.log_dirs = cluster.supports(Capability::MultipleLogDirs).then_some(2);
+    let faults = all_faults(&equipped).0;
     let environment =
         Environment { system: cluster.system, version: cluster.version, brokers, faults };
-    let drawn = draw(seed, &environment, given);
+    let drawn = draw(args.swarm_seed.unwrap_or(seed), &environment, given);
     let mut plan = Plan::from_args(&parse_test_args(&drawn, given)?)?;
     plan.seed = seed;
     plan.drawn = drawn.iter().flat_map(GivenFlag::words).collect();
@@ -140,6 +158,7 @@ impl Flags<'_> {
             let choice = SystemChoice::for_backend(name, home, plan.backend)?;
             (plan.system, plan.version) = (choice.system, choice.version);
             (plan.kafka_home, plan.kafka_image, plan.node_log) = (choice.kafka_home, None, None);
+            (plan.program, plan.upgrade) = (None, None);
         }
         let topology = plan.system.definition().topology();
         plan.brokers = args.brokers.unwrap_or(plan.brokers.min(topology.max_brokers));
@@ -152,6 +171,18 @@ impl Flags<'_> {
         self.set("kafka-image", &mut plan.kafka_image, args.kafka_image.clone());
         self.set("node-log", &mut plan.node_log, node_log(plan.system, args.node_log.as_ref())?);
         self.set_millis("ready-limit", &mut plan.ready_limit_ms, args.ready_limit)?;
+        let features = &mut plan.features;
+        self.set("follower-reads", &mut features.follower_reads, args.follower_reads);
+        self.set(
+            "log-dirs",
+            &mut features.log_dirs,
+            Some(args.log_dirs).filter(|count| *count != 1),
+        );
+        self.set("tiered-storage", &mut features.tiered_storage, args.tiered_storage);
+        args.releases.apply(plan)?;
+        if let Some(upgrade) = &mut plan.upgrade {
+            self.set("rollback", &mut upgrade.rolls_back, args.rollback);
+        }
         plan.system_config.extend(pairs("--system-config", &args.system_config)?);
         plan.validate()
     }
@@ -255,6 +286,12 @@ impl Flags<'_> {
         self.set("partition", &mut nemesis.partitions, parse_all(&args.partition)?);
         self.set_millis("nemesis-interval", &mut nemesis.interval_ms, args.nemesis_interval)?;
         self.set_millis("recovery-limit", &mut plan.recovery_limit_ms, args.recovery_limit)?;
+        let triggers = args
+            .nemesis_trigger
+            .iter()
+            .flat_map(|name| serde_json::from_value(name.as_str().into()));
+        self.set("nemesis-trigger", &mut plan.triggers, triggers.collect());
+        self.set("pause-writes", &mut plan.pause_writes, args.pause_writes);
         self.set("slo", &mut plan.slos, args.slo.clone());
         let steps = &mut plan.last_steps;
         self.set("final-restart", &mut steps.final_restart, args.final_restart);

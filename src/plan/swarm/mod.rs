@@ -4,6 +4,8 @@
 //! `--swarm`. Each option keeps its default in many runs, because enabling everything at once hides
 //! bugs. No generated combination permits data loss.
 
+mod background;
+mod features;
 mod support;
 mod timeouts;
 
@@ -121,7 +123,8 @@ const MAX_INCIDENT_VALUE_BYTES: u32 = 1000;
 /// Probability that an incident run tests in-sync followers on high-latency links. Such a run omits
 /// [`FETCH_SIZE_CONFIGS`] and [`LOW_LATENCY_CONFIGS`], so that one small Fetch response holds all new data.
 const HIGH_LATENCY_PROBABILITY: f64 = 0.1;
-const LOW_LATENCY_CONFIGS: [&str; 3] = ["segment.ms", "replica.lag.time.max.ms", "preallocate"];
+const LOW_LATENCY_CONFIGS: [&str; 4] =
+    ["segment.ms", "log.roll.ms", "replica.lag.time.max.ms", "preallocate"];
 const HIGH_LATENCY_LAG: &str = "replica.lag.time.max.ms=2000";
 
 const MIN_ISR: &str = "min.insync.replicas";
@@ -167,6 +170,8 @@ pub(crate) fn draw(seed: u64, environment: &Environment, given: &[GivenFlag]) ->
         draw.flag("rate", rate);
     }
     let rhythm = *RHYTHMS.choose(&mut draw.rng).unwrap_or(&"steady");
+    let needs_schedule = has_flag(given, "upgrade-to") || has_flag(given, "nemesis-trigger");
+    let rhythm = if needs_schedule && rhythm == "incidents" { "steady" } else { rhythm };
     if rhythm != "steady" {
         draw.flag("nemesis-rhythm", rhythm);
     }
@@ -207,9 +212,12 @@ pub(crate) fn draw(seed: u64, environment: &Environment, given: &[GivenFlag]) ->
     draw.election(seed);
     draw.comparison(seed);
     draw.timer_configs(seed);
+    draw.background_work(seed);
     draw.high_latency(seed, incidents);
-    let faults = draw.faults(&environment.faults, if incidents { INCIDENT_FAULTS } else { &[] });
+    let possible = draw.possible_faults(&environment.faults, given);
+    let faults = draw.faults(&possible, if incidents { INCIDENT_FAULTS } else { &[] });
     draw.fsync(seed, incidents, &faults, given);
+    draw.features(seed, incidents, &faults, given);
     let mut drawn = draw.drawn;
     if drawn.iter().any(is_large) {
         // Drop the small segment size: each large record would roll a segment, which makes crash
@@ -221,6 +229,10 @@ pub(crate) fn draw(seed: u64, environment: &Environment, given: &[GivenFlag]) ->
         drawn.retain(|flag| !flag.values.iter().any(|value| value == "min.insync.replicas=3"));
     }
     drawn
+}
+
+fn has_flag(flags: &[GivenFlag], name: &str) -> bool {
+    flags.iter().any(|flag| flag.name == name)
 }
 
 /// Returns true if the given faults, or else the generated ones, include `fault`.

@@ -132,10 +132,14 @@ fn explains(diagnosis: &Diagnosis, anomaly: &str, example: &Example) -> bool {
         "wrong-leader" => is_bad_election,
         // Report these anomalies separately: acks=1 permits the loss, but does not explain a
         // violated replication invariant.
-        "ack-under-replicated" | "hw-violation" | "isr-invalid"
+        "ack-under-replicated" | "hw-violation" | "isr-invalid" | "truncation-below-hw"
             if diagnosis.cause.starts_with("acks-1") =>
         {
             false
+        }
+        // A truncation removes every offset from its target on.
+        "truncation-below-hw" => {
+            involved.zip(diagnosis.offsets).is_some_and(|((target, _), (_, last))| *target <= last)
         }
         _ => overlaps && CONSEQUENCES.contains(&anomaly),
     }

@@ -1,9 +1,10 @@
 //! Fetches each group's committed offsets after all faults are healed.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use history::{COMMITTED, CommittedValue};
+use cluster::deadline::Deadline;
+use history::{COMMITTED, COMMITTED_UNREAD, CommittedUnreadValue, CommittedValue};
 use serde_json::json;
 
 use super::clients::QueueClients;
@@ -30,13 +31,26 @@ impl QueueClients {
         limit: Duration,
         stop: &Stop,
     ) -> Result<SilentGroups, ClientError> {
+        self.committed_with(Vec::new(), limit, stop).await
+    }
+
+    /// Like [`Self::committed`], and also fetches the offsets of the groups in `others`.
+    pub async fn committed_with(
+        &self,
+        others: Vec<String>,
+        limit: Duration,
+        stop: &Stop,
+    ) -> Result<SilentGroups, ClientError> {
         let context = self.context().with_own_client();
         let plan = &context.plan;
         let of_queue = (0..plan.consumers).map(|number| plan.consumer.group_of(number));
         let of_queue = of_queue.filter(|_| context.journal.has_commits());
-        let groups = of_queue.chain(self.workloads.iter().flat_map(|it| it.groups())).collect();
+        let groups = of_queue
+            .chain(self.workloads.iter().flat_map(|it| it.groups()))
+            .chain(others)
+            .collect();
         let stop = stop.clone();
-        on_thread("committed", move || fetch_all(&context, groups, Instant::now() + limit, &stop))?
+        on_thread("committed", move || fetch_all(&context, groups, &Deadline::after(limit), &stop))?
             .joined()
             .await
     }
@@ -45,7 +59,7 @@ impl QueueClients {
 fn fetch_all(
     context: &Context,
     groups: BTreeSet<String>,
-    until: Instant,
+    deadline: &Deadline,
     stop: &Stop,
 ) -> SilentGroups {
     let mut silent = SilentGroups::new();
@@ -58,7 +72,15 @@ fn fetch_all(
                     context.journal.observe(COMMITTED, json!(value));
                     break;
                 }
-                Err(error) if Instant::now() + RETRY_AFTER >= until || stop.wait(RETRY_AFTER) => {
+                Err(error) if deadline.expiry().is_some() || stop.wait(RETRY_AFTER) => {
+                    // The deadline is shared, so a later group may have had only one attempt.
+                    let timing = deadline.timing(deadline.expiry().filter(|_| silent.is_empty()));
+                    let value = CommittedUnreadValue {
+                        group: group.clone(),
+                        error: error.to_string(),
+                        timing,
+                    };
+                    context.journal.observe(COMMITTED_UNREAD, json!(value));
                     silent.insert(group, error.to_string());
                     break;
                 }

@@ -74,6 +74,7 @@ impl Consumer {
         let group = plan.group_of(number);
         let instance_id = (subscribes && plan.static_membership).then_some(client_id.as_str());
         self.context.driver.consumer(&ConsumerSpec {
+            plan: &plan.in_rack(Some(number.into())),
             instance_id,
             from_beginning: self.from_beginning,
             ..self.context.consumer_spec(&client_id, &group)

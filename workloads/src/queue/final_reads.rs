@@ -251,7 +251,7 @@ impl<'a> TopicReader<'a> {
     }
 
     fn start(&self, partitions: &BTreeSet<i32>) -> Result<Box<dyn Consumer>, DriverError> {
-        let plan = ConsumerPlan { fetch_min_bytes: 1, ..self.context.plan.consumer.clone() };
+        let plan = ConsumerPlan { fetch_min_bytes: 1, ..self.context.plan.consumer.in_rack(None) };
         let (topic, incarnation) = (&self.topic, self.incarnation);
         let client_id = format!("highwater-final-{topic}-{incarnation}");
         let group = format!("{}-final", plan.group);

@@ -35,6 +35,7 @@ impl Reader {
     ) -> Result<Self, String> {
         let process = context.journal.new_process();
         let client_id = format!("highwater-reader-{process}");
+        let plan = &plan.in_rack(Some(process));
         let spec = ConsumerSpec { plan, ..context.consumer_spec(&client_id, group) };
         let client = context.driver.consumer(&spec).map_err(|error| error.to_string())?;
         if plan.isolation == Isolation::ReadUncommitted {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use cluster::deadline::Deadline;
 use history::Key;
 
-use super::producer::TransactionalProducer;
+use super::producer::{Consumed, TransactionalProducer};
 use crate::context::Context;
 use crate::queue::clients::QueueClients;
 use crate::thread::on_thread;
@@ -28,6 +28,12 @@ pub enum TransactionStep {
     Send {
         partition: Key,
         count: usize,
+    },
+    /// Adds a consumer offset of `group`, as a consumer that is not one of its members.
+    SendOffsets {
+        partition: Key,
+        offset: i64,
+        group: String,
     },
     Commit,
     Abort,
@@ -85,6 +91,16 @@ fn execute(
             for _ in 0..*count {
                 producer.send(index);
             }
+            producer.flush()
+        }
+        (TransactionStep::SendOffsets { partition, offset, group }, Some(producer)) => {
+            let consumer =
+                context.driver.consumer(&context.consumer_spec("highwater-offsets", group));
+            let consumer = consumer.map_err(|error| error.to_string())?;
+            let member = &consumer.group_member().map_err(|error| error.to_string())?;
+            let offsets = [(partition.clone(), *offset)].into();
+            producer.send_offsets(Consumed { group, member, offsets, outputs: Vec::new() });
+            context.closing.close(consumer);
             producer.flush()
         }
         (TransactionStep::Commit, Some(producer)) => producer.commit(),

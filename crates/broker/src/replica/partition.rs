@@ -295,6 +295,7 @@ impl Partition {
                 partition_epoch = leader.partition_epoch().0,
                 old_isr = ?ids(&before),
                 isr = ?ids(leader.isr()),
+                expanded = leader.isr().len() > before.len(),
                 "ISR changed"
             );
         }

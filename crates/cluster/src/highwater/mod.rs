@@ -59,6 +59,7 @@ impl Highwater {
         Capability::ImmediateRetention,
         Capability::ShutdownWithoutController,
         Capability::Transactions,
+        Capability::DynamicBrokerConfigs,
     ];
 
     /// Creates the system. The cluster id is derived from `seed`.
@@ -116,7 +117,7 @@ impl System for Highwater {
     }
 
     fn log_patterns(&self) -> Vec<LogPattern> {
-        [log_patterns::rust(), log_patterns::libc()].concat()
+        [log_patterns::rust(), log_patterns::libc(), log_patterns::highwater_events()].concat()
     }
 
     fn clock(&self) -> ClockSource {

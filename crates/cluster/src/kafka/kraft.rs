@@ -32,22 +32,27 @@ pub struct Kafka {
 }
 
 impl Kafka {
-    /// The capabilities of the default release.
+    /// The capabilities of the default release, in the order in which Kafka gained them.
     pub const CAPABILITIES: &[Capability] = &[
         Capability::ReplicaProbes,
         Capability::KafkaDiskFormat,
-        Capability::ConsumerGroupProtocol,
         Capability::Transactions,
+        Capability::DynamicBrokerConfigs,
+        Capability::TieredStorage,
+        Capability::MultipleLogDirs,
+        Capability::ConsumerGroupProtocol,
     ];
 
-    /// Returns the capabilities of one release. KIP-848 is off by default in Kafka 3, which
-    /// Confluent numbers 7.
+    /// Returns the capabilities of one release.
     pub fn capabilities_of(version: &str) -> &'static [Capability] {
-        if version.starts_with("3.") || (version.starts_with("7.") && version.contains("-c")) {
-            &[Capability::ReplicaProbes, Capability::KafkaDiskFormat, Capability::Transactions]
-        } else {
-            Self::CAPABILITIES
-        }
+        let release = apache_release(version).unwrap_or((u32::MAX, 0));
+        let first_release = |capability: &Capability| match capability {
+            Capability::TieredStorage => (3, 6),
+            Capability::MultipleLogDirs => (3, 7),
+            Capability::ConsumerGroupProtocol => (4, 0),
+            _ => (0, 0),
+        };
+        &Self::CAPABILITIES[..Self::CAPABILITIES.partition_point(|it| first_release(it) <= release)]
     }
 
     /// Creates the system. The cluster id is derived from `seed`.
@@ -127,7 +132,7 @@ impl System for Kafka {
     }
 
     fn log_patterns(&self) -> Vec<LogPattern> {
-        [log_patterns::jvm(), log_patterns::libc()].concat()
+        [log_patterns::jvm(), log_patterns::libc(), log_patterns::kafka_events()].concat()
     }
 
     fn clock(&self) -> ClockSource {
@@ -158,6 +163,13 @@ impl System for Kafka {
             None => launch,
         }
     }
+}
+
+/// Returns the major and minor Apache Kafka release of `version`. Confluent adds 4 to the major one.
+fn apache_release(version: &str) -> Option<(u32, u32)> {
+    let mut numbers = version.split('.').map(|number| number.parse::<u32>().ok());
+    let (major, minor) = (numbers.next()??, numbers.next()??);
+    Some((if version.contains("-c") && major >= 7 { major - 4 } else { major }, minor))
 }
 
 /// Checks that libfaketime is installed, which clock skew on Kafka nodes requires.
@@ -228,5 +240,17 @@ mod tests {
             assert_eq!(id, cluster_id(seed));
         }
         assert_ne!(cluster_id(1), cluster_id(2));
+    }
+
+    #[test]
+    fn capabilities_depend_on_the_release() {
+        for (version, newest) in [
+            ("3.5.2", Capability::DynamicBrokerConfigs),
+            ("7.6.1-ccs", Capability::TieredStorage),
+            ("3.9.1", Capability::MultipleLogDirs),
+            ("4.0.0", Capability::ConsumerGroupProtocol),
+        ] {
+            assert_eq!(Kafka::capabilities_of(version).last(), Some(&newest), "{version}");
+        }
     }
 }

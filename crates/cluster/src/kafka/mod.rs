@@ -11,6 +11,7 @@ mod java;
 mod jvm;
 mod kraft;
 mod program;
+mod tiered;
 
 pub use defaults::{Default as SettingDefault, FAULT_FRIENDLY};
 pub use distribution::Distribution;
@@ -18,6 +19,7 @@ pub use error::DistributionError;
 pub use java::find_java;
 pub use kraft::{Kafka, check_clock_support, cluster_id};
 pub use program::{JavaProgram, ProgramError};
+pub use tiered::{TIERED_TOPIC_CONFIGS, TieredStorage};
 
 #[doc(hidden)]
 #[allow(deprecated, reason = "kept for compatibility")]

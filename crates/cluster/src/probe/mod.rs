@@ -29,7 +29,7 @@ pub use client::send_once;
 #[doc(hidden)]
 pub use compat::*;
 pub use configs::{EffectiveConfig, effective_configs};
-pub use coordinator::{CoordinatorKind, coordinator};
+pub use coordinator::{CoordinatorKind, committed_offsets, coordinator};
 pub use epoch_bumps::epoch_bumps;
 pub use log_bounds::log_bounds;
 pub use offsets::{LogOffset, Offsets, offsets};
@@ -41,6 +41,7 @@ pub use recovery::{RecoveryReport, RecoveryWait, StuckHw, await_recovery, watch_
 pub use replicas::{EpochStart, Replica, replicas};
 pub use topics::{Placement, TopicSpec, create_topics, create_topics_with, delete_topic};
 pub use transactions::{stable_offsets, transactional_batches};
+pub(crate) use view::all_partitions;
 pub use view::{
     BrokerMetadata, PartitionView, Replication, View, cluster_view, metadata_request,
     partition_view, quick_view,

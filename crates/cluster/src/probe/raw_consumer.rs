@@ -9,6 +9,8 @@
 //! | a fetch far past the log end | `OFFSET_OUT_OF_RANGE` |
 //!
 //! The requests share a connection, so one process handles them in this order.
+//!
+//! A consumer of followers (KIP-392) sends only the first.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -41,9 +43,15 @@ const FAR_EPOCH: i32 = 1_000_000;
 pub struct RawConsumer {
     /// The next fetch offset of each partition.
     positions: BTreeMap<Key, i64>,
+    reads_followers: bool,
 }
 
 impl RawConsumer {
+    /// Creates a consumer of the partitions that a node follows, instead of those that it leads.
+    pub fn of_followers() -> Self {
+        Self { reads_followers: true, ..Self::default() }
+    }
+
     /// Fetches once from each of these partitions that `node` leads. Omits partitions that return
     /// an error, as after a change of leader or epoch.
     ///
@@ -71,7 +79,14 @@ impl RawConsumer {
         let epochs: BTreeMap<Key, i32> = read_metadata(&metadata)
             .keys
             .into_iter()
-            .filter(|(_, view)| view.leader == Some(node.name))
+            .filter(|(_, view)| {
+                let leads = view.leader == Some(node.name);
+                if self.reads_followers {
+                    !leads && view.replicas.contains(&node.name)
+                } else {
+                    leads
+                }
+            })
             .map(|(key, view)| (key, view.leader_epoch))
             .collect();
         let mut response = send_fetch(connection, &self.positions_of(&epochs), MAX_BYTES).await?;
@@ -82,7 +97,7 @@ impl RawConsumer {
         }
         let mut positions = self.positions_of(&epochs);
         let mut served = served(&response, node, &positions);
-        positions.retain(|key, _| served.contains_key(*key));
+        positions.retain(|key, _| served.contains_key(*key) && !self.reads_followers);
         // Send the invalid fetches. The node has just accepted these leader epochs, and epochs
         // never decrease, so any lower epoch is certain to be stale.
         for invalid in
@@ -129,7 +144,9 @@ impl RawConsumer {
         if out_of_range.is_empty() {
             return Ok(false);
         }
-        let request = offsets::request(out_of_range, LogOffset::HighWatermark);
+        // A follower does not report its high watermark in `ListOffsets`.
+        let latest = if self.reads_followers { LogOffset::End } else { LogOffset::HighWatermark };
+        let request = offsets::request(out_of_range, latest);
         let latest = offsets::read(&connection.send(versions::LIST_OFFSETS, &request).await?);
         self.positions
             .extend(latest.into_iter().filter_map(|(key, offset)| Some((key, offset.ok()?))));
@@ -282,7 +299,10 @@ mod tests {
         ] {
             let broker = MockBroker::start(move |request| respond(request, error)).await.unwrap();
             let mut connection = Connection::open(broker.address()).await.unwrap();
-            let mut consumer = RawConsumer { positions: [(keys[0].clone(), position)].into() };
+            let mut consumer = RawConsumer {
+                positions: [(keys[0].clone(), position)].into(),
+                reads_followers: false,
+            };
             let fetched = consumer.poll(&mut connection, &node, &keys).await.unwrap();
             assert_eq!(fetched.first().map(|fetch| fetch.from), expected, "{position}, {error}");
         }

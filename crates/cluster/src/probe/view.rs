@@ -186,6 +186,12 @@ async fn query_broker(
     Ok(read_metadata(&response))
 }
 
+/// Returns a broker's metadata of every topic, internal ones included.
+pub(crate) async fn all_partitions(node: &NodeSpec) -> Result<BrokerMetadata, WireError> {
+    let request = MetadataRequest::default().with_topics(None);
+    Ok(read_metadata(&send(node, versions::METADATA, &request, REQUEST_TIMEOUT).await?))
+}
+
 /// Builds a Metadata request for the topics of these partitions, with auto-creation disabled.
 pub fn metadata_request(keys: &[Key]) -> MetadataRequest {
     let topics: Vec<&str> = keys.iter().filter_map(|key| Some(key.split()?.0)).collect();

@@ -57,6 +57,7 @@ struct Shared {
 /// Counts of the messages that matched a rule.
 #[derive(Debug, Default)]
 struct RuleCounters {
+    limit: Option<u64>,
     spared: u64,
     stopped: u64,
     repeated: u64,
@@ -97,6 +98,9 @@ impl Shared {
         let counters = all.entry(id).or_default();
         if counters.spared < rule.spared {
             counters.spared += 1;
+            return None;
+        }
+        if counters.limit.is_some_and(|limit| counters.stopped >= limit) {
             return None;
         }
         counters.stopped += 1;
@@ -161,8 +165,9 @@ impl Relays {
         receiver
     }
 
-    /// Activates a rule.
-    pub(crate) fn add(&self, id: u64, rule: Rule) {
+    /// Activates a rule, which intercepts at most `limit` messages.
+    pub(crate) fn add(&self, id: u64, rule: Rule, limit: Option<u64>) {
+        self.shared.counters().entry(id).or_default().limit = limit;
         self.shared.rules.send_modify(|rules| drop(rules.insert(id, rule)));
     }
 

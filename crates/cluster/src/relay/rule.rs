@@ -12,12 +12,13 @@ use wire::error_name;
 use crate::node::NodeName;
 
 /// The inter-node APIs that a rule can select.
-const MESSAGES: [Message; 5] = [
+const MESSAGES: [Message; 6] = [
     Message(None),
     Message(Some(ApiKey::Fetch)),
     Message(Some(ApiKey::AlterPartition)),
     Message(Some(ApiKey::BrokerHeartbeat)),
     Message(Some(ApiKey::BrokerRegistration)),
+    Message(Some(ApiKey::WriteTxnMarkers)),
 ];
 
 /// The errors that a controller may return for `AlterPartition` (R14 to R16).
@@ -43,9 +44,9 @@ fn parse_name<T: Copy + fmt::Display>(all: &[T], text: &str, what: &str) -> Resu
 pub struct Message(Option<ApiKey>);
 
 impl Message {
-    /// Returns all values that a rule can use.
+    /// Returns the wildcard and the APIs that every cluster uses.
     pub fn all() -> impl Iterator<Item = Self> {
-        MESSAGES.into_iter()
+        MESSAGES.into_iter().filter(|message| message.0 != Some(ApiKey::WriteTxnMarkers))
     }
 
     fn is(self, key: i16) -> bool {

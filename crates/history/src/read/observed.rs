@@ -8,14 +8,15 @@ use super::samples::Sample;
 use crate::admin::{ANSWER, DELETED, DeletedValue, PRODUCER_ID, REASSIGNMENT, TOPIC, USER};
 use crate::broker::BROKER_EVENT;
 use crate::client::CLIENT;
-use crate::commits::{At, COMMIT, COMMITTED};
+use crate::commits::{At, COMMIT, COMMITTED, COMMITTED_UNREAD};
 use crate::conformance::CONFORMANCE;
 use crate::extra_topics::EXTRA;
-use crate::fetched::{FETCH, Fetched};
+use crate::fetched::{FETCH, FOLLOWER_FETCH, FetchValue, Fetched};
 use crate::group_member::MEMBER;
 use crate::isr_change::ISR_CHANGE;
 use crate::keyed_records::KEYED_RECORDS;
 use crate::names::Names;
+use crate::node_log::NODE_LOG;
 use crate::observation::OBSERVATION;
 use crate::on_disk::{DISK, DiskValue, LOG, OnDisk, Stored, UNREAD, Unread};
 use crate::operations::{History, Note};
@@ -40,11 +41,14 @@ const KNOWN_EVENTS: &[&str] = &[
     PROBE,
     BROKER_EVENT,
     FETCH,
+    FOLLOWER_FETCH,
+    NODE_LOG,
     DISK,
     LOG,
     UNREAD,
     COMMIT,
     COMMITTED,
+    COMMITTED_UNREAD,
     PROMISE,
     EXEMPT,
     RUN_CONFIG,
@@ -117,6 +121,9 @@ pub(super) fn take(
     match function {
         PROBE => take_sample(history, at, Sample::Probe(read(value, "a replica state sample")?))?,
         FETCH => take_sample(history, at, Sample::Fetch(read(value, "a Fetch response")?))?,
+        FOLLOWER_FETCH => {
+            history.follower_fetches.push(fetched(names, at, read(value, "a Fetch response")?)?);
+        }
         DISK => {
             let value: DiskValue = read(value, "a replica's on-disk state")?;
             let (node, key) = (names.intern(&value.node), names.intern(&value.key));
@@ -169,16 +176,7 @@ pub(super) fn take_sample(
             check_request_time(seen.asked_ns, time_ns)?;
             history.probes.push(probe(names, (index, time_ns), seen));
         }
-        Sample::Fetch(value) => {
-            check_request_time(value.asked_ns, time_ns)?;
-            history.fetches.push(Fetched {
-                index,
-                answered_ns: time_ns,
-                node: names.intern(&value.node),
-                key: names.intern(&value.key),
-                value,
-            });
-        }
+        Sample::Fetch(value) => history.fetches.push(fetched(names, at, value)?),
         Sample::Log(value) => {
             history.stored.push(Stored {
                 index,
@@ -200,11 +198,13 @@ fn push_unchanged(
 ) -> Result<(), LineError> {
     match function {
         BROKER_EVENT => push(&mut history.broker_events, at, value, "a broker event"),
+        NODE_LOG => push(&mut history.node_logs, at, value, "a node's log message"),
         RECOVERY => push(&mut history.recovery, at, value, "a recovery result"),
         COMMIT => push(&mut history.commits, at, value, "an offset commit"),
         CLOSING => push(&mut history.closing, at, value, "the outcome of the closing writes"),
         LOG_BOUNDS => push(&mut history.log_bounds, at, value, "the log bounds of a partition"),
         COMMITTED => push(&mut history.committed, at, value, "a group's committed offsets"),
+        COMMITTED_UNREAD => push(&mut history.committed_unread, at, value, "a failed offset fetch"),
         SHORTAGE => push(&mut history.shortages, at, value, "a resource exhaustion report"),
         CLIENT => push(&mut history.client, at, value, "a client driver event"),
         STARVED => push(&mut history.starved, at, value, "an interval of CPU starvation"),
@@ -253,6 +253,16 @@ fn check_request_time(asked_ns: u64, time_ns: u64) -> Result<(), LineError> {
             "{asked_ns} at time {time_ns}; both must be nanoseconds since the start of the run"
         ),
     ))
+}
+
+fn fetched(
+    names: &mut Names,
+    (index, answered_ns): (u64, u64),
+    value: FetchValue,
+) -> Result<Fetched, LineError> {
+    check_request_time(value.asked_ns, answered_ns)?;
+    let (node, key) = (names.intern(&value.node), names.intern(&value.key));
+    Ok(Fetched { index, answered_ns, node, key, value })
 }
 
 fn probe(names: &mut Names, (index, answered_ns): (u64, u64), seen: ProbeValue) -> Probe {

@@ -44,7 +44,11 @@ const fn acts(step: &Step) -> bool {
     !waits(step)
         && !matches!(
             step.action,
-            Action::Let(..) | Action::Wait(_) | Action::Read(_) | Action::ExpectFor(..)
+            Action::Let(..)
+                | Action::LetCoordinator(..)
+                | Action::Wait(_)
+                | Action::Read(_)
+                | Action::ExpectFor(..)
         )
 }
 

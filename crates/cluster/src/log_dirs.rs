@@ -1,0 +1,147 @@
+//! Brokers with several log directories (KIP-858), and the failure of one of them.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use history::Key;
+use kafka_protocol::messages::DescribeLogDirsRequest;
+use nix::fcntl::{AT_FDCWD, RenameFlags, renameat2};
+use serde_json::{Value, json};
+
+use crate::backend::BackendError;
+use crate::cluster::Cluster;
+use crate::node::{NodeName, NodeSpec};
+use crate::probe::client::send;
+use crate::probe::retries::Retries;
+
+/// The prefix of the log directories inside the data directory. Without a dash, none can be
+/// mistaken for a partition.
+const PREFIX: &str = "disk";
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Returns the configs for `count` log directories. The metadata log gets another one, because its
+/// failure stops the node.
+pub fn log_dir_configs(count: u32) -> BTreeMap<String, String> {
+    let dir = |name: String| format!("{{{{data-dir}}}}/{name}");
+    let dirs: Vec<String> = (1..=count).map(|number| dir(format!("{PREFIX}{number}"))).collect();
+    let configs = [("log.dirs", dirs.join(",")), ("metadata.log.dir", dir("metadata".to_owned()))];
+    configs.map(|(name, value)| (name.to_owned(), value)).into()
+}
+
+impl NodeSpec {
+    /// Returns the directories of [`log_dir_configs`], failed ones included.
+    fn numbered_log_dirs(&self) -> impl Iterator<Item = PathBuf> {
+        let dirs = (1..).map(|number: u32| self.data_dir().join(format!("{PREFIX}{number}")));
+        dirs.take_while(|dir| dir.exists())
+    }
+
+    /// Returns the log directory that holds `partition`, or the data directory if none does. Also
+    /// searches beside the data directory, where a relative `log.dirs` points.
+    pub(crate) fn log_dir_of(&self, partition: &Key) -> PathBuf {
+        let beside = fs::read_dir(&self.dir).into_iter().flatten().flatten().map(|it| it.path());
+        let mut dirs =
+            std::iter::once(self.data_dir()).chain(self.numbered_log_dirs()).chain(beside);
+        dirs.find(|dir| dir.join(partition.as_str()).is_dir()).unwrap_or_else(|| self.data_dir())
+    }
+}
+
+/// The path at which a failed directory keeps its contents.
+fn hidden(dir: &Path) -> PathBuf {
+    dir.with_extension("failed")
+}
+
+/// Atomically swaps a directory and the empty file that stands in for it.
+fn swap(dir: &Path) -> io::Result<()> {
+    Ok(renameat2(AT_FDCWD, dir, AT_FDCWD, &hidden(dir), RenameFlags::RENAME_EXCHANGE)?)
+}
+
+impl Cluster {
+    /// Replaces one of the node's log directories with a file: the one that holds `partition`, or
+    /// else the one that `choice` selects. Returns its path.
+    ///
+    /// # Errors
+    /// Fails if the node has one log directory, or another one has failed. Losing all would stop it.
+    pub fn fail_log_dir(
+        &self,
+        node: NodeName,
+        partition: Option<&Key>,
+        choice: usize,
+    ) -> Result<PathBuf, BackendError> {
+        let error =
+            |reason: String| BackendError::State { node, action: "fail a log directory", reason };
+        let spec = self.spec(node)?;
+        let dirs: Vec<PathBuf> = spec.numbered_log_dirs().collect();
+        if dirs.len() < 2 || !dirs.iter().all(|dir| dir.is_dir()) {
+            return Err(error("it needs two or more log directories, all working".to_owned()));
+        }
+        let dir =
+            partition.map_or_else(|| dirs[choice % dirs.len()].clone(), |key| spec.log_dir_of(key));
+        if !dirs.contains(&dir) {
+            return Err(error("it has no replica of that partition".to_owned()));
+        }
+        let swapped = File::create(hidden(&dir)).and_then(|_| swap(&dir));
+        swapped.map_err(|reason| error(reason.to_string()))?;
+        Ok(dir)
+    }
+
+    /// Waits until the broker reports an offline log directory, which takes its next checkpoint.
+    pub async fn await_offline_log_dir(
+        &self,
+        node: NodeName,
+        timeout: Duration,
+    ) -> Result<Value, String> {
+        let spec = self.spec(node).map_err(|error| error.to_string())?;
+        let request = DescribeLogDirsRequest::default().with_topics(Some(Vec::new()));
+        let mut retries = Retries::new(std::slice::from_ref(spec), timeout);
+        while let Some(broker) = retries.next_broker().await {
+            retries.last_error = match send(broker, 1..=4, &request, REQUEST_TIMEOUT).await {
+                Ok(response) => match response.results.iter().find(|dir| dir.error_code != 0) {
+                    Some(dir) => return Ok(json!({ "offline": dir.log_dir.rsplit('/').next() })),
+                    None => "every log directory is online".to_owned(),
+                },
+                Err(error) => error.to_string(),
+            };
+        }
+        Err(retries.timed_out("the wait for an offline log directory").to_string())
+    }
+
+    /// Restores the node's failed log directories and restarts it, without which they stay offline.
+    pub async fn repair_log_dirs(&self, node: NodeName) -> Result<Value, BackendError> {
+        self.mount_disk(node)?;
+        for dir in self.spec(node)?.numbered_log_dirs().filter(|dir| dir.is_file()) {
+            swap(&dir).and_then(|()| fs::remove_file(hidden(&dir))).map_err(|error| {
+                BackendError::State {
+                    node,
+                    action: "repair a log directory",
+                    reason: error.to_string(),
+                }
+            })?;
+        }
+        // A later power loss must not undo the repair.
+        self.sync(node)?;
+        if self.backend().status(node).await?.is_alive() {
+            self.kill(node).await?;
+        }
+        self.start(node).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn partition_is_found_in_any_log_directory() {
+        let dir = tempfile::tempdir().unwrap();
+        let node = NodeSpec::sample(1, dir.path());
+        for (log_dir, partition) in [("data/disk1", "t-0"), ("data/disk2", "t-1"), ("data2", "t-2")]
+        {
+            fs::create_dir_all(dir.path().join(log_dir).join(partition)).unwrap();
+            assert_eq!(node.log_dir_of(&Key::from(partition)), dir.path().join(log_dir));
+        }
+        assert_eq!(node.log_dir_of(&Key::from("t-3")), node.data_dir());
+    }
+}

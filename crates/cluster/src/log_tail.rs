@@ -1,0 +1,146 @@
+//! Follows a node's log and converts the messages with a known meaning to history events.
+
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::{self, BufRead as _, BufReader};
+
+use history::{LogMeaning, LogPattern, NodeEvent, NodeLogValue};
+
+use crate::node::NodeSpec;
+
+const MAX_MESSAGE_CHARS: usize = 400;
+
+/// A reader of the lines that a node appends to its `stdout.log`.
+#[derive(Debug)]
+pub struct LogTail {
+    node: NodeSpec,
+    patterns: Vec<(String, NodeEvent)>,
+    file: Option<BufReader<File>>,
+    /// The start of a line that the node has not finished.
+    line: Vec<u8>,
+    line_number: u64,
+    /// Partitions with a pending ISR shrink. Kafka logs its completion like an expansion.
+    shrinking: BTreeSet<Option<String>>,
+}
+
+impl LogTail {
+    /// Creates a reader that starts at the first line and uses the event patterns of `patterns`.
+    pub fn new(node: NodeSpec, patterns: &[LogPattern]) -> Self {
+        let patterns = patterns.iter().filter_map(|pattern| match pattern.meaning {
+            LogMeaning::Event { event } => Some((pattern.text.clone(), event)),
+            _ => None,
+        });
+        let (line, shrinking) = (Vec::new(), BTreeSet::new());
+        Self { node, patterns: patterns.collect(), file: None, line, line_number: 0, shrinking }
+    }
+
+    /// Returns the events of the lines that were completed since the last call.
+    pub fn poll(&mut self) -> io::Result<Vec<NodeLogValue>> {
+        let mut events = Vec::new();
+        while !self.patterns.is_empty() {
+            let file = match &mut self.file {
+                Some(file) => file,
+                None => self.file.insert(BufReader::new(File::open(self.node.stdout_log())?)),
+            };
+            file.read_until(b'\n', &mut self.line)?;
+            if self.line.last() != Some(&b'\n') {
+                break;
+            }
+            self.line_number += 1;
+            let line = std::mem::take(&mut self.line);
+            events.extend(self.event_of(String::from_utf8_lossy(&line).trim_end()));
+        }
+        Ok(events)
+    }
+
+    fn event_of(&mut self, line: &str) -> Option<NodeLogValue> {
+        let mut patterns = self.patterns.iter();
+        let (event, captures) =
+            patterns.find_map(|(text, event)| Some((*event, capture(text, line)?)))?;
+        let partition = captures.partition.map(str::to_owned);
+        match event {
+            NodeEvent::IsrShrink => drop(self.shrinking.insert(partition.clone())),
+            NodeEvent::IsrExpansion if self.shrinking.remove(&partition) => return None,
+            NodeEvent::Election => drop(self.shrinking.remove(&partition)),
+            _ => {}
+        }
+        let message = line.chars().filter(|c| !c.is_control()).take(MAX_MESSAGE_CHARS);
+        Some(NodeLogValue {
+            node: self.node.name.to_string(),
+            event,
+            line: self.line_number,
+            partition,
+            offset: captures.offset,
+            message: (!event.is_routine()).then(|| message.collect()),
+        })
+    }
+}
+
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Captures<'a> {
+    partition: Option<&'a str>,
+    offset: Option<i64>,
+}
+
+/// Matches `line` against a [`LogPattern::text`].
+fn capture<'a>(pattern: &str, line: &'a str) -> Option<Captures<'a>> {
+    let mut parts = pattern.split('{');
+    let mut rest = line.split_once(parts.next()?)?.1;
+    let mut captures = Captures::default();
+    for part in parts {
+        let (placeholder, literal) = part.split_once('}')?;
+        if placeholder.is_empty() {
+            rest = rest.split_once(literal)?.1;
+            continue;
+        }
+        let is_name = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
+        let is_value =
+            |c: char| if placeholder == "offset" { c.is_ascii_digit() } else { is_name(c) };
+        let (value, after) = rest.split_at(rest.find(|c| !is_value(c)).unwrap_or(rest.len()));
+        match placeholder {
+            "offset" => captures.offset = Some(value.parse().ok()?),
+            _ => captures.partition = Some(value),
+        }
+        rest = after.strip_prefix(literal)?;
+    }
+    Some(captures)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write as _;
+
+    use super::*;
+    use crate::log_patterns::kafka_events;
+
+    #[test]
+    fn complete_lines_with_known_messages_become_events() {
+        let dir = tempfile::tempdir().unwrap();
+        let node = NodeSpec::sample(2, dir.path());
+        std::fs::create_dir_all(node.logs_dir()).unwrap();
+        let mut log = File::create(node.stdout_log()).unwrap();
+        let mut tail = LogTail::new(node, &kafka_events());
+        let mut append = |text: &str| {
+            log.write_all(text.as_bytes()).unwrap();
+            let events = tail.poll().unwrap().into_iter();
+            events
+                .map(|it| (it.event, it.line, it.partition.unwrap(), it.offset))
+                .collect::<Vec<_>>()
+        };
+        let event = |event, line, offset| vec![(event, line, "a.b-0".to_owned(), offset)];
+        assert_eq!(
+            append(
+                "INFO started\nINFO [UnifiedLog partition=a.b-0, dir=/d] Truncating to offset 1"
+            ),
+            []
+        );
+        assert_eq!(append("0 (UnifiedLog)\n"), event(NodeEvent::Truncation, 2, Some(10)));
+        let decrease = "WARN [UnifiedLog partition=a.b-0, dir=/d] Non-monotonic update of high watermark \
+                        from (offset=15segment=[0:9]) to (offset=10segment=[0:5])\n";
+        assert_eq!(append(decrease), event(NodeEvent::HighWatermarkDecrease, 3, Some(10)));
+        let update = "INFO [Partition a.b-0 broker=2] ISR updated to 2,3\n";
+        let shrink = format!("INFO [Partition a.b-0 broker=2] Shrinking ISR from 1,2,3\n{update}");
+        assert_eq!(append(&shrink), event(NodeEvent::IsrShrink, 4, None));
+        assert_eq!(append(update), event(NodeEvent::IsrExpansion, 6, None));
+    }
+}

@@ -1,0 +1,76 @@
+//! The `node-log` observer event: a message with a known meaning in a node's log.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// Event name (`f`) of a [`NodeLogValue`], recorded shortly after the node wrote the message.
+pub const NODE_LOG: &str = "node-log";
+
+/// Something that a node reports in its log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum NodeEvent {
+    /// The node became a partition's leader.
+    Election,
+    /// The node became a follower, or its leader epoch changed.
+    Following,
+    /// The leader requested a smaller ISR.
+    IsrShrink,
+    /// The leader's ISR grew.
+    IsrExpansion,
+    /// The replica removed the records from `offset` on.
+    Truncation,
+    /// The node created a metadata snapshot.
+    Snapshot,
+    /// The replica's high watermark decreased to `offset`.
+    HighWatermarkDecrease,
+    /// The replica removed records below its high watermark.
+    TruncationBelowHighWatermark,
+    /// A background thread, such as a replica fetcher or the log cleaner, ended with an error.
+    ThreadDeath,
+    /// The node stopped because of an unrecoverable error.
+    FatalFault,
+    Panic,
+    /// An event recorded by a later release.
+    #[serde(other)]
+    Unknown,
+}
+
+impl NodeEvent {
+    /// Returns true if the event occurs in every healthy cluster, so that its message is not kept.
+    pub const fn is_routine(self) -> bool {
+        matches!(
+            self,
+            Self::Election
+                | Self::Following
+                | Self::IsrShrink
+                | Self::IsrExpansion
+                | Self::Truncation
+                | Self::Snapshot
+        )
+    }
+}
+
+impl fmt::Display for NodeEvent {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
+    }
+}
+
+/// One message of a node's log.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeLogValue {
+    pub node: String,
+    pub event: NodeEvent,
+    /// The 1-based line number in the node's `stdout.log`.
+    pub line: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub partition: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub offset: Option<i64>,
+    /// The start of the line, unless the event is routine.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+}

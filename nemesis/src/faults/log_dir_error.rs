@@ -1,0 +1,92 @@
+//! Fails one of a broker's log directories, while the broker and its other directories keep working.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use cluster::{Cluster, NodeName};
+use history::{Effect, Key};
+use rand::RngExt as _;
+use serde_json::{Value, json};
+
+use crate::fault::{Context, Fault};
+use crate::form::{StepForm, constructor};
+use crate::outcome::{Outcome, TargetResults};
+use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
+
+/// Default time for the broker to notice. It checkpoints high watermarks every 5 s.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(7);
+
+pub(crate) static FAULT: FaultSpec = FaultSpec {
+    name: "log-dir-error",
+    heal_name: "repair-log-dir",
+    sentence: "Make one of the broker's log directories inaccessible, preserving its data (needs \
+        --log-dirs). Healed by restoring it and restarting the broker.",
+    effects: &[Effect::LogDirFailure, Effect::Crash],
+    needs: Needs::Nothing,
+    victims: Victims::Target,
+    healed_by: HealedBy::Nodes,
+    steps: &[StepForm {
+        pattern: "fail-log-dir NODES [of KEY]",
+        read: |_| constructor(|step| LogDirError::new(step.nodes(), step.key.clone(), 0)),
+    }],
+    by_schedule: Some(|sampler| {
+        let mut nodes = sampler.nodes()?;
+        nodes.retain(|node| sampler.situation.brokers().contains(node));
+        Ok(Box::new(LogDirError::new(nodes, None, sampler.rng.random::<u8>().into())))
+    }),
+    heal_fallback: HealFallback::Retry,
+};
+
+struct LogDirError {
+    nodes: BTreeSet<NodeName>,
+    /// The partition whose directory fails. Without one, `choice` selects the directory.
+    partition: Option<Key>,
+    choice: usize,
+    timeout: Duration,
+    injected: BTreeSet<NodeName>,
+}
+
+impl LogDirError {
+    const fn new(nodes: BTreeSet<NodeName>, partition: Option<Key>, choice: usize) -> Self {
+        Self { nodes, partition, choice, timeout: DEFAULT_TIMEOUT, injected: BTreeSet::new() }
+    }
+}
+
+#[async_trait]
+impl Fault for LogDirError {
+    fn victims(&self) -> Value {
+        json!({ "nodes": self.nodes })
+    }
+
+    fn configure(&mut self, context: &Context) {
+        self.timeout = context.step_timeout.unwrap_or(DEFAULT_TIMEOUT);
+    }
+
+    async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
+        let mut results = TargetResults::default();
+        for node in &self.nodes {
+            match cluster.fail_log_dir(*node, self.partition.as_ref(), self.choice) {
+                Ok(_) => drop(self.injected.insert(*node)),
+                Err(error) => drop(results.problems.insert(node.to_string(), error.to_string())),
+            }
+        }
+        for node in &self.injected {
+            results.add(node, cluster.await_offline_log_dir(*node, self.timeout).await);
+        }
+        Outcome::of_injection(results, !self.injected.is_empty())
+    }
+
+    async fn heal(&mut self, cluster: &Arc<Cluster>) -> Outcome {
+        let mut results = TargetResults::default();
+        for node in &self.injected {
+            results.add(node, cluster.repair_log_dirs(*node).await);
+        }
+        Outcome::of_heal(results)
+    }
+
+    fn injected(&mut self) -> Option<&mut BTreeSet<NodeName>> {
+        Some(&mut self.injected)
+    }
+}

@@ -1,0 +1,104 @@
+//! Changes a config of running brokers. Healed by deleting the dynamic value.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use cluster::{Cluster, NodeName, set_broker_config};
+use history::Effect;
+use rand::seq::IndexedRandom as _;
+use serde_json::{Value, json};
+
+use crate::fault::Fault;
+use crate::form::{StepForm, constructor};
+use crate::outcome::{Outcome, TargetResults};
+use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
+
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Changes that resize a thread pool or reconfigure every log, without affecting any guarantee.
+/// Kafka allows a pool to double or halve at most.
+const CHANGES: [(&str, &str); 7] = [
+    ("num.replica.fetchers", "2"),
+    ("log.cleaner.threads", "2"),
+    ("background.threads", "20"),
+    ("log.roll.ms", "1000"),
+    ("log.index.interval.bytes", "256"),
+    ("log.flush.interval.ms", "200"),
+    ("log.segment.delete.delay.ms", "100"),
+];
+
+/// Parts of the names of configs that the checkers must know, but would not learn from this fault.
+const CHECKED_CONFIGS: [&str; 4] = ["retention", "cleanup.policy", "min.insync", "unclean"];
+
+pub(crate) static FAULT: FaultSpec = FaultSpec {
+    name: "reconfigure",
+    heal_name: "reset-config",
+    sentence: "Change a config of the running brokers, such as the number of replica fetchers. \
+        Healed by deleting the dynamic value.",
+    effects: &[Effect::BrokerConfigChange, Effect::AdminOnly],
+    needs: Needs::Nothing,
+    victims: Victims::Nobody,
+    healed_by: HealedBy::Words("reset-config"),
+    steps: &[StepForm {
+        pattern: "configure-broker NODES with NAME = VALUE",
+        read: |args| {
+            let (name, value) = (args.word(0).to_owned(), args.word(1).replace(' ', ""));
+            if CHECKED_CONFIGS.iter().any(|part| name.contains(part)) {
+                return Err(format!(
+                    "{name} changes a guarantee; set it on the topic with `configure`"
+                ));
+            }
+            constructor(|step| Reconfigure { brokers: Some(step.nodes()), name, value })
+        },
+    }],
+    by_schedule: Some(|sampler| {
+        let (name, value) = *CHANGES.choose(sampler.rng).unwrap_or(&CHANGES[0]);
+        Ok(Box::new(Reconfigure { brokers: None, name: name.to_owned(), value: value.to_owned() }))
+    }),
+    heal_fallback: HealFallback::Retry,
+};
+
+struct Reconfigure {
+    /// `None` changes the default of all brokers.
+    brokers: Option<BTreeSet<NodeName>>,
+    name: String,
+    value: String,
+}
+
+impl Reconfigure {
+    async fn set(&self, cluster: &Cluster, value: Option<&str>) -> TargetResults {
+        let nodes = cluster.nodes();
+        let brokers = match &self.brokers {
+            Some(names) => {
+                let selected =
+                    nodes.iter().filter(|it| it.role.is_broker() && names.contains(&it.name));
+                selected.map(Some).collect()
+            }
+            None => vec![None],
+        };
+        let mut results = TargetResults::default();
+        for broker in brokers {
+            let result = set_broker_config(nodes, broker, (&self.name, value), TIMEOUT).await;
+            let target = broker.map_or_else(|| "all".to_owned(), |broker| broker.name.to_string());
+            results.add(&target, result.map(|()| json!({ "accepted": true })));
+        }
+        results
+    }
+}
+
+#[async_trait]
+impl Fault for Reconfigure {
+    fn victims(&self) -> Value {
+        json!({ "by": format!("{}={}", self.name, self.value) })
+    }
+
+    async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
+        Outcome::of_injection(self.set(cluster, Some(&self.value)).await, true)
+    }
+
+    async fn heal(&mut self, cluster: &Arc<Cluster>) -> Outcome {
+        Outcome::of_heal(self.set(cluster, None).await)
+    }
+}

@@ -1,0 +1,86 @@
+//! Rolling upgrades and rollbacks, and the step that makes an upgrade permanent.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use cluster::{Cluster, Release};
+use history::Effect;
+use serde_json::{Value, json};
+
+use super::restart::Restart;
+use crate::fault::Fault;
+use crate::form::{StepForm, constructor};
+use crate::outcome::{Outcome, TargetResults};
+use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
+
+/// Time for every broker to respond and to report the new `metadata.version`.
+const FINALIZE_TIMEOUT: Duration = Duration::from_secs(30);
+
+pub(crate) static FAULT: FaultSpec = FaultSpec {
+    name: "upgrade",
+    heal_name: "upgraded",
+    sentence: "Perform a rolling restart into the release of --upgrade-to, or back to the initial \
+        one (that flag and steps only). Healed by finishing the current node's restart.",
+    effects: &[Effect::RollingRestart, Effect::ReleaseChange],
+    needs: Needs::Namespaces,
+    victims: Victims::Target,
+    healed_by: HealedBy::NoStep,
+    steps: &[
+        StepForm {
+            pattern: "upgrade NODES",
+            read: |_| {
+                constructor(|step| Restart::of_all(step.nodes()).with_release(Release::Target))
+            },
+        },
+        StepForm {
+            pattern: "downgrade NODES",
+            read: |_| {
+                constructor(|step| Restart::of_all(step.nodes()).with_release(Release::Initial))
+            },
+        },
+        StepForm {
+            pattern: "begin-upgrade NODES",
+            read: |_| constructor(|step| Restart::new(step.nodes()).with_release(Release::Target)),
+        },
+        StepForm {
+            pattern: "begin-downgrade NODES",
+            read: |_| constructor(|step| Restart::new(step.nodes()).with_release(Release::Initial)),
+        },
+    ],
+    by_schedule: None,
+    heal_fallback: HealFallback::AcceptIfHealthy,
+};
+
+pub(crate) static FINALIZE: FaultSpec = FaultSpec {
+    name: "finalize-upgrade",
+    heal_name: "finalized",
+    sentence: "Raise metadata.version to the highest level that every broker supports \
+        (--upgrade-to and steps only). Not healed.",
+    effects: &[Effect::ReleaseChange, Effect::AdminOnly],
+    needs: Needs::Namespaces,
+    victims: Victims::Nobody,
+    healed_by: HealedBy::NoStep,
+    steps: &[StepForm { pattern: "finalize-upgrade", read: |_| constructor(|_| Finalize) }],
+    by_schedule: None,
+    heal_fallback: HealFallback::Nothing,
+};
+
+struct Finalize;
+
+#[async_trait]
+impl Fault for Finalize {
+    fn victims(&self) -> Value {
+        json!({})
+    }
+
+    async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
+        let mut results = TargetResults::default();
+        results.add(&"metadata.version", cluster.finalize_upgrade(FINALIZE_TIMEOUT).await);
+        Outcome::of_injection(results, true)
+    }
+
+    async fn heal(&mut self, _: &Arc<Cluster>) -> Outcome {
+        Outcome::of_heal(TargetResults::default())
+    }
+}

@@ -1,0 +1,107 @@
+//! Plays the scenarios of fixed Kafka bugs on the affected and the fixed release.
+
+mod table;
+
+use std::path::Path;
+
+use tracing::info;
+
+pub(crate) use self::table::{Row, page, text};
+use super::{Runner, plan_job};
+use crate::plan::client::{ClientChoice, JavaVersion};
+use crate::plan::features::UpgradePlan;
+use crate::plan::probing::Probing;
+use crate::plan::system::{SystemKind, parse_system};
+use crate::plan::{ClusterPlan, Plan};
+use crate::process::exit::Failure;
+use crate::process::interrupt::Interrupts;
+use crate::scenario::{Bug, Expectation, PROBE_INTERVAL, Scenario};
+
+/// Half the default, because a run on an affected release often waits for all of it.
+const RECOVERY_LIMIT_MS: u64 = 30_000;
+
+/// A bug's scenario, planned for both releases.
+pub(crate) struct Case {
+    row: Row,
+    affected: Plan,
+    fixed: Plan,
+}
+
+impl Case {
+    /// Plans `scenario`, which must have a `[bug]` table.
+    pub(crate) fn new(scenario: &Scenario) -> Result<Self, Failure> {
+        let invalid =
+            |reason: String| Failure::bad_data(format!("scenario {}: {reason}", scenario.name));
+        let bug =
+            scenario.bug.as_ref().ok_or_else(|| invalid("it has no [bug] table".to_owned()))?;
+        let [affected, fixed] = [&bug.affected, &bug.fixed].map(|version| {
+            plan(scenario, bug, version).map_err(|failure| invalid(failure.message))
+        });
+        Ok(Self { row: Row::new(scenario, bug), affected: affected?, fixed: fixed? })
+    }
+}
+
+fn plan(scenario: &Scenario, bug: &Bug, version: &str) -> Result<Plan, Failure> {
+    let (_, initial) =
+        parse_system(&format!("kafka:{}", bug.upgrade_from.as_deref().unwrap_or(version)))?;
+    let mut cluster =
+        ClusterPlan { system: SystemKind::Kafka, version: initial, ..ClusterPlan::default() };
+    if bug.upgrade_from.is_some() {
+        cluster.upgrade = Some(UpgradePlan::parse(&format!("kafka:{version}"), &cluster)?);
+    }
+    let mut base = Plan { cluster, recovery_limit_ms: RECOVERY_LIMIT_MS, ..Plan::default() };
+    base.probing =
+        Probing { interval_ms: crate::plan::durations::as_millis(PROBE_INTERVAL), ..base.probing };
+    if scenario.needs_java_client {
+        let version = JavaVersion::try_from(version.to_owned());
+        base.client =
+            ClientChoice::Java(version.map_err(|error| Failure::bad_data(error.to_string()))?);
+    }
+    match scenario.expectation(&base.cluster, &base.client) {
+        Expectation::Unsupported(reason) => Err(Failure::bad_data(reason)),
+        _ => scenario.plan(base),
+    }
+}
+
+/// Plays `case` once per seed on each release, one run at a time, and stores the runs in `dir`.
+/// Returns `None` if it was interrupted.
+pub(crate) async fn play(
+    case: Case,
+    seeds: impl Iterator<Item = u64>,
+    dir: &Path,
+    interrupts: &Interrupts,
+) -> Result<Option<Row>, Failure> {
+    let Case { mut row, affected, fixed } = case;
+    let mut jobs = Vec::new();
+    for seed in seeds {
+        for (plan, is_affected) in [(&affected, true), (&fixed, false)] {
+            let release = if is_affected { &row.affected } else { &row.fixed };
+            let name = format!("{} on {} with seed {seed}", row.bug, release.version);
+            let dir = dir.join(format!("{}-{}-{seed}", plan.name, release.version));
+            jobs.push(((is_affected, name), plan_job(&Plan { seed, ..plan.clone() }, dir)?));
+        }
+    }
+    let (mut runner, mut jobs) = (Runner::fixed(1, interrupts), jobs.into_iter());
+    while let Some(((is_affected, name), record)) = runner.next(|| jobs.next()).await? {
+        info!("{name}: {record} ({} s)", record.took.as_secs());
+        row.add(is_affected, &record);
+    }
+    Ok((!interrupts.is_stopped()).then_some(row))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scenario::track_record;
+
+    #[test]
+    fn every_built_in_bug_can_be_planned_and_is_in_the_documented_table() {
+        let scenarios = track_record().unwrap();
+        assert!(!scenarios.is_empty());
+        let page = include_str!("../../../docs/track-record.md");
+        for scenario in scenarios {
+            let Case { row, .. } = Case::new(&scenario).unwrap();
+            assert!(page.contains(&format!("| {} |", row.bug)), "{}", row.bug);
+        }
+    }
+}

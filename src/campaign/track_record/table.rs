@@ -1,0 +1,180 @@
+//! The results of a track record, as text and as a Markdown table.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use checkers::Validity;
+use serde::Serialize;
+
+use crate::campaign::{Outcome, RunRecord};
+use crate::scenario::{Bug, Scenario};
+
+const HEADER: &str = "| bug | defect | affected | fixed | anomaly | reproduced | valid with the fix | caught by |\n\
+                      |---|---|---|---|---|---|---|---|\n";
+
+/// The results for one bug.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Row {
+    pub(super) bug: String,
+    title: String,
+    anomaly: String,
+    pub(super) affected: Tally,
+    pub(super) fixed: Tally,
+    /// True if a check other than the scenario's own `expect` steps reported the anomaly.
+    by_general_checker: bool,
+}
+
+/// The runs on one release.
+#[derive(Clone, Debug, Default, Serialize)]
+pub(super) struct Tally {
+    pub(super) version: String,
+    runs: Vec<PathBuf>,
+    /// The number of runs with the anomaly on the affected release, or of valid runs on the other.
+    as_expected: usize,
+    /// The number of runs without a definite verdict.
+    unknown: usize,
+}
+
+impl Row {
+    pub(super) fn new(scenario: &Scenario, bug: &Bug) -> Self {
+        let runs = |version: &String| Tally { version: version.clone(), ..Tally::default() };
+        Self {
+            bug: scenario.source.first().unwrap_or(&scenario.name).clone(),
+            title: scenario.title.clone(),
+            anomaly: bug.anomaly.clone(),
+            affected: runs(&bug.affected),
+            fixed: runs(&bug.fixed),
+            by_general_checker: false,
+        }
+    }
+
+    pub(super) fn add(&mut self, is_affected: bool, record: &RunRecord) {
+        let findings = record.assessment.findings.iter();
+        let mut found = findings.filter(|finding| is_affected && finding.anomaly == self.anomaly);
+        let is_expected = if is_affected {
+            found.clone().next().is_some()
+        } else {
+            record.outcome == Outcome::Passed
+        };
+        self.by_general_checker |=
+            found.any(|it| !it.check.as_ref().is_some_and(|check| check.starts_with("scenario.")));
+        let runs = if is_affected { &mut self.affected } else { &mut self.fixed };
+        runs.runs.push(record.dir.clone());
+        runs.as_expected += usize::from(is_expected);
+        runs.unknown += usize::from(!record.outcome.is_judged());
+    }
+
+    /// Returns valid if the bug was reproduced and the fixed release was only ever valid.
+    pub(crate) fn validity(&self) -> Validity {
+        let Self { affected, fixed, .. } = self;
+        let is_missed = affected.as_expected == 0;
+        if (is_missed && affected.unknown == 0)
+            || fixed.as_expected + fixed.unknown < fixed.runs.len()
+        {
+            Validity::False
+        } else if is_missed || fixed.unknown > 0 {
+            Validity::Unknown
+        } else {
+            Validity::True
+        }
+    }
+
+    fn markdown(&self) -> String {
+        let caught_by = match (self.affected.as_expected, self.by_general_checker) {
+            (0, _) => "nothing",
+            (_, true) => "a general checker",
+            (_, false) => "the scenario's `expect`",
+        };
+        let text = |cell: &str| cell.replace('|', "\\|").replace('<', "&lt;").replace('\n', " ");
+        let Self { bug, title, anomaly, affected, fixed, .. } = self;
+        format!(
+            "| {} | {} | {} | {} | `{anomaly}` | {} | {} | {caught_by} |\n",
+            text(bug),
+            text(title),
+            affected.version,
+            fixed.version,
+            affected.rate(),
+            fixed.rate()
+        )
+    }
+}
+
+impl Tally {
+    fn rate(&self) -> String {
+        let unknown =
+            if self.unknown > 0 { format!(" ({} unknown)", self.unknown) } else { String::new() };
+        format!("{} of {}{unknown}", self.as_expected, self.runs.len())
+    }
+}
+
+/// Formats the results for a terminal.
+pub(crate) fn text(rows: &[Row]) -> String {
+    let lines = rows.iter().map(|Row { bug, anomaly, affected, fixed, .. }| {
+        let (with_bug, with_fix) = (&affected.version, &fixed.version);
+        format!(
+            "{bug}: {anomaly} in {} on {with_bug}; {} valid on {with_fix}\n",
+            affected.rate(),
+            fixed.rate()
+        )
+    });
+    let caught = rows.iter().filter(|row| row.validity() == Validity::True).count();
+    format!(
+        "{}\n{caught} of {} bugs reproduced, and absent with their fix",
+        lines.collect::<String>(),
+        rows.len()
+    )
+}
+
+/// Returns `before` with `row` in its table. Keeps the other rows and all other text.
+pub(crate) fn page(before: &str, row: &Row) -> String {
+    let before = before.replace("\r\n", "\n");
+    let with_gap = format!("{before}{}", if before.is_empty() { "" } else { "\n" });
+    let (head, rest) = before.split_once(HEADER).unwrap_or((&with_gap, ""));
+    let table: Vec<&str> =
+        rest.split_inclusive('\n').take_while(|line| line.starts_with('|')).collect();
+    let tail = &rest[table.concat().len()..];
+    let new = row.markdown();
+    let lines = table
+        .into_iter()
+        .chain([new.as_str()])
+        .map(|line| (line.split(" | ").next(), line.trim_end()));
+    let lines: Vec<&str> = lines.collect::<BTreeMap<_, _>>().into_values().collect();
+    format!("{head}{HEADER}{}\n{tail}", lines.join("\n"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::campaign::fixtures::record;
+
+    fn row(name: &str, affected: &[&str], fixed: Outcome) -> Row {
+        let (affected_version, anomaly) = ("1".to_owned(), "lost-write".to_owned());
+        let bug =
+            Bug { affected: affected_version, fixed: "2".into(), anomaly, upgrade_from: None };
+        let mut row = Row::new(&Scenario { name: name.into(), ..Scenario::default() }, &bug);
+        row.add(true, &record(affected));
+        row.add(false, &RunRecord { outcome: fixed, ..record(&[]) });
+        row
+    }
+
+    #[test]
+    fn bug_counts_only_with_its_own_anomaly_and_a_valid_fixed_release() {
+        for (found, fixed, expected) in [
+            ("lost-write", Outcome::Passed, Validity::True),
+            ("duplicate", Outcome::Passed, Validity::False),
+            ("lost-write", Outcome::Failed, Validity::False),
+            ("lost-write", Outcome::Unknown, Validity::Unknown),
+        ] {
+            assert_eq!(row("a", &[found], fixed).validity(), expected, "{found}, {fixed:?}");
+        }
+    }
+
+    #[test]
+    fn page_replaces_only_the_row_of_the_same_bug() {
+        let [a, b] = ["a", "b"].map(|name| row(name, &["lost-write"], Outcome::Passed));
+        let both = page(&(page("# T\n", &b) + "\n| b | other table |\n"), &a);
+        let missed = row("b", &["duplicate"], Outcome::Passed);
+        let rows = a.markdown() + &missed.markdown();
+        assert_eq!(page(&both, &missed), format!("# T\n\n{HEADER}{rows}\n| b | other table |\n"));
+    }
+}

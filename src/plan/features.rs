@@ -1,0 +1,226 @@
+//! Optional features of a cluster: follower reads, several log directories, tiered storage and a
+//! second release to upgrade to.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use cluster::kafka::{Distribution, TIERED_TOPIC_CONFIGS};
+use cluster::log_dir_configs;
+use history::{Capability, Effect};
+use nemesis::{FaultKind, Needs};
+use serde::{Deserialize, Serialize};
+
+use super::system::{BackendKind, parse_system};
+use super::{ClusterPlan, Plan};
+use crate::process::exit::Failure;
+use crate::systems::SystemFlag;
+
+const MAX_LOG_DIRS: u32 = 16;
+
+const RACK_CONFIGS: [(&str, &str); 2] = [
+    ("broker.rack", "rack-{{id}}"),
+    ("replica.selector.class", "org.apache.kafka.common.replica.RackAwareReplicaSelector"),
+];
+
+/// Features that take several configs each.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Features {
+    /// Give each broker its own rack, and spread the consumers over the racks.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) follower_reads: bool,
+    /// Log directories per broker, if there are several.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) log_dirs: Option<u32>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) tiered_storage: bool,
+}
+
+impl Features {
+    /// Returns the broker configs. The system adds those of tiered storage, which name its plugin.
+    pub(super) fn broker_configs(self) -> BTreeMap<String, String> {
+        let mut configs = self.log_dirs.map(log_dir_configs).unwrap_or_default();
+        if self.follower_reads {
+            configs.extend(RACK_CONFIGS.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        }
+        configs
+    }
+}
+
+/// The release that the nodes move to.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct UpgradePlan {
+    pub(crate) version: String,
+    /// An unpacked Kafka distribution, or an executable with the in-repo broker.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) path: Option<PathBuf>,
+    /// Return to the initial release instead of finalizing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) rolls_back: bool,
+}
+
+impl UpgradePlan {
+    /// Parses the value of `--upgrade-to` for `cluster`.
+    pub(crate) fn parse(text: &str, cluster: &ClusterPlan) -> Result<Self, Failure> {
+        let invalid = |reason: String| Failure::usage(format!("--upgrade-to {text}: {reason}"));
+        cluster.system.check_flag(SystemFlag::UpgradeTo)?;
+        let (version, path) = if !text.contains('/') {
+            let (system, version) =
+                parse_system(text).map_err(|failure| invalid(failure.message))?;
+            if system != cluster.system {
+                return Err(invalid(format!(
+                    "the cluster runs {}; add --system {system}",
+                    cluster.system
+                )));
+            }
+            (version, None)
+        } else if cluster.system.accepts(SystemFlag::KafkaHome) {
+            let home =
+                Path::new(text).canonicalize().map_err(|error| invalid(error.to_string()))?;
+            let version = Distribution::version_at(&home);
+            (
+                version.ok_or_else(|| invalid("libs/ has no Kafka broker jar".to_owned()))?,
+                Some(home),
+            )
+        } else {
+            (cluster.version.clone(), Some(executable("--upgrade-to", Path::new(text))?))
+        };
+        Ok(Self { version, path, rolls_back: false })
+    }
+}
+
+/// Returns the absolute path of the executable that `flag` names.
+pub(crate) fn executable(flag: &str, path: &Path) -> Result<PathBuf, Failure> {
+    let can_run = |path: &PathBuf| cluster::is_executable(&path.to_string_lossy(), Path::new("/"));
+    let found = path.canonicalize().ok().filter(can_run);
+    found
+        .ok_or_else(|| Failure::usage(format!("{flag} {}: not an executable file", path.display())))
+}
+
+impl ClusterPlan {
+    /// Returns true if this release of the system declares `capability`.
+    pub(crate) fn supports(&self, capability: Capability) -> bool {
+        self.system.definition().capabilities_of(&self.version).contains(&capability)
+    }
+
+    /// Returns the plan of the same cluster after its upgrade.
+    pub(crate) fn upgraded(&self) -> Option<Self> {
+        let UpgradePlan { version, path, .. } = self.upgrade.clone()?;
+        let (kafka_home, program) =
+            if self.system.accepts(SystemFlag::KafkaHome) { (path, None) } else { (None, path) };
+        Some(Self { version, kafka_home, program, upgrade: None, ..self.clone() })
+    }
+
+    /// Returns the reason why the cluster cannot have its features.
+    pub(crate) fn check_features(&self) -> Result<(), String> {
+        let Features { follower_reads, log_dirs, tiered_storage } = self.features;
+        if let Some(count) = log_dirs.filter(|count| !(2..=MAX_LOG_DIRS).contains(count)) {
+            return Err(format!("--log-dirs {count}: must be from 1 to {MAX_LOG_DIRS}"));
+        }
+        for (is_used, flag, capability) in [
+            (follower_reads, SystemFlag::FollowerReads, None),
+            (log_dirs.is_some(), SystemFlag::LogDirs, Some(Capability::MultipleLogDirs)),
+            (tiered_storage, SystemFlag::TieredStorage, Some(Capability::TieredStorage)),
+            (self.upgrade.is_some(), SystemFlag::UpgradeTo, None),
+            (self.program.is_some(), SystemFlag::Program, None),
+        ] {
+            if !is_used {
+                continue;
+            }
+            self.system.check_flag(flag).map_err(|failure| failure.message)?;
+            if let Some(needed) = capability.filter(|needed| !self.supports(*needed)) {
+                let (flag, release) = (flag.name(), self.label());
+                return Err(format!("{flag} needs the capability {needed}, which {release} lacks"));
+            }
+            let is_in_images = matches!(flag, SystemFlag::FollowerReads | SystemFlag::LogDirs);
+            if self.backend != BackendKind::Namespaces && !is_in_images {
+                return Err(format!("{} needs --backend namespaces", flag.name()));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns what the cluster lacks for `fault`, such as `--log-dirs 2 or more`.
+    pub(crate) fn lacks_for(&self, fault: FaultKind) -> Option<&'static str> {
+        if self.existing.is_some() {
+            return None;
+        }
+        if fault.spec().needs != Needs::Nothing && self.backend != BackendKind::Namespaces {
+            return Some("--backend namespaces");
+        }
+        fault.spec().effects.iter().find_map(|effect| match effect {
+            Effect::DiskLoss if self.controllers == 0 => Some("dedicated --controllers"),
+            Effect::LogDirFailure if self.features.log_dirs.is_none() => {
+                Some("--log-dirs 2 or more")
+            }
+            Effect::ReleaseChange if self.upgrade.is_none() => Some("--upgrade-to"),
+            Effect::BrokerConfigChange if !self.supports(Capability::DynamicBrokerConfigs) => {
+                Some("the capability dynamic-broker-configs")
+            }
+            _ => None,
+        })
+    }
+}
+
+impl Plan {
+    /// Adds the topic and consumer configs of the cluster's features, keeping the user's.
+    pub(crate) fn add_feature_configs(&mut self) {
+        let features = self.cluster.features;
+        for (name, value) in TIERED_TOPIC_CONFIGS.iter().filter(|_| features.tiered_storage) {
+            self.topic_config.entry((*name).to_owned()).or_insert_with(|| (*value).to_owned());
+        }
+        if features.follower_reads {
+            let brokers = self.cluster.roles().into_iter().filter(|(_, role)| role.is_broker());
+            let racks: Vec<String> =
+                brokers.map(|(node, _)| format!("rack-{}", node.id())).collect();
+            let configs = &mut self.queue.consumer.extra;
+            configs.entry("client.rack".to_owned()).or_insert_with(|| racks.join(","));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser as _;
+
+    use super::*;
+    use crate::cli::{Cli, Command};
+
+    fn plan(flags: &str) -> Result<Plan, String> {
+        let line = format!("highwater test {flags}");
+        let Command::Test(args) = Cli::parse_from(line.split_whitespace()).command else {
+            unreachable!()
+        };
+        Plan::from_args(&args).map_err(|failure| failure.message)
+    }
+
+    #[test]
+    fn features_and_faults_are_rejected_where_they_cannot_work() {
+        for (flags, error) in [
+            ("--log-dirs 2", "needs --system kafka"),
+            ("--system kafka:3.6.2 --log-dirs 2", "which kafka 3.6.2 lacks"),
+            ("--system kafka --nemesis log-dir-error", "needs --log-dirs"),
+            ("--system kafka --tiered-storage --backend docker", "needs --backend namespaces"),
+            ("--nemesis replace-disk", "needs dedicated --controllers"),
+            ("--upgrade-to kafka:4.4.0", "add --system kafka"),
+            ("--upgrade-to ./missing", "not an executable"),
+            ("--upgrade-to highwater --nemesis-rhythm incidents", "steady or bursts"),
+            ("--system kafka:3.9.1 --consumer-config group.protocol=consumer", "3.9.1 lacks"),
+        ] {
+            let actual = plan(flags).unwrap_err();
+            assert!(actual.contains(error), "{flags}: {actual}");
+        }
+    }
+
+    #[test]
+    fn features_add_their_configs_and_survive_in_a_history() {
+        let flags = "--system kafka:3.9.1 --upgrade-to kafka:4.4.0 --follower-reads --log-dirs 2";
+        let plan = plan(flags).unwrap().portable();
+        assert_eq!(plan.queue.consumer.extra["client.rack"], "rack-1,rack-2,rack-3");
+        let upgraded = plan.cluster.upgraded().unwrap();
+        assert_eq!(upgraded.version, "4.4.0");
+        let configs = upgraded.system_options().overrides;
+        assert_eq!(configs["log.dirs"], "{{data-dir}}/disk1,{{data-dir}}/disk2");
+        assert_eq!(configs["broker.rack"], "rack-{{id}}");
+    }
+}
