@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use history::{History, NameId, Probe};
 
 use crate::losses::Losses;
+use crate::topic_ids::attributable_probes;
 
 /// A replica's lowest log end offset from `asked_ns` onward, and the index of the probe that shows
 /// it.
@@ -29,7 +30,7 @@ impl LogEnds {
         let losses = Losses::new(history);
         let proves = |probe: &&Probe| probe.answered_ns < losses.begin_ns(probe.key);
         let mut by_key: BTreeMap<(NameId, NameId), Self> = BTreeMap::new();
-        for probe in history.probes.iter().filter(proves) {
+        for probe in attributable_probes(history).filter(proves) {
             let ends = by_key.entry((probe.key, probe.topic_id)).or_default();
             let ends = ends.0.entry(probe.node).or_default();
             let (offset, index) = (probe.state.log_end, probe.index);

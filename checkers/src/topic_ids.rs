@@ -5,6 +5,15 @@ use std::collections::BTreeMap;
 
 use history::{History, NameId, Probe};
 
+/// Returns the probes that can be attributed to one incarnation of their topic. Without topic ids,
+/// those of a deleted topic cannot.
+pub(crate) fn attributable_probes(history: &History) -> impl Iterator<Item = &Probe> {
+    history.probes.iter().filter(|probe| {
+        !history.probed.get(probe.topic_id).is_empty()
+            || !history.deleted.contains(history.probed.get(probe.key))
+    })
+}
+
 /// The topic ids seen for each partition. All ids are interned in [`History::probed`].
 #[derive(Debug)]
 pub(crate) struct TopicIds<'a> {
@@ -30,7 +39,7 @@ impl<'a> TopicIds<'a> {
         });
         let mut several: BTreeMap<NameId, BTreeMap<NameId, Vec<&Probe>>> =
             may_be_several.map(|(key, _)| (*key, BTreeMap::new())).collect();
-        for probe in &history.probes {
+        for probe in attributable_probes(history) {
             if let Some(by_node) = several.get_mut(&probe.key) {
                 by_node.entry(probe.node).or_default().push(probe);
             }

@@ -195,6 +195,18 @@ mod tests {
     }
 
     #[test]
+    fn stored_features_remain_readable() {
+        let flags = "--system kafka:3.9.1 --follower-reads --log-dirs 2 --upgrade-to kafka:4.4.0 \
+                     --rollback --nemesis kill --nemesis-trigger election --pause-writes --seed 1";
+        let text = include_str!("../../tests/stored/plan-6fddd58c.json");
+        let stored: Plan = serde_json::from_str(text).unwrap();
+        let planned = plan(flags).unwrap();
+        assert_eq!(stored.cluster.features, planned.cluster.features);
+        assert_eq!(stored.cluster.upgrade, planned.cluster.upgrade);
+        assert_eq!(stored.nemesis, planned.nemesis);
+    }
+
+    #[test]
     fn features_and_faults_are_rejected_where_they_cannot_work() {
         for (flags, error) in [
             ("--log-dirs 2", "needs --system kafka"),

@@ -2,7 +2,8 @@
 //! unsynced data.
 
 use std::collections::BTreeSet;
-use std::fs;
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use libtest_mimic::Trial;
@@ -70,7 +71,46 @@ pub(crate) fn trials() -> Vec<Trial> {
         &[Need::Namespaces],
         transactional_workloads_are_valid,
     ));
+    trials.push(trial(
+        "scenarios::upgrade_replaces_the_executable_of_every_node",
+        &[Need::Namespaces],
+        upgrade_replaces_the_executable_of_every_node,
+    ));
+    trials.push(trial(
+        "scenarios::kafka_14704_is_reproduced_and_its_fix_is_valid",
+        &[Need::Namespaces, Need::Kafka],
+        kafka_14704_is_reproduced_and_its_fix_is_valid,
+    ));
     trials
+}
+
+fn upgrade_replaces_the_executable_of_every_node() {
+    let test_dir = TestDir::new();
+    let (newer, starts) = (test_dir.path().join("newer"), test_dir.path().join("starts"));
+    let program = env!("CARGO_BIN_EXE_highwater");
+    let script = format!("#!/bin/sh\necho \"$@\" >> {starts:?}\nexec {program:?} \"$@\"\n");
+    fs::write(&newer, script).expect("a script");
+    fs::set_permissions(&newer, Permissions::from_mode(0o755)).expect("an executable");
+    let [newer, results] = [&*newer, test_dir.path()].map(|path| path.display().to_string());
+    let flags = ["--upgrade-to", &newer, "--seed", "9", "--results", &results];
+    let output = highwater(&[&["scenario", "run", "rolling-upgrade"][..], &flags].concat());
+    assert_eq!(output.status.code(), Some(0), "{}", output_text(&output));
+    let starts = fs::read_to_string(starts).expect("the newer executable ran");
+    for node in ["/n1/", "/n2/", "/n3/"] {
+        assert!(starts.contains(node), "{starts}");
+    }
+}
+
+fn kafka_14704_is_reproduced_and_its_fix_is_valid() {
+    let test_dir = TestDir::new();
+    let page = test_dir.path().join("page.md");
+    let [file, results] = [&*page, test_dir.path()].map(|path| path.display().to_string());
+    let flags = ["--runs", "1", "--seed", "1", "--page", &file, "--results", &results];
+    let output = highwater(&[&["track-record", "KAFKA-14704"][..], &flags].concat());
+    assert_eq!(output.status.code(), Some(0), "{}", output_text(&output));
+    let page = fs::read_to_string(page).expect("the page");
+    let cells = "| 3.4.0 | 3.4.1 | `truncation-below-hw` | 1 of 1 | 1 of 1 | a general checker |";
+    assert!(page.contains(cells), "{page}");
 }
 
 /// Waits for an offset instead of a fixed time, so that a slow host completes as many transactions.

@@ -14,6 +14,7 @@ use crate::faults::first_destructive;
 use crate::findings::Findings;
 use crate::losses::Losses;
 use crate::order::Orders;
+use crate::topic_ids::attributable_probes;
 use crate::verdict::{Example, Validity};
 
 pub(super) const CHECKER: Checker =
@@ -25,7 +26,7 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     // The leader's probe with the highest high watermark so far, by partition and topic id.
     let mut highest: BTreeMap<(NameId, NameId), &Probe> = BTreeMap::new();
     let mut is_compacted = BTreeMap::new();
-    for probe in history.probes.iter().filter(|probe| probe.leads) {
+    for probe in attributable_probes(history).filter(|probe| probe.leads) {
         if probe.answered_ns >= until_ns.min(losses.begin_ns(probe.key)) {
             continue;
         }

@@ -13,6 +13,7 @@ use crate::log_ends::LogEnds;
 use crate::losses::Losses;
 use crate::min_isr::MinIsr;
 use crate::order::Orders;
+use crate::topic_ids::attributable_probes;
 use crate::verdict::{Example, Validity};
 
 pub(super) const CHECKER: Checker =
@@ -22,7 +23,7 @@ pub(super) const CHECKER: Checker =
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     let mut by_partition: BTreeMap<(NameId, NameId), Vec<&Probe>> = BTreeMap::new();
     // Skip probes without a partition epoch, which the Kafka protocol alone does not expose.
-    for probe in history.probes.iter().filter(|probe| probe.state.partition_epoch >= 0) {
+    for probe in attributable_probes(history).filter(|probe| probe.state.partition_epoch >= 0) {
         by_partition.entry((probe.key, probe.topic_id)).or_default().push(probe);
     }
     let (log_ends, losses) = (LogEnds::by_topic(history), Losses::new(history));

@@ -15,6 +15,7 @@ use super::disks::REPLICA_DIVERGENCE;
 use crate::findings::Findings;
 use crate::losses::Losses;
 use crate::order::Orders;
+use crate::topic_ids::attributable_probes;
 use crate::verdict::{Example, Validity};
 
 /// A committed offset and the probe that reported it.
@@ -40,7 +41,7 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     // Group by topic id, because epochs and offsets restart in a recreated topic.
     let mut by_partition: BTreeMap<(NameId, NameId), Vec<&Probe>> = BTreeMap::new();
     let proves = |probe: &&Probe| probe.answered_ns < losses.begin_ns(probe.key);
-    for probe in history.probes.iter().filter(proves) {
+    for probe in attributable_probes(history).filter(proves) {
         by_partition.entry((probe.key, probe.topic_id)).or_default().push(probe);
     }
     for ((key, _), probes) in by_partition {

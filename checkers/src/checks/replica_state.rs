@@ -11,6 +11,7 @@ use super::checker::{Checker, gray_box};
 use crate::findings::Findings;
 use crate::log_ends::LogEnds;
 use crate::order::Orders;
+use crate::topic_ids::attributable_probes;
 use crate::verdict::{Example, Validity};
 
 pub(crate) const HW_REGRESSION: &str = "hw-regression";
@@ -24,7 +25,7 @@ pub(super) const CHECKER: Checker =
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     // Group by topic id, because epochs and offsets restart in a recreated topic.
     let mut by_partition: BTreeMap<(NameId, NameId), Vec<&Probe>> = BTreeMap::new();
-    for probe in &history.probes {
+    for probe in attributable_probes(history) {
         bounds(history, probe, findings);
         elr_overlap(history, probe, findings);
         by_partition.entry((probe.key, probe.topic_id)).or_default().push(probe);

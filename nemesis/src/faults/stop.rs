@@ -1,12 +1,12 @@
 //! Controlled shutdown with SIGTERM. Healed by restarting the node.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use cluster::deadline::Deadline;
-use cluster::{Cluster, NodeName, Signal};
+use cluster::{Cluster, NodeName, Signal, Status};
 use history::Effect;
 use serde_json::{Value, json};
 
@@ -43,19 +43,34 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
 pub(crate) struct Stop {
     nodes: BTreeSet<NodeName>,
     injected: BTreeSet<NodeName>,
+    /// The process that received the signal, by node.
+    signaled: BTreeMap<NodeName, i32>,
     waits: bool,
     step_timeout: Option<Duration>,
 }
 
 impl Stop {
     pub(crate) fn new(nodes: BTreeSet<NodeName>) -> Self {
-        Self { nodes, injected: BTreeSet::new(), waits: true, step_timeout: None }
+        Self {
+            nodes,
+            injected: BTreeSet::new(),
+            signaled: BTreeMap::new(),
+            waits: true,
+            step_timeout: None,
+        }
     }
 
     /// Like [`Self::new`], but waits for the nodes to exit when the fault is healed instead of when
     /// it is injected.
     pub(crate) fn without_waiting(nodes: BTreeSet<NodeName>) -> Self {
         Self { waits: false, ..Self::new(nodes) }
+    }
+}
+
+async fn process_of(cluster: &Cluster, node: NodeName) -> Option<i32> {
+    match cluster.backend().status(node).await {
+        Ok(Status::Running { pid } | Status::Paused { pid }) => Some(pid),
+        _ => None,
     }
 }
 
@@ -72,6 +87,7 @@ impl Fault for Stop {
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
         let mut results = TargetResults::default();
         for node in &self.nodes {
+            self.signaled.extend(process_of(cluster, *node).await.map(|pid| (*node, pid)));
             match cluster.backend().signal(*node, Signal::Term).await {
                 Ok(()) => drop(self.injected.insert(*node)),
                 Err(error) => drop(results.problems.insert(node.to_string(), error.to_string())),
@@ -100,7 +116,11 @@ impl Fault for Stop {
         let mut forced = TargetResults::default();
         let deadline = Deadline::after(HEAL_STOP_TIMEOUT);
         for node in &self.injected {
-            if cluster.await_shutdown(*node, &deadline).await.is_ok() {
+            // The heal of another fault may have restarted the node already.
+            let processes = self.signaled.get(node).zip(process_of(cluster, *node).await);
+            if processes.is_some_and(|(signaled, current)| *signaled != current)
+                || cluster.await_shutdown(*node, &deadline).await.is_ok()
+            {
                 continue;
             }
             let killed = cluster.kill(*node).await;

@@ -78,6 +78,14 @@ mod tests {
     use super::*;
 
     #[test]
+    fn stored_corpus_remains_readable() {
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored/corpus-6fddd58c.json");
+        let Corpus { hits, entries } = Corpus::read(&path).unwrap();
+        assert!(entries.iter().flat_map(|(_, new)| new).all(|it| hits.contains_key(it)));
+        assert_eq!(entries[0].0, Seeds { options: 1, schedule: 1 });
+    }
+
+    #[test]
     fn only_runs_with_new_transitions_are_mutated() {
         let mut corpus = Corpus::default();
         for seed in [1, 2] {

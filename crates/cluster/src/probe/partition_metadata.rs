@@ -4,7 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::Key;
-use kafka_protocol::messages::{DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse};
+use kafka_protocol::messages::{
+    DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse, MetadataResponse,
+};
 use wire::{Connection, WireError, requests, versions};
 
 use super::view::{PartitionView, metadata_request, read_metadata};
@@ -45,10 +47,20 @@ async fn without_elr(
     keys: &[Key],
 ) -> Result<BTreeMap<Key, PartitionMetadata>, WireError> {
     let response = connection.send(versions::METADATA, &metadata_request(keys)).await?;
-    let views = read_metadata(&response).keys.into_iter();
-    Ok(views
-        .map(|(key, view)| (key, PartitionMetadata { view, ..PartitionMetadata::default() }))
-        .collect())
+    Ok(read_without_elr(&response))
+}
+
+fn read_without_elr(response: &MetadataResponse) -> BTreeMap<Key, PartitionMetadata> {
+    // Metadata has topic ids from version 10 on.
+    let with_id = response.topics.iter().filter(|topic| !topic.topic_id.is_nil());
+    let ids: BTreeMap<&str, String> = with_id
+        .filter_map(|topic| Some((topic.name.as_ref()?.0.as_str(), topic.topic_id.to_string())))
+        .collect();
+    let entry = |(key, view): (Key, PartitionView)| {
+        let topic_id = key.split().and_then(|(topic, _)| ids.get(topic)).cloned();
+        (key, PartitionMetadata { view, topic_id: topic_id.unwrap_or_default(), elr: None })
+    };
+    read_metadata(response).keys.into_iter().map(entry).collect()
 }
 
 fn describe(keys: &[Key]) -> DescribeTopicPartitionsRequest {
@@ -82,6 +94,9 @@ mod tests {
         DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
     };
 
+    use kafka_protocol::messages::metadata_response::{
+        MetadataResponsePartition, MetadataResponseTopic,
+    };
     use wire::requests::topic_name;
 
     use super::*;
@@ -91,6 +106,20 @@ mod tests {
         let request = describe(&["a-0", "b-0", "a-1"].map(Key::from));
         let names: Vec<&str> = request.topics.iter().map(|topic| topic.name.0.as_str()).collect();
         assert_eq!(names, ["a", "b"]);
+    }
+
+    #[test]
+    fn metadata_provides_the_topic_id_if_it_has_one() {
+        const ID: &str = "00000000-0000-0000-0000-000000000007";
+        let topic = |name| {
+            MetadataResponseTopic::default()
+                .with_name(Some(topic_name(name)))
+                .with_partitions(vec![MetadataResponsePartition::default()])
+        };
+        let topics = vec![topic("a").with_topic_id(ID.parse().unwrap()), topic("b")];
+        let metadata = read_without_elr(&MetadataResponse::default().with_topics(topics));
+        let ids: Vec<_> = metadata.into_values().map(|entry| entry.topic_id).collect();
+        assert_eq!(ids, [ID, ""]);
     }
 
     #[test]
