@@ -33,6 +33,25 @@ pub(crate) fn disk_may_be_full(history: &History) -> bool {
     history.nemesis.iter().any(|note| note.has_effect(Effect::DiskFull))
 }
 
+/// Returns true if `notes[position]` belongs to a fault that was skipped for lack of a target.
+pub(crate) fn had_no_target(notes: &[Note], position: usize) -> bool {
+    let note = &notes[position];
+    let is_result =
+        |other: &&Note| other.value["id"] == note.value["id"] && other.value["phase"] == "done";
+    note.value.get("effects").is_some()
+        && note.value["nodes"].as_array().is_none_or(Vec::is_empty)
+        && notes[position..]
+            .iter()
+            .find(is_result)
+            .is_some_and(|it| it.value["outcome"] == "skipped")
+}
+
+/// Returns the nemesis events, except those of faults without a target.
+pub(crate) fn attempted(history: &History) -> impl Iterator<Item = &Note> {
+    let notes = history.nemesis.iter().enumerate();
+    notes.filter(|(position, _)| !had_no_target(&history.nemesis, *position)).map(|(_, note)| note)
+}
+
 /// Returns the first request for a fault after which replicas may lack committed records.
 pub(crate) fn first_destructive(history: &History) -> Option<&Note> {
     const EFFECTS: [Effect; 6] = [
@@ -43,7 +62,10 @@ pub(crate) fn first_destructive(history: &History) -> Option<&Note> {
         Effect::DiskFull,
         Effect::DiskError,
     ];
-    history.nemesis.iter().find(|note| EFFECTS.iter().any(|effect| note.has_effect(*effect)))
+    // No partition depends on the disk of a drained broker.
+    attempted(history).find(|note| {
+        EFFECTS.iter().any(|effect| note.has_effect(*effect)) && note.value["drains"] != true
+    })
 }
 
 /// Returns true if a clock fault was injected, which can make a broker expire records early.

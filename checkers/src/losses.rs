@@ -8,6 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use history::{Effect, History, NameId, Note};
 use serde_json::Value as Json;
 
+use crate::faults::had_no_target;
+
 /// The earliest times of possible loss, indexed by partition id in [`History::probed`]. `u64::MAX`
 /// means never.
 #[derive(Debug)]
@@ -37,7 +39,10 @@ impl Losses {
             }
             let loses_data =
                 note.has_effect(Effect::UnsyncedDataLoss) || note.has_effect(Effect::DiskLoss);
-            if loses_data && note.value["phase"] != "done" {
+            if loses_data
+                && note.value["phase"] != "done"
+                && !had_no_target(&history.nemesis, position)
+            {
                 let nodes = nodes(note);
                 request.add_nodes(&nodes, note.time_ns);
                 if let Some(time_ns) = may_run_again(&history.nemesis[position..]) {

@@ -8,6 +8,7 @@ use cluster::kafka::{Distribution, TIERED_TOPIC_CONFIGS};
 use cluster::log_dir_configs;
 use history::{Capability, Effect};
 use nemesis::{FaultKind, Needs};
+use semver::Version;
 use serde::{Deserialize, Serialize};
 
 use super::system::{BackendKind, parse_system};
@@ -64,6 +65,9 @@ impl UpgradePlan {
     pub(crate) fn parse(text: &str, cluster: &ClusterPlan) -> Result<Self, Failure> {
         let invalid = |reason: String| Failure::usage(format!("--upgrade-to {text}: {reason}"));
         cluster.system.check_flag(SystemFlag::UpgradeTo)?;
+        if Version::parse(text).is_ok() {
+            return Err(invalid(format!("name the system too, as in kafka:{text}")));
+        }
         let (version, path) = if !text.contains('/') {
             let (system, version) =
                 parse_system(text).map_err(|failure| invalid(failure.message))?;
@@ -85,6 +89,14 @@ impl UpgradePlan {
         } else {
             (cluster.version.clone(), Some(executable("--upgrade-to", Path::new(text))?))
         };
+        let minor = |text: &str| Version::parse(text).ok().map(|it| (it.major, it.minor));
+        if minor(&version).zip(minor(&cluster.version)).is_some_and(|(to, from)| to < from) {
+            return Err(invalid(format!(
+                "it cannot read the metadata of {}; to test a downgrade, start with {version} and \
+                 add --rollback",
+                cluster.version
+            )));
+        }
         Ok(Self { version, path, rolls_back: false })
     }
 }
@@ -116,6 +128,9 @@ impl ClusterPlan {
         let Features { follower_reads, log_dirs, tiered_storage } = self.features;
         if let Some(count) = log_dirs.filter(|count| !(2..=MAX_LOG_DIRS).contains(count)) {
             return Err(format!("--log-dirs {count}: must be from 1 to {MAX_LOG_DIRS}"));
+        }
+        if tiered_storage && log_dirs.is_some() && self.version.starts_with("3.7.") {
+            return Err("--tiered-storage with --log-dirs needs Kafka 3.8 or later".to_owned());
         }
         for (is_used, flag, capability) in [
             (follower_reads, SystemFlag::FollowerReads, None),
@@ -215,6 +230,9 @@ mod tests {
             ("--system kafka --tiered-storage --backend docker", "needs --backend namespaces"),
             ("--nemesis replace-disk", "needs dedicated --controllers"),
             ("--upgrade-to kafka:4.4.0", "add --system kafka"),
+            ("--system kafka:3.9.1 --upgrade-to 4.4.0", "as in kafka:4.4.0"),
+            ("--system kafka:4.4.0 --upgrade-to kafka:3.9.1", "add --rollback"),
+            ("--system kafka:3.7.2 --tiered-storage --log-dirs 2", "3.8 or later"),
             ("--upgrade-to ./missing", "not an executable"),
             ("--upgrade-to highwater --nemesis-rhythm incidents", "steady or bursts"),
             ("--system kafka:3.9.1 --consumer-config group.protocol=consumer", "3.9.1 lacks"),

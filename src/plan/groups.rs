@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use history::Capability;
 
-use super::Plan;
 use super::swarm::CONSUMER_PROTOCOL_CONFIGS;
+use super::{ClusterPlan, Plan};
 use crate::scenario::offset_groups;
 
 /// Consumer configs that the coordinator replaces in KIP-848, and that both libraries reject there.
@@ -14,6 +14,16 @@ const CLASSIC_CONFIGS: [&str; 3] =
 
 /// The config that enables the preview of KIP-848 in Kafka 3.
 const REBALANCE_PROTOCOLS: &str = "group.coordinator.rebalance.protocols";
+
+impl ClusterPlan {
+    /// Returns true if the release has KIP-848, or a config enables its preview.
+    pub(crate) fn has_consumer_group_protocol(&self) -> bool {
+        let needed = Capability::ConsumerGroupProtocol;
+        self.supports(needed)
+            || (self.system_config.contains_key(REBALANCE_PROTOCOLS)
+                && self.system.supports(needed))
+    }
+}
 
 impl Plan {
     /// Returns the groups that commit offsets of the `queue` topics.
@@ -47,9 +57,7 @@ impl Plan {
             return Ok(());
         }
         // An existing cluster declares no capabilities.
-        let is_enabled = cluster.system_config.contains_key(REBALANCE_PROTOCOLS)
-            && cluster.system.supports(needed);
-        if cluster.existing.is_none() && !cluster.supports(needed) && !is_enabled {
+        if cluster.existing.is_none() && !cluster.has_consumer_group_protocol() {
             let system = cluster.label();
             return Err(format!(
                 "group.protocol=consumer needs the capability {needed}, which {system} lacks"

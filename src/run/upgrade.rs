@@ -64,7 +64,9 @@ impl Upgrade {
         faults: Arc<ActiveFaults>,
     ) -> Self {
         let mut runner = NemesisRunner::new(Arc::clone(&cluster), Arc::clone(&recorder), faults);
-        runner.set_recovery_timeout(Duration::from_millis(plan.recovery_limit_ms));
+        let recovery_limit = Duration::from_millis(plan.recovery_limit_ms);
+        runner.set_recovery_timeout(recovery_limit);
+        runner.set_step_timeout(Some(recovery_limit));
         Self { steps: steps(plan), cluster, recorder, runner, next_id: FIRST_ID }
     }
 

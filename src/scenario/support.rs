@@ -11,7 +11,9 @@ use crate::plan::ClusterPlan;
 /// Returns the reason why the system of `cluster` cannot run `scenario` on any host.
 pub(super) fn unsupported(scenario: &Scenario, cluster: &ClusterPlan) -> Option<String> {
     let (system, features) = (cluster.system, scenario.cluster.features());
-    let cluster = ClusterPlan { features, ..cluster.clone() };
+    let configs = scenario.node_configs(system);
+    let mut cluster = ClusterPlan { features, ..cluster.clone() };
+    cluster.system_config.extend(configs.clone());
     if let Err(reason) = cluster.check_features() {
         return Some(reason);
     }
@@ -24,11 +26,10 @@ pub(super) fn unsupported(scenario: &Scenario, cluster: &ClusterPlan) -> Option<
     }
     let protocol = scenario.consumer.get("group.protocol");
     if protocol.is_some_and(|name| name.eq_ignore_ascii_case("consumer"))
-        && !cluster.supports(Capability::ConsumerGroupProtocol)
+        && !cluster.has_consumer_group_protocol()
     {
         return Some(format!("it needs the capability {}", Capability::ConsumerGroupProtocol));
     }
-    let configs = scenario.node_configs(system);
     if let Some(name) = configs.keys().find(|name| !definition.receives_config(name)) {
         return Some(format!("it needs the broker config {name}"));
     }

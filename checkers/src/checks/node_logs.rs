@@ -7,7 +7,7 @@ use history::{At, Effect, History, LogMeaning, NodeEvent, NodeLogValue, Note};
 
 use super::checker::{Checker, gray_box};
 use crate::class::Class;
-use crate::faults::first_destructive;
+use crate::faults::{attempted, first_destructive};
 use crate::findings::Findings;
 use crate::order::Orders;
 use crate::verdict::{Example, Validity};
@@ -74,7 +74,7 @@ fn storage_fault(history: &History, logged: &At<NodeLogValue>) -> Option<String>
         let nodes = note.value["nodes"].as_array();
         nodes.is_none_or(|nodes| nodes.iter().any(|node| *node == *logged.value.node))
     };
-    let earlier = history.nemesis.iter().take_while(|note| note.index < logged.index);
+    let earlier = attempted(history).take_while(|note| note.index < logged.index);
     let fault = earlier
         .filter(is_on_node)
         .find(|note| BREAKS_STORAGE.iter().any(|it| note.has_effect(*it)))?;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use history::{BatchMark, Capability, Fetched, History, NameId};
+use history::{BatchMark, Capability, Effect, Fetched, History, NameId};
 
 use super::checker::{Checker, gray_box};
 use super::raw_fetch::HW_VIOLATION;
@@ -39,7 +39,10 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     {
         partitions.entry(partition).or_default().of_leaders.push(fetched);
     }
-    for fetched in &history.follower_fetches {
+    // A follower trusts its high watermark checkpoint, which such a fault may have raised.
+    let corruption = history.nemesis.iter().find(|it| it.has_effect(Effect::ReplicaCorruption));
+    let is_trusted = |fetched: &&Fetched| corruption.is_none_or(|it| fetched.index < it.index);
+    for fetched in history.follower_fetches.iter().filter(is_trusted) {
         let Some(partition) = partition_of(fetched) else { continue };
         partitions.entry(partition).or_default().of_followers.push(fetched);
     }

@@ -66,7 +66,7 @@ async fn drain(cluster: &Cluster, node: NodeName) -> Result<(), String> {
 #[async_trait]
 impl Fault for ReplaceDisk {
     fn victims(&self) -> Value {
-        json!({ "nodes": self.nodes })
+        json!({ "nodes": self.nodes, "drains": self.is_safe })
     }
 
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {

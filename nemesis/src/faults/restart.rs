@@ -108,6 +108,8 @@ impl Fault for Restart {
                     .await;
             return Outcome::of_injection(results, true);
         }
+        // An upgrade has its own runner, so its wait delays no other fault.
+        let timeout = self.release.and(context.step_timeout).unwrap_or(FIRST_EXIT_TIMEOUT);
         let keep_going = Arc::new(AtomicBool::new(true));
         let (first, ended) = oneshot::channel();
         let work = tokio::spawn({
@@ -117,7 +119,7 @@ impl Fault for Restart {
         });
         self.roll = Some(Roll { keep_going, work: Some(work), results: TargetResults::default() });
         let mut results = TargetResults::default();
-        match Deadline::for_attempt(FIRST_EXIT_TIMEOUT).run(ended).await {
+        match Deadline::for_attempt(timeout).run(ended).await {
             Ok(Ok((node, down))) => drop(results.evidence.insert(node.to_string(), down)),
             // The sender was dropped: the task finished without stopping any node.
             Ok(Err(_)) => {
@@ -125,8 +127,7 @@ impl Fault for Restart {
                 return Outcome::of_injection(done, false);
             }
             Err(_) => {
-                let waited =
-                    format!("no node had stopped after {} s", FIRST_EXIT_TIMEOUT.as_secs());
+                let waited = format!("no node had stopped after {} s", timeout.as_secs());
                 results.problems.insert("first".to_owned(), waited);
             }
         }

@@ -4,7 +4,6 @@ use std::path::Path;
 use std::time::Duration;
 
 use clap::Parser as _;
-use history::Capability;
 use nemesis::{Rhythm, Step};
 use workloads::{Acks, Compression, ConsumerMode, ConsumerPlan, ProducerPlan};
 
@@ -81,7 +80,10 @@ pub(crate) fn swarm_plan(args: &TestArgs, given: &[GivenFlag]) -> Result<Plan, F
     let brokers = given.iter().any(|flag| flag.name == "brokers").then_some(cluster.brokers);
     // Include the faults that only need a flag, which can be randomized too.
     let mut equipped = ClusterPlan { controllers: 1, ..cluster.clone() };
-    equipped.features.log_dirs = cluster.supports(Capability::MultipleLogDirs).then_some(2);
+    equipped.features.log_dirs = Some(2);
+    if equipped.check_features().is_err() {
+        equipped.features = cluster.features;
+    }
     let faults = all_faults(&equipped).0;
     let environment =
         Environment { system: cluster.system, version: cluster.version, brokers, faults };

@@ -88,6 +88,7 @@ impl Symptom<'_> {
                 .or_else(|| self.failed_follower())
                 .or_else(|| self.follower_with_full_index()),
             "node-crash" => self.crash_on_full_index(),
+            "fatal-fault" => self.fatal_fault_on_full_index(),
             "leftover-settings" => self.after_restart(inherited_configs()),
             "wrong-answer" => self.configs_gained_in_restart(),
             "sequence-refused" => self.after_restart(inferred(
@@ -238,6 +239,14 @@ impl Symptom<'_> {
 
     fn crash_on_full_index(&self) -> Option<Conclusion> {
         exited_on_full_index(self.wait()?, self.example.key.as_ref()?).then(full_index)
+    }
+
+    /// The logged line lacks the exception, so this needs the exit that followed as evidence.
+    fn fatal_fault_on_full_index(&self) -> Option<Conclusion> {
+        let node = self.example.key.as_ref()?;
+        let mut later = self.history.waits.iter().filter(|wait| !self.follows(wait.index));
+        let exit = later.find(|wait| wait.value.observed.exited.contains_key(node))?;
+        exited_on_full_index(&exit.value, node).then(|| full_index().citing([exit.index]))
     }
 
     /// A history contains a broker's errors only if it exits, so this needs a crash as evidence.

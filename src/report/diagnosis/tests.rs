@@ -401,3 +401,26 @@ fn crash_is_an_index_overflow_only_with_that_error() {
         assert_eq!(signatures_of(&fixture), [Some(expected.into())].into());
     }
 }
+
+#[test]
+fn fatal_fault_shares_the_index_overflow_of_its_own_node_only() {
+    for (node, is_explained) in [("n2", true), ("n1", false)] {
+        let mut fixture = Fixture::default();
+        fixture.observe("node-log", json!({ "node": node, "event": "fatal-fault", "line": 7 }));
+        fixture.wait(&json!({ "exited": { "n2": "Attempt to append to a full index" } }));
+        assert_eq!(signatures_of(&fixture).contains(&None), !is_explained);
+    }
+}
+
+#[test]
+fn truncation_below_the_high_watermark_shares_the_cause_of_the_loss_that_it_made() {
+    for (offset, is_explained) in [(0, true), (99, false)] {
+        let mut fixture = start("all", false);
+        fixture.commit(&[1, 2]).fail_over();
+        let event = json!({ "node": "n1", "event": "truncation-below-high-watermark", "line": 7 });
+        fixture.observe("node-log", event).with("partition", json!("t-0"));
+        let found = violations(&fixture.with("offset", json!(offset)).history());
+        let truncation = found.iter().find(|it| it.anomaly == "truncation-below-hw").unwrap();
+        assert_eq!(truncation.signature.is_some(), is_explained);
+    }
+}
