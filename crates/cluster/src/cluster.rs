@@ -26,7 +26,6 @@ use crate::node::{CLIENT_PORT, NodeName, NodeSpec, OBSERVER_PORT, Role};
 use crate::probe::{self, RecoveryReport, RecoveryWait, Replication, View};
 use crate::relay::{ClientProxies, ClientRules, Relays, Rule, Stopped};
 use crate::system::{System, SystemError};
-use crate::upgrade::UpgradeTarget;
 
 /// Timeout for a killed process to exit. Tearing down a large address space takes time.
 pub const KILL_TIMEOUT: Duration = Duration::from_secs(20);
@@ -48,6 +47,12 @@ pub struct Cluster {
     pub(crate) upgrade: Option<UpgradeTarget>,
     /// Nodes that had a process killed externally, with a description of each incident.
     killed_by_others: Mutex<BTreeMap<NodeName, String>>,
+}
+
+/// The release to upgrade to, and the nodes that start with it.
+pub(crate) struct UpgradeTarget {
+    pub(crate) system: Box<dyn System>,
+    pub(crate) nodes: Mutex<BTreeSet<NodeName>>,
 }
 
 fn no_proxies() -> BackendError {

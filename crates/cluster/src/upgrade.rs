@@ -1,6 +1,5 @@
 //! Runs nodes on two releases, and finalizes an upgrade.
 
-use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -10,7 +9,7 @@ use kafka_protocol::messages::{ApiVersionsRequest, UpdateFeaturesRequest};
 use serde_json::{Value, json};
 
 use crate::backend::BackendError;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, UpgradeTarget};
 use crate::node::{NodeName, NodeSpec, OBSERVER_PORT};
 use crate::probe::retries::Retries;
 use crate::probe::send_once;
@@ -24,12 +23,6 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 pub enum Release {
     Initial,
     Target,
-}
-
-/// The release to upgrade to, and the nodes that start with it.
-pub(crate) struct UpgradeTarget {
-    system: Box<dyn System>,
-    nodes: Mutex<BTreeSet<NodeName>>,
 }
 
 /// The levels of `metadata.version` that one broker reports.

@@ -110,7 +110,11 @@ fn randomized_flags_always_form_a_valid_plan() {
             system,
             version: String::new(),
             brokers: None,
-            faults: FaultKind::scheduled().collect(),
+            faults: FaultKind::scheduled()
+                .filter(|it| {
+                    system == SystemKind::Kafka || !it.has_effect(history::Effect::LogDirFailure)
+                })
+                .collect(),
         };
         let given = [GivenFlag { name: "system".into(), values: vec![system.name().into()] }];
         for seed in 0..500 {
