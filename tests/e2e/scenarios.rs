@@ -88,7 +88,8 @@ fn upgrade_replaces_the_executable_of_every_node() {
     let test_dir = TestDir::new();
     let (newer, starts) = (test_dir.path().join("newer"), test_dir.path().join("starts"));
     let program = env!("CARGO_BIN_EXE_highwater");
-    let script = format!("#!/bin/sh\necho \"$@\" >> {starts:?}\nexec {program:?} \"$@\"\n");
+    let log = starts.display();
+    let script = format!("#!/bin/sh\necho \"$@\" >> '{log}'\nexec '{program}' \"$@\"\n");
     fs::write(&newer, script).expect("a script");
     fs::set_permissions(&newer, Permissions::from_mode(0o755)).expect("an executable");
     let [newer, results] = [&*newer, test_dir.path()].map(|path| path.display().to_string());
