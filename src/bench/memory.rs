@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use cluster::{Cluster, NodeName, Status};
+use cluster::{Cluster, NodeName};
 use serde::Serialize;
 use serde_json::json;
 use tokio::task::spawn_blocking;
@@ -30,7 +30,7 @@ pub(super) async fn of_brokers(cluster: &Cluster) -> Result<Numbers, String> {
     for node in cluster.nodes().iter().filter(|node| node.role.is_broker()) {
         let name = node.name;
         let status = cluster.backend().status(name).await.map_err(|error| error.to_string())?;
-        let (Status::Running { pid } | Status::Paused { pid }) = status else {
+        let Some(pid) = status.pid() else {
             return Err(format!("{name}: the node is not running ({status:?})"));
         };
         // Reading smaps_rollup blocks while the kernel walks all mappings.

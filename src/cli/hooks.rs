@@ -56,7 +56,7 @@ impl HookArgs {
 
 /// A hook erases a disk without waiting until no partition depends on it, so no schedule may.
 fn can_schedule(fault: FaultKind) -> bool {
-    fault.spec().is_scheduled() && !fault.spec().effects.contains(&Effect::DiskLoss)
+    fault.spec().is_scheduled() && !fault.has_effect(Effect::DiskLoss)
 }
 
 /// Replaces the plan's default faults and shapes with those of `file`, and checks that the hooks

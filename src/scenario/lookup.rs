@@ -28,7 +28,9 @@ pub(crate) fn find(arguments: &[String]) -> Result<Vec<Scenario>, Failure> {
                 found.push(scenario);
             }
         }
-        found.extend(track_record()?.into_iter().filter(|scenario| scenario.name == *text));
+        if found.len() == before {
+            found.extend(track_record()?.into_iter().filter(|scenario| scenario.name == *text));
+        }
         if found.len() == before && path.is_file() {
             found.extend(from_file(path)?.variants());
         } else if found.len() == before {

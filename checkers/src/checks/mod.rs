@@ -45,6 +45,7 @@ mod sluggish;
 mod stuck_group;
 mod stuck_shutdown;
 mod tiered_storage;
+mod timeouts;
 mod torn_txn;
 mod transactions;
 mod unconfirmed_hooks;

@@ -1,12 +1,12 @@
 //! Reports `unavailable` if a group's committed offsets cannot be fetched after all faults were
 //! healed.
 
-use history::{At, CommitPhase, CommittedUnreadValue, Expiry, History};
+use history::{At, CommitPhase, CommittedUnreadValue, History};
 
 use super::after_recovery::UNAVAILABLE;
 use super::checker::{Checker, overall};
+use super::timeouts::{CLIENT_STOPPED, unconfirmed_timeout};
 use crate::class::Class;
-use crate::faults::not_healed_by;
 use crate::findings::Findings;
 use crate::order::Orders;
 use crate::verdict::Example;
@@ -29,18 +29,14 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
              {index}): {error}",
             timing.waited_ms
         );
-        let excuse = match (not_healed_by(history, *index), timing.expiry) {
-            (Some(fault), _) => format!("the {} fault was not healed", fault.name),
-            (None, None) => "the client stopped before its deadline".to_owned(),
-            (None, Some(Expiry::HardLimit)) => "the wait reached its hard limit".to_owned(),
-            (None, Some(Expiry::Elapsed)) => {
-                findings.failed(CHECK, Class::Liveness, UNAVAILABLE, || Example {
-                    ops: vec![*index],
-                    ..Example::new(group, format!("{observed}."))
-                });
-                continue;
+        match unconfirmed_timeout(history, *index, timing.expiry, CLIENT_STOPPED) {
+            Some(reason) => {
+                findings.inconclusive(CHECK, Class::Liveness, format!("{observed}; {reason}"));
             }
-        };
-        findings.inconclusive(CHECK, Class::Liveness, format!("{observed}; {excuse}"));
+            None => findings.failed(CHECK, Class::Liveness, UNAVAILABLE, || Example {
+                ops: vec![*index],
+                ..Example::new(group, format!("{observed}."))
+            }),
+        }
     }
 }

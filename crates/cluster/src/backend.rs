@@ -49,6 +49,14 @@ impl Status {
     pub const fn is_alive(&self) -> bool {
         matches!(self, Self::Running { .. } | Self::Paused { .. })
     }
+
+    /// Returns the process id if the process is running or paused.
+    pub const fn pid(&self) -> Option<i32> {
+        match self {
+            Self::Running { pid } | Self::Paused { pid } => Some(*pid),
+            Self::NotStarted | Self::Exited { .. } => None,
+        }
+    }
 }
 
 /// The exit code and output of a command.

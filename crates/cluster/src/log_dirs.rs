@@ -53,7 +53,7 @@ fn hidden(dir: &Path) -> PathBuf {
     dir.with_extension("failed")
 }
 
-/// Atomically swaps a directory and the empty file that stands in for it.
+/// Atomically swaps a directory and its empty placeholder file.
 fn swap(dir: &Path) -> io::Result<()> {
     Ok(renameat2(AT_FDCWD, dir, AT_FDCWD, &hidden(dir), RenameFlags::RENAME_EXCHANGE)?)
 }

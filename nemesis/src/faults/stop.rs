@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use cluster::deadline::Deadline;
-use cluster::{Cluster, NodeName, Signal, Status};
+use cluster::{Cluster, NodeName, Signal};
 use history::Effect;
 use serde_json::{Value, json};
 
@@ -68,10 +68,7 @@ impl Stop {
 }
 
 async fn process_of(cluster: &Cluster, node: NodeName) -> Option<i32> {
-    match cluster.backend().status(node).await {
-        Ok(Status::Running { pid } | Status::Paused { pid }) => Some(pid),
-        _ => None,
-    }
+    cluster.backend().status(node).await.ok()?.pid()
 }
 
 #[async_trait]

@@ -9,8 +9,7 @@ use crate::systems::SystemKind;
 /// Returns false for a fault that discards unsynced data, if the rig cannot enable fsync.
 pub(super) fn may_inject(fault: FaultKind, system: SystemKind) -> bool {
     let fsync = system.tuning().fsync_config.split('=').next().unwrap_or_default();
-    !fault.spec().effects.contains(&Effect::UnsyncedDataLoss)
-        || system.definition().receives_config(fsync)
+    !fault.has_effect(Effect::UnsyncedDataLoss) || system.definition().receives_config(fsync)
 }
 
 pub(super) fn is_supported(flag: &GivenFlag, system: SystemKind) -> bool {

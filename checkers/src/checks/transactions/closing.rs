@@ -1,11 +1,11 @@
 //! Reports `unavailable` if a transactional id cannot commit after all faults were healed.
 
-use history::{At, Expiry, History, Outcome, TxnClosingValue};
+use history::{At, History, Outcome, TxnClosingValue};
 
 use crate::checks::after_recovery::UNAVAILABLE;
 use crate::checks::checker::{Checker, overall};
+use crate::checks::timeouts::{CLIENT_STOPPED, unconfirmed_timeout};
 use crate::class::Class;
-use crate::faults::not_healed_by;
 use crate::findings::Findings;
 use crate::order::{Orders, recorded_txn};
 use crate::verdict::Example;
@@ -46,16 +46,11 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
 
 /// Returns why the failure does not prove that the cluster is unavailable.
 fn unconfirmed(history: &History, closing: &At<TxnClosingValue>) -> Option<String> {
-    if let Some(fault) = not_healed_by(history, closing.index) {
-        return Some(format!("the {} fault was not healed", fault.name));
-    }
-    let function = recorded_txn(history);
-    let mut transactions = history.operations.iter().filter(|op| Some(op.function) == function);
-    let reason = match closing.value.timing.expiry {
-        None => "the client stopped before its deadline",
-        Some(Expiry::HardLimit) => "the wait reached its hard limit",
-        Some(Expiry::Elapsed) if transactions.any(|op| op.outcome == Outcome::Ok) => return None,
-        Some(Expiry::Elapsed) => "no transaction ever committed, so check the configs",
-    };
-    Some(reason.to_owned())
+    let expiry = closing.value.timing.expiry;
+    unconfirmed_timeout(history, closing.index, expiry, CLIENT_STOPPED).or_else(|| {
+        let function = recorded_txn(history);
+        let mut transactions = history.operations.iter().filter(|op| Some(op.function) == function);
+        let has_committed = transactions.any(|op| op.outcome == Outcome::Ok);
+        (!has_committed).then(|| "no transaction ever committed, so check the configs".to_owned())
+    })
 }

@@ -1,11 +1,12 @@
 //! `hanging-txn`: a transaction holds back the last stable offset of a healed cluster for longer
 //! than its timeout.
 
-use history::{At, Expiry, History, LsoWaitValue};
+use history::{At, History, LsoWaitValue};
 
 use crate::checks::checker::{Checker, overall};
+use crate::checks::timeouts::unconfirmed_timeout;
 use crate::class::Class;
-use crate::faults::{clocks_jumped, not_healed_by};
+use crate::faults::clocks_jumped;
 use crate::findings::Findings;
 use crate::order::Orders;
 use crate::verdict::Example;
@@ -46,20 +47,20 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
 
 /// Returns why the coordinator was not yet required to have ended every transaction.
 fn unconfirmed(history: &History, wait: &At<LsoWaitValue>) -> Option<String> {
-    if let Some(fault) = not_healed_by(history, wait.index) {
-        return Some(format!("the {} fault was not healed", fault.name));
-    }
     let LsoWaitValue { timing, fenced, transaction_timeout_ms, .. } = wait.value;
-    let reason = match timing.expiry {
-        None => "the wait ended before its deadline",
-        Some(Expiry::HardLimit) => "the wait reached its hard limit",
-        Some(Expiry::Elapsed) if fenced => return None,
-        Some(Expiry::Elapsed) if timing.budget_ms <= Some(transaction_timeout_ms) => {
-            "the wait did not exceed transaction.timeout.ms"
-        }
+    let ended_early = "the wait ended before its deadline";
+    if let Some(reason) = unconfirmed_timeout(history, wait.index, timing.expiry, ended_early) {
+        return Some(reason);
+    }
+    let reason = if fenced {
+        return None;
+    } else if timing.budget_ms <= Some(transaction_timeout_ms) {
+        "the wait did not exceed transaction.timeout.ms"
+    } else if clocks_jumped(history) {
         // The timeout counts from a wall-clock timestamp, which may be in the future.
-        Some(Expiry::Elapsed) if clocks_jumped(history) => "a clock fault may delay the timeout",
-        Some(Expiry::Elapsed) => return None,
+        "a clock fault may delay the timeout"
+    } else {
+        return None;
     };
     Some(reason.to_owned())
 }

@@ -81,10 +81,10 @@ pub(super) fn add_own_settings(
 
 /// Returns the default partition count and replication factor of `topic`.
 pub(super) fn default_layout(topic: &str, config: &Config) -> (i32, i16) {
-    let transactions = config.transactions();
     match topic {
         OFFSETS_TOPIC => (config.offsets_topic_partitions, config.offsets_topic_replication_factor),
         TRANSACTIONS_TOPIC => {
+            let transactions = config.transactions();
             (transactions.topic_partitions, transactions.topic_replication_factor)
         }
         _ => (config.default_partitions, config.default_replication_factor),

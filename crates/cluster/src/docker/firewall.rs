@@ -8,7 +8,7 @@ use tokio::task::spawn_blocking;
 
 use super::container;
 use super::engine::Engine;
-use crate::backend::{BackendError, Status};
+use crate::backend::BackendError;
 use crate::netlink;
 use crate::netns::NetworkNamespace;
 use crate::node::NodeName;
@@ -112,10 +112,7 @@ impl ContainerNetwork<'_> {
 
     async fn pid(&self) -> Result<Option<i32>, BackendError> {
         let inspection = container::inspect(self.engine, self.container).await?;
-        Ok(match inspection.map(|inspection| inspection.state.status()) {
-            Some(Status::Running { pid } | Status::Paused { pid }) => Some(pid),
-            _ => None,
-        })
+        Ok(inspection.and_then(|inspection| inspection.state.status().pid()))
     }
 }
 

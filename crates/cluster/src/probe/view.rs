@@ -188,7 +188,7 @@ async fn query_broker(
 
 /// Returns a broker's metadata of every topic, internal ones included.
 pub(crate) async fn all_partitions(node: &NodeSpec) -> Result<BrokerMetadata, WireError> {
-    let request = MetadataRequest::default().with_topics(None);
+    let request = requests::metadata_of_all_topics();
     Ok(read_metadata(&send(node, versions::METADATA, &request, REQUEST_TIMEOUT).await?))
 }
 

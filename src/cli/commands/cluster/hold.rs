@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
+use cluster::Cluster;
 use cluster::docker::Lifetime;
 use cluster::namespaces::sandbox;
 use cluster::probe::TopicSpec;
-use cluster::{Cluster, Status};
 use nemesis::Needs;
 use tracing::info;
 
@@ -140,10 +140,7 @@ async fn write_state(
 ) -> Result<(), Failure> {
     let mut nodes = Vec::new();
     for spec in cluster.nodes() {
-        let pid = match cluster.backend().status(spec.name).await? {
-            Status::Running { pid } | Status::Paused { pid } => Some(pid),
-            Status::NotStarted | Status::Exited { .. } => None,
-        };
+        let pid = cluster.backend().status(spec.name).await?.pid();
         nodes.push(NodeState { spec: spec.clone(), pid });
     }
     let system = cluster.system();
