@@ -7,7 +7,10 @@ use broker::topic_settings::SETTINGS;
 
 /// The candidate values for each config whose name ends like this. These configs only decide when
 /// work is done. Retention and expiration times are absent, because they change what must survive.
-const BY_SUFFIX: [(&str, &[&str]); 8] = [
+/// The first match applies.
+const BY_SUFFIX: [(&str, &[&str]); 9] = [
+    // Each check deletes the groups whose first member is still joining, which can take a second.
+    ("offsets.retention.check.interval.ms", &["5000"]),
     (".interval.ms", &["100", "500"]),
     (".interval.seconds", &["1"]),
     (".interval.bytes", &["100"]),
@@ -36,6 +39,11 @@ pub(super) fn configs(others: &[&'static str]) -> Vec<(&'static str, &'static [&
 mod tests {
     use super::*;
     use crate::systems::SystemKind;
+
+    #[test]
+    fn group_cleanup_leaves_time_to_join() {
+        assert!(configs(&[]).contains(&("offsets.retention.check.interval.ms", &["5000"])));
+    }
 
     #[test]
     fn internal_topics_can_be_compacted_and_nothing_expires_early() {

@@ -24,6 +24,17 @@ use crate::rng::Stream;
 /// After this delay a broker may resend a request to the controller, which then applies it twice.
 const STALL_THRESHOLD: Duration = Duration::from_secs(1);
 
+/// Topic configs, and their names before Kafka 3.6 (KIP-937).
+const FORMER_NAMES: [(&str, &str); 1] =
+    [("message.timestamp.before.max.ms", "message.timestamp.difference.max.ms")];
+
+/// Returns `configs` as an older broker names them, or `None` if no name differs.
+fn with_former_names<'a>(configs: &[(&'a str, &'a str)]) -> Option<Vec<(&'a str, &'a str)>> {
+    let former = |name| FORMER_NAMES.iter().find(|it| it.0 == name).map_or(name, |it| it.1);
+    let renamed: Vec<_> = configs.iter().map(|(name, value)| (former(*name), *value)).collect();
+    (renamed != configs).then_some(renamed)
+}
+
 /// One attempt at a suite.
 pub(crate) struct Attempt {
     /// Name, or name prefix, of this attempt's topics and groups.
@@ -301,7 +312,12 @@ impl Attempt {
         configs: &[(&'static str, &'static str)],
     ) -> Result<Vec<Leader>, Abort> {
         let check = "create-topic";
-        let code = self.create_topic(check, topic, partitions, configs).await?;
+        let mut code = self.create_topic(check, topic, partitions, configs).await?;
+        if code == ResponseError::InvalidConfig.code()
+            && let Some(configs) = with_former_names(configs)
+        {
+            code = self.create_topic(check, topic, partitions, &configs).await?;
+        }
         self.code(check, &self.any_broker(), None, code)?;
         self.leaders(topic, partitions).await
     }
@@ -394,6 +410,15 @@ mod tests {
 
     fn attempt() -> Attempt {
         Attempt::new("t".to_owned(), "a:1", crate::rng::stream(1, "attempt"))
+    }
+
+    #[test]
+    fn only_renamed_configs_are_retried_under_their_former_names() {
+        let (unchanged, renamed) =
+            (("retention.ms", "1"), ("message.timestamp.before.max.ms", "2"));
+        assert_eq!(with_former_names(&[unchanged]), None);
+        let expected = vec![unchanged, ("message.timestamp.difference.max.ms", "2")];
+        assert_eq!(with_former_names(&[unchanged, renamed]), Some(expected));
     }
 
     #[test]

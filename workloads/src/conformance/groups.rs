@@ -17,6 +17,7 @@ use super::attempt::Attempt;
 use super::commits;
 use super::commits::Offset;
 use super::coordinator::{Group, find};
+use super::defaults::{GROUP_CLEANUP, overridden};
 use super::exchange::poll;
 use super::observation::{Abort, require_success};
 use crate::log::topics::LEDGER;
@@ -99,7 +100,15 @@ pub(crate) async fn send_join(
         return Ok(response);
     }
     request.member_id = response.member_id;
-    attempt.send(check, &group.coordinator, JOIN_VERSIONS, &request).await
+    let response = attempt.send(check, &group.coordinator, JOIN_VERSIONS, &request).await?;
+    // A group is still empty between the two requests, so the coordinator's cleanup may delete it.
+    if response.error_code == Error::UnknownMemberId.code()
+        && let Some(config) = Box::pin(overridden(attempt, check, GROUP_CLEANUP)).await?
+    {
+        let reason = format!("the new group may have been deleted, because {config} is set");
+        return Err(Abort::skipped(check, reason));
+    }
+    Ok(response)
 }
 
 /// Builds a `JoinGroup` request.

@@ -10,6 +10,7 @@ pub(crate) mod canary;
 mod commits;
 mod compaction;
 mod coordinator;
+mod defaults;
 pub(crate) mod descriptions;
 mod elections;
 pub(crate) mod exchange;

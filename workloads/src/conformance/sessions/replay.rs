@@ -5,12 +5,11 @@ use history::Expiry;
 use history::conformance::{Disturbance, Outcome};
 use kafka_protocol::ResponseError;
 use serde_json::json;
-use wire::requests;
 use wire::requests::resource;
 
 use super::player::{Player, STEP};
 use super::step::{GroupStep, Step, TopicsStep};
-use crate::conformance::attempt::Attempt;
+use crate::conformance::defaults::{DefaultConfig, GROUP_CLEANUP, overridden};
 use crate::conformance::exchange::{WAIT_TIMEOUT, back_off};
 use crate::conformance::observation::{Abort, is_retriable, pending, values};
 
@@ -23,13 +22,8 @@ const NOT_READY: [&str; 4] = [
 ];
 const MAX_ERROR_CODE: i16 = 255;
 
-/// A broker config, and its value in the recorded cluster.
-type RecordedConfig = (&'static str, u64);
-
-/// Determines when empty groups are deleted.
-const GROUP_CLEANUP: &[RecordedConfig] = &[("offsets.retention.check.interval.ms", 600_000)];
 /// Determine which values of a group's configs are valid.
-const GROUP_TIMEOUTS: &[RecordedConfig] = &[
+const GROUP_TIMEOUTS: &[DefaultConfig] = &[
     ("group.consumer.heartbeat.interval.ms", 5_000),
     ("group.consumer.min.heartbeat.interval.ms", 5_000),
     ("group.consumer.max.heartbeat.interval.ms", 15_000),
@@ -112,7 +106,9 @@ async fn compare_step(player: &mut Player<'_>, step: &Step, expected: &str) -> R
             may_be_applied = !step.is_read_only();
         } else if may_be_applied {
             player.attempt.disturb(Disturbance::IndeterminateRequest);
-        } else if let Some(config) = overridden(player.attempt, relevant_configs(step)).await? {
+        } else if let Some(config) =
+            overridden(player.attempt, STEP, relevant_configs(step)).await?
+        {
             let reason = format!("the recorded response assumes the default {config}");
             return Err(Abort::skipped(&check, reason));
         }
@@ -155,7 +151,7 @@ fn has_new_retriable_error(expected: &str, actual: &str) -> bool {
 }
 
 /// Returns the broker configs on which the response to `step` can depend.
-const fn relevant_configs(step: &Step) -> &'static [RecordedConfig] {
+const fn relevant_configs(step: &Step) -> &'static [DefaultConfig] {
     match step {
         Step::Topics(TopicsStep::ChangeSettings { kind: resource::GROUP, .. }) => GROUP_TIMEOUTS,
         Step::Group(step) if may_need_empty_group(step) => GROUP_CLEANUP,
@@ -172,26 +168,6 @@ const fn may_need_empty_group(step: &GroupStep) -> bool {
             | GroupStep::CommittedOf { .. }
             | GroupStep::FindCoordinators { .. }
     )
-}
-
-/// Returns the first of `configs` that has another value in this cluster.
-async fn overridden(
-    attempt: &Attempt,
-    configs: &[RecordedConfig],
-) -> Result<Option<&'static str>, Abort> {
-    for (name, recorded) in configs {
-        let Some((id, broker)) = attempt.brokers(STEP).await?.pop_first() else { break };
-        let keys = Some(vec![(*name).into()]);
-        let resource = requests::config_resource(resource::BROKER, &id.to_string(), keys);
-        let request = requests::describe_configs(vec![resource]);
-        let results = attempt.describe_configs(STEP, &broker, &request).await?;
-        let mut reported = results.iter().flat_map(|result| &result.configs);
-        let value = reported.find_map(|config| config.value.as_ref()?.parse::<u64>().ok());
-        if value.is_some_and(|value| value != *recorded) {
-            return Ok(Some(name));
-        }
-    }
-    Ok(None)
 }
 
 #[cfg(test)]
