@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use cluster::kafka::{Distribution, TIERED_TOPIC_CONFIGS};
+use cluster::kafka::{Distribution, TIERED_TOPIC_CONFIGS, apache_release};
 use cluster::log_dir_configs;
 use history::{Capability, Effect};
 use nemesis::{FaultKind, Needs};
@@ -89,8 +89,8 @@ impl UpgradePlan {
         } else {
             (cluster.version.clone(), Some(executable("--upgrade-to", Path::new(text))?))
         };
-        let minor = |text: &str| Version::parse(text).ok().map(|it| (it.major, it.minor));
-        if minor(&version).zip(minor(&cluster.version)).is_some_and(|(to, from)| to < from) {
+        let releases = apache_release(&version).zip(apache_release(&cluster.version));
+        if releases.is_some_and(|(to, from)| to < from) {
             return Err(invalid(format!(
                 "it cannot read the metadata of {}; to test a downgrade, start with {version} and \
                  add --rollback",
@@ -129,7 +129,7 @@ impl ClusterPlan {
         if let Some(count) = log_dirs.filter(|count| !(2..=MAX_LOG_DIRS).contains(count)) {
             return Err(format!("--log-dirs {count}: must be from 1 to {MAX_LOG_DIRS}"));
         }
-        if tiered_storage && log_dirs.is_some() && self.version.starts_with("3.7.") {
+        if tiered_storage && log_dirs.is_some() && apache_release(&self.version) == Some((3, 7)) {
             return Err("--tiered-storage with --log-dirs needs Kafka 3.8 or later".to_owned());
         }
         for (is_used, flag, capability) in [

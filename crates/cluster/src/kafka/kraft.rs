@@ -166,7 +166,7 @@ impl System for Kafka {
 }
 
 /// Returns the major and minor Apache Kafka release of `version`. Confluent adds 4 to the major one.
-fn apache_release(version: &str) -> Option<(u32, u32)> {
+pub fn apache_release(version: &str) -> Option<(u32, u32)> {
     let mut numbers = version.split('.').map(|number| number.parse::<u32>().ok());
     let (major, minor) = (numbers.next()??, numbers.next()??);
     Some((if version.contains("-c") && major >= 7 { major - 4 } else { major }, minor))

@@ -17,7 +17,7 @@ pub use defaults::{Default as SettingDefault, FAULT_FRIENDLY};
 pub use distribution::Distribution;
 pub use error::DistributionError;
 pub use java::find_java;
-pub use kraft::{Kafka, check_clock_support, cluster_id};
+pub use kraft::{Kafka, apache_release, check_clock_support, cluster_id};
 pub use program::{JavaProgram, ProgramError};
 pub use tiered::{TIERED_TOPIC_CONFIGS, TieredStorage};
 
