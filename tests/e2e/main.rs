@@ -149,6 +149,11 @@ fn whole_runs() -> Vec<Trial> {
         runs::disk_full_heals_during_power_off,
     ));
     trials.push(trial(
+        "system_directory::prepared_files_survive_a_power_loss",
+        &[Namespaces, Disks],
+        system_directory::prepared_files_survive_a_power_loss,
+    ));
+    trials.push(trial(
         "runs::highwater_power_off_kills_the_nodes",
         &[Namespaces, Disks],
         runs::power_off_kills_the_nodes,

@@ -50,3 +50,26 @@ pub(crate) fn described_system_runs_but_is_not_replayed_implicitly() {
         run(&["replay", &input, "--print-scenario", "--system", &system], 0);
     }
 }
+
+pub(crate) fn prepared_files_survive_a_power_loss() {
+    let dir = TestDir::new();
+    let results = dir.path().display().to_string();
+    let start = format!(
+        r#"program = "sh"
+prepare = [["sh", "-c", 'echo 1 >"$0"', "{{{{data-dir}}}}/formatted"]]
+args = ["-c", 'test -s "$0" && exec "$@"', "{{{{data-dir}}}}/formatted", '{PROGRAM}', "#
+    );
+    let manifest = MANIFEST.replace("args = [", &start).replace(r#""--version""#, r#""-c", ":""#);
+    fs::write(format!("{results}/system.toml"), manifest).expect("write the manifest");
+    let output = highwater(&[
+        "test",
+        &format!("--system={results}"),
+        &format!("--results={results}"),
+        "--system-config=log.durability=fsync",
+        "--nemesis-script=1s power-off n7 as p; 1500ms heal p",
+        "--time-limit=4s",
+        "--recovery-limit=20s",
+        "--rate=100",
+    ]);
+    assert_eq!(output.status.code(), Some(0), "{}", output_text(&output));
+}

@@ -376,7 +376,8 @@ impl Cluster {
                 });
             }
         }
-        Ok(())
+        // Formatting is not under test, and Kafka 3.7 does not sync `bootstrap.checkpoint`.
+        Ok(self.sync(node.name)?)
     }
 
     /// Returns every node's configuration.
