@@ -199,6 +199,7 @@ fn group_text(name: &str, group: &Group, evicted: &[PathBuf]) -> String {
     let Group { runs, seeds, class, example, run, first } = group;
     let class = class.map(|class| format!(" [{class}]")).unwrap_or_default();
     let note = if evicted.iter().any(|dir| run.starts_with(dir)) { " (evicted)" } else { "" };
+    let example = example.replace('\n', "\n      ");
     let mut text = format!(
         "  {name} x {runs}{class}\n    {example}\n    run    {}{note}\n    rerun  {}\n",
         run.display(),
@@ -281,7 +282,7 @@ mod tests {
             record(&[]),
             record(&["lost-write"]),
             rerun(&["stuck-hw"], &[]),
-            unknown("coverage", "no writes"),
+            unknown("coverage", "no writes\nlast lines"),
             unknown("timeout", "killed after 700 s"),
             unknown("timeout", "killed after 800 s"),
         ]);
@@ -309,6 +310,7 @@ UNKNOWN: most frequent reasons first
     seeds  4, 5
   coverage x 1
     no writes
+      last lines
     run    hunt/3 (evicted)
     rerun  test 3
 
