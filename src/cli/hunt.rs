@@ -37,9 +37,6 @@ pub(crate) struct HuntArgs {
     /// Give all N shards the same --seed.
     #[arg(long, value_name = "I/N", help_heading = "Hunt")]
     pub(crate) shard: Option<Shard>,
-    /// Mutate the runs that reached new state transitions, and keep them in this file.
-    #[arg(long, value_name = "FILE", help_heading = "Hunt")]
-    pub(crate) corpus: Option<std::path::PathBuf>,
     #[command(flatten)]
     pub(crate) findings: FindingsArgs,
     #[command(flatten)]

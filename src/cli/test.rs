@@ -363,11 +363,6 @@ pub(crate) struct TestArgs {
     /// the chosen values.
     #[arg(long, help_heading = "Run")]
     pub(crate) swarm: bool,
-    /// Seed for the options of --swarm (default: --seed).
-    ///
-    /// With the seed of an earlier run, a new --seed gives its options another fault schedule.
-    #[arg(long, value_name = "N", help_heading = "Run", requires = "swarm")]
-    pub(crate) swarm_seed: Option<u64>,
     /// Run a stored plan.
     ///
     /// Takes a run's test.json, or the plan object from it. Cannot be combined with flags that

@@ -5,10 +5,8 @@
 //! |---|---|---|
 //! | `search.rs` | generates jobs and stores their results | no |
 //! | `coverage.rs` | the state transitions of a run | yes |
-//! | `corpus.rs` | the runs to mutate | reads a file |
 //! | `findings.rs` | groups results and formats the summary | yes |
 
-mod corpus;
 mod coverage;
 mod findings;
 mod search;

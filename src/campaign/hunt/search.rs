@@ -9,7 +9,6 @@ use history::History;
 use tokio::task::spawn_blocking;
 use tracing::info;
 
-use super::corpus::{Corpus, Seeds};
 use super::coverage::transitions;
 use super::findings::{Findings, Origin, crashes};
 use crate::campaign::known::{KnownIssues, Sighting, statuses};
@@ -50,15 +49,11 @@ pub(crate) struct Hunt {
     pub(crate) results: PathBuf,
     /// The disk quota for runs that were not valid.
     pub(crate) keep_bytes: u64,
-    /// The file with the runs to mutate, if the search is guided.
-    pub(crate) corpus: Option<PathBuf>,
 }
 
 impl Hunt {
-    fn job(&self, seed: u64, Seeds { options, schedule }: Seeds) -> Job {
-        let mut args = self.args.clone();
-        args.push(format!("--seed={schedule}"));
-        args.extend((options != schedule).then(|| format!("--swarm-seed={options}")));
+    fn job(&self, seed: u64) -> Job {
+        let args = self.args.iter().cloned().chain([format!("--seed={seed}")]).collect();
         Job::new(args, self.results.join(seed.to_string()), self.timeout)
     }
 }
@@ -73,7 +68,6 @@ pub(crate) async fn hunt(hunt: &Hunt, interrupts: &Interrupts) -> Result<Finding
     let mut archive = Archive::new(hunt.keep_bytes);
     let mut findings = Findings { seed: hunt.seed, shard: hunt.shard, ..Findings::default() };
     let mut seeds = hunt.shard.unwrap_or(Shard::WHOLE).seeds(hunt.seed);
-    let mut corpus = hunt.corpus.as_deref().map(Corpus::read).transpose()?.unwrap_or_default();
     let mut is_first = true;
     let mut with_known = Vec::new();
     let mut longest_run = hunt.time_limit;
@@ -90,10 +84,9 @@ pub(crate) async fn hunt(hunt: &Hunt, interrupts: &Interrupts) -> Result<Finding
             reserved.ok()?;
             is_first = false;
             let seed = seeds.take();
-            let run = corpus.next(seed);
-            Some(((seed, run), hunt.job(seed, run)))
+            Some((seed, hunt.job(seed)))
         };
-        let Some(((seed, run), record)) = runner.next(source).await? else { break };
+        let Some((seed, record)) = runner.next(source).await? else { break };
         longest_run = longest_run.max(record.took);
         had_cluster |= record.outcome != Outcome::Unavailable;
         if !had_cluster {
@@ -103,14 +96,10 @@ pub(crate) async fn hunt(hunt: &Hunt, interrupts: &Interrupts) -> Result<Finding
         let dir = record.dir.clone();
         let reached =
             spawn_blocking(move || reached_by(&dir)).await.ok().flatten().unwrap_or_default();
-        if let Some(path) = &hunt.corpus {
-            corpus.add(run, &reached);
-            store::write_json(path, &corpus)?;
-        }
         for transition in reached {
             *findings.transitions.entry(transition).or_default() += 1;
         }
-        let command = command_line(&hunt.job(seed, run).args);
+        let command = command_line(&hunt.job(seed).args);
         let origin = Origin { seed, command, after_ms: as_millis(started.elapsed()) };
         store_result(hunt, &record, &origin, &mut findings, &mut archive).await;
         if !record.assessment.known.is_empty() {

@@ -31,7 +31,6 @@ const OWN: &[&str] = &[
     "verbose",
     "swarm",
     "shard",
-    "corpus",
     "known-issues",
     "notify",
     "notify-format",
@@ -84,7 +83,6 @@ pub(super) fn hunt(args: &HuntArgs) -> Result<Exit, Failure> {
         timeout: Timeout::of_plan(&run_plan),
         args: command.chain(flags.iter().flat_map(GivenFlag::words)).collect(),
         keep_bytes: args.keep,
-        corpus: args.corpus.clone(),
         results: dir.path().to_owned(),
     };
     info!("seed {seed}; up to {} runs at a time, stored in {}", plan.jobs, dir.path().display());

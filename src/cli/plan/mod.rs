@@ -87,7 +87,7 @@ pub(crate) fn swarm_plan(args: &TestArgs, given: &[GivenFlag]) -> Result<Plan, F
     let faults = all_faults(&equipped).0;
     let environment =
         Environment { system: cluster.system, version: cluster.version, brokers, faults };
-    let drawn = draw(args.swarm_seed.unwrap_or(seed), &environment, given);
+    let drawn = draw(seed, &environment, given);
     let mut plan = Plan::from_args(&parse_test_args(&drawn, given)?)?;
     plan.seed = seed;
     plan.drawn = drawn.iter().flat_map(GivenFlag::words).collect();
