@@ -85,13 +85,22 @@ fn cause_of_loss(history: &History, logged: &At<NodeLogValue>) -> Option<String>
     if let Some(fault) = first_destructive(history).filter(|fault| fault.index < logged.index) {
         return Some(format!("the {} fault at index {}", fault.function, fault.index));
     }
-    let mut topics = history.promises.iter().flat_map(|event| event.value.topics.values());
-    let is_unclean = topics.any(|topic| topic.unclean)
-        || history.plan.as_ref().is_some_and(|plan| {
-            let configs = [&plan["topic_config"], &plan["cluster"]["system_config"]];
-            configs.iter().any(|configs| configs["unclean.leader.election.enable"] == "true")
-        });
-    is_unclean.then(|| "unclean leader elections".to_owned())
+    may_elect_unclean(history, logged.value.partition.as_deref())
+        .then(|| "unclean leader elections".to_owned())
+}
+
+/// Returns true if unclean elections were ever enabled for the topic of `partition`. If that
+/// topic's config was not recorded, returns true if the run enabled them anywhere.
+fn may_elect_unclean(history: &History, partition: Option<&str>) -> bool {
+    let promises = || history.promises.iter().map(|event| &event.value);
+    let recorded = promises().filter_map(|promises| Some(promises.of(partition?)?.unclean)).max();
+    recorded.unwrap_or_else(|| {
+        promises().flat_map(|promises| promises.topics.values()).any(|topic| topic.unclean)
+            || history.plan.as_ref().is_some_and(|plan| {
+                let configs = [&plan["topic_config"], &plan["cluster"]["system_config"]];
+                configs.iter().any(|configs| configs["unclean.leader.election.enable"] == "true")
+            })
+    })
 }
 
 fn example(logged: &At<NodeLogValue>, cause: Option<String>) -> Example {
