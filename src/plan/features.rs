@@ -243,6 +243,16 @@ mod tests {
     }
 
     #[test]
+    fn confluent_build_has_the_limits_of_its_apache_release() {
+        let flags = "--system kafka:3.8.0 --tiered-storage --log-dirs 2";
+        let mut cluster = plan(flags).unwrap().cluster;
+        cluster.version = "7.8.0-ccs".to_owned();
+        assert_eq!(cluster.check_features(), Ok(()));
+        cluster.version = "7.7.0-ccs".to_owned();
+        assert!(cluster.check_features().unwrap_err().contains("3.8 or later"));
+    }
+
+    #[test]
     fn features_add_their_configs_and_survive_in_a_history() {
         let flags = "--system kafka:3.9.1 --upgrade-to kafka:4.4.0 --follower-reads --log-dirs 2";
         let plan = plan(flags).unwrap().portable();
