@@ -26,32 +26,6 @@ impl Class {
     /// Every class, most severe first.
     pub const ALL: [Self; 4] = [Self::Safety, Self::Liveness, Self::Conformance, Self::Performance];
 
-    /// Returns the class of `anomaly`. An unlisted name is a safety anomaly, so that an omission
-    /// here cannot excuse a finding.
-    pub fn of(anomaly: &str) -> Self {
-        match anomaly {
-            "contradictory-reassignment"
-            | "dead-thread"
-            | "fatal-fault"
-            | "hanging-txn"
-            | "leaderless"
-            | "node-crash"
-            | "sequence-refused"
-            | "stuck-group"
-            | "stuck-hw"
-            | "stuck-reassignment"
-            | "stuck-replica"
-            | "stuck-shutdown"
-            | "unavailable" => Self::Liveness,
-            "isr-thrash" | "leftover-settings" | "lookup-at-deleted" | "silent-failure"
-            | "unchecked-fetch" | "unfenced-instance" | "wrong-answer" | "wrong-assignment"
-            | "wrong-leader" | "wrong-lookup" | "wrong-topic" | "wrong-user"
-            | "wrongly-accepted" => Self::Conformance,
-            "late-fetch" | "sluggish" => Self::Performance,
-            _ => Self::Safety,
-        }
-    }
-
     /// Returns the name used in reports, JSON and `--allow`.
     pub const fn name(self) -> &'static str {
         match self {

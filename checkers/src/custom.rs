@@ -2,6 +2,7 @@
 
 use history::History;
 
+use crate::anomaly::AnomalyKind;
 use crate::class::Class;
 use crate::findings::Findings;
 use crate::verdict::Example;
@@ -32,7 +33,7 @@ impl CustomFindings<'_> {
 
     /// Reports one occurrence of `anomaly`, which makes the verdict invalid unless it is allowed.
     pub fn failed(&mut self, class: Class, anomaly: &'static str, example: Example) {
-        self.findings.failed(self.id, class, anomaly, || example);
+        self.findings.failed(self.id, class, AnomalyKind::Custom(anomaly), || example);
     }
 
     /// Reports missing evidence, which makes the verdict unknown at best.

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::anomaly::AnomalyKind;
 use crate::check_report::{CheckReport, CheckStatus};
 use crate::class::Class;
 use crate::exhaustive::{self, example_limit};
@@ -55,11 +56,11 @@ impl Findings {
     /// is called only until the example limit is reached.
     pub(crate) fn add(
         &mut self,
-        anomaly: &'static str,
+        anomaly: AnomalyKind,
         valid: Validity,
         example: impl FnOnce() -> Example,
     ) {
-        self.add_as(Class::of(anomaly), anomaly, valid, example);
+        self.add_as(anomaly.class(), anomaly, valid, example);
     }
 
     /// Like [`Findings::add`], for an occurrence whose class differs from the anomaly's usual one:
@@ -67,11 +68,11 @@ impl Findings {
     pub(crate) fn add_as(
         &mut self,
         class: Class,
-        anomaly: &'static str,
+        anomaly: AnomalyKind,
         valid: Validity,
         example: impl FnOnce() -> Example,
     ) {
-        let found = self.found.entry((anomaly, class)).or_default();
+        let found = self.found.entry((anomaly.name(), class)).or_default();
         found.count += 1;
         found.valid = found.valid.merge(valid);
         if found.has_room(valid) {
@@ -106,7 +107,7 @@ impl Findings {
         &mut self,
         id: &str,
         class: Class,
-        anomaly: &'static str,
+        anomaly: AnomalyKind,
         example: impl FnOnce() -> Example,
     ) {
         self.check(id, CheckReport { status: CheckStatus::Failed, class, reason: None });
@@ -248,7 +249,7 @@ mod tests {
         for (valid, count) in of {
             for number in 0..*count {
                 let text = format!("{valid} {number}");
-                findings.add("anomaly", *valid, || Example::new("k", text));
+                findings.add(AnomalyKind::Custom("anomaly"), *valid, || Example::new("k", text));
             }
         }
         findings
@@ -273,8 +274,10 @@ mod tests {
     fn merge_keeps_an_example_for_each_partition() {
         let of = |key: &str, count: usize| {
             let mut findings = Findings::default();
-            (0..count)
-                .for_each(|_| findings.add("anomaly", False, || Example::new(key, String::new())));
+            (0..count).for_each(|_| {
+                findings
+                    .add(AnomalyKind::Custom("anomaly"), False, || Example::new(key, String::new()))
+            });
             findings
         };
         let mut all = Findings::default();
@@ -293,7 +296,7 @@ mod tests {
         let mut findings = found(&[(True, MAX_EXAMPLES - 1)]);
         let mut made = 0;
         for _ in 0..3 {
-            findings.add("anomaly", True, || {
+            findings.add(AnomalyKind::Custom("anomaly"), True, || {
                 made += 1;
                 Example::default()
             });
@@ -303,7 +306,8 @@ mod tests {
 
     #[test]
     fn allowed_failure_does_not_hide_inconclusive_evaluation() {
-        let fail: fn(&mut Findings) = |to| to.failed("c", Class::Liveness, "a", Example::default);
+        let fail: fn(&mut Findings) =
+            |to| to.failed("c", Class::Liveness, AnomalyKind::Custom("a"), Example::default);
         let time_out: fn(&mut Findings) = |to| to.inconclusive("c", Class::Liveness, "t".into());
         for (evaluations, allowed, expected) in [
             ([fail, time_out], "a", Unknown),

@@ -1,6 +1,7 @@
 //! Checks a history for anomalies and produces a verdict.
 #![forbid(unsafe_code)]
 
+mod anomaly;
 mod check_report;
 mod checks;
 mod citations;

@@ -7,23 +7,24 @@
 use history::Outcome;
 
 use super::checker::{Checker, per_partition};
+use crate::anomaly::AnomalyKind;
 use crate::findings::Findings;
 use crate::order::{PartitionOrder, ValueId};
 use crate::verdict::{Example, Validity};
 
-pub(crate) const G1A: &str = "G1a";
-pub(crate) const NO_WRITER: &str = "no-writer";
-
-pub(super) const CHECKER: Checker = per_partition("aborted-read", &[G1A, NO_WRITER], check);
+pub(super) const CHECKER: Checker =
+    per_partition("aborted-read", &[AnomalyKind::G1a, AnomalyKind::NoWriter], check);
 
 fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
     for value in order.value_ids().filter(|value| order.is_read(*value)) {
         match order.writer_summary(value) {
             Some(op) if op.outcome == Outcome::Fail => {
-                findings.add(G1A, Validity::False, || example(order, value));
+                findings.add(AnomalyKind::G1a, Validity::False, || example(order, value));
             }
             Some(_) => {}
-            None => findings.add(NO_WRITER, Validity::Unknown, || example(order, value)),
+            None => {
+                findings.add(AnomalyKind::NoWriter, Validity::Unknown, || example(order, value))
+            }
         }
     }
 }

@@ -10,30 +10,20 @@ use std::collections::BTreeMap;
 use history::{History, ReassignmentValue, TopicValue, UserValue};
 
 use super::checker::{Checker, overall};
+use crate::anomaly::AnomalyKind;
 use crate::findings::Findings;
 use crate::order::Orders;
 use crate::verdict::{Example, Validity};
 
-pub(crate) const PRODUCER_ID_TWICE: &str = "producer-id-twice";
-pub(crate) const WRONG_TOPIC: &str = "wrong-topic";
-/// A known Apache Kafka defect (docs/findings.md). It is named separately so that it cannot mask
-/// other `wrong-topic` findings.
-pub(crate) const LEFTOVER_SETTINGS: &str = "leftover-settings";
-pub(crate) const WRONG_USER: &str = "wrong-user";
-pub(crate) const STUCK_REASSIGNMENT: &str = "stuck-reassignment";
-/// A known Apache Kafka defect. It is named separately so that it cannot mask other
-/// `stuck-reassignment` findings.
-pub(crate) const CONTRADICTORY_REASSIGNMENT: &str = "contradictory-reassignment";
-
 pub(super) const CHECKER: Checker = overall(
     "admin",
     &[
-        PRODUCER_ID_TWICE,
-        WRONG_TOPIC,
-        LEFTOVER_SETTINGS,
-        WRONG_USER,
-        STUCK_REASSIGNMENT,
-        CONTRADICTORY_REASSIGNMENT,
+        AnomalyKind::ProducerIdTwice,
+        AnomalyKind::WrongTopic,
+        AnomalyKind::LeftoverSettings,
+        AnomalyKind::WrongUser,
+        AnomalyKind::StuckReassignment,
+        AnomalyKind::ContradictoryReassignment,
     ],
     check,
 );
@@ -43,7 +33,7 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     for seen in &history.producer_ids {
         let value = &seen.value;
         let Some(first) = allocated.insert((value.id, value.epoch), seen.index) else { continue };
-        findings.add(PRODUCER_ID_TWICE, Validity::False, || Example {
+        findings.add(AnomalyKind::ProducerIdTwice, Validity::False, || Example {
             text: format!(
                 "Producer id {} with epoch {} was allocated twice: at index {first}, and by {} at \
                  index {}.",
@@ -58,12 +48,13 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     }
     let topics = history.topics.iter().map(|seen| {
         let TopicValue { topic, wanted: expected, told: actual, by, leftover } = &seen.value;
-        let anomaly = if *leftover { LEFTOVER_SETTINGS } else { WRONG_TOPIC };
+        let anomaly =
+            if *leftover { AnomalyKind::LeftoverSettings } else { AnomalyKind::WrongTopic };
         (anomaly, seen.index, [topic, expected, by, actual])
     });
     let users = history.users.iter().map(|seen| {
         let UserValue { user, wanted: expected, told: actual, by } = &seen.value;
-        (WRONG_USER, seen.index, [user, expected, by, actual])
+        (AnomalyKind::WrongUser, seen.index, [user, expected, by, actual])
     });
     for (anomaly, index, [subject, expected, by, actual]) in topics.chain(users) {
         findings.add(anomaly, Validity::False, || Example {
@@ -77,9 +68,13 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
 }
 
 /// Returns the anomaly for a reassignment that does not complete.
-pub(super) fn reassignment_anomaly(adding: &[i32], removing: &[i32]) -> &'static str {
+pub(super) fn reassignment_anomaly(adding: &[i32], removing: &[i32]) -> AnomalyKind {
     let contradictory = adding.iter().any(|broker| removing.contains(broker));
-    if contradictory { CONTRADICTORY_REASSIGNMENT } else { STUCK_REASSIGNMENT }
+    if contradictory {
+        AnomalyKind::ContradictoryReassignment
+    } else {
+        AnomalyKind::StuckReassignment
+    }
 }
 
 fn stuck_reassignment(index: u64, value: &ReassignmentValue, findings: &mut Findings) {

@@ -2,6 +2,7 @@
 
 use history::{Capability, History};
 
+use crate::anomaly::AnomalyKind;
 use crate::findings::Findings;
 use crate::ledger::Ledger;
 use crate::order::{Orders, PartitionOrder};
@@ -21,7 +22,7 @@ pub(super) struct Checker {
     /// The name used in verdicts.
     pub(super) name: &'static str,
     /// The anomalies that the checker can report.
-    pub(super) anomalies: &'static [&'static str],
+    pub(super) anomalies: &'static [AnomalyKind],
     pub(super) scope: Scope,
     /// True if the checker uses observer events rather than client operations.
     pub(super) is_gray_box: bool,
@@ -46,7 +47,7 @@ impl Checker {
 /// Defines a checker that runs on each partition independently.
 pub(super) const fn per_partition(
     name: &'static str,
-    anomalies: &'static [&'static str],
+    anomalies: &'static [AnomalyKind],
     check: fn(&PartitionOrder<'_>, &mut Findings),
 ) -> Checker {
     Checker { name, anomalies, scope: Scope::Partition(check), is_gray_box: false, requires: None }
@@ -55,7 +56,7 @@ pub(super) const fn per_partition(
 /// Defines a checker that runs once on the whole history.
 pub(super) const fn overall(
     name: &'static str,
-    anomalies: &'static [&'static str],
+    anomalies: &'static [AnomalyKind],
     check: fn(&Orders<'_>, &History, &mut Findings),
 ) -> Checker {
     Checker { name, anomalies, scope: Scope::Orders(check), is_gray_box: false, requires: None }
@@ -64,7 +65,7 @@ pub(super) const fn overall(
 /// Defines a checker that relies on observer or nemesis events.
 pub(super) const fn gray_box(
     name: &'static str,
-    anomalies: &'static [&'static str],
+    anomalies: &'static [AnomalyKind],
     check: fn(&Orders<'_>, &History, &mut Findings),
 ) -> Checker {
     Checker { name, anomalies, scope: Scope::Orders(check), is_gray_box: true, requires: None }

@@ -9,8 +9,7 @@ use history::source::Origin;
 use history::{History, Outcome};
 
 use super::checker::{Checker, Scope, per_partition};
-use super::lost_write::{LOST, UNSEEN};
-use super::realtime_order::NAME as REALTIME_ORDER;
+use crate::anomaly::AnomalyKind;
 use crate::class::Class;
 use crate::findings::Findings;
 use crate::ledger::{Ledger, RecordState, counted};
@@ -18,10 +17,11 @@ use crate::logged_reads::{Acknowledged, Fate, fates, is_timed};
 use crate::order::PartitionOrder;
 use crate::verdict::{Example, Validity};
 
-const SURVIVAL: Checker = per_partition("lost-write", &[LOST, UNSEEN], survival);
+const SURVIVAL: Checker =
+    per_partition("lost-write", &[AnomalyKind::LostWrite, AnomalyKind::Unseen], survival);
 const REPLACEMENTS: &[Checker] = &[
     SURVIVAL,
-    per_partition("realtime-order", &[REALTIME_ORDER], realtime_order),
+    per_partition("realtime-order", &[AnomalyKind::RealtimeOrder], realtime_order),
     Checker { name: "coverage", anomalies: &[], scope: Scope::Ledger(coverage), ..SURVIVAL },
 ];
 const OMITTED: &[&str] =
@@ -51,11 +51,11 @@ fn survival(order: &PartitionOrder<'_>, findings: &mut Findings) {
             Fate::Compacted => RecordState::Removed,
             Fate::Missed(_) => RecordState::Unverified,
             Fate::Unread => {
-                findings.add(UNSEEN, Validity::Unknown, || example(order, record));
+                findings.add(AnomalyKind::Unseen, Validity::Unknown, || example(order, record));
                 RecordState::Unverified
             }
             Fate::Lost(_) => {
-                findings.add(LOST, Validity::False, || example(order, record));
+                findings.add(AnomalyKind::LostWrite, Validity::False, || example(order, record));
                 if let Some(config) = config_permitting_loss(order, record) {
                     *findings.ledger.expected_losses.entry(config.to_owned()).or_default() += 1;
                 }
@@ -166,7 +166,7 @@ fn realtime_order(order: &PartitionOrder<'_>, findings: &mut Findings) {
         let Some((higher, earlier, index)) = highest.filter(|(higher, ..)| *higher > rank) else {
             continue;
         };
-        findings.add(REALTIME_ORDER, validity, || {
+        findings.add(AnomalyKind::RealtimeOrder, validity, || {
             let offsets @ [high, low] = [higher, rank].map(|rank| order.offset(rank));
             let text = format!(
                 "{}: {earlier} was acknowledged at offset {high} (index {index}) before {value} was \

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use history::{Capability, History, NameId, Probe};
 
 use super::checker::{Checker, gray_box};
-use super::replica_state::HW_REGRESSION;
+use crate::anomaly::AnomalyKind;
 use crate::compaction::may_rewrite;
 use crate::faults::first_destructive;
 use crate::findings::Findings;
@@ -18,7 +18,8 @@ use crate::topic_ids::attributable_probes;
 use crate::verdict::{Example, Validity};
 
 pub(super) const CHECKER: Checker =
-    gray_box("committed-prefix", &[HW_REGRESSION], check).requiring(Capability::ReplicaProbes);
+    gray_box("committed-prefix", &[AnomalyKind::HwRegression], check)
+        .requiring(Capability::ReplicaProbes);
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     let losses = Losses::new(history);
@@ -36,7 +37,7 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
         let compares_epochs =
             !*is_compacted.entry(probe.key).or_insert_with(|| may_rewrite(history, key));
         if let Some(loss) = loss(earlier, probe, compares_epochs) {
-            findings.add(HW_REGRESSION, Validity::False, || {
+            findings.add(AnomalyKind::HwRegression, Validity::False, || {
                 let [before, after] = [*earlier, probe].map(|probe| {
                     format!(
                         "{}, leader in epoch {},",

@@ -9,24 +9,23 @@ use std::collections::BTreeMap;
 use history::conformance::{AttemptValue, CONFIRMING_ATTEMPTS, Observation, Outcome};
 use history::{AnswerValue, At, Expiry, History};
 
-use super::after_recovery::UNAVAILABLE;
 use super::checker::{Checker, overall};
 use super::recovery::{fail_if_recovered, unhealthy_reason};
+use crate::anomaly::AnomalyKind;
 use crate::check_report::CheckStatus;
 use crate::class::Class;
 use crate::findings::Findings;
 use crate::order::Orders;
 use crate::verdict::Example;
 
-pub(super) const WRONG_ANSWER: &str = "wrong-answer";
-
-pub(super) const CHECKER: Checker = overall("conformance", &[WRONG_ANSWER, UNAVAILABLE], check);
+pub(super) const CHECKER: Checker =
+    overall("conformance", &[AnomalyKind::WrongAnswer, AnomalyKind::Unavailable], check);
 
 type Attempt = At<AttemptValue>;
 
 /// A confirmed failure of one check.
 struct Failure {
-    anomaly: &'static str,
+    anomaly: AnomalyKind,
     /// Event indices of the attempts that show it.
     evidence: Vec<u64>,
 }
@@ -45,7 +44,7 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
         &history.answers
     {
         let what = format!("asked to {asked}: expected {expected}, got {actual}");
-        fail_if_recovered(history, *index, (WRONG_ANSWER, by, &what), findings);
+        fail_if_recovered(history, *index, (AnomalyKind::WrongAnswer, by, &what), findings);
     }
 }
 
@@ -61,7 +60,7 @@ fn check_suite(history: &History, attempts: &[&Attempt], findings: &mut Findings
         } else if observation.actual == observation.expected {
             findings.passed(&id, Class::Conformance);
         } else if let (None, Some(failure)) = (&excuse, confirm(attempts, observation)) {
-            findings.failed(&id, Class::of(failure.anomaly), failure.anomaly, || {
+            findings.failed(&id, failure.anomaly.class(), failure.anomaly, || {
                 let broker = &observation.broker;
                 let text = format!("{broker}: {id}: {}.", describe(last, observation));
                 Example { ops: failure.evidence, ..Example::new(broker, text) }
@@ -84,9 +83,12 @@ fn confirm(attempts: &[&Attempt], observation: &Observation) -> Option<Failure> 
     };
     let latest_first = attempts.iter().rev();
     let (anomaly, evidence): (_, Vec<_>) = if observation.actual.is_definite() {
-        (WRONG_ANSWER, latest_first.filter(|one| shows(one, Outcome::is_definite)).collect())
+        (
+            AnomalyKind::WrongAnswer,
+            latest_first.filter(|one| shows(one, Outcome::is_definite)).collect(),
+        )
     } else if last.expiry == Some(Expiry::Elapsed) {
-        (UNAVAILABLE, latest_first.take_while(|one| shows(one, is_stuck)).collect())
+        (AnomalyKind::Unavailable, latest_first.take_while(|one| shows(one, is_stuck)).collect())
     } else {
         return None;
     };

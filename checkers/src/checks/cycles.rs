@@ -16,15 +16,18 @@ use history::{History, NEVER, OpId, Operation, Outcome};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::checker::{Checker, overall};
+use crate::anomaly::AnomalyKind;
 use crate::findings::Findings;
 use crate::graph::{Component, Graph, NodeId};
 use crate::order::{Orders, PartitionOrder, ValueId};
 use crate::verdict::{Example, Validity};
 
-/// Anomaly names, indexed by [`Time`].
-pub(crate) const G0: [&str; 3] = ["G0", "G0-process", "G0-realtime"];
-/// Anomaly names, indexed by [`Time`].
-pub(crate) const G1C: [&str; 3] = ["G1c", "G1c-process", "G1c-realtime"];
+/// The anomalies, indexed by [`Time`].
+pub(crate) const G0: [AnomalyKind; 3] =
+    [AnomalyKind::G0, AnomalyKind::G0Process, AnomalyKind::G0Realtime];
+/// The anomalies, indexed by [`Time`].
+pub(crate) const G1C: [AnomalyKind; 3] =
+    [AnomalyKind::G1c, AnomalyKind::G1cProcess, AnomalyKind::G1cRealtime];
 
 /// The maximum number of candidate cycles per component from which the shortest is chosen.
 const MAX_CANDIDATES: usize = 16;

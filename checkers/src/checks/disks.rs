@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use history::{BatchMark, Capability, Fetched, History, NameId, OnDisk, Stored};
 
 use super::checker::{Checker, gray_box};
-use super::vanished::NAME as READ_UNCOMMITTED_HW;
+use crate::anomaly::AnomalyKind;
 use crate::class::Class;
 use crate::compaction::may_rewrite;
 use crate::findings::Findings;
@@ -14,10 +14,6 @@ use crate::losses::Losses;
 use crate::order::Orders;
 use crate::topic_ids::TopicIds;
 use crate::verdict::{Example, Validity};
-
-pub(crate) const REPLICA_DIVERGENCE: &str = "replica-divergence";
-pub(crate) const DAMAGED_BATCH: &str = "damaged-batch";
-pub(crate) const MISNUMBERED_BATCH: &str = "misnumbered-batch";
 
 #[derive(Clone, Copy)]
 struct StoredBatch<'a> {
@@ -36,7 +32,12 @@ fn starting_at<'a>(
 
 pub(super) const CHECKER: Checker = gray_box(
     "disks",
-    &[REPLICA_DIVERGENCE, DAMAGED_BATCH, MISNUMBERED_BATCH, READ_UNCOMMITTED_HW],
+    &[
+        AnomalyKind::ReplicaDivergence,
+        AnomalyKind::DamagedBatch,
+        AnomalyKind::MisnumberedBatch,
+        AnomalyKind::ReadUncommittedHw,
+    ],
     check,
 )
 .requiring(Capability::KafkaDiskFormat);
@@ -49,9 +50,9 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
         replicas.extend((!is_left_behind(history, replica, &losses)).then_some(replica));
         let OnDisk { value, .. } = replica;
         for defect in [
-            (DAMAGED_BATCH, &value.damaged[..], "has a CRC mismatch"),
+            (AnomalyKind::DamagedBatch, &value.damaged[..], "has a CRC mismatch"),
             (
-                MISNUMBERED_BATCH,
+                AnomalyKind::MisnumberedBatch,
                 &value.misnumbered[..],
                 "has an out-of-order producer sequence number",
             ),
@@ -126,7 +127,7 @@ fn divergence(
         let (Some(holder), Some(lacking)) = (find(true), find(false)) else { continue };
         let instead = starting_at(starts, held.mark.first)
             .find(|other| other.event.nodes.contains(&lacking.node));
-        findings.add(REPLICA_DIVERGENCE, Validity::False, || {
+        findings.add(AnomalyKind::ReplicaDivergence, Validity::False, || {
             let key = history.probed.get(lacking.key);
             let text = format!(
                 "{key}: {} and {} both committed offsets {}, but {} has {} and {} has {}.",
@@ -163,7 +164,7 @@ fn check_served_batches(
         let has_copy = |node| copies.clone().any(|held| held.event.nodes.contains(&node));
         let lacking = replicas.iter().find(|one| !has_copy(one.node) && must_contain(one, mark));
         let Some(lacking) = lacking else { continue };
-        findings.add(READ_UNCOMMITTED_HW, Validity::False, || {
+        findings.add(AnomalyKind::ReadUncommittedHw, Validity::False, || {
             let key = history.probed.get(fetched.key);
             let text = format!(
                 "{key}: {} served offsets {} as {} below high watermark {}, but the committed log \
@@ -185,7 +186,7 @@ fn check_served_batches(
 fn batches(
     history: &History,
     replica: &OnDisk,
-    (anomaly, firsts, what): (&'static str, &[i64], &str),
+    (anomaly, firsts, what): (AnomalyKind, &[i64], &str),
     findings: &mut Findings,
 ) {
     for first in firsts {

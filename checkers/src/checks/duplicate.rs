@@ -8,14 +8,13 @@
 use history::Capability;
 
 use super::checker::{Checker, lacks, per_partition};
+use crate::anomaly::AnomalyKind;
 use crate::class::Class;
 use crate::findings::Findings;
 use crate::order::{PartitionOrder, ValueId};
 use crate::verdict::{Example, Validity};
 
-pub(crate) const NAME: &str = "duplicate";
-
-pub(super) const CHECKER: Checker = per_partition("duplicate", &[NAME], check);
+pub(super) const CHECKER: Checker = per_partition("duplicate", &[AnomalyKind::Duplicate], check);
 
 fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
     let mut renumbered: Option<Vec<i64>> = None;
@@ -24,7 +23,7 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
             continue;
         }
         if order.is_transactional(value) {
-            findings.add(NAME, Validity::False, || example(order, value, false));
+            findings.add(AnomalyKind::Duplicate, Validity::False, || example(order, value, false));
             continue;
         }
         if lacks(order.history, Capability::KafkaDiskFormat)
@@ -37,7 +36,7 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
         let renumbered = renumbered.get_or_insert_with(|| epoch_bump_offsets(order));
         let is_allowed = !renumbered.is_empty() && spans_epoch_bumps(order, value, renumbered);
         let validity = if is_allowed { Validity::True } else { Validity::False };
-        findings.add(NAME, validity, || example(order, value, is_allowed));
+        findings.add(AnomalyKind::Duplicate, validity, || example(order, value, is_allowed));
     }
 }
 

@@ -6,8 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use history::{Capability, History, NameId, Probe};
 
 use super::checker::{Checker, gray_box};
-use super::raw_fetch::HW_VIOLATION;
-use super::replica_state::ISR_INVALID;
+use crate::anomaly::AnomalyKind;
 use crate::findings::Findings;
 use crate::log_ends::LogEnds;
 use crate::losses::Losses;
@@ -17,7 +16,7 @@ use crate::topic_ids::attributable_probes;
 use crate::verdict::{Example, Validity};
 
 pub(super) const CHECKER: Checker =
-    gray_box("early-high-watermark", &[HW_VIOLATION, ISR_INVALID], check)
+    gray_box("early-high-watermark", &[AnomalyKind::HwViolation, AnomalyKind::IsrInvalid], check)
         .requiring(Capability::ReplicaStatusEndpoint);
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
@@ -83,7 +82,13 @@ fn below_min_isr(
             probe.state.isr,
             min_isr(probe)
         );
-        report(history, HW_VIOLATION, &text, (probe, vec![before.index, probe.index]), findings);
+        report(
+            history,
+            AnomalyKind::HwViolation,
+            &text,
+            (probe, vec![before.index, probe.index]),
+            findings,
+        );
     }
 }
 
@@ -114,7 +119,7 @@ fn under_replicated(
         );
         let mut lines = vec![probe.index];
         lines.extend(lacking.iter().map(|(_, end)| end.index));
-        report(history, HW_VIOLATION, &text, (probe, lines), findings);
+        report(history, AnomalyKind::HwViolation, &text, (probe, lines), findings);
     }
 }
 
@@ -155,7 +160,7 @@ fn past_new_members(
                     end.offset
                 );
                 let lines = vec![newer.index, probe.index, end.index];
-                report(history, ISR_INVALID, &text, (probe, lines), findings);
+                report(history, AnomalyKind::IsrInvalid, &text, (probe, lines), findings);
             }
         }
         let known = newest.entry(epoch).or_insert(probe);
@@ -168,7 +173,7 @@ fn past_new_members(
 /// Adds a finding about the probe's partition.
 fn report(
     history: &History,
-    anomaly: &'static str,
+    anomaly: AnomalyKind,
     text: &str,
     (probe, mut lines): (&Probe, Vec<u64>),
     findings: &mut Findings,

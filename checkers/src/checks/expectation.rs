@@ -1,5 +1,6 @@
 //! Compares the last sample of a wait with its expectation, regardless of timing.
 
+use crate::anomaly::AnomalyKind;
 use std::collections::BTreeSet;
 
 use history::wait::{
@@ -7,22 +8,13 @@ use history::wait::{
 };
 use serde_json::{Value as Json, json};
 
-use super::extra_topics::WRONG_LOOKUP;
-use super::replica_state::ISR_INVALID;
-
-pub(crate) const LEADERLESS: &str = "leaderless";
-pub(crate) const STUCK_REPLICA: &str = "stuck-replica";
-pub(crate) const STUCK_HW: &str = "stuck-hw";
-pub(crate) const NODE_CRASH: &str = "node-crash";
-pub(crate) const WRONG_LEADER: &str = "wrong-leader";
-pub(crate) const WRONGLY_ACCEPTED: &str = "wrongly-accepted";
-
 /// A difference between the expected and the observed state of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Violation {
     /// The anomaly to report if the difference is confirmed.
     pub anomaly: &'static str,
+    pub(super) kind: AnomalyKind,
     /// The partition.
     pub key: String,
     /// A description of the observed state.
@@ -63,7 +55,12 @@ impl Comparison {
         let ObservedState { partitions, unresponsive, stale, exited, .. } = observed;
         for (key, state) in partitions {
             let Some(leader) = self.require_leader(key, state) else { continue };
-            self.isr(STUCK_REPLICA, key, state, &(&(&state.replicas - &state.isr) - unresponsive));
+            self.isr(
+                AnomalyKind::StuckReplica,
+                key,
+                state,
+                &(&(&state.replicas - &state.isr) - unresponsive),
+            );
             if !unresponsive.contains(leader) {
                 let high_watermark = state.high_watermarks.get(leader).copied();
                 self.high_watermark(key, leader, high_watermark, state.initial_log_end);
@@ -81,7 +78,7 @@ impl Comparison {
         let required = BTreeSet::from([node.to_owned()]);
         for (key, state) in &observed.partitions {
             if state.replicas.contains(node) && self.require_leader(key, state).is_some() {
-                self.isr(STUCK_REPLICA, key, state, &(&required - &state.isr));
+                self.isr(AnomalyKind::StuckReplica, key, state, &(&required - &state.isr));
             }
         }
     }
@@ -103,13 +100,13 @@ impl Comparison {
                 self.leader(key, state?, |node| !nodes.contains(node));
             }
             PartitionCondition::IsrIs(nodes) => {
-                self.isr(STUCK_REPLICA, key, state?, &(nodes ^ &state?.isr));
+                self.isr(AnomalyKind::StuckReplica, key, state?, &(nodes ^ &state?.isr));
             }
             PartitionCondition::IsrHas(nodes) => {
-                self.isr(STUCK_REPLICA, key, state?, &(nodes - &state?.isr));
+                self.isr(AnomalyKind::StuckReplica, key, state?, &(nodes - &state?.isr));
             }
             PartitionCondition::IsrLacks(nodes) => {
-                self.isr(ISR_INVALID, key, state?, &(nodes & &state?.isr));
+                self.isr(AnomalyKind::IsrInvalid, key, state?, &(nodes & &state?.isr));
             }
             PartitionCondition::HighWatermark { nodes, offset } => {
                 let reported = &state?.high_watermarks;
@@ -128,7 +125,7 @@ impl Comparison {
                 let Some(Response::Offset(actual)) = &observed.response else { return None };
                 if actual != expected {
                     self.add(
-                        WRONG_LOOKUP,
+                        AnomalyKind::WrongLookup,
                         key,
                         format!("ListOffsets returned {actual}"),
                         Json::Null,
@@ -138,7 +135,7 @@ impl Comparison {
             PartitionCondition::Rejected => {
                 if *observed.response.as_ref()? == Response::Accepted {
                     self.add(
-                        WRONGLY_ACCEPTED,
+                        AnomalyKind::WronglyAccepted,
                         key,
                         "the request was accepted".to_owned(),
                         Json::Null,
@@ -151,21 +148,21 @@ impl Comparison {
 
     fn require_leader<'a>(&mut self, key: &str, state: &'a PartitionState) -> Option<&'a str> {
         if state.leader.is_none() {
-            self.add(LEADERLESS, key, "there is no leader".to_owned(), Json::Null);
+            self.add(AnomalyKind::Leaderless, key, "there is no leader".to_owned(), Json::Null);
         }
         state.leader.as_deref()
     }
 
     fn leader(&mut self, key: &str, state: &PartitionState, is_allowed: impl Fn(&str) -> bool) {
         if let Some(leader) = self.require_leader(key, state).filter(|node| !is_allowed(node)) {
-            self.add(WRONG_LEADER, key, format!("the leader is {leader}"), Json::Null);
+            self.add(AnomalyKind::WrongLeader, key, format!("the leader is {leader}"), Json::Null);
         }
     }
 
     /// Adds a violation unless `mismatched`, the replicas wrongly in or out of the ISR, is empty.
     fn isr(
         &mut self,
-        anomaly: &'static str,
+        anomaly: AnomalyKind,
         key: &str,
         state: &PartitionState,
         mismatched: &BTreeSet<String>,
@@ -191,10 +188,21 @@ impl Comparison {
             }
             None => format!("leader {node} does not serve ListOffsets"),
         };
-        self.add(STUCK_HW, key, found, json!({ "high_watermark": actual, "log_end": target }));
+        self.add(
+            AnomalyKind::StuckHw,
+            key,
+            found,
+            json!({ "high_watermark": actual, "log_end": target }),
+        );
     }
 
-    fn add(&mut self, anomaly: &'static str, key: &str, found: String, details: Json) {
-        self.violations.push(Violation { anomaly, key: key.to_owned(), found, details });
+    fn add(&mut self, anomaly: AnomalyKind, key: &str, found: String, details: Json) {
+        self.violations.push(Violation {
+            anomaly: anomaly.name(),
+            kind: anomaly,
+            key: key.to_owned(),
+            found,
+            details,
+        });
     }
 }

@@ -10,22 +10,23 @@ use history::{At, ExtraRecord, ExtraValue, History, ReadFrom};
 
 use super::checker::{Checker, overall};
 use super::extra_ledger::{Entry, ExtraLedger};
-use super::inconsistent_offsets::NAME as INCONSISTENT;
-use super::lost_write::LOST;
+use crate::anomaly::AnomalyKind;
 use crate::class::Class;
 use crate::faults::clocks_jumped;
 use crate::findings::Findings;
 use crate::order::Orders;
 use crate::verdict::{Example, Validity};
 
-pub(crate) const WRONG_LOOKUP: &str = "wrong-lookup";
-pub(crate) const WRONG_COMPACTION: &str = "wrong-compaction";
-pub(crate) const WRONG_DELETION: &str = "wrong-deletion";
-pub(crate) const MISPLACED: &str = "misplaced-record";
-
 pub(super) const CHECKER: Checker = overall(
     "extra-topics",
-    &[WRONG_LOOKUP, WRONG_COMPACTION, WRONG_DELETION, MISPLACED, LOST, INCONSISTENT],
+    &[
+        AnomalyKind::WrongLookup,
+        AnomalyKind::WrongCompaction,
+        AnomalyKind::WrongDeletion,
+        AnomalyKind::MisplacedRecord,
+        AnomalyKind::LostWrite,
+        AnomalyKind::InconsistentOffsets,
+    ],
     check,
 );
 
@@ -164,7 +165,7 @@ fn check_reads(
             if lost.is_some_and(|id| !all_lost.insert(id)) {
                 continue;
             }
-            let class = if lost.is_some() { Class::Safety } else { Class::of(anomaly) };
+            let class = if lost.is_some() { Class::Safety } else { anomaly.class() };
             findings.add_as(class, anomaly, Validity::False, || {
                 let text = format!("{partition}: {what} (index {}).", seen.index);
                 let mut example = Example::new(partition, text);
@@ -184,7 +185,7 @@ fn check_offset_reuse(partition: &str, known: &PartitionWrites, findings: &mut F
     for one in &known.written {
         let before = highest.filter(|before| one.record.offset <= before.record.offset);
         if let Some(before) = before {
-            findings.add(INCONSISTENT, Validity::False, || {
+            findings.add(AnomalyKind::InconsistentOffsets, Validity::False, || {
                 let text = format!(
                     "{partition}: offsets were reused: {} was acknowledged after {} (index {}).",
                     describe(&one.record),
@@ -217,7 +218,7 @@ fn misplaced(origins: &BTreeMap<i64, Origin<'_>>, seen: &At<ExtraValue>) -> Opti
     });
     let (record, origin) = elsewhere.next()?;
     Some(Violation {
-        anomaly: MISPLACED,
+        anomaly: AnomalyKind::MisplacedRecord,
         what: format!(
             "Fetch returned {}, which was produced to {}",
             describe(record),
@@ -230,7 +231,7 @@ fn misplaced(origins: &BTreeMap<i64, Origin<'_>>, seen: &At<ExtraValue>) -> Opti
 
 /// A violation found in a read.
 struct Violation {
-    anomaly: &'static str,
+    anomaly: AnomalyKind,
     /// Description for the report.
     what: String,
     /// Index of the event that it contradicts.
@@ -258,7 +259,7 @@ fn violations(known: &PartitionWrites, seen: &At<ExtraValue>) -> Vec<Violation> 
     for record in records {
         let other = known.at(record.offset).filter(|one| one.record != *record);
         found.extend(other.map(|one| Violation {
-            anomaly: WRONG_LOOKUP,
+            anomaly: AnomalyKind::WrongLookup,
             what: format!(
                 "a Fetch of offset {} returned {}, but {} was acknowledged",
                 record.offset,
@@ -284,7 +285,7 @@ fn violations(known: &PartitionWrites, seen: &At<ExtraValue>) -> Vec<Violation> 
         ReadFrom::Time(time_ms) => found.extend(records.first().and_then(|first| {
             if first.time_ms < *time_ms {
                 return Some(Violation {
-                    anomaly: WRONG_LOOKUP,
+                    anomaly: AnomalyKind::WrongLookup,
                     what: format!(
                         "ListOffsets for timestamp {time_ms} found the older {}",
                         describe(first)
@@ -330,7 +331,12 @@ fn early_end(known: &PartitionWrites, seen: &At<ExtraValue>) -> Option<Violation
     let mut later = known.between(end, i64::MAX).iter();
     let passed = later.find(|one| one.time_ns < asked_ns)?;
     let what = format!("{response}, but {} had been acknowledged", describe(&passed.record));
-    Some(Violation { anomaly: WRONG_LOOKUP, what, because: Some(passed.index), lost: None })
+    Some(Violation {
+        anomaly: AnomalyKind::WrongLookup,
+        what,
+        because: Some(passed.index),
+        lost: None,
+    })
 }
 
 /// Detects a log start offset that is higher than `DeleteRecords` and retention allow.
@@ -344,7 +350,12 @@ fn deleted_early(
         let what = format!(
             "the log start offset is {log_start}, but DeleteRecords permits at most {deleted_below}"
         );
-        return Some(Violation { anomaly: WRONG_DELETION, what, because: None, lost: None });
+        return Some(Violation {
+            anomaly: AnomalyKind::WrongDeletion,
+            what,
+            because: None,
+            lost: None,
+        });
     }
     let mut gone = known.between(deleted_below, log_start).iter();
     let too_young = gone.find(|one| !one.is_expired(time_ns))?;
@@ -353,12 +364,17 @@ fn deleted_early(
         "the log start offset is {log_start}, so {} was deleted {early_ms} ms before it expired",
         describe(&too_young.record)
     );
-    Some(Violation { anomaly: WRONG_DELETION, what, because: Some(too_young.index), lost: None })
+    Some(Violation {
+        anomaly: AnomalyKind::WrongDeletion,
+        what,
+        because: Some(too_young.index),
+        lost: None,
+    })
 }
 
 fn skipped_record(requested: &str, first: &ExtraRecord, passed: &Written) -> Violation {
     Violation {
-        anomaly: WRONG_LOOKUP,
+        anomaly: AnomalyKind::WrongLookup,
         what: format!(
             "a read from {requested} started with {} and skipped {}",
             describe(first),
@@ -384,7 +400,7 @@ fn missing<'a>(
         } else if records.binary_search_by_key(&one.record.offset, |record| record.offset).is_err()
         {
             found.push(Violation {
-                anomaly: LOST,
+                anomaly: AnomalyKind::LostWrite,
                 what: format!("{} was acknowledged but is missing", describe(&one.record)),
                 because: Some(one.index),
                 lost: Some(one.id()),
@@ -402,7 +418,7 @@ fn missing<'a>(
         if !is_kept {
             let instead = there.map_or_else(|| "no record".to_owned(), |record| describe(record));
             found.push(Violation {
-                anomaly: WRONG_COMPACTION,
+                anomaly: AnomalyKind::WrongCompaction,
                 what: format!(
                     "the latest write of key {key} is {}, but the log has {instead}",
                     describe(&one.record)

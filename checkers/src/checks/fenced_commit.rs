@@ -10,18 +10,18 @@ use history::observation::Check;
 use history::{At, History, MemberValue};
 
 use super::checker::{Checker, overall};
-use super::offset_commit::LOST as OFFSET_LOST;
+use crate::anomaly::AnomalyKind;
 use crate::class::Class;
 use crate::findings::Findings;
 use crate::order::Orders;
 use crate::removal::OffsetRetention;
 use crate::verdict::{Example, Validity};
 
-pub(crate) const FENCED_COMMIT: &str = "fenced-commit";
-pub(crate) const UNFENCED_INSTANCE: &str = "unfenced-instance";
-
-pub(super) const CHECKER: Checker =
-    overall("fenced-commit", &[FENCED_COMMIT, UNFENCED_INSTANCE, OFFSET_LOST], check);
+pub(super) const CHECKER: Checker = overall(
+    "fenced-commit",
+    &[AnomalyKind::FencedCommit, AnomalyKind::UnfencedInstance, AnomalyKind::OffsetCommitLost],
+    check,
+);
 
 /// `UNKNOWN_MEMBER_ID`
 const UNKNOWN_MEMBER: i16 = 25;
@@ -108,7 +108,9 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
                              {index})."
                         );
                         let ops = vec![joined, *index];
-                        findings.add(FENCED_COMMIT, Validity::False, || example(key, ops, text));
+                        findings.add(AnomalyKind::FencedCommit, Validity::False, || {
+                            example(key, ops, text)
+                        });
                     }
                     (Some(joined), false) => {
                         group.fenced.insert((key, *offset), [joined, *index]);
@@ -162,7 +164,8 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
                 one.member, one.index
             );
             let ops = vec![before, one.index, after];
-            findings.add(UNFENCED_INSTANCE, Validity::False, || example(name, ops, text));
+            findings
+                .add(AnomalyKind::UnfencedInstance, Validity::False, || example(name, ops, text));
         }
     }
 }
@@ -178,14 +181,14 @@ fn read_violations(
     key: &str,
     (index, offset): (u64, i64),
     settled: bool,
-) -> Vec<(&'static str, Vec<u64>, String)> {
+) -> Vec<(AnomalyKind, Vec<u64>, String)> {
     let mut violations = Vec::new();
     if let Some([joined, commit]) = group.fenced.get(&(key, offset)) {
         let text = format!(
             "{key}: OffsetFetch returned offset {offset} (index {index}), which only a fenced \
              member tried to commit (index {commit})."
         );
-        violations.push((FENCED_COMMIT, vec![*joined, *commit, index], text));
+        violations.push((AnomalyKind::FencedCommit, vec![*joined, *commit, index], text));
     }
     if let Some(last) = group.lost(key, offset).filter(|_| settled) {
         let returned = if offset < 0 { "no offset".to_owned() } else { format!("offset {offset}") };
@@ -197,7 +200,7 @@ fn read_violations(
             "{key}: {done} (index {}), but OffsetFetch returned {returned} (index {index}).",
             last.index
         );
-        violations.push((OFFSET_LOST, vec![last.index, index], text));
+        violations.push((AnomalyKind::OffsetCommitLost, vec![last.index, index], text));
     }
     violations
 }

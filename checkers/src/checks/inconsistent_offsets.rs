@@ -1,13 +1,13 @@
 //! `inconsistent-offsets`: two or more distinct values at one offset of a partition.
 
 use super::checker::{Checker, per_partition};
+use crate::anomaly::AnomalyKind;
 use crate::findings::Findings;
 use crate::order::PartitionOrder;
 use crate::verdict::{Example, Validity};
 
-pub(crate) const NAME: &str = "inconsistent-offsets";
-
-pub(super) const CHECKER: Checker = per_partition("inconsistent-offsets", &[NAME], check);
+pub(super) const CHECKER: Checker =
+    per_partition("inconsistent-offsets", &[AnomalyKind::InconsistentOffsets], check);
 
 fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
     for rank in order.conflicts.keys() {
@@ -17,7 +17,7 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
 
 /// Reports the conflict at `rank`.
 pub(super) fn report(order: &PartitionOrder<'_>, rank: u32, findings: &mut Findings) {
-    findings.add(NAME, Validity::False, || {
+    findings.add(AnomalyKind::InconsistentOffsets, Validity::False, || {
         let offset = order.offset(rank);
         let seen: Vec<(i64, u32)> = order.conflicts[&rank]
             .iter()

@@ -9,20 +9,21 @@ use std::collections::BTreeMap;
 use history::{At, History, IsrChangeValue, SERVED};
 
 use super::checker::{Checker, gray_box};
+use crate::anomaly::AnomalyKind;
 use crate::findings::Findings;
 use crate::order::Orders;
 use crate::verdict::{Example, Validity};
 
-pub(crate) const UNCHECKED_ISR_CHANGE: &str = "unchecked-isr-change";
-
-pub(super) const CHECKER: Checker = gray_box("isr-changes", &[UNCHECKED_ISR_CHANGE], check);
+pub(super) const CHECKER: Checker =
+    gray_box("isr-changes", &[AnomalyKind::UncheckedIsrChange], check);
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     let mut names: Option<BTreeMap<(&str, i32), &str>> = None;
     for change in history.isr_changes.iter().filter(|change| change.value.answer == SERVED) {
         let Some(why) = rejection_reason(&change.value) else { continue };
         let names = names.get_or_insert_with(|| names_of_partitions(history));
-        findings.add(UNCHECKED_ISR_CHANGE, Validity::False, || example(change, names, &why));
+        findings
+            .add(AnomalyKind::UncheckedIsrChange, Validity::False, || example(change, names, &why));
     }
 }
 

@@ -8,17 +8,16 @@ use history::{Effect, History, Note};
 use serde_json::Value;
 
 use super::checker::{Checker, gray_box};
+use crate::anomaly::AnomalyKind;
 use crate::findings::Findings;
 use crate::order::Orders;
 use crate::verdict::{Example, Validity};
-
-pub(crate) const ISR_THRASH: &str = "isr-thrash";
 
 /// `AlterPartition` errors that a leader must not retry (R14).
 const NON_RETRIABLE: [&str; 3] =
     ["INVALID_UPDATE_VERSION", "FENCED_LEADER_EPOCH", "INVALID_REQUEST"];
 
-pub(super) const CHECKER: Checker = gray_box("isr-thrash", &[ISR_THRASH], check);
+pub(super) const CHECKER: Checker = gray_box("isr-thrash", &[AnomalyKind::IsrThrash], check);
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     let mut injections: BTreeMap<u64, &Note> = BTreeMap::new();
@@ -29,7 +28,7 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
         }
         let Some(repeated) = repeated(done).filter(|repeated| *repeated > 0) else { continue };
         let Some(asked) = injections.get(&id) else { continue };
-        findings.add(ISR_THRASH, Validity::False, || {
+        findings.add(AnomalyKind::IsrThrash, Validity::False, || {
             let messages = asked.value["messages"].as_str().unwrap_or_default();
             let mut example = Example::new(
                 "",

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use history::{Capability, History, NameId, Probe};
 
 use super::checker::{Checker, gray_box};
-use super::disks::REPLICA_DIVERGENCE;
+use crate::anomaly::AnomalyKind;
 use crate::findings::Findings;
 use crate::losses::Losses;
 use crate::order::Orders;
@@ -29,11 +29,12 @@ struct CommittedOffset<'a> {
 /// so all offsets in between belong to the same epoch.
 type Span<'a> = (CommittedOffset<'a>, CommittedOffset<'a>);
 
-pub(crate) const MISSING_LEADER_EPOCH: &str = "missing-leader-epoch";
-
-pub(super) const CHECKER: Checker =
-    gray_box("epoch-vectors", &[REPLICA_DIVERGENCE, MISSING_LEADER_EPOCH], check)
-        .requiring(Capability::ReplicaProbes);
+pub(super) const CHECKER: Checker = gray_box(
+    "epoch-vectors",
+    &[AnomalyKind::ReplicaDivergence, AnomalyKind::MissingLeaderEpoch],
+    check,
+)
+.requiring(Capability::ReplicaProbes);
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     history.probes.iter().for_each(|probe| own_epoch(history, probe, findings));
@@ -59,7 +60,7 @@ fn own_epoch(history: &History, probe: &Probe, findings: &mut Findings) {
     if !probe.leads {
         return;
     }
-    findings.add(MISSING_LEADER_EPOCH, Validity::False, || {
+    findings.add(AnomalyKind::MissingLeaderEpoch, Validity::False, || {
         let (key, node) = (history.probed.get(probe.key), history.probed.get(probe.node));
         let text = format!(
             "{key}: {node} was the leader in epoch {leads_in}, but its leader epoch cache ended \
@@ -106,7 +107,7 @@ fn disagreement(
         if let Some((older, held)) = furthest
             && held.offset >= least.offset
         {
-            findings.add(REPLICA_DIVERGENCE, Validity::False, || {
+            findings.add(AnomalyKind::ReplicaDivergence, Validity::False, || {
                 let text = format!(
                     "{key}: the leader epoch caches conflict: {} has committed offset {} in epoch \
                      {older}, but {} has offset {} in epoch {epoch}.",

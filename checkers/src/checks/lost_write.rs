@@ -4,6 +4,7 @@
 use history::{At, LogBoundsValue, Operation, Outcome};
 
 use super::checker::{Checker, per_partition};
+use crate::anomaly::AnomalyKind;
 use crate::class::Class;
 use crate::findings::Findings;
 use crate::ledger::{RecordState, counted};
@@ -11,10 +12,8 @@ use crate::order::{PartitionOrder, ValueId};
 use crate::survival::{Fate, Proof, Skipped, Survival};
 use crate::verdict::{Example, Validity};
 
-pub(crate) const LOST: &str = "lost-write";
-pub(crate) const UNSEEN: &str = "unseen";
-
-pub(super) const CHECKER: Checker = per_partition("lost-write", &[LOST, UNSEEN], check);
+pub(super) const CHECKER: Checker =
+    per_partition("lost-write", &[AnomalyKind::LostWrite, AnomalyKind::Unseen], check);
 
 fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
     let survival = Survival::new(order);
@@ -36,7 +35,7 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
             Fate::Removed => RecordState::Removed,
             Fate::Unverified => RecordState::Unverified,
             Fate::Lost(proof) => {
-                findings.add(LOST, Validity::False, || match &proof {
+                findings.add(AnomalyKind::LostWrite, Validity::False, || match &proof {
                     Proof::Skipped(by) => skipped(order, value, survival.last_read(value), by),
                     Proof::OutOfBounds(bounds) => out_of_bounds(order, value, send, bounds),
                 });
@@ -51,7 +50,7 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
         if state == RecordState::Unverified {
             unverified.push((value, send.completed));
             if !order.is_read(value) {
-                findings.add(UNSEEN, Validity::Unknown, || unseen(order, value));
+                findings.add(AnomalyKind::Unseen, Validity::Unknown, || unseen(order, value));
             }
         } else if state == RecordState::Lost
             && before_fault(summary.invoked)

@@ -8,6 +8,7 @@ mod admin;
 mod after_recovery;
 mod checker;
 mod client_driver;
+mod client_errors;
 mod client_logs;
 mod committed_prefix;
 mod conformance;
@@ -31,9 +32,12 @@ mod observations;
 mod offset_commit;
 mod poll_order;
 mod precommitted_read;
+mod producer_order;
 mod raw_fetch;
+mod read_origin;
 mod readable_offsets;
 mod realtime_order;
+mod record_integrity;
 mod recovery;
 mod replica_state;
 mod send_order;
@@ -42,6 +46,7 @@ mod served_batches;
 mod settled_lookups;
 mod shortage;
 mod sluggish;
+mod start_position;
 mod stuck_group;
 mod stuck_shutdown;
 mod tiered_storage;
@@ -67,7 +72,6 @@ pub use conformance::asked_in;
 pub use expectation::{Violation, violations};
 pub(crate) use exposure::NAME as EXPOSURE;
 use history::History;
-pub(crate) use realtime_order::NAME as REALTIME_ORDER;
 pub(crate) use transactions::outcomes::NAME as TXN_OUTCOMES;
 
 use crate::class::Class;
@@ -83,9 +87,14 @@ const CHECKERS: &[&Checker] = &[
     &duplicate::CHECKER,
     &lost_write::CHECKER,
     &aborted_read::CHECKER,
+    &read_origin::CHECKER,
     &precommitted_read::CHECKER,
+    &client_errors::CHECKER,
+    &record_integrity::CHECKER,
     &poll_order::CHECKER,
+    &start_position::CHECKER,
     &send_order::CHECKER,
+    &producer_order::CHECKER,
     &realtime_order::CHECKER,
     &sequence_refused::CHECKER,
     &extra_topics::CHECKER,
@@ -134,13 +143,15 @@ const CHECKERS: &[&Checker] = &[
 /// The sorted names of all anomalies. `docs/anomalies.md` defines them.
 pub static ANOMALIES: LazyLock<Vec<&'static str>> = LazyLock::new(|| {
     let all: BTreeSet<&str> =
-        CHECKERS.iter().flat_map(|checker| checker.anomalies).copied().collect();
+        CHECKERS.iter().flat_map(|checker| checker.anomalies).map(|kind| kind.name()).collect();
     all.into_iter().collect()
 });
 
 /// Returns true if only gray-box checkers report `anomaly`, so clients alone cannot detect it.
 pub fn is_gray_box(anomaly: &str) -> bool {
-    let mut reporting = CHECKERS.iter().filter(|checker| checker.anomalies.contains(&anomaly));
+    let mut reporting = CHECKERS
+        .iter()
+        .filter(|checker| checker.anomalies.iter().any(|kind| kind.name() == anomaly));
     reporting.all(|checker| checker.is_gray_box)
 }
 

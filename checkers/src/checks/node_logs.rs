@@ -6,15 +6,12 @@ use std::collections::BTreeMap;
 use history::{At, Effect, History, LogMeaning, NodeEvent, NodeLogValue, Note};
 
 use super::checker::{Checker, gray_box};
+use crate::anomaly::AnomalyKind;
 use crate::class::Class;
 use crate::faults::{attempted, first_destructive};
 use crate::findings::Findings;
 use crate::order::Orders;
 use crate::verdict::{Example, Validity};
-
-const TRUNCATION_BELOW_HW: &str = "truncation-below-hw";
-const DEAD_THREAD: &str = "dead-thread";
-const FATAL_FAULT: &str = "fatal-fault";
 
 const CHECK: &str = "logs.scanned";
 
@@ -27,8 +24,11 @@ const BREAKS_STORAGE: [Effect; 5] = [
     Effect::UnsyncedDataLoss,
 ];
 
-pub(super) const CHECKER: Checker =
-    gray_box("node-logs", &[TRUNCATION_BELOW_HW, DEAD_THREAD, FATAL_FAULT], check);
+pub(super) const CHECKER: Checker = gray_box(
+    "node-logs",
+    &[AnomalyKind::TruncationBelowHw, AnomalyKind::DeadThread, AnomalyKind::FatalFault],
+    check,
+);
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     let mut patterns = history.system.iter().flat_map(|system| &system.log_patterns);
@@ -57,11 +57,11 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
                 continue;
             }
             NodeEvent::HighWatermarkDecrease | NodeEvent::TruncationBelowHighWatermark => {
-                (TRUNCATION_BELOW_HW, cause_of_loss(history, logged))
+                (AnomalyKind::TruncationBelowHw, cause_of_loss(history, logged))
             }
-            NodeEvent::ThreadDeath => (DEAD_THREAD, storage_fault(history, logged)),
-            NodeEvent::FatalFault => (FATAL_FAULT, storage_fault(history, logged)),
-            NodeEvent::Panic => (FATAL_FAULT, None),
+            NodeEvent::ThreadDeath => (AnomalyKind::DeadThread, storage_fault(history, logged)),
+            NodeEvent::FatalFault => (AnomalyKind::FatalFault, storage_fault(history, logged)),
+            NodeEvent::Panic => (AnomalyKind::FatalFault, None),
             _ => continue,
         };
         let valid = if cause.is_some() { Validity::True } else { Validity::False };

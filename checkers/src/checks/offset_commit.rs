@@ -14,14 +14,12 @@ use std::collections::BTreeMap;
 use history::{At, CommitPhase, CommitValue, CommittedValue, History};
 
 use super::checker::{Checker, overall};
+use crate::anomaly::AnomalyKind;
 use crate::faults::reordered_requests;
 use crate::findings::Findings;
 use crate::order::Orders;
 use crate::removal::OffsetRetention;
 use crate::verdict::{Example, Validity};
-
-pub(crate) const LOST: &str = "offset-commit-lost";
-pub(crate) const AHEAD: &str = "offset-commit-ahead";
 
 /// A (group, partition) pair and an index into its commits.
 type CommitRef<'a> = ((&'a str, &'a str), usize);
@@ -37,7 +35,11 @@ struct Commit {
     may_repeat: bool,
 }
 
-pub(super) const CHECKER: Checker = overall("offset-commit", &[LOST, AHEAD], check);
+pub(super) const CHECKER: Checker = overall(
+    "offset-commit",
+    &[AnomalyKind::OffsetCommitLost, AnomalyKind::OffsetCommitAhead],
+    check,
+);
 
 fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     if history.committed.is_empty() {
@@ -171,7 +173,7 @@ fn lost(
     (last, acknowledged): (&Commit, u64),
     findings: &mut Findings,
 ) {
-    findings.add(LOST, Validity::False, || {
+    findings.add(AnomalyKind::OffsetCommitLost, Validity::False, || {
         let found = found.map_or("no offset".to_owned(), |at| format!("offset {at}"));
         let text = format!(
             "{key}: the commit of offset {} for group {} was acknowledged, but a later \
@@ -185,7 +187,7 @@ fn lost(
 }
 
 fn ahead(fetch: &At<CommittedValue>, key: &str, found: i64, findings: &mut Findings) {
-    findings.add(AHEAD, Validity::False, || {
+    findings.add(AnomalyKind::OffsetCommitAhead, Validity::False, || {
         let text = format!(
             "{key}: OffsetFetch for group {} returned offset {found}, which was never committed.",
             fetch.value.group

@@ -17,15 +17,11 @@ use history::{Batch, Change, Outcome};
 use rustc_hash::FxHashMap;
 
 use super::checker::{Checker, per_partition};
+use crate::anomaly::AnomalyKind;
 use crate::cursor::{Cursors, Mode, PositionChange};
 use crate::findings::Findings;
 use crate::order::{PartitionOrder, Record};
 use crate::verdict::{Example, Validity};
-
-pub(crate) const SKIP: &str = "poll-skip";
-pub(crate) const BACK: &str = "nonmonotonic-poll";
-pub(crate) const INT_SKIP: &str = "int-poll-skip";
-pub(crate) const INT_BACK: &str = "int-nonmonotonic-poll";
 
 /// The maximum number of skipped records listed in an example.
 const MAX_SKIPPED_SHOWN: u32 = 4;
@@ -42,8 +38,16 @@ struct Step<'a> {
     allowed: Option<&'a str>,
 }
 
-pub(super) const CHECKER: Checker =
-    per_partition("poll-order", &[SKIP, BACK, INT_SKIP, INT_BACK], check);
+pub(super) const CHECKER: Checker = per_partition(
+    "poll-order",
+    &[
+        AnomalyKind::PollSkip,
+        AnomalyKind::NonmonotonicPoll,
+        AnomalyKind::IntPollSkip,
+        AnomalyKind::IntNonmonotonicPoll,
+    ],
+    check,
+);
 
 pub(super) fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
     let mut cursors = Cursors::new(order.history, order.id());
@@ -78,7 +82,13 @@ pub(super) fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
                 batch,
                 allowed: allowed(&since, order.logs_rebalances),
             };
-            check_step(order, &step, SKIP, BACK, findings);
+            check_step(
+                order,
+                &step,
+                AnomalyKind::PollSkip,
+                AnomalyKind::NonmonotonicPoll,
+                findings,
+            );
         }
     }
 }
@@ -98,7 +108,13 @@ fn within(
             if let Some(from) = before {
                 let op = order.batch_op(batch);
                 let step = Step { from, to, lines: [op.completed; 2], batch, allowed: None };
-                check_step(order, &step, INT_SKIP, INT_BACK, findings);
+                check_step(
+                    order,
+                    &step,
+                    AnomalyKind::IntPollSkip,
+                    AnomalyKind::IntNonmonotonicPoll,
+                    findings,
+                );
             }
             before = Some(to);
         }
@@ -132,8 +148,8 @@ fn allowed(since: &PositionChange, logged: bool) -> Option<&'static str> {
 fn check_step(
     order: &PartitionOrder<'_>,
     step: &Step<'_>,
-    skip: &'static str,
-    back: &'static str,
+    skip: AnomalyKind,
+    back: AnomalyKind,
     findings: &mut Findings,
 ) {
     let valid = if step.allowed.is_some() { Validity::True } else { Validity::False };

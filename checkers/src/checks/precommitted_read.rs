@@ -1,13 +1,13 @@
 //! `precommitted-read`: a transaction polled one of its own writes before it committed.
 
 use super::checker::{Checker, per_partition};
+use crate::anomaly::AnomalyKind;
 use crate::findings::Findings;
 use crate::order::PartitionOrder;
 use crate::verdict::{Example, Validity};
 
-pub(crate) const NAME: &str = "precommitted-read";
-
-pub(super) const CHECKER: Checker = per_partition("precommitted-read", &[NAME], check);
+pub(super) const CHECKER: Checker =
+    per_partition("precommitted-read", &[AnomalyKind::PrecommittedRead], check);
 
 fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
     for (batch, op) in order.batches() {
@@ -19,7 +19,7 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
             if !own {
                 continue;
             }
-            findings.add(NAME, Validity::False, || {
+            findings.add(AnomalyKind::PrecommittedRead, Validity::False, || {
                 let (offset, value) = (order.offset(record.rank), order.value(record.value));
                 let text = format!(
                     "{}: a transaction (index {}) consumed its own uncommitted value {value} at \

@@ -10,15 +10,14 @@ use std::collections::BTreeMap;
 use history::{Fetched, History, NameId, SERVED};
 
 use super::checker::{Checker, gray_box};
+use crate::anomaly::AnomalyKind;
 use crate::findings::Findings;
 use crate::order::Orders;
 use crate::topic_ids::TopicIds;
 use crate::verdict::{Example, Validity};
 
-pub(crate) const HW_VIOLATION: &str = "hw-violation";
-pub(crate) const UNCHECKED_FETCH: &str = "unchecked-fetch";
-
-pub(super) const CHECKER: Checker = gray_box("raw-fetch", &[HW_VIOLATION, UNCHECKED_FETCH], check);
+pub(super) const CHECKER: Checker =
+    gray_box("raw-fetch", &[AnomalyKind::HwViolation, AnomalyKind::UncheckedFetch], check);
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     let topic_ids = TopicIds::new(history);
@@ -62,7 +61,7 @@ fn above(history: &History, fetched: &Fetched, later: &Fetched, findings: &mut F
     } else {
         return;
     };
-    report(history, HW_VIOLATION, &[fetched, later], &text, findings);
+    report(history, AnomalyKind::HwViolation, &[fetched, later], &text, findings);
 }
 
 /// Checks that the leader rejected fetches with a wrong leader epoch (R31) or an offset far beyond
@@ -80,14 +79,14 @@ fn edges(history: &History, fetched: &Fetched, findings: &mut Findings) {
                 "{}, leader in epoch {}, returned no error for a Fetch with {what}",
                 value.node, value.leader_epoch
             );
-            report(history, UNCHECKED_FETCH, &[fetched], &text, findings);
+            report(history, AnomalyKind::UncheckedFetch, &[fetched], &text, findings);
         }
     }
 }
 
 fn report(
     history: &History,
-    anomaly: &'static str,
+    anomaly: AnomalyKind,
     fetches: &[&Fetched],
     text: &str,
     findings: &mut Findings,

@@ -3,9 +3,9 @@
 
 use history::{At, CommitPhase, CommittedUnreadValue, History};
 
-use super::after_recovery::UNAVAILABLE;
 use super::checker::{Checker, overall};
 use super::timeouts::{CLIENT_STOPPED, unconfirmed_timeout};
+use crate::anomaly::AnomalyKind;
 use crate::class::Class;
 use crate::findings::Findings;
 use crate::order::Orders;
@@ -13,7 +13,7 @@ use crate::verdict::Example;
 
 const CHECK: &str = "recovery.serves-offsets";
 
-pub(super) const CHECKER: Checker = overall("readable-offsets", &[UNAVAILABLE], check);
+pub(super) const CHECKER: Checker = overall("readable-offsets", &[AnomalyKind::Unavailable], check);
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     for At { index, value: CommittedUnreadValue { group, error, timing }, .. } in
@@ -33,7 +33,7 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
             Some(reason) => {
                 findings.inconclusive(CHECK, Class::Liveness, format!("{observed}; {reason}"));
             }
-            None => findings.failed(CHECK, Class::Liveness, UNAVAILABLE, || Example {
+            None => findings.failed(CHECK, Class::Liveness, AnomalyKind::Unavailable, || Example {
                 ops: vec![*index],
                 ..Example::new(group, format!("{observed}."))
             }),

@@ -4,12 +4,11 @@
 use history::Outcome;
 
 use super::checker::{Checker, per_partition};
+use crate::anomaly::AnomalyKind;
 use crate::findings::Findings;
 use crate::order::PartitionOrder;
 use crate::search::partition_point_near;
 use crate::verdict::{Example, Validity};
-
-pub(crate) const NAME: &str = "realtime-order";
 
 /// A send with a known offset.
 #[derive(Clone, Copy)]
@@ -21,7 +20,8 @@ struct Placed {
     completed: u32,
 }
 
-pub(super) const CHECKER: Checker = per_partition("realtime-order", &[NAME], check);
+pub(super) const CHECKER: Checker =
+    per_partition("realtime-order", &[AnomalyKind::RealtimeOrder], check);
 
 fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
     // The acknowledged sends that raised the highest rank, in completion order.
@@ -42,7 +42,7 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
     }
     violations.sort_by_key(|(_, after)| after.invoked);
     for (before, after) in violations {
-        findings.add(NAME, Validity::False, || example(order, before, after));
+        findings.add(AnomalyKind::RealtimeOrder, Validity::False, || example(order, before, after));
     }
 }
 

@@ -6,12 +6,8 @@
 use history::{At, History, RecoveryValue};
 
 use super::checker::{Checker, gray_box};
-use super::expectation::{
-    LEADERLESS, NODE_CRASH, STUCK_HW, STUCK_REPLICA, WRONG_LEADER, WRONGLY_ACCEPTED,
-};
-use super::extra_topics::WRONG_LOOKUP;
-use super::replica_state::ISR_INVALID;
 use super::waits;
+use crate::anomaly::AnomalyKind;
 use crate::class::Class;
 use crate::faults::not_healed_by;
 use crate::findings::Findings;
@@ -23,14 +19,14 @@ type Summary = At<RecoveryValue>;
 pub(super) const CHECKER: Checker = gray_box(
     "recovery",
     &[
-        LEADERLESS,
-        STUCK_REPLICA,
-        STUCK_HW,
-        NODE_CRASH,
-        WRONG_LEADER,
-        WRONGLY_ACCEPTED,
-        WRONG_LOOKUP,
-        ISR_INVALID,
+        AnomalyKind::Leaderless,
+        AnomalyKind::StuckReplica,
+        AnomalyKind::StuckHw,
+        AnomalyKind::NodeCrash,
+        AnomalyKind::WrongLeader,
+        AnomalyKind::WronglyAccepted,
+        AnomalyKind::WrongLookup,
+        AnomalyKind::IsrInvalid,
     ],
     check,
 );
@@ -111,7 +107,7 @@ fn exemption(history: &History, summary: &Summary) -> Option<String> {
 pub(super) fn fail_if_recovered(
     history: &History,
     index: u64,
-    (anomaly, key, what): (&'static str, &str, &str),
+    (anomaly, key, what): (AnomalyKind, &str, &str),
     findings: &mut Findings,
 ) {
     if let Some(exemption) = unhealthy_reason(history, index) {
@@ -122,7 +118,7 @@ pub(super) fn fail_if_recovered(
         return;
     }
     // These findings depend on a timeout, so none is a safety finding.
-    findings.add_as(Class::of(anomaly).max(Class::Liveness), anomaly, Validity::False, || {
+    findings.add_as(anomaly.class().max(Class::Liveness), anomaly, Validity::False, || {
         let mut example = Example::new(key, format!("{key}: {what} (index {index})."));
         example.ops.push(index);
         example
@@ -149,30 +145,34 @@ fn has_recovered(summary: &Summary) -> bool {
 }
 
 /// Returns the event's problems as (anomaly, partition or node, description).
-fn problems(summary: &Summary) -> impl Iterator<Item = (&'static str, &str, String)> {
+fn problems(summary: &Summary) -> impl Iterator<Item = (AnomalyKind, &str, String)> {
     let RecoveryValue { leaderless, wrong_leader, stuck_hw, stuck_replica, isr_invalid, .. } =
         &summary.value;
     let accepted = summary.value.wrongly_accepted.iter();
-    let accepted =
-        accepted.map(|key| (WRONGLY_ACCEPTED, key, "accepted an invalid request".to_owned()));
+    let accepted = accepted
+        .map(|key| (AnomalyKind::WronglyAccepted, key, "accepted an invalid request".to_owned()));
     let wrong_lookup = summary.value.wrong_lookup.iter();
-    let wrong_lookup = wrong_lookup
-        .map(|key| (WRONG_LOOKUP, key, "returned the wrong offset for a timestamp".to_owned()));
-    let without = leaderless.iter().map(|key| (LEADERLESS, key, "had no leader".to_owned()));
+    let wrong_lookup = wrong_lookup.map(|key| {
+        (AnomalyKind::WrongLookup, key, "returned the wrong offset for a timestamp".to_owned())
+    });
+    let without =
+        leaderless.iter().map(|key| (AnomalyKind::Leaderless, key, "had no leader".to_owned()));
     let wrong = wrong_leader.iter();
-    let wrong = wrong.map(|key| (WRONG_LEADER, key, "had an unexpected leader".to_owned()));
-    let stuck = stuck_hw
-        .iter()
-        .map(|key| (STUCK_HW, key, "did not acknowledge a write with acks=all".to_owned()));
+    let wrong =
+        wrong.map(|key| (AnomalyKind::WrongLeader, key, "had an unexpected leader".to_owned()));
+    let stuck = stuck_hw.iter().map(|key| {
+        (AnomalyKind::StuckHw, key, "did not acknowledge a write with acks=all".to_owned())
+    });
     let members = [
-        (STUCK_REPLICA, stuck_replica, "had live replicas outside its ISR"),
-        (ISR_INVALID, isr_invalid, "had unexpected replicas in its ISR"),
+        (AnomalyKind::StuckReplica, stuck_replica, "had live replicas outside its ISR"),
+        (AnomalyKind::IsrInvalid, isr_invalid, "had unexpected replicas in its ISR"),
     ];
     let members = members.into_iter().flat_map(|(anomaly, keys, what)| {
         let named = keys.iter().filter(|(_, nodes)| !nodes.is_empty());
         named.map(move |(key, nodes)| (anomaly, key, format!("{what}: {}", nodes.join(", "))))
     });
-    let ended = summary.value.ended.iter().map(|(node, how)| (NODE_CRASH, node, how.clone()));
+    let ended =
+        summary.value.ended.iter().map(|(node, how)| (AnomalyKind::NodeCrash, node, how.clone()));
     without
         .chain(ended)
         .chain(wrong)

@@ -8,19 +8,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use history::{Capability, History, NameId, Probe, ReplicaState};
 
 use super::checker::{Checker, gray_box};
+use crate::anomaly::AnomalyKind;
 use crate::findings::Findings;
 use crate::log_ends::LogEnds;
 use crate::order::Orders;
 use crate::topic_ids::attributable_probes;
 use crate::verdict::{Example, Validity};
 
-pub(crate) const HW_REGRESSION: &str = "hw-regression";
-pub(crate) const ISR_INVALID: &str = "isr-invalid";
-pub(crate) const REPLICA_BOUNDS: &str = "replica-bounds";
-
-pub(super) const CHECKER: Checker =
-    gray_box("replica-state", &[HW_REGRESSION, ISR_INVALID, REPLICA_BOUNDS], check)
-        .requiring(Capability::ReplicaProbes);
+pub(super) const CHECKER: Checker = gray_box(
+    "replica-state",
+    &[AnomalyKind::HwRegression, AnomalyKind::IsrInvalid, AnomalyKind::ReplicaBounds],
+    check,
+)
+.requiring(Capability::ReplicaProbes);
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     // Group by topic id, because epochs and offsets restart in a recreated topic.
@@ -49,7 +49,7 @@ fn bounds(history: &History, probe: &Probe, findings: &mut Findings) {
     if start <= high_watermark && high_watermark <= end {
         return;
     }
-    report(history, REPLICA_BOUNDS, &[probe], findings, |node| {
+    report(history, AnomalyKind::ReplicaBounds, &[probe], findings, |node| {
         format!(
             "{node} has high watermark {high_watermark} outside its log (start offset {start}, \
              end offset {end})"
@@ -63,7 +63,7 @@ fn elr_overlap(history: &History, probe: &Probe, findings: &mut Findings) {
     if !elr.iter().any(|id| isr.contains(id)) {
         return;
     }
-    report(history, ISR_INVALID, &[probe], findings, |node| {
+    report(history, AnomalyKind::IsrInvalid, &[probe], findings, |node| {
         format!("{node} reports ISR {isr:?} and ELR {elr:?}, which must be disjoint")
     });
 }
@@ -77,7 +77,7 @@ fn regressions(history: &History, probes: &[&Probe], findings: &mut Findings) {
             && probe.state.high_watermark < known.state.high_watermark
         {
             let (before, after) = (known.state.high_watermark, probe.state.high_watermark);
-            report(history, HW_REGRESSION, &[known, probe], findings, |node| {
+            report(history, AnomalyKind::HwRegression, &[known, probe], findings, |node| {
                 format!(
                     "the high watermark of {node}, leader in epoch {}, decreased from {before} to \
                      {after}",
@@ -123,7 +123,7 @@ fn lagging_members(history: &History, probes: &[&Probe], findings: &mut Findings
             continue;
         }
         let (high_watermark, end) = (before.state.high_watermark, member.state.log_end);
-        report(history, ISR_INVALID, &[before, member, after], findings, |leader| {
+        report(history, AnomalyKind::IsrInvalid, &[before, member, after], findings, |leader| {
             format!(
                 "leader {leader} had {} in its ISR from {:.1} s to {:.1} s with high watermark \
                  {high_watermark}, but that replica's log end offset was {end}",
@@ -160,18 +160,24 @@ fn returned_members(
             {
                 continue;
             }
-            report(history, ISR_INVALID, &[before, after, member], findings, |leader| {
-                format!(
-                    "leader {leader} had {} in its ISR from {:.1} s to {:.1} s with high \
+            report(
+                history,
+                AnomalyKind::IsrInvalid,
+                &[before, after, member],
+                findings,
+                |leader| {
+                    format!(
+                        "leader {leader} had {} in its ISR from {:.1} s to {:.1} s with high \
                      watermark {high_watermark}, but at {:.1} s that replica's log end offset was \
                      {}",
-                    history.probed.get(member.node),
-                    seconds(before.answered_ns),
-                    seconds(after.asked_ns),
-                    seconds(member.answered_ns),
-                    log_end.offset
-                )
-            });
+                        history.probed.get(member.node),
+                        seconds(before.answered_ns),
+                        seconds(after.asked_ns),
+                        seconds(member.answered_ns),
+                        log_end.offset
+                    )
+                },
+            );
         }
     }
 }
@@ -186,7 +192,7 @@ fn disagreements(history: &History, probes: &[&Probe], findings: &mut Findings) 
         if sorted(&known.state.isr) == sorted(&probe.state.isr) || !reported.insert(epoch) {
             continue;
         }
-        report(history, ISR_INVALID, &[known, probe], findings, |node| {
+        report(history, AnomalyKind::IsrInvalid, &[known, probe], findings, |node| {
             format!(
                 "in partition epoch {epoch}, the ISR is {:?} on {node} but {:?} on {}",
                 known.state.isr,
@@ -208,7 +214,7 @@ fn sorted(isr: &[i32]) -> BTreeSet<i32> {
 /// Adds a finding. `text` receives the node name of the first probe.
 fn report(
     history: &History,
-    anomaly: &'static str,
+    anomaly: AnomalyKind,
     probes: &[&Probe],
     findings: &mut Findings,
     text: impl FnOnce(&str) -> String,

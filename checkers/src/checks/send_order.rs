@@ -7,15 +7,16 @@ use history::Sent;
 use rustc_hash::FxHashMap;
 
 use super::checker::{Checker, per_partition};
+use crate::anomaly::AnomalyKind;
 use crate::findings::Findings;
 use crate::order::PartitionOrder;
 use crate::verdict::{Example, Validity};
 
-pub(crate) const INT_SKIP: &str = "int-send-skip";
-pub(crate) const INT_BACK: &str = "int-nonmonotonic-send";
-pub(crate) const BACK: &str = "nonmonotonic-send";
-
-pub(super) const CHECKER: Checker = per_partition("send-order", &[INT_SKIP, INT_BACK, BACK], check);
+pub(super) const CHECKER: Checker = per_partition(
+    "send-order",
+    &[AnomalyKind::IntSendSkip, AnomalyKind::IntNonmonotonicSend, AnomalyKind::NonmonotonicSend],
+    check,
+);
 
 fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
     let sends = &order.log.sends;
@@ -32,12 +33,15 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
         let step = [(before, from), (sent, rank)];
         match (before.op == sent.op, rank <= from) {
             (true, true) => {
-                findings.add(INT_BACK, Validity::False, || example(order, step));
+                findings.add(AnomalyKind::IntNonmonotonicSend, Validity::False, || {
+                    example(order, step)
+                });
             }
             (true, false) if rank - from > 1 => {
-                findings.add(INT_SKIP, Validity::True, || example(order, step));
+                findings.add(AnomalyKind::IntSendSkip, Validity::True, || example(order, step));
             }
-            (false, true) => findings.add(BACK, Validity::False, || example(order, step)),
+            (false, true) => findings
+                .add(AnomalyKind::NonmonotonicSend, Validity::False, || example(order, step)),
             _ => {}
         }
     }

@@ -7,13 +7,13 @@
 use history::History;
 
 use super::checker::{Checker, overall};
+use crate::anomaly::AnomalyKind;
 use crate::findings::Findings;
 use crate::order::Orders;
 use crate::verdict::{Example, Validity};
 
-pub(crate) const SEQUENCE_REFUSED: &str = "sequence-refused";
-
-pub(super) const CHECKER: Checker = overall("sequence-refused", &[SEQUENCE_REFUSED], check);
+pub(super) const CHECKER: Checker =
+    overall("sequence-refused", &[AnomalyKind::SequenceRefused], check);
 
 /// The number of consecutive rejections required for a finding. A single rejection may come from a
 /// former leader with stale metadata.
@@ -24,7 +24,7 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
         history.refused_sequences.iter().filter(|seen| seen.value.tries >= MIN_REJECTIONS);
     for seen in lasting {
         let refused = &seen.value;
-        findings.add(SEQUENCE_REFUSED, Validity::False, || {
+        findings.add(AnomalyKind::SequenceRefused, Validity::False, || {
             let text = format!(
                 "{}: the batch of producer {} with base sequence {} was rejected {} times in a \
                  row ({}), although all earlier batches were acknowledged (index {}).",

@@ -6,8 +6,7 @@ use std::collections::BTreeMap;
 use history::{BatchMark, Capability, Effect, Fetched, History, NameId};
 
 use super::checker::{Checker, gray_box};
-use super::raw_fetch::HW_VIOLATION;
-use super::vanished::NAME as READ_UNCOMMITTED_HW;
+use crate::anomaly::AnomalyKind;
 use crate::class::Class;
 use crate::compaction::may_rewrite;
 use crate::findings::Findings;
@@ -18,7 +17,7 @@ use crate::verdict::{Example, Validity};
 const FOLLOWER_CHECK: &str = "followers.serve-committed";
 
 pub(super) const CHECKER: Checker =
-    gray_box("served-batches", &[HW_VIOLATION, READ_UNCOMMITTED_HW], check);
+    gray_box("served-batches", &[AnomalyKind::HwViolation, AnomalyKind::ReadUncommittedHw], check);
 
 /// The responses for one incarnation of a partition, each list in the order of arrival.
 #[derive(Default)]
@@ -78,7 +77,7 @@ fn ahead_of_leader(responses: &Responses<'_>, findings: &mut Findings) {
             findings.passed(FOLLOWER_CHECK, Class::Safety);
             continue;
         }
-        findings.failed(FOLLOWER_CHECK, Class::Safety, HW_VIOLATION, || {
+        findings.failed(FOLLOWER_CHECK, Class::Safety, AnomalyKind::HwViolation, || {
             let text = format!(
                 "{}: follower {} served offset {}, but the high watermark of leader {} was only {} \
                  afterwards.",
@@ -105,7 +104,7 @@ fn replaced_batches(responses: &Responses<'_>, findings: &mut Findings) {
         if earlier.1.index > later.1.index {
             (earlier, later) = (later, earlier);
         }
-        findings.add(READ_UNCOMMITTED_HW, Validity::False, || {
+        findings.add(AnomalyKind::ReadUncommittedHw, Validity::False, || {
             let key = &earlier.1.value.key;
             let [first, second] = [earlier, later].map(|(batch, fetched)| {
                 let node = &fetched.value.node;

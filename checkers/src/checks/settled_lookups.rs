@@ -9,17 +9,15 @@ use history::observation::Check;
 use history::{At, ExtraRecord, ExtraValue, History, ReadFrom};
 
 use super::checker::{Checker, overall};
-use super::extra_topics::{WRONG_LOOKUP, describe};
+use super::extra_topics::describe;
+use crate::anomaly::AnomalyKind;
 use crate::class::Class;
 use crate::findings::Findings;
 use crate::order::Orders;
 use crate::verdict::Example;
 
-/// A known Kafka defect (docs/findings.md). It has its own name so that it cannot mask others.
-pub(crate) const LOOKUP_AT_DELETED: &str = "lookup-at-deleted";
-
 pub(super) const CHECKER: Checker =
-    overall("settled-lookups", &[WRONG_LOOKUP, LOOKUP_AT_DELETED], check);
+    overall("settled-lookups", &[AnomalyKind::WrongLookup, AnomalyKind::LookupAtDeleted], check);
 
 /// The result of a full read of a partition.
 struct FullRead<'a> {
@@ -80,9 +78,9 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
                 };
                 let anomaly = match from {
                     ReadFrom::Time(time_ms) if records.is_empty() && matches_removed(*time_ms) => {
-                        LOOKUP_AT_DELETED
+                        AnomalyKind::LookupAtDeleted
                     }
-                    _ => WRONG_LOOKUP,
+                    _ => AnomalyKind::WrongLookup,
                 };
                 findings.failed(Check::Lookup.id(), Class::Conformance, anomaly, || {
                     let found = records.first().map_or_else(|| "no record".to_owned(), describe);

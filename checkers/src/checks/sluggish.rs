@@ -7,15 +7,14 @@ use std::slice;
 use history::{CommitPhase, History, Measured, Operation, Outcome, SloLimit};
 
 use super::checker::{Checker, overall};
+use crate::anomaly::AnomalyKind;
 use crate::class::Class;
 use crate::findings::Findings;
 use crate::order::Orders;
 use crate::starvation;
 use crate::verdict::{Example, Validity};
 
-pub(crate) const SLUGGISH: &str = "sluggish";
-
-pub(super) const CHECKER: Checker = overall("sluggish", &[SLUGGISH], check);
+pub(super) const CHECKER: Checker = overall("sluggish", &[AnomalyKind::Sluggish], check);
 
 /// Time excluded after a fault, while clients discover new leaders and drain their backlog.
 const SETTLE_NS: u64 = 3_000_000_000;
@@ -229,7 +228,7 @@ fn check_slo(
         let reason = format!("`{}` was exceeded while the run was starved of CPU", slo.text);
         return findings.unknown(Class::Performance, reason);
     }
-    findings.add(SLUGGISH, Validity::False, || {
+    findings.add(AnomalyKind::Sluggish, Validity::False, || {
         let text = format!(
             "SLO `{}` was violated: measured {} ms, for example at {:.1} s (index {}).",
             slo.text,
@@ -292,7 +291,7 @@ fn compare_with_baseline(history: &History, fault_free: &[(u64, u64)], findings:
         {
             continue;
         }
-        findings.add(SLUGGISH, Validity::False, || {
+        findings.add(AnomalyKind::Sluggish, Validity::False, || {
             let text = format!(
                 "Median send latency in the fault-free interval from {:.1} s to {:.1} s was {} ms \
                  (index {}), compared with {} ms before the first fault (index {}).",

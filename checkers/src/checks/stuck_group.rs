@@ -8,12 +8,11 @@ use history::{At, History, MemberValue};
 
 use super::checker::{Checker, overall};
 use super::recovery::fail_if_recovered;
+use crate::anomaly::AnomalyKind;
 use crate::findings::Findings;
 use crate::order::Orders;
 
-pub(crate) const STUCK_GROUP: &str = "stuck-group";
-
-pub(super) const CHECKER: Checker = overall("stuck-group", &[STUCK_GROUP], check);
+pub(super) const CHECKER: Checker = overall("stuck-group", &[AnomalyKind::StuckGroup], check);
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     for At { index, value, .. } in &history.members {
@@ -27,6 +26,6 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
             "{waited_ms} ms after joining, the group's only member was not assigned {}",
             lacks.join(", ")
         );
-        fail_if_recovered(history, *index, (STUCK_GROUP, group, &what), findings);
+        fail_if_recovered(history, *index, (AnomalyKind::StuckGroup, group, &what), findings);
     }
 }

@@ -7,15 +7,16 @@ use history::{Effect, Expiry, History, Note};
 use serde_json::{Value as Json, json};
 
 use super::checker::{Checker, gray_box};
+use crate::anomaly::AnomalyKind;
 use crate::class::Class;
 use crate::findings::Findings;
 use crate::order::Orders;
 use crate::verdict::Example;
 
-pub(crate) const STUCK_SHUTDOWN: &str = "stuck-shutdown";
 const CHECK: &str = "shutdown.rolling-restart";
 
-pub(super) const CHECKER: Checker = gray_box("stuck-shutdown", &[STUCK_SHUTDOWN], check);
+pub(super) const CHECKER: Checker =
+    gray_box("stuck-shutdown", &[AnomalyKind::StuckShutdown], check);
 
 /// The event indices at which a fault started and ended.
 struct Lines {
@@ -54,7 +55,7 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
                 findings.inconclusive(CHECK, Class::Liveness, reason);
                 continue;
             }
-            findings.failed(CHECK, Class::Liveness, STUCK_SHUTDOWN, || {
+            findings.failed(CHECK, Class::Liveness, AnomalyKind::StuckShutdown, || {
                 let text = format!(
                     "{node} was still running {hung_ms} ms after SIGTERM and had to be killed, \
                      although no other fault was active."

@@ -9,16 +9,15 @@ use std::collections::BTreeMap;
 use history::{History, NEVER, OpId, Outcome, Sent};
 
 use super::checker::{Checker, overall};
+use crate::anomaly::AnomalyKind;
 use crate::findings::Findings;
 use crate::order::{Orders, PartitionOrder, ValueId};
 use crate::passes::{Pass, Start};
 use crate::verdict::{Example, Validity};
 
-pub(crate) const NAME: &str = "torn-txn";
-
 type Write<'a, 'h> = (&'a PartitionOrder<'h>, ValueId);
 
-pub(super) const CHECKER: Checker = overall("torn-txn", &[NAME], check);
+pub(super) const CHECKER: Checker = overall("torn-txn", &[AnomalyKind::TornTxn], check);
 
 fn check(orders: &Orders<'_>, _: &History, findings: &mut Findings) {
     let mut torn = BTreeMap::new();
@@ -43,7 +42,7 @@ fn check(orders: &Orders<'_>, _: &History, findings: &mut Findings) {
             Some((order, values.find(|value| order.is_read(*value))?))
         });
         if let Some(seen) = seen {
-            findings.add(NAME, Validity::False, || example(op, seen, missing));
+            findings.add(AnomalyKind::TornTxn, Validity::False, || example(op, seen, missing));
         }
     }
 }

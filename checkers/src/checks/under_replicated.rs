@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use history::{Capability, ExemptValue, History, NEVER, NameId, Outcome, Probe};
 
 use super::checker::{Checker, gray_box};
+use crate::anomaly::AnomalyKind;
 use crate::class::Class;
 use crate::findings::Findings;
 use crate::log_ends::{LogEnd, LogEnds};
@@ -16,13 +17,12 @@ use crate::order::{Orders, Partition};
 use crate::topic_ids::TopicIds;
 use crate::verdict::{Example, Validity};
 
-pub(crate) const ACK_UNDER_REPLICATED: &str = "ack-under-replicated";
-
 /// Inclusive ranges of a partition's values that were not sent with acks=all.
 type Exempt = Vec<(i64, i64)>;
 
-pub(super) const CHECKER: Checker = gray_box("under-replicated", &[ACK_UNDER_REPLICATED], check)
-    .requiring(Capability::ReplicaProbes);
+pub(super) const CHECKER: Checker =
+    gray_box("under-replicated", &[AnomalyKind::AckUnderReplicated], check)
+        .requiring(Capability::ReplicaProbes);
 
 fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     if history.promises.is_empty() {
@@ -93,7 +93,7 @@ fn check_partition(
         if lacking.len() + min_isr <= replicas {
             continue;
         }
-        findings.add(ACK_UNDER_REPLICATED, Validity::False, || {
+        findings.add(AnomalyKind::AckUnderReplicated, Validity::False, || {
             let nodes: Vec<&str> =
                 lacking.iter().map(|(node, _)| history.probed.get(*node)).collect();
             let text = format!(

@@ -20,13 +20,12 @@ use std::collections::BTreeMap;
 use history::{NEVER, Outcome, RecordId};
 
 use super::checker::{Checker, per_partition};
+use crate::anomaly::AnomalyKind;
 use crate::class::Class;
 use crate::findings::Findings;
 use crate::order::{PartitionOrder, Record, ValueId};
 use crate::passes::{Pass, Start};
 use crate::verdict::{Example, Validity};
-
-pub(crate) const NAME: &str = "read-uncommitted-hw";
 
 /// The polled records of a partition, with the event index at which each was first delivered.
 struct Delivered {
@@ -60,7 +59,8 @@ impl Delivered {
     }
 }
 
-pub(super) const CHECKER: Checker = per_partition("vanished", &[NAME], check);
+pub(super) const CHECKER: Checker =
+    per_partition("vanished", &[AnomalyKind::ReadUncommittedHw], check);
 
 fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
     let delivered = Delivered::new(order);
@@ -113,7 +113,9 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
         }
     }
     for (record, (line, pass)) in gone {
-        findings.add(NAME, Validity::False, || example(order, record, line, pass));
+        findings.add(AnomalyKind::ReadUncommittedHw, Validity::False, || {
+            example(order, record, line, pass)
+        });
     }
 }
 

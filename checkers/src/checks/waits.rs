@@ -5,8 +5,9 @@ use history::wait::{Expectation, PartitionCondition, Timing, WaitValue};
 use history::{At, Capability, Expiry, History};
 
 use super::checker::lacks;
-use super::expectation::{Comparison, NODE_CRASH, STUCK_REPLICA, Violation};
+use super::expectation::{Comparison, Violation};
 use super::stuck_shutdown::restart_was_disturbed;
+use crate::anomaly::AnomalyKind;
 use crate::class::Class;
 use crate::faults::not_healed_by;
 use crate::findings::Findings;
@@ -24,7 +25,7 @@ pub(super) fn check(history: &History, wait: &At<WaitValue>, findings: &mut Find
         && !matches!(expectation, Expectation::Partition { .. })
     {
         // Without an ISR, the list in Metadata responses does not show whether a node has recovered.
-        violations.retain(|violation| violation.anomaly != STUCK_REPLICA);
+        violations.retain(|violation| violation.kind != AnomalyKind::StuckReplica);
     }
     let is_recovery = *expectation == Expectation::Recovered;
     let crashed = is_recovery && !observed.exited.is_empty();
@@ -51,12 +52,12 @@ pub(super) fn check(history: &History, wait: &At<WaitValue>, findings: &mut Find
         return findings.inconclusive(check, class, format!("{reason} (index {index})"));
     }
     for (node, how) in observed.exited.iter().filter(|_| crashed) {
-        findings.failed(check, class, NODE_CRASH, || example(node, how));
+        findings.failed(check, class, AnomalyKind::NodeCrash, || example(node, how));
     }
     for violation in &violations {
-        let class = class_of_timeout(violation.anomaly, class);
+        let class = class_of_timeout(violation.kind, class);
         let text = || example(&violation.key, &describe(&wait.value, violation));
-        findings.failed(check, class, violation.anomaly, text);
+        findings.failed(check, class, violation.kind, text);
     }
     if !unobserved.is_empty() {
         findings.inconclusive(check, class, format!("{} (index {index})", unobserved.join(", ")));
@@ -65,8 +66,8 @@ pub(super) fn check(history: &History, wait: &At<WaitValue>, findings: &mut Find
 
 /// Returns the class for a finding that depends on a timeout: the usual class of `anomaly`, or
 /// `fallback` if the usual class is safety.
-pub(super) fn class_of_timeout(anomaly: &str, fallback: Class) -> Class {
-    match Class::of(anomaly) {
+pub(super) fn class_of_timeout(anomaly: AnomalyKind, fallback: Class) -> Class {
+    match anomaly.class() {
         Class::Safety => fallback,
         class => class,
     }

@@ -2,8 +2,8 @@
 
 use history::{At, Expiry, History};
 
-use super::after_recovery::UNAVAILABLE;
 use super::checker::{Checker, overall};
+use crate::anomaly::AnomalyKind;
 use crate::class::Class;
 use crate::faults::not_healed_by;
 use crate::findings::Findings;
@@ -26,7 +26,7 @@ const RECORD_ERRORS: [&str; 5] = [
 /// can be fatal to it.
 const PRODUCER_ERRORS: [&str; 3] = ["fatal", "purge-inflight", "purge-queue"];
 
-pub(super) const CHECKER: Checker = overall("writable", &[UNAVAILABLE], check);
+pub(super) const CHECKER: Checker = overall("writable", &[AnomalyKind::Unavailable], check);
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     for At { index, value, .. } in &history.closing {
@@ -51,7 +51,7 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
             if let Some(excuse) = by_config.or(excuse.as_deref()) {
                 findings.inconclusive(CHECK, Class::Liveness, format!("{observed}; {excuse}"));
             } else {
-                findings.failed(CHECK, Class::Liveness, UNAVAILABLE, || Example {
+                findings.failed(CHECK, Class::Liveness, AnomalyKind::Unavailable, || Example {
                     ops: vec![*index],
                     ..Example::new(partition, format!("{observed}."))
                 });

@@ -7,13 +7,13 @@
 use history::{At, History, MemberValue};
 
 use super::checker::{Checker, overall};
+use crate::anomaly::AnomalyKind;
 use crate::findings::Findings;
 use crate::order::Orders;
 use crate::verdict::{Example, Validity};
 
-pub(crate) const WRONG_ASSIGNMENT: &str = "wrong-assignment";
-
-pub(super) const CHECKER: Checker = overall("wrong-assignment", &[WRONG_ASSIGNMENT], check);
+pub(super) const CHECKER: Checker =
+    overall("wrong-assignment", &[AnomalyKind::WrongAssignment], check);
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     for At { index, value, .. } in &history.members {
@@ -22,7 +22,7 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
         else {
             continue;
         };
-        findings.add(WRONG_ASSIGNMENT, Validity::False, || {
+        findings.add(AnomalyKind::WrongAssignment, Validity::False, || {
             let text = format!(
                 "{group}: in generation {generation}, the coordinator forwarded {actual:?} instead \
                  of {expected:?} for member {member} (index {index})."

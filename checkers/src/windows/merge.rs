@@ -1,7 +1,6 @@
 //! Combines the verdicts of windows, and makes them cite the indices of the whole history.
 
-use crate::checks::REALTIME_ORDER;
-use crate::class::Class;
+use crate::anomaly::AnomalyKind;
 use crate::verdict::{MAX_EXAMPLES, Validity, Verdict};
 
 /// The maximum number of reasons kept per checker.
@@ -22,10 +21,10 @@ pub(super) fn add_window(total: &mut Verdict, mut part: Verdict, origins: &[u64]
 
 /// Adds the `realtime-order` finding of a history that has only two sends.
 pub(super) fn add_inversion(total: &mut Verdict, mut part: Verdict, origins: &[u64]) {
-    part.anomalies.retain(|name, _| name == REALTIME_ORDER);
-    part.checkers.retain(|name, _| name == REALTIME_ORDER);
+    part.anomalies.retain(|name, _| name == AnomalyKind::RealtimeOrder.name());
+    part.checkers.retain(|name, _| name == AnomalyKind::RealtimeOrder.name());
     part.valid = part.checkers.values().map(|checker| checker.valid).max().unwrap_or_default();
-    part.classes = [(Class::of(REALTIME_ORDER), part.valid)].into();
+    part.classes = [(AnomalyKind::RealtimeOrder.class(), part.valid)].into();
     part.ledger = None;
     part.checks.clear();
     add(total, part, origins);

@@ -8,6 +8,7 @@
 mod admin;
 pub mod broker;
 pub mod client;
+mod client_error;
 mod commits;
 pub mod conformance;
 mod effect;
@@ -22,13 +23,16 @@ mod keyed_records;
 mod names;
 mod node_log;
 pub mod observation;
+mod observer;
 mod on_disk;
 mod operations;
 mod probe;
+mod producer;
 mod promise;
 mod read;
 mod read_back;
 mod record;
+mod record_check;
 mod recovery;
 mod run_config;
 mod sequence;
@@ -82,3 +86,18 @@ pub use transactions::{
     TXN_CLOSING, TXN_END, TXN_INIT, TXN_LOG, TXN_OFFSETS, TXN_WORKLOAD, TxnBatch, TxnBatchKind,
     TxnClosingValue, TxnEndValue, TxnInitValue, TxnLogValue, TxnOffsetsValue, TxnWorkloadValue,
 };
+
+/// Items that only Highwater's own crates use. They may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::observer::{ObserverEvent, ObserverKind, UnknownEvents};
+    pub use crate::producer::ProducerValue;
+
+    pub mod client_error {
+        pub use crate::client_error::*;
+    }
+
+    pub mod record_check {
+        pub use crate::record_check::*;
+    }
+}

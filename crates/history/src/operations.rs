@@ -10,6 +10,7 @@ use std::ops::Range;
 use crate::admin::{AnswerValue, ProducerIdValue, ReassignmentValue, TopicValue, UserValue};
 use crate::broker::BrokerEvent;
 use crate::client::ClientValue;
+use crate::client_error::ClientError;
 use crate::commits::{At, CommitValue, CommittedUnreadValue, CommittedValue};
 use crate::conformance::AttemptValue;
 use crate::event::Pair;
@@ -21,10 +22,13 @@ use crate::keyed_records::KeyedRecordsValue;
 use crate::names::{NameId, Names};
 use crate::node_log::NodeLogValue;
 use crate::observation::Observation;
+use crate::observer::UnknownEvents;
 use crate::on_disk::{OnDisk, Stored, Unread};
 use crate::probe::Probe;
+use crate::producer::ProducerValue;
 use crate::promise::{ExemptValue, PromiseValue};
 use crate::read_back::{ClosingValue, LogBoundsValue};
+use crate::record_check::RecordCheckValue;
 use crate::recovery::RecoveryValue;
 use crate::run_config::{RetentionValue, RunConfigValue};
 use crate::sequence::SequenceRefusedValue;
@@ -367,6 +371,20 @@ pub struct History {
     pub transactions: Transactions,
     /// Error counts by `f` and error code.
     pub errors: BTreeMap<(NameId, String), u64>,
+    /// The completions that have an error, in order.
+    #[doc(hidden)]
+    pub client_errors: Vec<ClientError>,
+    #[doc(hidden)]
+    pub error_texts: Names,
+    /// `producer` events.
+    #[doc(hidden)]
+    pub producers: Vec<At<ProducerValue>>,
+    /// `record-check` events.
+    #[doc(hidden)]
+    pub record_checks: Vec<At<RecordCheckValue>>,
+    /// Observer events that this release does not know, by name.
+    #[doc(hidden)]
+    pub unknown_events: BTreeMap<String, UnknownEvents>,
     /// The files, lines and record ids of an imported history.
     pub source: Provenance,
     /// The number of events read.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Deserializer};
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Map, Value as Json};
 
 /// Event name (`f`) of a [`RecoveryValue`].
@@ -12,7 +12,7 @@ pub const RECOVERY: &str = "recovery";
 pub const INTERRUPTED: &str = "interrupted";
 
 /// The problems that remained at the end of a wait for recovery. Anything unlisted was healthy.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RecoveryValue {
     /// True if a scenario requires this state, regardless of active faults.

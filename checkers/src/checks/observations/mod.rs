@@ -20,34 +20,27 @@ mod waits;
 use history::History;
 use history::observation::Check;
 
-use super::admin::{
-    CONTRADICTORY_REASSIGNMENT, LEFTOVER_SETTINGS, STUCK_REASSIGNMENT, WRONG_TOPIC, WRONG_USER,
-};
-use super::after_recovery::{LATE_FETCH, SILENT_FAILURE, UNAVAILABLE};
 use super::checker::{Checker, overall};
-use super::extra_topics::WRONG_DELETION;
-use super::sequence_refused::SEQUENCE_REFUSED;
-use super::stuck_group::STUCK_GROUP;
-use super::wrong_assignment::WRONG_ASSIGNMENT;
+use crate::anomaly::AnomalyKind;
 use crate::findings::Findings;
 use crate::order::Orders;
 
 pub(super) const CHECKER: Checker = overall(
     "observations",
     &[
-        CONTRADICTORY_REASSIGNMENT,
-        LATE_FETCH,
-        LEFTOVER_SETTINGS,
-        SEQUENCE_REFUSED,
-        SILENT_FAILURE,
-        STUCK_GROUP,
-        STUCK_REASSIGNMENT,
-        UNAVAILABLE,
-        super::conformance::WRONG_ANSWER,
-        WRONG_ASSIGNMENT,
-        WRONG_DELETION,
-        WRONG_TOPIC,
-        WRONG_USER,
+        AnomalyKind::ContradictoryReassignment,
+        AnomalyKind::LateFetch,
+        AnomalyKind::LeftoverSettings,
+        AnomalyKind::SequenceRefused,
+        AnomalyKind::SilentFailure,
+        AnomalyKind::StuckGroup,
+        AnomalyKind::StuckReassignment,
+        AnomalyKind::Unavailable,
+        AnomalyKind::WrongAnswer,
+        AnomalyKind::WrongAssignment,
+        AnomalyKind::WrongDeletion,
+        AnomalyKind::WrongTopic,
+        AnomalyKind::WrongUser,
     ],
     check,
 );
@@ -56,11 +49,13 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     for series in series::group(history) {
         waits::check(&series, history, findings);
         match series.check {
-            Check::Credential => register::check(&series, WRONG_USER, findings),
+            Check::Credential => register::check(&series, AnomalyKind::WrongUser, findings),
             Check::AlteredConfig
             | Check::OtherConfigs
             | Check::Replicas
-            | Check::ReassignedReplicas => register::check(&series, WRONG_TOPIC, findings),
+            | Check::ReassignedReplicas => {
+                register::check(&series, AnomalyKind::WrongTopic, findings)
+            }
             Check::NewTopic => recreated_topic::check_initial_state(&series, findings),
             Check::TopicExists => recreated_topic::check_exists(&series, findings),
             Check::Rebalance => rebalances::check(&series, findings),

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use history::observation::{Observed, Participant};
 
 use super::series::{Series, Violation};
-use crate::checks::wrong_assignment::WRONG_ASSIGNMENT;
+use crate::anomaly::AnomalyKind;
 use crate::findings::Findings;
 
 #[derive(Default)]
@@ -68,7 +68,8 @@ pub(super) fn check(series: &Series<'_>, findings: &mut Findings) {
         let Observed::Rebalance(all) = event.value else { continue };
         for own in all {
             if let Some(text) = members.entry(&own.member).or_default().apply(own, all) {
-                let violation = Violation { anomaly: WRONG_ASSIGNMENT, index: event.index, text };
+                let violation =
+                    Violation { anomaly: AnomalyKind::WrongAssignment, index: event.index, text };
                 series.fail(violation, findings);
             } else if own.received.is_some() {
                 series.pass(findings);

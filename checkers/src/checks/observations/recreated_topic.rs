@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use history::observation::{Metadata, Observed, PartitionState, TopicState, WriteOutcome};
 
 use super::series::{Series, Violation};
-use crate::checks::admin::{LEFTOVER_SETTINGS, WRONG_TOPIC};
+use crate::anomaly::AnomalyKind;
 use crate::findings::Findings;
 
 /// Checks reads of new topics. A response with the new topic id proves that the broker has applied
@@ -40,8 +40,8 @@ pub(super) fn check_initial_state(series: &Series<'_>, findings: &mut Findings) 
                     .and_then(|(_, earlier)| offline_in_isr(earlier, topic));
                 let leftover = leftover_configs(topic, &delayed).filter(|_| recreated);
                 for (anomaly, problem) in [
-                    (WRONG_TOPIC, wrong_replica_count(topic, factor).or(offline)),
-                    (LEFTOVER_SETTINGS, leftover),
+                    (AnomalyKind::WrongTopic, wrong_replica_count(topic, factor).or(offline)),
+                    (AnomalyKind::LeftoverSettings, leftover),
                 ] {
                     if let Some(problem) = problem {
                         let text = format!("{broker} returned {problem}");
@@ -99,7 +99,8 @@ pub(super) fn check_exists(series: &Series<'_>, findings: &mut Findings) {
                     let text = format!(
                         "{broker} returned {value}; expected id {id} with {partitions} partitions"
                     );
-                    let violation = Violation { anomaly: WRONG_TOPIC, index: event.index, text };
+                    let violation =
+                        Violation { anomaly: AnomalyKind::WrongTopic, index: event.index, text };
                     series.fail(violation, findings);
                 }
             }

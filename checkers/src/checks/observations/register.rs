@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use history::observation::{Metadata, Observed, WriteOutcome};
 
 use super::series::{Series, Violation};
+use crate::anomaly::AnomalyKind;
 use crate::findings::Findings;
 
 /// The values that a read may return.
@@ -67,7 +68,7 @@ impl<'a> Register<'a> {
     }
 }
 
-pub(super) fn check(series: &Series<'_>, anomaly: &'static str, findings: &mut Findings) {
+pub(super) fn check(series: &Series<'_>, anomaly: AnomalyKind, findings: &mut Findings) {
     let mut register = Register::new(&Metadata::Absent);
     let mut changed_ns = 0;
     for event in &series.events {

@@ -5,9 +5,7 @@ use history::observation::{FETCH_WAKEUP_MS, Observed, RecordLimits, SAMPLES, Sam
 use history::{Expiry, History};
 
 use super::series::{Series, Violation};
-use crate::checks::admin::WRONG_TOPIC;
-use crate::checks::after_recovery::{LATE_FETCH, SILENT_FAILURE};
-use crate::checks::conformance::WRONG_ANSWER;
+use crate::anomaly::AnomalyKind;
 use crate::findings::Findings;
 
 const NONE: i16 = 0;
@@ -19,7 +17,7 @@ enum Assessment {
     /// CPU starvation may explain the response.
     Unconfirmed,
     Incorrect {
-        anomaly: &'static str,
+        anomaly: AnomalyKind,
         text: String,
     },
 }
@@ -59,23 +57,26 @@ fn assess(sample: &Sample) -> Assessment {
             }
             let (actual, expected) = (error_name(*error_code), error_name(expected));
             let record = format!("a record of {bytes} bytes and age {age_ms} ms");
-            (WRONG_TOPIC, format!("returned {actual} for {record}; expected {expected}"))
+            (
+                AnomalyKind::WrongTopic,
+                format!("returned {actual} for {record}; expected {expected}"),
+            )
         }
         Sample::Resend { original_offset, offset, error } => {
             let moved = offset.filter(|offset| offset != original_offset);
             let actual = moved.map(|offset| format!("offset {offset}")).or_else(|| error.clone());
             let Some(actual) = actual else { return Assessment::Correct };
             let expected = format!("expected its original offset {original_offset}");
-            (WRONG_ANSWER, format!("returned {actual} for a resent batch; {expected}"))
+            (AnomalyKind::WrongAnswer, format!("returned {actual} for a resent batch; {expected}"))
         }
         Sample::WaitingFetch { delay_ms: ..FETCH_WAKEUP_MS, .. }
         | Sample::AcksZero { disconnected: true } => return Assessment::Correct,
         Sample::WaitingFetch { delay_ms, expiry: Some(Expiry::Elapsed) } => (
-            LATE_FETCH,
+            AnomalyKind::LateFetch,
             format!("completed a waiting Fetch {delay_ms} ms after acknowledging a new record"),
         ),
         Sample::AcksZero { disconnected: false } => (
-            SILENT_FAILURE,
+            AnomalyKind::SilentFailure,
             "is not the leader, but kept the connection open after a Produce with acks=0".into(),
         ),
         _ => return Assessment::Unconfirmed,

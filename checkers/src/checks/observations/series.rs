@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use history::observation::{Check, Observed};
 use history::{At, History};
 
+use crate::anomaly::AnomalyKind;
 use crate::checks::recovery::unhealthy_reason;
 use crate::class::Class;
 use crate::findings::Findings;
@@ -19,7 +20,7 @@ pub(super) struct Series<'a> {
 
 /// An anomaly and the event that shows it.
 pub(super) struct Violation {
-    pub(super) anomaly: &'static str,
+    pub(super) anomaly: AnomalyKind,
     pub(super) index: u64,
     pub(super) text: String,
 }

@@ -6,11 +6,9 @@ use history::observation::{Check, ErrorKind, Observed, Pending, Unmet};
 use history::{Expiry, History};
 
 use super::series::{Series, Violation};
+use crate::anomaly::AnomalyKind;
 use crate::checks::admin::reassignment_anomaly;
-use crate::checks::after_recovery::UNAVAILABLE;
-use crate::checks::extra_topics::WRONG_DELETION;
-use crate::checks::sequence_refused::{MIN_REJECTIONS, SEQUENCE_REFUSED};
-use crate::checks::stuck_group::STUCK_GROUP;
+use crate::checks::sequence_refused::MIN_REJECTIONS;
 use crate::faults::clocks_jumped;
 use crate::findings::Findings;
 
@@ -50,17 +48,19 @@ fn exemption(series: &Series<'_>, pending: &Pending, history: &History) -> Optio
         .then_some("the topic was deleted")
 }
 
-fn anomaly(check: Check, pending: &Pending) -> Option<&'static str> {
+fn anomaly(check: Check, pending: &Pending) -> Option<AnomalyKind> {
     match (check, pending) {
         (_, Pending::Reassignment(state)) => {
             Some(reassignment_anomaly(&state.adding, &state.removing))
         }
-        (_, Pending::Unassigned(_)) => Some(STUCK_GROUP),
-        (_, Pending::Retention { .. }) => Some(WRONG_DELETION),
-        (_, Pending::Sequence(batch)) if batch.tries >= MIN_REJECTIONS => Some(SEQUENCE_REFUSED),
-        (Check::Available, Pending::Error(_)) => Some(UNAVAILABLE),
+        (_, Pending::Unassigned(_)) => Some(AnomalyKind::StuckGroup),
+        (_, Pending::Retention { .. }) => Some(AnomalyKind::WrongDeletion),
+        (_, Pending::Sequence(batch)) if batch.tries >= MIN_REJECTIONS => {
+            Some(AnomalyKind::SequenceRefused)
+        }
+        (Check::Available, Pending::Error(_)) => Some(AnomalyKind::Unavailable),
         (Check::DeleteRecords, Pending::Error(error)) if error.kind == ErrorKind::Rejected => {
-            Some(UNAVAILABLE)
+            Some(AnomalyKind::Unavailable)
         }
         _ => None,
     }

@@ -2,7 +2,7 @@
 
 use history::{At, History, Outcome, TxnClosingValue};
 
-use crate::checks::after_recovery::UNAVAILABLE;
+use crate::anomaly::AnomalyKind;
 use crate::checks::checker::{Checker, overall};
 use crate::checks::timeouts::{CLIENT_STOPPED, unconfirmed_timeout};
 use crate::class::Class;
@@ -12,7 +12,8 @@ use crate::verdict::Example;
 
 const CHECK: &str = "recovery.commits-transactions";
 
-pub(in crate::checks) const CHECKER: Checker = overall("txn-closing", &[UNAVAILABLE], check);
+pub(in crate::checks) const CHECKER: Checker =
+    overall("txn-closing", &[AnomalyKind::Unavailable], check);
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     let transactions = &history.transactions;
@@ -36,7 +37,7 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
             Some(reason) => {
                 findings.inconclusive(CHECK, Class::Liveness, format!("{observed}; {reason}"));
             }
-            None => findings.failed(CHECK, Class::Liveness, UNAVAILABLE, || Example {
+            None => findings.failed(CHECK, Class::Liveness, AnomalyKind::Unavailable, || Example {
                 ops: vec![*index],
                 ..Example::new(id, format!("{observed}."))
             }),

@@ -6,19 +6,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use history::{At, CommittedValue, History, OpId, Operation, Outcome, Sent};
 
 use super::final_read::FinalRead;
+use crate::anomaly::AnomalyKind;
 use crate::checks::checker::{Checker, overall};
 use crate::class::Class;
 use crate::findings::Findings;
 use crate::order::{Orders, PartitionOrder};
 use crate::verdict::Example;
 
-pub(crate) const DUPLICATE: &str = "duplicate-output";
-pub(crate) const MISSING: &str = "missing-output";
-
 const CHECK: &str = "transactions.exactly-once";
 
 pub(in crate::checks) const CHECKER: Checker =
-    overall("exactly-once", &[DUPLICATE, MISSING], check);
+    overall("exactly-once", &[AnomalyKind::DuplicateOutput, AnomalyKind::MissingOutput], check);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Visibility {
@@ -157,7 +155,7 @@ fn check_duplicates(
     for attempts in outputs.chunk_by(|a, b| a.input_offset == b.input_offset) {
         let mut visible = attempts.iter().filter(|output| output.visibility == Visibility::Read);
         let Some((first, second)) = visible.next().zip(visible.next()) else { continue };
-        findings.failed(CHECK, Class::Safety, DUPLICATE, || {
+        findings.failed(CHECK, Class::Safety, AnomalyKind::DuplicateOutput, || {
             let [one, other] = [first, second].map(|output| describe(history, output));
             let offset = first.input_offset;
             let text = format!(
@@ -192,7 +190,7 @@ fn check_missing(order: &PartitionOrder<'_>, input: &Input<'_>, findings: &mut F
             findings.inconclusive(CHECK, Class::Safety, reason);
             continue;
         }
-        findings.failed(CHECK, Class::Safety, MISSING, || {
+        findings.failed(CHECK, Class::Safety, AnomalyKind::MissingOutput, || {
             let attempt = attempts.clone().last();
             let cause = attempt.map_or_else(
                 || "no transaction processed it".to_owned(),

@@ -3,6 +3,7 @@
 
 use history::{At, History, LsoWaitValue};
 
+use crate::anomaly::AnomalyKind;
 use crate::checks::checker::{Checker, overall};
 use crate::checks::timeouts::unconfirmed_timeout;
 use crate::class::Class;
@@ -11,11 +12,10 @@ use crate::findings::Findings;
 use crate::order::Orders;
 use crate::verdict::Example;
 
-pub(crate) const NAME: &str = "hanging-txn";
-
 const CHECK: &str = "recovery.transactions-end";
 
-pub(in crate::checks) const CHECKER: Checker = overall(NAME, &[NAME], check);
+pub(in crate::checks) const CHECKER: Checker =
+    overall("hanging-txn", &[AnomalyKind::HangingTxn], check);
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     for wait in &history.transactions.lso_waits {
@@ -38,7 +38,7 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
             Some(reason) => {
                 findings.inconclusive(CHECK, Class::Liveness, format!("{observed}; {reason}"));
             }
-            None => findings.failed(CHECK, Class::Liveness, NAME, || {
+            None => findings.failed(CHECK, Class::Liveness, AnomalyKind::HangingTxn, || {
                 example(history, wait, last_stable, &observed)
             }),
         }

@@ -8,18 +8,18 @@ use std::collections::BTreeMap;
 
 use history::{At, Effect, History, LsoValue, NEVER, Sent, TxnEnd};
 
+use crate::anomaly::AnomalyKind;
 use crate::checks::checker::{Checker, per_partition};
 use crate::findings::Findings;
 use crate::order::PartitionOrder;
 use crate::search::partition_point_near;
 use crate::verdict::{Example, Validity};
 
-pub(crate) const READ_BEYOND: &str = "read-beyond-lso";
-pub(crate) const VIOLATION: &str = "lso-violation";
-pub(crate) const REGRESSION: &str = "lso-regression";
-
-pub(in crate::checks) const CHECKER: Checker =
-    per_partition("last-stable-offset", &[READ_BEYOND, VIOLATION, REGRESSION], check);
+pub(in crate::checks) const CHECKER: Checker = per_partition(
+    "last-stable-offset",
+    &[AnomalyKind::ReadBeyondLso, AnomalyKind::LsoViolation, AnomalyKind::LsoRegression],
+    check,
+);
 
 type Sample = At<LsoValue>;
 
@@ -105,7 +105,7 @@ fn check_open_transactions(
         let open = u64::from(order.send_ops[position].invoked)..u64::from(end.index);
         let (poll, read) = reads.at_or_above(rank);
         if open.contains(&poll.into()) && !may_be_gone() {
-            findings.add(READ_BEYOND, Validity::False, || {
+            findings.add(AnomalyKind::ReadBeyondLso, Validity::False, || {
                 let action = format!("{} (index {poll})", describe_read(order, read));
                 passed(order, (sent, rank, end), &action).lines([poll])
             });
@@ -115,7 +115,7 @@ fn check_open_transactions(
         if let Some(sample) = highest.get(next_sample).filter(|it| open.contains(&it.index))
             && !may_be_gone()
         {
-            findings.add(VIOLATION, Validity::False, || {
+            findings.add(AnomalyKind::LsoViolation, Validity::False, || {
                 passed(order, (sent, rank, end), &describe(sample))
                     .lines(u32::try_from(sample.index))
             });
@@ -149,7 +149,7 @@ fn check_samples(samples: &[&Sample], highest: &[&Sample], loss_ns: u64, finding
             ..Example::new(partition, format!("{partition}: {text}.")).offsets([*last_stable])
         };
         if last_stable > high_watermark {
-            findings.add(VIOLATION, Validity::False, || {
+            findings.add(AnomalyKind::LsoViolation, Validity::False, || {
                 let text = format!("{}, above high watermark {high_watermark}", describe(sample));
                 example(text, vec![sample.index])
             });
@@ -168,7 +168,7 @@ fn check_samples(samples: &[&Sample], highest: &[&Sample], loss_ns: u64, finding
             continue;
         }
         let valid = if allowed.is_some() { Validity::True } else { Validity::False };
-        findings.add(REGRESSION, valid, || {
+        findings.add(AnomalyKind::LsoRegression, valid, || {
             let allowed = allowed.map(|why| format!("; allowed because {why}")).unwrap_or_default();
             let text = format!("{}, and then {}{allowed}", describe(before), describe(sample));
             example(text, vec![before.index, sample.index])
@@ -197,7 +197,7 @@ fn check_earlier_reads(
             continue;
         }
         reported = Some(poll);
-        findings.add(READ_BEYOND, Validity::False, || {
+        findings.add(AnomalyKind::ReadBeyondLso, Validity::False, || {
             let (name, read_text) = (order.name(), describe_read(order, read));
             let text = format!("{name}: {read_text} (index {poll}) before {}.", describe(sample));
             Example::new(name, text)

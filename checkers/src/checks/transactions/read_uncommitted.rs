@@ -3,7 +3,8 @@
 
 use history::{KeyLog, Outcome};
 
-use crate::checks::aborted_read::{self, G1A, NO_WRITER};
+use crate::anomaly::AnomalyKind;
+use crate::checks::aborted_read::{self};
 use crate::checks::checker::{Checker, per_partition};
 use crate::checks::{inconsistent_offsets, poll_order};
 use crate::compaction::may_rewrite;
@@ -11,20 +12,17 @@ use crate::findings::Findings;
 use crate::order::PartitionOrder;
 use crate::verdict::Validity;
 
-/// Always allowed. It is not counted as `G1a`, where it would outnumber the violations.
-const DIRTY_READ: &str = "dirty-read";
-
 pub(in crate::checks) const CHECKER: Checker = per_partition(
     "read-uncommitted",
     &[
-        DIRTY_READ,
-        G1A,
-        NO_WRITER,
-        inconsistent_offsets::NAME,
-        poll_order::SKIP,
-        poll_order::BACK,
-        poll_order::INT_SKIP,
-        poll_order::INT_BACK,
+        AnomalyKind::DirtyRead,
+        AnomalyKind::G1a,
+        AnomalyKind::NoWriter,
+        AnomalyKind::InconsistentOffsets,
+        AnomalyKind::PollSkip,
+        AnomalyKind::NonmonotonicPoll,
+        AnomalyKind::IntPollSkip,
+        AnomalyKind::IntNonmonotonicPoll,
     ],
     check,
 );
@@ -54,16 +52,16 @@ fn check(committed: &PartitionOrder<'_>, findings: &mut Findings) {
     for value in order.value_ids().filter(|value| order.is_read(*value)) {
         let example = || aborted_read::example(&order, value);
         match order.writer_summary(value).map(|op| op.outcome) {
-            None => findings.add(NO_WRITER, Validity::Unknown, example),
+            None => findings.add(AnomalyKind::NoWriter, Validity::Unknown, example),
             Some(Outcome::Fail) if order.is_transactional(value) => {
-                findings.add(DIRTY_READ, Validity::True, || {
+                findings.add(AnomalyKind::DirtyRead, Validity::True, || {
                     let mut example = example();
                     example.text.pop();
                     example.text += "; allowed because the consumer uses read_uncommitted.";
                     example
                 });
             }
-            Some(Outcome::Fail) => findings.add(G1A, Validity::False, example),
+            Some(Outcome::Fail) => findings.add(AnomalyKind::G1a, Validity::False, example),
             Some(_) => {}
         }
     }

@@ -9,14 +9,14 @@ use std::collections::BTreeMap;
 use history::{At, History, Outcome, TxnEnd, TxnInitValue};
 use rustc_hash::FxHashMap;
 
+use crate::anomaly::AnomalyKind;
 use crate::checks::checker::{Checker, overall};
 use crate::findings::Findings;
 use crate::order::{Orders, PartitionOrder};
 use crate::verdict::{Example, Validity};
 
-pub(crate) const NAME: &str = "zombie-write";
-
-pub(in crate::checks) const CHECKER: Checker = overall(NAME, &[NAME], check);
+pub(in crate::checks) const CHECKER: Checker =
+    overall("zombie-write", &[AnomalyKind::ZombieWrite], check);
 
 type Init = At<TxnInitValue>;
 
@@ -33,7 +33,7 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
         let is_empty = op.sends == 0
             && history.transactions.offsets.binary_search_by_key(&end.op, |(op, _)| *op).is_err();
         if end.commit && is_committed && !is_empty {
-            findings.add(NAME, Validity::False, || {
+            findings.add(AnomalyKind::ZombieWrite, Validity::False, || {
                 let result = if op.outcome == Outcome::Ok { "succeeded" } else { "took effect" };
                 let text = format!("requested a commit (index {}), which {result}", end.index);
                 example(orders, history, end, takeover, &text)
@@ -42,7 +42,7 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
             && takeover.index < op.invoked.into()
             && first_append(orders, end).is_some()
         {
-            findings.add(NAME, Validity::True, || {
+            findings.add(AnomalyKind::ZombieWrite, Validity::True, || {
                 let text = format!(
                     "began a transaction (index {}) and had a record acknowledged; allowed because \
                      a partition leader may not know the new epoch yet, and no read_committed \

@@ -3,20 +3,19 @@
 use super::chunk::{Chunk, RawEvent, RawOp, RawValue};
 use super::column;
 use super::line::LineError;
-use super::observed;
+use super::observed::{self, OfProcess};
 use super::processes::{Invocation, InvokedOp, Phase, Processes, State};
 use super::records::Records;
-use super::samples::Sample;
+use crate::client_error::ClientError;
 use crate::commits::At;
 use crate::error::ReadError;
 use crate::event::{Kind, Pair, Process};
 use crate::names::NameId;
+use crate::observer::ObserverEvent;
 use crate::operations::{
     Change, History, KeyLog, NEVER, Note, OpId, Operation, Outcome, Sent, Setup, TxnEnd,
 };
-use crate::transactions::{
-    ISOLATION, IsolationLevel, IsolationValue, TXN_END, TXN_OFFSETS, TxnEndValue, TxnOffsetsValue,
-};
+use crate::transactions::{IsolationLevel, TxnEndValue};
 
 type Checked = Result<(), LineError>;
 
@@ -35,7 +34,7 @@ pub(super) struct Assembly {
     lines: u64,
     time_went_back: bool,
     /// The remaining samples of the current chunk.
-    samples: std::vec::IntoIter<Sample>,
+    samples: std::vec::IntoIter<ObserverEvent>,
 }
 
 /// A chunk with the mapping from its local name ids to the history's ids.
@@ -161,25 +160,12 @@ impl Assembly {
             if event.value == RawValue::Sample
                 && let Some(sample) = self.samples.next()
             {
-                return observed::take_sample(&mut self.history, at, sample);
+                return self.observe(sample, index, event.time_ns);
             }
-            return match function {
-                TXN_END => self.end_txn(observed::read(value, "a commit or abort")?, index, at.1),
-                TXN_OFFSETS => {
-                    let value: TxnOffsetsValue = observed::read(value, "transactional offsets")?;
-                    let offsets = &mut self.open_txn(value.process)?.txn_offsets;
-                    offsets.push(At { index: at.0, time_ns: at.1, value });
-                    Ok(())
-                }
-                ISOLATION => {
-                    let value: IsolationValue = observed::read(value, "an isolation level")?;
-                    if value.level == IsolationLevel::ReadUncommitted {
-                        self.processes.set_reads_uncommitted(value.process);
-                    }
-                    Ok(())
-                }
-                _ => observed::take(&mut self.history, function, at, value),
+            let Some(observed) = observed::parse(&mut self.history, function, at, value)? else {
+                return Ok(());
             };
+            return self.observe(observed, index, event.time_ns);
         }
         self.history.nemesis.push(Note {
             index: event.index,
@@ -187,6 +173,24 @@ impl Assembly {
             function: function.to_owned(),
             value: value.clone(),
         });
+        Ok(())
+    }
+
+    /// Adds an observer event to the history, or to the operation or process that it describes.
+    fn observe(&mut self, event: ObserverEvent, index: u32, time_ns: u64) -> Checked {
+        match observed::store(&mut self.history, (index.into(), time_ns), event)? {
+            None => {}
+            Some(OfProcess::TxnEnd(value)) => self.end_txn(value, index, time_ns)?,
+            Some(OfProcess::TxnOffsets(value)) => {
+                let offsets = &mut self.open_txn(value.process)?.txn_offsets;
+                offsets.push(At { index: index.into(), time_ns, value });
+            }
+            Some(OfProcess::Isolation(value)) => {
+                if value.level == IsolationLevel::ReadUncommitted {
+                    self.processes.set_reads_uncommitted(value.process);
+                }
+            }
+        }
         Ok(())
     }
 
@@ -280,9 +284,12 @@ impl Assembly {
             }
         }
         self.push_setup(event, process, op, part);
-        if let Some(code) = event.error {
-            let code = part.chunk.error_table.get(code).to_owned();
+        if let Some(error) = event.error {
+            let text = part.chunk.error_table.get(error);
+            let code = text.split_once(": ").map_or(text, |(code, _)| code).to_owned();
             *self.history.errors.entry((invocation.function, code)).or_default() += 1;
+            let text = self.history.error_texts.intern(text);
+            self.history.client_errors.push(ClientError { op, text });
         }
         Ok(())
     }

@@ -4,10 +4,9 @@ use memchr::memchr;
 
 use super::fast;
 use super::line::LineError;
-use super::observed;
-use super::samples::Sample;
-use crate::event::{Event, Function, Kind, MicroOp, Pair, Process, Value};
+use crate::event::{Event, Kind, MicroOp, Pair, Process, Value};
 use crate::names::{NameId, Names};
+use crate::observer::ObserverEvent;
 use crate::operations::Sent;
 use crate::transactions::TxnEndValue;
 
@@ -81,7 +80,7 @@ pub(crate) struct Chunk {
     /// Concatenated lists of partition and topic name ids.
     pub(crate) names: Vec<NameId>,
     pub(crate) jsons: Vec<serde_json::Value>,
-    pub(crate) samples: Vec<Sample>,
+    pub(crate) samples: Vec<ObserverEvent>,
     pub(crate) txn_ends: Vec<TxnEndValue>,
     /// Partition and topic names.
     pub(crate) name_table: Names,
@@ -89,7 +88,7 @@ pub(crate) struct Chunk {
     pub(crate) function_table: Names,
     /// The ids in `function_table` of the operations that the fast path has seen.
     pub(crate) function_ids: [Option<NameId>; fast::FUNCTIONS],
-    /// Error codes.
+    /// Errors: a code, optionally followed by ": " and a message.
     pub(crate) error_table: Names,
     /// The line count, including blank lines.
     pub(crate) lines: u32,
@@ -170,7 +169,7 @@ impl Chunk {
                 self.names.extend(ids);
                 RawValue::Names(Self::span(start, self.names.len()))
             }
-            Value::Json(json) => self.push_json(body.process, &body.function, json),
+            Value::Json(json) => self.push_json(body.process, json),
         };
         let start = self.names.len();
         for rebalance in &body.rebalance_log {
@@ -186,17 +185,11 @@ impl Chunk {
             function: self.function_table.intern(body.function.as_str()),
             kind: body.kind,
             seek_to_beginning: body.seek_to_beginning,
-            error: body.error.as_deref().map(|error| self.intern_error(error)),
+            error: body.error.as_deref().map(|error| self.error_table.intern(error)),
             value,
             rebalanced: Self::span(start, self.names.len()),
         };
         self.events.push(event);
-    }
-
-    /// Interns an error's kebab-case code and discards its message.
-    pub(crate) fn intern_error(&mut self, error: &str) -> NameId {
-        let code = error.split_once(": ").map_or(error, |(code, _)| code);
-        self.error_table.intern(code)
     }
 
     fn push_ops(&mut self, ops: &[MicroOp]) -> RawValue {
@@ -231,19 +224,9 @@ impl Chunk {
         RawValue::Ops(Self::span(start, self.ops.len()))
     }
 
-    /// Stores the value of a nemesis event or a known observer event, and discards any other.
-    fn push_json(
-        &mut self,
-        process: Process,
-        function: &Function,
-        json: serde_json::Value,
-    ) -> RawValue {
-        let kept = match process {
-            Process::Client(_) => false,
-            Process::Nemesis => true,
-            Process::Observer => observed::is_stored(function.as_str()),
-        };
-        if !kept {
+    /// Stores the value of a nemesis or observer event, and discards that of a client.
+    fn push_json(&mut self, process: Process, json: serde_json::Value) -> RawValue {
+        if matches!(process, Process::Client(_)) {
             return RawValue::Nothing;
         }
         self.jsons.push(json);

@@ -5,7 +5,7 @@
 //! and fall back to [`super::line`].
 
 use super::chunk::{Chunk, RawEvent, RawOp, RawValue, Span};
-use super::samples::Sample;
+use super::samples;
 use super::scanner::Scanner;
 use crate::event::{Kind, Process};
 use crate::names::NameId;
@@ -58,7 +58,7 @@ pub(crate) fn parse(line: &[u8], chunk: &mut Chunk) -> Option<RawEvent> {
     }
 }
 
-/// Parses the rest of an observer event, starting at the value of `f`, if it is a [`Sample`] or
+/// Parses the rest of an observer event, starting at the value of `f`, if it is a sample or
 /// a `txn-end`.
 fn sample(
     index: u64,
@@ -72,7 +72,7 @@ fn sample(
         chunk.txn_ends.push(txn_end(value)?);
         RawValue::TxnEnd(u32::try_from(chunk.txn_ends.len() - 1).ok()?)
     } else {
-        chunk.samples.push(Sample::parse(function, str::from_utf8(value).ok()?)?);
+        chunk.samples.push(samples::parse(function, str::from_utf8(value).ok()?)?);
         RawValue::Sample
     };
     Some(RawEvent {
@@ -206,7 +206,7 @@ impl Fields {
             b"seek-to-beginning" => once(&mut self.seek_to_beginning, scanner.boolean()?),
             b"error" => {
                 let text = str::from_utf8(scanner.string()?).ok()?;
-                once(&mut self.error, chunk.intern_error(text))
+                once(&mut self.error, chunk.error_table.intern(text))
             }
             b"rebalance-log" => once(&mut self.rebalanced, scanner.rebalance_log(chunk)?),
             _ => None,
