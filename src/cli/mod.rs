@@ -22,6 +22,8 @@ mod nightly;
 pub(crate) mod plan;
 mod probing;
 mod prove;
+#[cfg(test)]
+mod released;
 mod replay;
 mod report;
 mod scenario;

@@ -35,6 +35,7 @@ pub(crate) struct ProveArgs {
     /// or whose control run failed.
     #[arg(
         long,
+        alias = "go-on",
         value_name = "FILE",
         conflicts_with_all = ["bugs", "budget", "black_box_only", "random", "jobs", "seed"]
     )]
