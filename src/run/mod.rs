@@ -12,6 +12,7 @@ pub(crate) mod judge;
 mod node_logs;
 pub(crate) mod observer;
 mod phases;
+mod progress;
 pub(crate) mod read_back;
 pub(crate) mod recorder;
 mod recovery;

@@ -1,7 +1,8 @@
 //! The phases of a run.
 //!
 //! 1. Start the cluster.
-//! 2. Run the clients, the nemesis and any upgrade until the time limit.
+//! 2. Run the clients, the nemesis and any upgrade until the time limit. The first fault waits for
+//!    the clients' [progress](super::progress).
 //! 3. Heal all faults and wait for recovery. Complete the upgrade.
 //! 4. Apply `--final-restart` and `--final-election`, and wait for recovery after each.
 //! 5. Finish the workloads other than `queue`, then let them restart nodes.
@@ -22,17 +23,21 @@ use checkers::Verdict;
 use cluster::docker::Lifetime;
 use cluster::probe::{self, CoordinatorKind, Replication};
 use cluster::{Cluster, scan_log_for_exhaustion};
+use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use history::{
     Capability, Draft, INTERRUPTED, ISR_CHANGE, Key, PLAN, PROMISE, Process, PromiseValue,
     RUN_CONFIG, Record, Resource, SHORTAGE, SLO, SYSTEM, ShortageValue,
 };
-use nemesis::{ActiveFaults, NemesisRunner, Triggers};
+use nemesis::{ActiveFaults, NemesisRunner, Step, Triggers};
 use serde_json::json;
 use tokio::sync::{OnceCell, watch};
 use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep_until};
 use tracing::{info, warn};
-use workloads::{ClientDriver, ClusterControl as _, QueueClients, Setup, Stop, Workload};
+use workloads::{
+    ClientDriver, ClusterControl as _, QueueClients, QueuePlan, Setup, Stop, Workload,
+};
 
 use super::attachment::Attachment;
 use super::bring_up::{BringUp, Prepared, bring_up};
@@ -43,6 +48,7 @@ use super::hooks::HookSource;
 use super::judge::judge;
 use super::node_logs::NodeLogs;
 use super::observer::{Observer, ProbeMethod, watch_cpu_contention, watch_starvation};
+use super::progress::{MAX_DELAY_MS, Progress, first_step};
 use super::read_back::ReadBack;
 use super::recovery::Recovery;
 use super::transactions;
@@ -167,11 +173,8 @@ impl Run<'_> {
             started = Box::pin(starting) => started?,
         };
         let recorder: Arc<dyn Record> = Arc::clone(&self.recorder) as Arc<dyn Record>;
-        let clients = QueueClients::new(
-            self.plan.queue.clone(),
-            &cluster.bootstrap(),
-            Arc::clone(&recorder),
-        )?;
+        let progress = Arc::new(Progress::new(self.plan, Arc::clone(&recorder)));
+        let clients = QueueClients::new(self.queue_plan(), &cluster.bootstrap(), progress.clone())?;
         if !compacted_topics(self.plan).is_empty() {
             clients.enable_record_keys();
         }
@@ -183,7 +186,7 @@ impl Run<'_> {
         let faults = Arc::new(ActiveFaults::default());
         let (phase, watched_phase) = watch::channel("running");
         let time_limit = Duration::from_millis(self.plan.duration_ms());
-        let progress = console.watch(Watched {
+        let panel = console.watch(Watched {
             live: Arc::clone(clients.live()),
             faults: Arc::clone(&faults),
             phase: watched_phase,
@@ -201,7 +204,8 @@ impl Run<'_> {
         watching.spawn(Arc::clone(&node_logs).follow());
         match self.plan.steps() {
             None => {
-                Box::pin(self.run_with_faults(&clients, &mut nemesis_runner, &mut upgrade)).await?;
+                let nemesis = &mut nemesis_runner;
+                Box::pin(self.run_with_faults(&clients, &progress, nemesis, &mut upgrade)).await?;
             }
             Some(steps) => {
                 let steps = parse_steps(&steps).map_err(Failure::bad_data)?;
@@ -214,7 +218,8 @@ impl Run<'_> {
                     player.record_states(&mut watching);
                 }
                 let is_drawn = self.plan.scenario.is_none();
-                let player = if is_drawn { player.for_drawn_steps() } else { player };
+                let ready = progress.schedule_start(Duration::ZERO).map(drop).boxed();
+                let player = if is_drawn { player.for_drawn_steps(ready) } else { player };
                 player.play(&steps, time_limit, self.interrupts.stopped()).await?;
             }
         }
@@ -242,8 +247,18 @@ impl Run<'_> {
         self.read_disks(&cluster).await;
         self.store_file_calls(&cluster);
         self.record_shortages(&cluster).await;
-        drop(progress);
+        drop(panel);
         result
+    }
+
+    /// Returns the clients' plan. If the faults may be delayed, so may the end of the workload, and
+    /// the run stops the clients itself.
+    fn queue_plan(&self) -> QueuePlan {
+        let mut queue = self.plan.queue.clone();
+        if first_step(self.plan).is_some() {
+            queue.time_limit_ms = queue.time_limit_ms.saturating_add(MAX_DELAY_MS);
+        }
+        queue
     }
 
     fn nemesis_runner(
@@ -435,25 +450,43 @@ impl Run<'_> {
     async fn run_with_faults(
         &self,
         clients: &QueueClients,
+        progress: &Progress,
         nemesis_runner: &mut NemesisRunner,
         upgrade: &mut Upgrade,
     ) -> Result<(), Failure> {
         let plan = self.plan;
-        let steps = self.plan.schedule();
         let stop = Stop::new();
         let (nemesis_stop, nemesis_stopped) = watch::channel(false);
         let work = async {
-            let summary = tokio::select! {
-                summary = clients.run(plan.seed, &stop) => summary,
-                never = pause_writes(clients, &steps), if plan.pause_writes => never,
-            };
+            let summary = clients.run(plan.seed, &stop).await;
             clients.hold_writes(false);
             nemesis_stop.send_replace(true);
             summary
         };
-        let upgrading = Box::pin(upgrade.run(plan, nemesis_stopped.clone()));
-        let both =
-            async { tokio::join!(work, nemesis_runner.run(&steps, nemesis_stopped), upgrading).0 };
+        let faults = async {
+            let Some(first_step) = first_step(plan) else { return };
+            let Some(start) = unless(&nemesis_stopped, progress.schedule_start(first_step)).await
+            else {
+                return;
+            };
+            let steps = remaining(plan.schedule(), start);
+            let ending = async {
+                sleep_until(start + Duration::from_millis(plan.duration_ms())).await;
+                stop.stop();
+            };
+            let pausing = async {
+                if plan.pause_writes {
+                    pause_writes(clients, &steps).await;
+                }
+            };
+            tokio::join!(
+                unless(&nemesis_stopped, ending),
+                unless(&nemesis_stopped, pausing),
+                nemesis_runner.run(&steps, nemesis_stopped.clone()),
+                Box::pin(upgrade.run(plan, start, nemesis_stopped.clone())),
+            );
+        };
+        let both = async { tokio::join!(work, faults).0 };
         tokio::pin!(both);
         let summary = tokio::select! {
             biased;
@@ -546,6 +579,27 @@ impl Run<'_> {
             self.recorder.record(Draft::note(Process::Observer, SHORTAGE, json!(shortage)));
         }
     }
+}
+
+/// Runs `future`, unless or until `stopped` is true.
+async fn unless<T>(stopped: &watch::Receiver<bool>, future: impl Future<Output = T>) -> Option<T> {
+    let mut stopped = stopped.clone();
+    tokio::select! {
+        biased;
+        _ = stopped.wait_for(|stopped| *stopped) => None,
+        output = future => Some(output),
+    }
+}
+
+/// Converts `steps`, which are timed from `start`, to steps that are timed from now.
+fn remaining(mut steps: Vec<Step>, start: Instant) -> Vec<Step> {
+    let elapsed_ms = u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
+    let first_ms = steps.iter().map(|step| step.at_ms).min().unwrap_or(0);
+    for step in &mut steps {
+        // Shift all steps equally, so that they keep their order.
+        step.at_ms -= elapsed_ms.min(first_ms);
+    }
+    steps
 }
 
 /// Returns the effective configs that each node reports, or the error for that node.

@@ -47,6 +47,17 @@ fn steps(plan: &Plan) -> VecDeque<Step> {
     steps
 }
 
+/// Returns the time between the steps of an upgrade, which are spread over the time limit.
+fn interval(plan: &Plan) -> Duration {
+    let count = u32::try_from(steps(plan).len()).unwrap_or(u32::MAX);
+    Duration::from_millis(plan.time_limit_ms) / count.saturating_add(1)
+}
+
+/// Returns the time of the first step of the plan's upgrade, if it has one.
+pub(super) fn first_step(plan: &Plan) -> Option<Duration> {
+    (!steps(plan).is_empty()).then(|| Duration::from_millis(plan.warm_up_ms) + interval(plan) / 2)
+}
+
 /// The remaining steps of an upgrade. It has its own runner, so that it never delays a heal.
 pub(super) struct Upgrade {
     steps: VecDeque<Step>,
@@ -74,11 +85,15 @@ impl Upgrade {
         self.steps.is_empty()
     }
 
-    /// Spreads the steps over the plan's time limit, and retries those that a fault defeats.
-    pub(super) async fn run(&mut self, plan: &Plan, mut stop: watch::Receiver<bool>) {
-        let count = u32::try_from(self.steps.len()).unwrap_or(u32::MAX);
-        let interval = Duration::from_millis(plan.time_limit_ms) / count.saturating_add(1);
-        let mut due = Instant::now() + Duration::from_millis(plan.warm_up_ms) + interval / 2;
+    /// Executes the steps, timed from `start`, and retries those that a fault defeats.
+    pub(super) async fn run(
+        &mut self,
+        plan: &Plan,
+        start: Instant,
+        mut stop: watch::Receiver<bool>,
+    ) {
+        let interval = interval(plan);
+        let mut due = start + first_step(plan).unwrap_or_default();
         while !self.is_complete() {
             tokio::select! {
                 biased;

@@ -8,12 +8,13 @@ use std::time::Duration;
 use cluster::deadline::{Deadline, hard_limit};
 use cluster::probe::{Placement, TopicSpec, await_brokers};
 use cluster::{Cluster, NodeName};
+use futures_util::future::BoxFuture;
 use history::{Draft, Process, PromiseValue, Record};
 use nemesis::{FaultStep, HealStep, HealTarget, NemesisRunner, Outcome, Selector, Status};
 use serde_json::{Value as Json, json};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
 use workloads::{
     ClientError, QueueClients, QueueSummary, ScriptedClient, ScriptedTransactions, Sent, Stop,
@@ -59,6 +60,10 @@ pub(crate) struct Player<'a> {
     faults: u64,
     /// The steps were generated: they end at the first failed expectation or at the time limit.
     is_generated: bool,
+    /// Resolves when the load has made progress. `load on` waits for it.
+    load_ready: Option<BoxFuture<'a, ()>>,
+    /// The time spent on that wait, which does not count against the time limit.
+    load_delay: Duration,
 }
 
 /// The background workload.
@@ -103,6 +108,8 @@ impl<'a> Player<'a> {
             load: None,
             faults: 0,
             is_generated: false,
+            load_ready: None,
+            load_delay: Duration::ZERO,
         }
     }
 
@@ -119,9 +126,10 @@ impl<'a> Player<'a> {
     }
 
     /// Configures the executor for generated steps: it stops at the first failed expectation, and
-    /// resolves selectors without waiting for slow nodes.
-    pub(crate) fn for_drawn_steps(mut self) -> Self {
+    /// resolves selectors without waiting for slow nodes. `load on` waits for `load_ready`.
+    pub(crate) fn for_drawn_steps(mut self, load_ready: BoxFuture<'a, ()>) -> Self {
         self.is_generated = true;
+        self.load_ready = Some(load_ready);
         self.node_names = self.node_names.quick();
         self
     }
@@ -142,7 +150,7 @@ impl<'a> Player<'a> {
         let deadline = Deadline::after(limit);
         let mut held = true;
         for (number, step) in (1_u64..).zip(steps) {
-            if self.is_generated && deadline.elapsed() >= limit {
+            if self.is_generated && deadline.elapsed() >= limit + self.load_delay {
                 break;
             }
             if let Some(expiry) = deadline.expiry().filter(|_| !self.is_generated) {
@@ -234,7 +242,7 @@ impl<'a> Player<'a> {
                 .await
                 .map(|()| Json::Null)
                 .map_err(StepError::because),
-            Action::Load(true) => self.start_load(),
+            Action::Load(true) => self.start_load().await,
             Action::Load(false) => self.stop_load().await.map_err(StepError::because),
             Action::Writes(on) => {
                 self.clients.hold_writes(!on);
@@ -285,7 +293,7 @@ impl<'a> Player<'a> {
         }
     }
 
-    fn start_load(&mut self) -> Result<Json, StepError> {
+    async fn start_load(&mut self) -> Result<Json, StepError> {
         if self.load.is_some() {
             return Err(StepError::because("the workload is already running"));
         }
@@ -295,6 +303,11 @@ impl<'a> Player<'a> {
             async move { clients.run(seed, &stop).await }
         });
         self.load = Some(Load { stop, work: Some(work) });
+        if let Some(ready) = self.load_ready.take() {
+            let started = Instant::now();
+            ready.await;
+            self.load_delay = started.elapsed();
+        }
         Ok(Json::Null)
     }
 
