@@ -249,7 +249,7 @@ async fn non_integer_record_makes_poll_indeterminate_and_final_read_incomplete()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn authorization_error_is_recorded_as_fail() {
+async fn authorization_error_is_indeterminate() {
     let bench =
         Bench::new(QueuePlan { producers: 1, poll_share: 0.0, time_limit_ms: 500, ..short_plan() });
     let refusals = [RDKafkaRespErr::RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED; 3];
@@ -257,9 +257,8 @@ async fn authorization_error_is_recorded_as_fail() {
     bench.clients.run(1, &Stop::new()).await.unwrap();
     let events = bench.events();
     assert_well_formed(&events);
-    assert!(!sends(&events, Kind::Fail).is_empty());
     let met = errors(&events, &Function::Send);
-    assert!(met.contains(&(Kind::Fail, "topic-authorization-failed".to_owned())), "{met:?}");
+    assert!(met.contains(&(Kind::Info, "topic-authorization-failed".to_owned())), "{met:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use history::internal::client_error::{Attempts, ErrorCode, send_outcome};
 use history::observation::{Check, Pending};
 use history::{Draft, Function, Kind, MicroOp, Process, Value};
 use kafka_protocol::messages::ProduceRequest;
@@ -35,6 +36,8 @@ const MAX_PAUSE_MS: u64 = 150;
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// Maximum number of partitions per request.
 const MAX_PARTITIONS: usize = 4;
+/// The error of a send that is still pending after recovery.
+const ABANDONED: &str = "never-acknowledged";
 
 /// A record whose send has been invoked but not completed.
 #[derive(Clone, Copy, Debug)]
@@ -126,8 +129,9 @@ impl PipelinedProducer {
             for record in window.pending().flat_map(|batch| &batch.records) {
                 let value = send_value(&target.key, record.value);
                 let process = Process::Client(record.process);
-                let event = Draft::new(process, Kind::Info, Function::Send, value);
-                self.context.journal.record(event.with_error("never-acknowledged".to_owned()));
+                let kind = send_outcome(ErrorCode::of(ABANDONED), Attempts::Unknown);
+                let event = Draft::new(process, kind, Function::Send, value);
+                self.context.journal.record(event.with_error(ABANDONED));
             }
         }
     }

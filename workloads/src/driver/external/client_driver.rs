@@ -147,7 +147,8 @@ impl Driver for ClientDriver {
         }
         let config = &config::producer(self.handshake.config_names, spec);
         let client = self.open(&Request::OpenProducer { config }, &spec.plan.extra)?;
-        Ok(Box::new(producer::Client::new(&self.session, client, spec, reports)))
+        let attempts = config::attempts(self.handshake.config_names, config);
+        Ok(Box::new(producer::Client::new(&self.session, client, spec, attempts, reports)))
     }
 
     fn consumer(&self, spec: &ConsumerSpec<'_>) -> Result<Box<dyn Consumer>, DriverError> {

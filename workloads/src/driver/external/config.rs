@@ -1,5 +1,6 @@
 //! Converts plans to the configs of a client driver.
 
+use history::internal::client_error::Attempts;
 use rdkafka::ClientConfig;
 
 use super::protocol::{Config, ConfigNames};
@@ -60,6 +61,15 @@ pub(super) fn producer(names: ConfigNames, spec: &ProducerSpec) -> Config {
     let timeout_ms = millis("delivery.timeout.ms").max(attempt_ms).to_string();
     config.insert("delivery.timeout.ms".to_owned(), timeout_ms);
     config
+}
+
+/// Returns how often a producer with `config` may attempt a send.
+pub(super) fn attempts(names: ConfigNames, config: &Config) -> Attempts {
+    match names {
+        ConfigNames::Java => Attempts::with_retries(config.get("retries").map(String::as_str)),
+        // librdkafka does not count the attempts after a leader change as retries.
+        ConfigNames::Librdkafka => Attempts::Unknown,
+    }
 }
 
 pub(super) fn consumer(names: ConfigNames, spec: &ConsumerSpec<'_>) -> Config {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use history::Kind;
+use history::internal::client_error::{Attempts, ErrorCode, reported_failure};
 
 use super::protocol::{Partition, Request, Response, Status};
 use super::session::{Failure, Session};
@@ -24,6 +25,7 @@ struct Shared {
     session: Arc<Session>,
     reports: Arc<dyn DeliveryReports>,
     acks: Acks,
+    attempts: Attempts,
     /// The driver has reported a fatal error.
     is_broken: AtomicBool,
 }
@@ -33,10 +35,11 @@ impl Client {
         session: &Arc<Session>,
         number: u64,
         spec: &ProducerSpec,
+        attempts: Attempts,
         reports: Arc<dyn DeliveryReports>,
     ) -> Self {
         let (session, is_broken) = (Arc::clone(session), AtomicBool::new(false));
-        let shared = Shared { session, reports, acks: spec.plan.acks, is_broken };
+        let shared = Shared { session, reports, acks: spec.plan.acks, attempts, is_broken };
         Self { number, shared: Arc::new(shared) }
     }
 }
@@ -55,8 +58,11 @@ impl Shared {
         if is_acknowledged {
             return self.reports.acknowledged(send, offset);
         }
-        let kind = if response.status == Status::Fail { Kind::Fail } else { Kind::Info };
         let error = response.error.unwrap_or_else(|| "not-acknowledged".to_owned());
+        let kind = match response.status {
+            Status::Fail => reported_failure(ErrorCode::of(&error), self.attempts),
+            Status::Ok | Status::Info => Kind::Info,
+        };
         self.reports.failed(send, Outcome { kind, error });
     }
 }

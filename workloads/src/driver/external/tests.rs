@@ -66,12 +66,15 @@ impl Rig {
 }
 
 #[test]
-fn send_has_the_drivers_outcome_except_with_acks_0() {
+fn send_has_the_drivers_outcome_except_with_acks_0_or_after_possible_retries() {
     for (fields, acks, expected) in [
         (r#""type":"ok","offset":0"#, Acks::All, Kind::Ok),
         (r#""type":"ok","offset":-1"#, Acks::None, Kind::Info),
         (r#""type":"fail","error":"e""#, Acks::All, Kind::Fail),
         (r#""type":"info","error":"e""#, Acks::All, Kind::Info),
+        // Only the idempotent producer retries.
+        (r#""type":"fail","error":"NOT_ENOUGH_REPLICAS""#, Acks::All, Kind::Info),
+        (r#""type":"fail","error":"TOPIC_AUTHORIZATION_FAILED""#, Acks::Leader, Kind::Fail),
     ] {
         let rig = Rig::after_open(&format!(r#"say '{{"id":3,{fields}}}'; ok 4"#));
         assert_eq!(rig.send(acks), expected, "{fields}");

@@ -59,7 +59,10 @@ impl Client {
                     let aftermath = outcome::of_poll(&error);
                     let fault = PollError {
                         aftermath,
-                        error: outcome::error_text(&error),
+                        error: outcome::poll_error_text(
+                            &error,
+                            &self.consumer.context().take_reason(),
+                        ),
                         unreadable: None,
                     };
                     if aftermath == Aftermath::Lost {

@@ -9,10 +9,11 @@ use std::time::{Duration, Instant};
 use history::{
     COMMIT, COMMITTED, CommitPhase, CommitValue, CommittedValue, Rebalance, RebalanceKind,
 };
+use rdkafka::config::RDKafkaLogLevel;
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer, ConsumerContext, RebalanceProtocol};
-use rdkafka::error::{KafkaResult, RDKafkaErrorCode};
+use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
 use rdkafka::types::RDKafkaRespErr;
-use rdkafka::{Offset, TopicPartitionList};
+use rdkafka::{ClientContext, Offset, TopicPartitionList};
 use serde_json::json;
 
 use super::logs;
@@ -42,6 +43,8 @@ pub(crate) struct GroupContext {
     /// Read the next assignment from the beginning, ignoring committed offsets.
     from_beginning: AtomicBool,
     log: Mutex<Vec<Rebalance>>,
+    /// librdkafka's description of the last error, which the poll's result omits.
+    reason: Mutex<String>,
     /// Whether a commit is in flight.
     commit_open: AtomicBool,
     journal: Arc<Journal>,
@@ -61,6 +64,7 @@ impl GroupContext {
             commits,
             from_beginning: AtomicBool::new(from_beginning),
             log: Mutex::default(),
+            reason: Mutex::default(),
             commit_open: AtomicBool::new(false),
             journal: Arc::clone(journal),
         }
@@ -130,6 +134,10 @@ impl GroupContext {
     /// The rebalances since the last call.
     pub(crate) fn take_rebalances(&self) -> Vec<Rebalance> {
         std::mem::take(&mut *self.log.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    pub(crate) fn take_reason(&self) -> String {
+        std::mem::take(&mut *self.reason.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     fn note(&self, event: RebalanceKind, partitions: &TopicPartitionList) {
@@ -273,7 +281,16 @@ pub(crate) fn settle(consumer: &BaseConsumer<GroupContext>) {
     }
 }
 
-logs::forwards_logs!(GroupContext);
+impl ClientContext for GroupContext {
+    fn log(&self, level: RDKafkaLogLevel, facility: &str, text: &str) {
+        logs::line(level, facility, text);
+    }
+
+    fn error(&self, error: KafkaError, reason: &str) {
+        reason.clone_into(&mut self.reason.lock().unwrap_or_else(PoisonError::into_inner));
+        logs::error(&error, reason);
+    }
+}
 
 impl ConsumerContext for GroupContext {
     fn rebalance(

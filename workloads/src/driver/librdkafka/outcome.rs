@@ -4,173 +4,29 @@
 //!
 //! - **enqueue**: the client rejected the record before queueing it. Nothing was sent, so every
 //!   code is `fail`.
-//! - **delivery**: a delivery report describes only the *last* attempt. An earlier attempt may have
-//!   been appended and its response lost, and librdkafka does not count all attempts as retries
-//!   (for example after a leader change or a briefly unknown topic). Its message status is
+//! - **delivery**: there may have been several attempts even with `retries=0`, because librdkafka
+//!   does not count those after a leader change or a briefly unknown topic. Its message status is
 //!   unreliable too: it is "not persisted" if a leader appended, lost leadership and returned
-//!   `NOT_LEADER_OR_FOLLOWER` (KAFKA-13574). So a code is `fail` only if it would have rejected
-//!   every attempt before the append. All others, including unknown codes, are `info`.
+//!   `NOT_LEADER_OR_FOLLOWER` (KAFKA-13574). [`send_outcome`] decides which codes are definite.
 //! - **poll**: if the consumer recovers and keeps its position, the poll read nothing and is
 //!   `fail`. If the position is lost, the poll is `info`. The client is then replaced and the
 //!   process retired, so that later reads are not compared with the old position.
 
-use history::Kind;
+use history::internal::client_error::{Attempts, ErrorCode, send_outcome};
 use rdkafka::error::{KafkaError, RDKafkaErrorCode as Code};
 
 pub use crate::driver::api::{Aftermath, Outcome};
 
 /// Error codes that share a classification, with the rationale.
-struct Group<T> {
-    means: T,
+struct Group {
+    means: Aftermath,
     #[cfg_attr(not(test), allow(dead_code, reason = "for the reader, and a test"))]
     because: &'static str,
     codes: &'static [Code],
 }
 
-/// Classification of delivery report errors. Unlisted codes are `info`.
-const DELIVERY: &[Group<Kind>] = &[
-    Group {
-        means: Kind::Fail,
-        because: "rejected before the append on every attempt: it depends only on ACLs, the topic \
-                  name, acks or the record, which do not change during a run",
-        codes: &[
-            Code::TopicAuthorizationFailed,
-            Code::ClusterAuthorizationFailed,
-            Code::InvalidTopic,
-            Code::InvalidRequiredAcks,
-            Code::InvalidRecord,
-        ],
-    },
-    Group {
-        means: Kind::Info,
-        because: "no response: the request may have been in flight",
-        codes: &[
-            Code::MessageTimedOut,
-            Code::OperationTimedOut,
-            Code::TimedOutQueue,
-            Code::RequestTimedOut,
-            Code::BrokerTransportFailure,
-            Code::NetworkException,
-            Code::AllBrokersDown,
-            Code::BrokerDestroy,
-            Code::DestroyBroker,
-            Code::Resolve,
-            Code::SSL,
-            Code::Authentication,
-            Code::SaslAuthenticationFailed,
-            Code::UnsupportedSASLMechanism,
-            Code::IllegalSASLState,
-            Code::Interrupted,
-            Code::Partial,
-            Code::Underflow,
-            Code::BadMessage,
-            Code::Unknown,
-            Code::Fail,
-        ],
-    },
-    Group {
-        means: Kind::Info,
-        because: "appended, but replicated to too few replicas",
-        codes: &[Code::NotEnoughReplicasAfterAppend],
-    },
-    Group {
-        means: Kind::Info,
-        because: "a deposed leader may return this after appending (KAFKA-13574), and an earlier \
-                  attempt may have reached the leader",
-        codes: &[
-            Code::NotLeaderForPartition,
-            Code::LeaderNotAvailable,
-            Code::BrokerNotAvailable,
-            Code::ReplicaNotAvailable,
-            Code::FencedLeaderEpoch,
-            Code::UnknownLeaderEpoch,
-            Code::NotController,
-            Code::StaleControllerEpoch,
-            Code::StaleBrokerEpoch,
-            Code::ListenerNotFound,
-            Code::UnknownBroker,
-            Code::KafkaStorageError,
-            Code::UnknownTopicOrPartition,
-            Code::UnknownTopicId,
-            Code::UnknownTopic,
-            Code::UnknownPartition,
-            Code::RebootstrapRequired,
-        ],
-    },
-    Group {
-        means: Kind::Info,
-        because: "this attempt was rejected, but the cause is transient (ISR, quotas, clocks, \
-                  broker versions), so an earlier attempt may have been appended",
-        codes: &[
-            Code::NotEnoughReplicas,
-            Code::ISRInsufficient,
-            Code::InvalidMessage,
-            Code::InvalidTimestamp,
-            Code::PolicyViolation,
-            Code::ThrottlingQuotaExceeded,
-            Code::UnsupportedVersion,
-            Code::UnsupportedFeature,
-            Code::UnsupportedForMessageFormat,
-            Code::UnsupportedCompressionType,
-            Code::InvalidRequest,
-            Code::InvalidConfig,
-            Code::OperationNotAttempted,
-            Code::SecurityDisabled,
-        ],
-    },
-    Group {
-        means: Kind::Info,
-        because: "applies to the batch, and batches are regrouped between attempts: an earlier, \
-                  smaller one may have been appended",
-        codes: &[
-            Code::MessageSizeTooLarge,
-            Code::MessageBatchTooLarge,
-            Code::InvalidMessageSize,
-            Code::InvalidDifferentRecord,
-        ],
-    },
-    Group {
-        means: Kind::Info,
-        because: "broker and producer disagree about what was appended",
-        codes: &[
-            Code::OutOfOrderSequenceNumber,
-            Code::DuplicateSequenceNumber,
-            Code::UnknownProducerId,
-            Code::InvalidProducerEpoch,
-            Code::InvalidProducerIdMapping,
-            Code::InvalidTransactionalState,
-            Code::InvalidTransactionTimeout,
-            Code::ConcurrentTransactions,
-            Code::TransactionCoordinatorFenced,
-            Code::TransactionalIdAuthorizationFailed,
-            Code::ProducerFenced,
-            Code::Fenced,
-            Code::GaplessGuarantee,
-            Code::Inconsistent,
-            Code::Fatal,
-            Code::Retry,
-        ],
-    },
-    Group {
-        means: Kind::Info,
-        because: "abandoned by the client; a queued record may have been waiting for a retry",
-        codes: &[
-            Code::PurgeInflight,
-            Code::PurgeQueue,
-            Code::QueueFull,
-            Code::InvalidArgument,
-            Code::State,
-            Code::CriticalSystemResource,
-            Code::BadCompression,
-            Code::FileSystem,
-            Code::KeySerialization,
-            Code::ValueSerialization,
-        ],
-    },
-];
-
 /// Classification of poll errors. Unlisted codes are [`Aftermath::Lost`].
-const POLL: &[Group<Aftermath>] = &[
+const POLL: &[Group] = &[
     Group {
         means: Aftermath::GoesOn,
         because: "a connection error; the client reconnects",
@@ -329,20 +185,19 @@ const POLL: &[Group<Aftermath>] = &[
     },
 ];
 
-fn lookup<T: Copy>(table: &[Group<T>], code: Code) -> Option<T> {
-    table.iter().find(|group| group.codes.contains(&code)).map(|group| group.means)
+fn of_send(error: &KafkaError, attempts: Attempts) -> Outcome {
+    let error = error_code(error);
+    Outcome { kind: send_outcome(ErrorCode::of(&error), attempts), error }
 }
 
 /// Classifies an enqueue error. The record was definitely not sent.
 pub fn of_enqueue(error: &KafkaError) -> Outcome {
-    Outcome { kind: Kind::Fail, error: error_code(error) }
+    of_send(error, Attempts::None)
 }
 
 /// Classifies a delivery report error.
 pub fn of_delivery(error: &KafkaError) -> Outcome {
-    let kind =
-        error.rdkafka_error_code().and_then(|code| lookup(DELIVERY, code)).unwrap_or(Kind::Info);
-    Outcome { kind, error: error_code(error) }
+    of_send(error, Attempts::Unknown)
 }
 
 /// Classifies a poll error.
@@ -350,7 +205,18 @@ pub fn of_poll(error: &KafkaError) -> Aftermath {
     if matches!(error, KafkaError::MessageConsumptionFatal(_)) {
         return Aftermath::Lost;
     }
-    error.rdkafka_error_code().and_then(|code| lookup(POLL, code)).unwrap_or(Aftermath::Lost)
+    let code = error.rdkafka_error_code();
+    let group = code.and_then(|code| POLL.iter().find(|group| group.codes.contains(&code)));
+    group.map_or(Aftermath::Lost, |group| group.means)
+}
+
+/// Like [`error_text`], and adds librdkafka's `reason` if the code has several causes that checkers
+/// must distinguish.
+pub(super) fn poll_error_text(error: &KafkaError, reason: &str) -> String {
+    let text = error_text(error);
+    let is_ambiguous =
+        matches!(ErrorCode::of(&text), Some(ErrorCode::PositionLost | ErrorCode::UndecodableBatch));
+    if is_ambiguous && !reason.is_empty() { format!("{text}: {reason}") } else { text }
 }
 
 /// Returns the kebab-case code recorded in the history for `error`.
@@ -395,17 +261,23 @@ fn kebab(camel: &str) -> String {
 mod tests {
     use std::collections::BTreeSet;
 
+    use history::Kind;
     use rdkafka::types::RDKafkaRespErr;
 
     use super::*;
 
-    /// Codes that sends, polls and metadata requests cannot return: success, range markers, and
-    /// errors of the admin, transaction, election and token APIs.
+    /// Codes that the workloads' calls cannot return: success, range markers, and errors of offset
+    /// files, plugins, and the admin, election and token APIs.
     const NOT_MET: &[&str] = &[
         "begin",
         "end",
         "end-all",
         "no-error",
+        "file-system",
+        "read-only",
+        "no-ent",
+        "invalid-type",
+        "application",
         "topic-already-exists",
         "invalid-partitions",
         "invalid-replication-factor",
@@ -448,38 +320,29 @@ mod tests {
         kebab(&format!("{code:?}"))
     }
 
-    fn listed<T>(table: &[Group<T>]) -> Vec<String> {
-        table.iter().flat_map(|group| group.codes).map(|code| name(*code)).collect()
-    }
-
+    /// confluent-kafka names an error after its C constant.
     #[test]
-    fn every_code_is_classified_without_duplicates() {
-        assert!(every_code().len() > 150, "{}", every_code().len());
-        let (delivery, poll) = (listed(DELIVERY), listed(POLL));
-        for list in [&delivery, &poll] {
+    fn every_code_has_the_same_classification_under_both_of_its_names() {
+        let errors = (-200..=1000).filter_map(|number| RDKafkaRespErr::try_from(number).ok());
+        assert!(errors.clone().count() > 150);
+        for error in errors {
+            let (name, constant) = (name(error.into()), format!("{error:?}"));
+            let code = ErrorCode::of(&name);
+            assert_eq!(code.is_none(), NOT_MET.contains(&name.as_str()), "{name}");
             assert_eq!(
-                list.iter().collect::<BTreeSet<_>>().len(),
-                list.len(),
-                "a code is in two groups: {list:?}"
+                ErrorCode::of(&constant.replace("RD_KAFKA_RESP_ERR_", "")),
+                code,
+                "{constant}"
             );
         }
-        let missing: Vec<String> = every_code()
-            .into_iter()
-            .map(name)
-            .filter(|code| !delivery.contains(code) && !poll.contains(code))
-            .filter(|code| !NOT_MET.contains(&code.as_str()))
-            .collect();
-        assert_eq!(missing, [] as [String; 0]);
-        for code in NOT_MET {
-            assert!(!delivery.contains(&(*code).to_owned()), "{code}");
-            assert!(!poll.contains(&(*code).to_owned()), "{code}");
-        }
     }
 
     #[test]
-    fn every_error_code_group_has_a_rationale() {
-        assert!(DELIVERY.iter().all(|group| group.because.len() > 10));
+    fn poll_groups_have_a_rationale_and_share_no_code() {
         assert!(POLL.iter().all(|group| group.because.len() > 10));
+        let listed: Vec<_> =
+            POLL.iter().flat_map(|group| group.codes).map(|it| name(*it)).collect();
+        assert_eq!(listed.iter().collect::<BTreeSet<_>>().len(), listed.len(), "{listed:?}");
     }
 
     #[test]
@@ -489,16 +352,9 @@ mod tests {
             .filter(|code| of_delivery(&KafkaError::MessageProduction(*code)).kind == Kind::Fail)
             .map(name)
             .collect();
-        assert_eq!(
-            fails,
-            [
-                "invalid-topic",
-                "invalid-required-acks",
-                "topic-authorization-failed",
-                "cluster-authorization-failed",
-                "invalid-record",
-            ]
-        );
+        // No delivery report has one of the first three, which precede queueing.
+        let local = ["queue-full", "key-serialization", "value-serialization"];
+        assert_eq!(fails, [&local[..], &["invalid-topic", "invalid-required-acks"]].concat());
     }
 
     #[test]
@@ -509,6 +365,9 @@ mod tests {
             Code::NotLeaderForPartition,
             Code::NotEnoughReplicas,
             Code::NotEnoughReplicasAfterAppend,
+            Code::TopicAuthorizationFailed,
+            Code::ClusterAuthorizationFailed,
+            Code::InvalidRecord,
             Code::OutOfOrderSequenceNumber,
             Code::PurgeInflight,
             Code::PurgeQueue,
