@@ -2,7 +2,8 @@
 //!
 //! Logs do not show where a consumer started or when its group rebalanced. Taken together, they are
 //! assumed to contain every read between the lowest and highest offset that was read, and they prove
-//! nothing outside that range. Reads without a timestamp, such as a topic dump, count as the latest.
+//! nothing outside that range. Reads without a timestamp, such as a topic dump, count as the latest,
+//! so an earlier read does not prove that a record survived if a dump lacks it.
 
 use std::collections::BinaryHeap;
 
@@ -31,6 +32,8 @@ pub(crate) enum Fate {
     Lost(Read),
     /// The record was read, but a later consumer went past it without logging it.
     Missed(Read),
+    /// The record was read, but a dump of its partition lacks it.
+    NotInDump,
     Unread,
 }
 
@@ -144,6 +147,10 @@ impl<'a> Evidence<'a> {
         let fate = match record.offset {
             Some(offset) => self.fate_at(offset, record.value, acknowledged_ns),
             None => self.skipped_by_time(record, acknowledged_ns).map_or(Fate::Unread, Fate::Lost),
+        };
+        let fate = match fate {
+            Fate::ReadBack if origin.has(Origin::NOT_IN_DUMP) => Fate::NotInDump,
+            _ => fate,
         };
         let may_be_superseded = !origin.has(Origin::KEYED) || record.offset.is_none();
         match fate {

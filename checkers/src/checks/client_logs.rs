@@ -49,7 +49,7 @@ fn survival(order: &PartitionOrder<'_>, findings: &mut Findings) {
         let state = match record.fate {
             Fate::ReadBack => RecordState::ReadBack,
             Fate::Compacted => RecordState::Removed,
-            Fate::Missed(_) => RecordState::Unverified,
+            Fate::Missed(_) | Fate::NotInDump => RecordState::Unverified,
             Fate::Unread => {
                 findings.add(AnomalyKind::Unseen, Validity::Unknown, || example(order, record));
                 RecordState::Unverified
@@ -66,6 +66,16 @@ fn survival(order: &PartitionOrder<'_>, findings: &mut Findings) {
     }
     if let Some(missed) = records.iter().find(|record| matches!(record.fate, Fate::Missed(_))) {
         findings.unknown(Class::Safety, example(order, missed).text);
+    }
+    let mut undumped = records.iter().filter(|record| matches!(record.fate, Fate::NotInDump));
+    if let Some(first) = undumped.next() {
+        let reason = format!(
+            "{} The dump lacks {} that consumers read; dump the whole partition, or narrow the \
+             window with --since, --until or --offsets",
+            example(order, first).text,
+            counted(1 + undumped.count() as u64, "record"),
+        );
+        findings.unknown(Class::Safety, reason);
     }
     let unread = records.iter().filter(|record| matches!(record.fate, Fate::Unread)).count();
     if unread > 0 {

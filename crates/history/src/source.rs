@@ -97,6 +97,8 @@ impl Origin {
     pub const KEYED: u8 = 4;
     /// The acknowledged record is a tombstone, or a later record has the same key.
     pub const COMPACTABLE: u8 = 8;
+    /// A dump of the acknowledged record's partition lacks its offset.
+    pub const NOT_IN_DUMP: u8 = 16;
 
     pub const fn has(self, flag: u8) -> bool {
         self.flags & flag != 0

@@ -121,6 +121,55 @@ fn files_of_different_formats_are_merged() {
 }
 
 #[test]
+fn earlier_read_does_not_verify_a_record_that_a_dump_lacks() {
+    let rows = (0..4).map(|n| format!("{n},ack,t,0,{n},v{n}\n{n}.5,read,t,0,{n},v{n}\n"));
+    let log = format!("time,event,topic,partition,offset,value\n{}", rows.collect::<String>());
+    let end = "% Reached end of topic t [0] at offset 4: exiting";
+    for (offsets, last_line, window, unverified) in [
+        (0..4, end, "", 0),
+        (0..4, "", "", 0),
+        (0..2, end, "", 2),
+        (0..2, "", "", 2),
+        (1..4, end, "", 1),
+        (0..2, "", "t-0@..1", 0),
+    ] {
+        let record = |n| {
+            format!(r#"{{"topic":"t","partition":0,"offset":{n},"key":null,"payload":"v{n}"}}"#)
+        };
+        let dump = offsets.map(record).chain([last_line.to_owned()]).collect::<Vec<_>>().join("\n");
+        let mut options = Options::default();
+        options.offsets.extend(window.parse().ok());
+        let verdict = check_files(&[&log, &dump], &options);
+        let expected = if unverified == 0 { "valid" } else { "unknown" };
+        assert_eq!(
+            (&*summary(&verdict), verdict.ledger.unwrap().unverified),
+            (expected, unverified),
+            "{dump}"
+        );
+    }
+}
+
+#[test]
+fn rejected_send_that_was_read_is_an_aborted_read_only_if_no_attempt_was_appended() {
+    for (error, config, expected) in [
+        ("NotEnoughReplicasException", "retries=3", "valid"),
+        ("NotEnoughReplicasException", "", "valid"),
+        ("TOPIC_AUTHORIZATION_FAILED", "retries=3", "valid"),
+        ("NotEnoughReplicasException", "retries=0", "invalid G1a:1"),
+        ("NOT_ENOUGH_REPLICAS_AFTER_APPEND", "retries=0", "valid"),
+        ("SerializationException", "retries=3", "invalid G1a:1"),
+    ] {
+        let log = format!(
+            "time,event,topic,partition,offset,value,error\n1,ack,t,0,0,a,\n2,failed,t,0,,b,{error}\n\
+             3,read,t,0,0,a,\n4,read,t,0,1,b,\n"
+        );
+        let mut options = Options::default();
+        options.assume.extend(config.parse().ok());
+        assert_eq!(summary(&check_files(&[&log], &options)), expected, "{error} {config}");
+    }
+}
+
+#[test]
 fn consumer_may_rewind_but_not_skip_around_an_aborted_transaction() {
     let txn = |process: u8, kind: &str, invoked: &str, completed: &str| {
         let op = |kind, value| {

@@ -2,11 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use history::internal::client_error::Attempts;
 use history::source::{FIRST_SURROGATE, Origin, Provenance, printable};
 use history::{Key, Kind, NameId};
 use rustc_hash::FxHashMap;
 
 use super::attempts::{Attempt, MAX_UNPLACED, Matcher, Read};
+use super::dumps::Dumps;
+use super::event_names::is_definite;
 use super::parser::skip;
 use super::row::{ABSENT, Row, RowKind, Rows};
 use super::timeline::{Action, Step, Timeline};
@@ -18,6 +21,7 @@ use crate::options::Options;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Remark {
     Resent,
+    RejectedButRead,
     OpenTransaction,
     AbortedRead,
     UnmatchedRead,
@@ -31,6 +35,10 @@ impl Remark {
             Self::Resent => {
                 "ids that are in the topic more than once because they were sent more than once \
                  (application retries, or verifiable producers without distinct --value-prefix)"
+            }
+            Self::RejectedButRead => {
+                "rejected sends that were read, which an earlier attempt explains (if the producer \
+                 never retries, use --assume retries=0)"
             }
             Self::OpenTransaction => {
                 "sends that count as indeterminate because no row commits or aborts their transaction"
@@ -62,6 +70,7 @@ struct Assembler<'a> {
     partitions: FxHashMap<(NameId, i32), u32>,
     /// The highest offset of each record key, by topic, partition and key.
     latest: FxHashMap<(NameId, i32, NameId), i64>,
+    dumps: Dumps,
     logs_commits: bool,
     attempts: u32,
     remarks: BTreeMap<Remark, (u64, Row)>,
@@ -73,6 +82,12 @@ pub(crate) fn assemble(
     source: &mut Provenance,
     notes: &mut Vec<String>,
 ) -> Result<Timeline, ImportError> {
+    let attempts = Attempts::with_retries(source.config("retries"));
+    for row in rows.records.iter_mut().filter(|row| row.kind == RowKind::Failed) {
+        if row.error != ABSENT && !is_definite(rows.errors.get(row.error), attempts) {
+            row.kind = RowKind::Retried;
+        }
+    }
     rows.records.sort_unstable_by(|a, b| {
         let rest = |row: &Row| {
             let position = (row.partition, row.offset);
@@ -92,6 +107,7 @@ pub(crate) fn assemble(
     let mut assembler = Assembler {
         rows: &rows,
         options,
+        dumps: Dumps::new(&rows, &source.info.files),
         source,
         timeline: Timeline { steps: Vec::with_capacity(rows.records.len()), ..Timeline::default() },
         partitions: FxHashMap::default(),
@@ -226,7 +242,7 @@ impl Assembler<'_> {
             let kind = self.outcome(attempt);
             self.timeline.steps.push(Step {
                 offset: if state.partition < 0 { -1 } else { attempt.acknowledged_offset },
-                origin: state.origin.with(self.flags(attempt)),
+                origin: state.origin.with(self.flags(attempt, &step)),
                 action: Action::Complete { has_start: attempt.start.is_some(), kind },
                 ..step
             });
@@ -253,11 +269,15 @@ impl Assembler<'_> {
                 Kind::Info
             }
             RowKind::Aborted | RowKind::Failed => Kind::Fail,
+            RowKind::Retried if attempt.is_read && self.source.config("retries").is_none() => {
+                self.remark(Remark::RejectedButRead, &attempt.state);
+                Kind::Info
+            }
             _ => Kind::Info,
         }
     }
 
-    fn flags(&self, attempt: &Attempt) -> u8 {
+    fn flags(&self, attempt: &Attempt, step: &Step) -> u8 {
         let state = &attempt.state;
         let latest = self.latest.get(&(state.topic, state.partition, state.key));
         let is_superseded = state.offset >= 0 && latest.is_some_and(|last| *last > state.offset);
@@ -265,6 +285,7 @@ impl Assembler<'_> {
         flag(Origin::READ_WITHOUT_OFFSET, attempt.is_read && state.position().is_none())
             | flag(Origin::KEYED, state.key != ABSENT)
             | flag(Origin::COMPACTABLE, is_superseded || state.is_tombstone)
+            | flag(Origin::NOT_IN_DUMP, self.dumps.lack(state) && self.is_in_window(step))
     }
 
     fn add_read(&mut self, row: &Row, writer: Option<&Row>, value: i64) {
@@ -330,7 +351,9 @@ impl Assembler<'_> {
                 row.origin.line
             );
             match remark {
-                Remark::Resent | Remark::OpenTransaction => notes.push(text),
+                Remark::Resent | Remark::RejectedButRead | Remark::OpenTransaction => {
+                    notes.push(text)
+                }
                 Remark::AbortedRead
                 | Remark::UnmatchedRead
                 | Remark::BeyondLogEnd

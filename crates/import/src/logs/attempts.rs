@@ -208,7 +208,7 @@ fn has_result(send: &Row, later: &[Row]) -> bool {
     // field.
     next.is_some_and(|next| match next.kind {
         RowKind::Acknowledged => send.offset == 0 || next.agrees_with(send),
-        RowKind::Failed | RowKind::Indeterminate => send.offset == 0,
+        RowKind::Failed | RowKind::Retried | RowKind::Indeterminate => send.offset == 0,
         _ => false,
     })
 }
@@ -217,8 +217,9 @@ fn has_result(send: &Row, later: &[Row]) -> bool {
 const fn doubt(kind: RowKind) -> u8 {
     match kind {
         RowKind::Acknowledged => 0,
-        RowKind::Aborted => 2,
-        RowKind::Failed => 3,
+        RowKind::Retried => 2,
+        RowKind::Aborted => 3,
+        RowKind::Failed => 4,
         _ => 1,
     }
 }

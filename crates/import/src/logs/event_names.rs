@@ -1,5 +1,8 @@
 //! Interprets the event names and error messages that applications log.
 
+use history::Kind;
+use history::internal::client_error::{Attempts, ErrorCode, send_outcome};
+
 use super::row::RowKind;
 
 /// An event name, before the row's offset and error are taken into account.
@@ -19,11 +22,16 @@ pub(crate) enum EventName {
     Ignore,
 }
 
-/// Errors that are raised before a record is appended, normalized.
-const DEFINITE_ERRORS: &str = "notenoughreplicas notenoughinsyncreplicas fewerinsyncreplicas \
-    toolarge serialization authorizationfailed authorizationexception notauthorized \
-    invalidrecord invalidtopic invalidtimestamp invalidrequiredacks corruptmessage corruptrecord \
-    queuefull bufferexhausted";
+/// Normalized words of the errors that reject an attempt before it is appended.
+const REJECTIONS: &[(ErrorCode, &str)] = &[
+    (ErrorCode::NotSent, "serialization whenserialized queuefull bufferexhausted"),
+    (ErrorCode::InvalidTopicOrAcks, "invalidtopic invalidrequiredacks"),
+    (ErrorCode::NotEnoughReplicas, "notenoughreplicas notenoughinsyncreplicas fewerinsyncreplicas"),
+    (ErrorCode::Authorization, "authorizationfailed authorizationexception notauthorized"),
+    (ErrorCode::TooLarge, "toolarge"),
+    (ErrorCode::InvalidRecord, "invalidrecord invalidtimestamp"),
+    (ErrorCode::CorruptMessage, "corruptmessage corruptrecord"),
+];
 /// Errors after which the record may be in the log, normalized.
 const INDETERMINATE_ERRORS: &str = "timeout timedout expir deadline afterappend writtento \
     disconnect network transport connection notleader storage";
@@ -76,11 +84,10 @@ impl EventName {
     }
 
     /// Returns the kind of a row with this event name, or `None` if the row should be ignored.
+    /// A failure with an error describes only the last attempt; see [`is_definite`].
     pub(crate) fn row_kind(self, has_offset: bool, error: Option<&str>) -> Option<RowKind> {
         let error = error.map(normalize);
-        let mentions = |words: &str| {
-            error.as_ref().is_some_and(|error| words.split(' ').any(|word| error.contains(word)))
-        };
+        let mentions = |words: &str| error.as_ref().is_some_and(|error| has_any(error, words));
         Some(match self {
             Self::Ignore => return None,
             Self::Read => RowKind::Read,
@@ -88,7 +95,7 @@ impl EventName {
             Self::Committed => RowKind::Committed,
             Self::Indeterminate => RowKind::Indeterminate,
             _ if mentions(INDETERMINATE_ERRORS) => RowKind::Indeterminate,
-            _ if mentions(DEFINITE_ERRORS) => RowKind::Failed,
+            _ if REJECTIONS.iter().any(|(_, words)| mentions(words)) => RowKind::Failed,
             Self::Rejected => RowKind::Failed,
             Self::Failed if error.is_none() => RowKind::Failed,
             Self::Failed | Self::Error => RowKind::Indeterminate,
@@ -98,6 +105,20 @@ impl EventName {
             Self::Send => RowKind::Send,
         })
     }
+}
+
+fn has_any(text: &str, words: &str) -> bool {
+    words.split(' ').any(|word| text.contains(word))
+}
+
+/// Returns true if a send whose last attempt was rejected with `error` cannot be in the log.
+pub(crate) fn is_definite(error: &str, attempts: Attempts) -> bool {
+    let error = normalize(error);
+    let known = REJECTIONS.iter().find(|(_, words)| has_any(&error, words));
+    // An unfamiliar error belongs to a row whose event name says that the broker rejected the
+    // record.
+    let code = known.map_or(ErrorCode::InvalidRecord, |(code, _)| *code);
+    send_outcome(Some(code), attempts) == Kind::Fail
 }
 
 /// Returns true for the text that clients log in place of an error after a success.
@@ -115,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn send_fails_definitely_only_if_nothing_can_have_been_written() {
+    fn attempt_fails_only_if_it_cannot_have_been_written() {
         for (name, error, expected) in [
             ("failed", None, RowKind::Failed),
             ("error", None, RowKind::Indeterminate),

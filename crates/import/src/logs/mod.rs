@@ -10,6 +10,7 @@ pub(crate) mod cells;
 mod clocks;
 pub(crate) mod configs;
 pub(crate) mod console;
+mod dumps;
 pub(crate) mod event_names;
 pub(crate) mod field;
 pub(crate) mod json;

@@ -22,7 +22,7 @@ use crate::times::{is_time_of_day, time};
 pub(crate) const RECORDS: &str = "records";
 pub(crate) const CONSOLE: &str = "console-consumer";
 const VERIFIABLE: &str = "verifiable";
-const KCAT: &str = "kcat";
+pub(crate) const KCAT: &str = "kcat";
 
 /// Bounds the cache of mappings for logs whose field names vary without limit.
 const MAX_MAPPINGS: usize = 1024;

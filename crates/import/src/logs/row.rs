@@ -9,8 +9,10 @@ use history::{NameId, Names};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum RowKind {
     Send,
-    /// The send definitely failed.
+    /// The send definitely failed. Until the configs are known, this includes `Retried`.
     Failed,
+    /// The last attempt of the send was rejected, but an earlier one may have been appended.
+    Retried,
     Indeterminate,
     Acknowledged,
     /// The record's transaction was aborted.
