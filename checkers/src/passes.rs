@@ -22,6 +22,8 @@ pub(crate) enum Start {
 #[derive(Clone, Debug)]
 pub(crate) struct Pass {
     pub(crate) start: Start,
+    /// The changes to the position that preceded the first batch.
+    pub(crate) since: PositionChange,
     /// The rank of the first record.
     pub(crate) first: u32,
     /// The highest rank reached. A duplicated value counts at its lowest rank.
@@ -53,7 +55,7 @@ pub(crate) fn passes(order: &PartitionOrder<'_>) -> Vec<Pass> {
         let since = cursors.advance(batch, op.process);
         let known = current.get(&op.process).copied();
         let pass = known.filter(|_| since.continues && !since.rebalanced).unwrap_or_else(|| {
-            passes.push(Pass::new(start(&since), first.rank));
+            passes.push(Pass::new(since, first.rank));
             current.insert(op.process, passes.len() - 1);
             passes.len() - 1
         });
@@ -77,9 +79,10 @@ fn start(since: &PositionChange) -> Start {
 }
 
 impl Pass {
-    const fn new(start: Start, first: u32) -> Self {
+    fn new(since: PositionChange, first: u32) -> Self {
         Self {
-            start,
+            start: start(&since),
+            since,
             first,
             bound: 0,
             bound_value: 0,

@@ -1,8 +1,4 @@
-//! Detects successful polls that returned a value whose send failed (`G1a`) or that was never sent
-//! (`no-writer`).
-//!
-//! `no-writer` makes the verdict unknown rather than invalid, because records that predate the
-//! history are indistinguishable from corruption.
+//! `G1a`: a successful poll returned a value whose send failed.
 
 use history::Outcome;
 
@@ -12,19 +8,12 @@ use crate::findings::Findings;
 use crate::order::{PartitionOrder, ValueId};
 use crate::verdict::{Example, Validity};
 
-pub(super) const CHECKER: Checker =
-    per_partition("aborted-read", &[AnomalyKind::G1a, AnomalyKind::NoWriter], check);
+pub(super) const CHECKER: Checker = per_partition("aborted-read", &[AnomalyKind::G1a], check);
 
 fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
     for value in order.value_ids().filter(|value| order.is_read(*value)) {
-        match order.writer_summary(value) {
-            Some(op) if op.outcome == Outcome::Fail => {
-                findings.add(AnomalyKind::G1a, Validity::False, || example(order, value));
-            }
-            Some(_) => {}
-            None => {
-                findings.add(AnomalyKind::NoWriter, Validity::Unknown, || example(order, value))
-            }
+        if order.writer_summary(value).is_some_and(|op| op.outcome == Outcome::Fail) {
+            findings.add(AnomalyKind::G1a, Validity::False, || example(order, value));
         }
     }
 }

@@ -10,6 +10,7 @@ use history::{At, ExtraRecord, ExtraValue, History, ReadFrom};
 
 use super::checker::{Checker, overall};
 use super::extra_ledger::{Entry, ExtraLedger};
+use super::extra_unacknowledged;
 use crate::anomaly::AnomalyKind;
 use crate::class::Class;
 use crate::faults::clocks_jumped;
@@ -26,6 +27,8 @@ pub(super) const CHECKER: Checker = overall(
         AnomalyKind::MisplacedRecord,
         AnomalyKind::LostWrite,
         AnomalyKind::InconsistentOffsets,
+        AnomalyKind::Duplicate,
+        AnomalyKind::NoWriter,
     ],
     check,
 );
@@ -71,6 +74,13 @@ impl PartitionWrites {
     fn may_lack_before(&self, time_ns: u64) -> i64 {
         let requested = self.deleted.iter().take_while(|(asked_ns, _)| *asked_ns < time_ns);
         requested.map(|(_, before)| *before).max().unwrap_or(0)
+    }
+
+    /// Returns true if `DeleteRecords` or retention may have removed `offset` by `time_ns`. An
+    /// unacknowledged record is a copy of the next acknowledged one, or older.
+    fn may_lack(&self, offset: i64, time_ns: u64) -> bool {
+        let next = self.between(offset, i64::MAX).first().or(self.written.last());
+        offset < self.may_lack_before(time_ns) || next.is_some_and(|one| one.is_expired(time_ns))
     }
 
     /// Returns the acknowledged records with offsets in `from..to`.
@@ -131,6 +141,12 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
         }
     }
     let lost = check_reads(history, &partitions, &origins, findings);
+    extra_unacknowledged::check(
+        history,
+        |partition, value| origins.get(&value).is_some_and(|origin| origin.partition != partition),
+        |partition, offset, time_ns| partitions[partition].may_lack(offset, time_ns),
+        findings,
+    );
     let ledger = ExtraLedger::new(history);
     for (partition, known) in &partitions {
         let deleted_before = known.may_lack_before(u64::MAX);

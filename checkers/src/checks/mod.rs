@@ -21,6 +21,7 @@ mod expectation;
 mod exposure;
 mod extra_ledger;
 mod extra_topics;
+mod extra_unacknowledged;
 mod fenced_commit;
 mod inconsistent_offsets;
 mod isr_changes;
@@ -112,6 +113,7 @@ const CHECKERS: &[&Checker] = &[
     &cycles::CHECKER,
     &transactions::outcomes::CHECKER,
     &transactions::zombie::CHECKER,
+    &transactions::atomic_offsets::CHECKER,
     &transactions::exactly_once::CHECKER,
     &transactions::last_stable::CHECKER,
     &transactions::read_uncommitted::CHECKER,

@@ -15,6 +15,15 @@ pub const COMMIT: &str = "commit";
 pub const COMMITTED: &str = "committed";
 /// Event name (`f`) recorded instead of the last `committed` event if its fetch kept failing.
 pub const COMMITTED_UNREAD: &str = "committed-unread";
+pub(crate) const CONSUMER_GROUP: &str = "consumer-group";
+
+/// The value of a `consumer-group` event. Unless it seeks, `process` starts at the committed offsets
+/// of `group`, or at the log start if there are none.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ConsumerGroupValue {
+    pub process: u64,
+    pub group: String,
+}
 
 /// The state of an offset commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -90,6 +90,7 @@ pub use transactions::{
 /// Items that only Highwater's own crates use. They may change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::commits::ConsumerGroupValue;
     pub use crate::observer::{ObserverEvent, ObserverKind, UnknownEvents};
     pub use crate::producer::ProducerValue;
 

@@ -10,7 +10,8 @@ use crate::admin::{
 use crate::broker::{BROKER_EVENT, BrokerEvent};
 use crate::client::{CLIENT, ClientValue};
 use crate::commits::{
-    COMMIT, COMMITTED, COMMITTED_UNREAD, CommitValue, CommittedUnreadValue, CommittedValue,
+    COMMIT, COMMITTED, COMMITTED_UNREAD, CONSUMER_GROUP, CommitValue, CommittedUnreadValue,
+    CommittedValue, ConsumerGroupValue,
 };
 use crate::conformance::{AttemptValue, CONFORMANCE};
 use crate::event::{Draft, Process};
@@ -108,6 +109,7 @@ observer_events! {
     Commit(CommitValue) = COMMIT, "an offset commit";
     Committed(CommittedValue) = COMMITTED, "a group's committed offsets";
     CommittedUnread(CommittedUnreadValue) = COMMITTED_UNREAD, "a failed offset fetch";
+    ConsumerGroup(ConsumerGroupValue) = CONSUMER_GROUP, "the group of a process";
     Promise(PromiseValue) = PROMISE, "durability configs";
     Exempt(ExemptValue) = EXEMPT, "a range of values without acks=all";
     RunConfig(RunConfigValue) = RUN_CONFIG, "a run configuration";

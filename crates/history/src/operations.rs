@@ -376,6 +376,9 @@ pub struct History {
     pub client_errors: Vec<ClientError>,
     #[doc(hidden)]
     pub error_texts: Names,
+    /// `consumer-group` events, by the file's process number.
+    #[doc(hidden)]
+    pub consumer_groups: BTreeMap<u64, String>,
     /// `producer` events.
     #[doc(hidden)]
     pub producers: Vec<At<ProducerValue>>,

@@ -3,6 +3,7 @@
 //! Only the polls of `read_committed` consumers are in a partition's version order, so the other
 //! checkers apply unchanged. They report aborted reads, and lost or torn transactions.
 
+pub(super) mod atomic_offsets;
 pub(super) mod closing;
 pub(super) mod exactly_once;
 mod final_read;

@@ -6,7 +6,7 @@ use history::{KeyLog, Outcome};
 use crate::anomaly::AnomalyKind;
 use crate::checks::aborted_read::{self};
 use crate::checks::checker::{Checker, per_partition};
-use crate::checks::{inconsistent_offsets, poll_order};
+use crate::checks::{inconsistent_offsets, poll_order, read_origin, start_position};
 use crate::compaction::may_rewrite;
 use crate::findings::Findings;
 use crate::order::PartitionOrder;
@@ -18,6 +18,7 @@ pub(in crate::checks) const CHECKER: Checker = per_partition(
         AnomalyKind::DirtyRead,
         AnomalyKind::G1a,
         AnomalyKind::NoWriter,
+        AnomalyKind::ReadBeforeSend,
         AnomalyKind::InconsistentOffsets,
         AnomalyKind::PollSkip,
         AnomalyKind::NonmonotonicPoll,
@@ -44,6 +45,8 @@ fn check(committed: &PartitionOrder<'_>, findings: &mut Findings) {
         }
     }
     poll_order::check(&order, findings);
+    start_position::check(&order, committed, findings);
+    read_origin::check(&order, findings);
     for rank in order.conflicts.keys() {
         if !committed.has_conflict_at(order.offset(*rank)) {
             inconsistent_offsets::report(&order, *rank, findings);
@@ -52,7 +55,6 @@ fn check(committed: &PartitionOrder<'_>, findings: &mut Findings) {
     for value in order.value_ids().filter(|value| order.is_read(*value)) {
         let example = || aborted_read::example(&order, value);
         match order.writer_summary(value).map(|op| op.outcome) {
-            None => findings.add(AnomalyKind::NoWriter, Validity::Unknown, example),
             Some(Outcome::Fail) if order.is_transactional(value) => {
                 findings.add(AnomalyKind::DirtyRead, Validity::True, || {
                     let mut example = example();
@@ -62,7 +64,7 @@ fn check(committed: &PartitionOrder<'_>, findings: &mut Findings) {
                 });
             }
             Some(Outcome::Fail) => findings.add(AnomalyKind::G1a, Validity::False, example),
-            Some(_) => {}
+            _ => {}
         }
     }
 }

@@ -74,6 +74,7 @@ pub(super) fn store(
             nodes: value.nodes.iter().map(|node| names.intern(node)).collect(),
             batches: value.batches,
         }),
+        Event::ConsumerGroup(it) => drop(history.consumer_groups.insert(it.process, it.group)),
         Event::RunConfig(value) => history.run_config = Some(value),
         Event::KeyedRecords(value) => history.keyed_records.push(value),
         Event::Plan(value) => history.plan = Some(value),
