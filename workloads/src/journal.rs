@@ -5,21 +5,25 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use history::internal::{ObserverEvent, ProducerValue};
 use history::{Draft, Function, Key, Kind, MicroOp, Process, Record, Value};
 
 use crate::live::LiveStats;
+use crate::plan::SendOrdering;
 
 /// Records the operations of all clients of a run, and allocates unique history process IDs.
 pub(crate) struct Journal {
     recorder: Arc<dyn Record>,
     live: Arc<LiveStats>,
     next_process: AtomicU64,
+    next_producer: AtomicU64,
     next_commit: AtomicU64,
 }
 
 impl Journal {
     pub(crate) fn new(recorder: Arc<dyn Record>, live: Arc<LiveStats>) -> Self {
-        Self { recorder, live, next_process: AtomicU64::new(0), next_commit: AtomicU64::new(0) }
+        let [next_process, next_producer, next_commit] = [0; 3].map(AtomicU64::new);
+        Self { recorder, live, next_process, next_producer, next_commit }
     }
 
     pub(crate) fn live(&self) -> &LiveStats {
@@ -36,6 +40,25 @@ impl Journal {
         self.next_process.fetch_add(1, Ordering::Relaxed)
     }
 
+    /// Allocates the number of a producer instance.
+    pub(crate) fn new_producer(&self, ordering: SendOrdering) -> ProducerInstance {
+        ProducerInstance { number: self.next_producer.fetch_add(1, Ordering::Relaxed), ordering }
+    }
+
+    /// Allocates a history process ID, and records that `producer` performs all its sends.
+    pub(crate) fn new_process_of(&self, producer: ProducerInstance) -> u64 {
+        let SendOrdering { idempotent, max_in_flight, retries } = producer.ordering;
+        let (process, producer) = (self.new_process(), producer.number);
+        self.note(ObserverEvent::Producer(ProducerValue {
+            process,
+            producer,
+            idempotent,
+            max_in_flight,
+            retries,
+        }));
+        process
+    }
+
     /// Allocates a commit ID.
     pub(crate) fn fresh_commit(&self) -> u64 {
         self.next_commit.fetch_add(1, Ordering::Relaxed)
@@ -49,6 +72,11 @@ impl Journal {
     /// Records an observer event, which is not part of a client operation.
     pub(crate) fn observe(&self, function: &str, value: serde_json::Value) {
         self.recorder.record(Draft::note(Process::Observer, function, value));
+    }
+
+    /// Like [`Self::observe`], for a typed event.
+    pub(crate) fn note(&self, event: ObserverEvent) {
+        self.recorder.record(event.into());
     }
 
     pub(crate) fn record(&self, event: Draft) {
@@ -80,22 +108,31 @@ pub(crate) fn send_value(key: &Key, value: i64) -> Value {
     Value::Ops(vec![MicroOp::Send { key: key.clone(), value }])
 }
 
-/// The history processes of one producer client. A process has at most one send in flight, so
+/// One instance of a producer client. Its sends to a partition must be invoked in the order in
+/// which its library receives them.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ProducerInstance {
+    pub(crate) number: u64,
+    ordering: SendOrdering,
+}
+
+/// The history processes of one producer instance. A process has at most one send in flight, so
 /// concurrent sends need one each.
 pub(crate) struct ProcessPool {
     journal: Arc<Journal>,
+    pub(crate) producer: ProducerInstance,
     free: Mutex<BTreeSet<u64>>,
 }
 
 impl ProcessPool {
-    pub(crate) fn new(journal: Arc<Journal>) -> Self {
-        Self { journal, free: Mutex::default() }
+    pub(crate) fn new(journal: Arc<Journal>, ordering: SendOrdering) -> Self {
+        Self { producer: journal.new_producer(ordering), journal, free: Mutex::default() }
     }
 
     /// Takes the lowest free process ID from the pool, or allocates a new one.
     pub(crate) fn take(&self) -> u64 {
         let mut free = self.free.lock().unwrap_or_else(PoisonError::into_inner);
-        free.pop_first().unwrap_or_else(|| self.journal.new_process())
+        free.pop_first().unwrap_or_else(|| self.journal.new_process_of(self.producer))
     }
 
     /// Returns `process` to the pool after an `ok` or `fail` send. A process is never reused after
@@ -136,10 +173,28 @@ pub(crate) mod tests {
         }
     }
 
+    const ORDERING: SendOrdering =
+        SendOrdering { idempotent: false, max_in_flight: 5, retries: true };
+
+    #[test]
+    fn producer_of_each_process_is_recorded_once() {
+        let events = Arc::new(Events::default());
+        let journal = Arc::new(Journal::new(events.clone(), Arc::new(LiveStats::new(&[]))));
+        let [first, second] = [(); 2].map(|()| ProcessPool::new(Arc::clone(&journal), ORDERING));
+        first.give_back(first.take());
+        assert_eq!([second.take(), first.take(), first.take()], [1, 0, 2]);
+        let expected = [(0, 0), (1, 1), (2, 0)].map(|(process, producer)| {
+            let SendOrdering { idempotent, max_in_flight, retries } = ORDERING;
+            let value = ProducerValue { process, producer, idempotent, max_in_flight, retries };
+            Draft::from(ObserverEvent::Producer(value))
+        });
+        assert_eq!(*events.0.lock().unwrap(), expected);
+    }
+
     #[test]
     fn pool_reuses_lowest_free_process_and_never_a_retired_one() {
         let live = Arc::new(LiveStats::new(&[]));
-        let pool = ProcessPool::new(Arc::new(Journal::new(Arc::new(Deaf), live)));
+        let pool = ProcessPool::new(Arc::new(Journal::new(Arc::new(Deaf), live)), ORDERING);
         let (first, second, third) = (pool.take(), pool.take(), pool.take());
         pool.give_back(third);
         pool.give_back(first);

@@ -170,7 +170,29 @@ impl Default for ProducerPlan {
     }
 }
 
+/// The effective configs that determine whether a producer's sends keep their order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct SendOrdering {
+    pub(crate) idempotent: bool,
+    pub(crate) max_in_flight: u32,
+    pub(crate) retries: bool,
+}
+
 impl ProducerPlan {
+    pub(crate) fn ordering(&self) -> SendOrdering {
+        let plan = self.clone().settled();
+        let overrides = ["max.in.flight", "max.in.flight.requests.per.connection"]
+            .into_iter()
+            .filter_map(|name| Some(plan.extra.get(name)?.trim().parse().unwrap_or(u32::MAX)));
+        let idempotent = plan.is_idempotent();
+        SendOrdering {
+            idempotent,
+            // Which of two aliases takes precedence depends on the library.
+            max_in_flight: overrides.max().unwrap_or(plan.max_in_flight),
+            retries: plan.retries.map_or(idempotent, |retries| retries > 0),
+        }
+    }
+
     /// Returns true if the other configs are compatible with idempotence.
     const fn allows_idempotence(&self) -> bool {
         matches!(self.acks, Acks::All)
@@ -550,6 +572,18 @@ mod tests {
         producer.validate().unwrap();
         producer.idempotence = Some(true);
         assert_eq!(producer.validate().unwrap_err().setting, "producer.idempotence");
+    }
+
+    #[test]
+    fn ordering_includes_config_overrides() {
+        let ordering = |configs: &[(&str, &str)]| {
+            let extra = configs.iter().map(|(name, value)| ((*name).into(), (*value).into()));
+            let it = ProducerPlan { extra: extra.collect(), ..ProducerPlan::default() }.ordering();
+            (it.idempotent, it.max_in_flight, it.retries)
+        };
+        assert_eq!(ordering(&[]), (true, 1, true));
+        assert_eq!(ordering(&[("acks", "1"), ("max.in.flight", "4")]), (false, 4, false));
+        assert_eq!(ordering(&[("acks", "1"), ("retries", "2")]), (false, 1, true));
     }
 
     #[test]

@@ -19,6 +19,7 @@ use wire::{Router, WireError, versions};
 
 use crate::context::Context;
 use crate::journal::{ProcessPool, send_value};
+use crate::plan::SendOrdering;
 use crate::protocol::client::{REQUEST_TIMEOUT, new_router};
 use crate::protocol::observe::{CheckLog, Wait, not_ready, request_error};
 use crate::protocol::produce::{
@@ -36,6 +37,7 @@ const MAX_PAUSE_MS: u64 = 150;
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// Maximum number of partitions per request.
 const MAX_PARTITIONS: usize = 4;
+const ORDERING: SendOrdering = SendOrdering { idempotent: true, max_in_flight: 5, retries: true };
 /// The error of a send that is still pending after recovery.
 const ABANDONED: &str = "never-acknowledged";
 
@@ -68,7 +70,7 @@ impl PipelinedProducer {
         Self {
             router: new_router(&context.bootstrap, &context.plan.keys(), rng),
             context: context.clone(),
-            pool: ProcessPool::new(Arc::clone(&context.journal)),
+            pool: ProcessPool::new(Arc::clone(&context.journal), ORDERING),
             rng: stream(seed, &name),
             windows: (0..count).map(|_| SendWindow::default()).collect(),
             next_value: vec![first_value; count],

@@ -32,15 +32,33 @@ pub(crate) struct EndedSend {
     pub(crate) result: Result<Option<i64>, String>,
 }
 
-/// State that the delivery callback needs to record the outcome of a send.
+/// How a producer's sends are limited and reported.
 pub(crate) struct Completion {
+    pub(crate) in_flight: Arc<InFlight>,
+    /// Optional listener for completed sends.
+    pub(crate) report: Option<mpsc::Sender<EndedSend>>,
+    /// Minimum size of a record value.
+    pub(crate) value_bytes: usize,
+}
+
+impl Completion {
+    /// Reports to `report`, without an in-flight limit.
+    pub(crate) fn alone(_: &Context, report: mpsc::Sender<EndedSend>) -> Self {
+        Self {
+            in_flight: Arc::new(InFlight::new(usize::MAX)),
+            report: Some(report),
+            value_bytes: 0,
+        }
+    }
+}
+
+/// State that the delivery callback needs to record the outcome of a send.
+struct Deliveries {
     journal: Arc<Journal>,
     keys: Arc<PartitionTable>,
-    pool: Arc<ProcessPool>,
+    pool: ProcessPool,
     in_flight: Arc<InFlight>,
-    /// Optional listener for completed sends.
     report: Option<mpsc::Sender<EndedSend>>,
-    /// Minimum size of a record value.
     value_bytes: usize,
     /// In-flight sends, as (invocation time, process).
     open: Mutex<BTreeSet<(u64, u64)>>,
@@ -50,41 +68,7 @@ pub(crate) struct Completion {
     without_broker: AtomicBool,
 }
 
-impl Completion {
-    pub(crate) fn new(
-        journal: &Arc<Journal>,
-        keys: &Arc<PartitionTable>,
-        pool: &Arc<ProcessPool>,
-        in_flight: &Arc<InFlight>,
-        report: Option<mpsc::Sender<EndedSend>>,
-    ) -> Self {
-        Self {
-            journal: Arc::clone(journal),
-            keys: Arc::clone(keys),
-            pool: Arc::clone(pool),
-            in_flight: Arc::clone(in_flight),
-            report,
-            value_bytes: 0,
-            open: Mutex::default(),
-            timed_out: AtomicBool::new(false),
-            without_broker: AtomicBool::new(false),
-        }
-    }
-
-    /// Pads record values to at least `value_bytes`.
-    pub(crate) const fn with_value_bytes(mut self, value_bytes: usize) -> Self {
-        self.value_bytes = value_bytes;
-        self
-    }
-
-    /// Creates the state for a client with its own process pool and no in-flight limit.
-    pub(crate) fn alone(context: &Context, report: mpsc::Sender<EndedSend>) -> Self {
-        let journal = &context.journal;
-        let pool = Arc::new(ProcessPool::new(Arc::clone(journal)));
-        let in_flight = Arc::new(InFlight::new(usize::MAX));
-        Self::new(journal, &context.partitions, &pool, &in_flight, Some(report))
-    }
-
+impl Deliveries {
     fn open(&self) -> MutexGuard<'_, BTreeSet<(u64, u64)>> {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -109,7 +93,7 @@ impl Completion {
     }
 }
 
-impl DeliveryReports for Completion {
+impl DeliveryReports for Deliveries {
     fn all_brokers_down(&self) {
         self.without_broker.store(true, Ordering::Relaxed);
     }
@@ -141,7 +125,7 @@ impl DeliveryReports for Completion {
 /// A producer whose sends are recorded.
 pub(crate) struct Producer {
     client: Box<dyn api::Producer>,
-    completion: Arc<Completion>,
+    completion: Arc<Deliveries>,
     /// Whether every record needs a key, as compacted topics require.
     needs_keys: bool,
 }
@@ -154,7 +138,18 @@ impl Producer {
         spec: &ProducerSpec,
         completion: Completion,
     ) -> Result<Self, DriverError> {
-        let completion = Arc::new(completion);
+        let Completion { in_flight, report, value_bytes } = completion;
+        let completion = Arc::new(Deliveries {
+            journal: Arc::clone(&context.journal),
+            keys: Arc::clone(&context.partitions),
+            pool: ProcessPool::new(Arc::clone(&context.journal), spec.plan.ordering()),
+            in_flight,
+            report,
+            value_bytes,
+            open: Mutex::default(),
+            timed_out: AtomicBool::new(false),
+            without_broker: AtomicBool::new(false),
+        });
         let client = context.driver.producer(spec, completion.clone())?;
         Ok(Self { client, completion, needs_keys: context.is_compacted })
     }

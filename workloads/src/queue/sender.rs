@@ -10,7 +10,6 @@ use super::producer::{Completion, Producer};
 use crate::PlannedSend;
 use crate::context::Context;
 use crate::driver::api::{DriverError, ProducerSpec, Queued};
-use crate::journal::ProcessPool;
 use crate::stop::Stop;
 use crate::values::NextValues;
 
@@ -22,7 +21,6 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// A logical producer, which outlives the clients that it uses.
 struct Slot {
     config: ProducerSpec,
-    pool: Arc<ProcessPool>,
     producer: Producer,
 }
 
@@ -59,22 +57,15 @@ impl Sender {
         for number in 0..plan.producers {
             let client_id = format!("highwater-producer-{number}");
             let config = context.producer_spec(plan.producer.clone(), &client_id);
-            let pool = Arc::new(ProcessPool::new(Arc::clone(&context.journal)));
-            let producer = Producer::start(context, &config, sender.completion(&pool))?;
-            sender.slots.push(Slot { config, pool, producer });
+            let producer = Producer::start(context, &config, sender.completion())?;
+            sender.slots.push(Slot { config, producer });
         }
         Ok(sender)
     }
 
-    fn completion(&self, pool: &Arc<ProcessPool>) -> Completion {
-        Completion::new(
-            &self.context.journal,
-            &self.context.partitions,
-            pool,
-            &self.in_flight,
-            None,
-        )
-        .with_value_bytes(self.context.plan.producer.value_bytes as usize)
+    fn completion(&self) -> Completion {
+        let value_bytes = self.context.plan.producer.value_bytes as usize;
+        Completion { in_flight: Arc::clone(&self.in_flight), report: None, value_bytes }
     }
 
     /// Runs `schedule` until it ends or `stop` is requested, then waits for in-flight sends.
@@ -184,7 +175,7 @@ impl Sender {
         let Some(slot) = self.slots.get(number) else {
             return;
         };
-        match Producer::start(&self.context, &slot.config, self.completion(&slot.pool)) {
+        match Producer::start(&self.context, &slot.config, self.completion()) {
             Ok(fresh) => {
                 tracing::info!("producer {number}: {why}; its client is replaced");
                 let old = std::mem::replace(&mut self.slots[number].producer, fresh);

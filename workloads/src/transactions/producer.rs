@@ -99,7 +99,6 @@ pub(super) struct TransactionalProducer {
 impl TransactionalProducer {
     /// Creates a producer, which fences the earlier ones with the transactional ID `id`.
     pub(super) fn start(context: &Context, id: &str) -> Result<Self, String> {
-        let number = context.journal.new_process();
         let mut plan = ProducerPlan {
             acks: Acks::All,
             idempotence: Some(true),
@@ -108,6 +107,8 @@ impl TransactionalProducer {
             ..context.plan.producer.clone()
         };
         plan.extra.retain(|name, _| !name.starts_with("max.in.flight"));
+        let instance = context.journal.new_producer(plan.ordering());
+        let number = context.journal.new_process_of(instance);
         let spec = ProducerSpec {
             transactional_id: Some(id.to_owned()),
             ..context.producer_spec(plan, &format!("highwater-transactional-{number}"))
