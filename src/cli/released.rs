@@ -28,7 +28,10 @@ fn rejected(listing: &str) -> Vec<String> {
             rejected.push(path.to_owned());
             continue;
         };
-        let mut positionals = command.get_positionals();
+        // A last positional argument with several values can take the place of further ones.
+        let has_several = |last: &&Arg| last.get_num_args().unwrap().max_values() > 1;
+        let rest = command.get_positionals().last().filter(has_several);
+        let mut positionals = command.get_positionals().chain(rest.into_iter().cycle());
         for argument in arguments.split_whitespace() {
             let (names, values) = match argument.split_once('=') {
                 Some((names, values)) => (names, Some(values)),

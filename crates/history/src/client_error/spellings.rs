@@ -64,7 +64,8 @@ const NAMES: &[(ErrorCode, &str)] = &[
         StaleMetadata,
         "not-leader-for-partition not-leader-or-follower leader-not-available broker-not-available \
          replica-not-available fenced-leader-epoch unknown-leader-epoch offset-not-available \
-         not-controller stale-controller-epoch controller-moved stale-broker-epoch \
+         not-controller stale-controller-epoch stale-ctrl-epoch controller-moved \
+         stale-broker-epoch \
          listener-not-found unknown-broker node-update rebootstrap-required outdated wait-cache \
          retry in-progress previous-in-progress prev-in-progress noop stale-metadata \
          fetch-session-id-not-found invalid-fetch-session-epoch fetch-session-topic-id \
