@@ -155,6 +155,12 @@ pub(crate) struct WorkloadArgs {
     /// Unlike librdkafka, they keep five batches in flight in multi-partition Produce requests.
     #[arg(long, default_value_t = 0, value_name = "N")]
     pub(crate) pipelined_producers: u32,
+    /// Vary the records' keys, headers and value sizes, from null and empty up to this size.
+    ///
+    /// Most values have at most 1000 bytes. About one in four seconds is larger. The maximum is
+    /// 990000.
+    #[arg(long, value_name = "BYTES")]
+    pub(crate) vary_records: Option<u32>,
     /// Add the log, groups, admin and conformance workloads.
     #[arg(long, num_args = 0..=1, default_value_t = false, default_missing_value = "true", value_name = "BOOL", action = clap::ArgAction::Set)]
     pub(crate) extra_topics: bool,

@@ -11,6 +11,9 @@ use serde::{Deserialize, Serialize};
 pub(crate) struct ExistingPlan {
     pub(crate) bootstrap: String,
     pub(crate) cluster_id: Option<String>,
+    /// The run used `--existing-topics`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) named_topics: bool,
     pub(crate) security_protocol: String,
     /// The advertised address of each broker.
     pub(crate) brokers: BTreeMap<NodeName, String>,

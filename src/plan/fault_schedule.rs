@@ -24,6 +24,8 @@ pub(crate) const FETCH_SIZE_CONFIGS: [&str; 5] = [
 ];
 /// Overhead of a record that is alone in its batch.
 const RECORD_AND_BATCH_BYTES: u32 = 80;
+/// Typical size of a value without padding.
+const MIN_VALUE_BYTES: u32 = 45;
 /// Write rate that a high-latency link can sustain. TCP may never get past its initial congestion
 /// window for each response, which gives 70 kB/s at a 200 ms round trip.
 const LOW_RATE_BYTES_PER_S: f64 = 20_000.0;
@@ -85,7 +87,8 @@ impl Plan {
     /// Returns true if the write rate is low enough for a follower to keep up over a high-latency
     /// link. Extra topics rule this out, because they have 1 MB records.
     fn has_low_write_rate(&self) -> bool {
-        let record_bytes = f64::from(self.queue.producer.value_bytes + RECORD_AND_BATCH_BYTES);
+        let value_bytes = self.vary_records.unwrap_or(self.queue.producer.value_bytes);
+        let record_bytes = f64::from(value_bytes.max(MIN_VALUE_BYTES) + RECORD_AND_BATCH_BYTES);
         self.workload == workloads::registry::QUEUE
             && !self.queue.extra_topics
             && self.queue.rate_per_s * record_bytes <= LOW_RATE_BYTES_PER_S

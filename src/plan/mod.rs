@@ -109,6 +109,9 @@ pub struct Plan {
     pub queue: QueuePlan,
     #[serde(default, skip_serializing_if = "ClientChoice::is_built_in")]
     pub(crate) client: ClientChoice,
+    /// Vary the records' keys, headers and value sizes, up to this size.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) vary_records: Option<u32>,
     pub replication_factor: u32,
     /// Config overrides for the test topics.
     pub topic_config: BTreeMap<String, String>,
@@ -258,6 +261,7 @@ impl Default for Plan {
             workload: "queue".to_owned(),
             queue: QueuePlan { producer, ..QueuePlan::default() },
             client: ClientChoice::default(),
+            vary_records: None,
             replication_factor: 3,
             topic_config: BTreeMap::new(),
             nemesis: NemesisPlan {

@@ -2,13 +2,20 @@
 
 use std::collections::BTreeMap;
 
+use history::internal::record_check::{RecordSetup, TimestampType};
 use history::{Key, Retention, RetentionValue, RunConfigValue};
+use serde_json::json;
+use workloads::internal::MAX_STAMP_BYTES;
 
 use crate::plan::Plan;
+use crate::plan::system::BackendKind;
 use crate::scenario::configured_values;
 
-/// Upper bound for what a batch header, record framing and compression add to one value.
+/// Upper bound for what a batch header, record framing, a unique key and compression add to one
+/// value.
 const MAX_RECORD_OVERHEAD_BYTES: u64 = 256;
+/// Upper bound for the key and headers of a varied record.
+const MAX_VARIED_PARTS_BYTES: u64 = 256;
 
 /// Configs that limit a record's age, in order of precedence, with their unit in milliseconds.
 const AGE_CONFIGS: [(&str, u64); 4] = [
@@ -28,7 +35,7 @@ pub(crate) fn run_config(plan: &Plan) -> RunConfigValue {
         acks: producer.acks.as_str().to_owned(),
         allow: plan.allow.clone(),
         retention: retention(config, Some(Retention::DEFAULT_MS)),
-        max_record_bytes: u64::from(producer.value_bytes) + MAX_RECORD_OVERHEAD_BYTES,
+        max_record_bytes: max_record_bytes(plan),
         compacted_topics: compacted_topics(plan),
         tombstone_retention_ms: None,
         tiered_storage: plan.cluster.features.tiered_storage,
@@ -36,6 +43,43 @@ pub(crate) fn run_config(plan: &Plan) -> RunConfigValue {
             .and_then(|minutes| minutes.trim().parse::<u64>().ok())
             .map(|minutes| minutes.saturating_mul(60_000)),
     }
+}
+
+fn max_record_bytes(plan: &Plan) -> u64 {
+    let value = plan.vary_records.unwrap_or(plan.queue.producer.value_bytes).max(MAX_STAMP_BYTES);
+    let varied = plan.vary_records.map_or(0, |_| MAX_VARIED_PARTS_BYTES);
+    // A scripted key is a word of the steps.
+    let words = plan.scenario.iter().flat_map(|scenario| scenario.steps.split_whitespace());
+    let key = words.map(str::len).max().unwrap_or(0) as u64;
+    u64::from(value) + varied + key + MAX_RECORD_OVERHEAD_BYTES
+}
+
+pub(crate) fn record_setup(plan: &Plan) -> RecordSetup {
+    let existing = plan.cluster.existing.as_ref();
+    RecordSetup {
+        shared_topics: existing.is_some_and(|existing| existing.named_topics),
+        // A Docker engine may run on another host.
+        shared_clock: existing.is_none() && plan.cluster.backend == BackendKind::Namespaces,
+        timestamp_type: timestamp_type(plan),
+        ..RecordSetup::default()
+    }
+}
+
+/// Returns the topics' `message.timestamp.type`, unless a step may change it or the default of the
+/// brokers is unknown.
+fn timestamp_type(plan: &Plan) -> Option<TimestampType> {
+    const TOPIC_CONFIG: &str = "message.timestamp.type";
+    const BROKER_CONFIG: &str = "log.message.timestamp.type";
+    let steps = json!([plan.scenario.as_ref().map(|it| &it.steps), plan.nemesis.script]);
+    if steps.to_string().contains(TOPIC_CONFIG) {
+        return None;
+    }
+    let cluster = &plan.cluster;
+    let sets_default =
+        cluster.existing.is_none() && cluster.system.definition().receives_config(BROKER_CONFIG);
+    let default = cluster.system_config.get(BROKER_CONFIG).map_or("CreateTime", String::as_str);
+    let name = plan.topic_config.get(TOPIC_CONFIG).map(String::as_str);
+    serde_json::from_value(name.or(sets_default.then_some(default))?.trim().into()).ok()
 }
 
 /// Returns the topics on which the plan or one of its steps enables compaction, each with its lowest
@@ -98,6 +142,20 @@ mod tests {
             Some(120_000)
         );
         assert_eq!(ms(&[("log.retention.ms", "5"), ("retention.ms", "-1")]), None);
+    }
+
+    #[test]
+    fn timestamp_type_is_expected_only_if_it_is_known() {
+        let mut plan = Plan::default();
+        assert_eq!(timestamp_type(&plan), Some(TimestampType::CreateTime));
+        plan.cluster
+            .system_config
+            .insert("log.message.timestamp.type".into(), "LogAppendTime".into());
+        assert_eq!(timestamp_type(&plan), Some(TimestampType::LogAppendTime));
+        plan.cluster.existing = Some(crate::plan::existing::ExistingPlan::default());
+        assert_eq!(timestamp_type(&plan), None);
+        plan.topic_config.insert("message.timestamp.type".into(), "CreateTime".into());
+        assert_eq!(timestamp_type(&plan), Some(TimestampType::CreateTime));
     }
 
     #[test]

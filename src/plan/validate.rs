@@ -18,6 +18,9 @@ use crate::systems::SystemFlag;
 /// The workloads whose checks expect a Kafka ISR.
 const ISR_WORKLOADS: [&str; 3] = ["admin", "conformance", "restart"];
 
+/// The largest value that fits into the default request size of every client library.
+pub(super) const MAX_VARIED_BYTES: u32 = 990_000;
+
 impl ClusterPlan {
     pub(crate) const MAX_BROKERS: u32 = 60;
     pub(crate) const MAX_CONTROLLERS: u32 = 15;
@@ -68,6 +71,14 @@ impl Plan {
             None => Failure::usage(error.to_string()),
         })?;
         self.client.check_configs(&self.queue).map_err(Failure::usage)?;
+        if self.vary_records.is_some() && self.queue.producer.value_bytes > 0 {
+            return Err(Failure::usage("--vary-records cannot be combined with --value-bytes"));
+        }
+        if let Some(bytes) = self.vary_records.filter(|bytes| *bytes > MAX_VARIED_BYTES) {
+            return Err(Failure::usage(format!(
+                "--vary-records {bytes}: must be at most {MAX_VARIED_BYTES}"
+            )));
+        }
         self.validate_faults()?;
         self.validate_isr_use()?;
         self.check_transactions().map_err(Failure::usage)?;

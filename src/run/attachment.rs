@@ -72,6 +72,7 @@ impl Attachment {
         plan.cluster.existing = Some(ExistingPlan {
             bootstrap: bootstrap.to_owned(),
             cluster_id,
+            named_topics: source == TopicSource::Named,
             security_protocol: security::current().protocol().to_owned(),
             brokers: nodes.iter().map(|node| (node.name, node.client_endpoint())).collect(),
         });

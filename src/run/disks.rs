@@ -8,9 +8,13 @@ use std::time::Duration;
 use cluster::deadline::Deadline;
 use cluster::{Cluster, NodeSpec, ReplicaLog, Signal};
 use futures_util::future::join_all;
-use history::{BatchMark, DISK, Draft, Key, LOG, LogValue, Process, Record, UNREAD, UnreadValue};
+use history::internal::record_check::RecordReader;
+use history::{
+    BatchMark, DISK, DiskValue, Draft, Key, LOG, LogValue, Process, Record, UNREAD, UnreadValue,
+};
 use serde_json::json;
 use tracing::{info, warn};
+use workloads::internal::RecordVerifier;
 
 /// Timeout for a graceful shutdown, after which the node is killed and its disk is read anyway. The
 /// last node of a Kafka quorum cannot complete a controlled shutdown, and would wait for minutes.
@@ -43,10 +47,16 @@ async fn stop(cluster: &Cluster, node: &NodeSpec) {
     }
 }
 
-/// Records every on-disk replica of the partitions `keys`, and any read failures.
-pub(super) fn record(nodes: &[NodeSpec], keys: &[Key], recorder: &dyn Record) {
+/// Records every on-disk replica of the partitions `keys`, and any read failures. Verifies the
+/// records of each distinct batch.
+pub(super) fn record(
+    nodes: &[NodeSpec],
+    keys: &[Key],
+    recorder: &dyn Record,
+    verifier: &RecordVerifier,
+) {
     for key in keys {
-        record_partition(nodes, key, recorder);
+        record_partition(nodes, key, recorder, verifier);
     }
 }
 
@@ -73,7 +83,12 @@ impl Cursor {
     }
 }
 
-fn record_partition(nodes: &[NodeSpec], key: &Key, recorder: &dyn Record) {
+fn record_partition(
+    nodes: &[NodeSpec],
+    key: &Key,
+    recorder: &dyn Record,
+    verifier: &RecordVerifier,
+) {
     let unread = |node: Option<String>, reason: String| {
         warn!(
             "{key}: cannot read the replica from {}: {reason}",
@@ -96,7 +111,7 @@ fn record_partition(nodes: &[NodeSpec], key: &Key, recorder: &dyn Record) {
     if replicas.is_empty() && all_opened {
         unread(None, "no node has a replica of it".to_owned());
     }
-    record_batches(key, &mut replicas, recorder);
+    record_batches(key, &mut replicas, recorder, verifier);
     for Cursor { log, failed, .. } in replicas {
         match failed {
             None => drop(recorder.record(Draft::note(Process::Observer, DISK, json!(log.replica)))),
@@ -106,7 +121,12 @@ fn record_partition(nodes: &[NodeSpec], key: &Key, recorder: &dyn Record) {
 }
 
 /// Merges the replicas' batches in offset order and records which nodes hold each.
-fn record_batches(key: &Key, replicas: &mut [Cursor], recorder: &dyn Record) {
+fn record_batches(
+    key: &Key,
+    replicas: &mut [Cursor],
+    recorder: &dyn Record,
+    verifier: &RecordVerifier,
+) {
     let mut chunk = Chunk { key, holders: Vec::new(), batches: Vec::new(), recorder };
     while let Some(lowest) =
         replicas.iter().filter_map(|one| one.head).min_by_key(|mark| mark.first)
@@ -115,7 +135,13 @@ fn record_batches(key: &Key, replicas: &mut [Cursor], recorder: &dyn Record) {
         let mut kinds: BTreeMap<BatchMark, Vec<String>> = BTreeMap::new();
         for replica in replicas.iter_mut() {
             if let Some(mark) = replica.head.filter(|mark| mark.first == lowest.first) {
-                kinds.entry(mark).or_default().push(replica.log.replica.node.clone());
+                let DiskValue { node, log_start, .. } = &replica.log.replica;
+                // Equal marks have equal CRCs, and a replica's damaged batches are recorded.
+                if !kinds.contains_key(&mark) {
+                    let batch = replica.log.last_batch();
+                    verifier.verify_batches(RecordReader::Disk, node, key, *log_start, batch);
+                }
+                kinds.entry(mark).or_default().push(node.clone());
                 replica.advance();
             }
         }
@@ -158,9 +184,10 @@ mod tests {
     use std::fs;
     use std::net::Ipv4Addr;
     use std::os::unix::fs::symlink;
-    use std::sync::Mutex;
+    use std::sync::{Arc, Mutex};
 
     use cluster::{NodeName, Role};
+    use workloads::{QueueClients, QueuePlan};
 
     use super::*;
 
@@ -190,7 +217,8 @@ mod tests {
         let nodes = [node(1), node(2)];
         let recorded = |keys: &[Key]| {
             let events = Events::default();
-            record(&nodes, keys, &events);
+            let clients = QueueClients::new(QueuePlan::default(), "", Arc::new(Events::default()));
+            record(&nodes, keys, &events, &clients.unwrap().verifier());
             events.0.into_inner().unwrap()
         };
         let keys = [Key::from("t-0")];

@@ -15,6 +15,7 @@ mod phases;
 mod progress;
 pub(crate) mod read_back;
 pub(crate) mod recorder;
+pub(crate) mod records;
 mod recovery;
 pub(crate) mod store;
 mod topic_configs;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use cluster::deadline::Stopwatch;
 use cluster::probe::{ProbeError, RawConsumer, Replica, replicas, replicas_by_protocol};
 use cluster::{CpuTimes, NodeSpec};
+use history::internal::record_check::RecordReader;
 use history::wait::{STARVED, StarvedValue};
 use history::{
     BUSY, BusyValue, Capability, Draft, FETCH, FOLLOWER_FETCH, FetchValue, Key, Process, Record,
@@ -15,6 +16,7 @@ use rand::RngExt as _;
 use serde_json::json;
 use tokio::time::sleep;
 use tracing::debug;
+use workloads::internal::RecordVerifier;
 use workloads::rng::Stream;
 
 use super::attachment::Assignment;
@@ -105,6 +107,7 @@ pub(crate) struct Observer {
     keys: Arc<[Key]>,
     consumer: RawConsumer,
     follower_consumer: Option<RawConsumer>,
+    verifier: Arc<RecordVerifier>,
     rng: Stream,
     assignment: Assignment,
 }
@@ -116,6 +119,7 @@ impl Observer {
         probing: Probing,
         method: ProbeMethod,
         keys: Arc<[Key]>,
+        verifier: Arc<RecordVerifier>,
         seed: u64,
     ) -> Self {
         let rng = workloads::rng::stream(seed, &format!("observer of {}", node.name));
@@ -126,6 +130,7 @@ impl Observer {
             keys,
             consumer: RawConsumer::default(),
             follower_consumer: None,
+            verifier,
             rng,
             assignment: Assignment::new(),
         }
@@ -158,17 +163,23 @@ impl Observer {
             None => return false,
         };
         let asked_ns = recorder.now_ns();
-        let fetched = match consumer.fetch(&self.node, &self.keys, PROBE_TIMEOUT).await {
+        let fetched = match consumer.fetch_with_records(&self.node, &self.keys, PROBE_TIMEOUT).await
+        {
             Ok(fetched) => fetched,
             Err(error) => {
                 debug!("Fetch probe of {} failed: {error}", self.node.name);
                 return false;
             }
         };
-        let suspicious = fetched.iter().any(FetchValue::is_suspicious);
-        for one in fetched.into_iter().filter(|one| leads || !one.batches.is_empty()) {
-            let seen = json!(FetchValue { asked_ns, ..one });
+        let suspicious = fetched.iter().any(|(one, _)| one.is_suspicious());
+        for (one, _) in fetched.iter().filter(|(one, _)| leads || !one.batches.is_empty()) {
+            let seen = json!(FetchValue { asked_ns, ..one.clone() });
             recorder.record(Draft::note(Process::Observer, event, seen));
+        }
+        // Verify afterwards, because the time of an event stands for that of the response.
+        for (one, records) in &fetched {
+            let (reader, key) = (RecordReader::FetchProbe, Key::from(&*one.key));
+            self.verifier.verify_batches(reader, &one.node, &key, one.from, records);
         }
         suspicious
     }

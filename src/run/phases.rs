@@ -35,6 +35,7 @@ use tokio::sync::{OnceCell, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 use tracing::{info, warn};
+use workloads::internal::RecordVerifier;
 use workloads::{
     ClientDriver, ClusterControl as _, QueueClients, QueuePlan, Setup, Stop, Workload,
 };
@@ -50,12 +51,13 @@ use super::node_logs::NodeLogs;
 use super::observer::{Observer, ProbeMethod, watch_cpu_contention, watch_starvation};
 use super::progress::{MAX_DELAY_MS, Progress, first_step};
 use super::read_back::ReadBack;
+use super::records::start_verifying;
 use super::recovery::Recovery;
 use super::transactions;
 use super::upgrade::Upgrade;
 use crate::plan::Plan;
 use crate::plan::guarantee::promise;
-use crate::plan::run_config::{compacted_topics, run_config};
+use crate::plan::run_config::run_config;
 use crate::plan::system::BackendKind;
 use crate::process::console::{Console, Watched};
 use crate::process::exit::Failure;
@@ -175,9 +177,7 @@ impl Run<'_> {
         let recorder: Arc<dyn Record> = Arc::clone(&self.recorder) as Arc<dyn Record>;
         let progress = Arc::new(Progress::new(self.plan, Arc::clone(&recorder)));
         let clients = QueueClients::new(self.queue_plan(), &cluster.bootstrap(), progress.clone())?;
-        if !compacted_topics(self.plan).is_empty() {
-            clients.enable_record_keys();
-        }
+        let verifier = start_verifying(self.plan, &clients);
         if let Some(driver) = &driver {
             clients.set_client_driver(Arc::clone(driver));
             clients.warm_up().await?;
@@ -200,7 +200,7 @@ impl Run<'_> {
         let mut upgrade =
             Upgrade::new(self.plan, Arc::clone(&cluster), recorder, Arc::clone(&faults));
         let mut nemesis_runner = self.nemesis_runner(&cluster, faults, &node_logs)?;
-        let mut watching = self.observe(&cluster);
+        let mut watching = self.observe(&cluster, &verifier);
         watching.spawn(Arc::clone(&node_logs).follow());
         match self.plan.steps() {
             None => {
@@ -244,7 +244,8 @@ impl Run<'_> {
         drop(watching);
         node_logs.poll();
         phase.send_replace("reading disks");
-        self.read_disks(&cluster).await;
+        self.read_disks(&cluster, Arc::clone(&verifier)).await;
+        verifier.finish();
         self.store_file_calls(&cluster);
         self.record_shortages(&cluster).await;
         drop(panel);
@@ -395,7 +396,7 @@ impl Run<'_> {
     }
 
     /// Spawns the observer tasks. Dropping the returned set stops them.
-    fn observe(&self, cluster: &Arc<Cluster>) -> JoinSet<()> {
+    fn observe(&self, cluster: &Arc<Cluster>, verifier: &Arc<RecordVerifier>) -> JoinSet<()> {
         let mut watching = JoinSet::new();
         watching.spawn(watch_starvation(Arc::clone(&self.recorder) as Arc<dyn Record>));
         let probing = &self.plan.probing;
@@ -436,7 +437,14 @@ impl Run<'_> {
         let keys: Arc<[Key]> = cluster.keys().into();
         for node in cluster.nodes().iter().filter(|node| node.role.is_broker()) {
             let (node, method, keys) = (node.clone(), method.clone(), Arc::clone(&keys));
-            let mut observer = Observer::new(node, probing.clone(), method, keys, self.plan.seed);
+            let mut observer = Observer::new(
+                node,
+                probing.clone(),
+                method,
+                keys,
+                Arc::clone(verifier),
+                self.plan.seed,
+            );
             if cluster.replication() == Replication::Isr && !cluster.is_external() {
                 observer = observer.with_follower_fetches();
             }
@@ -545,7 +553,7 @@ impl Run<'_> {
     }
 
     /// Stops the nodes and records what their disks hold.
-    async fn read_disks(&self, cluster: &Arc<Cluster>) {
+    async fn read_disks(&self, cluster: &Arc<Cluster>, verifier: Arc<RecordVerifier>) {
         if cluster.is_external() {
             return;
         }
@@ -554,7 +562,7 @@ impl Run<'_> {
             return;
         }
         let (cluster, recorder) = (Arc::clone(cluster), Arc::clone(&self.recorder));
-        let reading = move || disks::record(cluster.nodes(), cluster.keys(), &*recorder);
+        let reading = move || disks::record(cluster.nodes(), cluster.keys(), &*recorder, &verifier);
         if let Err(error) = tokio::task::spawn_blocking(reading).await {
             warn!("cannot read the disks: {error}");
         }

@@ -24,13 +24,14 @@ use super::status::Status;
 use super::{metrics, text};
 use crate::plan::Plan;
 use crate::plan::guarantee::promise;
-use crate::plan::run_config::{compacted_topics, retention, run_config};
+use crate::plan::run_config::{retention, run_config};
 use crate::process::console::Console;
 use crate::process::exit::Failure;
 use crate::process::interrupt::Interrupts;
 use crate::run::observer::{Observer, ProbeMethod, watch_starvation};
 use crate::run::read_back::ReadBack;
 use crate::run::recorder::Recorder;
+use crate::run::records::start_verifying;
 use crate::run::store::RunDir;
 
 const METADATA_INTERVAL: Duration = Duration::from_millis(500);
@@ -101,14 +102,13 @@ impl Session<'_> {
         let servers = plan.cluster.existing.iter().map(|existing| existing.bootstrap.clone());
         let servers = servers.chain([cluster.bootstrap()]).collect::<Vec<_>>().join(",");
         let clients = QueueClients::new(plan.queue.clone(), &servers, monitor.clone())?;
-        if !compacted_topics(plan).is_empty() {
-            clients.enable_record_keys();
-        }
+        let verifier = start_verifying(plan, &clients);
         let mut retention = config.retention;
         self.run_workload(monitor, &clients, &mut retention, stop).await?;
         let status = monitor.snapshot();
         let tail_index = note("workload-stopped", json!({}));
         self.read_back(monitor, &clients, status.total(|it| it.sends.ok)).await?;
+        verifier.finish();
         self.shorten_retention(&mut retention).await;
         // Brokers compare the driver's timestamps with their own clocks.
         retention.ms = retention.ms.map(|ms| ms - (ms / 10).min(MAX_CLOCK_SKEW_MS));
@@ -126,7 +126,7 @@ impl Session<'_> {
         stop: &Stop,
     ) -> Result<(), Failure> {
         monitor.sample(&self.cluster.view().await);
-        let mut tasks = self.observe(monitor);
+        let mut tasks = self.observe(monitor, clients);
         let (panel, shown) = watch::channel(String::new());
         let _progress = self.console.show(shown);
         tasks.spawn(display(Arc::clone(monitor), self.console.has_panel().then_some(panel)));
@@ -150,14 +150,20 @@ impl Session<'_> {
         Ok(())
     }
 
-    fn observe(&self, monitor: &Arc<Monitor>) -> JoinSet<()> {
+    fn observe(&self, monitor: &Arc<Monitor>, clients: &QueueClients) -> JoinSet<()> {
         let (plan, cluster, mut tasks) = (self.plan, Arc::clone(&self.cluster), JoinSet::new());
         tasks.spawn(watch_starvation(monitor.clone()));
         let keys: Arc<[Key]> = cluster.keys().into();
         for node in cluster.nodes().iter().filter(|_| plan.probing.interval_ms > 0).cloned() {
             let method = ProbeMethod::of(cluster.system().capabilities());
-            let observer =
-                Observer::new(node, plan.probing.clone(), method, keys.clone(), plan.seed);
+            let observer = Observer::new(
+                node,
+                plan.probing.clone(),
+                method,
+                keys.clone(),
+                clients.verifier(),
+                plan.seed,
+            );
             tasks.spawn(observer.observe(monitor.clone()));
         }
         let monitor = Arc::clone(monitor);

@@ -68,7 +68,7 @@ fn serve(mut client: impl Read + Write, mut broker: TcpStream) -> Result<()> {
     }
 }
 
-fn read_frame(stream: &mut impl Read) -> Result<Bytes> {
+pub(crate) fn read_frame(stream: &mut impl Read) -> Result<Bytes> {
     let mut length = [0; 4];
     stream.read_exact(&mut length)?;
     let mut payload = vec![0; u32::from_be_bytes(length) as usize];

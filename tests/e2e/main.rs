@@ -33,6 +33,7 @@ mod manual_cluster;
 mod needs;
 mod nights;
 mod pages;
+mod records;
 mod replay;
 mod runs;
 mod scenarios;
@@ -65,6 +66,7 @@ fn main() {
             .chain(existing_cluster::trials())
             .chain(kafka_home::trials())
             .chain(ledger::trials())
+            .chain(records::trials())
             .collect();
     for name in LONG {
         assert!(trials.iter().any(|trial| trial.name() == name), "there is no case {name}");

@@ -4,13 +4,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use history::conformance::{AttemptValue, CONFORMANCE};
+use history::internal::{ConsumerGroupValue, ObserverEvent};
 use serde_json::json;
 
 use crate::background_close::BackgroundClose;
 use crate::driver::api::{ConsumerSpec, Driver, ProducerSpec};
 use crate::driver::librdkafka::Librdkafka;
-use crate::journal::Journal;
+use crate::journal::{Journal, ProducerInstance};
 use crate::partitions::PartitionTable;
+use crate::records::verifier::RecordVerifier;
+use crate::records::writer::{RecordWriter, Sizing, Variety};
 use crate::thread::ClientError;
 use crate::values::FIRST_TRANSACTIONAL_VALUE;
 use crate::{ProducerPlan, QueuePlan};
@@ -23,6 +26,8 @@ pub struct Context {
     pub(crate) driver: Arc<dyn Driver>,
     /// The queue's topics may be compacted.
     pub(crate) is_compacted: bool,
+    pub(crate) variety: Option<Variety>,
+    pub(crate) verifier: Arc<RecordVerifier>,
     pub(crate) bootstrap: Arc<str>,
     pub(crate) journal: Arc<Journal>,
     pub(crate) partitions: Arc<PartitionTable>,
@@ -57,6 +62,32 @@ impl Context {
         }
     }
 
+    /// Returns the sizing of the scheduled and the pipelined sends.
+    pub(crate) fn planned_sizing(&self) -> Sizing {
+        self.variety.map_or(Sizing::AtLeast(self.plan.producer.value_bytes), Sizing::Varied)
+    }
+
+    pub(crate) fn record_writer(&self, producer: ProducerInstance, sizing: Sizing) -> RecordWriter {
+        RecordWriter {
+            codec: self.verifier.codec,
+            producer: producer.number,
+            sizing,
+            is_compacted: self.is_compacted,
+            has_whole_records: self.driver.has_whole_records(),
+        }
+    }
+
+    /// Records that `process` resumes from the offsets of `group`, unless a config override leaves
+    /// its position to the library.
+    pub(crate) fn record_group(&self, process: u64, group: &str) {
+        let overrides = &self.plan.consumer.extra;
+        if !["auto.offset.reset", "enable.auto.commit"].iter().any(|it| overrides.contains_key(*it))
+        {
+            let value = ConsumerGroupValue { process, group: group.to_owned() };
+            self.journal.note(ObserverEvent::ConsumerGroup(value));
+        }
+    }
+
     pub(crate) fn producer_spec(&self, plan: ProducerPlan, client_id: &str) -> ProducerSpec {
         ProducerSpec {
             plan,
@@ -80,6 +111,7 @@ impl Context {
             from_beginning: false,
             journal: &self.journal,
             partitions: &self.partitions,
+            verifier: &self.verifier,
         }
     }
 

@@ -20,6 +20,7 @@ mod partitions;
 pub mod plan;
 mod protocol;
 pub mod queue;
+mod records;
 pub mod registry;
 mod restart;
 pub mod rng;
@@ -51,11 +52,18 @@ pub use queue::clients::{QueueClients, QueueSummary};
 pub use queue::closing::{ClosingWrite, ClosingWrites};
 pub use queue::committed::SilentGroups;
 pub use queue::final_reads::UnreadKeys;
-pub use queue::producer::RecordKey;
 pub use queue::scripted::{ScriptedClient, Sent};
 pub use queue::{ConsumerAction, ConsumerSchedule, PlannedSend, PlannedStep, SendSchedule};
+pub use records::writer::RecordKey;
 pub use restart::snapshot::{Since, Snapshot};
 pub use stop::Stop;
 pub use thread::ClientError;
 pub use transactions::scripted::{ScriptedTransactions, TransactionStep};
 pub use workload::{Clients, ClusterControl, Recovered, Setup, Workload};
+
+/// Items that only Highwater's own crates use.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::records::stamp::MAX_STAMP_BYTES;
+    pub use crate::records::verifier::RecordVerifier;
+}

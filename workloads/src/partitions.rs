@@ -4,6 +4,8 @@ use std::collections::HashMap;
 
 use history::Key;
 
+use crate::records::codec::Origin;
+
 /// A partition and its name in the history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Target {
@@ -11,9 +13,15 @@ pub(crate) struct Target {
     pub(crate) key: Key,
     pub(crate) topic: String,
     pub(crate) partition: i32,
+    /// Starts at 1, and increases when the topic is recreated.
+    incarnation: u32,
 }
 
 impl Target {
+    pub(crate) fn origin(&self) -> Origin<'_> {
+        Origin { topic: &self.topic, partition: self.partition, incarnation: self.incarnation }
+    }
+
     pub(crate) fn topic_partition(&self) -> wire::TopicPartition {
         (self.topic.clone(), self.partition)
     }
@@ -41,7 +49,8 @@ impl PartitionTable {
                 .or_default()
                 .insert(partition, table.targets.len());
             table.by_key.insert(key.clone(), table.targets.len());
-            table.targets.push(Target { key: key.clone(), topic: topic.to_owned(), partition });
+            let (key, topic) = (key.clone(), topic.to_owned());
+            table.targets.push(Target { key, topic, partition, incarnation: 1 });
         }
         table
     }
@@ -54,6 +63,7 @@ impl PartitionTable {
         for (index, target) in targets.filter(|(_, target)| target.topic == topic) {
             table.by_key.remove(&target.key);
             target.key = Key::new(&format!("{topic}.{number}"), target.partition);
+            target.incarnation = number;
             table.by_key.insert(target.key.clone(), index);
         }
         table
@@ -82,6 +92,12 @@ impl PartitionTable {
         self.by_key.get(key).copied()
     }
 
+    /// Returns the origin of a partition's records, even one that is not in the table.
+    pub(crate) fn origin<'a>(&'a self, topic: &'a str, partition: i32) -> Origin<'a> {
+        let target = self.index(topic, partition).and_then(|index| self.targets.get(index));
+        target.map_or(Origin::any_incarnation(topic, partition), Target::origin)
+    }
+
     /// Returns the history name of a partition, even one that is not in the table.
     pub(crate) fn key(&self, topic: &str, partition: i32) -> Key {
         self.index(topic, partition)
@@ -108,6 +124,7 @@ mod tests {
         let table = PartitionTable::new(&[Key::new("t", 0), Key::new("u", 0)]).recreated("t", 2);
         assert_eq!(table.index_of(&Key::from("t-0")), Some(0), "as steps name it");
         assert_eq!(table.key("t", 0), Key::from("t.2-0"));
+        assert_eq!(["t", "u"].map(|topic| table.origin(topic, 0).incarnation), [2, 1]);
         assert_eq!(table.key("u", 0), Key::from("u-0"));
         assert_eq!(table.index_in_history(&Key::from("t.2-0")), Some(0));
         assert_eq!(table.index_in_history(&Key::from("t-0")), None);

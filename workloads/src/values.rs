@@ -1,4 +1,4 @@
-//! Allocates record values that are unique per partition, and encodes them as payloads.
+//! Allocates record values that are unique per partition.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 
@@ -28,39 +28,9 @@ impl NextValues {
     }
 }
 
-/// Encodes `value` in decimal, padded to a length of at least `bytes`.
-pub(crate) fn payload_of(value: i64, bytes: usize) -> String {
-    let mut payload = value.to_string();
-    if let Some(missing) = bytes.checked_sub(payload.len() + 1) {
-        payload.push(PADDING);
-        payload.extend(('a'..='z').cycle().take(missing));
-    }
-    payload
-}
-
-/// Separator between the value and its padding.
-const PADDING: char = ' ';
-
-/// Decodes a payload. Returns `None` if it does not start with an integer.
-pub(crate) fn value_in(payload: &[u8]) -> Option<i64> {
-    let number = payload.split(|byte| *byte == PADDING as u8).next()?;
-    std::str::from_utf8(number).ok()?.parse().ok()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn payload_is_padded_to_length_and_round_trips() {
-        for (bytes, length) in [(0, 3), (3, 3), (4, 4), (5, 5), (1000, 1000)] {
-            let payload = payload_of(-42, bytes);
-            assert_eq!(payload.len(), length);
-            assert_eq!(value_in(payload.as_bytes()), Some(-42));
-        }
-        assert_eq!(value_in(b"x 1"), None);
-        assert_eq!(value_in(b""), None);
-    }
 
     #[test]
     fn fresh_value_exceeds_all_used_values() {

@@ -127,7 +127,9 @@ fn report(mismatch: &RecordMismatch, index: u64, is_proven: bool, findings: &mut
 
 /// Reports what a reader verified, and what it could not.
 fn coverage(reader: RecordReader, totals: &ReaderTotals, findings: &mut Findings) {
-    let ReaderTotals { verified, untimed, prefixes, damaged_batches, .. } = *totals;
+    let ReaderTotals {
+        verified, untimed, prefixes, unidentified, unlisted, damaged_batches, ..
+    } = *totals;
     let id = names(reader).0;
     if prefixes > 0 {
         let reason = format!(
@@ -135,8 +137,15 @@ fn coverage(reader: RecordReader, totals: &ReaderTotals, findings: &mut Findings
              all but the first bytes of the values of {prefixes} polled records are unverified"
         );
         findings.skipped(id, Safety, reason);
+    } else if unidentified > 0 {
+        let reason = format!("{unidentified} records had no number; see the failed polls");
+        findings.skipped(id, Safety, reason);
     } else if verified > 0 {
         findings.passed(id, Safety);
+    }
+    if unlisted > 0 {
+        let reason = format!("{unlisted} more mismatches are not listed or counted");
+        findings.skipped(&format!("{id}.unlisted"), Safety, reason);
     }
     if untimed > 0 {
         let reason = "the client driver lacks the feature `records`, so the timestamps of its \

@@ -81,8 +81,8 @@ pub fn check_in_windows(
         }
         let is_last = position >= tail.start;
         if is_last {
-            for send in &tail.sends {
-                splitter.add(send.clone(), &mut window, &mut totals)?;
+            for event in tail.sends.iter().chain(&tail.mismatches) {
+                splitter.add(event.clone(), &mut window, &mut totals)?;
             }
             splitter.add_open_sends(&mut window)?;
         } else {

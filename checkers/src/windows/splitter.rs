@@ -1,14 +1,15 @@
 //! Puts each operation into the window in which it completes. The state that is carried between
-//! windows depends only on the number of partitions, consumers and operations in flight.
+//! windows depends only on the number of partitions, clients and operations in flight.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::rc::Rc;
 
+use history::internal::ObserverKind;
 use history::{Draft, Event, Function, Key, Kind, PROMISE, Process, RUN_CONFIG, SYSTEM, Value};
 
 use super::totals::Totals;
-use super::window::{Window, polled, send_of, with_records};
+use super::window::{Window, field, is_record_check, polled, send_of, with_records};
 
 struct Acknowledged {
     offset: i64,
@@ -35,6 +36,8 @@ pub(super) struct Splitter {
     /// Configuration events, which apply to all later windows.
     configs: Vec<Event>,
     in_flight: BTreeMap<Process, InFlight>,
+    /// The `producer` event of each process, and the last window that has it.
+    producers: BTreeMap<Process, (Event, u64)>,
     consumers: BTreeMap<Process, Consumer>,
     highest: BTreeMap<Key, Rc<Acknowledged>>,
     inversion: Option<Window>,
@@ -71,11 +74,7 @@ impl Splitter {
     ) -> io::Result<()> {
         let process = event.body.process;
         if !matches!(process, Process::Client(_)) {
-            window.push(&event)?;
-            if [SYSTEM, RUN_CONFIG, PROMISE].contains(&event.body.function.as_str()) {
-                self.configs.push(event);
-            }
-            return Ok(());
+            return self.add_note(event, window);
         }
         if event.body.kind == Kind::Invoke {
             totals.invoked(&event);
@@ -87,12 +86,42 @@ impl Splitter {
             io::Error::other(format!("the completion at index {} has no invocation", event.index))
         })?;
         totals.completed(&started.invocation, &event);
+        self.add_producer(&event, window)?;
         for event in [&started.invocation, &event] {
             window.mention(event);
             window.push(event)?;
         }
         self.track_position(&event);
         self.track_order(started, event)
+    }
+
+    fn add_note(&mut self, event: Event, window: &mut Window) -> io::Result<()> {
+        let name = event.body.function.as_str();
+        if name == ObserverKind::Producer.name()
+            && let Some(process) = field(&event, "process").and_then(serde_json::Value::as_u64)
+        {
+            self.producers.insert(Process::Client(process), (event, 0));
+            return Ok(());
+        }
+        window.push(&event)?;
+        if [SYSTEM, RUN_CONFIG, PROMISE].contains(&name) || is_record_check(&event, "started") {
+            self.configs.push(event);
+        }
+        Ok(())
+    }
+
+    /// Adds the event that names the producer of an operation, unless the window has it.
+    fn add_producer(&mut self, completion: &Event, window: &mut Window) -> io::Result<()> {
+        let Draft { process, kind, .. } = &completion.body;
+        if let Some((event, last_window)) = self.producers.get_mut(process)
+            && std::mem::replace(last_window, self.window) != self.window
+        {
+            window.push(event)?;
+        }
+        if *kind == Kind::Info {
+            self.producers.remove(process);
+        }
+        Ok(())
     }
 
     /// Adds the sends that never completed.

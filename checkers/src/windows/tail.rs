@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use history::{Event, Function, Key, Kind, Pair, Process};
 
-use super::window::{Window, polled, read_event, send_of, with_records};
+use super::window::{Window, is_record_check, polled, read_event, send_of, with_records};
 
 const MAX_BLOCKS: u64 = 1024;
 
@@ -45,7 +45,9 @@ pub(super) struct Tail {
     pub(super) end_ns: u64,
     /// The invocations and completions of the closing writes.
     pub(super) sends: Vec<Event>,
-    /// Observer events and the readers' assignments, which every window needs.
+    /// The final reads' altered records, which only the last window counts.
+    pub(super) mismatches: Vec<Event>,
+    /// Other observer events and the readers' assignments, which every window needs.
     shared: Vec<Event>,
     readers: BTreeSet<Process>,
     /// The value of the last closing write to each partition.
@@ -94,6 +96,7 @@ impl Tail {
             self.last_values.insert(send.key.clone(), send.value);
         }
         match event.body.function {
+            _ if is_record_check(&event, "mismatch") => self.mismatches.push(event),
             _ if !matches!(process, Process::Client(_)) => self.shared.push(event),
             Function::Send => self.sends.push(event),
             Function::Assign if self.readers.contains(&process) => self.shared.push(event),

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io::{self, BufRead, Write as _};
 use std::ops::Range;
 
+use history::internal::ObserverKind;
 use history::{Draft, Event, Function, Key, Kind, MicroOp, Pair, Process, Value};
 
 /// A process number above any that clients use.
@@ -122,6 +123,19 @@ fn micro_op(event: &Event) -> Option<&MicroOp> {
         Value::Ops(ops) => ops.first(),
         _ => None,
     }
+}
+
+/// Returns a field of an observer event's value.
+pub(super) fn field<'a>(event: &'a Event, name: &str) -> Option<&'a serde_json::Value> {
+    match &event.body.value {
+        Value::Json(value) => value.get(name),
+        _ => None,
+    }
+}
+
+pub(super) fn is_record_check(event: &Event, phase: &str) -> bool {
+    event.body.function.as_str() == ObserverKind::RecordCheck.name()
+        && field(event, "phase").is_some_and(|actual| actual == phase)
 }
 
 pub(super) fn send_of(event: &Event) -> Option<SentRecord<'_>> {

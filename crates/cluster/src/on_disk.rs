@@ -26,6 +26,7 @@ pub struct ReplicaLog {
     reader: Option<Segment>,
     /// The last sequence number by producer id and epoch.
     last_sequences: BTreeMap<(i64, i16), i32>,
+    last_batch: Vec<u8>,
 }
 
 struct Segment {
@@ -63,8 +64,15 @@ impl ReplicaLog {
             misnumbered: Vec::new(),
             renumbered: Vec::new(),
         };
-        let last_sequences = BTreeMap::new();
-        Ok(Some(Self { replica, segments: segments.into_iter(), reader: None, last_sequences }))
+        let (last_sequences, last_batch) = Default::default();
+        let segments = segments.into_iter();
+        Ok(Some(Self { replica, segments, reader: None, last_sequences, last_batch }))
+    }
+
+    /// Returns the bytes of the batch that [`Self::next_batch`] has just returned.
+    #[doc(hidden)]
+    pub fn last_batch(&self) -> &[u8] {
+        &self.last_batch
     }
 
     /// Returns the next batch, or `None` at the end of the log or at a torn write.
@@ -78,7 +86,7 @@ impl ReplicaLog {
                 self.reader = Some(Segment { file, left });
                 continue;
             };
-            let Some(batch) = segment.next()? else {
+            let Some(batch) = segment.next(&mut self.last_batch)? else {
                 let torn = segment.left;
                 self.reader = None;
                 if torn > 0 {
@@ -119,8 +127,8 @@ struct Batch {
 }
 
 impl Segment {
-    /// Reads the next complete batch.
-    fn next(&mut self) -> io::Result<Option<Batch>> {
+    /// Reads the next complete batch into `bytes`.
+    fn next(&mut self, bytes: &mut Vec<u8>) -> io::Result<Option<Batch>> {
         let mut header = [0; HEADER_BYTES];
         if self.left < HEADER_BYTES as u64 {
             return Ok(None);
@@ -130,11 +138,11 @@ impl Segment {
         else {
             return Ok(None);
         };
-        let mut body = vec![0; size - HEADER_BYTES];
-        self.file.read_exact(&mut body)?;
+        *bytes = vec![0; size];
+        bytes[..HEADER_BYTES].copy_from_slice(&header);
+        self.file.read_exact(&mut bytes[HEADER_BYTES..])?;
         self.left -= size as u64;
-        let checked = header.get(CHECKED_FROM..).unwrap_or_default();
-        let crc = crc32c::crc32c_append(crc32c::crc32c(checked), &body);
+        let crc = crc32c::crc32c(&bytes[CHECKED_FROM..]);
         Ok(Some(Batch { mark, intact: crc == mark.crc, numbers: read_numbers(&header) }))
     }
 }

@@ -102,6 +102,8 @@ pub struct ReaderTotals {
     pub untimed: u64,
     /// Records of which a client driver returned only a matching prefix of the value.
     pub prefixes: u64,
+    /// Records without a number, which made a poll fail with `bad-payload`.
+    pub unidentified: u64,
     /// Mismatches that have no event of their own.
     pub unlisted: u64,
     /// Batches that were not parsed because their CRC did not match.

@@ -36,7 +36,7 @@ pub(crate) fn compress(
 }
 
 /// Decompresses the records of a batch. Fails if the data is corrupt.
-pub(crate) fn decompress(compressed: &mut Bytes, codec: Compression) -> anyhow::Result<Bytes> {
+pub fn decompress(compressed: &mut Bytes, codec: Compression) -> anyhow::Result<Bytes> {
     let compressed = std::mem::take(compressed);
     let mut decompressed = Vec::new();
     match codec {

@@ -38,5 +38,11 @@ pub use pool::{Lease, Pool};
 pub use router::{Router, broker_addresses};
 pub use timeout::Timeout;
 
+/// Items that only Highwater's own crates use.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::compression::decompress;
+}
+
 /// A topic name and partition index.
 pub type TopicPartition = (String, i32);

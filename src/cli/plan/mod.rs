@@ -199,6 +199,7 @@ impl Flags<'_> {
         plan.replication_factor =
             args.replication_factor.unwrap_or(plan.replication_factor.min(plan.cluster.brokers));
         plan.topic_config.extend(pairs("--topic-config", &args.topic_config)?);
+        self.set("vary-records", &mut plan.vary_records, args.vary_records);
         let queue = &mut plan.queue;
         self.set("topics", &mut queue.topics, args.topics.clone());
         self.set("partitions", &mut queue.partitions_per_topic, args.partitions);

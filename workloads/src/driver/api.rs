@@ -9,6 +9,8 @@ use wire::TopicPartition;
 
 use crate::journal::Journal;
 use crate::partitions::PartitionTable;
+use crate::records::codec::Encoded;
+use crate::records::verifier::{Consumed, RecordVerifier};
 use crate::stop::Stop;
 use crate::{ConsumerPlan, ProducerPlan};
 
@@ -27,6 +29,12 @@ pub(crate) trait Driver: Send + Sync {
         false
     }
 
+    /// Returns false if the clients cannot set timestamps, keep headers in order, or return whole
+    /// records.
+    fn has_whole_records(&self) -> bool {
+        true
+    }
+
     /// Loads the library, if creating its first clients is slow.
     fn warm_up(&self, _producer: &ProducerSpec, _consumer: &ConsumerSpec<'_>) {}
 
@@ -38,6 +46,11 @@ pub(crate) trait Driver: Send + Sync {
 pub(crate) trait Producer: Send + Sync {
     /// Enqueues a record. Exactly one delivery report follows, even if the record is rejected.
     fn send(&self, send: OpenSend, record: &ProducerRecord<'_>) -> Queued;
+
+    /// Returns false if the library always chooses the timestamp.
+    fn sets_timestamps(&self) -> bool {
+        true
+    }
 
     /// Makes a call of the transaction API, and waits about [`TRANSACTION_CALL_TIMEOUT`] for it.
     ///
@@ -137,18 +150,14 @@ pub(crate) struct ConsumerSpec<'a> {
     pub(crate) from_beginning: bool,
     pub(crate) journal: &'a Arc<Journal>,
     pub(crate) partitions: &'a Arc<PartitionTable>,
+    pub(crate) verifier: &'a Arc<RecordVerifier>,
 }
 
 pub(crate) struct ProducerRecord<'a> {
     pub(crate) topic: &'a str,
     pub(crate) partition: i32,
-    pub(crate) key: Option<&'a str>,
-    pub(crate) payload: &'a str,
-    /// Send a null value, with `payload` in [`VALUE_HEADER`] so that consumers can identify it.
-    pub(crate) is_tombstone: bool,
+    pub(crate) content: Encoded,
 }
-
-pub(crate) const VALUE_HEADER: &str = "highwater-value";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Position {
@@ -203,6 +212,29 @@ pub(crate) struct Batch {
 }
 
 impl Batch {
+    /// Adds a verified record. Fails if the record cannot be identified.
+    pub(crate) fn add(
+        &mut self,
+        (key, partition): (Key, i32),
+        offset: i64,
+        consumed: Consumed,
+    ) -> Result<(), PollError> {
+        match consumed {
+            Consumed::Value(value) => {
+                self.records.entry(key).or_default().push((offset, value));
+                self.count += 1;
+                self.at_end.remove(&partition);
+                Ok(())
+            }
+            Consumed::Omitted => Ok(()),
+            Consumed::Unidentifiable => Err(PollError {
+                aftermath: Aftermath::Lost,
+                error: format!("bad-payload: {key} at offset {offset} is not an integer"),
+                unreadable: Some(partition),
+            }),
+        }
+    }
+
     /// Returns the event that completes the poll of `process`.
     pub(crate) fn completion(&self, process: u64) -> Draft {
         let (kind, op) = match self.fault.as_ref().map(|fault| fault.aftermath) {

@@ -1,9 +1,12 @@
 //! Decodes Fetch and `ListOffsets` responses.
 
 use history::ExtraRecord;
+use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::{FetchResponse, ListOffsetsResponse};
 use wire::TopicPartition;
 use wire::records::{CorruptBatch, decode_batches};
+
+use crate::records::stamp::Stamp;
 
 /// The decoded Fetch response for one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +27,14 @@ impl FetchedPartition {
     }
 }
 
+pub(crate) fn find_partition<'a>(
+    response: &'a FetchResponse,
+    tp: &TopicPartition,
+) -> Option<&'a PartitionData> {
+    let topics = response.responses.iter().filter(|topic| topic.topic.0.as_str() == tp.0);
+    topics.flat_map(|topic| &topic.partitions).find(|data| data.partition_index == tp.1)
+}
+
 /// Decodes a partition's records from offset `from`. Returns `None` if the response omits the
 /// partition, and an error if a batch is corrupt.
 pub(crate) fn decode_partition(
@@ -31,9 +42,7 @@ pub(crate) fn decode_partition(
     tp: &TopicPartition,
     from: i64,
 ) -> Result<Option<FetchedPartition>, CorruptBatch> {
-    let topics = response.responses.iter().filter(|topic| topic.topic.0.as_str() == tp.0);
-    let mut partitions = topics.flat_map(|topic| &topic.partitions);
-    let Some(data) = partitions.find(|data| data.partition_index == tp.1) else {
+    let Some(data) = find_partition(response, tp) else {
         return Ok(None);
     };
     let mut served = FetchedPartition {
@@ -56,8 +65,10 @@ pub(crate) fn decode_partition(
     Ok(Some(served))
 }
 
+/// Returns the number in a stamp, or in a text that has nothing else.
 fn number(text: &[u8]) -> Option<i64> {
-    std::str::from_utf8(text).ok()?.parse().ok()
+    let stamped = Stamp::parse(text).map(|sealed| sealed.stamp.sequence);
+    stamped.or_else(|| std::str::from_utf8(text).ok()?.parse().ok())
 }
 
 /// Returns the offset in a `ListOffsets` response, or `None` on an error or if no record matched.
@@ -69,7 +80,7 @@ pub(crate) fn listed_offset(response: &ListOffsetsResponse) -> Option<i64> {
 
 #[cfg(test)]
 mod tests {
-    use kafka_protocol::messages::fetch_response::{FetchableTopicResponse, PartitionData};
+    use kafka_protocol::messages::fetch_response::FetchableTopicResponse;
 
     use bytes::Bytes;
     use wire::records::{Payload, ProducerId, next_offset};

@@ -20,6 +20,10 @@ use crate::driver::librdkafka::Librdkafka;
 use crate::journal::Journal;
 use crate::live::LiveStats;
 use crate::partitions::PartitionTable;
+use crate::protocol::produce::now_ms;
+use crate::records::codec::Codec;
+use crate::records::verifier::RecordVerifier;
+use crate::records::writer::Variety;
 use crate::registry;
 use crate::rng::stream;
 use crate::stop::Stop;
@@ -35,6 +39,9 @@ const CONSUMER_STOP_TIMEOUT: Duration = Duration::from_secs(20);
 const RETRY_BACKOFF: Duration = Duration::from_millis(200);
 /// Maximum wait for dropped clients to close.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Limits the values in one response of a client driver, which is one line of JSON.
+const MAX_DRIVER_POLL_BYTES: u32 = 8 << 20;
 
 /// Operations that had not completed when the workload ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -82,12 +89,16 @@ impl QueueClients {
             registry::select(if plan.extra_topics { &registry::EXTRA_TOPICS } else { &[] });
         let keys = plan.keys();
         let live = Arc::new(LiveStats::new(&keys));
+        let journal = Arc::new(Journal::new(recorder, Arc::clone(&live)));
+        let codec = Codec { start_ms: now_ms() };
         let context = Context {
             plan: Arc::new(plan),
             driver: Arc::new(Librdkafka),
             is_compacted: false,
             bootstrap: bootstrap.into(),
-            journal: Arc::new(Journal::new(recorder, Arc::clone(&live))),
+            variety: None,
+            verifier: Arc::new(RecordVerifier::new(codec, Arc::clone(&journal))),
+            journal,
             partitions: Arc::new(PartitionTable::new(&keys)),
             closing: BackgroundClose::default(),
             writes_paused: Arc::default(),
@@ -117,7 +128,11 @@ impl QueueClients {
     /// Runs the workload's producers and consumers in `driver`. Closing writes and final reads
     /// still use librdkafka. If the driver breaks, [`run`](Self::run) signals its `stop`.
     pub fn set_client_driver(&self, driver: Arc<ClientDriver>) {
-        self.context.write().unwrap_or_else(PoisonError::into_inner).driver = driver;
+        let mut context = self.context.write().unwrap_or_else(PoisonError::into_inner);
+        context.driver = driver;
+        let plan = Arc::make_mut(&mut context.plan);
+        let fitting = MAX_DRIVER_POLL_BYTES / plan.producer.value_bytes.max(1);
+        plan.consumer.max_poll_records = plan.consumer.max_poll_records.min(fitting.max(1));
     }
 
     /// Lets the client library load before the faults start. A JVM needs seconds for its first
@@ -136,6 +151,19 @@ impl QueueClients {
     /// Declares that the topics may be compacted. Records then get unique keys by default.
     pub fn enable_record_keys(&self) {
         self.context.write().unwrap_or_else(PoisonError::into_inner).is_compacted = true;
+    }
+
+    /// Varies the keys, headers and value sizes of the records, up to `max_value_bytes`.
+    #[doc(hidden)]
+    pub fn vary_records(&self, seed: u64, max_value_bytes: u32) {
+        let mut context = self.context.write().unwrap_or_else(PoisonError::into_inner);
+        context.variety = Some(Variety::new(seed, max_value_bytes, context.plan.send_rate_per_s()));
+    }
+
+    /// Returns the verifier of these clients' records.
+    #[doc(hidden)]
+    pub fn verifier(&self) -> Arc<RecordVerifier> {
+        self.context().verifier
     }
 
     pub(crate) fn context(&self) -> Context {

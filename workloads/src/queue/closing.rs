@@ -13,6 +13,7 @@ use super::producer::{Completion, EndedSend, Producer};
 use crate::context::Context;
 use crate::driver::api::{DriverError, ProducerSpec, Queued};
 use crate::journal::millis;
+use crate::records::writer::Sizing;
 use crate::stop::Stop;
 use crate::thread::{ClientError, on_thread};
 use crate::values::NextValues;
@@ -171,8 +172,8 @@ impl Closer<'_> {
     }
 
     fn start(&self) -> Result<Producer, DriverError> {
-        let completion = Completion::alone(self.context, self.report.clone());
-        Producer::start(self.context, &self.config, completion)
+        let completion = Completion::alone(self.report.clone());
+        Producer::start(self.context, &self.config, Sizing::MINIMAL, completion)
     }
 
     /// Sends a new value to each pending partition that has no send in flight and is not backing

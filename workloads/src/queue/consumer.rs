@@ -62,8 +62,17 @@ impl Consumer {
             uncommitted: BTreeMap::new(),
             next_commit_ns: 0,
         };
+        consumer.record_group();
         consumer.client = Some(consumer.fresh_client()?);
         Ok(consumer)
+    }
+
+    fn record_group(&self) {
+        let plan = &self.context.plan.consumer;
+        // Other consumers start at the log end.
+        if plan.subscribes(self.number) || plan.commits {
+            self.context.record_group(self.process, &plan.group_of(self.number));
+        }
     }
 
     fn fresh_client(&self) -> Result<Box<dyn api::Consumer>, DriverError> {
@@ -130,6 +139,7 @@ impl Consumer {
         self.drop_client();
         self.incarnation += 1;
         self.process = self.context.journal.new_process();
+        self.record_group();
     }
 
     fn back_off(&mut self) {

@@ -14,7 +14,7 @@ use kafka_protocol::messages::ProduceRequest;
 use rand::RngExt as _;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use tokio::time::sleep;
-use wire::records::{Payload, ProducerId};
+use wire::records::ProducerId;
 use wire::{Router, WireError, versions};
 
 use crate::context::Context;
@@ -26,9 +26,9 @@ use crate::protocol::produce::{
     PartitionBatch, batch_outcomes, now_ms, produce, sequence_rejection,
 };
 use crate::protocol::window::{BatchOutcome, SendWindow};
+use crate::records::writer::RecordWriter;
 use crate::rng::{Stream, stream};
 use crate::stop::Stop;
-use crate::values::payload_of;
 
 /// First record value. Above the main workload's values, so that all values are unique.
 const FIRST_VALUE: i64 = 1 << 40;
@@ -46,12 +46,14 @@ const ABANDONED: &str = "never-acknowledged";
 struct PendingRecord {
     process: u64,
     value: i64,
+    time_ms: i64,
 }
 
 /// An idempotent producer that keeps one producer ID for the whole run.
 pub(crate) struct PipelinedProducer {
     context: Context,
     pool: ProcessPool,
+    writer: RecordWriter,
     rng: Stream,
     /// Send windows by partition index.
     windows: Vec<SendWindow<PendingRecord>>,
@@ -67,10 +69,12 @@ impl PipelinedProducer {
         let first_value = FIRST_VALUE * i64::from(number + 1);
         let name = format!("pipelined producer {number}");
         let rng = stream(seed, &format!("{name}, brokers"));
+        let pool = ProcessPool::new(Arc::clone(&context.journal), ORDERING);
         Self {
             router: new_router(&context.bootstrap, &context.plan.keys(), rng),
             context: context.clone(),
-            pool: ProcessPool::new(Arc::clone(&context.journal), ORDERING),
+            writer: context.record_writer(pool.producer, context.planned_sizing()),
+            pool,
             rng: stream(seed, &name),
             windows: (0..count).map(|_| SendWindow::default()).collect(),
             next_value: vec![first_value; count],
@@ -186,12 +190,13 @@ impl PipelinedProducer {
             let count = self.rng.random_range(1..=3);
             let values = self.next_value[partition_index]..self.next_value[partition_index] + count;
             self.next_value[partition_index] = values.end;
-            let records: Vec<PendingRecord> =
-                values.map(|value| PendingRecord { process: self.pool.take(), value }).collect();
-            for PendingRecord { process, value } in &records {
-                let value = send_value(&target.key, *value);
-                self.context.journal.invoke(*process, Function::Send, value, None);
-            }
+            let records = values.map(|value| {
+                let process = self.pool.take();
+                let invocation = send_value(&target.key, value);
+                self.context.journal.invoke(process, Function::Send, invocation, None);
+                PendingRecord { process, value, time_ms: now_ms() }
+            });
+            let records = records.collect();
             self.windows[partition_index].add(records);
         }
     }
@@ -203,8 +208,6 @@ impl PipelinedProducer {
         indexes: &[usize],
         timeout_ms: i32,
     ) -> Result<Vec<ProduceRequest>, WireError> {
-        let time_ms = now_ms();
-        let bytes = self.context.plan.producer.value_bytes as usize;
         let longest = indexes
             .iter()
             .map(|partition_index| self.windows[*partition_index].pending().count())
@@ -214,10 +217,10 @@ impl PipelinedProducer {
             let batches = indexes.iter().filter_map(|partition_index| {
                 let target = self.context.partitions.get(*partition_index)?;
                 let batch = self.windows[*partition_index].pending().nth(position)?;
-                let records = batch.records.iter().map(|record| Payload {
-                    value: Some(payload_of(record.value, bytes).into()),
-                    time_ms,
-                    ..Payload::default()
+                let records = batch.records.iter().map(|record| {
+                    self.writer
+                        .encode(target.origin(), record.value, Some(record.time_ms), None)
+                        .into()
                 });
                 Some(PartitionBatch {
                     topic: &target.topic,
@@ -243,7 +246,7 @@ impl PipelinedProducer {
         let tp = (target.topic.as_str(), target.partition);
         let outcomes = results.iter().map_while(|response| response.get(&tp).cloned()).collect();
         for (batch, first_offset) in self.windows[partition_index].apply_outcomes(outcomes) {
-            for (position, PendingRecord { process, value }) in (0..).zip(batch.records) {
+            for (position, PendingRecord { process, value, .. }) in (0..).zip(batch.records) {
                 let offset = first_offset.map(|first| first + position);
                 let sent = MicroOp::Sent { key: target.key.clone(), offset, value };
                 let process_of = Process::Client(process);

@@ -14,15 +14,8 @@ use crate::driver::api::{
 };
 use crate::journal::{Journal, ProcessPool, send_value};
 use crate::partitions::PartitionTable;
-use crate::values::payload_of;
-
-/// The record key of scripted sends.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RecordKey {
-    pub name: String,
-    /// Send a null value, which deletes the key from a compacted topic.
-    pub is_tombstone: bool,
-}
+use crate::protocol::produce::now_ms;
+use crate::records::writer::{RecordKey, RecordWriter, Sizing};
 
 /// A completed send.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,18 +30,12 @@ pub(crate) struct Completion {
     pub(crate) in_flight: Arc<InFlight>,
     /// Optional listener for completed sends.
     pub(crate) report: Option<mpsc::Sender<EndedSend>>,
-    /// Minimum size of a record value.
-    pub(crate) value_bytes: usize,
 }
 
 impl Completion {
     /// Reports to `report`, without an in-flight limit.
-    pub(crate) fn alone(_: &Context, report: mpsc::Sender<EndedSend>) -> Self {
-        Self {
-            in_flight: Arc::new(InFlight::new(usize::MAX)),
-            report: Some(report),
-            value_bytes: 0,
-        }
+    pub(crate) fn alone(report: mpsc::Sender<EndedSend>) -> Self {
+        Self { in_flight: Arc::new(InFlight::new(usize::MAX)), report: Some(report) }
     }
 }
 
@@ -59,7 +46,6 @@ struct Deliveries {
     pool: ProcessPool,
     in_flight: Arc<InFlight>,
     report: Option<mpsc::Sender<EndedSend>>,
-    value_bytes: usize,
     /// In-flight sends, as (invocation time, process).
     open: Mutex<BTreeSet<(u64, u64)>>,
     /// Set when the client is abandoned because a send timed out.
@@ -126,8 +112,7 @@ impl DeliveryReports for Deliveries {
 pub(crate) struct Producer {
     client: Box<dyn api::Producer>,
     completion: Arc<Deliveries>,
-    /// Whether every record needs a key, as compacted topics require.
-    needs_keys: bool,
+    writer: RecordWriter,
 }
 
 impl Producer {
@@ -136,22 +121,23 @@ impl Producer {
     pub(crate) fn start(
         context: &Context,
         spec: &ProducerSpec,
+        sizing: Sizing,
         completion: Completion,
     ) -> Result<Self, DriverError> {
-        let Completion { in_flight, report, value_bytes } = completion;
+        let Completion { in_flight, report } = completion;
         let completion = Arc::new(Deliveries {
             journal: Arc::clone(&context.journal),
             keys: Arc::clone(&context.partitions),
             pool: ProcessPool::new(Arc::clone(&context.journal), spec.plan.ordering()),
             in_flight,
             report,
-            value_bytes,
             open: Mutex::default(),
             timed_out: AtomicBool::new(false),
             without_broker: AtomicBool::new(false),
         });
         let client = context.driver.producer(spec, completion.clone())?;
-        Ok(Self { client, completion, needs_keys: context.is_compacted })
+        let writer = context.record_writer(completion.pool.producer, sizing);
+        Ok(Self { client, completion, writer })
     }
 
     /// Records and enqueues a send of `value` to the partition with index `key`. The caller must
@@ -182,16 +168,9 @@ impl Producer {
             scheduled_ns,
         );
         let send = OpenSend { process, key, value, since_ns };
-        let payload = payload_of(value, completion.value_bytes);
-        // `#` starts a comment in scenarios, so these keys never collide with scripted ones.
-        let unique_key = self.needs_keys.then(|| format!("#{value}"));
-        let record = ProducerRecord {
-            topic: &target.topic,
-            partition: target.partition,
-            key: record_key.map(|key| key.name.as_str()).or(unique_key.as_deref()),
-            payload: &payload,
-            is_tombstone: record_key.is_some_and(|key| key.is_tombstone),
-        };
+        let time_ms = self.client.sets_timestamps().then(now_ms);
+        let content = self.writer.encode(target.origin(), value, time_ms, record_key);
+        let record = ProducerRecord { topic: &target.topic, partition: target.partition, content };
         self.client.send(send, &record)
     }
 

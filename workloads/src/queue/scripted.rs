@@ -10,9 +10,10 @@ use serde_json::json;
 
 use super::clients::QueueClients;
 use super::closing::ClosingWrites;
-use super::producer::{Completion, EndedSend, Producer, RecordKey};
+use super::producer::{Completion, EndedSend, Producer};
 use crate::context::Context;
 use crate::driver::api::{OpenSend, Queued};
+use crate::records::writer::{RecordKey, Sizing};
 use crate::stop::Stop;
 use crate::thread::{ClientError, on_thread};
 use crate::values::NextValues;
@@ -169,10 +170,11 @@ impl ScriptedClient {
         let plan = ProducerPlan { acks, ..self.context.plan.producer.clone() };
         let config = self.context.producer_spec(plan, "highwater-scripted");
         let (report, reports) = mpsc::channel();
-        let completion = Completion::alone(&self.context, report);
-        let producer = Producer::start(&self.context, &config, completion).map_err(|reason| {
-            ClientError::Settings { client: "producer", reason: reason.into() }
-        })?;
+        let completion = Completion::alone(report);
+        let producer =
+            Producer::start(&self.context, &config, Sizing::MINIMAL, completion).map_err(
+                |reason| ClientError::Settings { client: "producer", reason: reason.into() },
+            )?;
         Ok(ScriptedProducer { producer, reports })
     }
 }

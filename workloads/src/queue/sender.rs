@@ -57,15 +57,15 @@ impl Sender {
         for number in 0..plan.producers {
             let client_id = format!("highwater-producer-{number}");
             let config = context.producer_spec(plan.producer.clone(), &client_id);
-            let producer = Producer::start(context, &config, sender.completion())?;
+            let producer = sender.start_producer(&config)?;
             sender.slots.push(Slot { config, producer });
         }
         Ok(sender)
     }
 
-    fn completion(&self) -> Completion {
-        let value_bytes = self.context.plan.producer.value_bytes as usize;
-        Completion { in_flight: Arc::clone(&self.in_flight), report: None, value_bytes }
+    fn start_producer(&self, spec: &ProducerSpec) -> Result<Producer, DriverError> {
+        let completion = Completion { in_flight: Arc::clone(&self.in_flight), report: None };
+        Producer::start(&self.context, spec, self.context.planned_sizing(), completion)
     }
 
     /// Runs `schedule` until it ends or `stop` is requested, then waits for in-flight sends.
@@ -175,7 +175,7 @@ impl Sender {
         let Some(slot) = self.slots.get(number) else {
             return;
         };
-        match Producer::start(&self.context, &slot.config, self.completion()) {
+        match self.start_producer(&slot.config) {
             Ok(fresh) => {
                 tracing::info!("producer {number}: {why}; its client is replaced");
                 let old = std::mem::replace(&mut self.slots[number].producer, fresh);

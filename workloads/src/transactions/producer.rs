@@ -20,7 +20,8 @@ use crate::driver::api::{
     DeliveryReports, GroupMember, OpenSend, Outcome, Producer, ProducerRecord, ProducerSpec,
     TRANSACTION_CALL_TIMEOUT, TransactionCall,
 };
-use crate::values::payload_of;
+use crate::protocol::produce::now_ms;
+use crate::records::writer::{RecordWriter, Sizing};
 use crate::{Acks, ProducerPlan};
 
 const DEADLINE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -92,6 +93,7 @@ pub(super) struct TransactionalProducer {
     number: u64,
     /// `None` once the client's state is unknown.
     client: Option<Box<dyn Producer>>,
+    writer: RecordWriter,
     deliveries: mpsc::Receiver<Delivery>,
     open: Option<Transaction>,
 }
@@ -117,7 +119,10 @@ impl TransactionalProducer {
         let requested_ns = context.journal.now_ns();
         let client = context.driver.producer(&spec, Arc::new(Reports(sender)));
         let client = Some(client.map_err(|error| error.to_string())?);
-        let producer = Self { context: context.clone(), number, client, deliveries, open: None };
+        let sizing = context.variety.map_or(Sizing::MINIMAL, Sizing::Varied);
+        let writer = context.record_writer(instance, sizing);
+        let producer =
+            Self { context: context.clone(), number, client, writer, deliveries, open: None };
         producer.call(&TransactionCall::Init)?;
         let init = TxnInitValue { producer: number, transactional_id: id.to_owned(), requested_ns };
         context.journal.observe(TXN_INIT, json!(init));
@@ -155,14 +160,9 @@ impl TransactionalProducer {
         let value = self.context.next_transactional_value.fetch_add(1, Ordering::Relaxed);
         open.sends.insert(value, (target.key.clone(), None));
         open.in_flight += 1;
-        let record_key = self.context.is_compacted.then(|| format!("#{value}"));
-        let record = ProducerRecord {
-            topic: &target.topic,
-            partition: target.partition,
-            key: record_key.as_deref(),
-            payload: &payload_of(value, 0),
-            is_tombstone: false,
-        };
+        let time_ms = client.sets_timestamps().then(now_ms);
+        let content = self.writer.encode(target.origin(), value, time_ms, None);
+        let record = ProducerRecord { topic: &target.topic, partition: target.partition, content };
         // A rejected send gets a delivery report too.
         client.send(OpenSend { process: self.number, key, value, since_ns: 0 }, &record);
         Some(value)

@@ -42,6 +42,9 @@ impl Reader {
             let value = IsolationValue { process, level: IsolationLevel::ReadUncommitted };
             context.journal.observe(ISOLATION, json!(value));
         }
+        if topic.is_some() {
+            context.record_group(process, group);
+        }
         let all = context.partitions.all();
         let (function, names) = match topic {
             Some(topic) => (Function::Subscribe, vec![topic.into()]),

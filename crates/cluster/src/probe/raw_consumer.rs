@@ -15,6 +15,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use bytes::Bytes;
 use history::{Edges, FetchValue, Key, SERVED};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::FetchResponse;
@@ -63,6 +64,18 @@ impl RawConsumer {
         keys: &[Key],
         timeout: Duration,
     ) -> Result<Vec<FetchValue>, WireError> {
+        let fetched = self.fetch_with_records(node, keys, timeout).await?;
+        Ok(fetched.into_iter().map(|(value, _)| value).collect())
+    }
+
+    /// Like [`Self::fetch`], and also returns the bytes of each partition's batches.
+    #[doc(hidden)]
+    pub async fn fetch_with_records(
+        &mut self,
+        node: &NodeSpec,
+        keys: &[Key],
+        timeout: Duration,
+    ) -> Result<Vec<(FetchValue, Bytes)>, WireError> {
         let address = observer_address(node);
         let exchange =
             async { self.poll(&mut *Pool::shared().lease(&address).await?, node, keys).await };
@@ -74,7 +87,7 @@ impl RawConsumer {
         connection: &mut Connection,
         node: &NodeSpec,
         keys: &[Key],
-    ) -> Result<Vec<FetchValue>, WireError> {
+    ) -> Result<Vec<(FetchValue, Bytes)>, WireError> {
         let metadata = connection.send(versions::METADATA, &metadata_request(keys)).await?;
         let epochs: BTreeMap<Key, i32> = read_metadata(&metadata)
             .keys
@@ -116,7 +129,10 @@ impl RawConsumer {
             let next = if is_lagging { fetched.high_watermark } else { next };
             self.positions.insert(key.clone(), next.max(fetched.log_start));
         }
-        Ok(served.into_values().collect())
+        let with_records = fetched_partitions(&response).filter_map(|(key, data)| {
+            Some((served.remove(&key)?, data.records.clone().unwrap_or_default()))
+        });
+        Ok(with_records.collect())
     }
 
     fn positions_of<'a>(&self, epochs: &'a BTreeMap<Key, i32>) -> Positions<'a> {
@@ -168,12 +184,15 @@ impl InvalidFetch {
     fn positions<'a>(self, valid: &Positions<'a>) -> Positions<'a> {
         let mut positions = valid.clone();
         positions.retain(|_, position| {
+            // A broker need not check an epoch of -1, nor any epoch if it reports none itself.
+            let epoch = &mut position.target.leader_epoch;
             match self {
-                Self::StaleEpoch => position.target.leader_epoch -= 1,
-                Self::FutureEpoch => position.target.leader_epoch += FAR_EPOCH,
+                Self::StaleEpoch if *epoch > 0 => *epoch -= 1,
+                Self::FutureEpoch if *epoch >= 0 => *epoch = epoch.saturating_add(FAR_EPOCH),
+                Self::StaleEpoch | Self::FutureEpoch => return false,
                 Self::PastLogEnd => position.offset += FAR_OFFSET,
             }
-            position.target.leader_epoch >= 0
+            true
         });
         positions
     }
@@ -304,7 +323,27 @@ mod tests {
                 reads_followers: false,
             };
             let fetched = consumer.poll(&mut connection, &node, &keys).await.unwrap();
-            assert_eq!(fetched.first().map(|fetch| fetch.from), expected, "{position}, {error}");
+            assert_eq!(
+                fetched.first().map(|(fetch, _)| fetch.from),
+                expected,
+                "{position}, {error}"
+            );
+        }
+    }
+
+    #[test]
+    fn wrong_epochs_are_sent_only_to_a_leader_that_reports_its_epoch() {
+        let key = Key::from("t-0");
+        for (epoch, expected) in [
+            (-1, [None, None, Some(-1)]),
+            (0, [None, Some(FAR_EPOCH), Some(0)]),
+            (1, [Some(0), Some(1 + FAR_EPOCH), Some(1)]),
+        ] {
+            let valid = [(&key, target(&key, epoch).unwrap().at(7))].into();
+            let sent =
+                [InvalidFetch::StaleEpoch, InvalidFetch::FutureEpoch, InvalidFetch::PastLogEnd]
+                    .map(|it| it.positions(&valid).get(&key).map(|sent| sent.target.leader_epoch));
+            assert_eq!(sent, expected);
         }
     }
 

@@ -72,6 +72,11 @@ impl ClientDriver {
                 tracing::warn!("the client driver has no {role} feature; {role}s use librdkafka");
             }
         }
+        if !driver.has_whole_records() {
+            tracing::warn!(
+                "the client driver has no records feature; records are verified in part"
+            );
+        }
         Ok(driver)
     }
 
@@ -148,7 +153,8 @@ impl Driver for ClientDriver {
         let config = &config::producer(self.handshake.config_names, spec);
         let client = self.open(&Request::OpenProducer { config }, &spec.plan.extra)?;
         let attempts = config::attempts(self.handshake.config_names, config);
-        Ok(Box::new(producer::Client::new(&self.session, client, spec, attempts, reports)))
+        let (session, is_whole) = (&self.session, self.has_whole_records());
+        Ok(Box::new(producer::Client::new(session, client, spec, attempts, is_whole, reports)))
     }
 
     fn consumer(&self, spec: &ConsumerSpec<'_>) -> Result<Box<dyn Consumer>, DriverError> {
@@ -157,7 +163,7 @@ impl Driver for ClientDriver {
         }
         let config = &config::consumer(self.handshake.config_names, spec);
         let client = self.open(&Request::OpenConsumer { config }, &spec.plan.extra)?;
-        Ok(Box::new(consumer::Client::new(&self.session, client, spec)))
+        Ok(Box::new(consumer::Client::new(&self.session, client, spec, self.has_whole_records())))
     }
 
     fn warm_up(&self, producer: &ProducerSpec, consumer: &ConsumerSpec<'_>) {
@@ -177,6 +183,10 @@ impl Driver for ClientDriver {
 
     fn is_external(&self) -> bool {
         true
+    }
+
+    fn has_whole_records(&self) -> bool {
+        self.supports(&Feature::Records)
     }
 
     fn stop_on_failure(&self, stop: &Stop) {

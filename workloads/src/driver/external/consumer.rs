@@ -6,20 +6,24 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
+use history::internal::record_check::{RecordReader, TimestampType};
 use history::{COMMIT, CommitPhase, CommitValue, Key, Rebalance, RebalanceKind};
 use serde_json::json;
 use wire::TopicPartition;
 
 use super::process::excerpt;
-use super::protocol::{AssignmentChange, EARLIEST, LATEST, Partition, Request, Response, Status};
+use super::protocol::{
+    AssignmentChange, ConsumedRecord, EARLIEST, Headers, LATEST, Partition, Request, Response,
+    Status,
+};
 use super::session::{Failure, Session};
 use crate::driver::api::{
     Aftermath, Batch, Consumer, ConsumerSpec, DriverError, GroupMember, PollError, Position,
-    VALUE_HEADER,
 };
 use crate::journal::{Journal, millis};
 use crate::partitions::PartitionTable;
-use crate::values::value_in;
+use crate::records::codec::{ReadRecord, borrow_headers};
+use crate::records::verifier::{Consumed, RecordVerifier, Source};
 
 const OFFSET_FETCH_TIMEOUT: Duration = Duration::from_secs(3);
 /// Leaving a group can block for as long as the coordinator is unreachable, so exceeding this does
@@ -33,11 +37,20 @@ pub(super) struct Client {
     from_beginning: bool,
     journal: Arc<Journal>,
     partitions: Arc<PartitionTable>,
+    verifier: Arc<RecordVerifier>,
+    has_whole_records: bool,
     is_committing: Arc<AtomicBool>,
+    /// An error that followed records in the previous poll. The next poll returns it.
+    pending: Option<PollError>,
 }
 
 impl Client {
-    pub(super) fn new(session: &Arc<Session>, number: u64, spec: &ConsumerSpec<'_>) -> Self {
+    pub(super) fn new(
+        session: &Arc<Session>,
+        number: u64,
+        spec: &ConsumerSpec<'_>,
+        has_whole_records: bool,
+    ) -> Self {
         session.count(|counts| counts.consumers += 1);
         Self {
             session: Arc::clone(session),
@@ -46,7 +59,10 @@ impl Client {
             from_beginning: spec.from_beginning,
             journal: Arc::clone(spec.journal),
             partitions: Arc::clone(spec.partitions),
+            verifier: Arc::clone(spec.verifier),
+            has_whole_records,
             is_committing: Arc::default(),
+            pending: None,
         }
     }
 
@@ -59,7 +75,7 @@ impl Client {
         Ok(key)
     }
 
-    fn batch(&self, response: Response) -> Result<Batch, Failure> {
+    fn batch(&mut self, response: Response) -> Result<Batch, Failure> {
         let mut batch = Batch { fault: poll_error(&response), ..Batch::default() };
         for change in response.rebalances.into_iter().flatten() {
             let (event, partitions) = match change {
@@ -71,16 +87,46 @@ impl Client {
         }
         for record in response.records.into_iter().flatten() {
             let (key, offset) = (self.key(&record.topic, record.partition)?, record.offset);
-            let payload = record.value.or_else(|| record.headers?.remove(VALUE_HEADER));
-            let Some(value) = payload.and_then(|payload| value_in(payload.as_bytes())) else {
-                return Err(Failure::Unexpected(format!(
-                    "a value that does not start with an integer, at offset {offset} of {key}"
-                )));
-            };
-            batch.records.entry(key).or_default().push((offset, value));
-            batch.count += 1;
+            let partition = record.partition;
+            let consumed = self.verify(&key, record)?;
+            if let Err(error) = batch.add((key, partition), offset, consumed) {
+                // The records before this one are a successful poll.
+                *(if batch.count == 0 { &mut batch.fault } else { &mut self.pending }) =
+                    Some(error);
+                break;
+            }
         }
         Ok(batch)
+    }
+
+    fn verify(&self, key: &Key, record: ConsumedRecord) -> Result<Consumed, Failure> {
+        let offset = record.offset;
+        let unexpected = |what| Failure::Unexpected(format!("{what}, at offset {offset} of {key}"));
+        let (time_ms, timestamp_type) = match record.timestamp.zip(record.timestamp_type) {
+            Some(timestamp) => timestamp,
+            None if self.has_whole_records => {
+                return Err(unexpected("a record without `timestamp` and `timestamp_type`"));
+            }
+            None => (-1, TimestampType::CreateTime),
+        };
+        let headers = record.headers.map(Headers::into_pairs).unwrap_or_default();
+        let read = ReadRecord {
+            offset,
+            key: record.key.as_deref().map(str::as_bytes),
+            value: record.value.as_deref().map(str::as_bytes),
+            headers: borrow_headers(&headers),
+            time_ms,
+            timestamp_type,
+        };
+        let origin = self.partitions.origin(&record.topic, record.partition);
+        let source = Source { reader: RecordReader::ClientDriver, node: None, key, origin };
+        match self.verifier.consume(source, &read, self.has_whole_records) {
+            // A driver that shortens values may also have encoded them.
+            Consumed::Unidentifiable if !self.has_whole_records => {
+                Err(unexpected("a value that does not start with an integer"))
+            }
+            consumed => Ok(consumed),
+        }
     }
 }
 
@@ -110,6 +156,9 @@ impl Consumer for Client {
     }
 
     fn poll(&mut self, wait: Duration, max_records: usize) -> Batch {
+        if self.pending.is_some() {
+            return Batch { fault: self.pending.take(), ..Batch::default() };
+        }
         if self.session.failure().is_some() {
             // Callers rely on polls to pace their loops.
             thread::sleep(wait);

@@ -6,17 +6,19 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use history::Kind;
 use history::internal::client_error::{Attempts, ErrorCode, reported_failure};
 
-use super::protocol::{Partition, Request, Response, Status};
+use super::protocol::{Headers, Partition, Request, Response, Status};
 use super::session::{Failure, Session};
 use crate::Acks;
 use crate::driver::api::{
     DeliveryReports, DriverError, GroupMember, OpenSend, Outcome, Producer, ProducerRecord,
-    ProducerSpec, Queued, TRANSACTION_CALL_TIMEOUT, TransactionCall, VALUE_HEADER,
+    ProducerSpec, Queued, TRANSACTION_CALL_TIMEOUT, TransactionCall,
 };
 use crate::journal::millis;
+use crate::records::codec::Encoded;
 
 pub(super) struct Client {
     number: u64,
+    has_whole_records: bool,
     shared: Arc<Shared>,
 }
 
@@ -36,11 +38,12 @@ impl Client {
         number: u64,
         spec: &ProducerSpec,
         attempts: Attempts,
+        has_whole_records: bool,
         reports: Arc<dyn DeliveryReports>,
     ) -> Self {
         let (session, is_broken) = (Arc::clone(session), AtomicBool::new(false));
         let shared = Shared { session, reports, acks: spec.plan.acks, attempts, is_broken };
-        Self { number, shared: Arc::new(shared) }
+        Self { number, has_whole_records, shared: Arc::new(shared) }
     }
 }
 
@@ -74,17 +77,27 @@ impl Producer for Client {
             shared.reports.failed(send, Outcome { kind: Kind::Fail, error: "fatal".to_owned() });
             return Queued::Broken;
         }
-        let ProducerRecord { topic, partition, key, payload, is_tombstone } = *record;
+        let Encoded { key, value, headers, time_ms } = &record.content;
+        let headers = headers.iter().cloned();
         let request = Request::Send {
-            topic,
-            partition,
-            key,
-            value: (!is_tombstone).then_some(payload),
-            headers: is_tombstone.then_some((VALUE_HEADER, payload)).into_iter().collect(),
+            topic: record.topic,
+            partition: record.partition,
+            key: key.as_deref(),
+            value: value.as_deref(),
+            headers: if self.has_whole_records {
+                Headers::Pairs(headers.collect())
+            } else {
+                Headers::Object(headers.filter_map(|(name, value)| Some((name, value?))).collect())
+            },
+            timestamp: *time_ms,
         };
         let complete = move |response| shared.complete(send, response);
         self.shared.session.request(self.number, &request, complete);
         Queued::Yes
+    }
+
+    fn sets_timestamps(&self) -> bool {
+        self.has_whole_records
     }
 
     fn transact(&self, call: &TransactionCall<'_>) -> Result<(), DriverError> {

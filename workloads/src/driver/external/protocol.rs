@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use history::internal::record_check::TimestampType;
 use serde::{Deserialize, Serialize};
 use wire::TopicPartition;
 
@@ -40,7 +41,9 @@ pub(super) enum Request<'a> {
         partition: i32,
         key: Option<&'a str>,
         value: Option<&'a str>,
-        headers: BTreeMap<&'a str, &'a str>,
+        headers: Headers,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        timestamp: Option<i64>,
     },
     Assign {
         partitions: Vec<Partition>,
@@ -174,6 +177,8 @@ pub(super) enum Feature {
     Producer,
     Consumer,
     Transactions,
+    /// Sends and polls carry whole records.
+    Records,
     /// A feature of a later release.
     #[serde(untagged)]
     Unknown(String),
@@ -186,7 +191,29 @@ pub(super) struct ConsumedRecord {
     pub(super) partition: i32,
     pub(super) offset: i64,
     pub(super) value: Option<String>,
-    pub(super) headers: Option<BTreeMap<String, String>>,
+    pub(super) headers: Option<Headers>,
+    pub(super) key: Option<String>,
+    pub(super) timestamp: Option<i64>,
+    pub(super) timestamp_type: Option<TimestampType>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(untagged, expecting = "headers as a list of pairs or an object of strings")]
+pub(super) enum Headers {
+    /// Names and values in order, with [`Feature::Records`].
+    Pairs(Vec<(String, Option<String>)>),
+    Object(BTreeMap<String, String>),
+}
+
+impl Headers {
+    pub(super) fn into_pairs(self) -> Vec<(String, Option<String>)> {
+        match self {
+            Self::Pairs(pairs) => pairs,
+            Self::Object(object) => {
+                object.into_iter().map(|(name, value)| (name, Some(value))).collect()
+            }
+        }
+    }
 }
 
 #[derive(Debug, Deserialize)]

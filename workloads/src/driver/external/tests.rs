@@ -13,6 +13,7 @@ use super::session::Session;
 use crate::driver::api::{Aftermath, Batch, Queued};
 use crate::journal::tests::Events;
 use crate::queue::producer::{Completion, Producer};
+use crate::records::writer::Sizing;
 use crate::{Acks, Context, ProducerPlan, QueueClients, QueuePlan, Stop};
 
 const HELLO: &str = r#"ok 1 ',"driver":{"protocol":1,"name":"sh","version":"'$!'","config_names":"java","features":["producer","consumer","later"]}'"#;
@@ -47,8 +48,10 @@ impl Rig {
     fn send(&self, acks: Acks) -> Kind {
         let (report, reports) = mpsc::channel();
         let spec = self.context.producer_spec(ProducerPlan { acks, ..ProducerPlan::default() }, "");
-        let completion = Completion::alone(&self.context, report);
-        Producer::start(&self.context, &spec, completion).unwrap().send(0, 7, None);
+        let completion = Completion::alone(report);
+        Producer::start(&self.context, &spec, Sizing::MINIMAL, completion)
+            .unwrap()
+            .send(0, 7, None);
         assert_eq!(reports.iter().count(), 1);
         let events = self.events.0.lock().unwrap();
         events.iter().rfind(|event| event.function == Function::Send).unwrap().kind
@@ -124,8 +127,8 @@ fn fatal_error_makes_the_next_send_report_a_broken_producer() {
     let rig = Rig::after_open(r#"say '{"id":3,"type":"info","error":"e","fatal":true}'; ok 4"#);
     let (report, reports) = mpsc::channel();
     let spec = rig.context.producer_spec(ProducerPlan::default(), "");
-    let completion = Completion::alone(&rig.context, report);
-    let producer = Producer::start(&rig.context, &spec, completion).unwrap();
+    let completion = Completion::alone(report);
+    let producer = Producer::start(&rig.context, &spec, Sizing::MINIMAL, completion).unwrap();
     assert_eq!(producer.send(0, 1, None), Queued::Yes);
     reports.recv().unwrap();
     assert_eq!(producer.send(0, 2, None), Queued::Broken);
@@ -154,6 +157,51 @@ fn poll_accepts_only_records_that_the_workload_can_have_written() {
 }
 
 #[test]
+fn whole_records_are_sent_and_verified_only_with_the_records_feature() {
+    // Returns the fields of the send as a polled record, after `sed` has edited them.
+    let totals = |feature: &str, edit: &str| {
+        let script = format!(
+            r#"{}; ok 2; read -r send; echo '{{"id":3,"type":"ok","offset":0}}'; ok 4; ok 5
+            record=$(printf '%s' "${{send#*'"op":"send",'}}" | sed '{edit}')
+            ok 6 ',"records":[{{"offset":0,"timestamp_type":"CreateTime",'"$record]"; ok 7"#,
+            HELLO.replace("later", feature)
+        );
+        let rig = Rig::start(&script, TIMEOUT).unwrap();
+        rig.send(Acks::All);
+        assert_eq!(rig.poll().records[&Key::new("orders", 0)], [(0, 7)]);
+        rig.context.verifier.finish();
+        format!("{:?}", rig.events.0.lock().unwrap())
+    };
+    let wrong_key = r#"s/"key":null/"key":"k"/"#;
+    for (feature, edit, expected) in [
+        ("records", "", r#""verified": Number(1)"#),
+        ("records", wrong_key, r#""defect": String("key")"#),
+        ("records", r#"s/"timestamp":1/"timestamp":2/"#, r#""defect": String("timestamp")"#),
+        ("later", wrong_key, r#""prefixes": Number(1)"#),
+        ("later", r#"s/"7 /"7 x/"#, r#""defect": String("unrecognized")"#),
+    ] {
+        let events = totals(feature, edit);
+        assert!(events.contains(expected), "{feature}, {edit}: {events}");
+    }
+}
+
+#[test]
+fn unidentifiable_whole_record_fails_the_poll_after_the_preceding_records() {
+    let record = |value| {
+        format!(
+            r#"{{"topic":"orders","partition":0,"offset":5,"value":"{value}","timestamp":1,"timestamp_type":"CreateTime"}}"#
+        )
+    };
+    let (hello, records) = (HELLO.replace("later", "records"), ["7", "x"].map(record).join(","));
+    let script = format!(r#"{hello}; ok 2; ok 3 ',"records":[{records}]'; ok 4"#);
+    let rig = Rig::start(&script, TIMEOUT).unwrap();
+    let mut consumer = rig.context.driver.consumer(&rig.context.consumer_spec("c", "g")).unwrap();
+    assert_eq!(consumer.poll(Duration::ZERO, 9).count, 1);
+    assert!(consumer.poll(Duration::ZERO, 9).fault.unwrap().error.starts_with("bad-payload: "));
+    assert_eq!(rig.session.failure(), None);
+}
+
+#[test]
 fn handshake_error_names_the_cause() {
     for (script, expected) in [
         (HELLO.replace(r#""protocol":1"#, r#""protocol":2"#), "protocol version 2"),
@@ -172,7 +220,7 @@ fn secret_override_is_masked_in_the_drivers_stderr() {
     let rig = Rig::start(&script, TIMEOUT).unwrap();
     let extra = [("sasl.password".to_owned(), "hunter2".to_owned())].into();
     let spec = rig.context.producer_spec(ProducerPlan { extra, ..ProducerPlan::default() }, "");
-    let completion = Completion::alone(&rig.context, mpsc::channel().0);
-    Producer::start(&rig.context, &spec, completion).unwrap();
+    let completion = Completion::alone(mpsc::channel().0);
+    Producer::start(&rig.context, &spec, Sizing::MINIMAL, completion).unwrap();
     rig.assert_failed(r#"password":"[hidden]""#);
 }

@@ -1,28 +1,31 @@
 //! Wraps a librdkafka consumer so that polls return batches of records.
 
 use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use history::internal::record_check::{RecordReader, TimestampType};
 use rdkafka::consumer::{BaseConsumer, Consumer as _};
 use rdkafka::error::{KafkaError, KafkaResult};
-use rdkafka::message::{BorrowedMessage, Headers as _, Message as _};
-use rdkafka::{Offset, TopicPartitionList};
+use rdkafka::message::{BorrowedHeaders, BorrowedMessage, Headers as _, Message as _};
+use rdkafka::{Offset, Timestamp, TopicPartitionList};
 use wire::TopicPartition;
 
 use super::group::{GroupContext, committed_by_key, fetch_committed, settle};
 use super::{config, outcome};
 use crate::driver::api::{
     Aftermath, Batch, Consumer, ConsumerSpec, DriverError, GroupMember, PollError, Position,
-    VALUE_HEADER,
 };
 use crate::partitions::PartitionTable;
-use crate::values::value_in;
+use crate::records::codec::{Header, ReadRecord};
+use crate::records::verifier::{RecordVerifier, Source};
 
 /// A consumer client.
 pub(super) struct Client {
     consumer: Arc<BaseConsumer<GroupContext>>,
     keys: Arc<PartitionTable>,
+    verifier: Arc<RecordVerifier>,
     /// An error that followed records in the previous poll. The next poll returns it.
     pending: Option<PollError>,
 }
@@ -35,7 +38,8 @@ impl Client {
         let context =
             GroupContext::new(group, journal, partitions, plan.commits, spec.from_beginning);
         let consumer = Arc::new(config.create_with_context(context)?);
-        Ok(Self { consumer, keys: Arc::clone(partitions), pending: None })
+        let verifier = Arc::clone(spec.verifier);
+        Ok(Self { consumer, keys: Arc::clone(partitions), verifier, pending: None })
     }
 
     fn fill(&self, batch: &mut Batch, until: Instant, max_records: usize) {
@@ -80,19 +84,23 @@ impl Client {
     fn take(&self, message: &BorrowedMessage<'_>, batch: &mut Batch) -> Result<(), PollError> {
         let (partition, offset) = (message.partition(), message.offset());
         let key = self.keys.key(message.topic(), partition);
-        let header = || message.headers()?.iter().find(|header| header.key == VALUE_HEADER)?.value;
-        let value = message.payload().or_else(header).and_then(value_in);
-        let Some(value) = value else {
-            return Err(PollError {
-                aftermath: Aftermath::Lost,
-                error: format!("bad-payload: {key} at offset {offset} is not an integer"),
-                unreadable: Some(partition),
-            });
+        let (time_ms, timestamp_type) = match message.timestamp() {
+            Timestamp::CreateTime(ms) => (ms, TimestampType::CreateTime),
+            Timestamp::LogAppendTime(ms) => (ms, TimestampType::LogAppendTime),
+            Timestamp::NotAvailable => (-1, TimestampType::CreateTime),
         };
-        batch.records.entry(key).or_default().push((offset, value));
-        batch.count += 1;
-        batch.at_end.remove(&partition);
-        Ok(())
+        let record = ReadRecord {
+            offset,
+            key: message.key(),
+            value: message.payload(),
+            headers: message.headers().map(read_headers).unwrap_or_default(),
+            time_ms,
+            timestamp_type,
+        };
+        let origin = self.keys.origin(message.topic(), partition);
+        let source = Source { reader: RecordReader::Consumer, node: None, key: &key, origin };
+        let consumed = self.verifier.consume(source, &record, true);
+        batch.add((key, partition), offset, consumed)
     }
 }
 
@@ -160,6 +168,12 @@ impl Consumer for Client {
         let member = metadata.map(Arc::new).map(GroupMember::Librdkafka);
         member.ok_or_else(|| DriverError::new("assignment-lost".to_owned()))
     }
+}
+
+fn read_headers(headers: &BorrowedHeaders) -> Vec<Header<'_>> {
+    let all = || headers.iter().map(|header| (header.key.as_bytes(), header.value)).collect();
+    // The `rdkafka` crate panics on a name that is not UTF-8, which a broker can return.
+    catch_unwind(AssertUnwindSafe(all)).unwrap_or_else(|_| vec![("(not UTF-8)".as_bytes(), None)])
 }
 
 /// Rounds up to whole milliseconds, because a poll would busy-wait for any fraction.

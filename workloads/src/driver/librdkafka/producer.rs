@@ -8,15 +8,16 @@ use std::time::Duration;
 use history::Kind;
 use rdkafka::config::RDKafkaLogLevel;
 use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
-use rdkafka::message::{DeliveryResult, Header, Message, OwnedHeaders};
+use rdkafka::message::{DeliveryResult, Header, Message};
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _, ProducerContext};
 use rdkafka::{ClientContext, Offset, TopicPartitionList};
 
 use super::{config, logs, outcome};
 use crate::driver::api::{
     DeliveryReports, DriverError, GroupMember, OpenSend, Outcome, Producer, ProducerRecord,
-    ProducerSpec, Queued, TRANSACTION_CALL_TIMEOUT, TransactionCall, VALUE_HEADER,
+    ProducerSpec, Queued, TRANSACTION_CALL_TIMEOUT, TransactionCall,
 };
+use crate::records::codec::Encoded;
 
 struct DeliveryContext {
     reports: Arc<dyn DeliveryReports>,
@@ -94,12 +95,12 @@ impl Producer for Client {
     fn send(&self, send: OpenSend, record: &ProducerRecord<'_>) -> Queued {
         let mut message: BaseRecord<'_, str, str, _> =
             BaseRecord::with_opaque_to(record.topic, Box::new(send)).partition(record.partition);
-        message.key = record.key;
-        if record.is_tombstone {
-            let header = Header { key: VALUE_HEADER, value: Some(record.payload) };
-            message.headers = Some(OwnedHeaders::new().insert(header));
-        } else {
-            message.payload = Some(record.payload);
+        let Encoded { key, value, headers, time_ms } = &record.content;
+        (message.key, message.payload) = (key.as_deref(), value.as_deref());
+        message.timestamp = *time_ms;
+        for (key, value) in headers {
+            let headers = message.headers.take().unwrap_or_default();
+            message.headers = Some(headers.insert(Header { key, value: value.as_deref() }));
         }
         let Err((error, _)) = self.producer.send(message) else { return Queued::Yes };
         self.producer.context().reports.failed(send, outcome::of_enqueue(&error));

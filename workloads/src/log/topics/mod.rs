@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use history::internal::record_check::RecordReader;
 use history::{EXTRA, ExtraRecord, ExtraValue, Key, ReadFrom};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::ProduceRequest;
@@ -27,8 +28,11 @@ use crate::journal::Journal;
 use crate::protocol::client::{REQUEST_TIMEOUT, new_router};
 use crate::protocol::observe::omitted;
 use crate::protocol::produce::{PartitionBatch, batch_outcomes, now_ms, produce};
-use crate::protocol::reads::{FetchedPartition, decode_partition, listed_offset};
+use crate::protocol::reads::{FetchedPartition, decode_partition, find_partition, listed_offset};
 use crate::protocol::window::SendWindow;
+use crate::records::codec::{Codec, Origin, Shape};
+use crate::records::stamp::Body;
+use crate::records::verifier::{RecordVerifier, Source};
 use crate::rng::{Stream, stream};
 use crate::stop::Stop;
 
@@ -69,20 +73,25 @@ const MAX_BYTES: i32 = 64 * 1024;
 #[derive(Clone, Copy, Debug)]
 struct Pending {
     key: Option<i64>,
-    value: Option<i64>,
+    /// The value, unless the record is a tombstone.
+    sequence: i64,
+    is_tombstone: bool,
     time_ms: i64,
 }
 
 impl Pending {
-    fn payload(&self) -> Payload {
-        let text = |number: i64| number.to_string().into();
-        Payload {
-            key: self.key.map(text),
-            value: self.value.map(text),
-            time_ms: self.time_ms,
-            ..Payload::default()
-        }
+    fn payload(&self, codec: Codec, origin: Origin<'_>) -> Payload {
+        let body = if self.is_tombstone { Body::Null } else { Body::Padded(0) };
+        let shape = Shape { body, key: self.key.map(|key| key.to_string()), headers: 0 };
+        // Each partition has one writer, which needs no number.
+        codec.encode(origin, 0, self.sequence, Some(self.time_ms), shape).into()
     }
+}
+
+/// Returns the origin of a partition's records. Their values, which continue across incarnations,
+/// already tell the checkers which one they belong to.
+fn origin((topic, partition): &TopicPartition) -> Origin<'_> {
+    Origin::any_incarnation(topic, *partition)
 }
 
 /// The writer's state for one partition.
@@ -104,6 +113,7 @@ struct Partition {
 /// The client of the log workload.
 pub(crate) struct LogTopics {
     journal: Arc<Journal>,
+    verifier: Arc<RecordVerifier>,
     /// Incarnation number, for a topic that gets recreated.
     number: Option<u32>,
     router: Router,
@@ -154,6 +164,7 @@ impl LogTopics {
         let rng = stream(seed, &format!("{name}, brokers"));
         Self {
             journal: Arc::clone(&context.journal),
+            verifier: Arc::clone(&context.verifier),
             number: None,
             router: new_router(&context.bootstrap, &keys, rng),
             rng: stream(seed, name),
@@ -258,7 +269,8 @@ impl LogTopics {
                     } else {
                         has_own_key.then_some(self.next_value)
                     },
-                    value: (!deletes).then_some(self.next_value),
+                    sequence: self.next_value,
+                    is_tombstone: deletes,
                     time_ms: now_ms - self.rng.random_range(0..=MAX_AGE_MS),
                 }
             });
@@ -266,7 +278,8 @@ impl LogTopics {
         }
         // At most one batch is pending.
         let Some(batch) = partition.window.pending().next() else { return Ok(()) };
-        let records = batch.records.iter().map(Pending::payload);
+        let records =
+            batch.records.iter().map(|record| record.payload(self.verifier.codec, origin(tp)));
         let batch = PartitionBatch {
             topic: &tp.0,
             partition: tp.1,
@@ -291,7 +304,7 @@ impl LogTopics {
             let records = (first..).zip(batch.records).map(|(offset, entry)| ExtraRecord {
                 offset,
                 key: entry.key,
-                value: entry.value,
+                value: (!entry.is_tombstone).then_some(entry.sequence),
                 time_ms: entry.time_ms,
             });
             let records: Vec<ExtraRecord> = records.collect();
@@ -476,8 +489,16 @@ impl LogTopics {
         let mut all = Vec::new();
         for entry in positions {
             let (tp, from) = entry;
+            let Some(data) = find_partition(&response, tp) else { continue };
+            let (key, reader) = (&self.history_name(tp), RecordReader::LogWorkload);
+            let source = Source { reader, node: None, key, origin: origin(tp) };
+            self.verifier.verify_batches_of(
+                source,
+                *from,
+                data.records.as_deref().unwrap_or_default(),
+            );
             let served = decode_partition(&response, tp, *from)
-                .map_err(|reason| WireError::malformed(self.history_name(tp).as_str(), &reason))?;
+                .map_err(|reason| WireError::malformed(key.as_str(), &reason))?;
             all.extend(served.map(|served| (entry.clone(), served)));
         }
         Ok(all)

@@ -6,10 +6,10 @@ use cluster::deadline::Deadline;
 use history::observation::{Check, FETCH_WAKEUP_MS, Observed, SAMPLES, Sample};
 use rand::seq::IndexedRandom as _;
 use tokio::time::sleep;
-use wire::records::{NO_SEQUENCE, Payload, ProducerId};
+use wire::records::{NO_SEQUENCE, ProducerId};
 use wire::{Connection, TopicPartition, WireError, check_code, requests, versions};
 
-use super::{KEYS, LogTopics, MAX_BYTES};
+use super::{KEYS, LogTopics, MAX_BYTES, Pending, origin};
 use crate::journal::millis;
 use crate::protocol::client::{REQUEST_TIMEOUT, connect, request_timeout, send};
 use crate::protocol::observe::{Wait, not_ready, omitted};
@@ -116,8 +116,9 @@ impl LogTopics {
         };
         // Choose an unused key, because the broker would append this tombstone if it had just
         // become leader.
-        let key = Some(KEYS.to_string().into());
-        let records = vec![Payload { key, time_ms: now_ms(), ..Payload::default() }];
+        let record =
+            Pending { key: Some(KEYS), sequence: 0, is_tombstone: true, time_ms: now_ms() };
+        let records = vec![record.payload(self.verifier.codec, origin(tp))];
         let batch =
             PartitionBatch { topic: &tp.0, partition: tp.1, sequence: NO_SEQUENCE, records };
         let request = produce(ProducerId::NONE, [batch], 0)?.with_acks(0);
