@@ -22,7 +22,7 @@ HANDSHAKE = {
     "name": "confluent-kafka",
     "version": kafka.__version__,
     "config_names": "librdkafka",
-    "features": ["producer", "consumer"],
+    "features": ["producer", "consumer", "records"],
 }
 STDOUT_LOCK = Lock()
 # poll() raises a producer's fatal error, as a SystemError if it interrupts a callback.
@@ -83,8 +83,9 @@ class Producer:
         def delivered(_: KafkaError | None, message: Message) -> None:
             reports.put((request["id"], message))
 
-        fields = ("topic", "partition", "key", "value", "headers")
+        fields = ("topic", "partition", "key", "value", "timestamp")
         record = {field: request[field] for field in fields}
+        record["headers"] = [tuple(header) for header in request["headers"]]
         self.in_flight[request["id"]] = request
         try:
             self.producer.produce(**record, on_delivery=delivered)
@@ -124,19 +125,25 @@ def checked(partitions: list[TopicPartition]) -> list[TopicPartition]:
 
 
 def text(data: str | bytes | None) -> str | None:
-    return data[:32].decode(errors="replace") if isinstance(data, bytes) else data
+    return data.decode(errors="replace") if isinstance(data, bytes) else data
 
 
 def consumed(message: Message) -> Json:
     if error := message.error():
         raise KafkaException(error)
-    headers = dict(message.headers() or [])
+    kind, timestamp = message.timestamp()
+    is_append_time = kind == kafka.TIMESTAMP_LOG_APPEND_TIME
+    headers = message.headers() or []
+    pairs = headers.items() if isinstance(headers, dict) else headers
     return {
         "topic": message.topic(),
         "partition": message.partition(),
         "offset": message.offset(),
+        "key": text(message.key()),
         "value": text(message.value()),
-        "headers": {name: text(value) for name, value in headers.items()},
+        "headers": [(name, text(value)) for name, value in pairs],
+        "timestamp": timestamp,
+        "timestamp_type": "LogAppendTime" if is_append_time else "CreateTime",
     }
 
 

@@ -162,21 +162,37 @@ func (c *consumer) poll(r request) (object, error) {
 	}
 	var records []object
 	for _, it := range fetches.Records() {
-		headers := map[string]string{}
-		for _, header := range it.Headers {
-			headers[header.Key] = string(header.Value)
-		}
-		record := object{"topic": it.Topic, "partition": it.Partition, "offset": it.Offset, "headers": headers}
-		if it.Value != nil {
-			record["value"] = string(it.Value[:min(len(it.Value), 32)])
-		}
-		records = append(records, record)
+		records = append(records, consumed(it))
 	}
 	c.lock.Lock()
 	defer c.lock.Unlock()
 	response := object{"records": records, "rebalances": c.rebalances}
 	c.rebalances = nil
 	return response, nil
+}
+
+func consumed(record *kgo.Record) object {
+	var headers [][2]*string
+	for _, header := range record.Headers {
+		headers = append(headers, [2]*string{&header.Key, toText(header.Value)})
+	}
+	timestampType := "CreateTime"
+	if record.Attrs.TimestampType() > 0 {
+		timestampType = "LogAppendTime"
+	}
+	return object{
+		"topic": record.Topic, "partition": record.Partition, "offset": record.Offset,
+		"key": toText(record.Key), "value": toText(record.Value), "headers": headers,
+		"timestamp": record.Timestamp.UnixMilli(), "timestamp_type": timestampType,
+	}
+}
+
+func toText(bytes []byte) *string {
+	if bytes == nil {
+		return nil
+	}
+	text := string(bytes)
+	return &text
 }
 
 func (c *consumer) commit(r request) {

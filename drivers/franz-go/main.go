@@ -19,16 +19,18 @@ type partition struct {
 }
 
 type request struct {
-	ID, Client      uint64
-	Op, Topic       string
-	Partition       int32
-	Key, Value      *string
-	Config, Headers map[string]string
-	Partitions      []partition
-	Topics          []string
-	FromBeginning   bool `json:"from_beginning"`
-	TimeoutMs       int  `json:"timeout_ms"`
-	MaxRecords      int  `json:"max_records"`
+	ID, Client    uint64
+	Op, Topic     string
+	Partition     int32
+	Key, Value    *string
+	Headers       [][2]*string
+	Timestamp     int64
+	Config        map[string]string
+	Partitions    []partition
+	Topics        []string
+	FromBeginning bool `json:"from_beginning"`
+	TimeoutMs     int  `json:"timeout_ms"`
+	MaxRecords    int  `json:"max_records"`
 }
 
 var stdoutLock sync.Mutex
@@ -78,7 +80,7 @@ func main() {
 				"name":         "franz-go",
 				"version":      libraryVersion(),
 				"config_names": "java",
-				"features":     []string{"producer", "consumer"},
+				"features":     []string{"producer", "consumer", "records"},
 			}}, nil)
 		case "open-producer":
 			clients[r.Client] = openProducer(r)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -50,8 +51,9 @@ func (p *producer) handle(r request) {
 		return
 	}
 	record := &kgo.Record{Topic: r.Topic, Partition: r.Partition, Key: toBytes(r.Key), Value: toBytes(r.Value)}
-	for name, value := range r.Headers {
-		record.Headers = append(record.Headers, kgo.RecordHeader{Key: name, Value: []byte(value)})
+	record.Timestamp = time.UnixMilli(r.Timestamp)
+	for _, header := range r.Headers {
+		record.Headers = append(record.Headers, kgo.RecordHeader{Key: *header[0], Value: toBytes(header[1])})
 	}
 	p.inFlight.Add(1)
 	p.kafka.Produce(context.Background(), record, func(record *kgo.Record, err error) {

@@ -2,8 +2,8 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.Collection;
-import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
@@ -16,16 +16,23 @@ import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.consumer.NoOffsetForPartitionException;
 import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.record.TimestampType;
 import org.apache.kafka.common.serialization.StringDeserializer;
 
 /** Serves requests with a {@link KafkaConsumer}. */
 final class ConsumerClient extends Client implements ConsumerRebalanceListener {
     private static final long EARLIEST = -2;
     private static final long LATEST = -1;
-    private static final int VALUE_PREFIX_LENGTH = 32;
 
     private record Consumed(
-            String topic, int partition, long offset, String value, Map<String, String> headers) {}
+            String topic,
+            int partition,
+            long offset,
+            String key,
+            String value,
+            List<List<String>> headers,
+            long timestamp,
+            String timestampType) {}
 
     private final List<Map<String, ?>> rebalances = new ArrayList<>();
     private final Set<TopicPartition> everAssigned = new HashSet<>();
@@ -89,15 +96,21 @@ final class ConsumerClient extends Client implements ConsumerRebalanceListener {
     }
 
     private static Consumed consumed(ConsumerRecord<String, String> record) {
-        var headers = new HashMap<String, String>();
+        var headers = new ArrayList<List<String>>();
         for (var header : record.headers()) {
-            headers.put(header.key(), new String(header.value(), UTF_8));
+            String value = header.value() == null ? null : new String(header.value(), UTF_8);
+            headers.add(Arrays.asList(header.key(), value));
         }
-        String value = record.value();
-        if (value != null && value.length() > VALUE_PREFIX_LENGTH) {
-            value = value.substring(0, VALUE_PREFIX_LENGTH);
-        }
-        return new Consumed(record.topic(), record.partition(), record.offset(), value, headers);
+        boolean isAppendTime = record.timestampType() == TimestampType.LOG_APPEND_TIME;
+        return new Consumed(
+                record.topic(),
+                record.partition(),
+                record.offset(),
+                record.key(),
+                record.value(),
+                headers,
+                record.timestamp(),
+                isAppendTime ? "LogAppendTime" : "CreateTime");
     }
 
     private void commit(Request request) {

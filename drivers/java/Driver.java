@@ -77,7 +77,7 @@ public final class Driver {
                 "name", "kafka-clients",
                 "version", build.getProperty("version"),
                 "config_names", "java",
-                "features", List.of("producer", "consumer", "transactions"));
+                "features", List.of("producer", "consumer", "transactions", "records"));
     }
 
     /** Flushes only when idle, so that the responses for one batch share a system call. */

@@ -59,8 +59,16 @@ final class ProducerClient extends Client {
             return;
         }
         var record =
-                new ProducerRecord<>(request.topic, request.partition, request.key, request.value);
-        request.headers.forEach((name, value) -> record.headers().add(name, value.getBytes(UTF_8)));
+                new ProducerRecord<>(
+                        request.topic,
+                        request.partition,
+                        request.timestamp,
+                        request.key,
+                        request.value);
+        for (var header : request.headers) {
+            String value = header.get(1);
+            record.headers().add(header.get(0), value == null ? null : value.getBytes(UTF_8));
+        }
         Thread caller = Thread.currentThread();
         inFlight.add(request);
         try {

@@ -27,7 +27,8 @@ final class Request {
     int partition;
     String key;
     String value;
-    Map<String, String> headers;
+    List<List<String>> headers;
+    long timestamp;
     List<Partition> partitions;
     List<String> topics;
     boolean fromBeginning;
