@@ -6,6 +6,7 @@
 
 mod background;
 mod features;
+mod records;
 mod support;
 mod timeouts;
 
@@ -218,6 +219,7 @@ pub(crate) fn draw(seed: u64, environment: &Environment, given: &[GivenFlag]) ->
     let faults = draw.faults(&possible, if incidents { INCIDENT_FAULTS } else { &[] });
     draw.fsync(seed, incidents, &faults, given);
     draw.features(seed, incidents, &faults, given);
+    draw.records(seed, incidents, given);
     let mut drawn = draw.drawn;
     if drawn.iter().any(is_large) {
         // Drop the small segment size: each large record would roll a segment, which makes crash
@@ -262,6 +264,9 @@ fn is_given(drawn: &GivenFlag, given: &[GivenFlag]) -> bool {
     given.iter().any(|given| {
         let of_nemesis = ["nemesis", "nemesis-interval", "nemesis-rhythm", "target", "partition"];
         if given.name == "nemesis-script" && of_nemesis.contains(&drawn.name.as_str()) {
+            return true;
+        }
+        if given.name == "vary-records" && drawn.name == "value-bytes" {
             return true;
         }
         given.name == drawn.name
@@ -597,6 +602,20 @@ mod tests {
         }
         for (name, _) in SMALL_SEGMENT_CONFIGS.iter().chain(EXTENSION_CONFIGS) {
             assert!(!all.contains(name), "{name}");
+        }
+    }
+
+    #[test]
+    fn records_vary_in_codec_and_shape_and_are_large_only_where_they_fit() {
+        let runs: Vec<String> =
+            (0..200).map(|seed| words(&draw(seed, &environment(), &[]))).collect();
+        for expected in ["compression=zstd", "type=zstd", "records=1000", "records=990000"] {
+            assert!(runs.iter().any(|run| run.contains(expected)), "{expected}");
+        }
+        for run in runs.iter().filter(|run| run.contains("vary-records")) {
+            assert!(!run.contains("value-bytes"), "{run}");
+            let is_limited = run.contains("incidents") || run.contains("segment.bytes");
+            assert_eq!(run.contains("records=1000"), is_limited, "{run}");
         }
     }
 
