@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use history::{History, KeyLog, KeyedRecordsValue, Outcome};
 
 /// Maps the invocation index of each send whose record may be compacted to the time from which that
-/// is permitted: when a later record with its key was sent, or when a tombstone is
-/// `tombstone_age_ns` old.
+/// is permitted: when a later record with its key was sent, or when a tombstone expires.
+/// `expires_ns` maps the time of a tombstone's send to that time.
 pub(crate) fn compactable(
     history: &History,
     partition: &str,
     log: &KeyLog,
-    tombstone_age_ns: u64,
+    expires_ns: impl Fn(u64) -> u64,
 ) -> BTreeMap<u32, u64> {
     let groups = history.keyed_records.iter().filter(|group| group.partition == partition);
     let keyed: BTreeMap<i64, &KeyedRecordsValue> =
@@ -43,11 +43,7 @@ pub(crate) fn compactable(
     let mut superseded_ns: BTreeMap<&str, u64> = BTreeMap::new();
     let mut removable = BTreeMap::new();
     for (has_offset, send, group) in by_position.into_values().rev() {
-        let expires_ns = if group.tombstones {
-            send.invoked_ns.saturating_add(tombstone_age_ns)
-        } else {
-            u64::MAX
-        };
+        let expires_ns = if group.tombstones { expires_ns(send.invoked_ns) } else { u64::MAX };
         let next_ns = superseded_ns.entry(&group.key).or_insert(u64::MAX);
         removable.insert(send.invoked, expires_ns.min(*next_ns));
         // An indeterminate tombstone that was never read explains missing records only after it

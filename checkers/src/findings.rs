@@ -2,12 +2,14 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use crate::anomaly::AnomalyKind;
 use crate::check_report::{CheckReport, CheckStatus};
 use crate::class::Class;
 use crate::exhaustive::{self, example_limit};
 use crate::ledger::Ledger;
+use crate::permissions::{Permission, Waivers};
 use crate::verdict::{Anomaly, Example, Validity};
 
 /// The anomalies, check results and ledger counts collected by one checker.
@@ -21,6 +23,7 @@ pub(crate) struct Findings {
     inconclusive: BTreeMap<(String, Class), String>,
     pub(crate) checks: BTreeMap<String, CheckReport>,
     pub(crate) ledger: Ledger,
+    pub(crate) waivers: Waivers,
 }
 
 #[derive(Debug, Default)]
@@ -78,6 +81,29 @@ impl Findings {
         if found.has_room(valid) {
             found.examples.push((valid, example()));
         }
+    }
+
+    /// Records that `permission` excuses what would otherwise be one occurrence of `anomaly`.
+    pub(crate) fn waive(&mut self, permission: &Arc<Permission>, anomaly: AnomalyKind) {
+        self.waivers.add(permission, anomaly.name(), 1);
+    }
+
+    /// Counts one occurrence of `anomaly`, which is allowed if there is a `permission`.
+    pub(crate) fn add_unless(
+        &mut self,
+        permission: Option<&Arc<Permission>>,
+        anomaly: AnomalyKind,
+        example: impl FnOnce() -> Example,
+    ) {
+        let Some(permission) = permission else {
+            return self.add(anomaly, Validity::False, example);
+        };
+        self.waive(permission, anomaly);
+        self.add(anomaly, Validity::True, || {
+            let example = example();
+            let text = example.text.trim_end_matches('.');
+            Example { text: format!("{text}; allowed because of {permission}."), ..example }
+        });
     }
 
     /// Records why `class` could not be decided.
@@ -180,6 +206,7 @@ impl Findings {
         }
         self.unknown.extend(other.unknown);
         self.ledger.append(other.ledger);
+        self.waivers.append(other.waivers);
         for (id, report) in other.checks {
             self.check(&id, report);
         }

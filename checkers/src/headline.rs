@@ -1,5 +1,6 @@
 //! The one-line summary of a verdict.
 
+use crate::checks::{EXPOSURE, NO_FAULT};
 use crate::class::Class;
 use crate::ledger::{Ledger, counted};
 use crate::verdict::{SHORTAGE, Validity, Verdict};
@@ -70,8 +71,11 @@ impl Verdict {
                 0 => "too few transactions committed".to_owned(),
                 count => format!("{} could not be verified", counted(count, "transaction")),
             }
-        } else if is_unknown(crate::checks::EXPOSURE) {
-            "nothing was tested (no write was exposed to a fault)".to_owned()
+        } else if is_unknown(EXPOSURE) {
+            let reasons = &self.checkers[EXPOSURE].reasons;
+            let has_no_fault = reasons.iter().any(|reason| reason.starts_with(NO_FAULT));
+            let missing = if has_no_fault { NO_FAULT } else { "no write was exposed to a fault" };
+            format!("nothing was tested ({missing})")
         } else {
             let unknown = self.classes.iter().filter(|(_, valid)| **valid == Validity::Unknown);
             let names: Vec<&str> = unknown.map(|(class, _)| class.name()).collect();

@@ -1,6 +1,6 @@
 //! The point in a history after which a read proves that a record survived.
 
-use history::{History, NEVER, Note, Operation};
+use history::{History, NEVER, Operation};
 
 /// The point from which reads are final: the start of the final reads, or else the last fault's end.
 #[derive(Clone, Copy, Debug, Default)]
@@ -9,7 +9,7 @@ pub(crate) struct Horizon {
     pub(crate) index: u64,
     /// Processes are numbered in order of appearance; this is the first to appear after `index`.
     first_fresh_process: u32,
-    /// Index of the last event that injected or healed a fault.
+    /// Index of the last event of a verified fault.
     pub(crate) last_fault: Option<u64>,
 }
 
@@ -27,7 +27,7 @@ impl Horizon {
         Self {
             index,
             first_fresh_process: earlier.map(|op| op.process + 1).max().unwrap_or(0),
-            last_fault: last_fault(history).map(|note| note.index),
+            last_fault: history.faults().last_verified(),
         }
     }
 
@@ -40,9 +40,4 @@ impl Horizon {
     pub(crate) const fn precedes_process(&self, process: u32) -> bool {
         process >= self.first_fresh_process
     }
-}
-
-/// Returns the last nemesis event that is not merely the record of a scenario step.
-pub(crate) fn last_fault(history: &History) -> Option<&Note> {
-    history.nemesis.iter().rfind(|note| note.function != "step")
 }

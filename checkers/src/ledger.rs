@@ -27,7 +27,7 @@ pub struct Ledger {
     pub lost: u64,
     /// Records without evidence for any other state.
     pub unverified: u64,
-    /// Acknowledged writes that started before the last fault ended. Zero if no fault ran.
+    /// Acknowledged writes that started before the last verified fault ended.
     pub exposed_to_faults: u64,
     /// Unacknowledged writes that were read before the last fault ended, as with `acks=0`. They
     /// are not part of the ledger, but they must not vanish either.

@@ -10,9 +10,10 @@ mod compaction;
 mod compat;
 mod cursor;
 mod custom;
+mod epoch_bumps;
 mod event_times;
 mod exhaustive;
-mod faults;
+mod expected_loss;
 mod findings;
 mod graph;
 mod headline;
@@ -26,6 +27,8 @@ mod min_isr;
 mod order;
 mod parallel;
 mod passes;
+mod permissions;
+mod producers;
 mod ranks;
 mod removal;
 mod search;
@@ -46,12 +49,20 @@ pub use event_times::times_of;
 pub use exhaustive::{MAX_OCCURRENCES, judge_exhaustively};
 pub use ledger::{Ledger, TransactionLedger};
 pub use lost_records::{LostRecord, lost_records};
+pub use permissions::UsedPermission;
 pub use stats::{
     Availability, FaultWindow, FunctionStats, GapTracker, KeyStats, Latency, Outcomes, RealtimeLag,
     Stats, cluster_gaps, partition_gaps,
 };
 pub use verdict::{Anomaly, CheckerReport, Example, MAX_EXAMPLES, SHORTAGE, Validity, Verdict};
 pub use windows::{CheckedWindow, Windowing, check_in_windows};
+
+/// Items that only Highwater's own crates use. They may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::checks::reader_of;
+    pub use crate::expected_loss::{ACKS_ONE, ExpectedLosses};
+}
 
 use std::io::Read;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -26,9 +26,8 @@ pub(crate) struct LogEnds(BTreeMap<NameId, Vec<LogEnd>>);
 
 impl LogEnds {
     /// Collects the usable probes by (partition, topic id), both interned in [`History::probed`].
-    pub(crate) fn by_topic(history: &History) -> BTreeMap<(NameId, NameId), Self> {
-        let losses = Losses::new(history);
-        let proves = |probe: &&Probe| probe.answered_ns < losses.begin_ns(probe.key);
+    pub(crate) fn by_topic(history: &History, losses: &Losses) -> BTreeMap<(NameId, NameId), Self> {
+        let proves = |probe: &&Probe| losses.before(probe).is_none();
         let mut by_key: BTreeMap<(NameId, NameId), Self> = BTreeMap::new();
         for probe in attributable_probes(history).filter(proves) {
             let ends = by_key.entry((probe.key, probe.topic_id)).or_default();

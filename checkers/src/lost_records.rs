@@ -1,9 +1,9 @@
 //! Lists every lost record. A verdict has only their count and a few examples.
 
-use history::{History, NameId, OpId};
+use history::{History, NameId, OpId, Sent};
 
 use crate::logged_reads;
-use crate::order::Orders;
+use crate::order::{Orders, PartitionOrder, ValueId};
 use crate::survival::{Fate, Survival};
 
 /// An acknowledged record that the history proves to be missing.
@@ -42,16 +42,20 @@ pub fn lost_records(history: &History) -> Vec<LostRecord> {
             if (op.outcome == history::Outcome::Ok || !was_read)
                 && matches!(survival.fate(value, op), Fate::Lost(_))
             {
-                lost.push(LostRecord {
-                    partition: order.id(),
-                    offset: order.span(value).map(|(first, _)| order.offset(first)),
-                    value: order.value(value),
-                    send: sent.op,
-                    was_read,
-                });
+                lost.push(lost_record(order, value, sent));
             }
         }
         lost
     });
     lost.concat()
+}
+
+pub(crate) fn lost_record(order: &PartitionOrder<'_>, value: ValueId, sent: &Sent) -> LostRecord {
+    LostRecord {
+        partition: order.id(),
+        offset: order.span(value).map(|(first, _)| order.offset(first)),
+        value: order.value(value),
+        send: sent.op,
+        was_read: order.is_read(value),
+    }
 }

@@ -9,16 +9,18 @@
 //! Neither counts where `DeleteRecords`, retention or compaction may have removed the record.
 
 use std::cell::OnceCell;
+use std::sync::Arc;
 
 use history::{At, LogBoundsValue, NEVER, Operation, Outcome};
 
 use crate::order::{PartitionOrder, ValueId};
 use crate::passes::{Pass, Start};
+use crate::permissions::Permission;
 
 /// The final state of a committed record.
 pub(crate) enum Fate<'a> {
     ReadBack,
-    Removed,
+    Removed(&'a Arc<Permission>),
     Lost(Proof<'a>),
     Unverified,
 }
@@ -142,8 +144,8 @@ impl<'a> Survival<'a> {
             Fate::Lost(proof)
         } else if self.reads[value as usize].is_final {
             Fate::ReadBack
-        } else if self.is_removed(value, send) {
-            Fate::Removed
+        } else if let Some(permission) = self.removal(value, send) {
+            Fate::Removed(permission)
         } else {
             Fate::Unverified
         }
@@ -245,18 +247,16 @@ impl<'a> Survival<'a> {
         order.bounds.iter().copied().find(excludes).map(Proof::OutOfBounds)
     }
 
-    fn is_removed(&self, value: ValueId, send: &Operation) -> bool {
-        let order = self.order;
-        let is_trimmed = |(_, last): (u32, u32)| {
-            let offset = order.offset(last);
-            order.removal.is_requested(offset, u64::MAX)
-                || order.bounds.iter().any(|bounds| {
-                    offset < bounds.value.log_start
-                        && order.removal.permits(offset, Some(send), bounds.time_ns)
-                })
+    fn removal(&self, value: ValueId, send: &Operation) -> Option<&'a Arc<Permission>> {
+        let PartitionOrder { removal, bounds, .. } = self.order;
+        let trimmed = |(_, last): (u32, u32)| {
+            let offset = self.order.offset(last);
+            let mut above = bounds.iter().filter(|bounds| offset < bounds.value.log_start);
+            let retention = above.find_map(|it| removal.permission(offset, Some(send), it.time_ns));
+            removal.request(offset).or(retention)
         };
-        order.history.deleted.contains(order.name())
-            || order.span(value).is_some_and(is_trimmed)
-            || order.bounds.iter().any(|bounds| order.removal.may_compact(send, bounds.time_ns))
+        (removal.topic_deletion.as_ref())
+            .or_else(|| self.order.span(value).and_then(trimmed))
+            .or_else(|| bounds.iter().find_map(|bounds| removal.compaction(send, bounds.time_ns)))
     }
 }

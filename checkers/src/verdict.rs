@@ -10,6 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::check_report::CheckReport;
 use crate::class::Class;
 use crate::ledger::Ledger;
+use crate::permissions::UsedPermission;
 use crate::stats::Stats;
 
 /// The maximum number of examples kept per anomaly.
@@ -94,6 +95,9 @@ pub struct Verdict {
     /// Anomalies and classes that were allowed, and so do not affect `valid`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub allowed: BTreeSet<String>,
+    /// The permissions to lose, repeat or regress on which the result depends.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub permissions: Vec<UsedPermission>,
     /// The result for each anomaly class. Empty in verdicts stored by earlier releases.
     #[serde(default)]
     pub classes: BTreeMap<Class, Validity>,

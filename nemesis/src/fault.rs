@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use cluster::network::Cut;
 use cluster::{Cluster, NodeName};
 use history::Record;
-use serde_json::Value;
+use history::internal::fault::FaultTargets;
 
 use crate::outcome::Outcome;
 
@@ -16,7 +16,7 @@ use crate::outcome::Outcome;
 #[async_trait]
 pub(crate) trait Fault: Send {
     /// Describes the fault's targets for the history.
-    fn victims(&self) -> Value;
+    fn targets(&self) -> FaultTargets;
 
     /// Injects the fault and remembers the affected targets for healing.
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use history::internal::fault::FaultOutcome;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -12,7 +13,7 @@ use serde_json::{Value, json};
 pub enum Status {
     /// The fault was verified to be in effect.
     Installed,
-    /// The fault was not injected.
+    /// The fault was not injected. Checkers rely on it having had no effect.
     Skipped,
     /// Injection was attempted, but its effect could not be verified.
     Indeterminate,
@@ -20,6 +21,18 @@ pub enum Status {
     Healed,
     /// The fault could not be healed.
     Failed,
+}
+
+impl Status {
+    pub(crate) const fn recorded(self) -> FaultOutcome {
+        match self {
+            Self::Installed => FaultOutcome::Installed,
+            Self::Skipped => FaultOutcome::Skipped,
+            Self::Indeterminate => FaultOutcome::Indeterminate,
+            Self::Healed => FaultOutcome::Healed,
+            Self::Failed => FaultOutcome::Failed,
+        }
+    }
 }
 
 /// The result of an injection or heal, with its evidence.

@@ -2,33 +2,24 @@
 
 use std::fmt::Write as _;
 
-use serde_json::Value as Json;
+use history::internal::fault::{FaultOutcome, FaultTargets, FaultValue};
 
 /// Maximum number of nodes or links to list before "and N more".
 const MAX_NAMES: usize = 4;
 
 /// Formats the outcome of an injection or heal. Returns `None` for other events.
-pub(crate) fn progress(name: &str, value: &Json) -> Option<String> {
-    let word = |field: &str| value.get(field).and_then(Json::as_str);
-    let problems = || {
-        let problems = value["problems"].as_object().into_iter().flatten();
-        let message = problems
-            .map(|(targets, why)| format!("{targets}: {}", why.as_str().unwrap_or_default()));
-        message.collect::<Vec<_>>().join("; ")
-    };
-    match (word("phase")?, word("outcome")) {
-        ("done", Some("installed")) => Some(format!("{name} {}", format_targets(value))),
-        ("done", Some("healed")) => {
-            Some(format!("healed: {}", shorten(word("of").unwrap_or(name))))
+pub(crate) fn progress(name: &str, value: &FaultValue) -> Option<String> {
+    let problems = value.problems.iter().map(|(targets, why)| format!("{targets}: {why}"));
+    let problems = problems.collect::<Vec<_>>().join("; ");
+    let healed = value.of.as_deref().unwrap_or(name);
+    Some(match value.outcome? {
+        FaultOutcome::Installed => format!("{name} {}", format_targets(value)),
+        FaultOutcome::Healed => format!("healed: {}", shorten(healed)),
+        FaultOutcome::Failed => format!("heal failed: {healed}: {problems}"),
+        FaultOutcome::Skipped | FaultOutcome::Indeterminate => {
+            format!("{name} {} was not confirmed: {problems}", format_targets(value))
         }
-        ("done", Some("failed")) => {
-            Some(format!("heal failed: {}: {}", word("of").unwrap_or(name), problems()))
-        }
-        ("done", Some(_)) => {
-            Some(format!("{name} {} was not confirmed: {}", format_targets(value), problems()))
-        }
-        _ => None,
-    }
+    })
 }
 
 /// Shortens the description of a healed fault: `kill minority: n1 n3` becomes `kill n1, n3`.
@@ -44,23 +35,20 @@ fn shorten(of: &str) -> String {
 }
 
 /// Formats a fault's targets, abbreviated to fit on one line.
-fn format_targets(value: &Json) -> String {
-    let names = |field: &str| {
-        let names = value[field].as_array().into_iter().flatten().filter_map(Json::as_str);
-        names.map(str::to_owned).collect::<Vec<String>>()
-    };
-    let mut targets = names("nodes");
-    if targets.is_empty() {
-        targets = names("links");
-    }
+fn format_targets(value: &FaultValue) -> String {
+    let FaultTargets { nodes, links, messages, by, .. } = &value.targets;
+    let targets = [nodes, links].into_iter().flatten().find(|names| !names.is_empty());
+    let mut targets = targets.cloned().unwrap_or_default();
     let more = targets.len().saturating_sub(MAX_NAMES);
     targets.truncate(MAX_NAMES);
     let mut text = targets.join(", ");
     if more > 0 {
         let _ = write!(text, " and {more} more");
     }
-    for (field, before) in [("messages", ""), ("by", "by "), ("partition", ""), ("target", "")] {
-        if let Some(word) = value[field].as_str() {
+    for (field, before) in
+        [(messages, ""), (by, "by "), (&value.partition, ""), (&value.target, "")]
+    {
+        if let Some(word) = field {
             let word = word.replacen("leader:", "leader of ", 1).replacen(
                 "followers:",
                 "followers of ",
@@ -78,13 +66,13 @@ fn format_targets(value: &Json) -> String {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value as Json, json};
 
     use super::*;
 
     #[test]
     fn only_completed_injections_and_heals_produce_messages() {
-        let message = |name, value: Json| progress(name, &value);
+        let message = |name, value: Json| progress(name, &serde_json::from_value(value).unwrap());
         let kill =
             json!({ "id": 2, "nodes": ["n3"], "phase": "asked", "target": "leader:orders-0" });
         assert_eq!(message("kill", kill.clone()), None);

@@ -6,11 +6,12 @@ use std::time::{Duration, Instant};
 
 use cluster::probe::{CoordinatorKind, coordinator};
 use cluster::{Cluster, NodeName};
-use history::{Draft, NodeEvent, Process, Record};
+use history::internal::fault::{CrashedValue, FaultEvent, FaultPhase, FaultTargets, FaultValue};
+use history::{NodeEvent, Record};
 use rand::SeedableRng;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
-use serde_json::{Value as Json, json};
+use serde_json::json;
 use tokio::sync::watch;
 use tokio::time::sleep_until;
 use tracing::{debug, info, warn};
@@ -67,8 +68,9 @@ struct ActiveFault {
 
 impl ActiveFault {
     /// Returns the fields that identify this fault in its heal events.
-    fn heal_fields(&self) -> Json {
-        json!({ "of": self.text, "heals": self.kind.spec().effects })
+    fn heal_fields(&self) -> FaultValue {
+        let heals = Some(self.kind.spec().effects.to_vec());
+        FaultValue { of: Some(self.text.clone()), heals, ..FaultValue::default() }
     }
 }
 
@@ -237,10 +239,12 @@ impl NemesisRunner {
         for node in self.cluster.nodes() {
             match self.cluster.ensure_running(node.name).await {
                 Ok(None) => {}
-                Ok(Some(found)) => self.note(
-                    "crashed",
-                    json!({ "node": node.name, "found": found, "done": "started again" }),
-                ),
+                Ok(Some(found)) => {
+                    warn!(target: "nemesis", "{} was started again: {found}", node.name);
+                    let (node, done) = (node.name.to_string(), "started again".to_owned());
+                    let event = FaultEvent::Crashed(CrashedValue { node, found, done });
+                    self.context.recorder.record(event.into());
+                }
                 Err(error) => report.problems.push(error.to_string()),
             }
         }
@@ -307,7 +311,7 @@ impl NemesisRunner {
     ) -> Result<Outcome, String> {
         let fault = step.fault(id, seed, situation, names)?;
         self.by_label.insert(step.label().to_owned(), id);
-        let origin = json!({ "step": request });
+        let origin = FaultValue { step: Some(request.to_owned()), ..FaultValue::default() };
         Ok(self.execute(id, step.kind(), request, origin, Ok(fault)).await)
     }
 
@@ -354,7 +358,7 @@ impl NemesisRunner {
         let request = step.to_string();
         let names = Names::new();
         if let Err(why) = self.inject_step(id, &request, step, id, (&situation, &names)).await {
-            let origin = json!({ "step": request });
+            let origin = FaultValue { step: Some(request.clone()), ..FaultValue::default() };
             self.execute(id, step.kind(), &request, origin, Err(why)).await;
         }
     }
@@ -431,10 +435,12 @@ impl NemesisRunner {
             Some(build) => build(&mut sampler).map_err(|error| error.to_string()),
             None => Err("this fault cannot be scheduled".to_owned()),
         };
-        let mut origin = json!({});
-        add(&mut origin, "target", inject.target.as_ref().map(ToString::to_string));
-        add(&mut origin, "partition", inject.partition.as_ref().map(ToString::to_string));
-        add(&mut origin, "trigger", trigger.map(|(node, event)| format!("{event} on {node}")));
+        let origin = FaultValue {
+            target: inject.target.as_ref().map(ToString::to_string),
+            partition: inject.partition.as_ref().map(ToString::to_string),
+            trigger: trigger.map(|(node, event)| format!("{event} on {node}")),
+            ..FaultValue::default()
+        };
         self.execute(id, inject.fault, &inject.to_string(), origin, fault).await.status
     }
 
@@ -445,7 +451,7 @@ impl NemesisRunner {
         id: u64,
         kind: FaultKind,
         words: &str,
-        origin: Json,
+        origin: FaultValue,
         fault: Result<Box<dyn Fault>, String>,
     ) -> Outcome {
         let name = kind.spec().name;
@@ -453,14 +459,13 @@ impl NemesisRunner {
             Some(hooks) => Box::new(Hooked::new(hooks, id, kind, &*fault)),
             None => fault,
         });
-        let mut affected = json!({ "effects": kind.spec().effects });
-        if let Ok(fault) = &fault {
-            merge(&mut affected, &fault.victims());
-        }
-        let mut request = json!({ "id": id, "phase": "asked" });
-        merge(&mut request, &origin);
-        merge(&mut request, &affected);
-        self.note(name, request);
+        let affected = FaultValue {
+            effects: Some(kind.spec().effects.to_vec()),
+            targets: fault.as_ref().map(|fault| fault.targets()).unwrap_or_default(),
+            ..FaultValue::default()
+        };
+        let FaultValue { effects, targets, .. } = affected.clone();
+        self.note_request(name, id, FaultValue { effects, targets, ..origin });
         let outcome = match fault {
             Ok(mut fault) => {
                 fault.configure(&self.context);
@@ -494,13 +499,8 @@ impl NemesisRunner {
     async fn heal_in_part(&mut self, id: u64, later: &BTreeSet<NodeName>) -> Option<Outcome> {
         let mut open = self.open.remove(&id)?;
         let name = open.kind.spec().heal_name;
-        let mut of = open.heal_fields();
-        if !later.is_empty() {
-            of["later"] = json!(later);
-        }
-        let mut request = json!({ "id": id, "phase": "asked" });
-        merge(&mut request, &of);
-        self.note(name, request);
+        let of = FaultValue { later: FaultTargets::names(later), ..open.heal_fields() };
+        self.note_request(name, id, of.clone());
         let outcome = open.fault.heal(&self.cluster).await;
         self.note_outcome(name, id, &outcome, &of);
         match open.fault.injected() {
@@ -544,37 +544,36 @@ impl NemesisRunner {
         }
     }
 
-    fn note_outcome(&self, name: &str, id: u64, outcome: &Outcome, affected: &Json) {
-        let mut done = json!({ "id": id, "phase": "done" });
-        merge(&mut done, affected);
-        merge(&mut done, &json!(outcome));
-        self.note(name, done);
+    fn note_request(&self, name: &str, id: u64, value: FaultValue) {
+        self.note(name, FaultValue { id: Some(id), phase: Some(FaultPhase::Requested), ..value });
     }
 
-    fn note(&self, name: &str, value: Json) {
+    fn note_outcome(&self, name: &str, id: u64, outcome: &Outcome, affected: &FaultValue) {
+        let value = FaultValue {
+            id: Some(id),
+            phase: Some(FaultPhase::Done),
+            outcome: Some(outcome.status.recorded()),
+            evidence: Some(outcome.evidence.clone()),
+            problems: outcome.problems.clone(),
+            ..affected.clone()
+        };
+        self.note(name, value);
+    }
+
+    fn note(&self, name: &str, value: FaultValue) {
         if let Some(progress) = progress(name, &value) {
             info!(target: "nemesis", "{progress}");
         }
-        debug!(target: "nemesis", "{name} {value}");
-        self.context.recorder.record(Draft::note(Process::Nemesis, name, value));
+        debug!(target: "nemesis", "{name} {}", json!(value));
+        let event = FaultEvent::Fault { name: name.to_owned(), value: Box::new(value) };
+        self.context.recorder.record(event.into());
     }
 }
 
 /// Describes a fault for progress output and its heal event, such as `kill leader: n2`.
-fn describe(words: &str, affected: &Json) -> String {
-    let names: Vec<&str> =
-        affected["nodes"].as_array().into_iter().flatten().filter_map(Json::as_str).collect();
-    if names.is_empty() { words.to_owned() } else { format!("{words}: {}", names.join(" ")) }
-}
-
-fn add(object: &mut Json, name: &str, text: Option<String>) {
-    if let Some(text) = text {
-        object[name] = Json::String(text);
-    }
-}
-
-fn merge(into: &mut Json, from: &Json) {
-    if let (Some(into), Some(from)) = (into.as_object_mut(), from.as_object()) {
-        into.extend(from.iter().map(|(name, value)| (name.clone(), value.clone())));
+fn describe(words: &str, affected: &FaultValue) -> String {
+    match affected.targets.nodes.as_deref() {
+        None | Some([]) => words.to_owned(),
+        Some(names) => format!("{words}: {}", names.join(" ")),
     }
 }

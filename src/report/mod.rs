@@ -9,6 +9,7 @@ pub(crate) mod history_lines;
 pub(crate) mod inputs;
 pub(crate) mod offset_events;
 pub(crate) mod page;
+mod permissions;
 pub(crate) mod plain_text;
 pub(crate) mod serve;
 pub(crate) mod terminal;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::str::FromStr;
 
+use history::internal::fault::{FaultEvent, FaultPhase, FaultValue};
 use history::source::Origin;
 use history::{History, Key, KeyLog, Note, OpId, Outcome, Probe, Sent};
 
@@ -108,24 +109,26 @@ fn poll_events(history: &History, log: &KeyLog, offset: i64, kind: &str) -> Vec<
 
 /// Describes a nemesis event. Returns `None` for events that only announce an action.
 pub(crate) fn fault_event(event: &Note) -> Option<OffsetEvent> {
-    let Note { function, value, .. } = event;
-    if function == "step" || value["phase"].as_str().is_some_and(|phase| phase != "done") {
+    let text = match FaultEvent::parse(&event.function, &event.value) {
+        Some(FaultEvent::Step(_)) => return None,
+        Some(FaultEvent::Crashed(crash)) => format!("restarted {}: {}", crash.node, crash.found),
+        Some(FaultEvent::Fault { name, value }) => describe_fault(&name, *value)?,
+        None => event.function.clone(),
+    };
+    Some(OffsetEvent::new(event.index, event.time_ns, "nemesis", text))
+}
+
+/// Describes the result of an injection or heal. Returns `None` for its request.
+fn describe_fault(name: &str, value: FaultValue) -> Option<String> {
+    let FaultValue { phase, outcome, of, targets, .. } = value;
+    if phase == Some(FaultPhase::Requested) {
         return None;
     }
-    let field = |name: &str| match &value[name] {
-        serde_json::Value::String(text) => Some(text.clone()),
-        serde_json::Value::Array(items) => {
-            Some(items.iter().filter_map(|item| item.as_str()).collect::<Vec<_>>().join(", "))
-        }
-        _ => None,
-    };
-    let outcome = field("outcome").map(|outcome| format!(": {outcome}")).unwrap_or_default();
-    let fault = field("of").unwrap_or_else(|| {
-        let target = ["nodes", "links", "messages"].into_iter().find_map(field);
-        let target = target.or_else(|| Some(format!("{} to {}", field("key")?, field("to")?)));
-        format!("{function} {}", target.unwrap_or_default())
-    });
-    Some(OffsetEvent::new(event.index, event.time_ns, "nemesis", fault + &outcome))
+    let moved = targets.key.zip(targets.to).map(|(key, to)| format!("{key} to {}", to.join(", ")));
+    let list = targets.nodes.or(targets.links).map(|names| names.join(", "));
+    let target = list.or(targets.messages).or(moved).unwrap_or_default();
+    let outcome = outcome.map(|outcome| format!(": {outcome}")).unwrap_or_default();
+    Some(of.unwrap_or_else(|| format!("{name} {target}")) + &outcome)
 }
 
 /// Names the client of `op`. The process numbers of imported logs mean nothing to the user.

@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 
 use checkers::{ANOMALIES, CheckStatus, TransactionLedger, Validity, Verdict};
 
+use crate::report::permissions::permission_rows;
+
 /// Returns a label and a text for the ledger, for each anomaly class, and for the checks.
 pub(crate) fn summary_rows(verdict: &Verdict) -> Vec<(&'static str, String)> {
     let mut rows = Vec::new();
@@ -23,6 +25,7 @@ pub(crate) fn summary_rows(verdict: &Verdict) -> Vec<(&'static str, String)> {
         rows.push(("ledger", states));
         rows.extend(ledger.transactions.map(|counts| ("transactions", transactions(&counts))));
     }
+    rows.extend(permission_rows(&verdict.permissions).into_iter().map(|row| ("permitted", row)));
     for (class, valid) in &verdict.classes {
         let is_allowed = |name: &str| verdict.allowed.contains(name);
         let mut found =

@@ -6,9 +6,9 @@ use history::{At, ExtraValue, History};
 use super::checker::{Checker, overall};
 use super::recovery::fail_if_recovered;
 use crate::anomaly::AnomalyKind;
-use crate::faults::clocks_jumped;
 use crate::findings::Findings;
 use crate::order::Orders;
+use crate::permissions::{Act, Subject};
 
 pub(super) const CHECKER: Checker = overall(
     "after-recovery",
@@ -21,11 +21,14 @@ pub(super) const CHECKER: Checker = overall(
     check,
 );
 
-fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
-    let clocks_jumped = clocks_jumped(history);
-    for At { index, value, .. } in &history.extra {
+fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
+    for At { index, time_ns, value } in &history.extra {
         let Some((anomaly, what)) = violation(value) else { continue };
-        if clocks_jumped && anomaly == AnomalyKind::WrongDeletion {
+        let subject = Subject::Partition(value.partition());
+        if anomaly == AnomalyKind::WrongDeletion
+            && let Some(skew) = orders.permissions.at(Act::SkewTimers, subject, *time_ns)
+        {
+            findings.waive(skew, anomaly);
             continue;
         }
         fail_if_recovered(history, *index, (anomaly, value.partition(), &what), findings);

@@ -10,10 +10,9 @@ use history::{Capability, History, NameId, Probe};
 use super::checker::{Checker, gray_box};
 use crate::anomaly::AnomalyKind;
 use crate::compaction::may_rewrite;
-use crate::faults::first_destructive;
 use crate::findings::Findings;
-use crate::losses::Losses;
 use crate::order::Orders;
+use crate::permissions::{Act, Subject};
 use crate::topic_ids::attributable_probes;
 use crate::verdict::{Example, Validity};
 
@@ -21,24 +20,26 @@ pub(super) const CHECKER: Checker =
     gray_box("committed-prefix", &[AnomalyKind::HwRegression], check)
         .requiring(Capability::ReplicaProbes);
 
-fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
-    let losses = Losses::new(history);
-    let until_ns = first_destructive(history).map_or(u64::MAX, |fault| fault.time_ns);
+fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     // The leader's probe with the highest high watermark so far, by partition and topic id.
     let mut highest: BTreeMap<(NameId, NameId), &Probe> = BTreeMap::new();
     let mut is_compacted = BTreeMap::new();
     for probe in attributable_probes(history).filter(|probe| probe.leads) {
-        if probe.answered_ns >= until_ns.min(losses.begin_ns(probe.key)) {
-            continue;
-        }
         let key = history.probed.get(probe.key);
         let earlier = highest.entry((probe.key, probe.topic_id)).or_insert(probe);
         // A replica that copies a compacted log sees an epoch start later than its leader did.
         let compares_epochs =
             !*is_compacted.entry(probe.key).or_insert_with(|| may_rewrite(history, key));
         if let Some(loss) = loss(earlier, probe, compares_epochs) {
+            let earlier = std::mem::replace(earlier, probe);
+            let subject = Subject::Partition(key);
+            let permission = orders.permissions.at(Act::LoseCommitted, subject, probe.answered_ns);
+            if let Some(permission) = permission.or_else(|| orders.losses.before(probe)) {
+                findings.waive(permission, AnomalyKind::HwRegression);
+                continue;
+            }
             findings.add(AnomalyKind::HwRegression, Validity::False, || {
-                let [before, after] = [*earlier, probe].map(|probe| {
+                let [before, after] = [earlier, probe].map(|probe| {
                     format!(
                         "{}, leader in epoch {},",
                         history.probed.get(probe.node),
@@ -53,7 +54,6 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
                     ..Example::new(key, text).offsets([last])
                 }
             });
-            *earlier = probe;
         } else if probe.state.high_watermark > earlier.state.high_watermark {
             *earlier = probe;
         }

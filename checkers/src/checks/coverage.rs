@@ -1,12 +1,11 @@
 //! Makes the verdict unknown if the history has too little evidence to check.
 
-use history::{History, Outcome};
-use serde_json::Value as Json;
+use history::internal::fault::{FaultOutcome, StepValue};
+use history::{At, History, Outcome};
 
 use super::checker::{Checker, overall};
 use super::unconfirmed_hooks::unconfirmed_hooks;
 use crate::class::Class;
-use crate::faults::faults;
 use crate::findings::Findings;
 use crate::order::{Orders, Partition, polling_txn};
 
@@ -31,14 +30,14 @@ fn missing_evidence(orders: &Orders<'_>, history: &History) -> Vec<String> {
     }
     // A failed heal is only a warning in the statistics. It affects the verdict if it prevents
     // reads.
-    let faults = faults(history);
     // Require healed faults only in Highwater runs, where an unhealed fault means that the run
     // stopped early. Jepsen tests need not heal theirs.
-    let must_heal = history.nemesis.iter().all(|note| note.value.get("jepsen").is_none());
-    for fault in faults.iter().filter(|fault| must_heal && fault.ended.is_none()) {
-        let (index, _) = fault.installed;
-        reasons
-            .push(format!("the {} fault injected at index {index} was never healed", fault.name));
+    let faults = &history.faults().attempts;
+    let must_heal = faults.iter().all(|fault| !fault.targets.details.contains_key("jepsen"));
+    let installed = faults.iter().filter(|fault| fault.outcome() == Some(FaultOutcome::Installed));
+    for fault in installed.filter(|fault| must_heal && fault.heals.is_empty()) {
+        let (name, index) = (&fault.name, fault.injected().index);
+        reasons.push(format!("the {name} fault injected at index {index} was never healed"));
     }
     reasons.extend(unmet_steps(history));
     reasons.extend(unconfirmed_hooks(history));
@@ -67,11 +66,10 @@ fn missing_evidence(orders: &Orders<'_>, history: &History) -> Vec<String> {
 
 /// Reports scenario steps whose condition was never met, which leaves the scenario untested.
 fn unmet_steps(history: &History) -> impl Iterator<Item = String> + '_ {
-    history.nemesis.iter().filter(|note| note.function == "step").filter_map(|note| {
-        let word = |field: &str| note.value.get(field).and_then(Json::as_str);
-        let why = word("unmet")?;
-        let step = word("step").unwrap_or_default();
-        Some(format!("the condition of step `{step}` was never met (index {}): {why}", note.index))
+    history.faults().steps.iter().filter_map(|At { index, value, .. }| {
+        let StepValue { step, unmet, .. } = value;
+        let reason = unmet.as_ref()?;
+        Some(format!("the condition of step `{step}` was never met (index {index}): {reason}"))
     })
 }
 

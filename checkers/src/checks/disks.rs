@@ -10,10 +10,12 @@ use crate::anomaly::AnomalyKind;
 use crate::class::Class;
 use crate::compaction::may_rewrite;
 use crate::findings::Findings;
-use crate::losses::Losses;
 use crate::order::Orders;
 use crate::topic_ids::TopicIds;
 use crate::verdict::{Example, Validity};
+
+/// The name under which a verdict counts the replicas that were not compared with the others.
+const UNCOMPARED_DISKS: &str = "uncompared-disks";
 
 #[derive(Clone, Copy)]
 struct StoredBatch<'a> {
@@ -42,12 +44,14 @@ pub(super) const CHECKER: Checker = gray_box(
 )
 .requiring(Capability::KafkaDiskFormat);
 
-fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
-    let losses = Losses::new(history);
+fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     let mut keys: BTreeMap<NameId, (Vec<&OnDisk>, Vec<StoredBatch<'_>>)> = BTreeMap::new();
     for replica in &history.disks {
         let (replicas, _) = keys.entry(replica.key).or_default();
-        replicas.extend((!is_left_behind(history, replica, &losses)).then_some(replica));
+        match orders.losses.on_disk(replica.key).filter(|_| is_left_behind(history, replica)) {
+            Some(permission) => findings.waivers.add(permission, UNCOMPARED_DISKS, 1),
+            None => replicas.push(replica),
+        }
         let OnDisk { value, .. } = replica;
         for defect in [
             (AnomalyKind::DamagedBatch, &value.damaged[..], "has a CRC mismatch"),
@@ -95,12 +99,10 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     }
 }
 
-/// Returns true if the partition may have lost committed records and the replica's node never came
-/// back. Such a replica had no chance to truncate to the leader's log, so it may diverge.
-fn is_left_behind(history: &History, replica: &OnDisk, losses: &Losses) -> bool {
-    let node = &replica.value.node;
-    losses.concern(replica.key)
-        && history.recovery.last().is_some_and(|look| look.value.silent.contains(node))
+/// Returns true if the replica's node never came back. If the partition lost committed records, such
+/// a replica had no chance to truncate to the leader's log, so it may diverge.
+fn is_left_behind(history: &History, replica: &OnDisk) -> bool {
+    history.recovery.last().is_some_and(|wait| wait.value.silent.contains(&replica.value.node))
 }
 
 /// Returns true if the replica must hold the batch, because the batch lies between its log start

@@ -1,43 +1,76 @@
 //! `duplicate`: one value at two or more offsets of a partition.
 //!
-//! Brokers detect retried batches by their sequence numbers. A producer that bumps its epoch
-//! renumbers all pending records, including those that may already be written. librdkafka does this
-//! for all partitions when one has a sequence gap. Duplicates across an epoch bump are therefore
-//! allowed, except in a transaction, which such a bump aborts.
+//! Two copies are allowed only if the producer bumped its epoch between them while the send was
+//! pending (`epoch_bumps.rs`). A send is never appended again after its acknowledgement, and a
+//! bump aborts a transaction.
 
-use history::Capability;
+use std::sync::Arc;
+
+use history::{Capability, Outcome};
 
 use super::checker::{Checker, lacks, per_partition};
 use crate::anomaly::AnomalyKind;
 use crate::class::Class;
+use crate::epoch_bumps::EpochBumps;
 use crate::findings::Findings;
 use crate::order::{PartitionOrder, ValueId};
-use crate::verdict::{Example, Validity};
+use crate::permissions::{Act, Permission};
+use crate::verdict::Example;
 
 pub(super) const CHECKER: Checker = per_partition("duplicate", &[AnomalyKind::Duplicate], check);
 
 fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
-    let mut renumbered: Option<Vec<i64>> = None;
-    for value in order.value_ids() {
-        if order.span(value).is_none_or(|(first, last)| first == last) {
-            continue;
+    check_values(order, order.value_ids(), findings);
+}
+
+pub(super) fn check_values(
+    order: &PartitionOrder<'_>,
+    values: impl Iterator<Item = ValueId>,
+    findings: &mut Findings,
+) {
+    let mut bumps = None;
+    for value in values.filter(|value| order.span(*value).is_some_and(|(low, high)| low < high)) {
+        let offsets: Vec<i64> = ranks(order, value).map(|rank| order.offset(rank)).collect();
+        let mut permission = None;
+        if may_be_resent(order, value) {
+            if lacks(order.history, Capability::KafkaDiskFormat)
+                && order.bounds.iter().all(|bounds| bounds.value.epoch_bumps.is_none())
+            {
+                let text = example(order, value).text;
+                let reason =
+                    format!("{text} The producer epochs that may allow this were not read.");
+                findings.unknown(Class::Safety, reason);
+                continue;
+            }
+            let bumps = bumps.get_or_insert_with(|| EpochBumps::new(order));
+            permission = separating_bump(order, bumps, value, &offsets);
         }
-        if order.is_transactional(value) {
-            findings.add(AnomalyKind::Duplicate, Validity::False, || example(order, value, false));
-            continue;
-        }
-        if lacks(order.history, Capability::KafkaDiskFormat)
-            && order.bounds.iter().all(|bounds| bounds.value.epoch_bumps.is_none())
-        {
-            let text = example(order, value, false).text;
-            let reason = format!("{text} The producer epochs that may allow this were not read.");
-            return findings.unknown(Class::Safety, reason);
-        }
-        let renumbered = renumbered.get_or_insert_with(|| epoch_bump_offsets(order));
-        let is_allowed = !renumbered.is_empty() && spans_epoch_bumps(order, value, renumbered);
-        let validity = if is_allowed { Validity::True } else { Validity::False };
-        findings.add(AnomalyKind::Duplicate, validity, || example(order, value, is_allowed));
+        findings.add_unless(permission.as_ref(), AnomalyKind::Duplicate, || example(order, value));
     }
+}
+
+/// Returns true if the send may have been pending when its last copy was appended. It was not if a
+/// record before that copy was sent after the acknowledgement.
+fn may_be_resent(order: &PartitionOrder<'_>, value: ValueId) -> bool {
+    let Some((send, (first, last))) = order.writer_op(value).zip(order.span(value)) else {
+        return false;
+    };
+    let between = (first..last).filter(|rank| !order.conflicts.contains_key(rank));
+    let mut between = between.filter_map(|rank| order.writer_summary(order.at(rank)));
+    !order.is_transactional(value)
+        && (send.outcome != Outcome::Ok || between.all(|other| other.invoked < send.completed))
+}
+
+/// Returns the last bump, if one separates every two consecutive copies of `value`.
+fn separating_bump(
+    order: &PartitionOrder<'_>,
+    bumps: &EpochBumps<'_>,
+    value: ValueId,
+    offsets: &[i64],
+) -> Option<Arc<Permission>> {
+    let send = order.writer_op(value)?;
+    let each = offsets.windows(2).map(|it| bumps.between((it[0], it[1]), send, Act::RepeatRecords));
+    each.collect::<Option<Vec<_>>>()?.pop()
 }
 
 /// Returns the ranks at which `value` occurs.
@@ -49,36 +82,15 @@ fn ranks(order: &PartitionOrder<'_>, value: ValueId) -> impl Iterator<Item = u32
     })
 }
 
-/// Returns true if a producer epoch bump separates every two consecutive copies of `value`.
-fn spans_epoch_bumps(order: &PartitionOrder<'_>, value: ValueId, renumbered: &[i64]) -> bool {
-    let offsets: Vec<i64> = ranks(order, value).map(|rank| order.offset(rank)).collect();
-    offsets.windows(2).all(|pair| {
-        let between = pair[0] + 1..=pair[1];
-        renumbered.iter().any(|offset| between.contains(offset))
-    })
-}
-
-/// Returns the offsets of the producer epoch bumps found on disk or with Fetch.
-fn epoch_bump_offsets(order: &PartitionOrder<'_>) -> Vec<i64> {
-    let disks = order.history.disks.iter().filter(|disk| disk.value.key == order.name());
-    let fetched = order.bounds.iter().filter_map(|bounds| bounds.value.epoch_bumps.as_ref());
-    disks.map(|disk| &disk.value.renumbered).chain(fetched).flatten().copied().collect()
-}
-
-fn example(order: &PartitionOrder<'_>, value: ValueId, is_allowed: bool) -> Example {
+fn example(order: &PartitionOrder<'_>, value: ValueId) -> Example {
     let copies: Vec<(i64, u32)> = ranks(order, value)
         .filter_map(|rank| Some((order.offset(rank), order.first_observation(rank, value)?)))
         .collect();
     let listed: Vec<String> =
         copies.iter().map(|(offset, line)| format!("{offset} (index {line})")).collect();
     let number = order.value(value);
-    let allowed = if is_allowed {
-        "; allowed because a producer epoch bump separates the copies"
-    } else {
-        ""
-    };
     let text = format!(
-        "{}: value {number} was sent once but appears at offsets {}{allowed}.",
+        "{}: value {number} was sent once but appears at offsets {}.",
         order.name(),
         listed.join(", ")
     );

@@ -9,7 +9,6 @@ use super::checker::{Checker, gray_box};
 use crate::anomaly::AnomalyKind;
 use crate::findings::Findings;
 use crate::log_ends::LogEnds;
-use crate::losses::Losses;
 use crate::min_isr::MinIsr;
 use crate::order::Orders;
 use crate::topic_ids::attributable_probes;
@@ -19,13 +18,13 @@ pub(super) const CHECKER: Checker =
     gray_box("early-high-watermark", &[AnomalyKind::HwViolation, AnomalyKind::IsrInvalid], check)
         .requiring(Capability::ReplicaStatusEndpoint);
 
-fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
+fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     let mut by_partition: BTreeMap<(NameId, NameId), Vec<&Probe>> = BTreeMap::new();
     // Skip probes without a partition epoch, which the Kafka protocol alone does not expose.
     for probe in attributable_probes(history).filter(|probe| probe.state.partition_epoch >= 0) {
         by_partition.entry((probe.key, probe.topic_id)).or_default().push(probe);
     }
-    let (log_ends, losses) = (LogEnds::by_topic(history), Losses::new(history));
+    let log_ends = LogEnds::by_topic(history, &orders.losses);
     for (partition, probes) in &by_partition {
         let min_isr = MinIsr::new(history, history.probed.get(partition.0), probes);
         let configs = history.promises.iter();
@@ -33,8 +32,7 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
         if let Some(replicas) = configs.map(|promise| promise.replicas).min() {
             // The replica count is known only until a reassignment, which may lower the effective
             // minimum ISR.
-            let until_ns = losses.begin_ns(partition.0);
-            let known = probes.partition_point(|probe| probe.answered_ns < until_ns);
+            let known = probes.partition_point(|probe| orders.losses.before(probe).is_none());
             below_min_isr(history, &probes[..known], replicas, min_isr.as_ref(), findings);
         }
         if let Some(log_ends) = log_ends.get(partition) {

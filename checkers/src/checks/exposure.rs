@@ -1,15 +1,17 @@
-//! Makes the verdict unknown if faults were injected but no successful write started before the
-//! last one ended. Such a run does not test fault tolerance.
+//! Makes the verdict unknown if faults were requested, but none was verified or no successful write
+//! started before the last verified one ended. Such a run does not test fault tolerance.
 
 use history::History;
 
 use super::checker::{Checker, Scope};
 use crate::class::Class;
 use crate::findings::Findings;
-use crate::horizon::last_fault;
 use crate::ledger::Ledger;
 
 pub(crate) const NAME: &str = "exposure";
+
+/// The start of the reason if no fault was verified.
+pub(crate) const NO_FAULT: &str = "no requested fault took effect";
 
 pub(super) const CHECKER: Checker = Checker {
     name: NAME,
@@ -20,17 +22,29 @@ pub(super) const CHECKER: Checker = Checker {
 };
 
 fn check(ledger: &Ledger, history: &History, findings: &mut Findings) {
-    if let Some(fault) = last_fault(history)
-        && ledger.acknowledged > 0
-        && ledger.exposed_to_faults + ledger.exposed_unacknowledged == 0
-    {
-        findings.unknown(
-            Class::Safety,
+    let faults = history.faults();
+    let reason = match faults.last_verified() {
+        None => {
+            let mut results = faults.attempts.iter().rev();
+            let last = results.find_map(|fault| Some((&fault.name, fault.injection.as_ref()?)));
+            let Some((name, result)) = last else { return };
             format!(
-                "every acknowledged write was sent after the last fault (index {}); write records \
-             before or during the faults",
-                fault.index
-            ),
-        );
-    }
+                "{NO_FAULT}; the last attempt, {name} (index {}), was {}: {}",
+                result.at.index,
+                result.outcome,
+                result.problems.values().next().map_or("no reason was recorded", String::as_str)
+            )
+        }
+        Some(index)
+            if ledger.acknowledged > 0
+                && ledger.exposed_to_faults + ledger.exposed_unacknowledged == 0 =>
+        {
+            format!(
+                "every acknowledged write was sent after the last fault (index {index}); write \
+                 records before or during the faults"
+            )
+        }
+        Some(_) => return,
+    };
+    findings.unknown(Class::Safety, reason);
 }

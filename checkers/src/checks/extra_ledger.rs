@@ -1,13 +1,15 @@
 //! Determines the final state of each acknowledged record of the log workload, for the ledger.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use history::{At, ExtraRecord, ExtraValue, History, ReadFrom};
 
+use crate::anomaly::AnomalyKind;
 use crate::class::Class;
 use crate::findings::Findings;
-use crate::horizon::last_fault;
 use crate::ledger::{RecordState, counted};
+use crate::permissions::{Act, Permission, Permissions, Scope, Size, Subject};
 
 /// An acknowledged record and what the history has established about it.
 pub(super) struct Entry {
@@ -31,14 +33,14 @@ struct FinalReads {
 
 /// Assigns the records of the log workload their final state.
 pub(super) struct ExtraLedger<'a> {
-    history: &'a History,
+    permissions: &'a Permissions<'a>,
     last_fault: Option<u64>,
     reads: BTreeMap<&'a str, FinalReads>,
 }
 
 impl<'a> ExtraLedger<'a> {
-    pub(super) fn new(history: &'a History) -> Self {
-        let fault = last_fault(history);
+    pub(super) fn new(history: &'a History, permissions: &'a Permissions<'a>) -> Self {
+        let last_fault_ns = history.faults().possible().map(|fault| fault.last().time_ns).max();
         let mut reads: BTreeMap<&str, FinalReads> = BTreeMap::new();
         for At { time_ns, value, .. } in &history.extra {
             if let ExtraValue::Read {
@@ -49,7 +51,7 @@ impl<'a> ExtraLedger<'a> {
                 records,
                 ..
             } = value
-                && fault.is_none_or(|fault| *asked_ns >= fault.time_ns)
+                && Some(*asked_ns) >= last_fault_ns
             {
                 let read = reads.entry(partition).or_default();
                 read.offsets.extend(records.iter().map(|record| record.offset));
@@ -57,7 +59,7 @@ impl<'a> ExtraLedger<'a> {
                 read.completed_ns = *time_ns;
             }
         }
-        Self { history, last_fault: fault.map(|fault| fault.index), reads }
+        Self { permissions, last_fault: history.faults().last_verified(), reads }
     }
 
     pub(super) fn count(
@@ -67,8 +69,12 @@ impl<'a> ExtraLedger<'a> {
         findings: &mut Findings,
     ) {
         let mut unverified = Vec::new();
+        let removals = Removals::new(partition, self.permissions);
         for entry in entries {
-            let state = self.state(partition, &entry);
+            let (state, permission) = self.state(partition, &entry, &removals);
+            if let Some(permission) = permission {
+                findings.waive(permission, AnomalyKind::LostWrite);
+            }
             findings.ledger.count(state);
             findings.ledger.exposed_to_faults += u64::from(Some(entry.index) < self.last_fault);
             if state == RecordState::Unverified {
@@ -88,24 +94,54 @@ impl<'a> ExtraLedger<'a> {
         }
     }
 
-    fn state(&self, partition: &str, entry: &Entry) -> RecordState {
+    /// Returns the record's state, and the permission under which it was removed.
+    fn state<'b>(
+        &self,
+        partition: &str,
+        entry: &Entry,
+        removals: &'b Removals<'_>,
+    ) -> (RecordState, Option<&'b Arc<Permission>>) {
         let offset = entry.record.offset;
         let read = self.reads.get(partition).filter(|read| offset < read.high_watermark);
+        if entry.is_lost {
+            return (RecordState::Lost, None);
+        } else if read.is_some_and(|read| read.offsets.contains(&offset)) {
+            return (RecordState::ReadBack, None);
+        }
+        let mut requests = removals.requests.iter().copied();
+        let request = requests.find(|it| matches!(it.size, Size::Below(end) if offset < end));
+        let is_expired = read.is_some_and(|read| entry.expires_ns <= read.completed_ns);
         // Count a missing keyed record as compacted. If it were the latest record of its key, it
         // would already be marked as lost.
-        let is_cleaned =
-            |read: &FinalReads| entry.record.key.is_some() || entry.expires_ns <= read.completed_ns;
-        if entry.is_lost {
-            RecordState::Lost
-        } else if read.is_some_and(|read| read.offsets.contains(&offset)) {
-            RecordState::ReadBack
-        } else if entry.is_deleted
-            || self.history.deleted.contains(partition)
-            || read.is_some_and(is_cleaned)
-        {
-            RecordState::Removed
-        } else {
-            RecordState::Unverified
+        let is_compacted = read.is_some() && entry.record.key.is_some();
+        let permission = (request.filter(|_| entry.is_deleted))
+            .or(removals.topic_deletion)
+            .or(is_expired.then_some(&removals.retention))
+            .or(is_compacted.then_some(&removals.compaction));
+        (permission.map_or(RecordState::Unverified, |_| RecordState::Removed), permission)
+    }
+}
+
+/// The permissions to remove records of one partition of the log workload, which states the
+/// retention and the key of each record itself.
+struct Removals<'a> {
+    requests: Vec<&'a Arc<Permission>>,
+    topic_deletion: Option<&'a Arc<Permission>>,
+    retention: Arc<Permission>,
+    compaction: Arc<Permission>,
+}
+
+impl<'a> Removals<'a> {
+    fn new(partition: &'a str, permissions: &'a Permissions<'_>) -> Self {
+        let subject = Subject::Partition(partition);
+        let permit = |act, cause, size| {
+            Arc::new(Permission::new(act, cause, Scope::Partition(partition.to_owned()), size))
+        };
+        Self {
+            requests: permissions.all(Act::RemovePrefix, subject).collect(),
+            topic_deletion: permissions.all(Act::DeleteTopic, subject).next(),
+            retention: permit(Act::RemovePrefix, "retention.ms", Size::Expired),
+            compaction: permit(Act::Compact, "cleanup.policy=compact", Size::Keyed),
         }
     }
 }

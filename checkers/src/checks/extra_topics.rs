@@ -13,9 +13,9 @@ use super::extra_ledger::{Entry, ExtraLedger};
 use super::extra_unacknowledged;
 use crate::anomaly::AnomalyKind;
 use crate::class::Class;
-use crate::faults::clocks_jumped;
 use crate::findings::Findings;
 use crate::order::Orders;
+use crate::permissions::Subject;
 use crate::verdict::{Example, Validity};
 
 pub(super) const CHECKER: Checker = overall(
@@ -95,11 +95,9 @@ impl PartitionWrites {
     }
 }
 
-fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
+fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     let mut partitions: BTreeMap<&str, PartitionWrites> = BTreeMap::new();
     let mut origins: BTreeMap<i64, Origin<'_>> = BTreeMap::new();
-    // After a clock jump, a broker may expire records early.
-    let clocks_jumped = clocks_jumped(history);
     for At { index, time_ns, value } in &history.extra {
         let known = partitions.entry(value.partition()).or_default();
         match value {
@@ -110,16 +108,13 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
                 origins.extend(sent_once.filter_map(|record| {
                     Some((record.value?, Origin { partition, index: *index }))
                 }));
+                let skew = orders.permissions.skew(Subject::Partition(partition));
                 known.written.extend(records.iter().map(|record| Written {
                     record: *record,
                     index: *index,
                     time_ns: *time_ns,
                     newest_ms: 0,
-                    expires_ns:
-                        expires_ns.map_or(
-                            u64::MAX,
-                            |expires_ns| if clocks_jumped { 0 } else { expires_ns },
-                        ),
+                    expires_ns: expires_ns.map_or(u64::MAX, |due_ns| skew.earliest(due_ns)),
                 }));
             }
             ExtraValue::Deleted { asked_ns, before, .. } => {
@@ -147,7 +142,7 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
         |partition, offset, time_ns| partitions[partition].may_lack(offset, time_ns),
         findings,
     );
-    let ledger = ExtraLedger::new(history);
+    let ledger = ExtraLedger::new(history, &orders.permissions);
     for (partition, known) in &partitions {
         let deleted_before = known.may_lack_before(u64::MAX);
         let entries = known.written.iter().map(|written| Entry {

@@ -91,8 +91,8 @@ impl<'a> Group<'a> {
     }
 }
 
-fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
-    let retention = OffsetRetention::new(history);
+fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
+    let retention = OffsetRetention::new(&orders.permissions);
     let mut groups: BTreeMap<&str, Group<'_>> = BTreeMap::new();
     for At { index, time_ns, value } in &history.members {
         let group = groups.entry(value.group()).or_default();
@@ -138,8 +138,9 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
                 let id = Check::GroupOffsets.id();
                 if *offset < 0
                     && let Some(last) = group.lost(key, *offset)
-                    && retention.may_have_expired(last.asked_ns, *time_ns)
+                    && let Some(expiry) = retention.expiry(last.asked_ns, *time_ns)
                 {
+                    findings.waive(expiry, AnomalyKind::OffsetCommitLost);
                     let reason = format!("{key}: the committed offset may have expired");
                     findings.skipped(id, Class::Safety, reason);
                     continue;

@@ -3,7 +3,7 @@
 //!
 //! A record below a replica's high watermark is committed, so every replica that commits its offset
 //! must have it in the same leader epoch. This holds for probes taken at any two times, until
-//! committed records may have been lost ([`Losses`]). The check compares offsets rather than cache
+//! committed records may have been lost (`losses.rs`). The check compares offsets rather than cache
 //! entries, because an epoch without records may be in only some caches.
 
 use std::collections::BTreeMap;
@@ -13,10 +13,12 @@ use history::{Capability, History, NameId, Probe};
 use super::checker::{Checker, gray_box};
 use crate::anomaly::AnomalyKind;
 use crate::findings::Findings;
-use crate::losses::Losses;
 use crate::order::Orders;
 use crate::topic_ids::attributable_probes;
 use crate::verdict::{Example, Validity};
+
+/// The name under which a verdict counts the probes that no checker compared with earlier ones.
+const UNCOMPARED_PROBES: &str = "uncompared-probes";
 
 /// A committed offset and the probe that reported it.
 #[derive(Clone, Copy)]
@@ -36,14 +38,15 @@ pub(super) const CHECKER: Checker = gray_box(
 )
 .requiring(Capability::ReplicaProbes);
 
-fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
+fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     history.probes.iter().for_each(|probe| own_epoch(history, probe, findings));
-    let losses = Losses::new(history);
     // Group by topic id, because epochs and offsets restart in a recreated topic.
     let mut by_partition: BTreeMap<(NameId, NameId), Vec<&Probe>> = BTreeMap::new();
-    let proves = |probe: &&Probe| probe.answered_ns < losses.begin_ns(probe.key);
-    for probe in attributable_probes(history).filter(proves) {
-        by_partition.entry((probe.key, probe.topic_id)).or_default().push(probe);
+    for probe in attributable_probes(history) {
+        match orders.losses.before(probe) {
+            Some(permission) => findings.waivers.add(permission, UNCOMPARED_PROBES, 1),
+            None => by_partition.entry((probe.key, probe.topic_id)).or_default().push(probe),
+        }
     }
     for ((key, _), probes) in by_partition {
         disagreement(history, history.probed.get(key), &spans(&probes), findings);

@@ -6,8 +6,10 @@ use history::{At, LogBoundsValue, Operation, Outcome};
 use super::checker::{Checker, per_partition};
 use crate::anomaly::AnomalyKind;
 use crate::class::Class;
+use crate::expected_loss::ExpectedLosses;
 use crate::findings::Findings;
 use crate::ledger::{RecordState, counted};
+use crate::lost_records::lost_record;
 use crate::order::{PartitionOrder, ValueId};
 use crate::survival::{Fate, Proof, Skipped, Survival};
 use crate::verdict::{Example, Validity};
@@ -18,11 +20,12 @@ pub(super) const CHECKER: Checker =
 fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
     let survival = Survival::new(order);
     let before_fault = |invoked: u32| Some(u64::from(invoked)) < order.horizon.last_fault;
-    let mut unverified = Vec::new();
+    let (mut unverified, mut expected) = (Vec::new(), None);
     for value in order.value_ids().filter(|value| order.is_committed(*value)) {
-        let Some((send, summary)) = order.writer_op(value).zip(order.writer_summary(value)) else {
+        let Some((sent, summary)) = order.writer(value).zip(order.writer_summary(value)) else {
             continue;
         };
+        let send = order.history.op(sent.op);
         let is_acknowledged = summary.outcome == Outcome::Ok;
         if !is_acknowledged && let Some(read) = order.reader(value) {
             // The `vanished` checker covers records that were read but never acknowledged.
@@ -32,7 +35,10 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
         }
         let state = match survival.fate(value, send) {
             Fate::ReadBack => RecordState::ReadBack,
-            Fate::Removed => RecordState::Removed,
+            Fate::Removed(permission) => {
+                findings.waive(permission, AnomalyKind::LostWrite);
+                RecordState::Removed
+            }
             Fate::Unverified => RecordState::Unverified,
             Fate::Lost(proof) => {
                 findings.add(AnomalyKind::LostWrite, Validity::False, || match &proof {
@@ -53,8 +59,9 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
                 findings.add(AnomalyKind::Unseen, Validity::Unknown, || unseen(order, value));
             }
         } else if state == RecordState::Lost
-            && before_fault(summary.invoked)
-            && let Some(config) = config_permitting_loss(order, value)
+            && let Some(config) = expected
+                .get_or_insert_with(|| ExpectedLosses::new(order.history, order.id()))
+                .config_for(&lost_record(order, value, sent))
         {
             *findings.ledger.expected_losses.entry(config.to_owned()).or_default() += 1;
         }
@@ -70,22 +77,6 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
             ),
         );
     }
-}
-
-/// Returns the config under which Kafka does not guarantee that `value` survives a failover.
-fn config_permitting_loss(order: &PartitionOrder<'_>, value: ValueId) -> Option<&'static str> {
-    let history = order.history;
-    let is_acks_1 = history.run_config.as_ref().is_some_and(|config| config.acks == "1")
-        || history.exempt.iter().any(|range| {
-            range.key == order.name() && (range.first..=range.last).contains(&order.value(value))
-        });
-    // acks=1 does not excuse the loss of a record that a consumer received, because that record was
-    // committed. Transactions always use acks=all.
-    if is_acks_1 && !order.is_read(value) && !order.is_transactional(value) {
-        return Some("acks=1");
-    }
-    let mut configs = history.promises.iter().filter_map(|event| event.value.of(order.name()));
-    configs.any(|topic| topic.unclean).then_some("unclean leader election")
 }
 
 fn out_of_bounds(

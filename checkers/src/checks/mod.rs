@@ -17,6 +17,7 @@ mod cycles;
 mod disks;
 mod duplicate;
 mod early_high_watermark;
+mod events;
 mod expectation;
 mod exposure;
 mod extra_ledger;
@@ -28,6 +29,7 @@ mod isr_changes;
 mod isr_thrash;
 mod leader_epoch_caches;
 mod lost_write;
+mod node_exits;
 mod node_logs;
 mod observations;
 mod offset_commit;
@@ -70,8 +72,9 @@ use checker::{Checker, Scope};
 pub(crate) use client_driver::NAME as CLIENT_DRIVER;
 #[allow(deprecated, reason = "kept for compatibility")]
 pub use conformance::asked_in;
+pub use events::reader_of;
 pub use expectation::{Violation, violations};
-pub(crate) use exposure::NAME as EXPOSURE;
+pub(crate) use exposure::{NAME as EXPOSURE, NO_FAULT};
 use history::History;
 pub(crate) use transactions::outcomes::NAME as TXN_OUTCOMES;
 
@@ -126,6 +129,7 @@ const CHECKERS: &[&Checker] = &[
     &raw_fetch::CHECKER,
     &served_batches::CHECKER,
     &node_logs::CHECKER,
+    &node_exits::CHECKER,
     &tiered_storage::CHECKER,
     &isr_changes::CHECKER,
     &early_high_watermark::CHECKER,
@@ -137,6 +141,7 @@ const CHECKERS: &[&Checker] = &[
     &writable::CHECKER,
     &readable_offsets::CHECKER,
     &coverage::CHECKER,
+    &events::CHECKER,
     &exposure::CHECKER,
     &client_driver::CHECKER,
     &shortage::CHECKER,
@@ -246,6 +251,7 @@ impl Suite<'_> {
         verdict.classes = all.classes();
         verdict.checks = std::mem::take(&mut all.checks);
         verdict.ledger = Some(std::mem::take(&mut all.ledger));
+        verdict.permissions = std::mem::take(&mut all.waivers).into_report();
         verdict.anomalies = all.into_anomalies();
         verdict
     }

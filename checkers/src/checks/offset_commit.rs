@@ -10,14 +10,15 @@
 //! was requested. Such a group's offsets are fetched with `require_stable`.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use history::{At, CommitPhase, CommitValue, CommittedValue, History};
 
 use super::checker::{Checker, overall};
 use crate::anomaly::AnomalyKind;
-use crate::faults::reordered_requests;
 use crate::findings::Findings;
 use crate::order::Orders;
+use crate::permissions::{Act, Permission, Permissions, Subject};
 use crate::removal::OffsetRetention;
 use crate::verdict::{Example, Validity};
 
@@ -31,8 +32,8 @@ struct Commit {
     sent_ns: u64,
     /// The time and event index of the acknowledgement.
     acknowledged: Option<(u64, u64)>,
-    /// True if a fault may deliver an earlier attempt after the acknowledged one.
-    may_repeat: bool,
+    /// The fault that may deliver an earlier attempt after the acknowledged one.
+    may_repeat: Option<Arc<Permission>>,
 }
 
 pub(super) const CHECKER: Checker = overall(
@@ -45,24 +46,26 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     if history.committed.is_empty() {
         return;
     }
-    let mut commits = commits(history);
+    let mut commits = commits(history, &orders.permissions);
     add_transactional_commits(orders, history, &mut commits);
-    let retention = OffsetRetention::new(history);
+    let retention = OffsetRetention::new(&orders.permissions);
     for fetch in &history.committed {
         for (key, found) in &fetch.value.offsets {
             let at = (fetch.value.group.as_str(), key.as_str());
             let known = commits.get(&at).map_or(&[][..], Vec::as_slice);
             // Ignore commits sent after the response.
             let known = &known[..known.partition_point(|commit| commit.sent < fetch.index)];
-            check_fetch(fetch, key, *found, known, retention, findings);
+            check_fetch(fetch, key, *found, known, &retention, findings);
         }
     }
 }
 
 /// Returns the commits for each group and partition, in send order.
-fn commits(history: &History) -> BTreeMap<(&str, &str), Vec<Commit>> {
+fn commits<'a>(
+    history: &'a History,
+    permissions: &Permissions<'_>,
+) -> BTreeMap<(&'a str, &'a str), Vec<Commit>> {
     let mut per_partition: BTreeMap<(&str, &str), Vec<Commit>> = BTreeMap::new();
-    let reordered = reordered_requests(history);
     let mut sent: BTreeMap<u64, Vec<CommitRef<'_>>> = BTreeMap::new();
     for At { index, time_ns, value: CommitValue { id, group, phase, offsets } } in &history.commits
     {
@@ -77,7 +80,7 @@ fn commits(history: &History) -> BTreeMap<(&str, &str), Vec<Commit>> {
                         sent: *index,
                         sent_ns: *time_ns,
                         acknowledged: None,
-                        may_repeat: false,
+                        may_repeat: None,
                     });
                 }
             }
@@ -88,9 +91,9 @@ fn commits(history: &History) -> BTreeMap<(&str, &str), Vec<Commit>> {
                             per_partition.get_mut(at).and_then(|all| all.get_mut(*position))
                     {
                         commit.acknowledged = Some((*time_ns, *index));
-                        commit.may_repeat = reordered
-                            .iter()
-                            .any(|window| window.start < *index && commit.sent < window.end);
+                        let in_flight = commit.sent_ns..=*time_ns;
+                        let held = permissions.find(Act::RepeatCommit, Subject::Cluster, in_flight);
+                        commit.may_repeat = held.cloned();
                     }
                 }
             }
@@ -116,7 +119,7 @@ fn add_transactional_commits<'a>(
                 sent: event.index,
                 sent_ns: event.time_ns,
                 acknowledged,
-                may_repeat: false,
+                may_repeat: None,
             });
         }
     }
@@ -130,7 +133,7 @@ fn check_fetch(
     key: &str,
     found: Option<i64>,
     known: &[Commit],
-    retention: OffsetRetention,
+    retention: &OffsetRetention<'_>,
     findings: &mut Findings,
 ) {
     // Of the commits acknowledged before the offset fetch, find the one sent last.
@@ -146,12 +149,12 @@ fn check_fetch(
         return;
     };
     // `last` supersedes every commit that was acknowledged before `last` was sent.
-    let may_hold = |commit: &&Commit| {
-        commit.may_repeat || commit.acknowledged.is_none_or(|(_, index)| index >= last.sent)
-    };
+    let may_hold =
+        |commit: &&Commit| commit.acknowledged.is_none_or(|(_, index)| index >= last.sent);
     let Some(found) = found else {
-        if !retention.may_have_expired(last.sent_ns, fetch.time_ns) {
-            lost(fetch, key, None, (last, last_index), findings);
+        match retention.expiry(last.sent_ns, fetch.time_ns) {
+            Some(expiry) => findings.waive(expiry, AnomalyKind::OffsetCommitLost),
+            None => lost(fetch, key, None, (last, last_index), findings),
         }
         return;
     };
@@ -159,7 +162,10 @@ fn check_fetch(
     if known.iter().rev().filter(may_hold).any(|commit| commit.offset == found) {
         return;
     }
-    if known.iter().all(|commit| commit.offset < found) {
+    let mut same = known.iter().filter(|commit| commit.offset == found);
+    if let Some(repeated) = same.find_map(|commit| commit.may_repeat.as_ref()) {
+        findings.waive(repeated, AnomalyKind::OffsetCommitLost);
+    } else if known.iter().all(|commit| commit.offset < found) {
         ahead(fetch, key, found, findings);
     } else {
         lost(fetch, key, Some(found), (last, last_index), findings);

@@ -153,16 +153,19 @@ fn check_step(
     findings: &mut Findings,
 ) {
     let valid = if step.allowed.is_some() { Validity::True } else { Validity::False };
-    let must_remain = |rank| {
-        !order.may_be_removed(
-            Record { rank, value: order.at(rank) },
-            order.batch_op(step.batch).completed_ns,
-        )
-    };
     if step.to.rank <= step.from.rank {
-        findings.add(back, valid, || nonmonotonic(order, step));
-    } else if (step.from.rank + 1..step.to.rank).any(must_remain) {
-        findings.add(skip, valid, || skipped(order, step));
+        return findings.add(back, valid, || nonmonotonic(order, step));
+    }
+    let mut permission = None;
+    for rank in step.from.rank + 1..step.to.rank {
+        let record = Record { rank, value: order.at(rank) };
+        permission = order.removal_of(record, order.batch_op(step.batch).completed_ns);
+        if permission.is_none() {
+            return findings.add(skip, valid, || skipped(order, step));
+        }
+    }
+    if let Some(permission) = permission {
+        findings.waive(permission, skip);
     }
 }
 

@@ -9,7 +9,6 @@ use super::checker::{Checker, gray_box};
 use super::waits;
 use crate::anomaly::AnomalyKind;
 use crate::class::Class;
-use crate::faults::not_healed_by;
 use crate::findings::Findings;
 use crate::order::Orders;
 use crate::verdict::{Example, Validity};
@@ -45,7 +44,8 @@ fn check_summaries(history: &History, findings: &mut Findings) {
     for summary in history.recovery.iter().filter(|summary| summary.value.expected) {
         // An active fault excuses a failure to recover fully, but not a failure to meet a step's
         // specific condition.
-        let fault = not_healed_by(history, summary.index).filter(|_| summary.value.step.is_none());
+        let fault =
+            history.faults().active_at(summary.index).filter(|_| summary.value.step.is_none());
         match fault.filter(|_| problems(summary).next().is_some()) {
             None => report(summary, "in a scenario step", findings),
             Some(fault) => findings.unknown(
@@ -90,8 +90,8 @@ fn check_summaries(history: &History, findings: &mut Findings) {
 
 /// Returns the reason why the cluster was not yet required to have recovered, if any.
 fn exemption(history: &History, summary: &Summary) -> Option<String> {
-    if let Some(fault) = not_healed_by(history, summary.index) {
-        let (installed, _) = fault.installed;
+    if let Some(fault) = history.faults().active_at(summary.index) {
+        let installed = fault.injected().index;
         return Some(format!(
             "the {} fault injected at index {installed} was not healed",
             fault.name
@@ -127,7 +127,7 @@ pub(super) fn fail_if_recovered(
 
 /// Returns the reason why the cluster cannot be assumed healthy at event `index`, if any.
 pub(super) fn unhealthy_reason(history: &History, index: u64) -> Option<String> {
-    if let Some(fault) = not_healed_by(history, index) {
+    if let Some(fault) = history.faults().active_at(index) {
         return Some(format!("the {} fault was not healed", fault.name));
     }
     let summary = history

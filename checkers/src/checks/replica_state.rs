@@ -12,6 +12,7 @@ use crate::anomaly::AnomalyKind;
 use crate::findings::Findings;
 use crate::log_ends::LogEnds;
 use crate::order::Orders;
+use crate::permissions::{Act, Permissions, Subject};
 use crate::topic_ids::attributable_probes;
 use crate::verdict::{Example, Validity};
 
@@ -22,7 +23,7 @@ pub(super) const CHECKER: Checker = gray_box(
 )
 .requiring(Capability::ReplicaProbes);
 
-fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
+fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     // Group by topic id, because epochs and offsets restart in a recreated topic.
     let mut by_partition: BTreeMap<(NameId, NameId), Vec<&Probe>> = BTreeMap::new();
     for probe in attributable_probes(history) {
@@ -30,9 +31,9 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
         elr_overlap(history, probe, findings);
         by_partition.entry((probe.key, probe.topic_id)).or_default().push(probe);
     }
-    let log_ends = LogEnds::by_topic(history);
+    let log_ends = LogEnds::by_topic(history, &orders.losses);
     for (partition, probes) in &by_partition {
-        regressions(history, probes, findings);
+        regressions(history, &orders.permissions, probes, findings);
         disagreements(history, probes, findings);
         lagging_members(history, probes, findings);
         if let Some(log_ends) = log_ends.get(partition) {
@@ -68,14 +69,27 @@ fn elr_overlap(history: &History, probe: &Probe, findings: &mut Findings) {
     });
 }
 
-/// Checks that a leader's high watermark never decreases within a leader epoch (R18).
-fn regressions(history: &History, probes: &[&Probe], findings: &mut Findings) {
+/// Checks that a leader's high watermark never decreases within a leader epoch (R18), unless the
+/// node restarts. With ZooKeeper, a leader can resume its epoch from an older checkpoint.
+fn regressions(
+    history: &History,
+    permissions: &Permissions<'_>,
+    probes: &[&Probe],
+    findings: &mut Findings,
+) {
     let mut highest: BTreeMap<(NameId, i32), &Probe> = BTreeMap::new();
     for probe in probes.iter().filter(|probe| probe.leads) {
         let known = highest.entry((probe.node, probe.state.leader_epoch)).or_insert(probe);
         if known.answered_ns <= probe.asked_ns
             && probe.state.high_watermark < known.state.high_watermark
         {
+            let node = Subject::Node(history.probed.get(probe.node));
+            let between = known.asked_ns..=probe.answered_ns;
+            if let Some(restart) = permissions.find(Act::RestoreCheckpoint, node, between) {
+                findings.waive(restart, AnomalyKind::HwRegression);
+                *known = probe;
+                continue;
+            }
             let (before, after) = (known.state.high_watermark, probe.state.high_watermark);
             report(history, AnomalyKind::HwRegression, &[known, probe], findings, |node| {
                 format!(

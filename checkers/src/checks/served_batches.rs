@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use history::{BatchMark, Capability, Effect, Fetched, History, NameId};
+use history::{BatchMark, Capability, Fetched, History, NameId};
 
 use super::checker::{Checker, gray_box};
 use crate::anomaly::AnomalyKind;
@@ -11,9 +11,12 @@ use crate::class::Class;
 use crate::compaction::may_rewrite;
 use crate::findings::Findings;
 use crate::order::Orders;
+use crate::permissions::{Act, Subject};
 use crate::topic_ids::TopicIds;
 use crate::verdict::{Example, Validity};
 
+/// The name under which a verdict counts the responses of followers that were not checked.
+const UNCOMPARED_FETCHES: &str = "uncompared-fetches";
 const FOLLOWER_CHECK: &str = "followers.serve-committed";
 
 pub(super) const CHECKER: Checker =
@@ -26,7 +29,7 @@ struct Responses<'a> {
     of_followers: Vec<&'a Fetched>,
 }
 
-fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
+fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     let topic_ids = TopicIds::new(history);
     let partition_of = |fetched: &Fetched| {
         let time = (fetched.value.asked_ns, fetched.answered_ns);
@@ -38,10 +41,14 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     {
         partitions.entry(partition).or_default().of_leaders.push(fetched);
     }
-    // A follower trusts its high watermark checkpoint, which such a fault may have raised.
-    let corruption = history.nemesis.iter().find(|it| it.has_effect(Effect::ReplicaCorruption));
-    let is_trusted = |fetched: &&Fetched| corruption.is_none_or(|it| fetched.index < it.index);
-    for fetched in history.follower_fetches.iter().filter(is_trusted) {
+    for fetched in &history.follower_fetches {
+        // A follower trusts its high watermark checkpoint, which a corruption may have raised.
+        let subject = Subject::Partition(&fetched.value.key);
+        if let Some(permission) = orders.permissions.at(Act::Corrupt, subject, fetched.answered_ns)
+        {
+            findings.waivers.add(permission, UNCOMPARED_FETCHES, 1);
+            continue;
+        }
         let Some(partition) = partition_of(fetched) else { continue };
         partitions.entry(partition).or_default().of_followers.push(fetched);
     }

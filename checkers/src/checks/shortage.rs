@@ -1,19 +1,25 @@
 //! Resource exhaustion on the host: open files, memory, disk space or threads. It makes liveness,
 //! conformance and performance findings unknown. It never excuses a safety anomaly.
 
+use std::sync::Arc;
+
 use history::{At, History, Resource, ShortageValue};
 
 use super::checker::{Checker, overall};
 use crate::class::Class;
-use crate::faults::disk_may_be_full;
 use crate::findings::Findings;
 use crate::order::Orders;
+use crate::permissions::{Act, Permission, Permissions, Subject};
 use crate::verdict::SHORTAGE;
 
 pub(super) const CHECKER: Checker = overall(SHORTAGE, &[], check);
 
-fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
-    for At { index, value, .. } in host_shortages(history) {
+fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
+    for shortage @ At { index, value, .. } in &history.shortages {
+        if let Some(permission) = injected(&orders.permissions, shortage) {
+            findings.waivers.add(permission, SHORTAGE, 1);
+            continue;
+        }
         let reason = format!(
             "{} ran out of {} without an injected fault; {} (index {index}): {}",
             value.node,
@@ -25,18 +31,22 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     }
 }
 
-/// Returns the shortages that no injected fault explains.
-fn host_shortages(history: &History) -> impl Iterator<Item = &At<ShortageValue>> {
-    let disk_was_filled = disk_may_be_full(history);
-    history
-        .shortages
-        .iter()
-        .filter(move |at| !(at.value.of == Resource::DiskSpace && disk_was_filled))
+/// Returns the fault that explains `shortage`.
+fn injected<'a>(
+    permissions: &'a Permissions<'_>,
+    shortage: &At<ShortageValue>,
+) -> Option<&'a Arc<Permission>> {
+    let ShortageValue { node, of, .. } = &shortage.value;
+    let fault = permissions.at(Act::FillDisk, Subject::Node(node), shortage.time_ns);
+    fault.filter(|_| *of == Resource::DiskSpace)
 }
 
 /// Returns true if a node or the driver ran out of a resource without an injected fault.
 pub(super) fn host_was_exhausted(history: &History) -> bool {
-    host_shortages(history).next().is_some()
+    !history.shortages.is_empty() && {
+        let permissions = Permissions::new(history);
+        history.shortages.iter().any(|shortage| injected(&permissions, shortage).is_none())
+    }
 }
 
 const fn remedy(lacked: Resource) -> &'static str {

@@ -1,7 +1,7 @@
 //! `sluggish`: during a fault-free interval, the cluster misses an SLO or is much slower than
 //! before the first fault.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::slice;
 
 use history::{CommitPhase, History, Measured, Operation, Outcome, SloLimit};
@@ -53,30 +53,21 @@ fn fault_free(history: &History) -> Vec<(u64, u64)> {
         times.fold((time_ns, time_ns), |(min, max), ns| (min.min(ns), max.max(ns)));
     let mut fault_free = Vec::new();
     let mut since_ns = first_ns + WARM_UP_NS;
-    let (mut open, mut hooks) = (BTreeSet::new(), BTreeSet::new());
-    for note in history.nemesis.iter().filter(|note| note.function != "step") {
-        let id = note.value["id"].as_u64();
-        if open.is_empty() && since_ns < note.time_ns {
-            fault_free.push((since_ns, note.time_ns));
+    for fault in history.faults().possible() {
+        if since_ns < fault.requested.time_ns {
+            fault_free.push((since_ns, fault.requested.time_ns));
         }
-        // Treat an event without a fault id as an instantaneous fault.
-        let ends = matches!(note.value["outcome"].as_str(), Some("healed" | "skipped"));
-        if let Some(id) = id {
-            if ends {
-                open.remove(&id)
-            } else {
-                open.insert(id)
-            };
-        }
-        if note.value["hook"] == true {
-            hooks.insert(id);
-        }
+        let mut end_ns = fault.end().time_ns;
         // A hook that starts a broker returns before the broker serves requests.
-        let is_hook_heal = note.value["outcome"] == "healed" && hooks.contains(&id);
-        let end_ns = if is_hook_heal { writable_at(history, note.time_ns) } else { note.time_ns };
+        if fault.targets.hook {
+            end_ns = writable_at(history, end_ns);
+        }
         since_ns = since_ns.max(end_ns.saturating_add(SETTLE_NS));
     }
-    if open.is_empty() && since_ns < last_ns {
+    // A node that exited by itself is reported as such. It is down until it is started again.
+    let crash = history.faults().crashes.last();
+    since_ns = since_ns.max(crash.map_or(0, |crash| crash.time_ns.saturating_add(SETTLE_NS)));
+    if since_ns < last_ns {
         fault_free.push((since_ns, last_ns));
     }
     fault_free
@@ -259,8 +250,8 @@ fn recoveries(history: &History) -> Vec<Sample> {
 /// Compares the median send latency of each later fault-free interval with the baseline before the
 /// first fault.
 fn compare_with_baseline(history: &History, fault_free: &[(u64, u64)], findings: &mut Findings) {
-    let first_fault_ns = history.nemesis.iter().find(|note| note.function != "step");
-    let Some(first_fault_ns) = first_fault_ns.map(|note| note.time_ns) else { return };
+    let Some(first_fault) = history.faults().possible().next() else { return };
+    let first_fault_ns = first_fault.requested.time_ns;
     // Avoid copying and sorting every send unless, in some interval, at least half of the sends are
     // slow.
     let mut slow_surplus = vec![None; fault_free.len()];

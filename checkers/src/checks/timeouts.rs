@@ -2,8 +2,6 @@
 
 use history::{Expiry, History};
 
-use crate::faults::not_healed_by;
-
 /// The reason for a client that gave up early, as after an interrupt.
 pub(super) const CLIENT_STOPPED: &str = "the client stopped before its deadline";
 
@@ -15,7 +13,7 @@ pub(super) fn unconfirmed_timeout(
     expiry: Option<Expiry>,
     ended_early: &str,
 ) -> Option<String> {
-    if let Some(fault) = not_healed_by(history, index) {
+    if let Some(fault) = history.faults().active_at(index) {
         return Some(format!("the {} fault was not healed", fault.name));
     }
     match expiry {

@@ -7,20 +7,19 @@ use history::History;
 /// Returns a reason for each kind of hook fault that was attempted but never verified.
 pub(super) fn unconfirmed_hooks(history: &History) -> Vec<String> {
     let (mut installed, mut unconfirmed) = (BTreeSet::new(), BTreeMap::new());
-    for note in history.nemesis.iter().filter(|note| note.value["hook"] == true) {
-        match note.value["outcome"].as_str() {
-            Some("installed") => drop(installed.insert(&note.function)),
-            Some(_) => drop(unconfirmed.insert(&note.function, note)),
-            None => {}
+    for fault in history.faults().attempts.iter().filter(|fault| fault.targets.hook) {
+        if fault.is_verified() {
+            installed.insert(&fault.name);
+        } else if let Some(report) = &fault.injection {
+            unconfirmed.insert(&fault.name, report);
         }
     }
     unconfirmed.retain(|fault, _| !installed.contains(fault));
-    let reasons = unconfirmed.into_iter().map(|(fault, note)| {
-        let mut problems = note.value["problems"].as_object().into_iter().flatten();
-        let problem = problems.find_map(|(_, problem)| problem.as_str()).unwrap_or_default();
+    let reasons = unconfirmed.into_iter().map(|(fault, report)| {
+        let problem = report.problems.values().next().map_or("", String::as_str);
         format!(
             "the {fault} hook never injected a verified fault (index {}): {problem}",
-            note.index
+            report.at.index
         )
     });
     reasons.collect()

@@ -34,7 +34,7 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
         return;
     }
     let topic_ids = TopicIds::new(history);
-    let log_ends = LogEnds::by_topic(history);
+    let log_ends = LogEnds::by_topic(history, &orders.losses);
     let mut probes: BTreeMap<NameId, Vec<&Probe>> = BTreeMap::new();
     for probe in &history.probes {
         probes.entry(probe.key).or_default().push(probe);

@@ -9,7 +9,6 @@ use super::expectation::{Comparison, Violation};
 use super::stuck_shutdown::restart_was_disturbed;
 use crate::anomaly::AnomalyKind;
 use crate::class::Class;
-use crate::faults::not_healed_by;
 use crate::findings::Findings;
 use crate::starvation;
 use crate::verdict::Example;
@@ -37,7 +36,7 @@ pub(super) fn check(history: &History, wait: &At<WaitValue>, findings: &mut Find
     {
         return findings.skipped(check, class, format!("{reason} (index {index})"));
     }
-    if is_recovery && let Some(fault) = not_healed_by(history, index) {
+    if is_recovery && let Some(fault) = history.faults().active_at(index) {
         let reason = format!("the {} fault was not healed (index {index})", fault.name);
         return findings.inconclusive(check, class, reason);
     }

@@ -5,7 +5,6 @@ use history::{At, Expiry, History};
 use super::checker::{Checker, overall};
 use crate::anomaly::AnomalyKind;
 use crate::class::Class;
-use crate::faults::not_healed_by;
 use crate::findings::Findings;
 use crate::order::Orders;
 use crate::verdict::Example;
@@ -33,7 +32,7 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
         if value.errors.is_empty() {
             findings.passed(CHECK, Class::Liveness);
         }
-        let excuse = match (not_healed_by(history, *index), value.expiry) {
+        let excuse = match (history.faults().active_at(*index), value.expiry) {
             (Some(fault), _) => Some(format!("the {} fault was not healed", fault.name)),
             (None, Some(Expiry::Elapsed)) => None,
             (None, Some(_)) => Some("the wait reached its hard limit".to_owned()),

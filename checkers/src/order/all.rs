@@ -4,15 +4,16 @@
 //! dropped after use. Only the transaction checkers need all orders at once.
 
 use std::collections::BTreeMap;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use history::{At, Change, History, KeyLog, LogBoundsValue, NameId, OpId, Outcome};
 
 use super::PartitionOrder;
 use super::values::PartitionValues;
 use crate::horizon::Horizon;
-use crate::losses::kept;
+use crate::losses::Losses;
 use crate::parallel::{into_map_parallel, join, map_parallel};
+use crate::permissions::Permissions;
 use crate::removal::Removals;
 
 /// The sends and polls of a partition, without its version order.
@@ -68,6 +69,8 @@ pub(crate) struct Orders<'a> {
     /// Operations of which a value was successfully polled. Empty unless the history has
     /// transactions.
     pub(crate) seen_txns: OpSet,
+    pub(crate) permissions: Arc<Permissions<'a>>,
+    pub(crate) losses: Losses,
     logs_rebalances: bool,
     kept: BTreeMap<&'a str, i64>,
     removals: Removals<'a>,
@@ -90,12 +93,16 @@ impl<'a> Orders<'a> {
         let mut setups = history.setups.values().flatten();
         let (horizon, has_multi_sends) =
             join(|| Horizon::new(history), || history.operations.iter().any(|op| op.sends > 1));
+        let permissions = Arc::new(Permissions::new(history));
+        let losses = Losses::new(history, &permissions);
         let mut orders = Self {
             partitions,
             transactional: Vec::new(),
             seen_txns: OpSet::default(),
             logs_rebalances: setups.any(|setup| matches!(setup.change, Change::Rebalance { .. })),
-            kept: kept(history),
+            kept: losses.kept(history),
+            permissions,
+            losses,
             removals: Removals::new(history),
             bounds,
             horizon,
@@ -150,7 +157,8 @@ impl<'a> Orders<'a> {
         PartitionOrder {
             logs_rebalances: self.logs_rebalances,
             kept_from: self.kept.get(name).copied(),
-            removal: self.removals.of(name, partition.log),
+            removal: self.removals.of(name, partition.log, &self.permissions),
+            permissions: Arc::clone(&self.permissions),
             bounds: self.bounds.get(name).cloned().unwrap_or_default(),
             horizon: self.horizon,
             ..PartitionOrder::new(

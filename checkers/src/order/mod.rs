@@ -9,6 +9,7 @@ mod values;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::sync::Arc;
 
 use history::{
     At, Batch, History, KeyLog, LogBoundsValue, NameId, OpId, Operation, Outcome, RecordId, Run,
@@ -17,6 +18,7 @@ use history::{
 
 use crate::horizon::Horizon;
 use crate::passes::{Pass, passes};
+use crate::permissions::{Permission, Permissions};
 use crate::ranks::Ranks;
 use crate::removal::Removal;
 pub(crate) use all::{Orders, Partition, polling_txn, recorded_txn};
@@ -75,6 +77,7 @@ pub(crate) struct PartitionOrder<'a> {
     pub(crate) logs_rebalances: bool,
     /// The offset from which retention deleted nothing, if known.
     pub(crate) kept_from: Option<i64>,
+    pub(crate) permissions: Arc<Permissions<'a>>,
     pub(crate) removal: Removal,
     /// The offsets that its leaders reported around the final reads.
     pub(crate) bounds: Vec<&'a At<LogBoundsValue>>,
@@ -130,6 +133,7 @@ impl<'a> PartitionOrder<'a> {
             passes: Vec::new(),
             logs_rebalances: false,
             kept_from: None,
+            permissions: Arc::default(),
             removal: Removal::default(),
             bounds: Vec::new(),
             horizon: Horizon::default(),
@@ -149,7 +153,9 @@ impl<'a> PartitionOrder<'a> {
         let values = PartitionValues::new(self.history, log);
         PartitionOrder {
             logs_rebalances: self.logs_rebalances,
+            permissions: Arc::clone(&self.permissions),
             removal: self.removal.clone(),
+            bounds: self.bounds.clone(),
             ..PartitionOrder::new(self.history, self.key, log, values, |sent, _| {
                 sent.offset().is_some()
             })
@@ -158,7 +164,12 @@ impl<'a> PartitionOrder<'a> {
 
     /// Returns true if `DeleteRecords` or retention may have removed `record` by `time_ns`.
     pub(crate) fn may_be_removed(&self, record: Record, time_ns: u64) -> bool {
-        self.removal.permits(self.offset(record.rank), self.writer_op(record.value), time_ns)
+        self.removal_of(record, time_ns).is_some()
+    }
+
+    /// Returns the permission under which `record` may be gone by `time_ns`.
+    pub(crate) fn removal_of(&self, record: Record, time_ns: u64) -> Option<&Arc<Permission>> {
+        self.removal.permission(self.offset(record.rank), self.writer_op(record.value), time_ns)
     }
 
     fn place_sends(&mut self) {

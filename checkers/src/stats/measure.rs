@@ -10,9 +10,9 @@ use super::availability::{longest_cluster_gap, longest_partition_gap};
 use super::{
     Availability, FaultWindow, FunctionStats, KeyStats, Latency, Outcomes, RealtimeLag, Stats, lag,
 };
-use crate::faults::{Fault, faults};
 use crate::order::PartitionOrder;
 use crate::parallel::{join, map_parallel};
+use history::internal::fault::{Fault, FaultOutcome, Moment};
 
 /// Significant digits of the latency histograms, which support at most five.
 pub(crate) const DIGITS: u8 = 3;
@@ -51,7 +51,10 @@ impl PartitionStats {
 
 /// Computes the statistics of a history, except for [`PartitionStats`].
 pub(crate) fn measure(history: &History) -> Stats {
-    let windows = faults(history);
+    let attempts = history.faults().attempts.iter();
+    let mut windows: Vec<&Fault> =
+        attempts.filter(|fault| fault.outcome() == Some(FaultOutcome::Installed)).collect();
+    windows.sort_by_key(|fault| fault.injected());
     let (by_f, availability) = join(|| by_function(history), || longest_cluster_gap(history));
     let timed_out = by_f.get("send").filter(|_| windows.is_empty()).and_then(timed_out_sends);
     Stats {
@@ -68,7 +71,9 @@ pub(crate) fn measure(history: &History) -> Stats {
             .warnings
             .iter()
             .cloned()
-            .chain(windows.iter().filter(|fault| !fault.healed).map(unhealed))
+            .chain(
+                windows.iter().copied().filter(|fault| fault.end() == Moment::NEVER).map(unhealed),
+            )
             .chain(late_sends(history))
             .chain(timed_out)
             .chain(busy(history))
@@ -121,13 +126,22 @@ fn timed_out_sends(sends: &FunctionStats) -> Option<String> {
     })
 }
 
+/// Returns the index and time of the result of the fault's last heal.
+fn ended(fault: &Fault) -> Option<(u64, u64)> {
+    fault.heals.last().map(|heal| (heal.at.index, heal.at.time_ns))
+}
+
 fn unhealed(fault: &Fault) -> String {
-    let (index, _) = fault.installed;
-    let how = match fault.ended {
+    let index = fault.injected().index;
+    let how = match ended(fault) {
         Some((index, _)) => format!("could not be healed (index {index})"),
         None => "was never healed".to_owned(),
     };
-    format!("fault {} ({}), injected at index {index}, {how}", fault.id, fault.name)
+    format!(
+        "fault {} ({}), injected at index {index}, {how}",
+        fault.id.unwrap_or_default(),
+        fault.name
+    )
 }
 
 impl Outcomes {
@@ -230,8 +244,8 @@ fn key_stats(order: &PartitionOrder<'_>) -> KeyStats {
 }
 
 fn window(history: &History, fault: &Fault) -> FaultWindow {
-    let (start_line, start_ns) = fault.installed;
-    let (end_line, end_ns) = fault.ended.unwrap_or((u64::MAX, history.duration_ns));
+    let Moment { index: start_line, time_ns: start_ns } = fault.injected();
+    let (end_line, end_ns) = ended(fault).unwrap_or((u64::MAX, history.duration_ns));
     let ops = &history.operations;
     let first = ops.partition_point(|op| u64::from(op.completed) <= start_line);
     let within = ops[first..].iter().take_while(|op| u64::from(op.completed) < end_line);
@@ -246,13 +260,13 @@ fn window(history: &History, fault: &Fault) -> FaultWindow {
         Some((name, latencies.quantiles(*function)?))
     });
     FaultWindow {
-        id: fault.id,
+        id: fault.id.unwrap_or_default(),
         fault: fault.name.clone(),
-        target: fault.target.clone(),
+        target: fault.describe_targets(),
         start_ns,
         end_ns,
-        healed: fault.healed,
-        ops: std::iter::once(start_line).chain(fault.ended.map(|(line, _)| line)).collect(),
+        healed: fault.end() != Moment::NEVER,
+        ops: std::iter::once(start_line).chain(ended(fault).map(|(line, _)| line)).collect(),
         outcomes,
         latency: by_function.collect(),
     }

@@ -1,6 +1,7 @@
 //! Combines the verdicts of windows, and makes them cite the indices of the whole history.
 
 use crate::anomaly::AnomalyKind;
+use crate::permissions::{UsedPermission, merge_permissions};
 use crate::verdict::{MAX_EXAMPLES, Validity, Verdict};
 
 /// The maximum number of reasons kept per checker.
@@ -26,6 +27,7 @@ pub(super) fn add_inversion(total: &mut Verdict, mut part: Verdict, origins: &[u
     part.valid = part.checkers.values().map(|checker| checker.valid).max().unwrap_or_default();
     part.classes = [(AnomalyKind::RealtimeOrder.class(), part.valid)].into();
     part.ledger = None;
+    part.permissions.clear();
     part.checks.clear();
     add(total, part, origins);
 }
@@ -34,6 +36,11 @@ fn add(total: &mut Verdict, part: Verdict, origins: &[u64]) {
     total.valid = total.valid.merge(part.valid);
     total.allowed.extend(part.allowed);
     total.ledger.get_or_insert_default().append(part.ledger.unwrap_or_default());
+    let renumbered = part.permissions.into_iter().map(|used| UsedPermission {
+        evidence: used.evidence.map(|index| origin(index, origins)),
+        ..used
+    });
+    merge_permissions(&mut total.permissions, renumbered.collect());
     for (class, valid) in part.classes {
         let known = total.classes.entry(class).or_default();
         *known = known.merge(valid);

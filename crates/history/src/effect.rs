@@ -4,7 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::operations::Note;
+use crate::note::Note;
 
 /// Something that a fault may do to a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -82,6 +82,11 @@ impl Effect {
     /// Returns the effects assumed for an event named `fault` that does not list its own.
     pub fn implied_by(fault: &str) -> Option<&'static [Self]> {
         BY_NAME.iter().find(|(name, ..)| *name == fault).map(|(.., effects)| *effects)
+    }
+
+    /// Returns true if `event` is the name of an injection or heal with known effects.
+    pub(crate) fn is_known_event(event: &str) -> bool {
+        BY_NAME.iter().any(|(name, heal, _)| [*name, *heal].contains(&event))
     }
 }
 

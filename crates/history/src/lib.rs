@@ -16,12 +16,14 @@ mod error;
 mod event;
 mod expiry;
 mod extra_topics;
+mod fault;
 mod fetched;
 mod group_member;
 mod isr_change;
 mod keyed_records;
 mod names;
 mod node_log;
+mod note;
 pub mod observation;
 mod observer;
 mod on_disk;
@@ -64,10 +66,11 @@ pub use isr_change::{ISR_CHANGE, IsrChangeValue};
 pub use keyed_records::{KEYED_RECORDS, KeyedRecordsValue};
 pub use names::{NameId, Names};
 pub use node_log::{NODE_LOG, NodeEvent, NodeLogValue};
+pub use note::Note;
 pub use on_disk::{DISK, DiskValue, LOG, LogValue, OnDisk, Stored, UNREAD, Unread, UnreadValue};
 pub use operations::{
-    Batch, Change, History, KeyLog, NEVER, Note, OpId, Operation, Outcome, RecordId, Run, Sent,
-    Setup, Transactions, TxnEnd,
+    Batch, Change, History, KeyLog, NEVER, OpId, Operation, Outcome, RecordId, Run, Sent, Setup,
+    Transactions, TxnEnd,
 };
 pub use probe::{PROBE, Probe, ProbeValue, ReplicaState};
 pub use promise::{EXEMPT, ExemptValue, PROMISE, PromiseValue, TopicPromise};
@@ -96,6 +99,10 @@ pub mod internal {
 
     pub mod client_error {
         pub use crate::client_error::*;
+    }
+
+    pub mod fault {
+        pub use crate::fault::*;
     }
 
     pub mod record_check {

@@ -15,12 +15,14 @@ use crate::commits::{At, CommitValue, CommittedUnreadValue, CommittedValue};
 use crate::conformance::AttemptValue;
 use crate::event::Pair;
 use crate::extra_topics::ExtraValue;
+use crate::fault::{FaultCache, Faults, Moment};
 use crate::fetched::Fetched;
 use crate::group_member::MemberValue;
 use crate::isr_change::IsrChangeValue;
 use crate::keyed_records::KeyedRecordsValue;
 use crate::names::{NameId, Names};
 use crate::node_log::NodeLogValue;
+use crate::note::Note;
 use crate::observation::Observation;
 use crate::observer::UnknownEvents;
 use crate::on_disk::{OnDisk, Stored, Unread};
@@ -209,17 +211,6 @@ pub enum Change {
     Crash,
 }
 
-/// An event of the nemesis, or of the observer.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Note {
-    pub index: u64,
-    /// Nanoseconds since the start of the run.
-    pub time_ns: u64,
-    /// The `f` field.
-    pub function: String,
-    pub value: serde_json::Value,
-}
-
 /// A parsed `txn-end` event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TxnEnd {
@@ -287,6 +278,8 @@ pub struct History {
     pub setups: BTreeMap<u32, Vec<Setup>>,
     /// Fault injections and heals.
     pub nemesis: Vec<Note>,
+    #[doc(hidden)]
+    pub fault_cache: FaultCache,
     /// `recovery` events: the cluster's state after healing.
     pub recovery: Vec<At<RecoveryValue>>,
     /// Observer events whose `f` starts with `custom.`, for user-defined checkers.
@@ -364,6 +357,9 @@ pub struct History {
     pub keyed_records: Vec<KeyedRecordsValue>,
     /// Requested changes to the retention of topics.
     pub retention: Vec<RetentionValue>,
+    /// The event of each entry of `retention`.
+    #[doc(hidden)]
+    pub retention_requests: Vec<Moment>,
     /// Outcomes of the closing writes. The final reads follow the last one.
     pub closing: Vec<At<ClosingValue>>,
     /// The offsets that leaders reported around the final reads.
@@ -399,6 +395,12 @@ pub struct History {
 }
 
 impl History {
+    /// Returns the faults that [`History::nemesis`] describes at the time of the first call.
+    #[doc(hidden)]
+    pub fn faults(&self) -> &Faults {
+        self.fault_cache.get(&self.nemesis)
+    }
+
     /// Returns the partition name for an id.
     pub fn key(&self, key: NameId) -> &str {
         self.names.get(key)

@@ -11,6 +11,7 @@ use cluster::{
     FileError, NodeName, Side, Status,
 };
 use futures_util::future::join_all;
+use history::internal::fault::FaultTargets;
 use rand::seq::SliceRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
@@ -142,8 +143,8 @@ impl AtCalls {
 
 #[async_trait]
 impl Fault for AtCalls {
-    fn victims(&self) -> Value {
-        json!({ "nodes": self.nodes })
+    fn targets(&self) -> FaultTargets {
+        FaultTargets::of_nodes(&self.nodes)
     }
 
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {

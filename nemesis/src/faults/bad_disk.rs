@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use cluster::{Cluster, DiskFault, NodeName};
-use serde_json::{Value, json};
+use history::internal::fault::FaultTargets;
+use serde_json::json;
 
 use crate::fault::Fault;
 use crate::outcome::{Outcome, TargetResults};
@@ -25,12 +26,12 @@ impl BadDisk {
 
 #[async_trait]
 impl Fault for BadDisk {
-    fn victims(&self) -> Value {
+    fn targets(&self) -> FaultTargets {
         match self.fault {
             DiskFault::Full(spare_kib) if spare_kib > 0 => {
-                json!({ "nodes": self.nodes, "spare_kib": spare_kib })
+                FaultTargets::of_nodes(&self.nodes).with_detail("spare_kib", spare_kib)
             }
-            _ => json!({ "nodes": self.nodes }),
+            _ => FaultTargets::of_nodes(&self.nodes),
         }
     }
 

@@ -9,6 +9,7 @@ use async_trait::async_trait;
 use cluster::deadline::Deadline;
 use cluster::{Cluster, NodeName};
 use history::Effect;
+use history::internal::fault::FaultTargets;
 use rand::RngExt as _;
 use serde_json::{Value, json};
 use tokio::time::sleep;
@@ -95,8 +96,8 @@ impl Clock {
 
 #[async_trait]
 impl Fault for Clock {
-    fn victims(&self) -> Value {
-        json!({ "nodes": self.nodes, "offset_ms": self.offset_ms })
+    fn targets(&self) -> FaultTargets {
+        FaultTargets { offset_ms: Some(self.offset_ms), ..FaultTargets::of_nodes(&self.nodes) }
     }
 
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {

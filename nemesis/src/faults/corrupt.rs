@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use cluster::{Cluster, Corruption, NodeName};
+use history::internal::fault::FaultTargets;
 use history::{Effect, Key};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::fault::Fault;
 use crate::form::StepForm;
@@ -63,8 +64,9 @@ impl Corrupt {
 
 #[async_trait]
 impl Fault for Corrupt {
-    fn victims(&self) -> Value {
-        json!({ "nodes": self.nodes, "key": self.key, "what": format!("{:?}", self.corruption) })
+    fn targets(&self) -> FaultTargets {
+        FaultTargets { key: Some(self.key.to_string()), ..FaultTargets::of_nodes(&self.nodes) }
+            .with_detail("what", format!("{:?}", self.corruption))
     }
 
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {

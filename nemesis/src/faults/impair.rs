@@ -7,8 +7,9 @@ use async_trait::async_trait;
 use cluster::Cluster;
 use cluster::network::{Cut, Endpoint, Impairment, RepairedLink};
 use history::Effect;
+use history::internal::fault::FaultTargets;
 use rand::RngExt as _;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::fault::Fault;
 use crate::form::{Arguments, Constructor, StepForm};
@@ -90,9 +91,12 @@ impl Impair {
 
 #[async_trait]
 impl Fault for Impair {
-    fn victims(&self) -> Value {
-        let links: Vec<_> = self.links.iter().map(ToString::to_string).collect();
-        json!({ "links": links, "by": self.impairment.to_string(), "seed": self.seed })
+    fn targets(&self) -> FaultTargets {
+        FaultTargets {
+            by: Some(self.impairment.to_string()),
+            ..FaultTargets::of_links(&self.links)
+        }
+        .with_detail("seed", self.seed)
     }
 
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {

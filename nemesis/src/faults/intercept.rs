@@ -6,8 +6,9 @@ use async_trait::async_trait;
 use cluster::Cluster;
 use cluster::relay::{Message, RelayAction, Rule, Side};
 use history::Effect;
+use history::internal::fault::FaultTargets;
 use rand::RngExt as _;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::fault::Fault;
 use crate::form::{Arguments, Constructor, StepForm, constructor};
@@ -105,8 +106,8 @@ pub(crate) struct Intercept {
 
 #[async_trait]
 impl Fault for Intercept {
-    fn victims(&self) -> Value {
-        json!({ "messages": self.rule })
+    fn targets(&self) -> FaultTargets {
+        FaultTargets { messages: Some(self.rule.to_string()), ..FaultTargets::default() }
     }
 
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {

@@ -8,6 +8,7 @@ use async_trait::async_trait;
 use cluster::Cluster;
 use cluster::relay::{ClientAction, ClientApi, ClientRule, Side};
 use history::Effect;
+use history::internal::fault::FaultTargets;
 use rand::RngExt as _;
 use serde_json::{Value, json};
 
@@ -151,11 +152,12 @@ struct InterceptClients {
 
 #[async_trait]
 impl Fault for InterceptClients {
-    fn victims(&self) -> Value {
-        json!({
-            "messages": self.rule.to_string(),
-            "reorders_requests": self.rule.reorders_commits(),
-        })
+    fn targets(&self) -> FaultTargets {
+        FaultTargets {
+            messages: Some(self.rule.to_string()),
+            reorders_requests: Some(self.rule.reorders_commits()),
+            ..FaultTargets::default()
+        }
     }
 
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {

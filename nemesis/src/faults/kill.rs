@@ -7,7 +7,8 @@ use async_trait::async_trait;
 use cluster::deadline::hard_limit;
 use cluster::{Cluster, NodeName, Signal};
 use history::Effect;
-use serde_json::{Value, json};
+use history::internal::fault::FaultTargets;
+use serde_json::json;
 
 use super::restart_nodes::restart_nodes;
 use crate::fault::Fault;
@@ -44,8 +45,8 @@ impl Kill {
 
 #[async_trait]
 impl Fault for Kill {
-    fn victims(&self) -> Value {
-        json!({ "nodes": self.nodes })
+    fn targets(&self) -> FaultTargets {
+        FaultTargets::of_nodes(&self.nodes)
     }
 
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {

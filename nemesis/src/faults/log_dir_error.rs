@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use cluster::{Cluster, NodeName};
+use history::internal::fault::FaultTargets;
 use history::{Effect, Key};
 use rand::RngExt as _;
-use serde_json::{Value, json};
 
 use crate::fault::{Context, Fault};
 use crate::form::{StepForm, constructor};
@@ -56,8 +56,8 @@ impl LogDirError {
 
 #[async_trait]
 impl Fault for LogDirError {
-    fn victims(&self) -> Value {
-        json!({ "nodes": self.nodes })
+    fn targets(&self) -> FaultTargets {
+        FaultTargets::of_nodes(&self.nodes)
     }
 
     fn configure(&mut self, context: &Context) {

@@ -7,7 +7,8 @@ use async_trait::async_trait;
 use cluster::Cluster;
 use cluster::network::{Cut, LinkReport, Plane};
 use history::Effect;
-use serde_json::{Value, json};
+use history::internal::fault::FaultTargets;
+use serde_json::json;
 
 use crate::fault::Fault;
 use crate::form::{Arguments, Constructor, StepForm};
@@ -81,9 +82,8 @@ impl Partition {
 
 #[async_trait]
 impl Fault for Partition {
-    fn victims(&self) -> Value {
-        let links: Vec<_> = self.cuts.iter().map(ToString::to_string).collect();
-        json!({ "links": links })
+    fn targets(&self) -> FaultTargets {
+        FaultTargets::of_links(&self.cuts)
     }
 
     fn cuts(&self) -> Option<&BTreeSet<Cut>> {

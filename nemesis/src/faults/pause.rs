@@ -7,7 +7,8 @@ use async_trait::async_trait;
 use cluster::{BackendError, Cluster, NodeName, Status};
 use futures_util::future::join_all;
 use history::Effect;
-use serde_json::{Value, json};
+use history::internal::fault::FaultTargets;
+use serde_json::json;
 
 use crate::fault::Fault;
 use crate::form::{StepForm, constructor};
@@ -44,8 +45,8 @@ impl Pause {
 
 #[async_trait]
 impl Fault for Pause {
-    fn victims(&self) -> Value {
-        json!({ "nodes": self.nodes })
+    fn targets(&self) -> FaultTargets {
+        FaultTargets::of_nodes(&self.nodes)
     }
 
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {

@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use cluster::{AwaitedCalls, CallMet, CallPattern, Cluster, FileCall, NodeName, Side};
 use futures_util::future::join_all;
 use history::Effect;
+use history::internal::fault::FaultTargets;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
@@ -113,8 +114,8 @@ fn lost_at(side: Side, met: CallMet) -> Value {
 
 #[async_trait]
 impl Fault for PowerOff {
-    fn victims(&self) -> Value {
-        json!({ "nodes": self.nodes })
+    fn targets(&self) -> FaultTargets {
+        FaultTargets::of_nodes(&self.nodes)
     }
 
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {

@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use cluster::deadline::Deadline;
 use cluster::probe::PartitionView;
 use cluster::{Cluster, NodeName, Operation};
+use history::internal::fault::FaultTargets;
 use history::{Effect, Key};
 use rand::RngExt as _;
 use rand::seq::{IndexedRandom as _, IteratorRandom as _};
@@ -85,22 +86,22 @@ impl Reassign {
 
 #[async_trait]
 impl Fault for Reassign {
-    fn victims(&self) -> Value {
-        json!({ "key": self.key, "to": self.to, "back": self.back })
+    fn targets(&self) -> FaultTargets {
+        let (key, to) = (Some(self.key.to_string()), Some(FaultTargets::names(&self.to)));
+        FaultTargets { key, to, ..FaultTargets::default() }.with_detail("back", &self.back)
     }
 
-    /// Requests the reassignment and waits for it. If the controller accepts it but the wait times
-    /// out, the outcome is indeterminate, because the reassignment may still complete.
+    /// Requests the reassignment and waits for it. After any error the outcome is indeterminate,
+    /// because an earlier attempt may have been applied and the reassignment may still complete.
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
         let mut results = TargetResults::default();
         let taken = order(cluster, &self.key, Operation::Reassign(self.to.clone())).await;
-        let delivered = taken.is_ok();
         let moved = match taken {
             Ok(()) => moved(cluster, &self.key, &self.back, &self.to).await,
             Err(error) => Err(error),
         };
         results.add(&self.key, moved);
-        Outcome::of_injection(results, delivered)
+        Outcome::of_injection(results, true)
     }
 
     async fn heal(&mut self, cluster: &Arc<Cluster>) -> Outcome {

@@ -7,8 +7,9 @@ use std::time::Duration;
 use async_trait::async_trait;
 use cluster::{Cluster, NodeName, set_broker_config};
 use history::Effect;
+use history::internal::fault::FaultTargets;
 use rand::seq::IndexedRandom as _;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::fault::Fault;
 use crate::form::{StepForm, constructor};
@@ -90,8 +91,11 @@ impl Reconfigure {
 
 #[async_trait]
 impl Fault for Reconfigure {
-    fn victims(&self) -> Value {
-        json!({ "by": format!("{}={}", self.name, self.value) })
+    fn targets(&self) -> FaultTargets {
+        FaultTargets {
+            by: Some(format!("{}={}", self.name, self.value)),
+            ..FaultTargets::default()
+        }
     }
 
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use cluster::{Cluster, NodeName, Role};
 use history::Effect;
-use serde_json::{Value, json};
+use history::internal::fault::{DISK_KEPT, FaultTargets};
 
 use super::restart_nodes::restart_nodes;
 use crate::fault::Fault;
@@ -65,8 +65,8 @@ async fn drain(cluster: &Cluster, node: NodeName) -> Result<(), String> {
 
 #[async_trait]
 impl Fault for ReplaceDisk {
-    fn victims(&self) -> Value {
-        json!({ "nodes": self.nodes, "drains": self.is_safe })
+    fn targets(&self) -> FaultTargets {
+        FaultTargets { drains: Some(self.is_safe), ..FaultTargets::of_nodes(&self.nodes) }
     }
 
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
@@ -77,7 +77,7 @@ impl Fault for ReplaceDisk {
             if self.is_safe
                 && let Err(reason) = drain(cluster, *node).await
             {
-                results.problems.insert(node.to_string(), format!("its disk was kept: {reason}"));
+                results.problems.insert(node.to_string(), format!("{DISK_KEPT}: {reason}"));
                 continue;
             }
             results.add(node, cluster.replace_disk(*node).await);

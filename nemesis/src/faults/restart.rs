@@ -11,6 +11,7 @@ use cluster::deadline::Deadline;
 use cluster::probe::View;
 use cluster::{Cluster, NodeName, Release, Signal};
 use history::Effect;
+use history::internal::fault::FaultTargets;
 use history::wait::Expectation;
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
@@ -90,8 +91,8 @@ impl Restart {
 
 #[async_trait]
 impl Fault for Restart {
-    fn victims(&self) -> Value {
-        json!({ "nodes": self.nodes })
+    fn targets(&self) -> FaultTargets {
+        FaultTargets::of_nodes(&self.nodes)
     }
 
     fn configure(&mut self, context: &Context) {

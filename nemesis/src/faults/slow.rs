@@ -6,7 +6,8 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use cluster::{BackendError, Cluster, NodeName};
 use history::Effect;
-use serde_json::{Value, json};
+use history::internal::fault::FaultTargets;
+use serde_json::json;
 
 use crate::fault::Fault;
 use crate::form::{StepForm, constructor};
@@ -60,8 +61,11 @@ impl Slow {
 
 #[async_trait]
 impl Fault for Slow {
-    fn victims(&self) -> Value {
-        json!({ "nodes": self.nodes, "kbit_per_s": self.kbit_per_s })
+    fn targets(&self) -> FaultTargets {
+        FaultTargets {
+            kbit_per_s: Some(self.kbit_per_s.into()),
+            ..FaultTargets::of_nodes(&self.nodes)
+        }
     }
 
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use cluster::{Cluster, NodeName, pretend_caught_up};
+use history::internal::fault::FaultTargets;
 use history::{Effect, Key};
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
@@ -92,8 +93,10 @@ impl Drop for Spoof {
 
 #[async_trait]
 impl Fault for Spoof {
-    fn victims(&self) -> Value {
-        json!({ "leader": self.leader, "as": self.followers, "key": self.key })
+    fn targets(&self) -> FaultTargets {
+        FaultTargets { key: Some(self.key.to_string()), ..FaultTargets::default() }
+            .with_detail("leader", self.leader)
+            .with_detail("as", &self.followers)
     }
 
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {

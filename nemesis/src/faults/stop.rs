@@ -8,7 +8,8 @@ use async_trait::async_trait;
 use cluster::deadline::Deadline;
 use cluster::{Cluster, NodeName, Signal};
 use history::Effect;
-use serde_json::{Value, json};
+use history::internal::fault::FaultTargets;
+use serde_json::json;
 
 use super::restart_nodes::restart_nodes;
 use crate::fault::{Context, Fault};
@@ -73,8 +74,8 @@ async fn process_of(cluster: &Cluster, node: NodeName) -> Option<i32> {
 
 #[async_trait]
 impl Fault for Stop {
-    fn victims(&self) -> Value {
-        json!({ "nodes": self.nodes })
+    fn targets(&self) -> FaultTargets {
+        FaultTargets::of_nodes(&self.nodes)
     }
 
     fn configure(&mut self, context: &Context) {

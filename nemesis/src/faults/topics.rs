@@ -8,6 +8,7 @@ use async_trait::async_trait;
 use cluster::deadline::Deadline;
 use cluster::probe::{TopicSpec, View, cluster_view, create_topics, delete_topic};
 use cluster::{Cluster, NodeName};
+use history::internal::fault::FaultTargets;
 use history::{Effect, Key};
 use serde_json::{Value, json};
 use tokio::time::sleep;
@@ -127,8 +128,8 @@ impl Topics {
 
 #[async_trait]
 impl Fault for Topics {
-    fn victims(&self) -> Value {
-        json!({})
+    fn targets(&self) -> FaultTargets {
+        FaultTargets::default()
     }
 
     /// Creates the topic. On failure the outcome is indeterminate: the topic may exist anyway, so

@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use cluster::{Cluster, Release};
 use history::Effect;
-use serde_json::{Value, json};
+use history::internal::fault::FaultTargets;
 
 use super::restart::Restart;
 use crate::fault::Fault;
@@ -70,8 +70,8 @@ struct Finalize;
 
 #[async_trait]
 impl Fault for Finalize {
-    fn victims(&self) -> Value {
-        json!({})
+    fn targets(&self) -> FaultTargets {
+        FaultTargets::default()
     }
 
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {

@@ -7,8 +7,9 @@ use async_trait::async_trait;
 use cluster::network::{Cut, Endpoint};
 use cluster::{Cluster, NodeName, NodeSpec};
 use futures_util::future::join_all;
+use history::internal::fault::FaultTargets;
 use serde::Deserialize as _;
-use serde_json::Value;
+use serde_json::json;
 use thiserror::Error;
 use tracing::error;
 
@@ -32,7 +33,7 @@ pub(crate) struct Hooked {
     hooks: Arc<Hooks>,
     id: u64,
     kind: FaultKind,
-    victims: Value,
+    targets: FaultTargets,
     /// The links to block, if the fault is a network partition.
     cuts: Option<BTreeSet<Cut>>,
     injected: BTreeSet<NodeName>,
@@ -40,15 +41,17 @@ pub(crate) struct Hooked {
 
 impl Hooked {
     pub(crate) fn new(hooks: &Arc<Hooks>, id: u64, kind: FaultKind, built_in: &dyn Fault) -> Self {
-        let (mut victims, cuts) = (built_in.victims(), built_in.cuts().cloned());
-        victims["hook"] = true.into();
-        Self { hooks: Arc::clone(hooks), id, kind, victims, cuts, injected: BTreeSet::new() }
+        let targets = FaultTargets { hook: true, ..built_in.targets() };
+        let cuts = built_in.cuts().cloned();
+        Self { hooks: Arc::clone(hooks), id, kind, targets, cuts, injected: BTreeSet::new() }
     }
 
     fn injections(&self, cluster: &Cluster) -> Result<Vec<Injection>, UnsupportedCuts> {
         let node =
             |name| Node { name, endpoint: cluster.spec(name).ok().map(NodeSpec::client_endpoint) };
-        let parameter = |name: &&str| Some(((*name).to_owned(), self.victims[name].as_i64()?));
+        // Hook files name parameters as the history does.
+        let fields = json!(self.targets);
+        let parameter = |name: &&str| Some(((*name).to_owned(), fields[name].as_i64()?));
         let on = |name| Injection {
             id: self.id,
             fault: self.kind,
@@ -57,7 +60,7 @@ impl Hooked {
             parameters: parameters(self.kind).iter().filter_map(parameter).collect(),
         };
         let Some(cuts) = &self.cuts else {
-            let nodes = Vec::<NodeName>::deserialize(&self.victims["nodes"]).unwrap_or_default();
+            let nodes = Vec::<NodeName>::deserialize(&fields["nodes"]).unwrap_or_default();
             return Ok(nodes.into_iter().map(on).collect());
         };
         let links = cuts.iter().map(|cut| match *cut {
@@ -104,8 +107,8 @@ pub(super) fn nodes_to_isolate(
 
 #[async_trait]
 impl Fault for Hooked {
-    fn victims(&self) -> Value {
-        self.victims.clone()
+    fn targets(&self) -> FaultTargets {
+        self.targets.clone()
     }
 
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {

@@ -2,30 +2,26 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::{History, Note, Probe};
+use history::internal::fault::Fault;
+use history::{History, Probe};
 
 /// Returns the distinct transitions, such as `follower, ISR 2, behind -> leader, ISR 1, committed;
 /// new epoch; kill elsewhere`. A transition is a change between two probes of one replica.
 pub(super) fn transitions(history: &History) -> BTreeSet<String> {
     let mut transitions = BTreeSet::new();
     let mut last: BTreeMap<_, &Probe> = BTreeMap::new();
-    let mut active: BTreeMap<u64, &Note> = BTreeMap::new();
-    let mut notes = history.nemesis.iter().peekable();
     for probe in &history.probes {
-        while let Some(note) = notes.next_if(|note| note.index < probe.index) {
-            match (note.value["id"].as_u64(), note.value["outcome"].as_str()) {
-                (Some(id), Some("installed")) => drop(active.insert(id, note)),
-                (Some(id), Some("healed")) => drop(active.remove(&id)),
-                _ => {}
-            }
-        }
         let Some(before) = last.insert((probe.node, probe.key, probe.topic_id), probe) else {
             continue;
         };
         let Some(change) = change(before, probe) else { continue };
         let node = history.probed.get(probe.node);
+        let faults = history.faults().attempts.iter().filter(|fault| fault.is_verified());
+        let active: Vec<&Fault> = faults
+            .filter(|it| (it.injected().index..it.end().index).contains(&probe.index))
+            .collect();
         transitions
-            .extend(active.values().map(|fault| format!("{change}; {}", describe(fault, node))));
+            .extend(active.iter().map(|fault| format!("{change}; {}", describe(fault, node))));
         transitions.extend(active.is_empty().then_some(change));
     }
     transitions
@@ -63,11 +59,11 @@ fn state(probe: &Probe) -> String {
     format!("{role}, ISR {}, {log}", probe.state.isr.len().min(3))
 }
 
-fn describe(fault: &Note, node: &str) -> String {
-    match fault.value["nodes"].as_array() {
-        Some(nodes) if nodes.iter().any(|it| it == node) => format!("{} here", fault.function),
-        Some(_) => format!("{} elsewhere", fault.function),
-        None => fault.function.clone(),
+fn describe(fault: &Fault, node: &str) -> String {
+    match &fault.targets.nodes {
+        Some(nodes) if nodes.iter().any(|it| it == node) => format!("{} here", fault.name),
+        Some(_) => format!("{} elsewhere", fault.name),
+        None => fault.name.clone(),
     }
 }
 

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::{History, Note};
+use history::History;
+use history::internal::fault::{Fault, FaultTargets};
 use nemesis::{FaultKind, FaultStep, HealStep, Step, StepAction};
-use serde_json::Value as Json;
 
 /// The replicas of one partition, starting with its initial leader. Steps call them A, B, C and so
 /// on, because another cluster may give the roles to other nodes.
@@ -71,58 +71,43 @@ pub(super) fn workload_start_ns(history: &History) -> u64 {
     history.operations.iter().map(|op| op.invoked_ns).min().unwrap_or(0)
 }
 
-fn strings(value: &Json) -> impl Iterator<Item = &str> {
-    value.as_array().into_iter().flatten().filter_map(Json::as_str)
-}
-
-/// Yields the numbers of the nodes that the history's fault events refer to.
+/// Yields the numbers of the nodes that the history's faults refer to.
 pub(super) fn fault_nodes(history: &History) -> impl Iterator<Item = u32> {
-    let values = history.nemesis.iter().map(|note| &note.value);
-    let texts = values.flat_map(|value| strings(&value["nodes"]).chain(strings(&value["links"])));
+    let targets = history.faults().attempts.iter().map(|fault| &fault.targets);
+    let texts = targets.flat_map(|targets| targets.nodes.iter().chain(&targets.links).flatten());
     let names = texts.flat_map(|text| text.split(['-', '>', ':']));
     names.filter_map(|name| name.strip_prefix('n')?.parse().ok())
 }
 
 /// Converts the faults of `history`, except those that were skipped.
 pub(super) fn timeline(history: &History, aliases: &Aliases) -> Timeline {
-    let id_of = |note: &Note| Some((note.value["id"].as_u64()?, note.value.get("of").is_some()));
-    let skipped = history.nemesis.iter().filter(|note| note.value["outcome"] == "skipped");
-    let mut handled: BTreeSet<(u64, bool)> = skipped.filter_map(id_of).collect();
-    let mut heals: BTreeMap<u64, Vec<String>> = BTreeMap::new();
     let mut timeline = Timeline::default();
-    for note in history.nemesis.iter().filter(|note| note.function != "step") {
-        let steps = match id_of(note) {
-            Some(id) if !handled.insert(id) => continue,
-            Some((id, true)) => heals.remove(&id),
-            Some((id, false)) => {
-                let (steps, undo): (Vec<_>, Vec<_>) = convert(note, aliases).into_iter().unzip();
-                if steps.is_empty() || steps.iter().any(|step| parse(step).is_none()) {
-                    timeline.unsupported.insert(note.function.clone());
-                    continue;
-                }
-                // A fault that ends by itself, such as a rolling restart, has no heal step.
-                heals.insert(id, undo.into_iter().filter(|step| parse(step).is_some()).collect());
-                Some(steps)
-            }
-            None => {
-                timeline.unsupported.insert(note.function.clone());
-                continue;
-            }
-        };
-        timeline.steps.extend(steps.into_iter().flatten().map(|step| (note.time_ns, step)));
+    let mut all = Vec::new();
+    for fault in history.faults().possible() {
+        let (steps, heals): (Vec<_>, Vec<_>) = convert(fault, aliases).into_iter().unzip();
+        if fault.id.is_none() || steps.is_empty() || steps.iter().any(|it| parse(it).is_none()) {
+            timeline.unsupported.insert(fault.name.clone());
+            continue;
+        }
+        all.extend(steps.into_iter().map(|step| (fault.requested, step)));
+        // A fault that ends by itself, such as a rolling restart, has no heal step.
+        let heals = heals.into_iter().filter(|step| parse(step).is_some());
+        all.extend(heals.filter_map(|step| Some((fault.heal_requested?, step))));
     }
+    all.sort_by_key(|(moment, _)| *moment);
+    timeline.steps = all.into_iter().map(|(moment, step)| (moment.time_ns, step)).collect();
     timeline
 }
 
 /// Returns the steps that inject a recorded fault, each paired with the step that heals it.
-fn convert(note: &Note, aliases: &Aliases) -> Vec<(String, String)> {
-    let value = &note.value;
-    let nodes: Vec<String> = strings(&value["nodes"]).map(|node| aliases.of(node)).collect();
+fn convert(fault: &Fault, aliases: &Aliases) -> Vec<(String, String)> {
+    let value = &fault.targets;
+    let nodes: Vec<String> = fault.nodes().iter().map(|node| aliases.of(node)).collect();
     let nodes = nodes.join(",");
-    let step = match note.function.as_str() {
+    let step = match fault.name.as_str() {
         "partition" => return cuts(value, aliases),
         "impair" => {
-            let by = value["by"].as_str().unwrap_or_default();
+            let by = value.by.as_deref().unwrap_or_default();
             let impair = |(cut, heal): (String, String)| {
                 let step = cut.replacen("block", "impair", 1);
                 let heal = heal.replacen("unblock", "repair", 1);
@@ -131,8 +116,8 @@ fn convert(note: &Note, aliases: &Aliases) -> Vec<(String, String)> {
             return cuts(value, aliases).into_iter().map(impair).collect();
         }
         "intercept-clients" => return interception(value, aliases).into_iter().collect(),
-        "slow" => format!("throttle {nodes} to {}kbit", value["kbit_per_s"]),
-        "clock" => match value["offset_ms"].as_i64() {
+        "slow" => format!("throttle {nodes} to {}kbit", value.kbit_per_s.unwrap_or_default()),
+        "clock" => match value.offset_ms {
             Some(offset_ms) => format!("set-clock {nodes} by {offset_ms:+}ms"),
             None => return Vec::new(),
         },
@@ -141,21 +126,21 @@ fn convert(note: &Note, aliases: &Aliases) -> Vec<(String, String)> {
         "disk-error" => format!("fail-disk {nodes}"),
         name => format!("{name} {nodes}"),
     };
-    let Ok(fault) = note.function.parse::<FaultKind>() else { return Vec::new() };
+    let Ok(fault) = fault.name.parse::<FaultKind>() else { return Vec::new() };
     vec![(step, format!("{} {nodes}", fault.spec().heal_name))]
 }
 
 /// Returns the step that recreates an interception rule, paired with its `release` step.
-fn interception(value: &Json, aliases: &Aliases) -> Option<(String, String)> {
-    let rule = nemesis::spaced(value["messages"].as_str()?);
+fn interception(value: &FaultTargets, aliases: &Aliases) -> Option<(String, String)> {
+    let rule = nemesis::spaced(value.messages.as_deref()?);
     let step = rule.split_whitespace().map(|word| aliases.of(word)).collect::<Vec<_>>().join(" ");
     let release = format!("release {}", FaultStep::try_from(step.clone()).ok()?.label());
     Some((step, release))
 }
 
 /// Returns the steps that recreate a network partition, each paired with its `unblock` step.
-fn cuts(value: &Json, aliases: &Aliases) -> Vec<(String, String)> {
-    let links = value["links"].as_array().into_iter().flatten().filter_map(Json::as_str);
+fn cuts(value: &FaultTargets, aliases: &Aliases) -> Vec<(String, String)> {
+    let links = value.links.iter().flatten();
     let mut by_listener: BTreeMap<Option<&str>, BTreeSet<(String, String)>> = BTreeMap::new();
     for (from, to) in links.filter_map(|link| link.split_once("->")) {
         // `n2:brokers` means the traffic to one listener of n2.

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use history::internal::fault::FaultPhase;
 use history::{History, Probe};
 
 use super::faults::{Aliases, timeline, workload_start_ns};
@@ -30,15 +31,15 @@ struct State {
 /// Returns the steps of a run that had steps, and otherwise derives them from its fault events,
 /// relative to `partition`.
 pub(crate) fn recorded_steps(plan: &Plan, history: &History, partition: &str) -> Recorded {
-    let executed = history.nemesis.iter().filter(|note| note.function == "step");
+    let executed = history.faults().steps.iter().map(|event| &event.value);
     let steps: Vec<String> = if let Some(steps) = plan.steps() {
-        let last = executed.filter_map(|note| note.value["number"].as_u64()).max();
+        let last = executed.filter_map(|step| step.number).max();
         let lines = steps.lines().map(|line| line.split('#').next().unwrap_or_default().trim());
         let lines = lines.filter(|line| !line.is_empty()).zip(1..=last.unwrap_or(u64::MAX));
         lines.map(|(line, _)| line.to_owned()).collect()
     } else {
-        let started = executed.filter(|note| note.value["phase"] == "begun");
-        started.filter_map(|note| note.value["step"].as_str().map(str::to_owned)).collect()
+        let started = executed.filter(|step| step.phase == Some(FaultPhase::Started));
+        started.map(|step| step.step.clone()).collect()
     };
     if steps.is_empty() {
         return from_faults(history, partition, plan.replication_factor);

@@ -1,5 +1,6 @@
 //! Recognizes the loss of records that were acknowledged before they were replicated.
 
+use checkers::internal::ACKS_ONE;
 use history::Effect;
 use history::broker::{BrokerChange, Election};
 
@@ -15,13 +16,17 @@ const NETWORK: &[Effect] =
 
 pub(super) fn unreplicated(case: &Case) -> Option<Conclusion> {
     let Case { loss, failover, .. } = case;
-    if case.was_committed() {
+    // In a recorded run the ledger decides, so that the headline and the causes agree.
+    let is_expected = loss.expected_with == Some(ACKS_ONE);
+    if !is_expected && (case.was_committed() || case.history.run_config.is_some()) {
         return None;
     }
     let mechanism = mechanism(case);
     let has_fault = !mechanism.events.is_empty();
     let (basis, opening, caveat) = match case.acks() {
-        Acks::One if failover.epoch.is_some() || loss.reused_by.is_some() || has_fault => {
+        Acks::One
+            if is_expected || failover.epoch.is_some() || loss.reused_by.is_some() || has_fault =>
+        {
             (case.basis(), "The producer used acks=1", String::new())
         }
         Acks::Unknown => {
@@ -70,15 +75,16 @@ fn mechanism(case: &Case) -> Conclusion {
     let Case { loss, failover, .. } = case;
     let (old, new) = (failover.old_leader.as_deref(), failover.new_leader.as_deref());
     let conclude = |cause, text: String, fault: Option<&Fault>| {
-        Conclusion::new(cause, Basis::Observed, text).citing(fault.map(|fault| fault.event.index))
+        Conclusion::new(cause, Basis::Observed, text)
+            .citing(fault.map(|fault| fault.injected().index))
     };
     let isolated = |text, fault| conclude("acks-1.isolated-leader", text, fault);
     let during_writes = |fault: &&Fault| fault.overlaps(loss.first_acked_ns, loss.last_acked_ns);
     if let Some(fault) = case.faults_on(old, NETWORK).find(during_writes) {
-        let text = if fault.event.has_effect(Effect::NetworkPartition) {
+        let text = if fault.has_any(&[Effect::NetworkPartition]) {
             "while a network partition cut it off from its followers".to_owned()
         } else {
-            format!("while the `{}` fault obstructed replication", fault.event.function)
+            format!("while the `{}` fault obstructed replication", fault.name)
         };
         return isolated(text, Some(fault));
     }
@@ -86,8 +92,7 @@ fn mechanism(case: &Case) -> Conclusion {
     let follower_fault =
         case.faults_on(new, &unavailable).filter(during_writes).find(|it| !it.affects(old));
     if let Some(fault) = follower_fault.filter(|_| new.is_some()) {
-        let text =
-            format!("while {} was not fetching (`{}`)", case.new_leader(), fault.event.function);
+        let text = format!("while {} was not fetching (`{}`)", case.new_leader(), fault.name);
         return isolated(text, Some(fault));
     }
     if let Some(fault) = case.faults_on(old, &[Effect::Pause]).next() {

@@ -23,7 +23,7 @@ pub(super) enum Acks {
 
 pub(super) struct Case<'a> {
     pub(super) history: &'a History,
-    pub(super) faults: &'a [Fault<'a>],
+    pub(super) faults: &'a [&'a Fault],
     pub(super) loss: &'a Loss<'a>,
     pub(super) probes: Vec<&'a Probe>,
     pub(super) logged: Vec<&'a Event>,
@@ -31,7 +31,7 @@ pub(super) struct Case<'a> {
 }
 
 impl<'a> Case<'a> {
-    pub(super) fn new(history: &'a History, faults: &'a [Fault<'a>], loss: &'a Loss<'a>) -> Self {
+    pub(super) fn new(history: &'a History, faults: &'a [&'a Fault], loss: &'a Loss<'a>) -> Self {
         let probes = probes::probes_of(history, loss.partition);
         let logged = broker_logs::events_of(history, loss.partition);
         let failover = broker_logs::failover(&logged, loss)
@@ -102,8 +102,8 @@ impl<'a> Case<'a> {
         &self,
         node: Option<&'a str>,
         effects: &'a [Effect],
-    ) -> impl Iterator<Item = &Fault<'a>> {
-        self.faults.iter().filter(move |fault| {
+    ) -> impl Iterator<Item = &'a Fault> {
+        self.faults.iter().copied().filter(move |fault| {
             fault.overlaps(self.loss.first_sent_ns, self.lost_by_ns().max(self.loss.last_acked_ns))
                 && fault.has_any(effects)
                 && fault.affects(node)

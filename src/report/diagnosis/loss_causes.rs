@@ -46,18 +46,17 @@ fn log_start_advanced(loss_case: &Case) -> Option<Conclusion> {
     let text = format!("The log start offset advanced to {start}, past {}.", loss_case.records());
     let had_retention = recreated_name(history, loss.partition).is_some()
         && steps(history, "configure ").any(|step| {
-            step.time_ns < loss.first_sent_ns
-                && step.value["step"].to_string().contains("retention.")
+            step.time_ns < loss.first_sent_ns && step.value.step.contains("retention.")
         });
     let restart =
-        loss_case.faults.iter().rfind(|it| it.has_any(STOPPING) && it.event.index < index);
+        loss_case.faults.iter().rfind(|it| it.has_any(STOPPING) && it.injected().index < index);
     Some(if let Some(restart) = restart.filter(|_| had_retention) {
         let text = format!(
             "{text} A deleted topic with the same name had a retention override, which the brokers \
              appear to have applied to the new topic after they restarted."
         );
         Conclusion::new("topic.inherited-configs", Basis::Inferred, text)
-            .citing([restart.event.index, index])
+            .citing([restart.injected().index, index])
     } else {
         Conclusion::new("log.start-offset-advanced", Basis::Inferred, text).citing([index])
     })
@@ -81,7 +80,7 @@ pub(super) fn unclean_election(loss_case: &Case) -> Option<Conclusion> {
                 &[Effect::Crash, Effect::Shutdown, Effect::Pause],
             )
             .any(|it| {
-                it.event.time_ns < loss_case.loss.last_acked_ns
+                it.injected().time_ns < loss_case.loss.last_acked_ns
                     && !it.affects(failover.old_leader.as_deref())
             });
     let (basis, evidence) = if failover.election == Some(Election::Unclean) {
@@ -123,7 +122,7 @@ fn disk_lost_records(loss_case: &Case) -> Option<Conclusion> {
     let effects = [Effect::UnsyncedDataLoss, Effect::DiskLoss, Effect::ReplicaCorruption];
     let fault =
         loss_case.faults_on(node, &effects).last().filter(|_| must_have_had_records(loss_case))?;
-    let cause = if fault.event.has_effect(Effect::UnsyncedDataLoss) {
+    let cause = if fault.has_any(&[Effect::UnsyncedDataLoss]) {
         "disk.unsynced-data-lost"
     } else {
         "disk.replaced-or-corrupted"
@@ -135,7 +134,7 @@ fn disk_lost_records(loss_case: &Case) -> Option<Conclusion> {
     };
     let text = format!(
         "The `{}` fault {verb} {} from the disk of {}{}. {}",
-        fault.event.function,
+        fault.name,
         loss_case.records(),
         loss_case.new_leader(),
         if loss_case.failover.was_in_isr() == Some(true) {
@@ -145,7 +144,7 @@ fn disk_lost_records(loss_case: &Case) -> Option<Conclusion> {
         },
         loss_case.outcome()
     );
-    Some(Conclusion::new(cause, basis, text).citing([fault.event.index]))
+    Some(Conclusion::new(cause, basis, text).citing([fault.injected().index]))
 }
 
 fn truncated_by_recovery(loss_case: &Case) -> Option<Conclusion> {
@@ -162,16 +161,16 @@ fn truncated_by_recovery(loss_case: &Case) -> Option<Conclusion> {
         loss_case.faults_on(Some(node), &[Effect::DiskFull, Effect::DiskError]).find(|disk| {
             loss_case
                 .faults_on(Some(node), &[Effect::Crash])
-                .any(|it| it.overlaps(disk.start_ns, disk.end_ns))
+                .any(|it| it.overlaps(disk.requested.time_ns, disk.end().time_ns))
         })?;
     let text = format!(
         "{node} had crashed and its disk was failing (`{}`), so log recovery appears to have \
          discarded {records}. {outcome}",
-        fault.event.function
+        fault.name
     );
     Some(
         Conclusion::new("recovery.truncated-after-io-error", Basis::Inferred, text)
-            .citing([fault.event.index]),
+            .citing([fault.injected().index]),
     )
 }
 
@@ -180,8 +179,7 @@ fn elected_from_elr(loss_case: &Case) -> Option<Conclusion> {
     let node = loss_case.new_leader();
     let removal =
         reassignments(loss_case.history, loss_case.loss.partition).into_iter().rfind(|event| {
-            let mut replicas = event.value["to"].as_array().into_iter().flatten();
-            event.time_ns < loss_case.lost_by_ns() && replicas.all(|replica| replica != node)
+            event.time_ns < loss_case.lost_by_ns() && event.value.iter().all(|it| it != node)
         });
     let removal = removal
         .map(|it| it.index)
@@ -251,7 +249,10 @@ fn elected_from_isr(loss_case: &Case) -> Option<Conclusion> {
         "{node} was in the last known ISR {}, but {reason} {records}. {outcome}",
         node_list(isr)
     );
-    Some(Conclusion::new(cause, Basis::Observed, text).citing(spoof.map(|fault| fault.event.index)))
+    Some(
+        Conclusion::new(cause, Basis::Observed, text)
+            .citing(spoof.map(|fault| fault.injected().index)),
+    )
 }
 
 fn unexplained(loss_case: &Case) -> Conclusion {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use checkers::internal::ExpectedLosses;
 use checkers::{LostRecord, Verdict};
 use history::{History, NEVER, NameId, Operation, Outcome};
 
@@ -27,6 +28,8 @@ pub(super) struct Loss<'a> {
     pub(super) was_read: bool,
     /// True if any of the records was sent in one of Highwater's own transactions.
     pub(super) is_transactional: bool,
+    /// The config under which the ledger counts the loss as expected.
+    pub(super) expected_with: Option<&'static str>,
     /// The first send of a different record that was assigned one of the lost offsets.
     pub(super) reused_by: Option<&'a Operation>,
     pub(super) events: Vec<u64>,
@@ -93,10 +96,13 @@ pub(super) fn group<'a>(
     let mut losses = Vec::new();
     for records in records.chunk_by(|a, b| a.partition == b.partition) {
         let writers = writers(history, records[0].partition);
+        let expected = ExpectedLosses::new(history, records[0].partition);
         let (mut start, mut offsets) = (0, BTreeSet::new());
         for (position, record) in records.iter().enumerate() {
             offsets.extend(record.offset);
+            let expected_with = expected.config_for(record);
             let continues = records.get(position + 1).is_some_and(|next| match next.offset {
+                _ if expected.config_for(next) != expected_with => false,
                 Some(offset) if offsets.contains(&offset) => false,
                 Some(offset) if offsets.contains(&(offset - 1)) => true,
                 _ => acked_ns(next) - acked_ns(record) <= MAX_GAP_NS,
@@ -104,6 +110,7 @@ pub(super) fn group<'a>(
             if !continues {
                 losses.push(Loss {
                     anomaly,
+                    expected_with,
                     ..summarize(history, &records[start..=position], &writers)
                 });
                 (start, offsets) = (position + 1, BTreeSet::new());
@@ -140,6 +147,7 @@ fn summarize<'a>(history: &'a History, records: &[LostRecord], writers: &Writers
     let events = [first_send, last_send].into_iter().chain(reused_by).map(|send| send.completed);
     Loss {
         anomaly: "",
+        expected_with: None,
         partition: history.names.get(first.partition),
         count: records.len() as u64,
         offsets: offsets.clone().min().zip(offsets.max()),

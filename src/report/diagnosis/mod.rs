@@ -88,7 +88,7 @@ pub(crate) fn diagnose(history: &History, verdict: &Verdict) -> Vec<Diagnosis> {
     found
 }
 
-fn diagnose_losses(history: &History, verdict: &Verdict, faults: &[Fault]) -> Vec<Diagnosis> {
+fn diagnose_losses(history: &History, verdict: &Verdict, faults: &[&Fault]) -> Vec<Diagnosis> {
     let losses = losses::losses(history, verdict);
     let cases = losses.iter().map(|loss| Case::new(history, faults, loss));
     let mut found: Vec<_> = cases.map(|case| of_loss(&case)).collect();
@@ -148,7 +148,7 @@ fn explains(diagnosis: &Diagnosis, anomaly: &str, example: &Example) -> bool {
 fn add_other_anomalies(
     history: &History,
     verdict: &Verdict,
-    faults: &[Fault],
+    faults: &[&Fault],
     found: &mut Vec<Diagnosis>,
 ) {
     let mut violations: Vec<_> =

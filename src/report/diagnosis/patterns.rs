@@ -9,7 +9,7 @@ use checkers::Example;
 use history::conformance::Outcome;
 use history::observation::{Check, Metadata, Observed, WriteOutcome};
 use history::wait::{PartitionState, Response, WaitValue};
-use history::{At, Effect, ExtraValue, History, Note, ReadFrom};
+use history::{At, Effect, ExtraValue, History, ReadFrom};
 
 use super::divergence::untruncated_follower;
 use super::faults::{Fault, STOPPING, reassignments, steps};
@@ -19,7 +19,7 @@ use super::probes::probes_of;
 /// One occurrence of an anomaly.
 pub(super) struct Symptom<'a> {
     pub(super) history: &'a History,
-    pub(super) faults: &'a [Fault<'a>],
+    pub(super) faults: &'a [&'a Fault],
     pub(super) example: &'a Example,
 }
 
@@ -109,9 +109,11 @@ impl Symptom<'_> {
     }
 
     fn after_restart(&self, conclusion: Conclusion) -> Option<Conclusion> {
-        let restart =
-            self.faults.iter().rfind(|it| it.has_any(STOPPING) && self.follows(it.event.index))?;
-        Some(conclusion.citing([restart.event.index]))
+        let restart = self
+            .faults
+            .iter()
+            .rfind(|it| it.has_any(STOPPING) && self.follows(it.injected().index))?;
+        Some(conclusion.citing([restart.injected().index]))
     }
 
     fn wait(&self) -> Option<&WaitValue> {
@@ -134,7 +136,7 @@ impl Symptom<'_> {
     /// Matches only a timestamp lookup that found an intact, but too late, record.
     fn lookup_after_power_loss(&self) -> Option<Conclusion> {
         let power_loss = self.faults.iter().rfind(|fault| {
-            fault.has_any(&[Effect::UnsyncedDataLoss]) && self.follows(fault.event.index)
+            fault.has_any(&[Effect::UnsyncedDataLoss]) && self.follows(fault.injected().index)
         })?;
         let events = &self.history.extra;
         let is_too_late = match events.iter().rfind(|it| self.example.ops.last() == Some(&it.index))
@@ -153,7 +155,7 @@ impl Symptom<'_> {
         };
         let text = "ListOffsets skipped closed segments whose time indexes were not synced";
         let cause = || inferred("list-offsets.time-index-lost", text);
-        is_too_late.then(|| cause().citing([power_loss.event.index]))
+        is_too_late.then(|| cause().citing([power_loss.injected().index]))
     }
 
     /// Matches only if topics gained overrides. A lost or changed override is another defect.
@@ -186,11 +188,8 @@ impl Symptom<'_> {
     fn replaced_reassignment(&self) -> Option<Conclusion> {
         let mut requests = reassignments(self.history, self.example.key.as_ref()?);
         requests.retain(|request| self.follows(request.index));
-        let [first, second] = *requests.last_chunk()?;
-        let replicas = |request: &Note| -> BTreeSet<String> {
-            let nodes = request.value["to"].as_array().into_iter().flatten();
-            nodes.filter_map(|node| node.as_str().map(str::to_owned)).collect()
-        };
+        let replicas = |request: &At<&[String]>| BTreeSet::from_iter(request.value.to_vec());
+        let [first, second] = requests.last_chunk()?;
         let (replaced, requested) = (replicas(first), replicas(second));
         let actual = Some(&self.partition_state()?.replicas).filter(|it| **it != requested)?;
         let conclusion = if replaced.is_subset(&requested) {
@@ -269,9 +268,9 @@ impl Symptom<'_> {
             let last = self.faults.iter().rfind(|fault| {
                 (fault.has_any(STOPPING) || fault.has_any(&[Effect::DiskFull]))
                     && fault.affects(Some(node))
-                    && self.follows(fault.event.index)
+                    && self.follows(fault.injected().index)
             })?;
-            last.has_any(&[Effect::DiskFull]).then_some(last.event.index)
+            last.has_any(&[Effect::DiskFull]).then_some(last.injected().index)
         };
         let faults: Vec<u64> =
             state.replicas.difference(&state.isr).map(full_disk).collect::<Option<_>>()?;

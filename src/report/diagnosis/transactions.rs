@@ -69,7 +69,7 @@ pub(super) fn hidden_records(case: &Case) -> Option<Conclusion> {
 }
 
 /// Finds a marker that contradicts the outcome of its transaction, or another of its markers.
-fn wrong_marker(history: &History, faults: &[Fault], writes: &[Write]) -> Option<Conclusion> {
+fn wrong_marker(history: &History, faults: &[&Fault], writes: &[Write]) -> Option<Conclusion> {
     let has = |commit| writes.iter().any(|write| write.logged.is_committed() == Some(commit));
     let is_mixed = has(true) && has(false);
     let outcome = history.op(writes.first()?.op).outcome;
@@ -93,7 +93,7 @@ fn wrong_marker(history: &History, faults: &[Fault], writes: &[Write]) -> Option
 
 /// Attributes an unrequested marker to KAFKA-17754. That needs transaction version 1, in which a
 /// marker has the epoch of its records, and an earlier request for such a marker during a fault.
-fn delayed_end_txn(history: &History, faults: &[Fault], write: &Write) -> Option<Conclusion> {
+fn delayed_end_txn(history: &History, faults: &[&Fault], write: &Write) -> Option<Conclusion> {
     let Logged { batch, marker, .. } = write.logged;
     marker.filter(|marker| marker.producer_epoch == batch.producer_epoch)?;
     let process = history.op(write.op).process;

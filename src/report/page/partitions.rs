@@ -122,7 +122,7 @@ fn seconds(ns: u64) -> f64 {
 }
 
 /// Returns, for each sample, whether the state since the previous sample is unknown.
-fn gaps(history: &History, probes: &[&Probe], outages: &[Fault]) -> Vec<bool> {
+fn gaps(history: &History, probes: &[&Probe], outages: &[&Fault]) -> Vec<bool> {
     let interval = |pair: &[&Probe]| pair[1].answered_ns.saturating_sub(pair[0].answered_ns);
     let mut intervals: Vec<u64> = probes.windows(2).map(interval).collect();
     intervals.sort_unstable();

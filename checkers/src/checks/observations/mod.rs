@@ -45,9 +45,9 @@ pub(super) const CHECKER: Checker = overall(
     check,
 );
 
-fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
+fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     for series in series::group(history) {
-        waits::check(&series, history, findings);
+        waits::check(&series, history, &orders.permissions, findings);
         match series.check {
             Check::Credential => register::check(&series, AnomalyKind::WrongUser, findings),
             Check::AlteredConfig

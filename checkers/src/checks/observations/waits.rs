@@ -9,10 +9,15 @@ use super::series::{Series, Violation};
 use crate::anomaly::AnomalyKind;
 use crate::checks::admin::reassignment_anomaly;
 use crate::checks::sequence_refused::MIN_REJECTIONS;
-use crate::faults::clocks_jumped;
 use crate::findings::Findings;
+use crate::permissions::{Act, Permissions, Subject};
 
-pub(super) fn check(series: &Series<'_>, history: &History, findings: &mut Findings) {
+pub(super) fn check(
+    series: &Series<'_>,
+    history: &History,
+    permissions: &Permissions<'_>,
+    findings: &mut Findings,
+) {
     for event in &series.events {
         match event.value {
             Observed::Skipped(reason) => series.skip(reason, findings),
@@ -20,8 +25,18 @@ pub(super) fn check(series: &Series<'_>, history: &History, findings: &mut Findi
             Observed::Waited { unmet: None, .. } => series.pass(findings),
             Observed::Waited { waited_ms, unmet: Some(Unmet { expiry, pending }) } => {
                 let text = format!("after {waited_ms} ms, {pending}");
-                if let Some(reason) = exemption(series, pending, history) {
-                    series.skip(reason, findings);
+                let subject = Subject::Partition(series.subject);
+                let permitted = |act| permissions.at(act, subject, event.time_ns);
+                if matches!(pending, Pending::Retention { .. })
+                    && let Some(skew) = permitted(Act::SkewTimers)
+                {
+                    findings.waive(skew, AnomalyKind::WrongDeletion);
+                    series.skip("a clock fault changed the apparent age of records", findings);
+                } else if series.check == Check::PendingBatches
+                    && let Some(deletion) = permitted(Act::DeleteTopic)
+                {
+                    findings.waive(deletion, AnomalyKind::SequenceRefused);
+                    series.skip("the topic was deleted", findings);
                 } else if let Some(anomaly) = anomaly(series.check, pending) {
                     if *expiry == Expiry::Elapsed {
                         let violation = Violation { anomaly, index: event.index, text };
@@ -37,15 +52,6 @@ pub(super) fn check(series: &Series<'_>, history: &History, findings: &mut Findi
             _ => {}
         }
     }
-}
-
-fn exemption(series: &Series<'_>, pending: &Pending, history: &History) -> Option<&'static str> {
-    if matches!(pending, Pending::Retention { .. }) && clocks_jumped(history) {
-        return Some("a clock fault changed the apparent age of records");
-    }
-    let mut deleted = history.deleted.iter();
-    (series.check == Check::PendingBatches && deleted.any(|key| key == series.subject))
-        .then_some("the topic was deleted")
 }
 
 fn anomaly(check: Check, pending: &Pending) -> Option<AnomalyKind> {

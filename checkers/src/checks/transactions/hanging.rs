@@ -7,9 +7,9 @@ use crate::anomaly::AnomalyKind;
 use crate::checks::checker::{Checker, overall};
 use crate::checks::timeouts::unconfirmed_timeout;
 use crate::class::Class;
-use crate::faults::clocks_jumped;
 use crate::findings::Findings;
 use crate::order::Orders;
+use crate::permissions::{Skew, Subject};
 use crate::verdict::Example;
 
 const CHECK: &str = "recovery.transactions-end";
@@ -17,7 +17,8 @@ const CHECK: &str = "recovery.transactions-end";
 pub(in crate::checks) const CHECKER: Checker =
     overall("hanging-txn", &[AnomalyKind::HangingTxn], check);
 
-fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
+fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
+    let skew = orders.permissions.skew(Subject::Cluster);
     for wait in &history.transactions.lso_waits {
         let At { index, value: LsoWaitValue { partition, timing, .. }, .. } = wait;
         let Some((last_stable, target)) = wait.value.last_stable.zip(wait.value.target) else {
@@ -34,7 +35,7 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
              watermark {target} (index {index})",
             timing.waited_ms
         );
-        match unconfirmed(history, wait) {
+        match unconfirmed(history, &skew, wait) {
             Some(reason) => {
                 findings.inconclusive(CHECK, Class::Liveness, format!("{observed}; {reason}"));
             }
@@ -46,7 +47,7 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
 }
 
 /// Returns why the coordinator was not yet required to have ended every transaction.
-fn unconfirmed(history: &History, wait: &At<LsoWaitValue>) -> Option<String> {
+fn unconfirmed(history: &History, skew: &Skew, wait: &At<LsoWaitValue>) -> Option<String> {
     let LsoWaitValue { timing, fenced, transaction_timeout_ms, .. } = wait.value;
     let ended_early = "the wait ended before its deadline";
     if let Some(reason) = unconfirmed_timeout(history, wait.index, timing.expiry, ended_early) {
@@ -56,8 +57,11 @@ fn unconfirmed(history: &History, wait: &At<LsoWaitValue>) -> Option<String> {
         return None;
     } else if timing.budget_ms <= Some(transaction_timeout_ms) {
         "the wait did not exceed transaction.timeout.ms"
-    } else if clocks_jumped(history) {
-        // The timeout counts from a wall-clock timestamp, which may be in the future.
+    } else if skew.at(wait.time_ns).is_some_and(|(_, skew_ms)| {
+        timing.budget_ms <= Some(transaction_timeout_ms.saturating_add(skew_ms.saturating_mul(2)))
+    }) {
+        // The timeout counts from a wall-clock timestamp, which may be in the future. Timers that
+        // use the same clock can add as much again.
         "a clock fault may delay the timeout"
     } else {
         return None;

@@ -4,14 +4,17 @@
 //! open until its commit was requested. Nothing similar is known about an aborted one, because the
 //! coordinator may abort it at any time.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use history::{At, Effect, History, LsoValue, NEVER, Sent, TxnEnd};
+use history::{At, LsoValue, NEVER, Sent, TxnEnd};
 
 use crate::anomaly::AnomalyKind;
 use crate::checks::checker::{Checker, per_partition};
 use crate::findings::Findings;
 use crate::order::PartitionOrder;
+use crate::permissions::{Act, Permission, Subject};
 use crate::search::partition_point_near;
 use crate::verdict::{Example, Validity};
 
@@ -35,9 +38,10 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
         samples.filter(|sample| sample.value.partition == order.name() && !is_deleted).collect();
     let reads = FirstReads::new(order);
     let highest = running_maximum(&samples);
-    let loss_ns = first_possible_loss_ns(order.history, order.name());
+    let loss = order.permissions.all(Act::LoseCommitted, Subject::Partition(order.name())).next();
+    let loss_ns = loss.map_or(u64::MAX, |loss| loss.from_ns);
     check_open_transactions(order, &reads, &highest, loss_ns, findings);
-    check_samples(&samples, &highest, loss_ns, findings);
+    check_samples(order, &samples, &highest, loss, findings);
     let intact = samples.partition_point(|sample| sample.time_ns < loss_ns);
     check_earlier_reads(order, &reads, &samples[..intact], findings);
 }
@@ -140,7 +144,13 @@ fn passed(order: &PartitionOrder<'_>, txn: (&Sent, u32, &TxnEnd), action: &str) 
 }
 
 /// Checks each sample against its high watermark and the earlier samples.
-fn check_samples(samples: &[&Sample], highest: &[&Sample], loss_ns: u64, findings: &mut Findings) {
+fn check_samples(
+    order: &PartitionOrder<'_>,
+    samples: &[&Sample],
+    highest: &[&Sample],
+    loss: Option<&Arc<Permission>>,
+    findings: &mut Findings,
+) {
     let mut reported = None;
     for sample in samples {
         let LsoValue { partition, last_stable, high_watermark, leader_epoch, .. } = &sample.value;
@@ -157,23 +167,41 @@ fn check_samples(samples: &[&Sample], highest: &[&Sample], loss_ns: u64, finding
         let earlier = samples.partition_point(|other| other.time_ns < sample.value.requested_ns);
         let before = highest[..earlier].last().filter(|it| it.value.last_stable > *last_stable);
         let Some(before) = before else { continue };
-        let allowed = if before.value.leader_epoch > *leader_epoch {
-            Some("a deposed leader responds until it learns of the election")
-        } else {
-            (loss_ns <= sample.time_ns && before.value.leader_epoch < *leader_epoch)
-                .then_some("an unclean election or a disk fault may have shortened the log")
+        let permission = match before.value.leader_epoch.cmp(leader_epoch) {
+            Ordering::Less => loss.filter(|loss| loss.from_ns <= sample.time_ns),
+            Ordering::Equal => restart(order, before.value.requested_ns, sample),
+            Ordering::Greater => None,
         };
+        let is_deposed = before.value.leader_epoch > *leader_epoch;
         // The following samples usually repeat the lower offset.
-        if reported.replace((before.index, allowed)) == Some((before.index, allowed)) {
+        let finding = (before.index, is_deposed, permission.is_some());
+        if reported.replace(finding) == Some(finding) {
             continue;
         }
-        let valid = if allowed.is_some() { Validity::True } else { Validity::False };
-        findings.add(AnomalyKind::LsoRegression, valid, || {
-            let allowed = allowed.map(|why| format!("; allowed because {why}")).unwrap_or_default();
-            let text = format!("{}, and then {}{allowed}", describe(before), describe(sample));
+        let regression = |reason: &str| {
+            let text = format!("{}, and then {}{reason}", describe(before), describe(sample));
             example(text, vec![before.index, sample.index])
-        });
+        };
+        if is_deposed {
+            findings.add(AnomalyKind::LsoRegression, Validity::True, || {
+                regression(
+                    "; allowed because a deposed leader responds until it learns of the election",
+                )
+            });
+        } else {
+            findings.add_unless(permission, AnomalyKind::LsoRegression, || regression(""));
+        }
     }
+}
+
+/// Returns the fault that may have restarted the sampled node since `from_ns`.
+fn restart<'a>(
+    order: &'a PartitionOrder<'_>,
+    from_ns: u64,
+    sample: &Sample,
+) -> Option<&'a Arc<Permission>> {
+    let node = Subject::Node(&sample.value.node);
+    order.permissions.find(Act::RestoreCheckpoint, node, from_ns..=sample.time_ns)
 }
 
 /// Checks that no consumer had already received an offset at or above a sample's LSO.
@@ -197,6 +225,14 @@ fn check_earlier_reads(
             continue;
         }
         reported = Some(poll);
+        // A leader that resumes its epoch after a restart starts from its last checkpoint.
+        let first = samples.iter().find(|it| it.value.leader_epoch == sample.value.leader_epoch);
+        if let Some(restart) = restart(order, op.invoked_ns, sample)
+            && first.is_some_and(|first| first.time_ns <= restart.from_ns)
+        {
+            findings.waive(restart, AnomalyKind::ReadBeyondLso);
+            continue;
+        }
         findings.add(AnomalyKind::ReadBeyondLso, Validity::False, || {
             let (name, read_text) = (order.name(), describe_read(order, read));
             let text = format!("{name}: {read_text} (index {poll}) before {}.", describe(sample));
@@ -222,18 +258,6 @@ fn leads_until(order: &PartitionOrder<'_>, samples: &[&Sample]) -> BTreeMap<i32,
         last.and_then(|rank| order.writer_summary(order.at(rank))).map_or(0, |op| op.invoked.into())
     };
     high_watermarks.into_iter().map(|(epoch, offset)| (epoch, latest_send(offset))).collect()
-}
-
-/// Returns the time from which a new leader may lack records that an earlier leader had committed,
-/// or `u64::MAX`.
-fn first_possible_loss_ns(history: &History, partition: &str) -> u64 {
-    let destructive = [Effect::UnsyncedDataLoss, Effect::DiskLoss, Effect::ReplicaCorruption];
-    let faults = history.nemesis.iter();
-    let faults = faults.filter(|note| destructive.iter().any(|effect| note.has_effect(*effect)));
-    let configs = history.promises.iter();
-    let unclean = configs.filter(|event| event.value.of(partition).is_some_and(|it| it.unclean));
-    let times = faults.map(|note| note.time_ns).chain(unclean.map(|event| event.time_ns));
-    times.min().unwrap_or(u64::MAX)
 }
 
 fn describe_read(order: &PartitionOrder<'_>, rank: u32) -> String {

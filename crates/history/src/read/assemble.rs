@@ -11,9 +11,10 @@ use crate::commits::At;
 use crate::error::ReadError;
 use crate::event::{Kind, Pair, Process};
 use crate::names::NameId;
+use crate::note::Note;
 use crate::observer::ObserverEvent;
 use crate::operations::{
-    Change, History, KeyLog, NEVER, Note, OpId, Operation, Outcome, Sent, Setup, TxnEnd,
+    Change, History, KeyLog, NEVER, OpId, Operation, Outcome, Sent, Setup, TxnEnd,
 };
 use crate::transactions::{IsolationLevel, TxnEndValue};
 

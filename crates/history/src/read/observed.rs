@@ -4,11 +4,13 @@ use serde_json::Value as Json;
 
 use super::line::LineError;
 use crate::commits::At;
+use crate::fault::Moment;
 use crate::fetched::{FetchValue, Fetched};
 use crate::names::Names;
+use crate::note::Note;
 use crate::observer::{CUSTOM_PREFIX, ObserverEvent, ObserverKind, UnknownEvents};
 use crate::on_disk::{OnDisk, Stored, Unread};
-use crate::operations::{History, Note};
+use crate::operations::History;
 use crate::probe::{Probe, ProbeValue};
 use crate::transactions::{IsolationValue, TxnEndValue, TxnOffsetsValue};
 
@@ -78,7 +80,10 @@ pub(super) fn store(
         Event::RunConfig(value) => history.run_config = Some(value),
         Event::KeyedRecords(value) => history.keyed_records.push(value),
         Event::Plan(value) => history.plan = Some(value),
-        Event::Retention(value) => history.retention.push(value),
+        Event::Retention(value) => {
+            history.retention.push(value);
+            history.retention_requests.push(Moment { index, time_ns });
+        }
         Event::TxnWorkload(value) => history.transactions.workloads.push(value),
         Event::Slo(value) => history.slos.push(value),
         Event::Deleted(value) => history.deleted.extend(value.keys),

@@ -128,7 +128,7 @@ impl<'a> Incident<'a> {
 
     pub(super) fn default_trigger(&self) -> By {
         let history = &self.input.history;
-        let has_steps = history.nemesis.iter().any(|note| note.function == "step");
+        let has_steps = history.faults().steps.iter().any(|event| event.value.number.is_some());
         let lacks_faults = self.is_inferred() && self.original.nemesis.script.is_empty();
         if self.schedule_flag().is_some() {
             By::Time

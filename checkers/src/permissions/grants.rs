@@ -1,0 +1,269 @@
+//! Derives the permissions that faults, requests and configs grant.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use history::internal::fault::{Fault, FaultOutcome, Faults};
+use history::{At, Effect, ExtraValue, History, Retention};
+
+use super::permission::{Act, Permission, Scope, Size};
+
+/// How long after its heal a failing disk can still make a node stop. Kafka handles a failed log
+/// directory asynchronously, and then shuts down gracefully.
+const EXIT_GRACE_NS: u64 = 60_000_000_000;
+/// The outage after which a starting Kafka broker exits because it cannot register: slightly less
+/// than the default `initial.broker.registration.timeout.ms`.
+const REGISTRATION_TIMEOUT_NS: u64 = 55_000_000_000;
+/// How long after its heal a fault can still break connections and move leaders.
+const SETTLE_NS: u64 = 10_000_000_000;
+
+pub(super) fn all(history: &History) -> Vec<Permission> {
+    let faults = history.faults();
+    let mut permissions = Vec::new();
+    for fault in faults.possible() {
+        let grant = Grant { fault, faults };
+        fault.effects.iter().for_each(|effect| grant.of_effect(*effect, &mut permissions));
+        permissions.push(grant.permit(Act::Reorder, Scope::All).until(grant.after_end(SETTLE_NS)));
+        if fault.targets.reorders_requests == Some(true) {
+            permissions.push(grant.permit(Act::RepeatCommit, Scope::All).until(grant.after_end(0)));
+        }
+    }
+    permissions.sort();
+    permissions.dedup();
+    unclean_elections(history, &mut permissions);
+    retention(history, &mut permissions);
+    deletions(history, &mut permissions);
+    permissions
+}
+
+struct Grant<'a> {
+    fault: &'a Fault,
+    faults: &'a Faults,
+}
+
+impl Grant<'_> {
+    fn of_effect(&self, effect: Effect, permissions: &mut Vec<Permission>) {
+        let Self { fault, .. } = self;
+        let on_nodes = |act| self.permit(act, self.nodes());
+        match effect {
+            Effect::Crash | Effect::Shutdown | Effect::RollingRestart => {
+                let restart = on_nodes(Act::RestoreCheckpoint);
+                permissions.push(restart.until(fault.end().time_ns));
+                permissions.extend(self.start_without_quorum());
+            }
+            Effect::ClockSkew => {
+                let size = fault.targets.offset_ms.map_or(Size::Unbounded, |ms| Size::Skew { ms });
+                permissions.push(Permission { size, ..on_nodes(Act::SkewTimers) });
+            }
+            Effect::DiskFull | Effect::DiskError => {
+                let Some(scope) = self.nodes_except(|node| self.was_only_delayed(node)) else {
+                    return;
+                };
+                let permit = |act| self.permit(act, scope.clone());
+                // Recovery discards everything after a batch that was written only in part.
+                permissions.push(permit(Act::LoseCommitted));
+                permissions.push(permit(Act::Exit).until(self.after_end(EXIT_GRACE_NS)));
+                permissions.extend((effect == Effect::DiskFull).then(|| permit(Act::FillDisk)));
+            }
+            Effect::LogDirFailure => {
+                permissions.push(on_nodes(Act::Exit).until(self.after_end(EXIT_GRACE_NS)));
+            }
+            Effect::UnsyncedDataLoss => {
+                permissions.extend([Act::LoseCommitted, Act::Exit].map(on_nodes));
+                permissions.push(self.when_running(on_nodes(Act::ShortenReplica)));
+            }
+            Effect::DiskLoss => {
+                let Some(scope) = self.nodes_except(|node| self.kept_disk(node)) else { return };
+                // No partition depends on the disk of a drained broker.
+                if fault.targets.drains != Some(true) {
+                    permissions.push(self.permit(Act::LoseCommitted, scope.clone()));
+                }
+                permissions.push(self.when_running(self.permit(Act::ShortenReplica, scope)));
+            }
+            Effect::ReplicaCorruption => {
+                let acts = [Act::ShortenReplica, Act::LoseCommitted, Act::Corrupt];
+                permissions.extend(acts.map(|act| self.permit(act, self.partition())));
+                permissions.push(on_nodes(Act::Exit));
+            }
+            Effect::ForgedFetches => {
+                permissions.push(self.permit(Act::LoseCommitted, self.partition()));
+            }
+            Effect::Reassignment => {
+                permissions.push(self.permit(Act::ShortenReplica, self.partition()));
+            }
+            // Other faults only delay a correct cluster. An effect that is not listed grants nothing.
+            _ => {}
+        }
+    }
+
+    /// Permits `act` from the fault's request on.
+    fn permit(&self, act: Act, scope: Scope) -> Permission {
+        let Fault { name, requested, .. } = self.fault;
+        Permission::new(act, format!("the {name} fault"), scope, Size::Unbounded)
+            .since(requested.index, requested.time_ns)
+    }
+
+    fn after_end(&self, delay_ns: u64) -> u64 {
+        self.fault.end().time_ns.saturating_add(delay_ns)
+    }
+
+    fn partition(&self) -> Scope {
+        self.fault.targets.key.clone().map_or(Scope::All, Scope::Replicas)
+    }
+
+    fn nodes(&self) -> Scope {
+        self.nodes_except(|_| false).unwrap_or(Scope::All)
+    }
+
+    /// Returns the targeted nodes that were not `spared`, or `None` if all were. A fault without
+    /// recorded targets may have affected any node.
+    fn nodes_except(&self, spared: impl Fn(&str) -> bool) -> Option<Scope> {
+        let targets = self.fault.nodes();
+        if targets.is_empty() {
+            return Some(Scope::All);
+        }
+        let nodes: Vec<String> = targets.iter().filter(|node| !spared(node)).cloned().collect();
+        (!nodes.is_empty()).then_some(Scope::Nodes(nodes))
+    }
+
+    fn kept_disk(&self, node: &str) -> bool {
+        let problem = self.fault.injection.as_ref().and_then(|report| report.problems.get(node));
+        problem.is_some_and(|problem| problem.starts_with(history::internal::fault::DISK_KEPT))
+    }
+
+    /// Returns true if the fault chose to delay a file system call of `node` instead of failing it.
+    fn was_only_delayed(&self, node: &str) -> bool {
+        let evidence = self.fault.injection.as_ref().and_then(|report| report.evidence.get(node));
+        evidence.is_some_and(|evidence| evidence.get("late_ms").is_some())
+    }
+
+    /// Postpones `permission` to the earliest time at which the fault's nodes may run again. Until
+    /// then, what they lost cannot spread to other replicas.
+    fn when_running(&self, permission: Permission) -> Permission {
+        let Self { fault, faults } = self;
+        // Unless a crash was confirmed on every node, some may have kept running after losing data.
+        let confirmed = fault.injection.as_ref().filter(|report| {
+            report.outcome == FaultOutcome::Installed && report.problems.is_empty()
+        });
+        let Some(crash) = confirmed.filter(|_| fault.has_any(&[Effect::Crash])) else {
+            return permission;
+        };
+        // Any later action of the nemesis, and a rolling restart at any time, may start a node.
+        let others = faults.possible().filter(|other| other.requested != fault.requested);
+        let mut restarts = others.clone().filter(|it| it.has_any(&[Effect::RollingRestart]));
+        if restarts.any(|restart| restart.overlaps(fault.requested.time_ns, crash.at.time_ns)) {
+            return permission;
+        }
+        let heals = faults.possible().flat_map(|it| [it.heal_requested, Some(it.last())]).flatten();
+        let actions = others.map(|other| other.requested).chain(heals);
+        let actions = actions.map(|moment| (moment.index, moment.time_ns));
+        let boots = faults.steps.iter().filter(|step| step.value.step.starts_with("boot"));
+        let next = actions
+            .chain(boots.map(|step| (step.index, step.time_ns)))
+            .filter(|(index, _)| *index > crash.at.index)
+            .min();
+        Permission { from_ns: next.map_or(u64::MAX, |(_, time_ns)| time_ns), ..permission }
+    }
+
+    /// Permits a restarted node to exit if other faults may have kept it from registering.
+    fn start_without_quorum(&self) -> Option<Permission> {
+        let started = self.fault.heal_requested?;
+        let deadline_ns = started.time_ns.saturating_add(REGISTRATION_TIMEOUT_NS);
+        let mut until_ns = started.time_ns;
+        for other in self.faults.attempts.iter().filter(|other| other.is_disruptive()) {
+            if other.requested.time_ns <= until_ns {
+                until_ns = until_ns.max(other.end().time_ns);
+            }
+        }
+        let cause = "a start while other faults may have kept the controllers unreachable";
+        (until_ns >= deadline_ns).then(|| {
+            let permission = Permission::new(Act::Exit, cause, self.nodes(), Size::Unbounded);
+            permission.since(started.index, deadline_ns).until(deadline_ns + EXIT_GRACE_NS)
+        })
+    }
+}
+
+/// Permits losses on each topic from the time at which unclean leader election was first enabled.
+/// Disabling it is ignored, because the time and effect of the last unclean election are unknown.
+fn unclean_elections(history: &History, permissions: &mut Vec<Permission>) {
+    const CAUSE: &str = "unclean.leader.election.enable=true";
+    let mut first: BTreeMap<&str, Option<&At<_>>> = BTreeMap::new();
+    for event in &history.promises {
+        for (topic, promise) in &event.value.topics {
+            let known = first.entry(topic).or_default();
+            *known = known.or(promise.unclean.then_some(event));
+        }
+    }
+    let permit = |act, cause, topic: &str| {
+        Permission::new(act, cause, Scope::Topic(topic.to_owned()), Size::Unbounded)
+    };
+    for (topic, event) in &first {
+        let Some(At { index, time_ns, .. }) = event else { continue };
+        let acts = [Act::ShortenReplica, Act::LoseCommitted];
+        permissions.extend(acts.map(|act| permit(act, CAUSE, topic).since(*index, *time_ns)));
+    }
+    let is_enabled_anywhere = first.values().any(Option::is_some)
+        || history.plan.as_ref().is_some_and(|plan| {
+            let configs = [&plan["topic_config"], &plan["cluster"]["system_config"]];
+            configs.iter().any(|configs| configs["unclean.leader.election.enable"] == "true")
+        });
+    let probed: BTreeSet<_> = history.probes.iter().map(|probe| probe.key).collect();
+    let probed = probed.into_iter().chain(history.disks.iter().map(|disk| disk.key));
+    let logged = history.node_logs.iter().filter_map(|event| event.value.partition.as_deref());
+    let partitions = probed.map(|key| history.probed.get(key)).chain(logged);
+    let topics: BTreeSet<&str> = partitions.map(super::topic_of).collect();
+    for topic in topics.into_iter().filter(|topic| !first.contains_key(topic)) {
+        let cause = "a topic whose durability configs were not recorded";
+        permissions.push(permit(Act::ShortenReplica, cause, topic));
+        permissions.extend(is_enabled_anywhere.then(|| permit(Act::LoseCommitted, CAUSE, topic)));
+    }
+}
+
+/// Permits what the requested retention and compaction configs remove. Brokers apply a change at
+/// different times, so an earlier, shorter retention keeps applying.
+fn retention(history: &History, permissions: &mut Vec<Permission>) {
+    let Some(config) = &history.run_config else { return };
+    let limits = |Retention { ms, bytes }: Retention, scope: Scope| {
+        let records = |bytes: u64| Size::AllButLast(bytes / config.max_record_bytes.max(1));
+        let by_age = ms.map(|ms| (format!("retention.ms={ms}"), Size::OlderThan { ms }));
+        let by_size = bytes.map(|bytes| (format!("retention.bytes={bytes}"), records(bytes)));
+        let limits = by_age.into_iter().chain(by_size);
+        limits.map(move |(cause, size)| {
+            Permission::new(Act::RemovePrefix, cause, scope.clone(), size)
+        })
+    };
+    permissions.extend(limits(config.retention, Scope::All));
+    for (position, change) in history.retention.iter().enumerate() {
+        let requested = history.retention_requests.get(position);
+        let changed = limits(change.retention, Scope::Topic(change.topic.clone()));
+        permissions.extend(changed.map(|permission| match requested {
+            Some(at) => permission.since(at.index, at.time_ns),
+            None => permission,
+        }));
+    }
+    let topics: BTreeSet<&str> = history.names.iter().map(super::topic_of).collect();
+    for topic in topics {
+        permissions.extend(crate::compaction::tombstone_retention_ms(history, topic).map(|ms| {
+            let (scope, size) = (Scope::Topic(topic.into()), Size::Superseded { tombstone_ms: ms });
+            Permission::new(Act::Compact, "cleanup.policy=compact", scope, size)
+        }));
+    }
+    permissions.extend(config.offsets_retention_ms.map(|ms| {
+        let cause = "offsets.retention.minutes";
+        Permission::new(Act::ExpireOffsets, cause, Scope::All, Size::OlderThan { ms })
+    }));
+}
+
+/// Permits what `DeleteRecords` and `DeleteTopics` requests remove.
+fn deletions(history: &History, permissions: &mut Vec<Permission>) {
+    for At { index, value, .. } in &history.extra {
+        if let ExtraValue::Deleted { partition, asked_ns, before } = value {
+            let (scope, size) = (Scope::Partition(partition.clone()), Size::Below(*before));
+            let permission = Permission::new(Act::RemovePrefix, "DeleteRecords", scope, size);
+            permissions.push(permission.since(*index, *asked_ns));
+        }
+    }
+    permissions.extend(history.deleted.iter().map(|partition| {
+        let scope = Scope::Partition(partition.clone());
+        Permission::new(Act::DeleteTopic, "DeleteTopics", scope, Size::Unbounded)
+    }));
+}

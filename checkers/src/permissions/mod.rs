@@ -1,0 +1,148 @@
+//! Permissions: the only way in which a checker may excuse a loss, a repetition or a regression.
+//!
+//! A [`Permission`] allows one [`Act`]. It names its cause, which is a config, a request, or a
+//! fault that took effect or may have. It is limited to a [`Scope`], a time interval and a [`Size`].
+//! `grants.rs` derives all permissions from the history, and no checker reads faults or configs to
+//! excuse such an anomaly itself. A checker that relies on a permission calls
+//! [`Findings::waive`](crate::findings::Findings::waive), so that the verdict lists it.
+//!
+//! Invariants:
+//!
+//! - A skipped fault grants nothing.
+//! - No permission starts before its cause was requested.
+//! - A fault on nodes covers a partition only if one of them may hold a replica. If the history
+//!   does not show the replicas, every node may.
+
+mod grants;
+mod permission;
+mod report;
+mod skew;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use history::{Effect, History};
+
+pub(crate) use permission::{Act, Permission, Scope, Size};
+pub use report::UsedPermission;
+pub(crate) use report::{Waivers, merge_permissions};
+pub(crate) use skew::{Skew, due_ns};
+
+/// What a checker needs a permission for.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Subject<'a> {
+    Partition(&'a str),
+    Node(&'a str),
+    /// Something that cannot be attributed to a partition or node. Every scope covers it.
+    Cluster,
+}
+
+/// All permissions of a history.
+#[derive(Debug, Default)]
+pub(crate) struct Permissions<'a> {
+    /// Each list is sorted by start time.
+    by_act: BTreeMap<Act, Vec<Arc<Permission>>>,
+    /// The nodes of each partition whose replicas are all known.
+    replicas: BTreeMap<&'a str, BTreeSet<&'a str>>,
+}
+
+impl<'a> Permissions<'a> {
+    pub(crate) fn new(history: &'a History) -> Self {
+        let mut by_act: BTreeMap<Act, Vec<Arc<Permission>>> = BTreeMap::new();
+        for permission in grants::all(history) {
+            by_act.entry(permission.act).or_default().push(Arc::new(permission));
+        }
+        for permissions in by_act.values_mut() {
+            permissions.sort_by_key(|permission| permission.from_ns);
+        }
+        Self { by_act, replicas: replicas(history) }
+    }
+
+    /// Iterates over the permissions for `act` that cover `subject`, earliest first.
+    pub(crate) fn all<'b>(
+        &'b self,
+        act: Act,
+        subject: Subject<'b>,
+    ) -> impl Iterator<Item = &'b Arc<Permission>> {
+        let permissions = self.by_act.get(&act).into_iter().flatten();
+        permissions.filter(move |permission| self.covers(&permission.scope, subject))
+    }
+
+    /// Returns the earliest permission for `act` that covers `subject` at some time in `during_ns`.
+    pub(crate) fn find(
+        &self,
+        act: Act,
+        subject: Subject<'_>,
+        during_ns: RangeInclusive<u64>,
+    ) -> Option<&Arc<Permission>> {
+        let permissions = self.by_act.get(&act)?.iter();
+        let mut started = permissions.take_while(|it| it.from_ns <= *during_ns.end());
+        started.find(|it| *during_ns.start() <= it.until_ns && self.covers(&it.scope, subject))
+    }
+
+    /// Returns the earliest permission for `act` that covers `subject` at `time_ns`.
+    pub(crate) fn at(
+        &self,
+        act: Act,
+        subject: Subject<'_>,
+        time_ns: u64,
+    ) -> Option<&Arc<Permission>> {
+        self.find(act, subject, time_ns..=time_ns)
+    }
+
+    /// Returns the clock faults that may have changed the age of data on `subject`.
+    pub(crate) fn skew(&self, subject: Subject<'_>) -> Skew {
+        Skew::new(self.all(Act::SkewTimers, subject))
+    }
+
+    fn covers(&self, scope: &Scope, subject: Subject<'_>) -> bool {
+        match (scope, subject) {
+            (Scope::All, _) | (_, Subject::Cluster) => true,
+            (Scope::Nodes(nodes), Subject::Node(node)) => nodes.iter().any(|it| it == node),
+            (Scope::Nodes(nodes), Subject::Partition(partition)) => self
+                .replicas
+                .get(partition)
+                .is_none_or(|replicas| nodes.iter().any(|node| replicas.contains(node.as_str()))),
+            (Scope::Topic(topic), Subject::Partition(partition)) => topic == topic_of(partition),
+            (Scope::Partition(name), Subject::Partition(partition)) => name == partition,
+            (Scope::Replicas(name), Subject::Partition(partition)) => {
+                name == partition || is_recreated(partition, name)
+            }
+            (Scope::Topic(_) | Scope::Partition(_) | Scope::Replicas(_), Subject::Node(_)) => false,
+        }
+    }
+}
+
+pub(crate) fn topic_of(partition: &str) -> &str {
+    partition.rsplit_once('-').map_or(partition, |(topic, _)| topic)
+}
+
+/// Returns true if clients call `original` by `name`, such as `t.2-0` for `t-0`, because its topic
+/// was recreated.
+fn is_recreated(name: &str, original: &str) -> bool {
+    let parts = name.rsplit_once('-').zip(original.rsplit_once('-'));
+    parts.is_some_and(|((topic, index), (base, other))| {
+        let suffix = topic.strip_prefix(base).and_then(|rest| rest.strip_prefix('.'));
+        index == other && suffix.is_some_and(|number| number.parse::<u32>().is_ok())
+    })
+}
+
+/// Returns the nodes of each partition that was not reassigned, and for which the number of probed
+/// nodes equals the replication factor.
+fn replicas(history: &History) -> BTreeMap<&str, BTreeSet<&str>> {
+    let probed: BTreeSet<_> = history.probes.iter().map(|probe| (probe.key, probe.node)).collect();
+    let mut replicas: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    for (key, node) in probed {
+        replicas.entry(history.probed.get(key)).or_default().insert(history.probed.get(node));
+    }
+    for fault in history.faults().with_effects(&[Effect::Reassignment]) {
+        match &fault.targets.key {
+            Some(key) => drop(replicas.remove(key.as_str())),
+            None => replicas.clear(),
+        }
+    }
+    let factor = |key: &str| Some(history.promises.first()?.value.of(key)?.replicas);
+    replicas.retain(|key, nodes| factor(key) == Some(nodes.len()));
+    replicas
+}

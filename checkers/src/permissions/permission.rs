@@ -1,0 +1,164 @@
+//! A permission and its limits.
+
+use std::fmt;
+
+/// Something that a correct cluster does only under certain conditions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Act {
+    /// Advance the log start offset.
+    RemovePrefix,
+    /// Remove superseded records and expired tombstones.
+    Compact,
+    /// Remove every record of a partition.
+    DeleteTopic,
+    /// Remove a group's committed offsets.
+    ExpireOffsets,
+    /// Let one replica lose records that it had.
+    ShortenReplica,
+    /// Elect a leader that lacks committed records.
+    LoseCommitted,
+    /// Resume a leader epoch with the high watermark of the last checkpoint.
+    RestoreCheckpoint,
+    /// Return bytes other than those that were written.
+    Corrupt,
+    /// Stop a node or one of its threads.
+    Exit,
+    /// Run out of disk space.
+    FillDisk,
+    /// Let wall-clock timers expire early or late.
+    SkewTimers,
+    /// Apply an offset commit again after a later one.
+    RepeatCommit,
+    /// Append a producer's pending records again.
+    RepeatRecords,
+    /// Append a producer's concurrent sends in another order.
+    Reorder,
+}
+
+impl Act {
+    /// Returns the name used in `verdict.json`.
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::RemovePrefix => "remove-prefix",
+            Self::Compact => "compact",
+            Self::DeleteTopic => "delete-topic",
+            Self::ExpireOffsets => "expire-offsets",
+            Self::ShortenReplica => "shorten-replica",
+            Self::LoseCommitted => "lose-committed",
+            Self::RestoreCheckpoint => "restore-checkpoint",
+            Self::Corrupt => "corrupt",
+            Self::Exit => "exit",
+            Self::FillDisk => "fill-disk",
+            Self::SkewTimers => "skew-timers",
+            Self::RepeatCommit => "repeat-commit",
+            Self::RepeatRecords => "repeat-records",
+            Self::Reorder => "reorder",
+        }
+    }
+}
+
+/// Where a permission applies.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Scope {
+    All,
+    Topic(String),
+    /// A partition, as client operations name it.
+    Partition(String),
+    /// A partition, as brokers name it, in any incarnation of its topic.
+    Replicas(String),
+    /// These nodes, and the partitions of which they hold a replica.
+    Nodes(Vec<String>),
+}
+
+impl fmt::Display for Scope {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::All => f.write_str("all partitions"),
+            Self::Topic(topic) => write!(f, "topic {topic}"),
+            Self::Partition(partition) | Self::Replicas(partition) => f.write_str(partition),
+            Self::Nodes(nodes) => f.write_str(&nodes.join(", ")),
+        }
+    }
+}
+
+/// How much a permission allows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Size {
+    /// The history gives no bound.
+    Unbounded,
+    /// Data of at least this age.
+    OlderThan { ms: u64 },
+    /// Offsets below this one.
+    Below(i64),
+    /// Records that are followed by at least this many others.
+    AllButLast(u64),
+    /// Records that have a successor with the same key, and tombstones of at least this age.
+    Superseded { tombstone_ms: u64 },
+    /// Records past the expiry time that the history states for each.
+    Expired,
+    /// Records that are not the latest value of their key.
+    Keyed,
+    /// A clock that is ahead by this much, or behind if it is negative.
+    Skew { ms: i64 },
+    /// The sends that one producer had not completed.
+    Pending,
+}
+
+impl fmt::Display for Size {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Unbounded => f.write_str("unbounded"),
+            Self::OlderThan { ms } => write!(f, "older than {ms} ms"),
+            Self::Below(offset) => write!(f, "below offset {offset}"),
+            Self::AllButLast(count) => write!(f, "all but the last {count} records"),
+            Self::Superseded { tombstone_ms } => {
+                write!(f, "superseded records, and tombstones older than {tombstone_ms} ms")
+            }
+            Self::Expired => f.write_str("expired records"),
+            Self::Keyed => f.write_str("superseded records and tombstones"),
+            Self::Skew { ms } => write!(f, "by {ms:+} ms"),
+            Self::Pending => f.write_str("one producer's pending sends"),
+        }
+    }
+}
+
+/// An [`Act`] that one cause allows. The field order is the order in which verdicts list them.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Permission {
+    /// Nanoseconds since the start of the run, inclusive.
+    pub(crate) from_ns: u64,
+    /// Inclusive. `u64::MAX` if the permission does not end.
+    pub(crate) until_ns: u64,
+    pub(crate) act: Act,
+    /// A noun phrase, such as `the power-off fault` or `retention.ms=5000`.
+    pub(crate) cause: String,
+    /// The index of the event that records the cause, if a single one does.
+    pub(crate) evidence: Option<u64>,
+    pub(crate) scope: Scope,
+    pub(crate) size: Size,
+}
+
+impl Permission {
+    /// Creates a permission that lasts for the whole run.
+    pub(crate) fn new(act: Act, cause: impl Into<String>, scope: Scope, size: Size) -> Self {
+        let cause = cause.into();
+        Self { from_ns: 0, until_ns: u64::MAX, act, cause, evidence: None, scope, size }
+    }
+
+    /// Starts the permission at the event that records its cause.
+    pub(crate) fn since(self, index: u64, from_ns: u64) -> Self {
+        Self { from_ns, evidence: Some(index), ..self }
+    }
+
+    pub(crate) fn until(self, until_ns: u64) -> Self {
+        Self { until_ns, ..self }
+    }
+}
+
+/// Formats the cause, with its event.
+impl fmt::Display for Permission {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.cause)?;
+        self.evidence.map_or(Ok(()), |index| write!(f, " at index {index}"))
+    }
+}

@@ -1,0 +1,80 @@
+//! The permissions that a verdict relies on.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::permission::{Permission, Size};
+
+/// A permission to lose, repeat or regress, and what it waived.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct UsedPermission {
+    /// What the cluster was permitted to do, such as `remove-prefix`.
+    pub permits: String,
+    /// The fault, request or config that grants the permission.
+    pub cause: String,
+    /// The index of the event that records the cause.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub evidence: Option<u64>,
+    /// The partitions or nodes to which it applies.
+    pub scope: String,
+    /// Nanoseconds since the start of the run.
+    pub from_ns: u64,
+    /// `None` if the permission lasts until the end of the run.
+    pub until_ns: Option<u64>,
+    /// How much it permits. `None` if the history gives no bound.
+    pub size: Option<String>,
+    /// The number of occurrences waived, by anomaly, or of observations that were left unchecked.
+    pub waived: BTreeMap<String, u64>,
+}
+
+/// Adds the permissions of another part of the same history to `total`.
+pub(crate) fn merge_permissions(total: &mut Vec<UsedPermission>, part: Vec<UsedPermission>) {
+    for mut used in part {
+        let waived = std::mem::take(&mut used.waived);
+        let is_same = |known: &UsedPermission| {
+            UsedPermission { waived: BTreeMap::new(), ..known.clone() } == used
+        };
+        let position = total.iter().position(is_same).unwrap_or_else(|| {
+            total.push(used.clone());
+            total.len() - 1
+        });
+        for (what, count) in waived {
+            *total[position].waived.entry(what).or_default() += count;
+        }
+    }
+}
+
+/// Counts of what each permission waived.
+#[derive(Debug, Default)]
+pub(crate) struct Waivers(BTreeMap<Arc<Permission>, BTreeMap<&'static str, u64>>);
+
+impl Waivers {
+    pub(crate) fn add(&mut self, permission: &Arc<Permission>, what: &'static str, count: u64) {
+        if count > 0 {
+            *self.0.entry(Arc::clone(permission)).or_default().entry(what).or_default() += count;
+        }
+    }
+
+    pub(crate) fn append(&mut self, other: Self) {
+        for (permission, counts) in other.0 {
+            counts.into_iter().for_each(|(what, count)| self.add(&permission, what, count));
+        }
+    }
+
+    pub(crate) fn into_report(self) -> Vec<UsedPermission> {
+        let used = self.0.into_iter().map(|(permission, waived)| UsedPermission {
+            permits: permission.act.name().to_owned(),
+            cause: permission.cause.clone(),
+            evidence: permission.evidence,
+            scope: permission.scope.to_string(),
+            from_ns: permission.from_ns,
+            until_ns: Some(permission.until_ns).filter(|time_ns| *time_ns < u64::MAX),
+            size: (permission.size != Size::Unbounded).then(|| permission.size.to_string()),
+            waived: waived.into_iter().map(|(what, count)| (what.to_owned(), count)).collect(),
+        });
+        used.collect()
+    }
+}

@@ -1,0 +1,231 @@
+//! The events of the nemesis. The `f` field of an injection or heal is the fault's name.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value as Json, json};
+
+use crate::effect::Effect;
+use crate::event::{Draft, Process};
+
+const STEP: &str = "step";
+const CRASHED: &str = "crashed";
+
+/// The start of the problem reported for a node whose disk a fault did not erase.
+pub const DISK_KEPT: &str = "its disk was kept";
+
+/// An event of the nemesis.
+#[derive(Clone, Debug, PartialEq)]
+pub enum FaultEvent {
+    /// The request or the result of an injection or heal.
+    Fault { name: String, value: Box<FaultValue> },
+    /// The start or the end of a scenario step.
+    Step(StepValue),
+    /// A node that was not running although every fault had been healed.
+    Crashed(CrashedValue),
+}
+
+impl FaultEvent {
+    /// Returns `None` if `value` does not match the event's schema, as in other tools' histories.
+    pub fn parse(function: &str, value: &Json) -> Option<Self> {
+        value.as_object()?;
+        Some(match function {
+            STEP => Self::Step(StepValue::deserialize(value).ok()?),
+            CRASHED => Self::Crashed(CrashedValue::deserialize(value).ok()?),
+            name => Self::Fault { name: name.to_owned(), value: Box::deserialize(value).ok()? },
+        })
+    }
+}
+
+impl From<FaultEvent> for Draft {
+    fn from(event: FaultEvent) -> Self {
+        match event {
+            FaultEvent::Fault { name, value } => Self::note(Process::Nemesis, &name, json!(value)),
+            FaultEvent::Step(value) => Self::note(Process::Nemesis, STEP, json!(value)),
+            FaultEvent::Crashed(value) => Self::note(Process::Nemesis, CRASHED, json!(value)),
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum FaultPhase {
+    /// An injection or heal is about to start.
+    #[serde(rename = "asked")]
+    Requested,
+    /// A scenario step is about to start.
+    #[serde(rename = "begun")]
+    Started,
+    Done,
+}
+
+/// The result of an injection or heal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum FaultOutcome {
+    /// The fault was verified to be in effect.
+    Installed,
+    /// The fault had no effect.
+    Skipped,
+    /// The fault may have taken effect.
+    Indeterminate,
+    Healed,
+    /// The fault could not be healed.
+    Failed,
+}
+
+impl fmt::Display for FaultOutcome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
+    }
+}
+
+/// The value of an injection or heal event.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FaultValue {
+    /// Relates the events of one fault. A skipped fault is retried with the same id.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub id: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub phase: Option<FaultPhase>,
+    /// The effects of an injection. Imported histories and earlier releases omit them.
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "known_effects")]
+    pub effects: Option<Vec<Effect>>,
+    /// The effects that a heal ends.
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "known_effects")]
+    pub heals: Option<Vec<Effect>>,
+    /// A description of the fault that is healed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub of: Option<String>,
+    /// The nodes on which a heal leaves the fault active.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub later: Vec<String>,
+    /// The step that requested the fault.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub step: Option<String>,
+    /// The schedule's selector, such as `leader`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub target: Option<String>,
+    /// The shape of a network partition.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub partition: Option<String>,
+    /// The logged event that started the fault early.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trigger: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub outcome: Option<FaultOutcome>,
+    /// Evidence of success, by node or link.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub evidence: Option<BTreeMap<String, Json>>,
+    /// Reasons for failure, by node or link.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub problems: BTreeMap<String, String>,
+    #[serde(flatten)]
+    pub targets: FaultTargets,
+}
+
+/// What a fault acts on, and its parameters.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FaultTargets {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub nodes: Option<Vec<String>>,
+    /// Directed links such as `n1->n2`, or `n1->n2:brokers` for one listener.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub links: Option<Vec<String>>,
+    /// An interception rule.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub messages: Option<String>,
+    /// True if the rule holds offset commits, which may then be delivered after their retries.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reorders_requests: Option<bool>,
+    /// A partition.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
+    /// The new replicas of `key`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub to: Option<Vec<String>>,
+    /// The clock skew.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub offset_ms: Option<i64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kbit_per_s: Option<u64>,
+    /// An impairment or a config change.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub by: Option<String>,
+    /// True if a disk is erased only after its broker has left every ISR.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub drains: Option<bool>,
+    /// True if a user's hook injects the fault.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub hook: bool,
+    /// Fields that no checker depends on.
+    #[serde(flatten)]
+    pub details: BTreeMap<String, Json>,
+}
+
+impl FaultTargets {
+    pub fn of_nodes(nodes: impl IntoIterator<Item: ToString>) -> Self {
+        Self { nodes: Some(Self::names(nodes)), ..Self::default() }
+    }
+
+    pub fn of_links(links: impl IntoIterator<Item: ToString>) -> Self {
+        Self { links: Some(Self::names(links)), ..Self::default() }
+    }
+
+    pub fn names(items: impl IntoIterator<Item: ToString>) -> Vec<String> {
+        items.into_iter().map(|item| item.to_string()).collect()
+    }
+
+    #[must_use]
+    pub fn with_detail(mut self, name: &str, value: impl Serialize) -> Self {
+        self.details.insert(name.to_owned(), json!(value));
+        self
+    }
+}
+
+/// Deserializes a list of effects, without those of later releases.
+fn known_effects<'de, D: serde::Deserializer<'de>>(
+    input: D,
+) -> Result<Option<Vec<Effect>>, D::Error> {
+    let names = Vec::<Json>::deserialize(input)?;
+    Ok(Some(names.iter().filter_map(|name| Effect::deserialize(name).ok()).collect()))
+}
+
+/// The value of a `step` event.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct StepValue {
+    /// The 1-based position in the scenario.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub number: Option<u64>,
+    pub step: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub phase: Option<FaultPhase>,
+    /// The step's result.
+    #[serde(skip_serializing_if = "Json::is_null")]
+    pub found: Json,
+    /// Why the step could not be completed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unmet: Option<String>,
+}
+
+/// The value of a `crashed` event.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CrashedValue {
+    pub node: String,
+    /// The node's state, such as `its process had exited with code 1`.
+    pub found: String,
+    /// What the nemesis did about it.
+    #[serde(default)]
+    pub done: String,
+}
+
+impl CrashedValue {
+    /// Returns the exit code, or `None` if the node was paused or had never been started.
+    pub fn exit_code(&self) -> Option<i32> {
+        self.found.rsplit_once("exited with code ")?.1.parse().ok()
+    }
+}
