@@ -14,7 +14,7 @@ use crate::horizon::Horizon;
 use crate::losses::Losses;
 use crate::parallel::{into_map_parallel, join, map_parallel};
 use crate::permissions::Permissions;
-use crate::removal::Removals;
+use crate::removal::{Removal, Removals};
 
 /// The sends and polls of a partition, without its version order.
 pub(crate) struct Partition<'a> {
@@ -132,6 +132,11 @@ impl<'a> Orders<'a> {
         }
     }
 
+    /// Returns the removals that are permitted on a partition, without building its version order.
+    pub(crate) fn removal(&self, partition: &str, log: &KeyLog) -> Removal {
+        self.removals.of(partition, log, &self.permissions)
+    }
+
     /// Returns the version order of a partition, if the history has transactions.
     pub(crate) fn find(&self, name: &str) -> Option<&PartitionOrder<'a>> {
         let found = self.transactional.binary_search_by_key(&name, PartitionOrder::name);
@@ -157,7 +162,7 @@ impl<'a> Orders<'a> {
         PartitionOrder {
             logs_rebalances: self.logs_rebalances,
             kept_from: self.kept.get(name).copied(),
-            removal: self.removals.of(name, partition.log, &self.permissions),
+            removal: self.removal(name, partition.log),
             permissions: Arc::clone(&self.permissions),
             bounds: self.bounds.get(name).cloned().unwrap_or_default(),
             horizon: self.horizon,

@@ -90,6 +90,18 @@ impl Grant<'_> {
             Effect::Reassignment => {
                 permissions.push(self.permit(Act::ShortenReplica, self.partition()));
             }
+            Effect::Pause
+            | Effect::NetworkPartition
+            | Effect::DegradedNetwork
+            | Effect::InterceptedRequests
+            | Effect::SlowDisk => {
+                // A fault on the controller or on links can isolate the leader of any partition.
+                let permit = |act| self.permit(act, Scope::All).until(self.after_end(SETTLE_NS));
+                permissions.push(permit(Act::LeadWhileDeposed));
+                let damages_packets =
+                    fault.targets.by.as_ref().is_some_and(|it| it.contains("corrupt="));
+                permissions.extend(damages_packets.then(|| permit(Act::DamageResponse)));
+            }
             // Other faults only delay a correct cluster. An effect that is not listed grants nothing.
             _ => {}
         }

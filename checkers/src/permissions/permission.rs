@@ -21,6 +21,10 @@ pub(crate) enum Act {
     RestoreCheckpoint,
     /// Return bytes other than those that were written.
     Corrupt,
+    /// Deliver a response with other bytes than the broker sent.
+    DamageResponse,
+    /// Serve clients from an outdated log, without knowing of a newer leader.
+    LeadWhileDeposed,
     /// Stop a node or one of its threads.
     Exit,
     /// Run out of disk space.
@@ -47,6 +51,8 @@ impl Act {
             Self::LoseCommitted => "lose-committed",
             Self::RestoreCheckpoint => "restore-checkpoint",
             Self::Corrupt => "corrupt",
+            Self::DamageResponse => "damage-response",
+            Self::LeadWhileDeposed => "lead-while-deposed",
             Self::Exit => "exit",
             Self::FillDisk => "fill-disk",
             Self::SkewTimers => "skew-timers",
