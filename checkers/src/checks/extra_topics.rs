@@ -1,5 +1,6 @@
 //! Checks the reads of the log workload: `wrong-lookup`, `wrong-compaction`, `wrong-deletion`,
-//! `misplaced-record`, `lost-write` and `inconsistent-offsets`.
+//! `misplaced-record`, `lost-write`, `inconsistent-offsets` and `int-nonmonotonic-poll`.
+//! `extra_unacknowledged.rs` checks the records at other offsets than the acknowledged ones.
 //!
 //! Each partition has a single writer, so every acknowledged record has exactly one offset. A new
 //! leader may not serve the latest records yet, so a short read alone proves nothing.
@@ -29,6 +30,7 @@ pub(super) const CHECKER: Checker = overall(
         AnomalyKind::InconsistentOffsets,
         AnomalyKind::Duplicate,
         AnomalyKind::NoWriter,
+        AnomalyKind::IntNonmonotonicPoll,
     ],
     check,
 );
@@ -264,6 +266,10 @@ fn violations(known: &PartitionWrites, seen: &At<ExtraValue>) -> Vec<Violation> 
     else {
         return Vec::new();
     };
+    // The other checks search the records by offset.
+    if let Some(violation) = out_of_order(*from, records) {
+        return vec![violation];
+    }
     let deleted_below = known.may_lack_before(seen.time_ns);
     let mut found = Vec::new();
     found.extend(deleted_early(known, deleted_below, (*log_start, seen.time_ns)));
@@ -318,6 +324,23 @@ fn violations(known: &PartitionWrites, seen: &At<ExtraValue>) -> Vec<Violation> 
         }
     }
     found
+}
+
+/// Detects offsets that do not increase, or that start below the requested one.
+fn out_of_order(from: ReadFrom, records: &[ExtraRecord]) -> Option<Violation> {
+    let first = records.first()?;
+    let (anomaly, what) = match from {
+        ReadFrom::Offset(offset) if first.offset < offset => (
+            AnomalyKind::WrongLookup,
+            format!("a read from offset {offset} started with {}", describe(first)),
+        ),
+        _ => {
+            let pair = records.windows(2).find(|pair| pair[0].offset >= pair[1].offset)?;
+            let (before, after) = (describe(&pair[0]), describe(&pair[1]));
+            (AnomalyKind::IntNonmonotonicPoll, format!("a read returned {before} and then {after}"))
+        }
+    };
+    Some(Violation { anomaly, what, because: None, lost: None })
 }
 
 /// Detects a latest offset or an `OFFSET_OUT_OF_RANGE` error that excludes an already acknowledged

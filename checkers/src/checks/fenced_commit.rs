@@ -19,7 +19,12 @@ use crate::verdict::{Example, Validity};
 
 pub(super) const CHECKER: Checker = overall(
     "fenced-commit",
-    &[AnomalyKind::FencedCommit, AnomalyKind::UnfencedInstance, AnomalyKind::OffsetCommitLost],
+    &[
+        AnomalyKind::FencedCommit,
+        AnomalyKind::UnfencedInstance,
+        AnomalyKind::OffsetCommitLost,
+        AnomalyKind::OffsetCommitAhead,
+    ],
     check,
 );
 
@@ -51,6 +56,8 @@ struct Group<'a> {
     /// Unacknowledged commits of fenced members, by partition and offset. Each entry has the event
     /// indices of the successor's join and of the commit.
     fenced: BTreeMap<(&'a str, i64), [u64; 2]>,
+    /// The partition and offset of every commit, whatever its outcome.
+    requested: BTreeSet<(&'a str, i64)>,
     acked: BTreeMap<&'a str, Vec<AckedCommit<'a>>>,
     /// Partitions with an unacknowledged offset deletion, which may take effect at any time.
     may_be_deleted: BTreeSet<&'a str>,
@@ -99,6 +106,7 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
         match value {
             MemberValue::Joined { member, .. } => group.joined.push((*time_ns, *index, member)),
             MemberValue::Committed { member, asked_ns, key, offset, error, .. } => {
+                group.requested.insert((key, *offset));
                 let successor = group.successor(member, *asked_ns);
                 match (successor, *error == Some(0)) {
                     (Some(joined), true) => {
@@ -190,6 +198,12 @@ fn read_violations(
              member tried to commit (index {commit})."
         );
         violations.push((AnomalyKind::FencedCommit, vec![*joined, *commit, index], text));
+    }
+    if offset >= 0 && !group.requested.contains(&(key, offset)) {
+        let text = format!(
+            "{key}: OffsetFetch returned offset {offset} (index {index}), which was never committed."
+        );
+        violations.push((AnomalyKind::OffsetCommitAhead, vec![index], text));
     }
     if let Some(last) = group.lost(key, offset).filter(|_| settled) {
         let returned = if offset < 0 { "no offset".to_owned() } else { format!("offset {offset}") };

@@ -24,6 +24,8 @@ mod extra_ledger;
 mod extra_topics;
 mod extra_unacknowledged;
 mod fenced_commit;
+mod final_ends;
+mod final_offsets;
 mod inconsistent_offsets;
 mod isr_changes;
 mod isr_thrash;
@@ -125,6 +127,8 @@ const CHECKERS: &[&Checker] = &[
     &recovery::CHECKER,
     &replica_state::CHECKER,
     &committed_prefix::CHECKER,
+    &final_ends::OF_LEADERS,
+    &final_ends::OF_DISKS,
     &leader_epoch_caches::CHECKER,
     &raw_fetch::CHECKER,
     &served_batches::CHECKER,
@@ -140,6 +144,7 @@ const CHECKERS: &[&Checker] = &[
     &disks::CHECKER,
     &writable::CHECKER,
     &readable_offsets::CHECKER,
+    &final_offsets::CHECKER,
     &coverage::CHECKER,
     &events::CHECKER,
     &exposure::CHECKER,

@@ -7,6 +7,7 @@ use history::{History, Outcome};
 
 use super::aborted_read;
 use super::checker::{Checker, per_partition};
+use super::record_integrity::has_shared_topics;
 use crate::anomaly::AnomalyKind;
 use crate::findings::Findings;
 use crate::order::{PartitionOrder, Record, recorded_txn};
@@ -42,9 +43,10 @@ pub(super) fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
 
 /// Returns true if only the recorded sends can have written to the run's topics.
 fn has_every_send(history: &History) -> bool {
-    // Other clients can reach a cluster whose nodes the rig does not run.
+    // Earlier releases did not record whether a run on an existing cluster created its topics.
     let mut unobserved = history.system.iter().flat_map(|system| system.unobserved.keys());
-    let is_shared = unobserved.any(|id| id == AnomalyKind::NodeCrash.name());
+    let is_existing = unobserved.any(|id| id == AnomalyKind::NodeCrash.name());
+    let is_shared = has_shared_topics(history) || (is_existing && history.record_checks.is_empty());
     // Only the completion of a transaction lists its sends. Open operations come last.
     let open = history.operations.iter().rev();
     let mut open = open.take_while(|op| op.outcome == Outcome::Open);

@@ -35,6 +35,7 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     for (partition, probes) in &by_partition {
         regressions(history, &orders.permissions, probes, findings);
         disagreements(history, probes, findings);
+        second_leaders(history, probes, findings);
         lagging_members(history, probes, findings);
         if let Some(log_ends) = log_ends.get(partition) {
             returned_members(history, probes, log_ends, findings);
@@ -192,6 +193,23 @@ fn returned_members(
                     )
                 },
             );
+        }
+    }
+}
+
+/// Checks that only one replica leads in a leader epoch. Only a probe with a partition epoch reads
+/// the role and the leader epoch atomically.
+fn second_leaders(history: &History, probes: &[&Probe], findings: &mut Findings) {
+    let mut leaders: BTreeMap<i32, &Probe> = BTreeMap::new();
+    let mut reported = BTreeSet::new();
+    for probe in probes.iter().filter(|probe| probe.leads && probe.state.partition_epoch >= 0) {
+        let epoch = probe.state.leader_epoch;
+        let first = *leaders.entry(epoch).or_insert(probe);
+        if first.node != probe.node && reported.insert(epoch) {
+            report(history, AnomalyKind::IsrInvalid, &[first, probe], findings, |node| {
+                let other = history.probed.get(probe.node);
+                format!("both {node} and {other} were the leader in leader epoch {epoch}")
+            });
         }
     }
 }

@@ -161,7 +161,11 @@ impl<'a> Member<'a> {
         let process = order.batch_op(batch).process;
         let is_subscribed = pass.since.mode == Mode::Subscribed;
         if history.consumer_groups.is_empty() {
-            let has_commits = history.run_config.is_some() && !history.committed.is_empty();
+            // A release that verifies records also names every group whose offsets determine the
+            // start, which `auto.offset.reset` may prevent.
+            let has_commits = history.run_config.is_some()
+                && !history.committed.is_empty()
+                && history.record_checks.is_empty();
             return (is_subscribed && has_commits).then_some(Self { group: None, rebalance: None });
         }
         let group = history.consumer_groups.get(&history.processes[process as usize])?;
@@ -221,8 +225,9 @@ impl Starts<'_> {
             lower.iter().rfind(is_possible).map(position),
         ];
         let nearest = nearest.into_iter().flatten().max_by_key(|position| position.offset());
-        if nearest.is_some_and(|nearest| self.first_skipped(nearest, record, poll).is_none()) {
-            return;
+        if let Some(nearest) = nearest.filter(|it| self.first_skipped(*it, record, poll).is_none())
+        {
+            return self.waive_removal(nearest, record, poll, findings);
         }
         let latest = all.iter().filter(is_possible).max_by_key(|start| start.index);
         if let Some(latest) = latest.filter(|start| start.offset > offset) {
@@ -241,7 +246,9 @@ impl Starts<'_> {
         poll: &Operation,
         findings: &mut Findings,
     ) {
-        let Some(skipped) = self.first_skipped(start, first, poll) else { return };
+        let Some(skipped) = self.first_skipped(start, first, poll) else {
+            return self.waive_removal(start, first, poll, findings);
+        };
         findings.add(AnomalyKind::PollSkip, Validity::False, || {
             let order = self.order;
             let (offset, value) = (order.offset(skipped.rank), order.value(skipped.value));
@@ -253,6 +260,22 @@ impl Starts<'_> {
             example.values.push(value);
             example
         });
+    }
+
+    /// Lists the permission under which the record just before `first` was gone, if it was passed.
+    fn waive_removal(
+        &self,
+        start: Position,
+        first: Record,
+        poll: &Operation,
+        findings: &mut Findings,
+    ) {
+        let order = self.order;
+        let passed = (order.ranks_below(start.offset())..first.rank).next_back();
+        let record = passed.map(|rank| Record { rank, value: order.at(rank) });
+        if let Some(permission) = record.and_then(|it| order.removal_of(it, poll.completed_ns)) {
+            findings.waive(permission, AnomalyKind::PollSkip);
+        }
     }
 
     /// Returns the first record from `start` up to `first` that `poll` had to return.

@@ -49,7 +49,7 @@ fn check(orders: &Orders<'_>, _: &History, findings: &mut Findings) {
 
 /// Returns a pass that had to return `sent`: it read from the log start, began after the
 /// transaction completed, and reached a record sent after that.
-fn complete_pass<'a>(order: &'a PartitionOrder<'_>, sent: &Sent) -> Option<&'a Pass> {
+pub(super) fn complete_pass<'a>(order: &'a PartitionOrder<'_>, sent: &Sent) -> Option<&'a Pass> {
     let op = order.history.op(sent.op);
     if op.completed == NEVER || op.outcome == Outcome::Fail {
         return None;

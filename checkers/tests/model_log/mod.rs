@@ -48,6 +48,8 @@ struct Model<'a> {
     /// Records that the live consumer has fetched but not yet returned.
     prefetched: Vec<Record>,
     position: usize,
+    /// The offset after the highest one that was consumed.
+    consumed_end: usize,
 }
 
 pub(crate) fn generate(rng: &mut ChaCha8Rng) -> Case {
@@ -65,6 +67,7 @@ pub(crate) fn generate(rng: &mut ChaCha8Rng) -> Case {
         acknowledged: BTreeSet::new(),
         prefetched: Vec::new(),
         position: 0,
+        consumed_end: 0,
     };
     let retention_ms = retention_ticks.map(|ticks| ticks * TICK_MS);
     model.observe("run-config", &json!({"acks": "all", "retention": {"ms": retention_ms}}));
@@ -140,6 +143,8 @@ impl Model<'_> {
 
     fn poll(&mut self, process: usize, records: &[Record]) {
         let pairs: Vec<_> = records.iter().map(|record| (record.offset, record.value)).collect();
+        self.consumed_end =
+            records.iter().fold(self.consumed_end, |end, it| end.max(it.offset + 1));
         let polled = if pairs.is_empty() { json!({}) } else { json!({ PARTITION: pairs }) };
         self.record(process, "invoke", "poll", &json!([["poll"]]));
         self.record(process, "ok", "poll", &json!([["poll", polled]]));
@@ -229,10 +234,12 @@ impl Model<'_> {
             _ => (self.log_end, &[]),
         };
         self.case.is_conclusive &= unreachable.is_empty();
+        // The high watermark may lag, but not behind the consumers (KIP-207).
+        let lowest = self.consumed_end.clamp(self.log_start, log_end);
         let bounds = json!({
             "partition": PARTITION, "requested_ns": self.now_ns(), "leader": "n1",
             "leader_epoch": 1, "unreachable": unreachable, "log_start": self.log_start,
-            "high_watermark": self.rng.random_range(self.log_start..=log_end), "log_end": log_end,
+            "high_watermark": self.rng.random_range(lowest..=log_end), "log_end": log_end,
         });
         self.observe("log-bounds", &bounds);
     }

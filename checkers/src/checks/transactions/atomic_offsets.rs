@@ -1,18 +1,17 @@
 //! `torn-txn`: a transaction's offsets took effect, and its records did not.
 //!
 //! A fetched offset must come from some commit that was requested before the fetch returned. It is
-//! a violation if each such commit is part of an indeterminate transaction that the final reads
-//! prove to be aborted. `offset_commit` checks the opposite direction: it treats the offsets of a
+//! a violation if each such commit is part of an indeterminate transaction that a later full
+//! read proves to be aborted. `offset_commit` checks the opposite direction: it treats the offsets of a
 //! transaction whose records were read as acknowledged.
 
 use std::collections::BTreeMap;
 
 use history::{CommitPhase, History, OpId, Outcome, Sent};
 
-use super::exactly_once::{Visibility, visibility};
-use super::final_read::FinalRead;
 use crate::anomaly::AnomalyKind;
 use crate::checks::checker::{Checker, overall};
+use crate::checks::torn_txn::complete_pass;
 use crate::findings::Findings;
 use crate::order::Orders;
 use crate::verdict::{Example, Validity};
@@ -27,7 +26,7 @@ type Commit<'a> = (&'a str, &'a str, i64);
 struct Aborted<'a> {
     /// The index of the request.
     index: u64,
-    /// A record of the transaction that the final reads lack, and its partition.
+    /// A record of the transaction that a later full read lacks, and its partition.
     absent: (&'a str, &'a Sent),
     /// The index of the first request for the same offset that may have taken effect.
     repeated: u64,
@@ -87,11 +86,10 @@ fn absent_records<'a>(
         return absent;
     }
     for order in &orders.transactional {
-        let read = FinalRead::new(order);
         for (sent, op) in order.log.sends.iter().zip(&order.send_ops) {
             if op.outcome == Outcome::Info
                 && !orders.seen_txns.contains(sent.op)
-                && visibility(order, &read, sent, sent.op) == Visibility::Absent
+                && complete_pass(order, sent).is_some()
             {
                 absent.entry(sent.op).or_insert((order.name(), sent));
             }
@@ -105,7 +103,7 @@ fn example(history: &History, commit: Commit<'_>, aborted: &Aborted<'_>, fetch: 
     let txn = history.op(sent.op);
     let text = format!(
         "{partition}: partial transaction (index {}): OffsetFetch returned its offset {offset} for \
-         group {group} (index {fetch}), but the final read of {output} lacks its value {}.",
+         group {group} (index {fetch}), but a later full read of {output} lacks its value {}.",
         txn.completed, sent.value
     );
     Example::new(partition, text)

@@ -19,7 +19,7 @@ pub(in crate::checks) const CHECKER: Checker =
     overall("exactly-once", &[AnomalyKind::DuplicateOutput, AnomalyKind::MissingOutput], check);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Visibility {
+enum Visibility {
     Read,
     /// Committed, but retention or a deletion may have removed it before any read.
     Removed,
@@ -126,12 +126,7 @@ fn inputs<'a>(
     inputs
 }
 
-pub(super) fn visibility(
-    order: &PartitionOrder<'_>,
-    read: &FinalRead,
-    sent: &Sent,
-    op: OpId,
-) -> Visibility {
+fn visibility(order: &PartitionOrder<'_>, read: &FinalRead, sent: &Sent, op: OpId) -> Visibility {
     let (history, offset) = (order.history, sent.offset().unwrap_or(0));
     let txn = history.op(op);
     if order.value_id(sent.value).is_some_and(|value| order.is_read(value)) {

@@ -1,21 +1,22 @@
 //! Checks the polls of `read_uncommitted` consumers. They may return aborted records, but must
-//! return every record at its offset and in order.
+//! return every record once, at its offset and in order.
 
 use history::{KeyLog, Outcome};
 
 use crate::anomaly::AnomalyKind;
 use crate::checks::aborted_read::{self};
 use crate::checks::checker::{Checker, per_partition};
-use crate::checks::{inconsistent_offsets, poll_order, read_origin, start_position};
+use crate::checks::{duplicate, inconsistent_offsets, poll_order, read_origin, start_position};
 use crate::compaction::may_rewrite;
 use crate::findings::Findings;
-use crate::order::PartitionOrder;
+use crate::order::{PartitionOrder, ValueId};
 use crate::verdict::Validity;
 
 pub(in crate::checks) const CHECKER: Checker = per_partition(
     "read-uncommitted",
     &[
         AnomalyKind::DirtyRead,
+        AnomalyKind::Duplicate,
         AnomalyKind::G1a,
         AnomalyKind::NoWriter,
         AnomalyKind::ReadBeforeSend,
@@ -47,6 +48,14 @@ fn check(committed: &PartitionOrder<'_>, findings: &mut Findings) {
     poll_order::check(&order, findings);
     start_position::check(&order, committed, findings);
     read_origin::check(&order, findings);
+    let copies = |order: &PartitionOrder<'_>, value| {
+        order.span(value).map(|(first, last)| (order.offset(first), order.offset(last)))
+    };
+    let is_unreported = |value: &ValueId| {
+        let known = committed.value_id(order.value(*value));
+        copies(&order, *value) != known.and_then(|known| copies(committed, known))
+    };
+    duplicate::check_values(&order, order.value_ids().filter(is_unreported), findings);
     for rank in order.conflicts.keys() {
         if !committed.has_conflict_at(order.offset(*rank)) {
             inconsistent_offsets::report(&order, *rank, findings);
