@@ -1,5 +1,7 @@
-//! Tests the ledger, the per-class results, `--allow` and the headline, using minimal histories.
+//! Tests the ledger, permissions, per-class results, `--allow` and the headline on minimal histories.
 #![allow(clippy::unwrap_used, reason = "tests may panic")]
+
+mod permissions;
 
 use checkers::Validity::{False, True, Unknown};
 use checkers::{Class, Validity, Verdict};

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::{Cluster, NodeName};
+use history::internal::fault::FaultEvent;
 use history::{Draft, Process, Record};
 use nemesis::{ActiveFaults, FaultStep, Names, NemesisRunner, Outcome, Status};
 use serde_json::json;
@@ -118,8 +119,7 @@ impl Upgrade {
                 self.attempt(&mut stop).await
             };
             if let Err(reason) = result {
-                let value = json!({ "phase": "done", "step": text, "unmet": reason });
-                self.recorder.record(Draft::note(Process::Nemesis, "step", value));
+                self.recorder.record(FaultEvent::unmet_step(text, reason).into());
                 return;
             }
         }

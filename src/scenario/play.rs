@@ -9,6 +9,7 @@ use cluster::deadline::{Deadline, hard_limit};
 use cluster::probe::{Placement, TopicSpec, await_brokers};
 use cluster::{Cluster, NodeName};
 use futures_util::future::BoxFuture;
+use history::internal::fault::{FaultEvent, FaultPhase, StepValue};
 use history::{Draft, Process, PromiseValue, Record};
 use nemesis::{FaultStep, HealStep, HealTarget, NemesisRunner, Outcome, Selector, Status};
 use serde_json::{Value as Json, json};
@@ -155,13 +156,13 @@ impl<'a> Player<'a> {
             }
             if let Some(expiry) = deadline.expiry().filter(|_| !self.is_generated) {
                 let reason = format!("the scenario {expiry} before this step (limit {limit:?})");
-                self.note(number, step, json!({ "phase": "done", "unmet": reason }));
+                self.note(number, step, Some(Err(reason)));
                 break;
             }
             if step.follows && !held {
                 continue;
             }
-            self.note(number, step, json!({ "phase": "begun" }));
+            self.note(number, step, None);
             let done = tokio::select! {
                 biased;
                 () = &mut stopped => Err(StepError::because("interrupted")),
@@ -172,18 +173,14 @@ impl<'a> Player<'a> {
             match done {
                 Ok(result) => {
                     held = result.get("not").is_none();
-                    let mut value = json!({ "phase": "done" });
-                    if !result.is_null() {
-                        value["found"] = result;
-                    }
-                    self.note(number, step, value);
+                    self.note(number, step, Some(Ok(result)));
                     self.step_ends.send_replace(());
                     if !held && step.is_expectation() && self.is_generated {
                         break;
                     }
                 }
                 Err(StepError(reason)) => {
-                    self.note(number, step, json!({ "phase": "done", "unmet": reason }));
+                    self.note(number, step, Some(Err(reason)));
                     break;
                 }
             }
@@ -194,22 +191,28 @@ impl<'a> Player<'a> {
         Ok(())
     }
 
-    fn note(&self, number: u64, step: &Step, mut value: Json) {
-        value["number"] = json!(number);
-        value["step"] = json!(step.text);
-        let word = |field: &str| value[field].as_str().map(str::to_owned);
-        match (word("phase").as_deref(), word("unmet"), value["found"]["not"].as_str()) {
-            (Some("begun"), ..) => info!(target: "scenario", "step {number}: {step}"),
-            (_, Some(reason), _) => {
+    /// Records the start of a step, or its end with `result`.
+    fn note(&self, number: u64, step: &Step, result: Option<Result<Json, String>>) {
+        let (phase, found, unmet) = match result {
+            None => {
+                info!(target: "scenario", "step {number}: {step}");
+                (FaultPhase::Started, Json::Null, None)
+            }
+            Some(Err(reason)) => {
                 warn!(target: "scenario", "step {number} could not be completed: {reason}");
+                (FaultPhase::Done, Json::Null, Some(reason))
             }
-            (_, _, Some(found)) => {
-                info!(target: "scenario", "step {number} was not satisfied: {found}");
+            Some(Ok(found)) => {
+                if let Some(found) = found["not"].as_str() {
+                    info!(target: "scenario", "step {number} was not satisfied: {found}");
+                }
+                (FaultPhase::Done, found, None)
             }
-            _ => {}
-        }
-        debug!(target: "scenario", "step {value}");
-        self.recorder.record(Draft::note(Process::Nemesis, "step", value));
+        };
+        let (number, step, phase) = (Some(number), step.text.clone(), Some(phase));
+        let value = StepValue { number, step, phase, found, unmet };
+        debug!(target: "scenario", "step {}", json!(value));
+        self.recorder.record(FaultEvent::Step(value).into());
     }
 
     async fn step(&mut self, step: &Step) -> Result<Json, StepError> {

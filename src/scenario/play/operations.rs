@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use cluster::probe::{TopicSpec, create_topics_with, delete_topic};
 use cluster::{NotDone, Operation};
+use history::internal::fault::{FaultEvent, FaultTargets, FaultValue};
 use history::wait::Response;
-use history::{Draft, EXTRA, ExtraValue, Key, PROMISE, Process, PromiseValue, RETENTION};
+use history::{Draft, EXTRA, Effect, ExtraValue, Key, PROMISE, Process, PromiseValue, RETENTION};
 use serde_json::{Value as Json, json};
 use tracing::warn;
 
@@ -27,9 +28,16 @@ impl Player<'_> {
             Action::Reassign(key, who) => {
                 let replicas = self.node_names.in_order(who).await?;
                 // Checkers must know that a replica may now have less data than before.
-                let effects = [history::Effect::Reassignment, history::Effect::AdminOnly];
-                let moved = json!({ "key": key, "to": replicas, "effects": effects });
-                self.recorder.record(Draft::note(Process::Nemesis, "reassign", moved));
+                let value = Box::new(FaultValue {
+                    effects: Some(vec![Effect::Reassignment, Effect::AdminOnly]),
+                    targets: FaultTargets {
+                        key: Some(key.to_string()),
+                        to: Some(FaultTargets::names(&replicas)),
+                        ..FaultTargets::default()
+                    },
+                    ..FaultValue::default()
+                });
+                self.recorder.record(FaultEvent::Fault { name: "reassign".into(), value }.into());
                 (key, Operation::Reassign(replicas))
             }
             Action::CancelReassign(key) => (key, Operation::CancelReassign),

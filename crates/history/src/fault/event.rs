@@ -27,6 +27,13 @@ pub enum FaultEvent {
 }
 
 impl FaultEvent {
+    /// Creates the event for something that the run had to do but could not, which leaves it
+    /// incomplete.
+    pub fn unmet_step(step: String, reason: String) -> Self {
+        let (phase, unmet) = (Some(FaultPhase::Done), Some(reason));
+        Self::Step(StepValue { step, phase, unmet, ..StepValue::default() })
+    }
+
     /// Returns `None` if `value` does not match the event's schema, as in other tools' histories.
     pub fn parse(function: &str, value: &Json) -> Option<Self> {
         value.as_object()?;
