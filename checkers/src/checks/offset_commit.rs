@@ -91,7 +91,7 @@ fn commits<'a>(
                             per_partition.get_mut(at).and_then(|all| all.get_mut(*position))
                     {
                         commit.acknowledged = Some((*time_ns, *index));
-                        let in_flight = commit.sent_ns..=*time_ns;
+                        let in_flight = commit.sent_ns..=time_ns.saturating_sub(1);
                         let held = permissions.find(Act::RepeatCommit, Subject::Cluster, in_flight);
                         commit.may_repeat = held.cloned();
                     }
