@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use cluster::NodeSpec;
 use cluster::probe::Replica;
-use history::{Draft, PROBE, ProbeValue, Process};
+use history::internal::ObserverEvent;
+use history::{Draft, ProbeValue};
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 
 /// The probe timing of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,7 +43,7 @@ pub(crate) fn seen(node: &NodeSpec, asked_ns: u64, replica: Replica) -> Draft {
         state: replica.state,
         epochs: replica.epochs.iter().map(|epoch| (epoch.epoch, epoch.start)).collect(),
     };
-    Draft::note(Process::Observer, PROBE, json!(value))
+    ObserverEvent::Probe(value).into()
 }
 
 #[cfg(test)]

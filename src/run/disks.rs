@@ -8,11 +8,9 @@ use std::time::Duration;
 use cluster::deadline::Deadline;
 use cluster::{Cluster, NodeSpec, ReplicaLog, Signal};
 use futures_util::future::join_all;
+use history::internal::ObserverEvent;
 use history::internal::record_check::RecordReader;
-use history::{
-    BatchMark, DISK, DiskValue, Draft, Key, LOG, LogValue, Process, Record, UNREAD, UnreadValue,
-};
-use serde_json::json;
+use history::{BatchMark, DiskValue, Key, LogValue, Record, UnreadValue};
 use tracing::{info, warn};
 use workloads::internal::RecordVerifier;
 
@@ -95,7 +93,7 @@ fn record_partition(
             node.as_deref().unwrap_or("any disk")
         );
         let value = UnreadValue { node, key: key.to_string(), reason };
-        recorder.record(Draft::note(Process::Observer, UNREAD, json!(value)));
+        recorder.record(ObserverEvent::DiskUnread(value).into());
     };
     let mut replicas = Vec::new();
     let mut all_opened = true;
@@ -114,7 +112,7 @@ fn record_partition(
     record_batches(key, &mut replicas, recorder, verifier);
     for Cursor { log, failed, .. } in replicas {
         match failed {
-            None => drop(recorder.record(Draft::note(Process::Observer, DISK, json!(log.replica)))),
+            None => drop(recorder.record(ObserverEvent::Disk(log.replica).into())),
             Some(error) => unread(Some(log.replica.node), error.to_string()),
         }
     }
@@ -174,7 +172,7 @@ impl Chunk<'_> {
         if !batches.is_empty() {
             let value =
                 LogValue { key: self.key.to_string(), nodes: self.holders.clone(), batches };
-            self.recorder.record(Draft::note(Process::Observer, LOG, json!(value)));
+            self.recorder.record(ObserverEvent::Log(value).into());
         }
     }
 }

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use cluster::Cluster;
 use cluster::probe::committed_offsets;
-use history::{COMMITTED, CommittedValue, Draft, Process, Record};
+use history::internal::ObserverEvent;
+use history::{CommittedValue, Record};
 use nemesis::{Step, StepAction};
-use serde_json::json;
 use tokio::time::{Instant, sleep, sleep_until};
 use workloads::QueueClients;
 
@@ -33,7 +33,7 @@ pub(super) async fn sample_offsets(
                 && last.insert(group, offsets.clone()).as_ref() != Some(&offsets)
             {
                 let value = CommittedValue { group: group.clone(), asked_ns, offsets };
-                recorder.record(Draft::note(Process::Observer, COMMITTED, json!(value)));
+                recorder.record(ObserverEvent::Committed(value).into());
             }
         }
     }

@@ -4,8 +4,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use cluster::{Cluster, LogTail, NodeName};
-use history::{Draft, NODE_LOG, NodeEvent, Process, Record};
-use serde_json::json;
+use history::internal::ObserverEvent;
+use history::{NodeEvent, Record};
 use tokio::sync::broadcast::{Receiver, Sender};
 use tracing::debug;
 
@@ -42,7 +42,7 @@ impl NodeLogs {
             let events =
                 tail.poll().inspect_err(|error| debug!("{node}: cannot read its log: {error}"));
             for value in events.unwrap_or_default() {
-                self.recorder.record(Draft::note(Process::Observer, NODE_LOG, json!(value)));
+                self.recorder.record(ObserverEvent::NodeLog(value.clone()).into());
                 if self.triggers.contains(&value.event) {
                     // Sending fails only if no schedule is running.
                     let _ = self.triggered.send((*node, value.event));

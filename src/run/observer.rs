@@ -7,13 +7,11 @@ use std::time::Duration;
 use cluster::deadline::Stopwatch;
 use cluster::probe::{ProbeError, RawConsumer, Replica, replicas, replicas_by_protocol};
 use cluster::{CpuTimes, NodeSpec};
+use history::internal::ObserverEvent;
 use history::internal::record_check::RecordReader;
-use history::wait::{STARVED, StarvedValue};
-use history::{
-    BUSY, BusyValue, Capability, Draft, FETCH, FOLLOWER_FETCH, FetchValue, Key, Process, Record,
-};
+use history::wait::StarvedValue;
+use history::{BusyValue, Capability, FetchValue, Key, Record};
 use rand::RngExt as _;
-use serde_json::json;
 use tokio::time::sleep;
 use tracing::debug;
 use workloads::internal::RecordVerifier;
@@ -41,7 +39,7 @@ pub(crate) async fn watch_cpu_contention(recorder: Arc<dyn Record>) {
             now.as_ref().zip(before.as_ref()).and_then(|(now, before)| now.taken_by_others(before));
         if let Some(others) = others.filter(|others| *others > MAX_EXTERNAL_CPU) {
             let value = BusyValue { since_ns, others };
-            recorder.record(Draft::note(Process::Observer, BUSY, json!(value)));
+            recorder.record(ObserverEvent::Busy(value).into());
         }
         (before, since_ns) = (now, recorder.now_ns());
     }
@@ -58,7 +56,7 @@ pub(crate) async fn watch_starvation(recorder: Arc<dyn Record>) {
         let lost_ms = u64::try_from(lost.as_millis()).unwrap_or(u64::MAX);
         if lost_ms >= MIN_LOST_MS {
             let value = StarvedValue { since_ns, lost_ms };
-            recorder.record(Draft::note(Process::Observer, STARVED, json!(value)));
+            recorder.record(ObserverEvent::Starved(value).into());
         }
     }
 }
@@ -157,9 +155,9 @@ impl Observer {
     /// Fetches from the partitions that the node leads, or else follows, and records the responses.
     /// Returns true if any is suspicious.
     async fn fetch(&mut self, recorder: &dyn Record, leads: bool) -> bool {
-        let (consumer, event) = match &mut self.follower_consumer {
-            _ if leads => (&mut self.consumer, FETCH),
-            Some(consumer) => (consumer, FOLLOWER_FETCH),
+        let (consumer, event): (_, fn(_) -> _) = match &mut self.follower_consumer {
+            _ if leads => (&mut self.consumer, ObserverEvent::Fetch),
+            Some(consumer) => (consumer, ObserverEvent::FollowerFetch),
             None => return false,
         };
         let asked_ns = recorder.now_ns();
@@ -173,8 +171,8 @@ impl Observer {
         };
         let suspicious = fetched.iter().any(|(one, _)| one.is_suspicious());
         for (one, _) in fetched.iter().filter(|(one, _)| leads || !one.batches.is_empty()) {
-            let seen = json!(FetchValue { asked_ns, ..one.clone() });
-            recorder.record(Draft::note(Process::Observer, event, seen));
+            let seen = FetchValue { asked_ns, ..one.clone() };
+            recorder.record(event(seen).into());
         }
         // Verify afterwards, because the time of an event stands for that of the response.
         for (one, records) in &fetched {

@@ -25,10 +25,8 @@ use cluster::probe::{self, CoordinatorKind, Replication};
 use cluster::{Cluster, scan_log_for_exhaustion};
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
-use history::{
-    Capability, Draft, INTERRUPTED, ISR_CHANGE, Key, PLAN, PROMISE, Process, PromiseValue,
-    RUN_CONFIG, Record, Resource, SHORTAGE, SLO, SYSTEM, ShortageValue,
-};
+use history::internal::ObserverEvent;
+use history::{Capability, Key, PromiseValue, Record, Resource, ShortageValue};
 use nemesis::{ActiveFaults, NemesisRunner, Step, Triggers};
 use serde_json::json;
 use tokio::sync::{OnceCell, watch};
@@ -192,7 +190,7 @@ impl Run<'_> {
             phase: watched_phase,
             limit: self.plan.scenario.is_none().then_some(time_limit),
         });
-        recorder.record(Draft::note(Process::Observer, SYSTEM, json!(cluster.system().describe())));
+        recorder.record(ObserverEvent::System(cluster.system().describe()).into());
         let promise = promise(self.plan, &cluster);
         self.record_promises(promise.as_ref());
         let node_logs =
@@ -224,7 +222,7 @@ impl Run<'_> {
             }
         }
         if self.interrupts.is_stopped() {
-            self.recorder.record(Draft::note(Process::Observer, INTERRUPTED, json!({})));
+            self.recorder.record(ObserverEvent::Interrupted(json!({})).into());
         }
         phase.send_replace("healing");
         for problem in nemesis_runner.heal_all().await.problems {
@@ -329,21 +327,13 @@ impl Run<'_> {
 
     /// Records the plan, and the run config, durability guarantee and SLOs that the checkers enforce.
     fn record_promises(&self, promise: Option<&PromiseValue>) {
-        self.recorder.record(Draft::note(
-            Process::Observer,
-            PLAN,
-            json!(self.plan.clone().portable()),
-        ));
-        self.recorder.record(Draft::note(
-            Process::Observer,
-            RUN_CONFIG,
-            json!(run_config(self.plan)),
-        ));
+        self.recorder.record(ObserverEvent::Plan(json!(self.plan.clone().portable())).into());
+        self.recorder.record(ObserverEvent::RunConfig(run_config(self.plan)).into());
         if let Some(promise) = promise {
-            self.recorder.record(Draft::note(Process::Observer, PROMISE, json!(promise)));
+            self.recorder.record(ObserverEvent::Promise(promise.clone()).into());
         }
         for slo in &self.plan.slos {
-            self.recorder.record(Draft::note(Process::Observer, SLO, json!(slo)));
+            self.recorder.record(ObserverEvent::Slo(slo.clone()).into());
         }
     }
 
@@ -424,7 +414,7 @@ impl Run<'_> {
             let recorder = Arc::clone(&self.recorder);
             watching.spawn(async move {
                 while let Some(change) = isr_changes.recv().await {
-                    recorder.record(Draft::note(Process::Observer, ISR_CHANGE, json!(change)));
+                    recorder.record(ObserverEvent::IsrChange(change).into());
                 }
             });
         }
@@ -584,7 +574,7 @@ impl Run<'_> {
         }));
         for shortage in shortages {
             info!("{} ran out of {}: {}", shortage.node, shortage.of, shortage.told_by);
-            self.recorder.record(Draft::note(Process::Observer, SHORTAGE, json!(shortage)));
+            self.recorder.record(ObserverEvent::Shortage(shortage).into());
         }
     }
 }

@@ -11,13 +11,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use cluster::deadline::Deadline;
+use history::internal::fault::FaultEvent;
 use history::observation::{OBSERVATION, Observation, Observed, WriteOutcome};
 use history::{
     COMMIT, CommitPhase, CommitValue, Draft, EXTRA, ExtraValue, Function, Kind, MEMBER,
     MemberValue, MicroOp, Process, Record, TXN_INIT, TxnInitValue, Value,
 };
 use serde::de::DeserializeOwned;
-use serde_json::json;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
@@ -178,8 +178,8 @@ impl Progress {
                 self.describe_missing()
             );
             warn!("{reason}");
-            let value = json!({ "phase": "done", "step": "await progress", "unmet": reason });
-            self.recorder.record(Draft::note(Process::Nemesis, "step", value));
+            self.recorder
+                .record(FaultEvent::unmet_step("await progress".to_owned(), reason).into());
         }
         started + started.elapsed().saturating_sub(first_step)
     }

@@ -7,8 +7,8 @@ use std::time::Duration;
 use cluster::Cluster;
 use cluster::deadline::Deadline;
 use cluster::probe::{epoch_bumps, log_bounds};
-use history::{Capability, Draft, Key, LOG_BOUNDS, LogBoundsValue, Process, Record};
-use serde_json::json;
+use history::internal::ObserverEvent;
+use history::{Capability, Key, LogBoundsValue, Record};
 use tracing::{info, warn};
 use workloads::{QueueClients, Stop};
 
@@ -114,7 +114,7 @@ impl ReadBack<'_> {
 
     fn record(&self, bounds: &BTreeMap<Key, LogBoundsValue>) {
         for value in bounds.values() {
-            self.recorder.record(Draft::note(Process::Observer, LOG_BOUNDS, json!(value)));
+            self.recorder.record(ObserverEvent::LogBounds(value.clone()).into());
         }
     }
 }

@@ -7,11 +7,8 @@ use std::time::Duration;
 use cluster::Cluster;
 use cluster::deadline::Deadline;
 use cluster::probe::{CoordinatorKind, coordinator, stable_offsets, transactional_batches};
-use history::{
-    Draft, Key, LSO, LSO_WAIT, LogBoundsValue, LsoValue, LsoWaitValue, Process, Record, TXN_LOG,
-    TxnLogValue,
-};
-use serde_json::json;
+use history::internal::ObserverEvent;
+use history::{Key, LogBoundsValue, LsoValue, LsoWaitValue, Record, TxnLogValue};
 use tokio::time::sleep;
 use tracing::warn;
 
@@ -36,7 +33,7 @@ pub(super) async fn await_coordinator(cluster: &Cluster, id: &str) {
 async fn sample(cluster: &Cluster, partitions: &[Key], recorder: &dyn Record) -> Vec<LsoValue> {
     let samples = stable_offsets(cluster.nodes(), partitions, recorder.now_ns()).await;
     for sample in &samples {
-        recorder.record(Draft::note(Process::Observer, LSO, json!(sample)));
+        recorder.record(ObserverEvent::Lso(sample.clone()).into());
     }
     samples
 }
@@ -78,7 +75,7 @@ pub(super) async fn await_stable(
                     fenced: false,
                     timing: deadline.timing(expiry),
                 };
-                recorder.record(Draft::note(Process::Observer, LSO_WAIT, json!(value)));
+                recorder.record(ObserverEvent::LsoWait(value).into());
             }
             !is_stable
         });
@@ -99,7 +96,7 @@ pub(super) async fn record_logs(
         let batches = transactional_batches(cluster.nodes(), key, bounds).await.unwrap_or_default();
         for chunk in batches.chunks(MAX_BATCHES) {
             let value = TxnLogValue { partition: key.to_string(), batches: chunk.to_vec() };
-            recorder.record(Draft::note(Process::Observer, TXN_LOG, json!(value)));
+            recorder.record(ObserverEvent::TxnLog(value).into());
         }
     }
 }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::{Cluster, NodeName};
+use history::Record;
 use history::internal::fault::FaultEvent;
-use history::{Draft, Process, Record};
 use nemesis::{ActiveFaults, FaultStep, Names, NemesisRunner, Outcome, Status};
 use serde_json::json;
 use tokio::sync::watch;

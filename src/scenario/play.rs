@@ -10,7 +10,7 @@ use cluster::probe::{Placement, TopicSpec, await_brokers};
 use cluster::{Cluster, NodeName};
 use futures_util::future::BoxFuture;
 use history::internal::fault::{FaultEvent, FaultPhase, StepValue};
-use history::{Draft, Process, PromiseValue, Record};
+use history::{PromiseValue, Record};
 use nemesis::{FaultStep, HealStep, HealTarget, NemesisRunner, Outcome, Selector, Status};
 use serde_json::{Value as Json, json};
 use tokio::sync::watch;

@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use cluster::probe::{LogOffset, offsets, partition_view};
 use cluster::{Cluster, NodeName, NodeSpec};
-use history::{Draft, Key, Process, Record};
+use history::internal::ObserverEvent;
+use history::{Key, Record};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::sync::watch;
@@ -64,7 +65,7 @@ pub(crate) fn sample_states(
         tasks.spawn(async move {
             loop {
                 let state = query(&node, &keys, recorder.now_ns()).await;
-                recorder.record(Draft::note(Process::Observer, BROKER_STATE, json!(state)));
+                recorder.record(ObserverEvent::BrokerState(json!(state)).into());
                 tokio::select! {
                     Ok(()) = step_ends.changed() => {}
                     () = sleep(SAMPLE_INTERVAL) => {}

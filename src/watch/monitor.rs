@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use cluster::probe::View;
+use history::internal::ObserverEvent;
 use history::{COMMIT, COMMITTED, Draft, Function, Kind, Process, Record};
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use serde_json::json;
 use tracing::info;
 
-use super::changes::METADATA_CHANGE;
 use super::status::{MAX_LISTED, Outage, Status};
 use crate::report::plain_text::sanitized;
 
@@ -46,7 +46,7 @@ impl Monitor {
     pub(super) fn sample(&self, view: &View) {
         let changes = self.lock().status.sample(view, self.now_ns());
         for change in changes {
-            self.recorder.record(Draft::note(Process::Observer, METADATA_CHANGE, json!(change)));
+            self.recorder.record(ObserverEvent::MetadataChange(json!(change)).into());
             info!("{}", sanitized(&change.to_string()));
         }
     }

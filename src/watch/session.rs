@@ -7,11 +7,9 @@ use std::time::{Duration, Instant};
 use chrono::{DateTime, Utc};
 use cluster::deadline::timeout;
 use cluster::{Cluster, external};
-use history::{
-    Draft, Key, PROMISE, Process, RETENTION, RUN_CONFIG, Record, Retention, RetentionValue, SYSTEM,
-    SystemValue,
-};
-use serde_json::{Value, json};
+use history::internal::ObserverEvent;
+use history::{Key, Record, Retention, RetentionValue, SystemValue};
+use serde_json::json;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -86,17 +84,17 @@ impl Session<'_> {
 
     async fn record(&self, monitor: &Arc<Monitor>, stop: &Stop) -> Result<Recorded, Failure> {
         let (plan, cluster, started_at) = (self.plan, &self.cluster, Utc::now());
-        let note = |name, value: Value| monitor.record(Draft::note(Process::Observer, name, value));
+        let note = |event: ObserverEvent| monitor.record(event.into());
         // The replica checkers must know of every replaced disk and reassignment, but the history
         // does not show what the operator does. The probes still serve to explain a loss.
         let mut system = SystemValue { capabilities: Vec::new(), ..cluster.system().describe() };
         let reason = "a watch does not check offset commits";
         system.unobserved.insert("offset-commit".to_owned(), reason.to_owned());
-        note(SYSTEM, json!(system));
+        note(ObserverEvent::System(system));
         let config = run_config(plan);
-        note(RUN_CONFIG, json!(config));
+        note(ObserverEvent::RunConfig(config.clone()));
         if let Some(promise) = promise(plan, cluster) {
-            note(PROMISE, json!(promise));
+            note(ObserverEvent::Promise(promise));
         }
         // The user's servers may outlive the current brokers.
         let servers = plan.cluster.existing.iter().map(|existing| existing.bootstrap.clone());
@@ -106,14 +104,14 @@ impl Session<'_> {
         let mut retention = config.retention;
         self.run_workload(monitor, &clients, &mut retention, stop).await?;
         let status = monitor.snapshot();
-        let tail_index = note("workload-stopped", json!({}));
+        let tail_index = note(ObserverEvent::WorkloadStopped(json!({})));
         self.read_back(monitor, &clients, status.total(|it| it.sends.ok)).await?;
         verifier.finish();
         self.shorten_retention(&mut retention).await;
         // Brokers compare the driver's timestamps with their own clocks.
         retention.ms = retention.ms.map(|ms| ms - (ms / 10).min(MAX_CLOCK_SKEW_MS));
         for topic in plan.queue.topics.iter().cloned() {
-            note(RETENTION, json!(RetentionValue { topic, retention }));
+            note(ObserverEvent::Retention(RetentionValue { topic, retention }));
         }
         Ok(Recorded { started_at, status, tail_index })
     }

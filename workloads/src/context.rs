@@ -3,9 +3,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
-use history::conformance::{AttemptValue, CONFORMANCE};
+use history::conformance::AttemptValue;
 use history::internal::{ConsumerGroupValue, ObserverEvent};
-use serde_json::json;
 
 use crate::background_close::BackgroundClose;
 use crate::driver::api::{ConsumerSpec, Driver, ProducerSpec};
@@ -58,7 +57,7 @@ impl Context {
 
     pub(crate) fn record_attempts(&self, attempts: &[AttemptValue]) {
         for attempt in attempts {
-            self.journal.observe(CONFORMANCE, json!(attempt));
+            self.journal.observe(ObserverEvent::Conformance(attempt.clone()));
         }
     }
 
@@ -84,7 +83,7 @@ impl Context {
         if !["auto.offset.reset", "enable.auto.commit"].iter().any(|it| overrides.contains_key(*it))
         {
             let value = ConsumerGroupValue { process, group: group.to_owned() };
-            self.journal.note(ObserverEvent::ConsumerGroup(value));
+            self.journal.observe(ObserverEvent::ConsumerGroup(value));
         }
     }
 
@@ -122,6 +121,6 @@ impl Context {
 
     /// Records an observation as the event `custom.NAME`, which checkers find in `History::custom`.
     pub fn observe(&self, name: &str, value: serde_json::Value) {
-        self.journal.observe(&format!("custom.{name}"), value);
+        self.journal.observe_custom(name, value);
     }
 }

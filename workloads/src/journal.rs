@@ -49,7 +49,7 @@ impl Journal {
     pub(crate) fn new_process_of(&self, producer: ProducerInstance) -> u64 {
         let SendOrdering { idempotent, max_in_flight, retries } = producer.ordering;
         let (process, producer) = (self.new_process(), producer.number);
-        self.note(ObserverEvent::Producer(ProducerValue {
+        self.observe(ObserverEvent::Producer(ProducerValue {
             process,
             producer,
             idempotent,
@@ -70,13 +70,13 @@ impl Journal {
     }
 
     /// Records an observer event, which is not part of a client operation.
-    pub(crate) fn observe(&self, function: &str, value: serde_json::Value) {
-        self.recorder.record(Draft::note(Process::Observer, function, value));
+    pub(crate) fn observe(&self, event: ObserverEvent) {
+        self.recorder.record(event.into());
     }
 
-    /// Like [`Self::observe`], for a typed event.
-    pub(crate) fn note(&self, event: ObserverEvent) {
-        self.recorder.record(event.into());
+    /// Records an observer event for a user-defined checker.
+    pub(crate) fn observe_custom(&self, name: &str, value: serde_json::Value) {
+        self.recorder.record(Draft::note(Process::Observer, &format!("custom.{name}"), value));
     }
 
     pub(crate) fn record(&self, event: Draft) {

@@ -154,6 +154,7 @@ observer_events! {
     Producer(ProducerValue) = PRODUCER, "the producer of a process";
     RecordCheck(RecordCheckValue) = RECORD_CHECK, "the result of verifying records";
     BrokerState(Json) = "broker-state", "a broker's state";
+    WorkloadStopped(Json) = "workload-stopped", "the end of a watch";
     MetadataChange(Json) = "metadata-change", "a metadata change";
 }
 

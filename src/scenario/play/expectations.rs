@@ -6,9 +6,8 @@ use std::time::Duration;
 use checkers::{Violation, violations};
 use cluster::NodeName;
 use cluster::deadline::Deadline;
-use history::wait::{
-    Expectation, ObservedState, PartitionCondition, Response, Timing, WAIT, WaitValue,
-};
+use history::internal::ObserverEvent;
+use history::wait::{Expectation, ObservedState, PartitionCondition, Response, Timing, WaitValue};
 use history::{Draft, Key, Process, RECOVERY};
 use serde_json::{Value as Json, json};
 use tokio::time::sleep;
@@ -126,7 +125,7 @@ impl Player<'_> {
         let expectation = Expectation::Partition { key: key.to_string(), condition };
         let wait =
             WaitValue { check, step: Some(step.text.clone()), expectation, observed, timing };
-        self.recorder.record(Draft::note(Process::Observer, WAIT, json!(wait)));
+        self.recorder.record(ObserverEvent::Wait(wait.clone()).into());
         for violation in violations(&wait) {
             self.recorder.record(Draft::note(
                 Process::Observer,

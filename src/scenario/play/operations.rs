@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use cluster::probe::{TopicSpec, create_topics_with, delete_topic};
 use cluster::{NotDone, Operation};
+use history::internal::ObserverEvent;
 use history::internal::fault::{FaultEvent, FaultTargets, FaultValue};
 use history::wait::Response;
-use history::{Draft, EXTRA, Effect, ExtraValue, Key, PROMISE, Process, PromiseValue, RETENTION};
+use history::{Effect, ExtraValue, Key, PromiseValue};
 use serde_json::{Value as Json, json};
 use tracing::warn;
 
@@ -57,7 +58,7 @@ impl Player<'_> {
         {
             let partition = self.clients.key_in_history(key).to_string();
             let deleted = ExtraValue::Deleted { partition, asked_ns, before };
-            self.recorder.record(Draft::note(Process::Observer, EXTRA, json!(deleted)));
+            self.recorder.record(ObserverEvent::Extra(deleted).into());
         }
         Ok(done)
     }
@@ -65,11 +66,11 @@ impl Player<'_> {
     /// Records how a topic config change affects retention and the durability guarantee.
     pub(super) fn record_config_change(&mut self, key: &Key, name: &str, value: &str) {
         if let Some(change) = retention_change(&self.clients.key_in_history(key), name, value) {
-            self.recorder.record(Draft::note(Process::Observer, RETENTION, json!(change)));
+            self.recorder.record(ObserverEvent::Retention(change).into());
         }
         let Some(promise) = &mut self.promise else { return };
         if let Some(other) = changed(promise, key, name, value) {
-            self.recorder.record(Draft::note(Process::Observer, PROMISE, json!(other)));
+            self.recorder.record(ObserverEvent::Promise(other.clone()).into());
             promise.topics.extend(other.topics);
         }
     }
@@ -81,7 +82,7 @@ impl Player<'_> {
             && promise.topics.insert(topic.to_owned(), *first) != Some(*first)
         {
             let again = PromiseValue { topics: [(topic.to_owned(), *first)].into() };
-            self.recorder.record(Draft::note(Process::Observer, PROMISE, json!(again)));
+            self.recorder.record(ObserverEvent::Promise(again).into());
         }
     }
 

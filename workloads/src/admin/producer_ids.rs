@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use history::{PRODUCER_ID, ProducerIdValue};
+use history::ProducerIdValue;
+use history::internal::ObserverEvent;
 use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
-use serde_json::json;
 use tokio::time::sleep;
 use wire::{requests, versions};
 
@@ -42,7 +42,11 @@ impl ProducerIds {
             let response = send_to(&broker, versions::INIT_PRODUCER_ID, &request).await;
             if let Some(given) = response.ok().filter(|response| response.error_code == 0) {
                 let (id, epoch) = (given.producer_id.0, given.producer_epoch);
-                self.journal.observe(PRODUCER_ID, json!(ProducerIdValue { id, epoch, by: broker }));
+                self.journal.observe(ObserverEvent::ProducerId(ProducerIdValue {
+                    id,
+                    epoch,
+                    by: broker,
+                }));
             }
             sleep(Duration::from_millis(self.rng.random_range(1..=MAX_PAUSE_MS))).await;
         }

@@ -36,8 +36,8 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::iter;
-use history::conformance::{AttemptValue, CONFORMANCE};
-use serde_json::json;
+use history::conformance::AttemptValue;
+use history::internal::ObserverEvent;
 use tokio::runtime::Handle;
 
 use self::attempt::Attempt;
@@ -148,7 +148,7 @@ impl Conformance {
 
     fn record(&self, attempts: &[AttemptValue]) {
         for attempt in attempts {
-            self.journal.observe(CONFORMANCE, json!(attempt));
+            self.journal.observe(ObserverEvent::Conformance(attempt.clone()));
         }
     }
 }

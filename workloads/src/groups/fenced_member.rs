@@ -4,12 +4,12 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use history::internal::ObserverEvent;
 use history::observation::Check;
-use history::{Key, MEMBER, MemberValue};
+use history::{Key, MemberValue};
 use kafka_protocol::protocol::StrBytes;
 use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
-use serde_json::json;
 use tokio::time::sleep;
 use wire::requests::{JoinOptions, Member};
 use wire::{Coordinator, Router, WireError, requests, versions};
@@ -242,7 +242,7 @@ impl FencedMember {
     }
 
     fn record(&self, value: &MemberValue) {
-        self.journal.observe(MEMBER, json!(value));
+        self.journal.observe(ObserverEvent::Member(value.clone()));
     }
 }
 

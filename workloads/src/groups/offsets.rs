@@ -4,10 +4,10 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use history::internal::ObserverEvent;
 use history::observation::Check;
-use history::{Key, MEMBER, MemberValue};
+use history::{Key, MemberValue};
 use rand::RngExt as _;
-use serde_json::json;
 use tokio::time::sleep;
 use wire::requests::{Commit, Member, NO_EPOCH};
 use wire::{Coordinator, Router, WireError, requests, versions};
@@ -151,7 +151,7 @@ impl GroupOffsets {
                 offset,
                 error,
             };
-            self.journal.observe(MEMBER, json!(value));
+            self.journal.observe(ObserverEvent::Member(value));
         }
         response.and_then(|error| self.groups[group].check_code(error.unwrap_or_default()))
     }
@@ -178,7 +178,7 @@ impl GroupOffsets {
                 offset: entry.committed_offset,
                 settled: true,
             };
-            self.journal.observe(MEMBER, json!(value));
+            self.journal.observe(ObserverEvent::Member(value));
         }
         Ok(())
     }

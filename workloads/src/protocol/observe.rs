@@ -5,12 +5,11 @@ use std::time::Duration;
 
 use cluster::deadline::Deadline;
 use history::Expiry;
+use history::internal::ObserverEvent;
 use history::observation::{
-    Check, ErrorKind, OBSERVATION, Observation, Observed, Pending, RequestError, Unmet,
-    WriteOutcome,
+    Check, ErrorKind, Observation, Observed, Pending, RequestError, Unmet, WriteOutcome,
 };
 use kafka_protocol::ResponseError;
-use serde_json::json;
 use tokio::time::sleep;
 use wire::WireError;
 
@@ -36,7 +35,7 @@ impl CheckLog {
 
     pub(crate) fn record(&self, observed: Observed) {
         let value = Observation { check: self.check, subject: self.subject.clone(), observed };
-        self.journal.observe(OBSERVATION, json!(value));
+        self.journal.observe(ObserverEvent::Observation(value));
     }
 
     pub(crate) fn skip(&self, reason: &str) {

@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
-use history::{DELETED, DeletedValue, Key, Record};
-use serde_json::json;
+use history::internal::ObserverEvent;
+use history::{DeletedValue, Key, Record};
 use tokio::time::sleep;
 
 use super::consumer::Consumer;
@@ -178,7 +178,7 @@ impl QueueClients {
         let mut context = self.context.write().unwrap_or_else(PoisonError::into_inner);
         let of_topic = context.partitions.all().iter().filter(|target| target.topic == topic);
         let keys = of_topic.map(|target| target.key.to_string()).collect();
-        context.journal.observe(DELETED, json!(DeletedValue { keys }));
+        context.journal.observe(ObserverEvent::Deleted(DeletedValue { keys }));
         context.partitions = Arc::new(context.partitions.recreated(topic, number));
         // Switch groups, because late commits for the old topic could apply to the new one.
         let consumer = &mut Arc::make_mut(&mut context.plan).consumer;

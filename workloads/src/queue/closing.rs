@@ -5,8 +5,8 @@ use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use cluster::deadline::Deadline;
-use history::{CLOSING, ClosingValue, Key};
-use serde_json::json;
+use history::internal::ObserverEvent;
+use history::{ClosingValue, Key};
 
 use super::clients::QueueClients;
 use super::producer::{Completion, EndedSend, Producer};
@@ -150,7 +150,7 @@ fn write(
     });
     let outcome =
         ClosingValue { errors: errors.collect(), expiry, waited_ms: millis(deadline.elapsed()) };
-    context.journal.observe(CLOSING, json!(outcome));
+    context.journal.observe(ObserverEvent::Closing(outcome));
     Ok(closer.finish())
 }
 

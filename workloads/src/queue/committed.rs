@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cluster::deadline::Deadline;
-use history::{COMMITTED, COMMITTED_UNREAD, CommittedUnreadValue, CommittedValue};
-use serde_json::json;
+use history::internal::ObserverEvent;
+use history::{CommittedUnreadValue, CommittedValue};
 
 use super::clients::QueueClients;
 use crate::context::Context;
@@ -69,7 +69,7 @@ fn fetch_all(
             match fetch(context, &group) {
                 Ok(offsets) => {
                     let value = CommittedValue { group, asked_ns, offsets };
-                    context.journal.observe(COMMITTED, json!(value));
+                    context.journal.observe(ObserverEvent::Committed(value));
                     break;
                 }
                 Err(error) if deadline.expiry().is_some() || stop.wait(RETRY_AFTER) => {
@@ -80,7 +80,7 @@ fn fetch_all(
                         error: error.to_string(),
                         timing,
                     };
-                    context.journal.observe(COMMITTED_UNREAD, json!(value));
+                    context.journal.observe(ObserverEvent::CommittedUnread(value));
                     silent.insert(group, error.to_string());
                     break;
                 }

@@ -5,8 +5,8 @@ use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use cluster::deadline::Deadline;
-use history::{EXEMPT, ExemptValue, KEYED_RECORDS, Key, KeyedRecordsValue};
-use serde_json::json;
+use history::internal::ObserverEvent;
+use history::{ExemptValue, Key, KeyedRecordsValue};
 
 use super::clients::QueueClients;
 use super::closing::ClosingWrites;
@@ -143,7 +143,7 @@ impl ScriptedClient {
             && let Some(target) = self.context.partitions.get(key)
         {
             let value = ExemptValue { key: target.key.to_string(), first: *first, last: *last };
-            self.context.journal.observe(EXEMPT, json!(value));
+            self.context.journal.observe(ObserverEvent::Exempt(value));
         }
         let record_key = self.record_key.clone();
         if let (Some(record_key), Some(target)) = (&record_key, self.context.partitions.get(key)) {
@@ -153,7 +153,7 @@ impl ScriptedClient {
                 tombstones: record_key.is_tombstone,
                 values: values.clone(),
             };
-            self.context.journal.observe(KEYED_RECORDS, json!(value));
+            self.context.journal.observe(ObserverEvent::KeyedRecords(value));
         }
         let sending = on_thread("scripted-send", move || {
             let (sent, is_usable) =

@@ -78,7 +78,7 @@ impl RecordVerifier {
     }
 
     fn record(&self, value: RecordCheckValue) {
-        self.journal.note(ObserverEvent::RecordCheck(value));
+        self.journal.observe(ObserverEvent::RecordCheck(value));
     }
 
     /// Records `setup` with this run's number. A valid verdict then requires [`Self::finish`].

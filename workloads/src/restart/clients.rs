@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use history::AnswerValue;
 use history::conformance::AttemptValue;
-use history::{ANSWER, AnswerValue};
-use serde_json::json;
+use history::internal::ObserverEvent;
 
 use super::snapshot::{Since, Snapshot};
 use super::topic_creation::create_topics_without_broker;
@@ -72,7 +72,7 @@ impl QueueClients {
     #[deprecated(note = "use `record_attempts`")]
     pub fn record(&self, wrong: Vec<AnswerValue>) {
         for answer in wrong {
-            self.context().journal.observe(ANSWER, json!(answer));
+            self.context().journal.observe(ObserverEvent::Answer(answer));
         }
     }
 }

@@ -9,11 +9,11 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use cluster::deadline::Deadline;
+use history::internal::ObserverEvent;
 use history::{
-    Derived, Draft, Function, Key, Kind, MicroOp, Process, TXN_END, TXN_INIT, TXN_OFFSETS,
-    TxnEndValue, TxnInitValue, TxnOffsetsValue, Value,
+    Derived, Draft, Function, Key, Kind, MicroOp, Process, TxnEndValue, TxnInitValue,
+    TxnOffsetsValue, Value,
 };
-use serde_json::json;
 
 use crate::context::Context;
 use crate::driver::api::{
@@ -125,7 +125,7 @@ impl TransactionalProducer {
             Self { context: context.clone(), number, client, writer, deliveries, open: None };
         producer.call(&TransactionCall::Init)?;
         let init = TxnInitValue { producer: number, transactional_id: id.to_owned(), requested_ns };
-        context.journal.observe(TXN_INIT, json!(init));
+        context.journal.observe(ObserverEvent::TxnInit(init));
         Ok(producer)
     }
 
@@ -199,7 +199,7 @@ impl TransactionalProducer {
             offsets: offsets.iter().map(|(key, offset)| (key.to_string(), *offset)).collect(),
             outputs,
         };
-        self.context.journal.observe(TXN_OFFSETS, json!(value));
+        self.context.journal.observe(ObserverEvent::TxnOffsets(value));
         let sent = self.call(&TransactionCall::SendOffsets { offsets: &by_partition, member });
         if let (Err(error), Some(open)) = (sent, &mut self.open) {
             open.fail(error);
@@ -231,7 +231,7 @@ impl TransactionalProducer {
             open.is_commit_requested = commit;
         }
         let end = TxnEndValue { process: self.number, producer: self.number, commit };
-        self.context.journal.observe(TXN_END, json!(end));
+        self.context.journal.observe(ObserverEvent::TxnEnd(end));
         let call = if commit { TransactionCall::Commit } else { TransactionCall::Abort };
         self.call(&call).inspect_err(|_| self.close())
     }

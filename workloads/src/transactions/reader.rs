@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use history::internal::ObserverEvent;
 use history::{
-    Draft, Function, ISOLATION, IsolationLevel, IsolationValue, Key, Kind, MicroOp, Pair, Process,
-    Rebalance, RebalanceKind, Value,
+    Draft, Function, IsolationLevel, IsolationValue, Key, Kind, MicroOp, Pair, Process, Rebalance,
+    RebalanceKind, Value,
 };
-use serde_json::json;
 
 use crate::context::Context;
 use crate::driver::api::{Aftermath, Consumer, ConsumerSpec, GroupMember, Position};
@@ -40,7 +40,7 @@ impl Reader {
         let client = context.driver.consumer(&spec).map_err(|error| error.to_string())?;
         if plan.isolation == Isolation::ReadUncommitted {
             let value = IsolationValue { process, level: IsolationLevel::ReadUncommitted };
-            context.journal.observe(ISOLATION, json!(value));
+            context.journal.observe(ObserverEvent::Isolation(value));
         }
         if topic.is_some() {
             context.record_group(process, group);

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use cluster::deadline::Deadline;
 use futures_util::future::{BoxFuture, join_all};
-use history::{TXN_CLOSING, TXN_WORKLOAD, TxnClosingValue, TxnWorkloadValue};
-use serde_json::json;
+use history::internal::ObserverEvent;
+use history::{TxnClosingValue, TxnWorkloadValue};
 
 use super::producer::TransactionalProducer;
 use crate::context::Context;
@@ -100,7 +100,7 @@ impl Clients for Workers {
             group: self.group.map(str::to_owned),
             transactional_ids: worker_ids(name),
         };
-        self.context.journal.observe(TXN_WORKLOAD, json!(value));
+        self.context.journal.observe(ObserverEvent::TxnWorkload(value));
         let threads =
             (0..WORKERS).map(|number| {
                 let id = worker_id(name, number);
@@ -150,5 +150,5 @@ fn commit_closing(context: &Context, id: String, number: usize, timeout: Duratio
     };
     let timing = deadline.timing(expiry);
     let value = TxnClosingValue { transactional_id: id, requested_ns, error, timing };
-    context.journal.observe(TXN_CLOSING, json!(value));
+    context.journal.observe(ObserverEvent::TxnClosing(value));
 }

@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use history::wait::{Expectation, ObservedState, Timing, WAIT, WaitValue};
-use history::{Draft, Key, Process};
+use history::internal::ObserverEvent;
+use history::wait::{Expectation, ObservedState, Timing, WaitValue};
+use history::{Draft, Key};
 use serde::Serialize;
-use serde_json::json;
 use tokio::time::sleep;
 
 use super::offsets::{LeaderEnds, leader_ends};
@@ -92,7 +92,7 @@ impl RecoveryWait {
     pub fn event(&self, check: &str, expectation: Expectation) -> Draft {
         let (observed, timing) = (self.observed.clone(), self.timing);
         let wait = WaitValue { check: check.to_owned(), step: None, expectation, observed, timing };
-        Draft::note(Process::Observer, WAIT, json!(wait))
+        ObserverEvent::Wait(wait).into()
     }
 }
 

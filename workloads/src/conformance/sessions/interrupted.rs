@@ -4,9 +4,9 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use history::conformance::{AttemptValue, CONFORMANCE};
+use history::conformance::AttemptValue;
+use history::internal::ObserverEvent;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
-use serde_json::json;
 use tokio::time::timeout;
 use wire::requests::config_op;
 use wire::{requests, versions};
@@ -64,8 +64,10 @@ pub(in super::super) async fn begin(
             let result = result.unwrap_or_else(|_| Err(not_started("timed out")));
             let record = |Abort(skip)| {
                 let event = first_attempt(SUITE, vec![*skip]);
-                journal
-                    .observe(CONFORMANCE, json!(AttemptValue { session: Some(number), ..event }));
+                journal.observe(ObserverEvent::Conformance(AttemptValue {
+                    session: Some(number),
+                    ..event
+                }));
             };
             result.map_err(record).ok()
         });

@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
+use history::internal::ObserverEvent;
 use history::internal::record_check::{RecordReader, TimestampType};
-use history::{COMMIT, CommitPhase, CommitValue, Key, Rebalance, RebalanceKind};
-use serde_json::json;
+use history::{CommitPhase, CommitValue, Key, Rebalance, RebalanceKind};
 use wire::TopicPartition;
 
 use super::process::excerpt;
@@ -183,7 +183,7 @@ impl Consumer for Client {
             phase: CommitPhase::Asked,
             offsets: by_key.collect(),
         };
-        self.journal.observe(COMMIT, json!(commit));
+        self.journal.observe(ObserverEvent::Commit(commit.clone()));
         self.is_committing.store(true, Ordering::Relaxed);
         let (journal, is_committing) = (Arc::clone(&self.journal), Arc::clone(&self.is_committing));
         let partitions = offsets.iter().map(|(at, offset)| Partition::new(at, Some(*offset)));
@@ -196,7 +196,7 @@ impl Consumer for Client {
             } else {
                 CommitPhase::Acknowledged
             };
-            journal.observe(COMMIT, json!(commit));
+            journal.observe(ObserverEvent::Commit(commit));
             is_committing.store(false, Ordering::Relaxed);
         });
         Ok(())

@@ -11,9 +11,9 @@ use std::thread;
 use std::time::Duration;
 
 use cluster::deadline::Deadline;
-use history::client::{CLIENT, ClientCounts, ClientValue};
-use history::{Draft, Record};
-use serde_json::json;
+use history::Record;
+use history::client::{ClientCounts, ClientValue};
+use history::internal::ObserverEvent;
 
 use super::process::{Pipes, Process, excerpt, lines};
 use super::protocol::{Envelope, InvalidResponse, Request, Response, Status};
@@ -167,7 +167,7 @@ impl Session {
     }
 
     pub(super) fn record(&self, value: &ClientValue) {
-        self.recorder.record(Draft::note(history::Process::Observer, CLIENT, json!(value)));
+        self.recorder.record(ObserverEvent::Client(value.clone()).into());
     }
 
     pub(super) fn failure(&self) -> Option<String> {

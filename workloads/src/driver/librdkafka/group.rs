@@ -6,15 +6,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use history::{
-    COMMIT, COMMITTED, CommitPhase, CommitValue, CommittedValue, Rebalance, RebalanceKind,
-};
+use history::internal::ObserverEvent;
+use history::{CommitPhase, CommitValue, CommittedValue, Rebalance, RebalanceKind};
 use rdkafka::config::RDKafkaLogLevel;
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer, ConsumerContext, RebalanceProtocol};
 use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
 use rdkafka::types::RDKafkaRespErr;
 use rdkafka::{ClientContext, Offset, TopicPartitionList};
-use serde_json::json;
 
 use super::logs;
 use crate::journal::Journal;
@@ -90,7 +88,7 @@ impl GroupContext {
             phase,
             offsets: committed_offsets.collect(),
         };
-        self.journal.observe(COMMIT, json!(value));
+        self.journal.observe(ObserverEvent::Commit(value));
     }
 
     /// Commits `offsets` in the background, so that an unavailable coordinator does not block polls
@@ -161,7 +159,7 @@ impl GroupContext {
         let committed = start_where_committed(consumer, partitions, FIRST)?;
         let offsets = committed_by_key(&self.keys, &committed)?;
         let value = CommittedValue { group: self.group.clone(), asked_ns, offsets };
-        self.journal.observe(COMMITTED, json!(value));
+        self.journal.observe(ObserverEvent::Committed(value));
         Ok(())
     }
 

@@ -11,13 +11,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use history::internal::ObserverEvent;
 use history::internal::record_check::RecordReader;
-use history::{EXTRA, ExtraRecord, ExtraValue, Key, ReadFrom};
+use history::{ExtraRecord, ExtraValue, Key, ReadFrom};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::ProduceRequest;
 use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
-use serde_json::json;
 use tokio::time::sleep;
 use wire::records::Payload;
 use wire::requests::{LATEST, Target};
@@ -245,7 +245,7 @@ impl LogTopics {
     }
 
     fn observe(&self, value: &ExtraValue) {
-        self.journal.observe(EXTRA, json!(value));
+        self.journal.observe(ObserverEvent::Extra(value.clone()));
     }
 
     /// Sends the pending batch, or else a new one.
@@ -320,7 +320,7 @@ impl LogTopics {
                 asked_ns.saturating_add_signed(left_ms * 1_000_000)
             });
             let wrote = ExtraValue::Wrote { partition: key.clone(), records, resent, expires_ns };
-            self.journal.observe(EXTRA, json!(wrote));
+            self.journal.observe(ObserverEvent::Extra(wrote));
         }
         Ok(())
     }
