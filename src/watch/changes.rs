@@ -8,9 +8,6 @@ use cluster::probe::{PartitionView, View};
 use history::Key;
 use serde::Serialize;
 
-/// Event name (`f`) of a [`Change`]. Checkers ignore it.
-pub(super) const METADATA_CHANGE: &str = "metadata-change";
-
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub(super) enum Change {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::internal::fault::{Fault, FaultOutcome, Faults};
+use history::internal::fault::{Fault, FaultOutcome, Faults, Moment};
 use history::{At, Effect, ExtraValue, History, Retention};
 
 use super::permission::{Act, Permission, Scope, Size};
@@ -245,7 +245,10 @@ fn retention(history: &History, permissions: &mut Vec<Permission>) {
     };
     permissions.extend(limits(config.retention, Scope::All));
     for (position, change) in history.retention.iter().enumerate() {
-        let requested = history.retention_requests.get(position);
+        // After its closing writes, a watch records the shortest retention that it ever saw.
+        let is_request =
+            |at: &&Moment| history.closing.first().is_none_or(|it| at.index < it.index);
+        let requested = history.retention_requests.get(position).filter(is_request);
         let changed = limits(change.retention, Scope::Topic(change.topic.clone()));
         permissions.extend(changed.map(|permission| match requested {
             Some(at) => permission.since(at.index, at.time_ns),

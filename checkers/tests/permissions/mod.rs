@@ -117,8 +117,10 @@ fn clock_fault_shortens_offset_retention_only_by_its_skew() {
 #[test]
 fn retention_change_excuses_no_earlier_loss() {
     let change = json!({ "topic": "t", "retention": { "ms": 1 } });
-    let script = native(json!({})).close().bounds(2..3, &[]).observe("retention", change);
-    assert_eq!(script.read(&[2]).verdict().valid, False);
+    let earlier = native(json!({})).bounds(2..3, &[]).observe("retention", change.clone());
+    assert_eq!(trimmed(earlier).valid, False);
+    let watch = native(json!({})).close().bounds(2..3, &[]).read(&[2]);
+    assert_eq!(watch.observe("retention", change).verdict().valid, True);
 }
 
 #[test]
