@@ -1,27 +1,43 @@
-//! Reports `hw-regression` if the state at the end of a run excludes committed records: the high
-//! watermark that a leader returns around the final reads, or the log on a stopped node's disk.
+//! Checks that the state at the end of a run includes every committed record, even where the final
+//! reads, and hence the ledger, show nothing wrong:
 //!
-//! The final reads may still return every record, so the ledger does not notice either.
+//! - the high watermark that a leader returns around the final reads (`hw-regression`);
+//! - the end of each log on disk (`hw-regression`), and its start (`wrong-deletion`);
+//! - that every member of the final ISR has a log on disk (otherwise the verdict is unknown).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use history::{Capability, History, NameId, Probe};
+use history::wait::Expectation;
+use history::{Capability, History, NameId, OnDisk, Probe};
 
 use super::checker::{Checker, gray_box, per_partition};
 use crate::anomaly::AnomalyKind;
+use crate::class::Class;
 use crate::compaction::may_rewrite;
 use crate::findings::Findings;
-use crate::order::{Orders, PartitionOrder};
-use crate::permissions::{Act, Subject};
+use crate::order::{Orders, PartitionOrder, Record};
+use crate::permissions::{Act, Permission, Permissions, Subject};
 use crate::topic_ids::TopicIds;
 use crate::verdict::{Example, Validity};
 
-pub(super) const OF_LEADERS: Checker =
-    per_partition("final-high-watermark", &[AnomalyKind::HwRegression], check_leader);
+pub(super) const HIGH_WATERMARK: Checker = Checker {
+    is_gray_box: true,
+    ..per_partition("final-high-watermark", &[AnomalyKind::HwRegression], check_leader)
+};
 
-pub(super) const OF_DISKS: Checker =
-    gray_box("final-log-end", &[AnomalyKind::HwRegression], check_disks)
-        .requiring(Capability::KafkaDiskFormat);
+pub(super) const LOG_START: Checker = Checker {
+    is_gray_box: true,
+    ..per_partition("final-log-start", &[AnomalyKind::WrongDeletion], check_log_starts)
+}
+.requiring(Capability::KafkaDiskFormat);
+
+pub(super) const LOG_END: Checker =
+    gray_box("final-log-end", &[AnomalyKind::HwRegression], |orders, history, findings| {
+        check_log_ends(orders, history, findings);
+        check_isr_members(history, findings);
+    })
+    .requiring(Capability::KafkaDiskFormat);
 
 /// Checks that `ListOffsets` returns a high watermark above every consumed offset. A new leader
 /// rejects the request until that holds (KIP-207).
@@ -55,7 +71,7 @@ fn check_leader(order: &PartitionOrder<'_>, findings: &mut Findings) {
 }
 
 /// Checks that each replica's disk reaches the highest high watermark that the replica reported.
-fn check_disks(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
+fn check_log_ends(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     let mut highest: BTreeMap<(NameId, NameId), &Probe> = BTreeMap::new();
     for probe in &history.probes {
         let known = highest.entry((probe.key, probe.node)).or_insert(probe);
@@ -74,8 +90,7 @@ fn check_disks(orders: &Orders<'_>, history: &History, findings: &mut Findings) 
         if may_rewrite(history, key) {
             continue;
         }
-        let loss = orders.permissions.all(Act::LoseCommitted, Subject::Partition(key)).next();
-        if let Some(permission) = loss.or_else(|| orders.losses.on_disk(disk.key)) {
+        if let Some(permission) = loss(&orders.permissions, disk) {
             findings.waive(permission, AnomalyKind::HwRegression);
             continue;
         }
@@ -86,5 +101,72 @@ fn check_disks(orders: &Orders<'_>, history: &History, findings: &mut Findings) 
             );
             Example { ops: vec![probe.index, disk.index], ..Example::new(key, text).offsets([log_end]) }
         });
+    }
+}
+
+/// Checks that no replica has deleted a record that the leader's log still has, unless it may.
+fn check_log_starts(order: &PartitionOrder<'_>, findings: &mut Findings) {
+    let (history, name) = (order.history, order.name());
+    // With tiered storage, a disk holds only the end of the log.
+    let is_local = history.run_config.as_ref().is_some_and(|config| !config.tiered_storage);
+    let leader_start = order.bounds.iter().map(|bounds| bounds.value.log_start).max();
+    let (Some(key), Some(leader_start)) = (history.probed.find(name), leader_start) else { return };
+    if !is_local || !history.deleted.is_empty() {
+        return;
+    }
+    for disk in history.disks.iter().filter(|disk| disk.key == key) {
+        let ranks = order.ranks_below(leader_start)..order.ranks_below(disk.value.log_start);
+        let mut records = ranks.map(|rank| Record { rank, value: order.at(rank) });
+        let is_required = |record: &Record| {
+            order.is_read(record.value) && !order.may_be_removed(*record, history.duration_ns)
+        };
+        let Some(offset) = records.find(is_required).map(|it| order.offset(it.rank)) else {
+            continue;
+        };
+        if let Some(permission) = loss(&order.permissions, disk) {
+            findings.waive(permission, AnomalyKind::WrongDeletion);
+            continue;
+        }
+        findings.add_as(Class::Safety, AnomalyKind::WrongDeletion, Validity::False, || {
+            let text = format!(
+                "{name}: the log on the disk of {} starts at offset {}, but nothing permits \
+                 deleting offset {offset}.",
+                disk.value.node, disk.value.log_start
+            );
+            Example { ops: vec![disk.index], ..Example::new(name, text).offsets([offset]) }
+        });
+    }
+}
+
+/// Returns a permission under which `disk` may lack committed records.
+fn loss<'a>(permissions: &'a Permissions<'_>, disk: &'a OnDisk) -> Option<&'a Arc<Permission>> {
+    let acts = [Act::LoseCommitted, Act::ShortenReplica].into_iter();
+    let mut losses = acts.flat_map(|act| permissions.all(act, Subject::Partition(&disk.value.key)));
+    losses.find(|permission| permission.evidence < Some(disk.index))
+}
+
+/// Checks that a log was found for each ISR member of the partitions whose disks were read.
+fn check_isr_members(history: &History, findings: &mut Findings) {
+    let Some(wait) =
+        history.waits.last().filter(|it| it.value.expectation == Expectation::Recovered)
+    else {
+        return;
+    };
+    let mut nodes: BTreeMap<&String, BTreeSet<&String>> = BTreeMap::new();
+    for disk in &history.disks {
+        nodes.entry(&disk.value.key).or_default().insert(&disk.value.node);
+    }
+    // `coverage` reports the disks that could not be read.
+    for unread in &history.unread {
+        nodes.remove(&unread.value.key);
+    }
+    for (key, state) in &wait.value.observed.partitions {
+        let Some(found) = nodes.get(key) else { continue };
+        if let Some(node) = state.isr.iter().find(|node| !found.contains(node)) {
+            let index = wait.index;
+            let reason =
+                format!("{key}: {node} was in the ISR (index {index}), but has no log on disk");
+            findings.unknown(Class::Safety, reason);
+        }
     }
 }

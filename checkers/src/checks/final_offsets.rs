@@ -1,5 +1,5 @@
-//! Makes the verdict unknown if an acknowledged offset commit was never read back. Without a later
-//! fetch, `offset_commit` has nothing to compare it with.
+//! Makes the verdict unknown if an acknowledged offset commit was not read back after the last
+//! fault. Without such a fetch, `offset_commit` has nothing to compare it with.
 
 use std::collections::BTreeMap;
 
@@ -17,6 +17,7 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     if history.closing.is_empty() {
         return;
     }
+    let last_fault = history.faults().last_verified().unwrap_or(0);
     let mut last_fetch = BTreeMap::new();
     for fetch in &history.committed {
         let group = fetch.value.group.as_str();
@@ -30,7 +31,8 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
             continue;
         }
         for key in commit.value.offsets.keys().filter(|key| !history.deleted.contains(*key)) {
-            if last_fetch.get(&(group, key)).is_none_or(|fetch| *fetch < requested) {
+            if last_fetch.get(&(group, key)).is_none_or(|fetch| *fetch < requested.max(last_fault))
+            {
                 unread.insert(group, (key, commit.index));
             }
         }

@@ -12,6 +12,10 @@ use crate::checks::sequence_refused::MIN_REJECTIONS;
 use crate::findings::Findings;
 use crate::permissions::{Act, Permissions, Subject};
 
+/// The time that retention may need in addition to the delay from a clock fault. That delay is at
+/// most twice the skew: once for a timestamp, and once for a timer on the same clock.
+const RETENTION_MARGIN_MS: u64 = 20_000;
+
 pub(super) fn check(
     series: &Series<'_>,
     history: &History,
@@ -28,7 +32,8 @@ pub(super) fn check(
                 let subject = Subject::Partition(series.subject);
                 let permitted = |act| permissions.at(act, subject, event.time_ns);
                 if matches!(pending, Pending::Retention { .. })
-                    && let Some(skew) = permitted(Act::SkewTimers)
+                    && let Some((skew, skew_ms)) = permissions.skew(subject).at(event.time_ns)
+                    && *waited_ms < skew_ms.saturating_mul(2).saturating_add(RETENTION_MARGIN_MS)
                 {
                     findings.waive(skew, AnomalyKind::WrongDeletion);
                     series.skip("a clock fault changed the apparent age of records", findings);
