@@ -230,7 +230,12 @@ pub(super) fn find(error: &str) -> Option<ErrorCode> {
         let found = table.iter().find(|(_, phrases)| phrases.iter().any(|it| text.contains(it)));
         found.map(|(code, _)| *code)
     };
-    by_phrase(REFINEMENTS).or_else(by_name).or_else(|| by_phrase(PHRASES))
+    // Go wraps an error by prefixing it, as in `shard errors, first: NOT_COORDINATOR: ...`.
+    let by_wrapped_name = || {
+        let mut constants = error.split(':').filter(|part| !part.contains(char::is_lowercase));
+        constants.find_map(|constant| BY_NAME.get(&normalize(constant)).copied())
+    };
+    by_phrase(REFINEMENTS).or_else(by_name).or_else(|| by_phrase(PHRASES)).or_else(by_wrapped_name)
 }
 
 #[cfg(test)]
@@ -263,6 +268,7 @@ mod tests {
                 Some(UndecodableBatch),
             ),
             ("encoded crc 1 does not match calculated crc 2", Some(UndecodableBatch)),
+            ("1 shard error, first: NOT_COORDINATOR: wrong broker", Some(Coordinator)),
             ("KafkaException: something new", None),
             ("", None),
         ] {
