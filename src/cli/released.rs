@@ -74,8 +74,8 @@ fn accepts(argument: &Arg, values: Option<&str>) -> bool {
     let Some(values) = values else { return count.min_values() == 0 };
     let alone = Arg::new("value").value_parser(argument.get_value_parser().clone());
     let parser = Command::new("parser").arg(alone);
-    let parses = |value| parser.clone().try_get_matches_from(["parser", "--", value]).is_ok();
-    count.takes_values() && values.split_terminator(',').all(parses)
+    let is_valid = |value| parser.clone().try_get_matches_from(["parser", "--", value]).is_ok();
+    count.takes_values() && values.split_terminator(',').all(is_valid)
 }
 
 #[test]

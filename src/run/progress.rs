@@ -258,7 +258,7 @@ mod tests {
 
     #[test]
     fn only_milestones_that_the_plan_can_reach_are_required() {
-        use Milestone::*;
+        use Milestone::{AcknowledgedSend, CompletedSend, ConsumedRecord, LogWrite, OffsetCommit};
         for (flags, expected) in [
             ("", &[AcknowledgedSend, ConsumedRecord, OffsetCommit][..]),
             ("--acks 0 --commits false", &[CompletedSend, ConsumedRecord]),

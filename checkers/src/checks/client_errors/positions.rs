@@ -122,7 +122,9 @@ fn replay<'a>(history: &'a History, mut steps: Vec<(OpId, Step<'a>)>) -> Vec<Fai
                 positions.extend(keys.iter().map(|key| (*key, None)));
             }
             Step::Setup(Change::Subscribe { .. } | Change::Crash) => {
-                positions.values_mut().for_each(|position| *position = None);
+                for position in positions.values_mut() {
+                    *position = None;
+                }
             }
             Step::Failure(error) => {
                 let (op, code) = (history.op(op), ErrorCode::of(error));

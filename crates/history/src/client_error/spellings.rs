@@ -8,60 +8,60 @@
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
-use super::ErrorCode::{self, *};
+use super::{ErrorCode, ErrorCode as E};
 
 /// Phrases that are more specific than the name of their error, in lower case.
 const REFINEMENTS: &[(ErrorCode, &[&str])] = &[
     (
-        NotSent,
+        E::NotSent,
         &["unable to produce message", "not present in metadata after", "bytes when serialized"],
     ),
-    (NoStartOffset, &["no previously committed offset", "failed to query logical offset"]),
-    (OutOfRange, &["requested offset not available on the broker", "log truncation"]),
+    (E::NoStartOffset, &["no previously committed offset", "failed to query logical offset"]),
+    (E::OutOfRange, &["requested offset not available on the broker", "log truncation"]),
 ];
 
 const NAMES: &[(ErrorCode, &str)] = &[
-    (NotSent, "queue-full buffer-exhausted serialization key-serialization value-serialization"),
-    (Deliberate, "aborted crashed not-acknowledged"),
-    (Closed, "closed producer-closed client-closed"),
+    (E::NotSent, "queue-full buffer-exhausted serialization key-serialization value-serialization"),
+    (E::Deliberate, "aborted crashed not-acknowledged"),
+    (E::Closed, "closed producer-closed client-closed"),
     (
-        Abandoned,
+        E::Abandoned,
         "purge-queue purge-inflight broker-destroy destroy destroy-broker canceled \
          context-canceled interrupted intr interrupt wakeup transaction-aborted never-acknowledged",
     ),
-    (Fatal, "fatal"),
+    (E::Fatal, "fatal"),
     (
-        ClientState,
+        E::ClientState,
         "state illegal-state illegal-argument invalid-argument invalid-arg conflict \
          existing-subscription not-configured client-config client-creation config subscription \
          critical-system-resource crit-sys-resource foreign-consumer no-open-transaction",
     ),
-    (DriverFailed, "client-driver-failed"),
+    (E::DriverFailed, "client-driver-failed"),
     (
-        Timeout,
+        E::Timeout,
         "timeout timed-out message-timed-out msg-timed-out operation-timed-out timed-out-queue \
          request-timed-out context-deadline-exceeded",
     ),
     // librdkafka reports a connection that it closes for any other reason as `fail`.
     (
-        Network,
+        E::Network,
         "network disconnect transport broker-transport-failure all-brokers-down resolve fail eof \
          unexpected-eof",
     ),
     (
-        Authentication,
+        E::Authentication,
         "authentication ssl ssl-authentication sasl-authentication sasl-authentication-failed \
          unsupported-sasl-mechanism illegal-sasl-state security-disabled",
     ),
     (
-        Authorization,
+        E::Authorization,
         "authorization topic-authorization topic-authorization-failed group-authorization \
          group-authorization-failed cluster-authorization cluster-authorization-failed \
          transactional-id-authorization transactional-id-authorization-failed",
     ),
-    (Throttled, "throttling-quota-exceeded"),
+    (E::Throttled, "throttling-quota-exceeded"),
     (
-        StaleMetadata,
+        E::StaleMetadata,
         "not-leader-for-partition not-leader-or-follower leader-not-available broker-not-available \
          replica-not-available fenced-leader-epoch unknown-leader-epoch offset-not-available \
          not-controller stale-controller-epoch stale-ctrl-epoch controller-moved \
@@ -72,82 +72,82 @@ const NAMES: &[(ErrorCode, &str)] = &[
          fetch-session-topic-id-error",
     ),
     (
-        UnknownTopic,
+        E::UnknownTopic,
         "unknown-topic unknown-partition unknown-topic-or-partition unknown-topic-or-part \
          unknown-topic-id inconsistent-topic-id",
     ),
-    (Storage, "kafka-storage kafka-storage-error"),
-    (UnknownServerError, "unknown unknown-server unknown-server-error"),
+    (E::Storage, "kafka-storage kafka-storage-error"),
+    (E::UnknownServerError, "unknown unknown-server unknown-server-error"),
     (
-        Unsupported,
+        E::Unsupported,
         "unsupported-version unsupported-feature unsupported-for-message-format \
          unsupported-compression-type",
     ),
-    (InvalidRequest, "invalid-request invalid-config invalid-configuration policy-violation"),
-    (InvalidTopicOrAcks, "invalid-topic topic invalid-required-acks"),
-    (NotEnoughReplicas, "not-enough-replicas isr-insufficient isr-insuff"),
-    (NotEnoughReplicasAfterAppend, "not-enough-replicas-after-append"),
+    (E::InvalidRequest, "invalid-request invalid-config invalid-configuration policy-violation"),
+    (E::InvalidTopicOrAcks, "invalid-topic topic invalid-required-acks"),
+    (E::NotEnoughReplicas, "not-enough-replicas isr-insufficient isr-insuff"),
+    (E::NotEnoughReplicasAfterAppend, "not-enough-replicas-after-append"),
     (
-        TooLarge,
+        E::TooLarge,
         "message-size-too-large msg-size-too-large message-too-large record-too-large \
          message-batch-too-large record-batch-too-large record-list-too-large \
          invalid-message-size invalid-msg-size invalid-fetch-size",
     ),
-    (InvalidRecord, "invalid-record invalid-different-record invalid-timestamp"),
+    (E::InvalidRecord, "invalid-record invalid-different-record invalid-timestamp"),
     (
-        Sequence,
+        E::Sequence,
         "out-of-order-sequence out-of-order-sequence-number duplicate-sequence \
          duplicate-sequence-number unknown-producer-id gapless-guarantee inconsistent",
     ),
     (
-        ProducerFenced,
+        E::ProducerFenced,
         "fenced producer-fenced invalid-producer-epoch invalid-producer-id-mapping \
          invalid-pid-mapping",
     ),
     (
-        TransactionState,
+        E::TransactionState,
         "invalid-transactional-state invalid-txn-state concurrent-transactions \
          transaction-abortable transaction-coordinator-fenced transactional-id-not-found \
          invalid-transaction-timeout invalid-txn-timeout operation-not-attempted",
     ),
     (
-        Coordinator,
+        E::Coordinator,
         "coordinator-load-in-progress coordinator-not-available not-coordinator \
          waiting-for-coordinator wait-coord unstable-offset-commit retriable-commit-failed",
     ),
     (
-        Rebalance,
+        E::Rebalance,
         "rebalance-in-progress illegal-generation unknown-member-id member-id-required \
          poll-exceeded max-poll-exceeded assignment-lost stale-member-epoch fenced-member-epoch \
          fenced-instance-id unreleased-instance-id assign-partitions revoke-partitions \
          commit-failed group-id-not-found unknown-group",
     ),
     (
-        GroupRejected,
+        E::GroupRejected,
         "inconsistent-group-protocol unknown-protocol invalid-group-id invalid-session-timeout \
          invalid-commit-offset-size offset-metadata-too-large group-max-size-reached \
          unsupported-assignor",
     ),
-    (EndOfPartition, "partition-eof"),
-    (NoStartOffset, "no-offset no-offset-for-partition"),
-    (OutOfRange, "offset-out-of-range log-truncation"),
-    (PositionLost, "auto-offset-reset"),
-    (CorruptMessage, "corrupt-message corrupt-record invalid-message invalid-msg"),
+    (E::EndOfPartition, "partition-eof"),
+    (E::NoStartOffset, "no-offset no-offset-for-partition"),
+    (E::OutOfRange, "offset-out-of-range log-truncation"),
+    (E::PositionLost, "auto-offset-reset"),
+    (E::CorruptMessage, "corrupt-message corrupt-record invalid-message invalid-msg"),
     // librdkafka reports an unknown magic byte or codec as `not-implemented`.
     (
-        UndecodableBatch,
+        E::UndecodableBatch,
         "bad-message bad-msg bad-compression not-implemented key-deserialization \
          value-deserialization record-deserialization",
     ),
-    (BadPayload, "bad-payload"),
-    (MalformedResponse, "underflow partial schema buffer-underflow correlation-id-mismatch"),
+    (E::BadPayload, "bad-payload"),
+    (E::MalformedResponse, "underflow partial schema buffer-underflow correlation-id-mismatch"),
 ];
 
 /// Phrases of franz-go's errors and of Java's plain `KafkaException`, in lower case.
 const PHRASES: &[(ErrorCode, &[&str])] = &[
-    (Closed, &["producer was closed", "producer closed while"]),
+    (E::Closed, &["producer was closed", "producer closed while"]),
     (
-        Abandoned,
+        E::Abandoned,
         &[
             "producer is closed forcefully",
             "aborting buffered records",
@@ -157,10 +157,10 @@ const PHRASES: &[(ErrorCode, &[&str])] = &[
             "transaction was aborted",
         ],
     ),
-    (Fatal, &["we are in an error state"]),
-    (Timeout, &["timed out", "i/o timeout", "deadline exceeded"]),
+    (E::Fatal, &["we are in an error state"]),
+    (E::Timeout, &["timed out", "i/o timeout", "deadline exceeded"]),
     (
-        Network,
+        E::Network,
         &[
             "unable to dial",
             "connection has died",
@@ -174,7 +174,7 @@ const PHRASES: &[(ErrorCode, &[&str])] = &[
         ],
     ),
     (
-        StaleMetadata,
+        E::StaleMetadata,
         &[
             "no usable partitions",
             "no partitions available",
@@ -183,16 +183,16 @@ const PHRASES: &[(ErrorCode, &[&str])] = &[
             "controller broker is",
         ],
     ),
-    (Coordinator, &["broker coordinator"]),
-    (Rebalance, &["unable to join group session"]),
-    (Sequence, &["but the producer id"]),
-    (TransactionState, &["could not add partitions to transaction"]),
-    (UnknownServerError, &["experienced an unexpected error"]),
-    (NoStartOffset, &["no prior committed offset"]),
-    (OutOfRange, &["lost records;"]),
-    (CorruptMessage, &["encountered corrupt message"]),
+    (E::Coordinator, &["broker coordinator"]),
+    (E::Rebalance, &["unable to join group session"]),
+    (E::Sequence, &["but the producer id"]),
+    (E::TransactionState, &["could not add partitions to transaction"]),
+    (E::UnknownServerError, &["experienced an unexpected error"]),
+    (E::NoStartOffset, &["no prior committed offset"]),
+    (E::OutOfRange, &["lost records;"]),
+    (E::CorruptMessage, &["encountered corrupt message"]),
     (
-        UndecodableBatch,
+        E::UndecodableBatch,
         &[
             "record is corrupt",
             "is invalid, cause",
@@ -205,7 +205,7 @@ const PHRASES: &[(ErrorCode, &[&str])] = &[
             "unable to decompress",
         ],
     ),
-    (MalformedResponse, &["response size", "not enough data"]),
+    (E::MalformedResponse, &["response size", "not enough data"]),
 ];
 
 fn normalize(name: &str) -> String {
@@ -254,21 +254,21 @@ mod tests {
     #[test]
     fn errors_of_every_library_are_recognized() {
         for (error, expected) in [
-            ("message-timed-out: purge-inflight", Some(Timeout)),
-            ("_MSG_TIMED_OUT: Local: Message timed out", Some(Timeout)),
-            ("records have timed out before they were able to be produced", Some(Timeout)),
-            ("NetworkException: Disconnected from node 2", Some(Network)),
-            ("INVALID_TOPIC_EXCEPTION: The request attempted", Some(InvalidTopicOrAcks)),
-            ("auto-offset-reset", Some(PositionLost)),
-            ("auto-offset-reset: no previously committed offset available", Some(NoStartOffset)),
-            ("_AUTO_OFFSET_RESET: Partition log truncation detected at", Some(OutOfRange)),
-            ("OffsetOutOfRangeException: Fetch position 7 is out of range", Some(OutOfRange)),
+            ("message-timed-out: purge-inflight", Some(E::Timeout)),
+            ("_MSG_TIMED_OUT: Local: Message timed out", Some(E::Timeout)),
+            ("records have timed out before they were able to be produced", Some(E::Timeout)),
+            ("NetworkException: Disconnected from node 2", Some(E::Network)),
+            ("INVALID_TOPIC_EXCEPTION: The request attempted", Some(E::InvalidTopicOrAcks)),
+            ("auto-offset-reset", Some(E::PositionLost)),
+            ("auto-offset-reset: no previously committed offset available", Some(E::NoStartOffset)),
+            ("_AUTO_OFFSET_RESET: Partition log truncation detected at", Some(E::OutOfRange)),
+            ("OffsetOutOfRangeException: Fetch position 7 is out of range", Some(E::OutOfRange)),
             (
                 "KafkaException: Record batch for partition t-0 is invalid, cause",
-                Some(UndecodableBatch),
+                Some(E::UndecodableBatch),
             ),
-            ("encoded crc 1 does not match calculated crc 2", Some(UndecodableBatch)),
-            ("1 shard error, first: NOT_COORDINATOR: wrong broker", Some(Coordinator)),
+            ("encoded crc 1 does not match calculated crc 2", Some(E::UndecodableBatch)),
+            ("1 shard error, first: NOT_COORDINATOR: wrong broker", Some(E::Coordinator)),
             ("KafkaException: something new", None),
             ("", None),
         ] {

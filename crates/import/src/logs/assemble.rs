@@ -352,7 +352,7 @@ impl Assembler<'_> {
             );
             match remark {
                 Remark::Resent | Remark::RejectedButRead | Remark::OpenTransaction => {
-                    notes.push(text)
+                    notes.push(text);
                 }
                 Remark::AbortedRead
                 | Remark::UnmatchedRead
