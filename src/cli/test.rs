@@ -112,6 +112,8 @@ pub(crate) struct WorkloadArgs {
     #[arg(long, value_delimiter = ',', default_value = "queue", value_name = "NAMES")]
     pub(crate) workload: Vec<String>,
     /// Duration of the workload and faults.
+    ///
+    /// The clock stops before the first fault until every workload has made progress.
     #[arg(long, alias = "duration", default_value = "60s", value_name = "TIME", value_parser = duration)]
     pub(crate) time_limit: Duration,
     /// Run the workload without faults for this long before --time-limit starts.
