@@ -217,6 +217,39 @@ fn windows_give_same_result_and_ledger_as_whole_history() {
 }
 
 #[test]
+fn each_window_has_its_producers_and_each_altered_record_counts_once() {
+    let mut model = Model::default();
+    let altered = |model: &mut Model, offset: i64| {
+        let mismatch = json!({
+            "phase": "mismatch", "reader": "consumer", "at": { "partition": KEY, "offset": offset },
+            "defect": "key", "expected": "null", "actual": "`k`",
+        });
+        model.observe("record-check", &mismatch);
+    };
+    model.observe("record-check", &json!({ "phase": "started" }));
+    let producer = json!({
+        "process": 10 + 30, "producer": 0, "idempotent": true, "max_in_flight": 1, "retries": true,
+    });
+    model.observe("producer", &producer);
+    model.workload(Incident::None, 40, &mut ChaCha8Rng::seed_from_u64(0));
+    altered(&mut model, 1);
+    let windowing = Windowing { tail_index: model.lines.len() as u64, window_bytes: 900 };
+    model.tail(Incident::None, 40);
+    altered(&mut model, 2);
+    model.observe("record-check", &json!({ "phase": "finished", "readers": {} }));
+    let verdict = check_in_windows(Cursor::new(model.lines.concat()), windowing, |window| {
+        let text = String::from_utf8_lossy(&window.text);
+        assert!(text.contains(r#""phase":"started""#));
+        assert_eq!(
+            text.contains(r#""f":"producer""#),
+            text.contains(r#""process":40,"type":"ok""#)
+        );
+        Ok(())
+    });
+    assert_eq!(verdict.unwrap().anomalies["corrupt-record"].count, 2);
+}
+
+#[test]
 fn examples_cite_indices_of_whole_history() {
     let (whole, windowed, _) = verdicts(Incident::LateDuplicate, 40, 0, 3_000);
     assert_eq!(windowed.anomalies["duplicate"], whole.anomalies["duplicate"]);
