@@ -12,8 +12,9 @@ use history::internal::record_check::RecordReader;
 use history::wait::StarvedValue;
 use history::{BusyValue, Capability, FetchValue, Key, Record};
 use rand::RngExt as _;
+use tokio::task::spawn_blocking;
 use tokio::time::sleep;
-use tracing::debug;
+use tracing::{debug, warn};
 use workloads::internal::RecordVerifier;
 use workloads::rng::Stream;
 
@@ -174,10 +175,16 @@ impl Observer {
             let seen = FetchValue { asked_ns, ..one.clone() };
             recorder.record(event(seen).into());
         }
-        // Verify afterwards, because the time of an event stands for that of the response.
-        for (one, records) in &fetched {
-            let (reader, key) = (RecordReader::FetchProbe, Key::from(&*one.key));
-            self.verifier.verify_batches(reader, &one.node, &key, one.from, records);
+        // Decompression can take long, so it must delay neither these events nor other tasks.
+        let verifier = Arc::clone(&self.verifier);
+        let verifying = spawn_blocking(move || {
+            for (one, records) in fetched {
+                let (reader, key) = (RecordReader::FetchProbe, Key::from(&*one.key));
+                verifier.verify_batches(reader, &one.node, &key, one.from, &records);
+            }
+        });
+        if let Err(error) = verifying.await {
+            warn!("cannot verify the records from {}: {error}", self.node.name);
         }
         suspicious
     }

@@ -11,13 +11,14 @@ use history::internal::record_check::{
     ReaderTotals, RecordCheckValue, RecordDefect, RecordMismatch, RecordPosition, RecordReader,
     RecordSetup, TimestampType,
 };
-use history::{Effect, History, Outcome};
+use history::{History, Outcome};
 
 use super::checker::{Checker, overall};
 use crate::anomaly::AnomalyKind::{CorruptRecord, ForeignRecord};
 use crate::class::Class::Safety;
 use crate::findings::Findings;
 use crate::order::Orders;
+use crate::permissions::Subject;
 use crate::verdict::Example;
 
 const COMPLETE: &str = "records.complete";
@@ -59,7 +60,7 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
                 for (reader, totals) in readers {
                     coverage(*reader, totals, findings);
                 }
-                timestamps(history, setup.unwrap_or_default(), readers, event.index, findings);
+                timestamps(orders, setup.unwrap_or_default(), readers, event.index, findings);
             }
         }
     }
@@ -163,7 +164,7 @@ fn coverage(reader: RecordReader, totals: &ReaderTotals, findings: &mut Findings
 /// Checks the timestamp types against the topics' config, and each `LogAppendTime` against the
 /// clients' clock.
 fn timestamps(
-    history: &History,
+    orders: &Orders<'_>,
     setup: RecordSetup,
     readers: &BTreeMap<RecordReader, ReaderTotals>,
     index: u64,
@@ -195,21 +196,24 @@ fn timestamps(
                 let reason = "the brokers' clocks may differ from the clients'".to_owned();
                 findings.skipped(APPEND_TIME, Safety, reason);
             }
-            Some((ms, at)) if ms.unsigned_abs() > max_skew_ms(history) => {
-                findings.failed(APPEND_TIME, Safety, CorruptRecord, || {
+            Some((ms, at)) if ms.unsigned_abs() > CLOCK_TOLERANCE_MS => {
+                let example = || {
                     let side = if *ms < 0 { "before its send" } else { "after that read" };
                     let problem = format!("has a LogAppendTime {} ms {side}", ms.unsigned_abs());
                     example(reader, at, index, &problem)
-                });
+                };
+                // Only the largest skew is recorded, and it stands for every partition and time.
+                let skew = orders.permissions.skew(Subject::Cluster);
+                let excess_ms = ms.unsigned_abs() - CLOCK_TOLERANCE_MS;
+                match skew.at(u64::MAX).filter(|(_, bound_ms)| excess_ms <= *bound_ms) {
+                    Some((fault, _)) => {
+                        findings.waive(fault, CorruptRecord);
+                        findings.passed(APPEND_TIME, Safety);
+                    }
+                    None => findings.failed(APPEND_TIME, Safety, CorruptRecord, example),
+                }
             }
             _ => findings.passed(APPEND_TIME, Safety),
         }
     }
-}
-
-/// Returns the most by which a broker's clock may have differed from the clients'.
-fn max_skew_ms(history: &History) -> u64 {
-    let faults = history.nemesis.iter().filter(|note| note.has_effect(Effect::ClockSkew));
-    let skews = faults.filter_map(|note| note.value["offset_ms"].as_i64()).map(i64::unsigned_abs);
-    skews.max().unwrap_or(0).saturating_add(CLOCK_TOLERANCE_MS)
 }

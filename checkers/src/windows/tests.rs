@@ -184,7 +184,7 @@ fn windows_give_same_result_and_ledger_as_whole_history() {
         (Incident::RetentionByAge, None),
         (Incident::RetentionBySize, None),
         (Incident::NoFinalRead, None),
-        (Incident::ForeignRecord, None),
+        (Incident::ForeignRecord, Some("no-writer")),
         (Incident::EarlyRecordLostLate, Some("lost-write")),
         (Incident::HeadLostLate, Some("lost-write")),
         (Incident::UnacknowledgedRecordLostLate, Some("read-uncommitted-hw")),
@@ -198,9 +198,7 @@ fn windows_give_same_result_and_ledger_as_whole_history() {
     for (incident, anomaly) in cases {
         let expected = match anomaly {
             Some(_) => Validity::False,
-            None if matches!(incident, Incident::NoFinalRead | Incident::ForeignRecord) => {
-                Validity::Unknown
-            }
+            None if incident == Incident::NoFinalRead => Validity::Unknown,
             None => Validity::True,
         };
         for (seed, bytes) in (0..).zip([1, 400, 900, 1_700, 3_000, 5_000, u64::MAX]) {
