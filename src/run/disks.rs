@@ -193,7 +193,7 @@ mod tests {
     struct Events(Mutex<Vec<String>>);
 
     impl Record for Events {
-        fn record(&self, draft: Draft) -> u64 {
+        fn record(&self, draft: history::Draft) -> u64 {
             self.0.lock().unwrap().push(format!("{:?}", draft.value));
             0
         }

@@ -287,7 +287,7 @@ mod tests {
         let plan = plan("--consumers 0 --workload txn,eos");
         let progress = Progress::new(&plan, Arc::new(Events::default()));
         for (producer, id) in [(1, "highwater-txn-0"), (2, "highwater-eos-0")] {
-            let init = json!({ "producer": producer, "transactional_id": id, "requested_ns": 0 });
+            let init = serde_json::json!({ "producer": producer, "transactional_id": id, "requested_ns": 0 });
             progress.record(Draft::note(Process::Observer, TXN_INIT, init));
         }
         progress.record(completion(0, Kind::Ok, Function::Send));
