@@ -1,0 +1,256 @@
+//! Plants violations in histories of real runs, and checks that the verdict reports each of them.
+//!
+//! Every violation is planted at a seeded position in histories that have a place for it. It must be
+//! reported on its own, and also with faults that cannot explain it (`faults.rs`). Benign mutations
+//! must never make a history invalid. A mutation that applies nowhere fails.
+//!
+//! A fault only ever adds permissions, so all kinds are inserted together. A failure names the kinds
+//! that cause it, and stores the history under `target/tmp`.
+//!
+//! By default, each mutation runs with one seed on up to [`MAX_HISTORIES`] histories, and faults are
+//! inserted into one of them. `HIGHWATER_MUTATION_SEEDS=N` runs N seeds, each on every history.
+//!
+//! `record.sh` has the command of each history in `recorded/`. To record them again, run as root:
+//!
+//! ```text
+//! cargo build && checkers/tests/mutations/record.sh target/debug/highwater [NAME...]
+//! ```
+
+mod benign;
+mod cluster;
+mod consumers;
+mod faults;
+mod log_workload;
+mod records;
+mod requests;
+mod trace;
+mod transactions;
+
+use std::fs;
+use std::hash::{Hash as _, Hasher as _};
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::sync::LazyLock;
+
+use checkers::{Validity, Verdict};
+use libtest_mimic::{Arguments, Failed, Trial};
+use rand::SeedableRng as _;
+use rand::seq::SliceRandom as _;
+use rand_chacha::ChaCha8Rng;
+use rustc_hash::FxHasher;
+
+use faults::{FAULTS, Placement};
+use trace::Trace;
+
+const SEEDS: &str = "HIGHWATER_MUTATION_SEEDS";
+const MAX_HISTORIES: usize = 3;
+
+/// Changes a history. Returns `None` if the history has no place for the change.
+type Mutate = fn(&mut Trace) -> Option<()>;
+
+#[derive(Clone, Copy, Debug)]
+enum Expected {
+    /// This anomaly makes the verdict invalid.
+    Invalid(&'static str),
+    /// The verdict is not valid, for a reason that contains this text.
+    Unknown(&'static str),
+    /// `Invalid` with this anomaly. If an earlier fault took effect, also `Unknown` with this text.
+    Either(&'static str, &'static str),
+}
+
+type Violation = (&'static str, Expected, Mutate);
+
+const VIOLATIONS: &[&[Violation]] = &[
+    records::VIOLATIONS,
+    consumers::VIOLATIONS,
+    cluster::VIOLATIONS,
+    transactions::VIOLATIONS,
+    log_workload::VIOLATIONS,
+    requests::VIOLATIONS,
+];
+
+static RECORDINGS: LazyLock<Vec<(String, Trace)>> = LazyLock::new(|| {
+    let script = source("checkers/tests/mutations/record.sh");
+    let names = script.lines().filter_map(|line| line.strip_prefix("record ")?.split(' ').next());
+    names.map(|name| (name.to_owned(), Trace::recorded(name))).collect()
+});
+
+fn main() -> ExitCode {
+    let mut trials = vec![
+        Trial::test("recorded_histories_are_valid", check_recordings),
+        Trial::test("every_workload_is_recorded", check_workloads),
+        Trial::test("every_fault_and_effect_is_recorded", faults::check_completeness),
+    ];
+    for violation in VIOLATIONS.iter().copied().flatten() {
+        let name = format!("violation/{}", violation.0);
+        trials.push(Trial::test(name, move || check_violation(violation)));
+    }
+    for (name, mutate) in benign::MUTATIONS {
+        trials.push(Trial::test(format!("benign/{name}"), move || check_benign(name, *mutate)));
+    }
+    libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
+}
+
+/// Returns the absolute form of a path in the repository.
+fn repository(path: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path)
+}
+
+fn source(path: &str) -> String {
+    fs::read_to_string(repository(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
+}
+
+fn check_recordings() -> Result<(), Failed> {
+    for (name, trace) in &*RECORDINGS {
+        let verdict = trace.verdict()?;
+        if verdict.valid != Validity::True {
+            return Err(failure(name, trace, &verdict).into());
+        }
+    }
+    Ok(())
+}
+
+/// Reads the registry as text, because this crate must not depend on the workloads.
+fn check_workloads() -> Result<(), Failed> {
+    let script = source("checkers/tests/mutations/record.sh");
+    let lists = script.split("--workload ").skip(1).filter_map(|it| it.split_whitespace().next());
+    let recorded: Vec<&str> = lists.flat_map(|list| list.split(',')).collect();
+    let registered = source("workloads/src/registry.rs").matches("    &crate::").count();
+    if recorded.len() == registered {
+        return Ok(());
+    }
+    Err(format!("record.sh runs {recorded:?}, but {registered} workloads are registered").into())
+}
+
+fn requested_seeds() -> Option<u64> {
+    let seeds = std::env::var_os(SEEDS)?;
+    Some(seeds.to_string_lossy().parse().unwrap_or_else(|error| panic!("{SEEDS}: {error}")))
+}
+
+/// Derives a random stream by name, so that a new mutation does not change the others.
+fn stream(name: &str, seed: u64) -> u64 {
+    let mut hasher = FxHasher::default();
+    (name, seed).hash(&mut hasher);
+    hasher.finish()
+}
+
+/// Applies `mutate` to recordings that have a place for it, in a seeded order, and labels the results.
+fn mutants(name: &str, mutate: Mutate, seed: u64) -> Result<Vec<(String, Trace)>, Failed> {
+    let mut recordings: Vec<_> = RECORDINGS.iter().collect();
+    recordings.shuffle(&mut ChaCha8Rng::seed_from_u64(stream(name, seed)));
+    let mutants = recordings.into_iter().filter_map(|(recording, original)| {
+        let label = format!("{name}.{recording}.{seed}");
+        let mut trace = original.seeded(stream(&label, seed));
+        mutate(&mut trace).map(|()| (label, trace))
+    });
+    let limit = requested_seeds().map_or(MAX_HISTORIES, |_| usize::MAX);
+    let mutants: Vec<_> = mutants.take(limit).collect();
+    if mutants.is_empty() { Err("no history has a place for it".into()) } else { Ok(mutants) }
+}
+
+fn check_benign(name: &str, mutate: Mutate) -> Result<(), Failed> {
+    for seed in 0..requested_seeds().unwrap_or(1) {
+        for (label, trace) in mutants(name, mutate, seed)? {
+            let verdict = trace.verdict()?;
+            if verdict.valid == Validity::False {
+                return Err(failure(&label, &trace, &verdict).into());
+            }
+        }
+    }
+    Ok(())
+}
+
+fn check_violation((name, expected, mutate): &Violation) -> Result<(), Failed> {
+    let mut failures = Vec::new();
+    for seed in 0..requested_seeds().unwrap_or(1) {
+        for (number, (label, trace)) in mutants(name, *mutate, seed)?.iter().enumerate() {
+            let verdict = trace.verdict()?;
+            if !expected.is_met(&verdict) {
+                failures.push(failure(label, trace, &verdict));
+            } else if number == 0 || requested_seeds().is_some() {
+                for placement in expected.placements(&verdict) {
+                    failures.extend(hiding_faults(label, trace, *expected, &placement)?);
+                }
+            }
+        }
+    }
+    if failures.is_empty() {
+        return Ok(());
+    }
+    Err(format!("expected {expected:?}\n{}", failures.join("\n")).into())
+}
+
+/// Describes the faults that hide a violation, if there are any.
+fn hiding_faults(
+    label: &str,
+    trace: &Trace,
+    expected: Expected,
+    placement: &Placement,
+) -> Result<Option<String>, Failed> {
+    let combined = placement.insert(trace, &FAULTS);
+    let verdict = combined.verdict()?;
+    if expected.is_met(&verdict) {
+        return Ok(None);
+    }
+    let mut names = Vec::new();
+    for fault in FAULTS.chunks(1) {
+        if !expected.is_met(&placement.insert(trace, fault).verdict()?) {
+            names.push(fault[0].name.as_str());
+        }
+    }
+    let label = format!("{label}.{}", placement.name());
+    Ok(Some(format!("{}; hidden by {names:?}", failure(&label, &combined, &verdict))))
+}
+
+impl Expected {
+    fn is_met(self, verdict: &Verdict) -> bool {
+        match self {
+            Self::Invalid(name) => {
+                verdict.valid == Validity::False
+                    && verdict.anomalies.get(name).is_some_and(|it| it.valid == Validity::False)
+            }
+            Self::Unknown(text) => {
+                let mut reasons = verdict.checkers.values().flat_map(|report| &report.reasons);
+                verdict.valid != Validity::True && reasons.any(|reason| reason.contains(text))
+            }
+            Self::Either(name, text) => {
+                Self::Invalid(name).is_met(verdict)
+                    || (!verdict.stats.fault_windows.is_empty()
+                        && Self::Unknown(text).is_met(verdict))
+            }
+        }
+    }
+
+    /// Returns the placements at which no fault explains the violation in `verdict`.
+    fn placements(self, verdict: &Verdict) -> [Placement; 3] {
+        let example = match self {
+            Self::Invalid(name) | Self::Either(name, _) => {
+                verdict.anomalies.get(name).and_then(|it| it.examples.first())
+            }
+            Self::Unknown(_) => None,
+        };
+        let key = example.and_then(|example| example.key.clone());
+        let key = key.filter(|key| key.contains('-')).unwrap_or_else(|| "orders-0".to_owned());
+        let last = example.and_then(|example| example.ops.iter().max());
+        let after = last.and_then(|index| usize::try_from(*index).ok());
+        [
+            Placement::Skipped { key: key.clone() },
+            Placement::Elsewhere,
+            Placement::Later { key, after },
+        ]
+    }
+}
+
+/// Stores `trace` and summarizes its verdict.
+fn failure(label: &str, trace: &Trace, verdict: &Verdict) -> String {
+    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{label}.jsonl"));
+    let stored = fs::write(&path, trace.text()).map(|()| path.display().to_string());
+    let anomalies = verdict.anomalies.iter().filter(|(_, it)| it.valid != Validity::True);
+    format!(
+        "{} is {} with {:?} and {:?}",
+        stored.unwrap_or_else(|error| format!("{label} (not stored: {error})")),
+        verdict.valid,
+        anomalies.map(|(name, _)| name).collect::<Vec<_>>(),
+        verdict.reasons().first()
+    )
+}

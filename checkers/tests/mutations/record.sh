@@ -1,0 +1,67 @@
+#!/bin/sh
+# Records the histories of the mutation tests. Disk faults need root.
+# Usage: record.sh HIGHWATER [NAME...]
+set -eu
+highwater=$(realpath "$1")
+shift
+wanted=" $* "
+recorded=$(realpath "$(dirname "$0")/recorded")
+results=$(mktemp -d)
+trap 'rm -rf "$results"' EXIT
+
+is_wanted() { [ "$wanted" = "  " ] || [ "${wanted#* "$1" }" != "$wanted" ]; }
+
+run() {
+  "$highwater" test --quiet --results "$results" --seed 1 --partitions 2 --consumers 2 --rate 24 \
+    --poll-share 0.5 "$@"
+}
+
+# Stores a VALID run without the bulky events that no mutation needs. The tests renumber the rest.
+record() {
+  name=$1
+  shift
+  is_wanted "$name" || return 0
+  run "$@"
+  grep -Ev -e '"f":"(busy|starved|plan)"' -e '"event":"(election|following)"' \
+    -e '"f":"probe".*"key":"(highwater-|__)' "$results/latest/history.jsonl" |
+    zstd -19 --quiet --force -o "$recorded/$name.jsonl.zst"
+}
+
+calm="--nemesis none --topics orders"
+record assign $calm --time-limit 4s --consumer-mode assign --reassign-every 500ms --crash-every 2s
+record subscribe $calm --time-limit 6s --consumer-mode subscribe --static-members false \
+  --reassign-every 0s --crash-every 2s
+record failover --topics orders --time-limit 7s \
+  --nemesis-script '2s kill leader:orders-0 as f; 5s heal f'
+record retention $calm --time-limit 4s --consumer-mode assign --reassign-every 700ms \
+  --topic-config retention.ms=3000 --topic-config segment.ms=300 \
+  --system-config log.retention.check.interval.ms=200
+record compaction $calm --time-limit 3s --topic-config cleanup.policy=compact \
+  --topic-config segment.ms=300
+record txn $calm --time-limit 3s --workload txn
+record eos --nemesis none --time-limit 5s --workload eos --probe-interval 2s
+record log $calm --time-limit 2s --workload log --probe-interval 4s
+record groups $calm --time-limit 5s --workload groups --probe-interval 8s \
+  --system-config group.initial.rebalance.delay.ms=1000
+record admin $calm --time-limit 2s --workload admin --probe-interval 4s
+record conformance-restart $calm --time-limit 2s --workload conformance,restart --probe-interval 8s
+
+# Prints the fault events of a run, whatever its verdict. The other runs have no n4 and no `spare`.
+faults() {
+  rm -f "$results/latest"
+  run --topics spare --brokers 4 --controllers 1 \
+    --probe-interval 0s --recovery-limit 10s "$@" >&2 || true
+  grep '"process":"nemesis"' "$results/latest/history.jsonl" | sed "s|$results/||g"
+}
+
+if is_wanted faults; then
+  {
+    faults --nemesis all --target n4 --partition isolate-one --nemesis-interval 3s --time-limit 66s
+    faults --replication-factor 4 --upgrade-to highwater --time-limit 14s --nemesis-script \
+      '3s kill n4; 4s corrupt spare-0 on n4 by flip-bit; 5s spoof n4 at spare-0; 7s start n4;
+      10s replace-disk n4; 12s start n4'
+    # In the first run, these may find the node stopped by another fault.
+    faults --nemesis restart,replace-disk --target n4 --nemesis-interval 8s --time-limit 18s
+    faults --system kafka --log-dirs 2 --nemesis log-dir-error --target n4 --time-limit 12s
+  } | zstd -19 --quiet --force -o "$recorded/faults.jsonl.zst"
+fi
