@@ -18,17 +18,17 @@ use crate::target::{Target, TargetError};
 #[serde(rename_all = "snake_case")]
 pub enum Needs {
     Nothing,
-    /// The namespaces backend.
+    /// Access to the nodes' network namespaces, which both backends provide.
     Namespaces,
-    /// A dedicated disk per node (namespaces as root).
+    /// A dedicated disk per node (as root).
     Disks,
     /// Dedicated disks that support added latency (FUSE).
     SlowDisks,
-    /// Proxies between the nodes (namespaces).
+    /// Proxies between the nodes.
     Relays,
-    /// Interception of file system calls by the driver (namespaces).
+    /// Interception of file system calls by the driver.
     FileCalls,
-    /// A separate wall clock per node (namespaces; Kafka nodes use `libfaketime`).
+    /// A separate wall clock per node (Kafka nodes use `libfaketime`).
     Clocks,
 }
 

@@ -26,6 +26,7 @@ pub(super) fn run_process(program: impl FnOnce() -> Result<Exit, Failure>) -> Ex
             }
         };
     }
+    cluster::internal::run_launcher_if_requested();
     cluster::serve_disk_image_if_requested();
     campaign::end_with_parent();
     match program() {

@@ -161,7 +161,7 @@ pub(crate) enum Command {
     },
     /// List the faults and their availability on this host.
     #[command(alias = "faults")]
-    Nemeses,
+    Nemeses(NemesesArgs),
     /// List the workloads and their availability on this host.
     Workloads,
 }
@@ -217,6 +217,17 @@ pub(crate) struct BrokerArgs {
     /// See docs/broker.md.
     #[arg(long, value_name = "FILE")]
     pub(crate) config: PathBuf,
+}
+
+/// Arguments of `nemeses`.
+#[derive(Debug, Args)]
+pub(crate) struct NemesesArgs {
+    /// Backend to check the faults for.
+    #[arg(long, value_enum, default_value_t)]
+    pub(crate) backend: crate::plan::system::BackendKind,
+    /// System to check the faults for, instead of all built-in ones.
+    #[arg(long, value_name = "NAME[:VERSION]|DIR")]
+    pub(crate) system: Option<String>,
 }
 
 /// Arguments of `image build`.

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use cluster::kafka::{Distribution, TIERED_TOPIC_CONFIGS, apache_release};
 use cluster::log_dir_configs;
 use history::{Capability, Effect};
-use nemesis::{FaultKind, Needs};
+use nemesis::FaultKind;
 use semver::Version;
 use serde::{Deserialize, Serialize};
 
@@ -120,7 +120,14 @@ impl ClusterPlan {
         let UpgradePlan { version, path, .. } = self.upgrade.clone()?;
         let (kafka_home, program) =
             if self.system.accepts(SystemFlag::KafkaHome) { (path, None) } else { (None, path) };
-        Some(Self { version, kafka_home, program, upgrade: None, ..self.clone() })
+        Some(Self {
+            version,
+            kafka_home,
+            kafka_image: None,
+            program,
+            upgrade: None,
+            ..self.clone()
+        })
     }
 
     /// Returns the reason why the cluster cannot have its features.
@@ -147,10 +154,19 @@ impl ClusterPlan {
                 let (flag, release) = (flag.name(), self.label());
                 return Err(format!("{flag} needs the capability {needed}, which {release} lacks"));
             }
-            let is_in_images = matches!(flag, SystemFlag::FollowerReads | SystemFlag::LogDirs);
-            if self.backend != BackendKind::Namespaces && !is_in_images {
-                return Err(format!("{} needs --backend namespaces", flag.name()));
-            }
+        }
+        if self.backend == BackendKind::Namespaces {
+            return Ok(());
+        }
+        if tiered_storage {
+            return Err("--tiered-storage needs --backend namespaces".to_owned());
+        }
+        if let Some(Self { kafka_home: Some(home), version, .. }) = self.upgraded() {
+            return Err(format!(
+                "containers run an image: run `highwater image build --kafka-home {}`, then use \
+                 --upgrade-to kafka:{version}",
+                home.display()
+            ));
         }
         Ok(())
     }
@@ -159,9 +175,6 @@ impl ClusterPlan {
     pub(crate) fn lacks_for(&self, fault: FaultKind) -> Option<&'static str> {
         if self.existing.is_some() {
             return None;
-        }
-        if fault.spec().needs != Needs::Nothing && self.backend != BackendKind::Namespaces {
-            return Some("--backend namespaces");
         }
         fault.spec().effects.iter().find_map(|effect| match effect {
             Effect::DiskLoss if self.controllers == 0 => Some("dedicated --controllers"),

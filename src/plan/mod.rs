@@ -355,8 +355,13 @@ pub(crate) fn all_faults(cluster: &ClusterPlan) -> (Vec<FaultKind>, BTreeMap<Fau
     for kind in FaultKind::scheduled() {
         let availability = match cluster.lacks_for(kind) {
             Some(lacking) => Err(format!("it needs {lacking}")),
-            None => preflight::fault_prerequisite(kind.spec().needs, cluster.system)
-                .map_err(|failure| failure.message),
+            None => preflight::fault_prerequisite(
+                kind.spec().needs,
+                cluster.system,
+                cluster.backend,
+                cluster.kafka_image.as_deref(),
+            )
+            .map_err(|failure| failure.message),
         };
         match availability {
             Ok(()) => faults.push(kind),

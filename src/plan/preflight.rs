@@ -4,7 +4,7 @@ use cluster::check_disk_support;
 use cluster::namespaces::sandbox;
 use nemesis::Needs;
 
-use crate::plan::system::SystemKind;
+use crate::plan::system::{BackendKind, SystemKind};
 use crate::process::exit::Failure;
 
 /// Checks that the namespaces backend is available.
@@ -15,10 +15,20 @@ pub(crate) fn namespaces() -> Result<(), Failure> {
     sandbox::probe().map_err(Failure::from)
 }
 
-/// Checks that this host can provide `needs` for nodes of `system`. Assumes that the namespaces
-/// backend is available.
-pub(crate) fn fault_prerequisite(needs: Needs, system: SystemKind) -> Result<(), Failure> {
-    system.definition().check_prerequisite(needs)?;
+/// Checks that this host can provide `needs` for nodes of `system`, which run `kafka_image` if it is
+/// given. Assumes that `backend` is available.
+pub(crate) fn fault_prerequisite(
+    needs: Needs,
+    system: SystemKind,
+    backend: BackendKind,
+    kafka_image: Option<&str>,
+) -> Result<(), Failure> {
+    if let Some(image) = kafka_image.filter(|_| needs == Needs::Clocks) {
+        return Err(Failure::unavailable(format!(
+            "clock skew needs libfaketime, which only Highwater's own images contain, not {image}"
+        )));
+    }
+    system.definition().check_prerequisite(needs, backend)?;
     match needs {
         Needs::Nothing | Needs::Namespaces | Needs::Relays | Needs::FileCalls | Needs::Clocks => {
             Ok(())

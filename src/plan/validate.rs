@@ -116,11 +116,6 @@ impl Plan {
                 late.at_ms
             )));
         }
-        if cluster.backend != BackendKind::Namespaces
-            && let Some((fault, _)) = nemesis.needs().next()
-        {
-            return Err(Failure::usage(format!("{fault} needs --backend namespaces")));
-        }
         for fault in FaultKind::all().filter(|fault| nemesis.uses(*fault)) {
             if let Some(lacking) = cluster.lacks_for(fault) {
                 return Err(Failure::usage(format!("{fault} needs {lacking}")));

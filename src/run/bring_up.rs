@@ -12,7 +12,7 @@ use cluster::probe::{self, TopicSpec};
 use cluster::{Backend, BackendError, Cluster};
 use history::{Capability, Key};
 use nemesis::Needs;
-use tracing::info;
+use tracing::{info, warn};
 
 use super::extensions::Extensions;
 use crate::plan::ClusterPlan;
@@ -50,7 +50,12 @@ pub(crate) fn prepare(plan: &ClusterPlan) -> Result<Prepared, Failure> {
         preflight::namespaces()?;
     }
     for needs in &plan.node_needs {
-        preflight::fault_prerequisite(*needs, plan.system)?;
+        preflight::fault_prerequisite(
+            *needs,
+            plan.system,
+            plan.backend,
+            plan.kafka_image.as_deref(),
+        )?;
     }
     let installation = plan.system.definition().install(plan)?;
     let image = installation.image().filter(|_| !in_namespaces);
@@ -87,23 +92,59 @@ pub(crate) async fn bring_up(
     prepared: Prepared,
     on_created: impl FnOnce(&Arc<Cluster>) -> Result<(), Failure>,
 ) -> Result<(Arc<Cluster>, Duration), Failure> {
-    let BringUp { plan, seed, dir, topics, lifetime } = *params;
+    let BringUp { plan, topics, .. } = *params;
     let backend: Arc<dyn Backend> = match &prepared.image {
         None if plan.node_needs.contains(&Needs::FileCalls) => {
             Arc::new(Namespaces::new().watching_file_calls())
         }
         None => Arc::new(Namespaces::new()),
-        Some(choice) => Arc::new(containers(choice, dir, lifetime).await?),
+        Some(choice) => Arc::new(containers(params, choice, prepared.upgrade.as_deref()).await?),
     };
+    let started_at = Instant::now();
+    let cluster = match create(params, prepared, Arc::clone(&backend)).await {
+        Ok(cluster) => Arc::new(cluster),
+        Err(failure) => {
+            if let Err(error) = backend.destroy().await {
+                warn!("{error}");
+            }
+            return Err(failure);
+        }
+    };
+    on_created(&cluster)?;
+    info!(
+        "starting {} nodes of {} {} ({})",
+        cluster.nodes().len(),
+        cluster.system().name(),
+        cluster.system().version(),
+        cluster.backend().name()
+    );
+    cluster.start_all().await.map_err(|error| Failure::unavailable(error.to_string()))?;
+    let limit = Duration::from_millis(plan.ready_limit_ms);
+    tokio::select! {
+        biased;
+        ready = await_ready(&cluster, cluster.keys(), topics, plan.placement(), limit) => ready?,
+        // Fail fast if a node exits.
+        died = cluster.first_exit() => return Err(Failure::unavailable(died)),
+    }
+    let took = started_at.elapsed();
+    info!("ready after {:.1} s", took.as_secs_f64());
+    Ok((cluster, took))
+}
+
+/// Creates the cluster, with everything that its faults need, without starting a node.
+async fn create(
+    params: &BringUp<'_>,
+    prepared: Prepared,
+    backend: Arc<dyn Backend>,
+) -> Result<Cluster, Failure> {
+    let BringUp { plan, seed, dir, topics, .. } = *params;
     let options = plan.system_options();
     let system = prepared.installation.configure(Setup { plan, options, dir, seed })?;
     let definition = plan.system.definition();
     // The two capability lists must agree: planning uses the definition's, and the checkers use the
     // system's.
     debug_assert_eq!(system.capabilities(), definition.capabilities_of(system.version()));
-    let keys = partitions_of(topics);
-    let started_at = Instant::now();
-    let mut cluster = Cluster::create(system, backend, &plan.roles(), dir, keys.clone())
+    let mut cluster = Cluster::create(system, backend, &plan.roles(), dir, partitions_of(topics))
         .await
         .map_err(|error| Failure::unavailable(error.to_string()))?;
     for (node, config) in cluster.settings() {
@@ -127,32 +168,13 @@ pub(crate) async fn bring_up(
     if plan.client_proxies {
         cluster.install_client_proxies().await?;
     }
-    let cluster = Arc::new(cluster);
-    on_created(&cluster)?;
-    info!(
-        "starting {} nodes of {} {} ({})",
-        cluster.nodes().len(),
-        cluster.system().name(),
-        cluster.system().version(),
-        cluster.backend().name()
-    );
-    cluster.start_all().await.map_err(|error| Failure::unavailable(error.to_string()))?;
-    let limit = Duration::from_millis(plan.ready_limit_ms);
-    tokio::select! {
-        biased;
-        ready = await_ready(&cluster, &keys, topics, plan.placement(), limit) => ready?,
-        // Fail fast if a node exits.
-        died = cluster.first_exit() => return Err(Failure::unavailable(died)),
-    }
-    let took = started_at.elapsed();
-    info!("ready after {:.1} s", took.as_secs_f64());
-    Ok((cluster, took))
+    Ok(cluster)
 }
 
 async fn containers(
+    params: &BringUp<'_>,
     choice: &ImageChoice,
-    dir: &Path,
-    lifetime: Lifetime,
+    upgrade: Option<&dyn Installation>,
 ) -> Result<Docker, BackendError> {
     let engine = Engine::connect().await?;
     let removed = remove_leftovers(&engine, Sweep::OwnerGone).await?;
@@ -160,8 +182,17 @@ async fn containers(
         let names = [removed.containers, removed.networks].concat();
         info!("removed orphaned containers and networks: {}", names.join(", "));
     }
-    let image = ensure_image(&engine, choice, &|text: &str| info!("{text}")).await?;
-    Docker::new(engine, &run_id(dir), &image.reference, lifetime)
+    let progress = |text: &str| info!("{text}");
+    let image = ensure_image(&engine, choice, &progress).await?;
+    let run = run_id(params.dir);
+    let mut docker = Docker::new(engine.clone(), &run, &image.reference, params.lifetime)?;
+    if let Some(target) = upgrade.and_then(Installation::image).filter(|target| target != choice) {
+        docker = docker.upgrading_to(&ensure_image(&engine, &target, &progress).await?.reference);
+    }
+    if params.plan.node_needs.contains(&Needs::FileCalls) {
+        docker = docker.watching_file_calls()?;
+    }
+    Ok(docker)
 }
 
 async fn await_ready(

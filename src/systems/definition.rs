@@ -14,6 +14,7 @@ use tokio::runtime::Runtime;
 use super::kafka_configs::{self, ConfigError};
 use super::tuning::Tuning;
 use crate::plan::ClusterPlan;
+use crate::plan::system::BackendKind;
 use crate::process::exit::Failure;
 
 /// A system's properties that are known before it is installed.
@@ -78,7 +79,7 @@ pub(crate) trait Definition: Sync {
 
     /// Checks this system's own prerequisites for faults that require `needs`. Clock skew depends
     /// on the system's cooperation, so it is unavailable by default.
-    fn check_prerequisite(&self, needs: Needs) -> Result<(), Failure> {
+    fn check_prerequisite(&self, needs: Needs, _backend: BackendKind) -> Result<(), Failure> {
         match needs {
             Needs::Clocks => Err(Failure::unavailable("this system does not support clock skew")),
             _ => Ok(()),

@@ -94,7 +94,7 @@ impl Definition for InRepoBroker {
     }
 
     /// The broker skews its own clock, so no fault needs additional software.
-    fn check_prerequisite(&self, _needs: Needs) -> Result<(), Failure> {
+    fn check_prerequisite(&self, _needs: Needs, _backend: BackendKind) -> Result<(), Failure> {
         Ok(())
     }
 
@@ -147,14 +147,15 @@ impl Installation for Executable {
     fn configure(&self, setup: Setup<'_>) -> Result<Box<dyn System>, Failure> {
         let Setup { plan, options, dir, seed } = setup;
         let program = match plan.backend {
-            BackendKind::Docker => Program::InImage,
-            BackendKind::Namespaces => Program::OnHost(self.pin_in(dir, plan.program.is_some())?),
+            BackendKind::Docker if plan.program.is_none() => Program::InImage,
+            _ => Program::OnHost(self.pin_in(dir, plan.program.is_some())?),
         };
         let broker = Highwater::new(program, &plan.version, options, seed);
         Ok(Box::new(broker.logging(plan.node_log.clone())))
     }
 
     fn image(&self) -> Option<ImageChoice> {
-        Some(ImageChoice::Highwater(self.0.clone()))
+        // Other builds are mounted instead, because concurrent runs share the image's tag.
+        Self::current().ok().map(|Self(path)| ImageChoice::Highwater(path))
     }
 }

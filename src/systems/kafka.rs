@@ -97,9 +97,10 @@ impl Definition for ApacheKafka {
         kafka_configs::check_broker_config(name)
     }
 
-    fn check_prerequisite(&self, needs: Needs) -> Result<(), Failure> {
+    fn check_prerequisite(&self, needs: Needs, backend: BackendKind) -> Result<(), Failure> {
         match needs {
-            Needs::Clocks => Ok(check_clock_support()?),
+            // Containers use the libfaketime of their image.
+            Needs::Clocks if backend == BackendKind::Namespaces => Ok(check_clock_support()?),
             _ => Ok(()),
         }
     }

@@ -88,7 +88,7 @@ const COMMAND_LINES: &[Case] = &[
     ("no_such_scenario_file", "scenario run nowhere.toml", 65, &["nowhere.toml", "No such file"]),
     ("bugs_in_a_release", "prove", 64, &["no seeded bugs", "--features seeded-bugs"]),
     ("no_such_bug", "prove --bugs r99-none", 64, &["unknown bug `r99-none`"]),
-    ("power_off_on_docker", "test --backend docker --nemesis power-off", 64, &["namespaces"]),
+    ("nemeses_of_unknown_system", "nemeses --system moon", 64, &["moon"]),
     ("no_such_run", "show nothing-of-that-name", 65, &["nothing-of-that-name", "highwater test"]),
 ];
 

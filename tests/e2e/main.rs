@@ -12,6 +12,7 @@ mod bench;
 mod client_drivers;
 mod clients;
 mod comparison;
+mod containers;
 mod driver;
 #[path = "../../crates/cluster/tests/needs/engine.rs"]
 mod engine;
@@ -58,16 +59,22 @@ const LONG: [&str; 4] = [
 
 fn main() {
     let arguments = needs::arguments(3);
-    let trials: Vec<Trial> =
-        [bad_input::trials(), whole_runs(), interruptions(), scenarios::trials(), others()]
-            .into_iter()
-            .flatten()
-            .chain(client_drivers::trials())
-            .chain(existing_cluster::trials())
-            .chain(kafka_home::trials())
-            .chain(ledger::trials())
-            .chain(records::trials())
-            .collect();
+    let trials: Vec<Trial> = [
+        bad_input::trials(),
+        whole_runs(),
+        interruptions(),
+        scenarios::trials(),
+        containers::trials(),
+        others(),
+    ]
+    .into_iter()
+    .flatten()
+    .chain(client_drivers::trials())
+    .chain(existing_cluster::trials())
+    .chain(kafka_home::trials())
+    .chain(ledger::trials())
+    .chain(records::trials())
+    .collect();
     for name in LONG {
         assert!(trials.iter().any(|trial| trial.name() == name), "there is no case {name}");
     }

@@ -5,10 +5,12 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use thiserror::Error;
 use tokio::net::TcpSocket;
 
+pub use crate::backend_error::BackendError;
 use crate::file_calls::{AtCall, AwaitedCalls, CallMet, CallSeen};
+use crate::local_nodes::LocalNodes;
+use crate::netlink;
 use crate::network::{Endpoint, Impairer, Impairment};
 use crate::node::{Launch, NodeName, NodeSpec};
 use crate::packets::{Dropped, Packets};
@@ -68,66 +70,29 @@ pub struct Output {
     pub stderr: String,
 }
 
-/// An error from a backend. The variants differ in how the caller can react.
-#[derive(Debug, Error)]
-pub enum BackendError {
-    /// The host lacks a prerequisite of the backend.
-    #[error("the {backend} backend cannot run here: {reason}. {remedy}")]
-    Unsupported {
-        /// `namespaces` or `docker`.
-        backend: &'static str,
-        reason: String,
-        /// The suggested fix, as a full sentence.
-        remedy: String,
-    },
-    /// The host lacks a feature that only some runs need.
-    #[error("cannot set up {what}: {reason}. {remedy}")]
-    Missing {
-        /// The unavailable feature.
-        what: &'static str,
-        reason: String,
-        /// The suggested fix, as a full sentence.
-        remedy: String,
-    },
-    /// A wait timed out.
-    #[error("{node}: timed out after {waited_ms} ms waiting for {awaited}")]
-    Deadline { node: NodeName, awaited: String, waited_ms: u128 },
-    /// The node's state does not allow the action.
-    #[error("{node}: cannot {action}: {reason}")]
-    State { node: NodeName, action: &'static str, reason: String },
-    /// Any other error from the operating system or the Docker engine.
-    #[error("{context}: {reason}")]
-    Failed {
-        /// The failed action and its node.
-        context: String,
-        reason: String,
-    },
-}
-
-/// Error reason for a backend that cannot proxy traffic between nodes.
-const NO_PROXIES: &str = "it does not support intercepting messages";
-
-/// Error reason for a backend that cannot intercept file system calls.
-const NO_FILE_CALLS: &str = "it does not support intercepting file system calls";
-
-impl BackendError {
-    /// Creates the error for a feature that only the namespaces backend supports.
-    pub(crate) fn only_namespaces(backend: &'static str, reason: &str) -> Self {
-        Self::Unsupported {
-            backend,
-            reason: reason.to_owned(),
-            remedy: "Use --backend namespaces.".to_owned(),
-        }
-    }
-}
-
 /// An environment that runs nodes. Faults are implemented once against this trait.
 ///
-/// Every method that waits has its own timeout, and the error names the awaited condition.
+/// Every method that waits has its own timeout, and the error names the awaited condition. The
+/// built-in backends implement only the life cycle of nodes, and share the provided methods for
+/// network and file system faults.
 #[async_trait]
 pub trait Backend: Send + Sync {
     /// `namespaces` or `docker`.
     fn name(&self) -> &'static str;
+
+    /// Returns the nodes on the driver's kernel, on which the provided methods act.
+    #[doc(hidden)]
+    fn local_nodes(&self) -> Result<&LocalNodes, BackendError> {
+        Err(BackendError::Unsupported {
+            backend: self.name(),
+            reason: "it does not support this fault".to_owned(),
+            remedy: "Use --backend namespaces or docker.".to_owned(),
+        })
+    }
+
+    /// Selects the node's software for its next start, if the backend provides it.
+    #[doc(hidden)]
+    fn select_release(&self, _node: NodeName, _is_upgraded: bool) {}
 
     /// Creates the network without starting any node. Returns the nodes' addresses, in order, and
     /// the driver's address on that network.
@@ -192,14 +157,16 @@ pub trait Backend: Send + Sync {
     async fn was_killed_by_others(&self, node: NodeName) -> Result<bool, BackendError>;
 
     /// Replaces the rig's drop rules in the node's network namespace, leaving other rules in place.
-    /// Does nothing if the namespace does not exist, since `start` installs the rules again.
-    async fn drop_packets(&self, node: NodeName, dropped: &Dropped) -> Result<(), BackendError>;
+    async fn drop_packets(&self, node: NodeName, dropped: &Dropped) -> Result<(), BackendError> {
+        let dropped = dropped.clone();
+        let install = move || netlink::drop_packets(&dropped);
+        self.local_nodes()?.in_network(node, "install packet filters", install).await
+    }
 
     /// Limits the node's egress bandwidth, or removes the limit if `kbit_per_s` is `None`. The
-    /// limit lasts as long as the node's network namespace.
+    /// limit survives restarts.
     async fn shape(&self, node: NodeName, kbit_per_s: Option<u32>) -> Result<(), BackendError> {
-        let _ = (node, kbit_per_s);
-        Err(BackendError::only_namespaces(self.name(), "it does not support bandwidth limits"))
+        self.local_nodes()?.shape(node, kbit_per_s).await
     }
 
     /// Applies `impairment` to the matching `packets` sent by `from`, using netfilter queue
@@ -213,26 +180,26 @@ pub trait Backend: Send + Sync {
         impairment: Impairment,
         seed: u64,
     ) -> Result<Impairer, BackendError> {
-        let _ = (from, number, packets, impairment, seed);
-        Err(BackendError::only_namespaces(self.name(), "it does not support link impairments"))
+        self.local_nodes()?.impair(from, number, packets, impairment, seed).await
     }
 
     /// Redirects incoming traffic for `port` to port `to`, across restarts. Call it before the
     /// node's first start. Traffic that originates on the node is not redirected.
     async fn redirect(&self, node: NodeName, port: u16, to: u16) -> Result<(), BackendError> {
-        let _ = (node, port, to);
-        Err(BackendError::only_namespaces(self.name(), NO_PROXIES))
+        let install = move || netlink::redirect(port, to);
+        self.local_nodes()?.in_network(node, "redirect connections", install).await
     }
 
     /// Creates an unbound, unconnected TCP socket in the node's network namespace.
     async fn open_tcp(&self, node: NodeName) -> Result<TcpSocket, BackendError> {
-        let _ = node;
-        Err(BackendError::only_namespaces(self.name(), NO_PROXIES))
+        self.local_nodes()?.in_network(node, "open a TCP socket", TcpSocket::new_v4).await
     }
 
     /// Binds a UDP socket for connectivity probes to the node's address and `port` (0 for any),
     /// inside its network namespace. Returns `None` if the node currently has no namespace.
-    async fn open_udp(&self, node: NodeName, port: u16) -> Result<Option<UdpSocket>, BackendError>;
+    async fn open_udp(&self, node: NodeName, port: u16) -> Result<Option<UdpSocket>, BackendError> {
+        self.local_nodes()?.open_udp(node, port).await.map(Some)
+    }
 
     /// Injects the fault `then` at the next file system call in the node's directory that matches
     /// `calls`, and returns that call. Fails if none occurs within `deadline`.
@@ -243,14 +210,12 @@ pub trait Backend: Send + Sync {
         then: AtCall,
         deadline: Duration,
     ) -> Result<CallMet, BackendError> {
-        let _ = (node, calls, then, deadline);
-        Err(BackendError::only_namespaces(self.name(), NO_FILE_CALLS))
+        self.local_nodes()?.at_file_call(node, calls, then, deadline).await
     }
 
     /// Returns the node's file system call counts since the cluster started, by kind of file.
     fn file_calls_seen(&self, node: NodeName) -> Result<Vec<CallSeen>, BackendError> {
-        let _ = node;
-        Err(BackendError::only_namespaces(self.name(), NO_FILE_CALLS))
+        Ok(self.local_nodes()?.file_calls(node)?.seen())
     }
 
     /// Writes the backend's diagnostics for the node to its `logs` directory. Returns the new

@@ -43,7 +43,7 @@ impl Cluster {
     /// # Errors
     /// Fails if the backend does not support clock skew or a file cannot be written.
     pub fn give_clocks(&self) -> Result<(), BackendError> {
-        self.only_in_namespaces("it does not support clock skew")?;
+        self.backend().local_nodes()?;
         self.nodes().iter().try_for_each(|node| set(node, 0))
     }
 

@@ -138,7 +138,7 @@ impl Cluster {
     /// # Errors
     /// Fails if the backend or the host does not support dedicated disks.
     pub fn give_disks(&mut self, dir: &Path, slowed: bool) -> Result<(), BackendError> {
-        self.only_in_namespaces("it does not support per-node disks")?;
+        self.backend.local_nodes()?;
         self.disks = Some(Arc::new(Disks::create(dir, &self.nodes, slowed)?));
         Ok(())
     }
@@ -539,14 +539,6 @@ impl Cluster {
         let destroyed = self.backend.destroy().await;
         let unmounted = self.disks.as_ref().map_or(Ok(()), |disks| disks.unmount_all());
         destroyed.and(unmounted)
-    }
-
-    /// Fails with `reason` unless the cluster uses the namespaces backend.
-    pub(crate) fn only_in_namespaces(&self, reason: &str) -> Result<(), BackendError> {
-        match self.backend.name() {
-            "namespaces" => Ok(()),
-            other => Err(BackendError::only_namespaces(other, reason)),
-        }
     }
 
     /// Returns a node's spec, or an error if the cluster has no such node.

@@ -1,5 +1,8 @@
 //! Dedicated per-node disks for power loss and disk faults. Each is a loop-mounted ext4 image, and
 //! shutting the file system down discards unsynced writes.
+//!
+//! The disks are mounted only in the driver's own mount namespace and in the nodes', never in the
+//! host's. The kernel releases them, and their loop devices, when the last of those processes exits.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -7,13 +10,16 @@ use std::io::{self, Read as _, Seek as _, Write as _};
 use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use nix::mount::{MsFlags, mount, umount};
+use nix::sched::{CloneFlags, unshare};
 use nix::unistd::geteuid;
 
 use crate::backend::BackendError;
+use crate::namespaces::sandbox;
 use crate::node::{NodeName, NodeSpec};
 use crate::programs;
 use crate::slow_image::SlowImage;
@@ -66,6 +72,20 @@ struct Disk {
     slow: Option<SlowImage>,
 }
 
+static MOUNTS_ARE_ISOLATED: AtomicBool = AtomicBool::new(false);
+
+/// Moves a driver that runs outside the sandbox into its own mount namespace. Call it before
+/// spawning threads, because existing ones stay behind.
+pub fn isolate_mounts() -> Result<(), BackendError> {
+    let nothing = None::<&str>;
+    // As a slave, the namespace still receives the host's unmounts.
+    unshare(CloneFlags::CLONE_NEWNS)
+        .and_then(|()| mount(nothing, "/", nothing, MsFlags::MS_REC | MsFlags::MS_SLAVE, nothing))
+        .map_err(|error| BackendError::cannot("create a mount namespace", &error))?;
+    MOUNTS_ARE_ISOLATED.store(true, Ordering::Relaxed);
+    Ok(())
+}
+
 /// Checks that this host supports dedicated disks and, if `slowed` is set, latency injection.
 pub fn check_disk_support(slowed: bool) -> Result<(), BackendError> {
     if !geteuid().is_root() || !is_real_root() {
@@ -115,6 +135,9 @@ impl Disks {
         slowed: bool,
     ) -> Result<Self, BackendError> {
         check_disk_support(slowed)?;
+        if !sandbox::is_inside() && !MOUNTS_ARE_ISOLATED.load(Ordering::Relaxed) {
+            return Err(setup_error("the driver shares the host's mount namespace"));
+        }
         share_mounts(dir).map_err(|error| {
             setup_error(&format!("cannot make {} a shared mount: {error}", dir.display()))
         })?;

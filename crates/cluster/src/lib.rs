@@ -3,6 +3,7 @@
 
 mod advertised;
 pub mod backend;
+mod backend_error;
 mod batches;
 mod clocks;
 mod cluster;
@@ -17,6 +18,7 @@ mod file_calls;
 pub mod highwater;
 mod impostor;
 pub mod kafka;
+mod local_nodes;
 mod log_dirs;
 mod log_excerpt;
 pub mod log_patterns;
@@ -76,3 +78,10 @@ pub use suggestions::{nearest, no_such};
 pub use system::{ClockSource, ReadyCheck, System, SystemError, SystemOptions};
 pub use upgrade::Release;
 pub use wire::security;
+
+/// Items that only Highwater's own crates use.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::disk::isolate_mounts;
+    pub use crate::docker::run_launcher_if_requested;
+}

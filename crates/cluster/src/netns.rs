@@ -5,16 +5,14 @@
 
 use std::fs::File;
 use std::io;
-use std::net::{Ipv4Addr, UdpSocket};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::thread;
 
 use nix::sched::{CloneFlags, setns, unshare};
-use tokio::net::TcpSocket;
 
 /// A handle that keeps a network namespace alive.
 #[derive(Debug)]
-pub(crate) struct NetworkNamespace(File);
+pub(crate) struct NetworkNamespace(pub(crate) File);
 
 impl AsFd for NetworkNamespace {
     fn as_fd(&self) -> BorrowedFd<'_> {
@@ -31,11 +29,6 @@ impl NetworkNamespace {
         })
     }
 
-    /// Opens the network namespace of process `pid`.
-    pub(crate) fn of_process(pid: i32) -> io::Result<Self> {
-        File::open(format!("/proc/{pid}/ns/net")).map(Self)
-    }
-
     /// Runs `work` on a new thread in this namespace.
     pub(crate) fn inside<T: Send>(
         &self,
@@ -50,19 +43,10 @@ impl NetworkNamespace {
         setns(self.0.as_fd(), CloneFlags::CLONE_NEWNET)?;
         work()
     }
-
-    /// Binds a UDP socket that belongs to this namespace for its lifetime.
-    pub(crate) fn open_udp(&self, address: Ipv4Addr, port: u16) -> io::Result<UdpSocket> {
-        self.inside(|| UdpSocket::bind((address, port)))
-    }
-
-    /// Creates a TCP socket that belongs to this namespace for its lifetime.
-    pub(crate) fn open_tcp(&self) -> io::Result<TcpSocket> {
-        self.inside(TcpSocket::new_v4)
-    }
 }
 
-fn on_own_thread<T: Send>(work: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
+/// Runs `work` on a new thread, which may change its namespaces.
+pub(crate) fn on_own_thread<T: Send>(work: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
     thread::scope(|scope| {
         thread::Builder::new()
             .name("netns".into())

@@ -4,6 +4,7 @@
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Read as _, Write};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
+use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -51,6 +52,8 @@ impl SlowImage {
             .env(SERVE, format!("{}\n{}", image.display(), path.display()))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
+            // Keep Ctrl-C from the server, which must outlive the disk.
+            .process_group(0)
             .spawn()?;
         let mut greeting = String::new();
         if let Some(output) = &mut server.stdout {

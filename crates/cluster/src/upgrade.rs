@@ -65,6 +65,7 @@ impl Cluster {
             Release::Target => nodes.insert(node),
         };
         drop(nodes);
+        self.backend().select_release(node, release == Release::Target);
         self.system_of(node).write_config(self.spec(node)?, self.nodes())
     }
 

@@ -7,13 +7,10 @@
     reason = "tests may panic, and test nodes print to stdout"
 )]
 
+mod contract;
 #[path = "needs/engine.rs"]
 mod engine;
-#[path = "contract/links.rs"]
-mod links;
 mod needs;
-#[path = "contract/processes.rs"]
-mod processes;
 
 use std::io::{BufRead as _, BufReader};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -27,11 +24,10 @@ use cluster::docker::{
     remove_leftovers,
 };
 use cluster::{Backend, Launch, Signal};
+use contract::{Case, Lan};
 use engine::labelled;
 use libtest_mimic::{Failed, Trial};
-use links::Lan;
 use needs::Need;
-use processes::Case;
 use tokio::runtime::Runtime;
 
 /// If this variable is set, the test binary acts as a driver that the test will kill.
@@ -40,7 +36,8 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const NEEDS: [Need; 2] = [Need::Root, Need::Docker];
 
 fn main() {
-    links::play_role();
+    cluster::internal::run_launcher_if_requested();
+    contract::play_role();
     if std::env::var_os(DOOMED).is_some() {
         runtime().block_on(doomed_driver());
     }
@@ -59,26 +56,12 @@ fn main() {
 }
 
 fn trials() -> Vec<Trial> {
-    let links: [(&str, Case); 4] = [
-        ("links_are_blocked_per_direction_and_fault", |lan| {
-            Box::pin(links::links_are_blocked_per_direction_and_fault(lan))
-        }),
-        ("partition_stalls_established_connections", |lan| {
-            Box::pin(links::partition_stalls_established_connections(lan))
-        }),
-        ("blocking_one_listener_leaves_the_other_open", |lan| {
-            Box::pin(links::blocking_one_listener_leaves_the_other_open(lan))
-        }),
-        ("partition_survives_node_restart", |lan| {
-            Box::pin(links::partition_survives_node_restart(lan))
-        }),
-    ];
     let own: [(&str, Case); 3] = [
         ("container_files_survive_a_kill", |lan| Box::pin(writable_layer(lan))),
         ("container_start_failure_is_reported", |lan| Box::pin(bad_mount(lan))),
         ("container_inspection_is_collected", |lan| Box::pin(collect(lan))),
     ];
-    let shared = processes::cases().into_iter().chain(links).chain(own);
+    let shared = contract::cases().into_iter().chain(own);
     let mut trials: Vec<Trial> =
         shared.map(|(name, case)| needs::trial(name, &NEEDS, move || run(case))).collect();
     trials.push(needs::trial("leftovers_of_a_killed_driver_are_removed", &NEEDS, || {
@@ -104,8 +87,8 @@ fn run(case: Case) -> Result<(), Failed> {
     let runtime = runtime();
     let run = fresh_run();
     let engine = runtime.block_on(Engine::connect()).map_err(|error| error.to_string())?;
-    let docker =
-        Docker::new(engine, &run, BASE_TAG, Lifetime::Driver).map_err(|error| error.to_string())?;
+    let docker = Docker::new(engine, &run, BASE_TAG, Lifetime::Driver)
+        .and_then(Docker::watching_file_calls)?;
     let backend: Arc<dyn Backend> = Arc::new(docker);
     let lan = runtime.block_on(Lan::create(Arc::clone(&backend)));
     let result = catch_unwind(AssertUnwindSafe(|| runtime.block_on(case(&lan))));
@@ -206,7 +189,7 @@ async fn leftovers() {
 
     let its = format!("highwater.run={run}");
     remove_leftovers(&engine, Sweep::OwnerGone).await.expect("remove orphaned resources");
-    assert_eq!(labelled(&its).len(), 2, "a live driver keeps its resources");
+    assert_eq!(labelled(&its).len(), 5, "a live driver keeps its network, holders and node");
     drop(driver);
     let removed =
         remove_leftovers(&engine, Sweep::OwnerGone).await.expect("remove orphaned resources");
@@ -223,9 +206,6 @@ async fn leftovers() {
 
 async fn missing_images() {
     let engine = Engine::connect().await.expect("connect to Docker");
-    let ours = ImageChoice::Kafka("0.0.1".into());
-    let error = ensure_image(&engine, &ours, &|_| {}).await.expect_err("never built");
-    assert!(error.to_string().contains("highwater image build --system kafka:0.0.1"), "{error}");
     // A registry address on a closed local port.
     let theirs = ImageChoice::Named("127.0.0.1:1/no/such:image".into());
     let error =

@@ -9,64 +9,28 @@
     reason = "tests may panic, and test nodes print to stdout"
 )]
 
-#[path = "contract/file_calls.rs"]
-mod file_calls;
-#[path = "contract/impairments.rs"]
-mod impairments;
-#[path = "contract/links.rs"]
-mod links;
+mod contract;
 mod needs;
-#[path = "contract/processes.rs"]
-mod processes;
 
-use std::future::Future;
-use std::pin::Pin;
 use std::sync::Arc;
 
 use cluster::namespaces::Namespaces;
 use cluster::{Backend, Launch, Signal, Status};
+use contract::{Case, Lan};
 use libtest_mimic::Failed;
-use links::Lan;
 use needs::Need;
 use nix::sys::signal::{self, kill};
 use nix::unistd::Pid;
 
-type Case = for<'a> fn(&'a Lan) -> Pin<Box<dyn Future<Output = ()> + 'a>>;
-
 fn main() {
-    links::play_role();
+    contract::play_role();
     // Run the tests serially, because the sandbox holds only one network at a time.
     let arguments = needs::arguments(1);
-    let cases: [(&str, Case); 9] = [
-        ("links_are_blocked_per_direction_and_fault", |lan| {
-            Box::pin(links::links_are_blocked_per_direction_and_fault(lan))
-        }),
-        ("partition_stalls_established_connections", |lan| {
-            Box::pin(links::partition_stalls_established_connections(lan))
-        }),
-        ("blocking_one_listener_leaves_the_other_open", |lan| {
-            Box::pin(links::blocking_one_listener_leaves_the_other_open(lan))
-        }),
-        ("partition_survives_node_restart", |lan| {
-            Box::pin(links::partition_survives_node_restart(lan))
-        }),
-        ("impairments_have_the_configured_effect", |lan| {
-            Box::pin(impairments::impairments_have_the_configured_effect(lan))
-        }),
-        ("external_sigkill_is_detected", |lan| Box::pin(external_sigkill_is_detected(lan))),
-        ("crash_after_call_lets_it_complete", |lan| {
-            Box::pin(file_calls::crash_after_call_lets_it_complete(lan))
-        }),
-        ("delayed_call_matches_renamed_file", |lan| {
-            Box::pin(file_calls::delayed_call_matches_renamed_file(lan))
-        }),
-        ("other_netfilter_rules_are_preserved", |lan| {
-            Box::pin(impairments::other_netfilter_rules_are_preserved(lan))
-        }),
-    ];
-    let trials = cases
+    let own: [(&str, Case); 1] =
+        [("external_sigkill_is_detected", |lan| Box::pin(external_sigkill_is_detected(lan)))];
+    let trials = contract::cases()
         .into_iter()
-        .chain(processes::cases())
+        .chain(own)
         .map(|(name, case)| needs::trial(name, &[Need::Namespaces], move || run(case)));
     needs::run_in_sandbox(&arguments, trials.collect(), &[Need::Namespaces]);
 }

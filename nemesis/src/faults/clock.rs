@@ -29,7 +29,7 @@ const TOLERANCE_MS: i64 = 1_500;
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "clock",
     heal_name: "set-right",
-    sentence: "Shift the node's wall clock forward or backward (namespaces only). Healed by \
+    sentence: "Shift the node's wall clock forward or backward. Healed by \
         resetting the clock.",
     effects: &[Effect::ClockSkew],
     needs: Needs::Clocks,

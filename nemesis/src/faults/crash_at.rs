@@ -13,7 +13,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "crash-at",
     heal_name: "start",
     sentence: "SIGKILL the node just before or after it creates, syncs, renames, truncates or \
-        unlinks a file (namespaces only). Healed by restarting it.",
+        unlinks a file. Healed by restarting it.",
     effects: &[Effect::Crash],
     needs: Needs::FileCalls,
     victims: Victims::Target,

@@ -10,7 +10,7 @@ use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "disk-full",
     heal_name: "free-disk",
-    sentence: "Fill the node's disk (namespaces as root only). Healed by freeing the space and \
+    sentence: "Fill the node's disk (needs root). Healed by freeing the space and \
         restarting the node if it exited.",
     effects: &[Effect::DiskFull],
     needs: Needs::Disks,

@@ -20,7 +20,7 @@ use crate::target::TargetError;
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "impair",
     heal_name: "repair",
-    sentence: "Delay, drop, duplicate, reorder or corrupt packets (namespaces only). Healed by \
+    sentence: "Delay, drop, duplicate, reorder or corrupt packets. Healed by \
         removing the impairment.",
     effects: &[Effect::DegradedNetwork],
     needs: Needs::Namespaces,

@@ -19,7 +19,7 @@ use crate::target::TargetError;
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "intercept",
     heal_name: "let-through",
-    sentence: "Hold the requests or responses of one API between nodes (namespaces only). Healed \
+    sentence: "Hold the requests or responses of one API between nodes. Healed \
         by releasing them.",
     effects: &[Effect::InterceptedRequests],
     needs: Needs::Relays,

@@ -23,7 +23,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "intercept-clients",
     heal_name: "let-through",
     sentence: "Hold, delay, drop or reject the clients' Produce, Fetch or OffsetCommit requests, or \
-        their responses (namespaces only). Healed by releasing them.",
+        their responses. Healed by releasing them.",
     effects: &[Effect::InterceptedRequests],
     needs: Needs::Namespaces,
     victims: Victims::Target,

@@ -15,7 +15,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "io-error-at",
     heal_name: "start",
     sentence: "Fail (EIO, ENOSPC) or delay one call that creates, syncs, renames, truncates or \
-        unlinks a file (namespaces only). Healed by restarting the node if it exited.",
+        unlinks a file. Healed by restarting the node if it exited.",
     effects: &[Effect::DiskFull, Effect::DiskError, Effect::SlowDisk],
     needs: Needs::FileCalls,
     victims: Victims::Target,

@@ -22,7 +22,7 @@ use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "power-off",
     heal_name: "power-on",
-    sentence: "Kill the node and discard its unsynced data (namespaces as root only); during an \
+    sentence: "Kill the node and discard its unsynced data (needs root); during an \
         fsync, half of the file's new data survives. Healed by restarting it.",
     effects: &[Effect::Crash, Effect::UnsyncedDataLoss],
     needs: Needs::Disks,

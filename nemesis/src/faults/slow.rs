@@ -22,7 +22,7 @@ const FREE_KBIT: f64 = 20_000.0;
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "slow",
     heal_name: "hurry",
-    sentence: "Limit the node's outbound bandwidth (namespaces only). Healed by removing the limit.",
+    sentence: "Limit the node's outbound bandwidth. Healed by removing the limit.",
     effects: &[Effect::DegradedNetwork],
     needs: Needs::Namespaces,
     victims: Victims::Target,

@@ -10,7 +10,7 @@ use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "slow-disk",
     heal_name: "hurry-disk",
-    sentence: "Add 100 ms of latency to all I/O on the node's disk (namespaces as root, with \
+    sentence: "Add 100 ms of latency to all I/O on the node's disk (needs root and \
         FUSE). Healed by removing the latency.",
     effects: &[Effect::SlowDisk],
     needs: Needs::SlowDisks,

@@ -2,17 +2,23 @@
 
 use std::fmt::Write as _;
 
-use nemesis::{FaultKind, Needs, PartitionKind, Target, Victims};
+use nemesis::{FaultKind, PartitionKind, Target, Victims};
 use workloads::registry::{QUEUE, QUEUE_SUMMARY, REGISTRY};
 
+use crate::cli::NemesesArgs;
 use crate::plan::preflight;
-use crate::plan::system::SystemKind;
+use crate::plan::system::{BackendKind, SystemKind, parse_system};
 use crate::process::console::print;
 use crate::process::exit::{Exit, Failure};
 
 /// Lists the faults and their availability on this host.
-pub(crate) fn nemeses() -> Result<Exit, Failure> {
+pub(crate) fn nemeses(args: &NemesesArgs) -> Result<Exit, Failure> {
+    let chosen = args.system.as_deref().map(parse_system).transpose()?.map(|(system, _)| system);
     let namespaces = availability(preflight::namespaces());
+    let backend = match args.backend {
+        BackendKind::Namespaces => namespaces.clone(),
+        BackendKind::Docker => availability(preflight::docker()),
+    };
     let mut text = String::new();
     for kind in FaultKind::all() {
         let fault = kind.spec();
@@ -21,17 +27,16 @@ pub(crate) fn nemeses() -> Result<Exit, Failure> {
             let shapes: Vec<String> = PartitionKind::all().map(|shape| shape.to_string()).collect();
             let _ = writeln!(text, "{:<10} shapes: {}", "", shapes.join(", "));
         }
-        let can_be_had = |system| match fault.needs {
-            Needs::Nothing => Ok(()),
-            needs => {
-                namespaces.clone().and(availability(preflight::fault_prerequisite(needs, system)))
-            }
+        let can_be_had = |system| {
+            let prerequisite =
+                preflight::fault_prerequisite(fault.needs, system, args.backend, None);
+            backend.clone().and(availability(prerequisite))
         };
-        if let Err(why) = can_be_had(SystemKind::default()) {
+        if let Err(why) = can_be_had(chosen.unwrap_or_default()) {
             let _ = writeln!(text, "{:<10} NOT HERE: {why}", "");
             continue;
         }
-        for system in SystemKind::ALL {
+        for system in SystemKind::ALL.into_iter().filter(|_| chosen.is_none()) {
             if let Err(why) = can_be_had(system) {
                 let _ = writeln!(text, "{:<10} NOT HERE with --system {system}: {why}", "");
             }

@@ -61,7 +61,7 @@ pub(crate) fn dispatch(cli: Cli) -> Result<Exit, Failure> {
         Command::Manual { dir } => packaging::manual(&dir),
         Command::Scenario(command) => scenario::dispatch(&command),
         Command::Bench(args) => bench::bench(&args),
-        Command::Nemeses => lists::nemeses(),
+        Command::Nemeses(args) => lists::nemeses(&args),
         Command::Workloads => lists::workloads(),
         Command::Check(args) => histories::check(&args),
         Command::Import(args) => histories::import(&args),
@@ -95,7 +95,10 @@ where
             outside()?;
             return sandbox::run_inside().map_err(Failure::from).and_then(exit_of);
         }
-        BackendKind::Docker => crate::plan::preflight::docker()?,
+        BackendKind::Docker => {
+            crate::plan::preflight::docker()?;
+            ::cluster::internal::isolate_mounts()?;
+        }
     }
     runtime()?.block_on(inside())
 }

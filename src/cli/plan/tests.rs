@@ -50,7 +50,7 @@ fn nemesis_all_selects_available_faults_and_records_the_rest() {
         assert_eq!(listed, FaultKind::scheduled().collect());
         assert_eq!(faults.len() + left_out.len(), listed.len());
         assert!(faults.contains(&"kill".parse().unwrap()));
-        assert_eq!(left_out.contains_key(&"intercept".parse().unwrap()), backend == "docker");
+        assert!(faults.contains(&"intercept".parse().unwrap()));
         let json = serde_json::to_string(&plan).unwrap();
         assert_eq!(serde_json::from_str::<Plan>(&json).unwrap(), plan);
     }

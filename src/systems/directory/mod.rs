@@ -169,7 +169,7 @@ impl Definition for SystemDir {
         }
     }
 
-    fn check_prerequisite(&self, needs: Needs) -> Result<(), Failure> {
+    fn check_prerequisite(&self, needs: Needs, _backend: BackendKind) -> Result<(), Failure> {
         self.lacks(needs).map_or(Ok(()), |feature| {
             Err(Failure::unavailable(format!(
                 "{} lacks {feature}, which the fault needs",

@@ -1,6 +1,7 @@
 //! Creates, inspects and removes containers through the Docker Engine API.
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
@@ -9,19 +10,9 @@ use sha2::{Digest, Sha256};
 
 use super::engine::Engine;
 use super::engine_error::EngineError;
-use super::gate;
 use super::labels;
 use crate::backend::Status;
-use crate::node::{Launch, NodeSpec};
-
-/// A container's network mode.
-#[derive(Clone, Debug)]
-pub(super) enum Attachment {
-    /// The run's network, at the node's address.
-    Network(String),
-    /// The namespace of a running container, by id.
-    Container(String),
-}
+use crate::node::{Launch, NodeName, NodeSpec};
 
 /// Configuration shared by all containers of a run.
 #[derive(Clone, Debug)]
@@ -34,58 +25,57 @@ pub(super) struct ContainerTemplate {
 }
 
 impl ContainerTemplate {
-    /// Returns the create request for a node's container.
-    pub(super) fn node(&self, node: &NodeSpec, launch: &Launch, network: &str) -> Value {
-        let command = gate::command_behind_gate(node, launch);
-        let attachment = Attachment::Network(network.to_owned());
-        let mut body = self.body(node, launch, &command, &attachment);
-        // The node's output goes to its directory, so Docker need not store a copy.
-        body["HostConfig"]["LogConfig"] = json!({ "Type": "none" });
+    /// Returns the create request for the idle container that holds a node's network namespace.
+    pub(super) fn holder(&self, node: NodeName, address: Ipv4Addr, network: &str) -> Value {
+        // Block on an open stdin, because the image may not contain `sleep`.
+        let mut body = self.body(node, &["sh", "-c", "read -r line"].map(str::to_owned));
+        body["OpenStdin"] = json!(true);
+        body["Hostname"] = json!(node);
+        body["HostConfig"]["NetworkMode"] = json!(network);
+        body["NetworkingConfig"] = json!({
+            "EndpointsConfig": { network: { "IPAMConfig": { "IPv4Address": address } } },
+        });
         body
     }
 
-    /// Returns the create request for a container that runs a one-off command with a node's files.
-    pub(super) fn one_off(&self, node: &NodeSpec, launch: &Launch, at: &Attachment) -> Value {
-        let mut body = self.body(node, launch, &gate::command(launch), at);
-        body["HostConfig"]["LogConfig"] = json!({ "Type": "json-file" });
+    /// Returns the create request for a container that runs `command` with the files of `node` and
+    /// `launch`, in the network of container `holder`.
+    pub(super) fn member(
+        &self,
+        node: &NodeSpec,
+        launch: &Launch,
+        command: &[String],
+        holder: &str,
+    ) -> Value {
+        let mut mounts = vec![bind(&node.dir, &node.dir, false)];
+        mounts.extend(launch.read_only.iter().map(|path| bind(path, path, true)));
+        let mut body = self.body(node.name, command);
+        body["WorkingDir"] = json!(node.dir);
+        body["HostConfig"]["Mounts"] = json!(mounts);
+        body["HostConfig"]["NetworkMode"] = json!(format!("container:{holder}"));
         body
     }
 
-    fn body(&self, node: &NodeSpec, launch: &Launch, command: &[String], at: &Attachment) -> Value {
-        let mut mounts = vec![bind(&node.dir, false)];
-        mounts.extend(launch.read_only.iter().map(|path| bind(path, true)));
+    fn body(&self, node: NodeName, command: &[String]) -> Value {
         let mut all_labels = self.labels.clone();
-        all_labels.insert(labels::NODE.into(), node.name.to_string());
-        let mut body = json!({
+        all_labels.insert(labels::NODE.into(), node.to_string());
+        json!({
             "Image": self.image,
             "Entrypoint": command,
             "Cmd": [],
             "User": self.user,
-            "WorkingDir": node.dir,
             "Labels": all_labels,
             "StopSignal": "SIGTERM",
             "Healthcheck": { "Test": ["NONE"] },
             "HostConfig": {
-                "Mounts": mounts,
                 "CapDrop": ["ALL"],
                 "SecurityOpt": ["no-new-privileges", "label=disable"],
                 "UsernsMode": "host",
                 "RestartPolicy": { "Name": "no" },
+                // A node's output goes to its directory, so Docker need not store a copy.
+                "LogConfig": { "Type": "none" },
             },
-        });
-        match at {
-            Attachment::Network(name) => {
-                body["Hostname"] = json!(node.name);
-                body["HostConfig"]["NetworkMode"] = json!(name);
-                body["NetworkingConfig"] = json!({
-                    "EndpointsConfig": { name: { "IPAMConfig": { "IPv4Address": node.address } } },
-                });
-            }
-            Attachment::Container(id) => {
-                body["HostConfig"]["NetworkMode"] = json!(format!("container:{id}"));
-            }
-        }
-        body
+        })
     }
 }
 
@@ -94,8 +84,8 @@ pub(super) fn digest(body: &Value) -> String {
     format!("{:x}", Sha256::digest(body.to_string()))
 }
 
-fn bind(path: &Path, read_only: bool) -> Value {
-    json!({ "Type": "bind", "Source": path, "Target": path, "ReadOnly": read_only })
+pub(super) fn bind(source: &Path, target: &Path, read_only: bool) -> Value {
+    json!({ "Type": "bind", "Source": source, "Target": target, "ReadOnly": read_only })
 }
 
 /// The response to a container inspect request.
@@ -173,11 +163,10 @@ pub(super) async fn remove(engine: &Engine, id: &str) -> Result<(), EngineError>
 
 #[cfg(test)]
 mod tests {
-    use std::net::Ipv4Addr;
     use std::path::PathBuf;
 
     use super::*;
-    use crate::node::{NodeName, Role};
+    use crate::node::Role;
 
     fn node() -> NodeSpec {
         NodeSpec {
@@ -197,35 +186,26 @@ mod tests {
     }
 
     #[test]
-    fn node_container_has_mounts_address_and_no_capabilities() {
+    fn node_container_has_mounts_and_no_capabilities() {
         let launch = Launch::new(["java"]).reading(Path::new("/opt/libs"));
-        let body = template().node(&node(), &launch, "highwater-r");
+        let body = template().member(&node(), &launch, &launch.argv, "abc");
         let host = &body["HostConfig"];
         assert_eq!(body["User"], "7:8");
         assert_eq!(body["Labels"]["highwater.node"], "n2");
         assert_eq!(host["CapDrop"], json!(["ALL"]));
         assert_eq!(host["RestartPolicy"]["Name"], "no");
-        assert_eq!(host["Mounts"][0], bind(Path::new("/run/x/n2"), false));
-        assert_eq!(host["Mounts"][1], bind(Path::new("/opt/libs"), true));
-        let endpoint = &body["NetworkingConfig"]["EndpointsConfig"]["highwater-r"];
-        assert_eq!(endpoint["IPAMConfig"]["IPv4Address"], "10.118.0.12");
-    }
-
-    #[test]
-    fn digest_changes_with_launch_command() {
-        let launch = Launch::new(["java"]);
-        let body = template().node(&node(), &launch, "net");
-        assert_eq!(digest(&body), digest(&template().node(&node(), &launch, "net")));
-        let other = template().node(&node(), &Launch::new(["java", "-x"]), "net");
-        assert_ne!(digest(&body), digest(&other));
-    }
-
-    #[test]
-    fn one_off_container_shares_network_of_running_node() {
-        let at = Attachment::Container("abc".into());
-        let body = template().one_off(&node(), &Launch::new(["ls"]), &at);
-        assert_eq!(body["HostConfig"]["NetworkMode"], "container:abc");
+        let (dir, libs) = (Path::new("/run/x/n2"), Path::new("/opt/libs"));
+        assert_eq!(host["Mounts"], json!([bind(dir, dir, false), bind(libs, libs, true)]));
+        assert_eq!(host["NetworkMode"], "container:abc");
         assert!(body.get("Hostname").is_none(), "Docker rejects a hostname on a shared network");
+    }
+
+    #[test]
+    fn digest_changes_with_the_command() {
+        let launch = Launch::new(["java"]);
+        let of = |word: &str| digest(&template().member(&node(), &launch, &[word.into()], "abc"));
+        assert_eq!(of("java"), of("java"));
+        assert_ne!(of("java"), of("sh"));
     }
 
     #[test]

@@ -1,63 +1,41 @@
-//! The startup gate: a FIFO on which a container's main process blocks until its packet filters are
-//! installed.
+//! The startup gate: a FIFO on which a container's main process blocks until its disk is mounted.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use nix::errno::Errno;
 use nix::libc::O_NONBLOCK;
 use nix::sys::stat::Mode;
 use nix::unistd::mkfifo;
 
-use crate::node::{Launch, NodeSpec};
+use crate::node::Launch;
 
 /// Exit code of the wrapper script if it does not read `open` from the FIFO.
 const GATE_FAILURE: &str = "125";
 
 /// Wrapper script that waits for `open` on the FIFO, then execs the node's program, which keeps the
-/// pid and inherits only PATH. Arguments: the FIFO, the log file, `NAME=value` pairs, the command.
+/// pid and inherits only PATH. Arguments: the FIFO, the log file or an empty string, `NAME=value`
+/// pairs, the command.
 const WAIT_AND_EXEC: &str = "\
 word=
 read -r word <\"$1\"
 [ \"$word\" = open ] || exit GATE_FAILURE
-log=$2
+[ -z \"$2\" ] || exec >>\"$2\" 2>&1
 shift 2
-exec env -i \"PATH=$PATH\" \"$@\" >>\"$log\" 2>&1";
+exec env -i \"PATH=$PATH\" \"$@\"";
 
-/// Wrapper script that execs immediately. Arguments: `NAME=value` pairs, the command.
-const EXEC: &str = "exec env -i \"PATH=$PATH\" \"$@\"";
-
-/// Returns the path of the node's FIFO.
-pub(super) fn path(node: &NodeSpec) -> PathBuf {
-    node.dir.join("gate")
-}
-
-/// Returns the entrypoint of a node's container.
-pub(super) fn command_behind_gate(node: &NodeSpec, launch: &Launch) -> Vec<String> {
+/// Returns the entrypoint that runs `launch` once `gate` opens, and appends its output to `log`.
+pub(super) fn command(gate: &Path, log: Option<&Path>, launch: &Launch) -> Vec<String> {
     let script = WAIT_AND_EXEC.replace("GATE_FAILURE", GATE_FAILURE);
-    let files = [path(node), node.stdout_log()];
-    let files = files.iter().map(|file| file.display().to_string());
+    let files = [gate, log.unwrap_or(Path::new(""))].map(|file| file.display().to_string());
     ["sh".into(), "-c".into(), script, "sh".into()]
         .into_iter()
         .chain(files)
-        .chain(environment_and_program(launch))
+        .chain(launch.env.iter().map(|(name, value)| format!("{name}={value}")))
+        .chain(launch.argv.iter().cloned())
         .collect()
-}
-
-/// Returns the entrypoint of a one-off container.
-pub(super) fn command(launch: &Launch) -> Vec<String> {
-    ["sh", "-c", EXEC, "sh"]
-        .into_iter()
-        .map(str::to_owned)
-        .chain(environment_and_program(launch))
-        .collect()
-}
-
-fn environment_and_program(launch: &Launch) -> impl Iterator<Item = String> + '_ {
-    let pairs = launch.env.iter().map(|(name, value)| format!("{name}={value}"));
-    pairs.chain(launch.argv.iter().cloned())
 }
 
 /// Closes the gate by recreating the FIFO.
@@ -89,17 +67,16 @@ mod tests {
     #[test]
     fn program_starts_after_gate_opens_and_keeps_pid() {
         let dir = tempfile::tempdir().unwrap();
-        let node = NodeSpec::sample(1, dir.path());
-        fs::create_dir_all(node.logs_dir()).unwrap();
-        close(&path(&node)).unwrap();
+        let (gate, log) = (dir.path().join("gate"), dir.path().join("log"));
+        close(&gate).unwrap();
         let mut launch = Launch::new(["sh", "-c", "echo $$ \"$A\" \"$HOME\"; echo e >&2; exit 7"]);
         launch.env.insert("A".into(), "x  y".into());
-        let command = command_behind_gate(&node, &launch);
+        let command = command(&gate, Some(&log), &launch);
         let mut child =
             Command::new(&command[0]).args(&command[1..]).stdin(Stdio::null()).spawn().unwrap();
-        assert!(!node.stdout_log().exists());
+        assert!(!log.exists());
         let started_at = Instant::now();
-        while !try_open(&path(&node)).unwrap() {
+        while !try_open(&gate).unwrap() {
             assert!(
                 started_at.elapsed() < Duration::from_secs(10),
                 "the script never opened the FIFO"
@@ -107,7 +84,7 @@ mod tests {
             std::thread::sleep(Duration::from_millis(2));
         }
         assert_eq!(child.wait().unwrap().code(), Some(7));
-        let log = fs::read_to_string(node.stdout_log()).unwrap();
+        let log = fs::read_to_string(log).unwrap();
         assert_eq!(log, format!("{} x  y \ne\n", child.id()));
     }
 
@@ -119,12 +96,5 @@ mod tests {
         close(&gate).unwrap();
         assert!(!try_open(&gate).unwrap());
         assert!(try_open(&dir.path().join("none")).is_err());
-    }
-
-    #[test]
-    fn one_off_command_includes_environment_and_arguments() {
-        let mut launch = Launch::new(["printf", "%s|%s", "a b", "$c"]);
-        launch.env.insert("N".into(), "v".into());
-        assert_eq!(command(&launch)[4..], ["N=v", "printf", "%s|%s", "a b", "$c"]);
     }
 }

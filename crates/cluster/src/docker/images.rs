@@ -1,5 +1,6 @@
 //! Selects and builds the images of Apache Kafka and the in-repo broker.
 
+use std::fmt::Display;
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -7,7 +8,6 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use sha2::{Digest, Sha256};
-use tokio::task::spawn_blocking;
 
 use super::base::{self, BASE_TAG, BaseSource};
 use super::context::{self, Entry};
@@ -15,6 +15,8 @@ use super::engine::Engine;
 use super::image_build::{ImageInfo, Progress, build, built, inspect_image, pull};
 use super::labels::RECIPE;
 use crate::backend::BackendError;
+use crate::kafka::Distribution;
+use crate::local_nodes::blocking;
 
 const KAFKA_DOCKERFILE: &str = include_str!("../../docker/kafka/Dockerfile");
 const BROKER_DOCKERFILE: &str = include_str!("../../docker/broker/Dockerfile");
@@ -45,53 +47,49 @@ impl ImageChoice {
 
 /// Ensures that the node image exists locally.
 ///
-/// A named image is pulled if it is missing. The in-repo broker's image is rebuilt if the binary
-/// has changed, which takes a second. A Kafka image is never built here, because that is slow.
+/// A missing Kafka image is built from the jars in the Maven cache, and a missing named image is
+/// pulled. The in-repo broker's image is also rebuilt if the binary has changed.
 ///
 /// # Errors
-/// Returns [`BackendError::Unsupported`] with the command that builds the missing image.
+/// Returns [`BackendError::Unsupported`] with a remedy if the image cannot be obtained.
 pub async fn ensure_image(
     engine: &Engine,
     choice: &ImageChoice,
     progress: Progress<'_>,
 ) -> Result<ImageInfo, BackendError> {
     let reference = choice.reference();
-    if let ImageChoice::Highwater(program) = choice {
-        let Some(base) = inspect_image(engine, BASE_TAG).await? else {
-            return Err(BackendError::Unsupported {
-                backend: "docker",
-                reason: format!("Docker has no image {BASE_TAG}, the base of {reference}"),
-                remedy: "Build both once with `highwater image build --system highwater`.".into(),
-            });
-        };
-        return broker_image(engine, program, &base, progress).await;
-    }
-    if let Some(info) = inspect_image(engine, &reference).await? {
-        return Ok(info);
-    }
-    let (reason, remedy) = match choice {
-        ImageChoice::Highwater(_) => (String::new(), String::new()),
-        ImageChoice::Kafka(version) => (
-            format!("Docker has no image {reference}"),
-            format!(
-                "Build it with `highwater image build --system kafka:{version}`, or pass a \
-                 Kafka image with --kafka-image."
-            ),
-        ),
-        ImageChoice::Named(_) => match pull(engine, &reference, progress).await {
-            Ok(()) => match inspect_image(engine, &reference).await? {
-                Some(info) => return Ok(info),
-                None => (format!("Docker has no image {reference}"), String::new()),
-            },
-            Err(error) => (
-                format!("Docker has no image {reference} and cannot pull it: {error}"),
-                "Check the name, build the image, or load it with `docker load`. For Kafka, you \
-                 can also omit --kafka-image and run `highwater image build`."
-                    .into(),
-            ),
-        },
+    let unavailable = |action: &str, error: &dyn Display, remedy: &str| BackendError::Unsupported {
+        backend: "docker",
+        reason: format!("Docker has no image {reference} and cannot {action} it: {error}"),
+        remedy: remedy.to_owned(),
     };
-    Err(BackendError::Unsupported { backend: "docker", reason, remedy })
+    match (choice, inspect_image(engine, &reference).await?) {
+        (ImageChoice::Highwater(program), _) => match inspect_image(engine, BASE_TAG).await? {
+            Some(base) => broker_image(engine, program, &base, progress).await,
+            None => build_broker_images(engine, program, progress).await,
+        },
+        (_, Some(info)) => Ok(info),
+        (ImageChoice::Kafka(version), None) => {
+            progress(&format!("building {reference} (first use only)"));
+            let owned = version.clone();
+            let jars = move || Ok(Distribution::resolve_libs(&owned, None, &mut |_| {}));
+            let (libs, _) = blocking("download Kafka", jars).await?.map_err(|error| {
+                let remedy = format!(
+                    "Build it with `highwater image build --system kafka:{version} --kafka-home \
+                     DIR`, or pass a Kafka image with --kafka-image."
+                );
+                unavailable("build", &error, &remedy)
+            })?;
+            build_images(engine, version, &libs, progress).await
+        }
+        (ImageChoice::Named(_), None) => {
+            let remedy = "Check the name, build the image, or load it with `docker load`. For \
+                          Kafka, you can also omit --kafka-image.";
+            let pulled = pull(engine, &reference, progress).await;
+            pulled.map_err(|error| unavailable("pull", &error, remedy))?;
+            built(engine, &reference).await
+        }
+    }
 }
 
 /// Builds the base image and the image of Kafka `version` from the jars in `distribution_libs`.
@@ -140,17 +138,16 @@ async fn broker_image(
     progress: Progress<'_>,
 ) -> Result<ImageInfo, BackendError> {
     let (owned, base_id) = (program.to_owned(), base.id.clone());
-    let recipe = blocking("cannot read the executable", move || {
-        recipe_of(BROKER_DOCKERFILE, &[owned], &base_id)
-    })
-    .await?;
+    let recipe =
+        blocking("read the executable", move || recipe_of(BROKER_DOCKERFILE, &[owned], &base_id))
+            .await?;
     if let Some(info) = inspect_image(engine, BROKER_TAG).await?
         && info.labels.get(RECIPE) == Some(&recipe)
     {
         return Ok(info);
     }
     let owned = program.to_owned();
-    let context = blocking("cannot write the build context", move || {
+    let context = blocking("write the build context", move || {
         context::write(&[
             Entry::Text("Dockerfile", BROKER_DOCKERFILE),
             Entry::Program("highwater", &owned),
@@ -162,20 +159,10 @@ async fn broker_image(
     built(engine, BROKER_TAG).await
 }
 
-/// Runs file I/O on the blocking thread pool.
-async fn blocking<T: Send + 'static>(
-    context: &str,
-    work: impl FnOnce() -> io::Result<T> + Send + 'static,
-) -> Result<T, BackendError> {
-    spawn_blocking(work).await.unwrap_or_else(|error| Err(io::Error::other(error))).map_err(
-        |error| BackendError::Failed { context: context.into(), reason: error.to_string() },
-    )
-}
-
 /// Returns the hash of a Kafka image's build inputs, and its build context.
 async fn kafka_context(libs: &Path, base_id: &str) -> Result<(String, File), BackendError> {
     let (libs, base_id) = (libs.to_owned(), base_id.to_owned());
-    let context = format!("cannot read the jars in {}", libs.display());
+    let context = format!("read the jars in {}", libs.display());
     blocking(&context, move || {
         let jars = context::files_of(&libs)?;
         if !jars.iter().any(|path| path.extension().is_some_and(|it| it == "jar")) {

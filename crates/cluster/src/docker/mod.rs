@@ -3,9 +3,16 @@
 //! [`Engine`] sends requests over Docker's Unix socket. Every resource is labelled with its run and
 //! owning process, so the next run can clean up after a killed one ([`remove_leftovers`]).
 //!
-//! A container gets a new network namespace at each start. Its entrypoint is therefore a shell
-//! script that blocks on a FIFO in the node's directory, the gate. The backend applies the active
-//! network partitions and opens the gate, and the script execs the node's program.
+//! Docker gives a container a new network namespace at each start. As in a Kubernetes pod, an idle
+//! container per node therefore holds the namespace for the whole run, and the node's containers
+//! join it. Network faults then work exactly as with the namespaces backend.
+//!
+//! A node's entrypoint is a shell script that blocks on a FIFO in the node's directory, the gate.
+//! The backend mounts the node's disk in the container and opens the gate, and the script execs the
+//! node's program, through the `launcher` if file system calls are intercepted.
+//!
+//! Every rule and mount is in a namespace of the driver or of a labelled container, so removing the
+//! containers of a killed driver leaves nothing on the host.
 
 mod base;
 mod container;
@@ -13,12 +20,13 @@ mod context;
 mod endpoint;
 mod engine;
 mod engine_error;
-mod firewall;
 mod gate;
 mod image_build;
 mod images;
 mod labels;
+mod launcher;
 mod leftovers;
+mod namespaces;
 mod nodes;
 mod one_off;
 mod stream;
@@ -30,6 +38,8 @@ pub use engine_error::EngineError;
 pub use image_build::{ImageInfo, Progress, inspect_image};
 pub use images::{ImageChoice, build_broker_images, build_images, ensure_image};
 pub use labels::Lifetime;
+#[doc(hidden)]
+pub use launcher::run_launcher_if_requested;
 pub use leftovers::{Removed, Sweep, remove_leftovers};
 pub use nodes::Docker;
 
@@ -41,6 +51,6 @@ use crate::backend::BackendError;
 /// [`BackendError::Unsupported`] with a remedy.
 pub async fn preflight() -> Result<EngineInfo, BackendError> {
     let engine = Engine::connect().await?;
-    firewall::check_root()?;
+    namespaces::check_root()?;
     Ok(engine.info().clone())
 }

@@ -1,35 +1,41 @@
 //! The `Backend` implementation for Docker.
 
-use std::collections::BTreeMap;
-use std::fs;
-use std::io;
-use std::net::{Ipv4Addr, UdpSocket};
-use std::path::PathBuf;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv4Addr;
+use std::os::unix::net::UnixDatagram;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+use std::{fs, io};
 
 use async_trait::async_trait;
+use futures_util::future::join_all;
 use nix::sys::signal::{self, kill};
 use nix::unistd::{Pid, getegid, geteuid};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use super::container::{self, Attachment, ContainerTemplate};
+use super::container::{self, ContainerTemplate};
 use super::engine::Engine;
 use super::engine_error::EngineError;
-use super::firewall::{self, ContainerNetwork};
-use super::gate;
 use super::labels::{self, Lifetime, Owner};
+use super::launcher::{self, Launcher};
 use super::leftovers::remove_run;
-use super::{one_off, subnet};
+use super::{gate, namespaces, one_off, subnet};
 use crate::backend::{Backend, BackendError, Output, Signal, Status};
+use crate::deadline::hard_limit;
+use crate::file_calls::Watched;
+use crate::local_nodes::{LocalNodes, blocking};
+use crate::netns::NetworkNamespace;
 use crate::node::{Launch, NodeName, NodeSpec};
 use crate::packets::Dropped;
 
-/// Timeout for a started container's wrapper script to open the gate FIFO.
-const GATE_TIMEOUT: Duration = Duration::from_secs(30);
-const GATE_POLL: Duration = Duration::from_millis(5);
+/// Timeout for each step of a started container's entrypoint.
+const ENTRYPOINT_TIMEOUT: Duration = Duration::from_secs(30);
+const ENTRYPOINT_POLL: Duration = Duration::from_millis(5);
+/// Name of the socket on which the driver receives a node's seccomp listener.
+const LAUNCHER_SOCKET: &str = "highwater-file-calls";
 
 /// The `docker` backend: the containers and the network of one run.
 pub struct Docker {
@@ -37,17 +43,21 @@ pub struct Docker {
     run: String,
     template: ContainerTemplate,
     slots: Mutex<BTreeMap<NodeName, Arc<NodeSlot>>>,
+    local: LocalNodes,
+    /// Set if file system calls are intercepted.
+    launcher: Option<Launcher>,
+    /// The image of the nodes in `upgraded`.
+    upgrade_image: Option<String>,
+    upgraded: Mutex<BTreeSet<NodeName>>,
     /// Counter for the names of one-off containers.
     one_offs: AtomicU64,
 }
 
 struct NodeSlot {
-    address: Ipv4Addr,
+    /// The id of the container that holds the node's network namespace.
+    holder: String,
     container: Mutex<Option<Container>>,
-    /// Port redirects to install in each new network namespace.
-    redirects: Mutex<BTreeMap<u16, u16>>,
-    /// Held while starting a container, or running a one-off container, at the node's address.
-    address_in_use: tokio::sync::Mutex<()>,
+    starting: tokio::sync::Mutex<()>,
 }
 
 #[derive(Clone)]
@@ -75,7 +85,7 @@ impl Docker {
                 reason: "expected 1 to 100 letters, digits, `_`, `.` or `-`".into(),
             });
         }
-        firewall::check_root()?;
+        namespaces::check_root()?;
         Ok(Self {
             engine,
             run: run.to_owned(),
@@ -85,8 +95,30 @@ impl Docker {
                 labels: labels::of_run(run, &Owner::current(lifetime)),
             },
             slots: Mutex::default(),
+            local: LocalNodes::default(),
+            launcher: None,
+            upgrade_image: None,
+            upgraded: Mutex::default(),
             one_offs: AtomicU64::new(0),
         })
+    }
+
+    /// Enables fault injection at file system calls. The program's `main` must call
+    /// `run_launcher_if_requested`.
+    #[doc(hidden)]
+    pub fn watching_file_calls(mut self) -> Result<Self, BackendError> {
+        let launcher = Launcher::current()
+            .map_err(|error| BackendError::cannot("locate the current executable", &error))?;
+        (self.launcher, self.local.watches_file_calls) = (Some(launcher), true);
+        Ok(self)
+    }
+
+    /// Sets the image that upgraded nodes run.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn upgrading_to(mut self, image: &str) -> Self {
+        self.upgrade_image = Some(image.to_owned());
+        self
     }
 
     /// Returns the network's name, which is also the prefix of all container names.
@@ -94,16 +126,11 @@ impl Docker {
         format!("highwater-{}", self.run)
     }
 
-    fn next_name(&self, node: NodeName, what: &str) -> String {
-        let number = self.one_offs.fetch_add(1, Ordering::Relaxed);
-        format!("{}-{node}-{what}-{number}", self.network())
-    }
-
     fn slot(&self, node: NodeName, action: &'static str) -> Result<Arc<NodeSlot>, BackendError> {
         lock(&self.slots)
             .get(&node)
             .cloned()
-            .ok_or_else(|| state(node, action, "no such node in this cluster"))
+            .ok_or_else(|| BackendError::state(node, action, "no such node in this cluster"))
     }
 
     async fn status_of(&self, node: NodeName, slot: &NodeSlot) -> Result<Status, BackendError> {
@@ -112,7 +139,11 @@ impl Docker {
         };
         match container::inspect(&self.engine, &container.id).await? {
             Some(inspection) => Ok(inspection.state.status()),
-            None => Err(state(node, "get its status", "its container was removed externally")),
+            None => Err(BackendError::state(
+                node,
+                "get its status",
+                "its container was removed externally",
+            )),
         }
     }
 
@@ -126,14 +157,57 @@ impl Docker {
         let status = self.status_of(node, &slot).await?;
         match (slot.container(), status) {
             (Some(container), status) if status.is_alive() => Ok((container.id, status)),
-            (Some(_), Status::Exited { .. }) => Err(state(node, action, "its process has exited")),
-            _ => Err(state(node, action, "it was never started")),
+            (Some(_), Status::Exited { .. }) => {
+                Err(BackendError::state(node, action, "its process has exited"))
+            }
+            _ => Err(BackendError::state(node, action, "it was never started")),
         }
     }
 
-    /// Returns a handle to the container's network namespace.
-    fn network_of<'a>(&'a self, node: NodeName, container: &'a str) -> ContainerNetwork<'a> {
-        ContainerNetwork { engine: &self.engine, node, container }
+    /// Starts the container that holds the node's network namespace.
+    async fn add_node(
+        &self,
+        node: NodeName,
+        address: Ipv4Addr,
+        driver: Ipv4Addr,
+    ) -> Result<(), BackendError> {
+        let body = self.template.holder(node, address, &self.network());
+        let name = format!("{}-{node}-network", self.network());
+        let holder = container::create(&self.engine, &name, &body).await?;
+        self.engine.act(&format!("/containers/{holder}/start"), &[]).await?;
+        let Some(process) = namespaces::open(&self.engine, node, &holder, &holder).await? else {
+            return Err(self.ended_early(node, &holder).await);
+        };
+        self.local.insert(node, NetworkNamespace(process.network), address, driver);
+        let slot = NodeSlot {
+            holder,
+            container: Mutex::default(),
+            starting: tokio::sync::Mutex::default(),
+        };
+        lock(&self.slots).insert(node, Arc::new(slot));
+        Ok(())
+    }
+
+    /// Creates the node's directories and a closed `gate`. Returns the create request for a
+    /// container that runs `launch` behind that gate.
+    fn prepare(
+        &self,
+        node: &NodeSpec,
+        slot: &NodeSlot,
+        launch: &Launch,
+        (gate, log): (&Path, Option<&Path>),
+    ) -> Result<Value, BackendError> {
+        create_dirs(node)
+            .and_then(|()| gate::close(gate))
+            .map_err(|error| failed(node.name, "create its directories", &error.to_string()))?;
+        let command = gate::command(gate, log, launch);
+        let mut body = self.template.member(node, launch, &command, &slot.holder);
+        if let Some(image) = &self.upgrade_image
+            && lock(&self.upgraded).contains(&node.name)
+        {
+            body["Image"] = json!(image);
+        }
+        Ok(body)
     }
 
     /// Returns the id of a container for the create request `body`. Reuses the previous container
@@ -158,46 +232,73 @@ impl Docker {
         Ok(id)
     }
 
-    /// Installs the drop rules in a started container, then opens its gate.
-    async fn release(
+    /// Starts container `id`, mounts the node's disk in it and opens its gate. Returns its pid.
+    async fn run_container(
+        &self,
+        node: &NodeSpec,
+        slot: &NodeSlot,
+        id: &str,
+        gate: &Path,
+    ) -> Result<i32, BackendError> {
+        self.engine.act(&format!("/containers/{id}/start"), &[]).await?;
+        let Some(process) = namespaces::open(&self.engine, node.name, id, &slot.holder).await?
+        else {
+            return Err(self.ended_early(node.name, id).await);
+        };
+        let (pid, spec) = (process.pid, node.clone());
+        let action = format!("mount the disk of {} in its container", node.name);
+        blocking(&action, move || process.attach_disk(&spec)).await?;
+        let open = || Ok(gate::try_open(gate)?.then_some(()));
+        self.await_entrypoint(node.name, id, "open the startup FIFO", open).await?;
+        // The reader already has the FIFO open. Unlink it so that no other process opens it.
+        let _ = fs::remove_file(gate);
+        Ok(pid)
+    }
+
+    /// Handles the file system calls of the launcher that reports to `socket`.
+    async fn supervise(
         &self,
         node: &NodeSpec,
         id: &str,
-        dropped: &Dropped,
+        pid: i32,
+        socket: &UnixDatagram,
     ) -> Result<(), BackendError> {
-        if !self.network_of(node.name, id).drop_packets(dropped).await? {
-            return Err(self.ended_early(node.name, id).await);
-        }
-        let redirects = lock(&self.slot(node.name, "start")?.redirects).clone();
-        for (port, to) in redirects {
-            self.network_of(node.name, id).redirect(port, to).await?;
-        }
-        let gate = gate::path(node);
-        let started_at = Instant::now();
+        let step = "install the seccomp filter";
+        let listener = self.await_entrypoint(node.name, id, step, || launcher::receive(socket));
+        let listener = listener.await?;
+        let watched = Watched { pid, dir: node.dir.clone(), killed: Arc::default() };
+        let watching = self.local.file_calls(node.name)?.watch(listener, watched);
+        watching.map_err(|error| failed(node.name, step, &error.to_string()))
+    }
+
+    /// Polls until the entrypoint of container `id` has reached `step`.
+    async fn await_entrypoint<T>(
+        &self,
+        node: NodeName,
+        id: &str,
+        step: &str,
+        poll: impl Fn() -> io::Result<Option<T>>,
+    ) -> Result<T, BackendError> {
+        let (started_at, mut is_alive) = (Instant::now(), true);
         loop {
-            match gate::try_open(&gate) {
-                Ok(true) => break,
-                Ok(false) => {}
-                Err(error) => {
-                    return Err(failed(node.name, "open its startup FIFO", &error.to_string()));
-                }
+            // Poll once more after an exit, because a short program may have run to completion.
+            if let Some(result) = poll().map_err(|error| failed(node, step, &error.to_string()))? {
+                return Ok(result);
             }
-            let inspection = container::inspect(&self.engine, id).await?;
-            if !inspection.is_some_and(|inspection| inspection.state.status().is_alive()) {
-                return Err(self.ended_early(node.name, id).await);
+            if !is_alive {
+                return Err(self.ended_early(node, id).await);
             }
-            if started_at.elapsed() > GATE_TIMEOUT {
+            if started_at.elapsed() > hard_limit(ENTRYPOINT_TIMEOUT) {
                 return Err(BackendError::Deadline {
-                    node: node.name,
-                    awaited: "its container's entrypoint to open the startup FIFO".into(),
+                    node,
+                    awaited: format!("its container's entrypoint to {step}"),
                     waited_ms: started_at.elapsed().as_millis(),
                 });
             }
-            sleep(GATE_POLL).await;
+            sleep(ENTRYPOINT_POLL).await;
+            let inspection = container::inspect(&self.engine, id).await?;
+            is_alive = inspection.is_some_and(|inspection| inspection.state.status().is_alive());
         }
-        // The reader already has the FIFO open. Unlink it so that no other process opens it.
-        let _ = fs::remove_file(gate);
-        Ok(())
     }
 
     async fn ended_early(&self, node: NodeName, id: &str) -> BackendError {
@@ -208,7 +309,11 @@ impl Docker {
             Ok(None) => "it was removed".into(),
             Err(error) => error.to_string(),
         };
-        state(node, "start", &format!("its container exited before running the node: {detail}"))
+        BackendError::state(
+            node,
+            "start",
+            &format!("its container exited before running the node: {detail}"),
+        )
     }
 }
 
@@ -224,6 +329,18 @@ impl Backend for Docker {
         "docker"
     }
 
+    fn local_nodes(&self) -> Result<&LocalNodes, BackendError> {
+        Ok(&self.local)
+    }
+
+    fn select_release(&self, node: NodeName, is_upgraded: bool) {
+        if is_upgraded {
+            lock(&self.upgraded).insert(node);
+        } else {
+            lock(&self.upgraded).remove(&node);
+        }
+    }
+
     async fn create_network(
         &self,
         nodes: &[NodeName],
@@ -237,21 +354,16 @@ impl Backend for Docker {
         let name = self.network();
         let block = subnet::create(&self.engine, &name, &self.template.labels).await?;
         let mut addresses = Vec::new();
-        let mut slots = BTreeMap::new();
         for node in nodes {
             let address = block.node(*node).ok_or_else(|| {
                 failed(*node, "allocate an address", "the subnet is limited to 244 nodes")
             })?;
             addresses.push(address);
-            let slot = NodeSlot {
-                address,
-                container: Mutex::default(),
-                redirects: Mutex::default(),
-                address_in_use: tokio::sync::Mutex::default(),
-            };
-            slots.insert(*node, Arc::new(slot));
         }
-        *lock(&self.slots) = slots;
+        let added = nodes.iter().zip(&addresses);
+        let added = added.map(|(node, address)| self.add_node(*node, *address, block.driver()));
+        // Finish every request even after an error, so that `destroy` finds all containers.
+        join_all(added).await.into_iter().collect::<Result<(), _>>()?;
         Ok((addresses, block.driver()))
     }
 
@@ -262,18 +374,28 @@ impl Backend for Docker {
         dropped: &Dropped,
     ) -> Result<(), BackendError> {
         let slot = self.slot(node.name, "start")?;
-        let _address = slot.address_in_use.lock().await;
+        let _starting = slot.starting.lock().await;
         if self.status_of(node.name, &slot).await?.is_alive() {
-            return Err(state(node.name, "start", "it is already running"));
+            return Err(BackendError::state(node.name, "start", "it is already running"));
         }
-        create_dirs(node)
-            .and_then(|()| gate::close(&gate::path(node)))
-            .map_err(|error| failed(node.name, "create its directories", &error.to_string()))?;
-        let body = self.template.node(node, launch, &self.network());
+        self.drop_packets(node.name, dropped).await?;
+        let (gate, log) = (node.dir.join("gate"), node.stdout_log());
+        let wrapped = self.launcher.as_ref().map(|it| it.wrap(launch, LAUNCHER_SOCKET));
+        let launch = wrapped.as_ref().unwrap_or(launch);
+        let mut body = self.prepare(node, &slot, launch, (&gate, Some(&log)))?;
+        let mut socket = None;
+        if let Some(launcher) = &self.launcher {
+            let files = launcher.files().map(|(from, to)| container::bind(from, to.as_ref(), true));
+            if let Some(mounts) = body["HostConfig"]["Mounts"].as_array_mut() {
+                mounts.extend(files);
+            }
+            let bind = || launcher::bind(LAUNCHER_SOCKET);
+            socket = Some(self.local.in_network(node.name, "open a Unix socket", bind).await?);
+        }
         let id = self.container_for(node.name, &slot, &body).await?;
-        let started = match self.engine.act(&format!("/containers/{id}/start"), &[]).await {
-            Ok(()) => self.release(node, &id, dropped).await,
-            Err(error) => Err(error.into()),
+        let started = match (self.run_container(node, &slot, &id, &gate).await, socket) {
+            (Ok(pid), Some(socket)) => self.supervise(node, &id, pid, &socket).await,
+            (started, _) => started.map(drop),
         };
         if started.is_err() {
             // Remove the container. Otherwise its wrapper script, still blocked on the gate FIFO,
@@ -293,21 +415,19 @@ impl Backend for Docker {
         deadline: Duration,
     ) -> Result<Output, BackendError> {
         let slot = self.slot(node.name, "run a command")?;
-        create_dirs(node)
-            .map_err(|error| failed(node.name, "create its directories", &error.to_string()))?;
-        let address = slot.address_in_use.lock().await;
-        let alive = self.status_of(node.name, &slot).await?.is_alive();
-        let (attachment, address) = match slot.container() {
-            Some(container) if alive => {
-                drop(address);
-                (Attachment::Container(container.id), None)
-            }
-            _ => (Attachment::Network(self.network()), Some(address)),
+        let name = format!("exec-{}", self.one_offs.fetch_add(1, Ordering::Relaxed));
+        let gate = node.dir.join(format!("gate-{name}"));
+        let mut body = self.prepare(node, &slot, launch, (&gate, None))?;
+        body["HostConfig"]["LogConfig"] = json!({ "Type": "json-file" });
+        let name = format!("{}-{}-{name}", self.network(), node.name);
+        let id = container::create(&self.engine, &name, &body).await?;
+        let output = match self.run_container(node, &slot, &id, &gate).await {
+            Ok(_) => one_off::output(&self.engine, &id, deadline).await.map_err(Into::into),
+            Err(error) => Err(error),
         };
-        let body = self.template.one_off(node, launch, &attachment);
-        let name = self.next_name(node.name, "exec");
-        let output = one_off::run(&self.engine, &name, &body, deadline).await?;
-        drop(address);
+        let removed = container::remove(&self.engine, &id).await;
+        let output = output?;
+        removed?;
         output.ok_or_else(|| BackendError::Deadline {
             node: node.name,
             awaited: format!("`{}` to exit", launch.argv.first().map_or("", String::as_str)),
@@ -331,7 +451,7 @@ impl Backend for Docker {
         let path = format!("/containers/{id}/kill");
         match self.engine.act(&path, &[("signal", name)]).await {
             Err(EngineError::Refused { status: 404 | 409, .. }) => {
-                Err(state(node, action, "its process has exited"))
+                Err(BackendError::state(node, action, "its process has exited"))
             }
             other => other.map_err(Into::into),
         }
@@ -362,8 +482,9 @@ impl Backend for Docker {
     async fn wait_exit(&self, node: NodeName, deadline: Duration) -> Result<i32, BackendError> {
         let action = "wait for its exit";
         let slot = self.slot(node, action)?;
-        let container =
-            slot.container().ok_or_else(|| state(node, action, "it was never started"))?;
+        let container = slot
+            .container()
+            .ok_or_else(|| BackendError::state(node, action, "it was never started"))?;
         one_off::wait(&self.engine, &container.id, deadline).await?.ok_or_else(|| {
             BackendError::Deadline {
                 node,
@@ -379,30 +500,6 @@ impl Backend for Docker {
         };
         let inspection = container::inspect(&self.engine, &container.id).await?;
         Ok(inspection.is_some_and(|inspection| inspection.state.oom_killed))
-    }
-
-    async fn drop_packets(&self, node: NodeName, dropped: &Dropped) -> Result<(), BackendError> {
-        match self.slot(node, "use its network")?.container() {
-            Some(container) => {
-                self.network_of(node, &container.id).drop_packets(dropped).await.map(drop)
-            }
-            None => Ok(()),
-        }
-    }
-
-    async fn redirect(&self, node: NodeName, port: u16, to: u16) -> Result<(), BackendError> {
-        lock(&self.slot(node, "use its network")?.redirects).insert(port, to);
-        Ok(())
-    }
-
-    async fn open_udp(&self, node: NodeName, port: u16) -> Result<Option<UdpSocket>, BackendError> {
-        let slot = self.slot(node, "use its network")?;
-        match slot.container() {
-            Some(container) => {
-                self.network_of(node, &container.id).open_udp(slot.address, port).await
-            }
-            None => Ok(None),
-        }
     }
 
     async fn collect(&self, node: &NodeSpec) -> Result<Vec<PathBuf>, BackendError> {
@@ -422,6 +519,7 @@ impl Backend for Docker {
     async fn destroy(&self) -> Result<(), BackendError> {
         remove_run(&self.engine, &self.run).await?;
         lock(&self.slots).clear();
+        self.local.clear();
         Ok(())
     }
 }
@@ -433,10 +531,6 @@ fn create_dirs(node: &NodeSpec) -> io::Result<()> {
 /// Locks a mutex, ignoring poisoning. The protected data is never left partially updated.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-fn state(node: NodeName, action: &'static str, reason: &str) -> BackendError {
-    BackendError::State { node, action, reason: reason.to_owned() }
 }
 
 fn failed(node: NodeName, action: &str, reason: &str) -> BackendError {

@@ -1,38 +1,21 @@
-//! Containers that run a single command to completion.
+//! Waits for a container to exit and reads its output.
 
 use std::time::Duration;
 
 use reqwest::Method;
 use serde::Deserialize;
-use serde_json::Value;
 
-use super::container;
 use super::engine::{Content, Engine};
 use super::engine_error::EngineError;
 use super::stream::split_outputs;
 use crate::backend::Output;
 
-/// Creates a container from `body`, runs it to completion and removes it. Returns its output, or
-/// `None` on timeout.
-pub(super) async fn run(
-    engine: &Engine,
-    name: &str,
-    body: &Value,
-    deadline: Duration,
-) -> Result<Option<Output>, EngineError> {
-    let id = container::create(engine, name, body).await?;
-    let output = run_created(engine, &id, deadline).await;
-    let removed = container::remove(engine, &id).await;
-    let output = output?;
-    removed.map(|()| output)
-}
-
-async fn run_created(
+/// Waits for a started container to exit. Returns its output, or `None` on timeout.
+pub(super) async fn output(
     engine: &Engine,
     id: &str,
     deadline: Duration,
 ) -> Result<Option<Output>, EngineError> {
-    engine.act(&format!("/containers/{id}/start"), &[]).await?;
     let Some(code) = wait(engine, id, deadline).await? else {
         return Ok(None);
     };

@@ -101,6 +101,10 @@ impl Distribution {
         versions_in(&kafka_home.join("libs")).pop()
     }
 
+    pub(super) fn is_in_image(&self) -> bool {
+        self.classpath == Self::in_image(&self.version).classpath
+    }
+
     /// The distribution inside an image: jars in `/opt/kafka/libs`, `java` on the PATH.
     pub fn in_image(version: &str) -> Self {
         Self {

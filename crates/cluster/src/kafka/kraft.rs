@@ -21,6 +21,11 @@ const ELR: &str = "eligible.leader.replicas.enable";
 /// A cluster feature (KIP-890) that the rig accepts as a config.
 const TRANSACTION_VERSION: &str = "transaction.version";
 
+/// A script that fails unless the image contains the library `$1`. The dynamic loader would only
+/// warn, and leave the clock unchanged.
+const REQUIRE_FAKETIME: &str = "[ -f \"$1\" ] || { echo \"clock skew needs $1 in the image; \
+                                rebuild it with: highwater image build\"; exit 1; }";
+
 /// An Apache Kafka distribution and its cluster-wide options.
 #[derive(Clone, Debug)]
 pub struct Kafka {
@@ -64,7 +69,9 @@ impl Kafka {
         options: SystemOptions,
         seed: u64,
     ) -> Result<Self, BackendError> {
-        let faketime = options.own_clocks.then(find_faketime).transpose()?;
+        let find =
+            || if distribution.is_in_image() { Ok(debian_faketime()) } else { find_faketime() };
+        let faketime = options.own_clocks.then(find).transpose()?;
         Ok(Self { distribution, options, cluster_id: cluster_id(seed), faketime })
     }
 
@@ -150,7 +157,11 @@ impl System for Kafka {
         let feature = level.map(|level| format!("{TRANSACTION_VERSION}={level}"));
         arguments.extend(feature.iter().flat_map(|feature| ["--feature", feature]));
         let flags = [JVM.as_slice(), &["-Xmx128m"]].concat();
-        vec![self.java(node, &flags, "kafka.tools.StorageTool", &arguments)]
+        let format = self.java(node, &flags, "kafka.tools.StorageTool", &arguments);
+        let library = self.faketime.iter().filter(|_| self.distribution.is_in_image());
+        let check = library
+            .map(|path| Launch::new(["sh", "-c", REQUIRE_FAKETIME, "sh", &path.to_string_lossy()]));
+        check.chain([format]).collect()
     }
 
     fn launch(&self, node: &NodeSpec, _all: &[NodeSpec]) -> Launch {
@@ -159,7 +170,10 @@ impl System for Kafka {
         let flags = if self.options.stock_jvm { &STOCK } else { quick.as_slice() };
         let launch = self.java(node, flags, "kafka.Kafka", &[&config]);
         match &self.faketime {
-            Some(library) => with_faketime(launch, node, library),
+            Some(library) if self.distribution.is_in_image() => {
+                with_faketime(launch, node, library)
+            }
+            Some(library) => with_faketime(launch.reading(library), node, library),
             None => launch,
         }
     }
@@ -177,12 +191,15 @@ pub fn check_clock_support() -> Result<(), BackendError> {
     find_faketime().map(drop)
 }
 
+fn debian_faketime() -> PathBuf {
+    format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH).into()
+}
+
 /// Finds the multithreaded libfaketime, trying Debian's path first.
 fn find_faketime() -> Result<PathBuf, BackendError> {
-    let of_machine = format!("/usr/lib/{}-linux-gnu/faketime", std::env::consts::ARCH);
-    let search_dirs = [of_machine.as_str(), "/usr/lib64/faketime", "/usr/lib/faketime"];
-    let candidates = search_dirs.iter().map(|dir| Path::new(dir).join("libfaketimeMT.so.1"));
-    candidates.into_iter().find(|path| path.is_file()).ok_or_else(|| BackendError::Missing {
+    let others = ["/usr/lib64", "/usr/lib"].map(|dir| format!("{dir}/faketime/libfaketimeMT.so.1"));
+    let mut candidates = [debian_faketime()].into_iter().chain(others.map(PathBuf::from));
+    candidates.find(|path| path.is_file()).ok_or_else(|| BackendError::Missing {
         what: "clock skew for Kafka",
         reason: "libfaketimeMT.so.1 is not installed".to_owned(),
         remedy: "Install it (Debian: apt-get install faketime).".to_owned(),
@@ -191,8 +208,7 @@ fn find_faketime() -> Result<PathBuf, BackendError> {
 
 /// Preloads libfaketime to skew the wall clock by the offset in the node's clock file. Monotonic
 /// clocks and file timestamps are unaffected.
-fn with_faketime(launch: Launch, node: &NodeSpec, library: &Path) -> Launch {
-    let mut launch = launch.reading(library);
+fn with_faketime(mut launch: Launch, node: &NodeSpec, library: &Path) -> Launch {
     let settings = [
         ("LD_PRELOAD", library.display().to_string()),
         ("FAKETIME_TIMESTAMP_FILE", node.clock_file().display().to_string()),

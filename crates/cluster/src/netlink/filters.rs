@@ -64,7 +64,16 @@ const INPUT: Hook = Hook { number: 1, priority: 0, chain_type: "filter" };
 const OUTPUT: Hook = Hook { number: 3, priority: 0, chain_type: "filter" };
 /// An output hook that runs before the drop rules, so impairments apply before network partitions.
 const EARLY_OUTPUT: Hook = Hook { number: 3, priority: -150, chain_type: "filter" };
+/// A prerouting hook that runs before connection tracking, redirects and the drop rules.
+const EARLY_INPUT: Hook = Hook { number: 0, priority: -300, chain_type: "filter" };
 const PREROUTING: Hook = Hook { number: 0, priority: -100, chain_type: "nat" };
+
+/// The direction of packets, as seen from a network namespace.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Direction {
+    Arriving,
+    Leaving,
+}
 
 /// A chain and its rules, each a list of expressions.
 struct Chain {
@@ -87,17 +96,26 @@ pub(crate) fn drop_packets(dropped: &Dropped) -> io::Result<()> {
     replace(DROPPED, &[arriving, leaving])
 }
 
-/// Sends matching outgoing packets to `NFQUEUE` queue `number`, except those with `mark`. Packets
+/// Sends matching packets to `NFQUEUE` queue `number`, except those with `mark`. Packets
 /// pass if no process is bound to the queue.
 ///
 /// # Errors
 /// Fails if the kernel lacks `NFQUEUE` or rejects the rules.
-pub(crate) fn queue_packets(number: u16, packets: &[Packets], mark: u32) -> io::Result<()> {
+pub(crate) fn queue_packets(
+    direction: Direction,
+    number: u16,
+    packets: &[Packets],
+    mark: u32,
+) -> io::Result<()> {
+    let hook = match direction {
+        Direction::Arriving => EARLY_INPUT,
+        Direction::Leaving => EARLY_OUTPUT,
+    };
     let table = queue_table(number);
     let with = |queue: fn(u16) -> Attribute| {
         let rule = |which| [matching(which), unmarked(mark), vec![queue(number)]].concat();
         let rules = packets.iter().map(rule).collect();
-        replace(&table, &[Chain { name: "leaving", hook: EARLY_OUTPUT, rules }])
+        replace(&table, &[Chain { name: "queued", hook, rules }])
     };
     match with(queue) {
         // Some kernels support only the iptables NFQUEUE target.

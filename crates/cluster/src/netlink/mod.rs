@@ -6,7 +6,7 @@ mod links;
 mod message;
 mod socket;
 
-pub(crate) use filters::{drop_packets, queue_packets, redirect, remove_queueing};
+pub(crate) use filters::{Direction, drop_packets, queue_packets, redirect, remove_queueing};
 pub(crate) use links::{
     add_address, add_bridge, add_pair, lift_limit, limit_rate, remove_link, set_link_up,
 };

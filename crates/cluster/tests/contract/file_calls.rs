@@ -11,7 +11,9 @@ use super::links::{Lan, TIMEOUT};
 pub(crate) async fn crash_after_call_lets_it_complete(lan: &Lan) {
     let node = &lan.nodes[0];
     let [here, there] = ["here", "there"].map(|name| node.data_dir().join(name));
-    for number in 0..50 {
+    // A container takes much longer to start.
+    let crashes = if lan.backend.name() == "docker" { 10 } else { 50 };
+    for number in 0..crashes {
         std::fs::write(&here, "").expect("write the file");
         let _ = std::fs::remove_file(&there);
         lan.start(0, &format!("move {}", node.data_dir().display())).await;

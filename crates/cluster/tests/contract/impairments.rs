@@ -6,7 +6,7 @@ use cluster::NodeName;
 use cluster::network::{Cut, Endpoint, Impairment};
 use cluster::node::CLIENT_PORT;
 
-use crate::links::{Lan, connect, exchange, node};
+use super::links::{Lan, connect, exchange, node};
 
 /// Checks that each kind of impairment has the configured effect until it is removed.
 pub(crate) async fn impairments_have_the_configured_effect(lan: &Lan) {
@@ -34,6 +34,35 @@ pub(crate) async fn impairments_have_the_configured_effect(lan: &Lan) {
         assert_eq!(after.problem, None, "{impairment}: {:?}", after.measured);
     }
     heal_tolerates_overlapping_faults(lan, link).await;
+}
+
+/// Checks that the clients' packets are impaired without changing the driver's network namespace,
+/// which may be the host's.
+pub(crate) async fn client_packets_are_impaired_where_they_arrive(lan: &Lan) {
+    let autocorking = || std::fs::read("/proc/sys/net/ipv4/tcp_autocorking").expect("read it");
+    let before = autocorking();
+    let links = [1, 2].map(|id| Cut::one_way(Endpoint::Clients, Endpoint::Node(node(id)))).into();
+    for (id, impairment) in (1..).zip(["delay=30ms", "duplicate=20%", "corrupt=20%"]) {
+        let impairment: Impairment = impairment.parse().expect("parse the impairment");
+        let measurements = lan.network.impair(id, &links, impairment, 5).await;
+        for (link, measured) in measurements.expect("impair the links") {
+            let measured = measured.expect("measure the link");
+            assert_eq!(measured.differs(&impairment), None, "{link} {impairment}: {measured:?}");
+        }
+        assert_eq!(autocorking(), before);
+        let repaired = lan.network.repair(id).await.expect("remove the impairment");
+        assert!(repaired.links.iter().all(|it| it.measured.is_some() && it.problem.is_none()));
+    }
+}
+
+/// Checks that a rate limit can be set on a stopped node, and removed after it was restarted.
+pub(crate) async fn rate_limit_survives_node_restart(lan: &Lan) {
+    let limited = lan.network.limit(node(1), 200).await.expect("limit the rate");
+    assert!(limited.is_some_and(|kbit_per_s| kbit_per_s < 2_000.0), "{limited:?}");
+    lan.start(0, "echo").await;
+    lan.restart(0, "echo").await;
+    // The kernel rejects the removal if the limit is gone.
+    lan.network.unlimit(node(1)).await.expect("remove the limit");
 }
 
 /// Checks that a second fault on the link does not make healing the first one fail.

@@ -138,7 +138,7 @@ impl Lan {
         started.expect("start the node");
     }
 
-    async fn restart(&self, index: usize, role: &str) {
+    pub(crate) async fn restart(&self, index: usize, role: &str) {
         let name = self.nodes[index].name;
         self.backend.signal(name, Signal::Kill).await.expect("kill the node");
         self.backend.wait_exit(name, TIMEOUT).await.expect("wait for the node to exit");

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use cluster::packets::{Dropped, Packets, Port, Protocol};
 use cluster::{BackendError, Launch, NodeName, NodeSpec, Signal, Status};
 
-use crate::links::Lan;
+use super::links::Lan;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// Time to wait before concluding that an event does not occur.

@@ -1,4 +1,4 @@
-//! A worker thread that applies an impairment to packets from a netfilter queue.
+//! Worker threads that apply an impairment to packets from netfilter queues.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,12 +14,12 @@ use nix::sys::socket::{
     AddressFamily, MsgFlags, SockFlag, SockProtocol, SockType, SockaddrIn, sendto, setsockopt,
     socket, sockopt,
 };
-use rand::Rng;
+use rand_chacha::ChaCha8Rng;
 use serde::Serialize;
 
 use super::impairment::{Decision, Impairment, LinkModel};
 use super::nfqueue::{Packet, Queue};
-use crate::netlink::{queue_packets, remove_queueing};
+use crate::netlink::{Direction, queue_packets, remove_queueing};
 use crate::netns::NetworkNamespace;
 use crate::packets::Packets;
 
@@ -49,16 +49,63 @@ pub struct Done {
     pub corrupted: u64,
 }
 
-/// Counters shared with the worker thread.
-type Counters = Arc<Mutex<Done>>;
+/// The state that the workers of one sender share, so that its rate limit covers all receivers.
+struct Link {
+    model: LinkModel<ChaCha8Rng>,
+    done: Done,
+}
 
-fn lock(counters: &Counters) -> MutexGuard<'_, Done> {
-    counters.lock().unwrap_or_else(PoisonError::into_inner)
+type SharedLink = Arc<Mutex<Link>>;
+
+fn lock(link: &SharedLink) -> MutexGuard<'_, Link> {
+    link.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// A handle that impairs one sender's packets until it is dropped.
 pub struct Impairer {
-    counters: Counters,
+    link: SharedLink,
+    queues: Vec<ServedQueue>,
+}
+
+impl Impairer {
+    /// Starts impairing the matching packets in each namespace, using its queue `number`.
+    ///
+    /// # Errors
+    /// Fails without leaving a rule or thread if the kernel lacks `NFQUEUE` or rejects the rules.
+    pub(crate) fn start(
+        filters: Vec<(Arc<NetworkNamespace>, Vec<Packets>)>,
+        direction: Direction,
+        number: u16,
+        impairment: Impairment,
+        rng: ChaCha8Rng,
+    ) -> io::Result<Self> {
+        let model = LinkModel::new(impairment, rng);
+        let link = Arc::new(Mutex::new(Link { model, done: Done::default() }));
+        let started_at = Instant::now();
+        let mut queues = Vec::new();
+        for (namespace, packets) in filters {
+            let mut queue = ServedQueue::start(namespace, number, Arc::clone(&link), started_at)?;
+            // Packets bypass the queue if its worker exits.
+            let install = || queue_packets(direction, number, &packets, DUPLICATE_MARK);
+            queue.namespace.inside(install)?;
+            queue.has_rules = true;
+            queues.push(queue);
+        }
+        Ok(Self { link, queues })
+    }
+
+    /// Removes the rules, releases the held packets and returns the counters.
+    ///
+    /// # Errors
+    /// Fails if the rules cannot be removed. Packets then bypass the queue anyway.
+    pub fn end(self) -> io::Result<Done> {
+        self.queues.into_iter().try_for_each(|mut queue| queue.remove_rules())?;
+        Ok(lock(&self.link).done)
+    }
+}
+
+/// A netfilter queue with a worker thread, which stops when this is dropped.
+struct ServedQueue {
     /// The write end of a pipe. Closing it stops the worker thread.
     wake: Option<OwnedFd>,
     thread: Option<JoinHandle<()>>,
@@ -68,30 +115,23 @@ pub struct Impairer {
     has_rules: bool,
 }
 
-impl Impairer {
-    /// Starts impairing the matching `packets` that leave `namespace`, using its queue `number`.
-    ///
-    /// # Errors
-    /// Fails without leaving a rule or thread if the kernel lacks `NFQUEUE` or rejects the rules.
-    pub(crate) fn start(
+impl ServedQueue {
+    fn start(
         namespace: Arc<NetworkNamespace>,
         number: u16,
-        packets: &[Packets],
-        impairment: Impairment,
-        rng: impl Rng + Send + 'static,
+        link: SharedLink,
+        started_at: Instant,
     ) -> io::Result<Self> {
-        let counters = Counters::default();
         let (ready, opened) = mpsc::channel();
         // The pipe must be close-on-exec. A node that inherited the write end would keep the thread
         // running.
         let (woken, wake) = io::pipe()?;
         let (woken, wake) = (OwnedFd::from(woken), OwnedFd::from(wake));
         let worker_namespace = Arc::clone(&namespace);
-        let counted = Arc::clone(&counters);
         let thread = thread::Builder::new().name(format!("impair-{number}")).spawn(move || {
             let worked = worker_namespace.inside_here(|| {
                 fs::write(AUTOCORKING, "0")?;
-                let worker = Worker::open(number, LinkModel::new(impairment, rng), counted)?;
+                let worker = Worker::open(number, link, started_at)?;
                 // Ignore a send error: a caller that stopped waiting will stop this thread.
                 let _ = ready.send(Ok(()));
                 worker.work(&woken)
@@ -101,31 +141,12 @@ impl Impairer {
                 let _ = ready.send(Err(error));
             }
         })?;
-        let mut impairer = Self {
-            counters,
-            wake: Some(wake),
-            thread: Some(thread),
-            namespace,
-            number,
-            has_rules: false,
-        };
+        let queue =
+            Self { wake: Some(wake), thread: Some(thread), namespace, number, has_rules: false };
         opened.recv_timeout(OPEN_TIMEOUT).map_err(|_| {
             io::Error::new(io::ErrorKind::TimedOut, "timed out opening the netfilter queue")
         })??;
-        // Start sending packets to the queue. They bypass it if the worker thread exits.
-        impairer.namespace.inside(|| queue_packets(number, packets, DUPLICATE_MARK))?;
-        impairer.has_rules = true;
-        Ok(impairer)
-    }
-
-    /// Removes the rules, releases the held packets and returns the counters.
-    ///
-    /// # Errors
-    /// Fails if the rules cannot be removed. Packets then bypass the queue anyway.
-    pub fn end(mut self) -> io::Result<Done> {
-        let removed = self.remove_rules();
-        self.stop();
-        removed.map(|()| *lock(&self.counters))
+        Ok(queue)
     }
 
     /// Removes the queueing rules.
@@ -136,8 +157,13 @@ impl Impairer {
         }
         Ok(())
     }
+}
 
-    fn stop(&mut self) {
+impl Drop for ServedQueue {
+    fn drop(&mut self) {
+        if let Err(error) = self.remove_rules() {
+            tracing::debug!("failed to remove the NFQUEUE rule: {error}");
+        }
         self.wake = None;
         if let Some(thread) = self.thread.take()
             && thread.join().is_err()
@@ -147,22 +173,12 @@ impl Impairer {
     }
 }
 
-impl Drop for Impairer {
-    fn drop(&mut self) {
-        if let Err(error) = self.remove_rules() {
-            tracing::debug!("failed to remove the NFQUEUE rule: {error}");
-        }
-        self.stop();
-    }
-}
-
 /// State of the worker thread.
-struct Worker<R> {
+struct Worker {
     queue: Queue,
-    model: LinkModel<R>,
+    link: SharedLink,
     /// Raw socket for sending duplicates, opened on first use.
     second: Option<OwnedFd>,
-    counters: Counters,
     started_at: Instant,
     /// Held packets, ordered by release time and then by arrival.
     held: BTreeMap<(Duration, u64), Held>,
@@ -175,14 +191,13 @@ struct Held {
     twice: bool,
 }
 
-impl<R: Rng> Worker<R> {
-    fn open(number: u16, model: LinkModel<R>, counters: Counters) -> io::Result<Self> {
+impl Worker {
+    fn open(number: u16, link: SharedLink, started_at: Instant) -> io::Result<Self> {
         Ok(Self {
             queue: Queue::open(number)?,
-            model,
+            link,
             second: None,
-            counters,
-            started_at: Instant::now(),
+            started_at,
             held: BTreeMap::new(),
             next: 0,
         })
@@ -219,8 +234,8 @@ impl<R: Rng> Worker<R> {
 
     fn take(&mut self, mut packet: Packet) -> io::Result<()> {
         let headers = header_bytes(&packet.bytes);
-        let decision = self.model.decision(packet.bytes.len(), headers, self.started_at.elapsed());
-        let mut done = lock(&self.counters);
+        let Link { model, done } = &mut *lock(&self.link);
+        let decision = model.decision(packet.bytes.len(), headers, self.started_at.elapsed());
         done.seen += 1;
         let Decision::Forward { at, twice, overtaken, wrong_bit } = decision else {
             done.lost += 1;
@@ -247,7 +262,7 @@ impl<R: Rng> Worker<R> {
             let bytes = held.changed.then_some(held.packet.bytes.as_slice());
             self.queue.decide(held.packet.id, true, bytes)?;
             if held.twice && self.send_again(&held.packet.bytes).is_ok() {
-                lock(&self.counters).duplicated += 1;
+                lock(&self.link).done.duplicated += 1;
             }
         }
         Ok(())
