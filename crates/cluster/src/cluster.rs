@@ -24,7 +24,7 @@ use crate::log_excerpt::excerpt;
 use crate::network::Network;
 use crate::node::{CLIENT_PORT, NodeName, NodeSpec, OBSERVER_PORT, Role};
 use crate::probe::{self, RecoveryReport, RecoveryWait, Replication, View};
-use crate::relay::{ClientProxies, ClientRules, Relays, Rule, Stopped};
+use crate::relay::{ClientRules, Proxies, ProxyRule, Rule, Stopped, Traffic};
 use crate::system::{System, SystemError};
 
 /// Timeout for a killed process to exit. Tearing down a large address space takes time.
@@ -42,8 +42,7 @@ pub struct Cluster {
     network: Network,
     keys: Vec<Key>,
     disks: Option<Arc<Disks>>,
-    relays: Option<Relays>,
-    client_proxies: Option<ClientProxies>,
+    proxies: Proxies,
     pub(crate) upgrade: Option<UpgradeTarget>,
     /// Nodes that had a process killed externally, with a description of each incident.
     killed_by_others: Mutex<BTreeMap<NodeName, String>>,
@@ -53,13 +52,6 @@ pub struct Cluster {
 pub(crate) struct UpgradeTarget {
     pub(crate) system: Box<dyn System>,
     pub(crate) nodes: Mutex<BTreeSet<NodeName>>,
-}
-
-fn no_proxies() -> BackendError {
-    BackendError::Failed {
-        context: "cannot intercept messages".to_owned(),
-        reason: "the cluster has no proxies; start it with `cluster up --intercept`".to_owned(),
-    }
 }
 
 impl Cluster {
@@ -94,16 +86,14 @@ impl Cluster {
         let by_name = nodes.iter().map(|node| (node.name, node.address)).collect();
         let network = Network::new(Arc::clone(&backend), by_name, driver);
         let killed_by_others = Mutex::default();
-        let (disks, relays) = (None, None);
         Ok(Self {
             system,
             backend,
             nodes,
             network,
             keys,
-            disks,
-            relays,
-            client_proxies: None,
+            disks: None,
+            proxies: Proxies::default(),
             upgrade: None,
             killed_by_others,
         })
@@ -121,8 +111,7 @@ impl Cluster {
             network,
             keys,
             disks: None,
-            relays: None,
-            client_proxies: None,
+            proxies: Proxies::default(),
             upgrade: None,
             killed_by_others,
         }
@@ -149,8 +138,7 @@ impl Cluster {
     /// # Errors
     /// Returns [`BackendError::Unsupported`] if the backend cannot proxy traffic.
     pub async fn give_relays(&mut self) -> Result<(), BackendError> {
-        self.relays = Some(Relays::install(&self.backend, &self.nodes).await?);
-        Ok(())
+        self.proxies.install(Traffic::Nodes, &self.backend, &self.nodes).await
     }
 
     /// Installs proxies between clients and brokers. Call it before any client connects.
@@ -158,19 +146,18 @@ impl Cluster {
     /// # Errors
     /// Returns [`BackendError::Unsupported`] if the backend cannot proxy traffic.
     pub async fn install_client_proxies(&mut self) -> Result<(), BackendError> {
-        self.client_proxies = Some(ClientProxies::install(&self.backend, &self.nodes).await?);
-        Ok(())
+        self.proxies.install(Traffic::Clients, &self.backend, &self.nodes).await
     }
 
     /// Returns the interception rules for client connections. Fails if they are not proxied.
     pub fn client_rules(&self) -> Result<&ClientRules, BackendError> {
-        self.client_proxies.as_ref().map(|proxies| &*proxies.rules).ok_or_else(no_proxies)
+        self.proxies.rules(Traffic::Clients)
     }
 
     /// Subscribes to the controller's responses to ISR changes. Supports one subscriber. Returns
     /// `None` if no proxies are installed.
     pub fn isr_changes(&self) -> Option<UnboundedReceiver<IsrChangeValue>> {
-        self.relays.as_ref().map(Relays::isr_changes)
+        self.proxies.isr_changes()
     }
 
     /// Adds an interception rule under `id`. Fails if no proxies are installed.
@@ -185,31 +172,34 @@ impl Cluster {
         rule: Rule,
         limit: Option<u64>,
     ) -> Result<(), BackendError> {
-        self.relays()?.add(id, rule, limit);
+        let mut rule = ProxyRule::from(rule);
+        rule.limit = limit;
+        self.add_node_rule(id, rule)
+    }
+
+    /// Like [`Cluster::intercept`], with any action.
+    #[doc(hidden)]
+    pub fn add_node_rule(&self, id: u64, rule: ProxyRule) -> Result<(), BackendError> {
+        self.proxies.rules(Traffic::Nodes)?.insert(id, rule);
         Ok(())
     }
 
     /// Returns the number of messages that rule `id` has intercepted. Fails if no proxies are
     /// installed.
     pub fn intercepted(&self, id: u64) -> Result<Stopped, BackendError> {
-        match self.client_rules().ok().and_then(|rules| rules.intercepted(id)) {
-            Some(stopped) => Ok(Stopped { stopped, repeated: 0 }),
-            None => Ok(self.relays()?.stopped(id)),
-        }
+        Ok(self.client_rules().or_else(|_| self.proxies.rules(Traffic::Nodes))?.counters(id))
     }
 
     /// Removes rule `id` and returns the number of messages it intercepted. Fails if no proxies are
     /// installed.
     pub fn let_through(&self, id: u64) -> Result<Stopped, BackendError> {
-        Ok(self.relays()?.lift(id))
+        let rules = self.proxies.rules(Traffic::Nodes)?;
+        rules.deactivate(id);
+        Ok(rules.counters(id))
     }
 
     pub(crate) fn killed_by_others(&self) -> MutexGuard<'_, BTreeMap<NodeName, String>> {
         self.killed_by_others.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn relays(&self) -> Result<&Relays, BackendError> {
-        self.relays.as_ref().ok_or_else(no_proxies)
     }
 
     /// Simulates a simultaneous power loss on `nodes`: discards their unsynced writes and kills

@@ -1,7 +1,11 @@
-//! Forwards the messages of one client connection, in order, and applies the rules to them.
+//! Forwards the messages of one connection, in order, and applies the rules to them. The client is
+//! the side that connected, which may be a node.
+
+use std::collections::HashSet;
 
 use anyhow::{Context as _, Result, bail};
 use bytes::Bytes;
+use kafka_protocol::messages::ApiKey;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, copy_bidirectional, join};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
@@ -10,12 +14,13 @@ use tracing::warn;
 use wire::frame;
 
 use super::error_response;
-use super::request::ClientRequest;
-use super::rule::{ClientAction, ErrorCode};
+use super::isr_changes::{IsrChanges, TrackedRequest};
+use super::listener::{MAX_FRAME_BYTES, write_frame};
+use super::request::RawRequest;
+use super::rule::{ClientAction, Envelope, ErrorCode, Side};
 use super::rule_set::{ClientRules, Interception};
+use crate::network::Endpoint;
 use crate::node::NodeName;
-use crate::relay::listener::{MAX_FRAME_BYTES, write_frame};
-use crate::relay::rule::Side;
 
 /// The `client.id` of the rig's wire client. Its requests check a broker's exact responses, so an
 /// injected error would be reported as the broker's.
@@ -24,17 +29,31 @@ const EXEMPT_CLIENT_ID: &str = "highwater-probe";
 /// The next thing to send to the client. Kafka responds in request order, so an injected response
 /// must wait for the broker's responses to earlier requests.
 enum Reply {
-    FromBroker { request: ClientRequest, held: Option<Interception> },
+    FromBroker { request: RawRequest, held: Option<Interception>, tracked: Option<TrackedRequest> },
     Injected(Bytes),
     Disconnect,
 }
 
-pub(super) struct ClientConnection<'a> {
+/// A connection from `peer` to listener `port` of `node`.
+pub(super) struct Connection<'a> {
     pub(super) rules: &'a ClientRules,
-    pub(super) broker: NodeName,
+    pub(super) isr_changes: &'a IsrChanges,
+    pub(super) peer: Endpoint,
+    pub(super) node: NodeName,
+    pub(super) port: u16,
 }
 
-impl ClientConnection<'_> {
+/// What the proxy remembers about the requests of one connection from a node.
+#[derive(Default)]
+struct Earlier {
+    has_fetched: bool,
+    /// The rejected `AlterPartition` requests, by rule and body. A sender has one in flight at a
+    /// time, so a retry on the same connection proves that it read the rejection. A retry on another
+    /// connection may be due to a lost response.
+    rejected: HashSet<(u64, Bytes)>,
+}
+
+impl Connection<'_> {
     /// Proxies the connection. Any error, including a dropped message, closes both sides.
     pub(super) async fn run(&self, client: TcpStream, mut server: TcpStream) -> Result<()> {
         let (from_client, to_client) = client.into_split();
@@ -42,7 +61,9 @@ impl ClientConnection<'_> {
         let Some(first) = frame::read(&mut from_client, MAX_FRAME_BYTES).await? else {
             return Ok(());
         };
-        if ClientRequest::parse(&first)?.header.client_id.as_deref() == Some(EXEMPT_CLIENT_ID) {
+        let header = RawRequest::parse(first.clone())?.split().ok();
+        let client_id = header.and_then(|(header, _)| header.client_id);
+        if self.peer == Endpoint::Clients && client_id.as_deref() == Some(EXEMPT_CLIENT_ID) {
             server.write_all(&frame::encode(&first)?).await?;
             copy_bidirectional(&mut join(from_client, to_client), &mut server).await?;
             return Ok(());
@@ -65,28 +86,38 @@ impl ClientConnection<'_> {
         to: &mut OwnedWriteHalf,
         replies: UnboundedSender<Reply>,
     ) -> Result<()> {
-        let mut next = Some(first);
+        let (mut next, mut earlier) = (Some(first), Earlier::default());
         while let Some(frame) = next {
-            let request = ClientRequest::parse(&frame)?;
-            let api = request.header.request_api_key;
-            let mut held = self.rules.intercept(self.broker, Side::Requests, api);
-            match held.as_ref().map(|held| held.action) {
-                Some(ClientAction::Reject(error)) if request.expects_response() => {
+            let request = RawRequest::parse(frame.clone())?;
+            if self.peer != Endpoint::Clients
+                && request.api == ApiKey::Fetch as i16
+                && !std::mem::replace(&mut earlier.has_fetched, true)
+            {
+                self.isr_changes.on_first_fetch(frame.clone());
+            }
+            let disconnect = || drop(replies.send(Reply::Disconnect));
+            let held = self.await_rules(Side::Requests, request.api, disconnect).await;
+            match held.as_ref().map(|held| (held.rule, held.action)) {
+                Some((rule, ClientAction::Reject(error))) if request.expects_response() => {
                     drop(held);
+                    if request.api == ApiKey::AlterPartition as i16
+                        && !earlier.rejected.insert((rule, request.split()?.1))
+                    {
+                        self.rules.count_repeat(rule);
+                    }
                     replies.send(Reply::Injected(rejection(&request, error)?))?;
                 }
                 // Kafka also reports an error for acks=0 by closing the connection.
-                Some(ClientAction::Drop | ClientAction::Reject(_)) => bail!("request dropped"),
-                action => {
-                    if action == Some(ClientAction::Detach) {
-                        replies.send(Reply::Disconnect)?;
-                    }
-                    if let Some(held) = &mut held {
-                        held.wait().await;
-                    }
-                    let reply = Reply::FromBroker { request: request.clone(), held };
+                Some((_, ClientAction::Drop | ClientAction::Reject(_))) => bail!("request dropped"),
+                _ => {
+                    let tracked = match self.peer {
+                        Endpoint::Node(by) => {
+                            self.isr_changes.on_request(request.api, &frame, by, self.node)
+                        }
+                        Endpoint::Clients => None,
+                    };
                     if request.expects_response() {
-                        replies.send(reply)?;
+                        replies.send(Reply::FromBroker { request, held, tracked })?;
                     }
                     write_frame(to, &frame).await?;
                 }
@@ -117,11 +148,19 @@ impl ClientConnection<'_> {
                     continue;
                 }
                 Some(Reply::Injected(response)) => response,
-                Some(Reply::FromBroker { request, held }) => {
+                Some(Reply::FromBroker { request, held, tracked }) => {
                     let response = frame::read(&mut from, MAX_FRAME_BYTES).await?;
                     drop(held);
                     let response = response.context("the broker closed the connection")?;
-                    self.apply_rules(&request, response).await?
+                    if let Some(tracked) = tracked {
+                        self.isr_changes.on_response(tracked, &response);
+                    }
+                    let held = self.await_rules(Side::Answers, request.api, || ()).await;
+                    match held.map(|held| held.action) {
+                        Some(ClientAction::Drop) => bail!("response dropped"),
+                        Some(ClientAction::Reject(error)) => rejection(&request, error)?,
+                        _ => response,
+                    }
                 }
             };
             if let Some(to) = &mut client
@@ -132,21 +171,37 @@ impl ClientConnection<'_> {
         }
     }
 
-    /// Returns the response that the client receives instead of the broker's, once it is due.
-    async fn apply_rules(&self, request: &ClientRequest, response: Bytes) -> Result<Bytes> {
-        let api = request.header.request_api_key;
-        if let Some(mut held) = self.rules.intercept(self.broker, Side::Answers, api) {
-            match held.action {
-                ClientAction::Drop => bail!("response dropped"),
-                ClientAction::Reject(error) => return rejection(request, error),
-                _ => held.wait().await,
+    /// Offers a message to the rules and waits while they hold it. Returns the last interception,
+    /// which either drops the message, rejects it or has released it.
+    ///
+    /// A node's released message is offered to the newer rules too, so that a scenario can hold a
+    /// message first and decide later to drop it.
+    async fn await_rules(
+        &self,
+        side: Side,
+        api: i16,
+        disconnect: impl Fn(),
+    ) -> Option<Interception> {
+        let (node, port) = (Endpoint::Node(self.node), self.port);
+        let (from, to) = if side == Side::Requests { (self.peer, node) } else { (node, self.peer) };
+        let message = Envelope { side, api, from, to, port };
+        let mut held = self.rules.intercept(message, 0)?;
+        while !matches!(held.action, ClientAction::Drop | ClientAction::Reject(_)) {
+            if held.action == ClientAction::Detach {
+                disconnect();
             }
+            held.wait().await;
+            if self.peer == Endpoint::Clients {
+                break;
+            }
+            let Some(next) = self.rules.intercept(message, held.rule + 1) else { break };
+            held = next;
         }
-        Ok(response)
+        Some(held)
     }
 }
 
-fn rejection(request: &ClientRequest, error: ErrorCode) -> Result<Bytes> {
+fn rejection(request: &RawRequest, error: ErrorCode) -> Result<Bytes> {
     error_response::build(request, error.0.code()).inspect_err(|reason| {
         warn!("cannot respond with {error}, closing the connection instead: {reason:#}");
     })

@@ -1,4 +1,4 @@
-//! Builds the error responses with which the proxy rejects a client's request.
+//! Builds the error responses with which the proxy rejects a request.
 
 use anyhow::{Context as _, Result};
 use bytes::{Bytes, BytesMut};
@@ -11,18 +11,19 @@ use kafka_protocol::messages::offset_commit_response::{
 };
 use kafka_protocol::messages::produce_response::{PartitionProduceResponse, TopicProduceResponse};
 use kafka_protocol::messages::{
-    AddOffsetsToTxnResponse, ApiKey, EndTxnResponse, FetchRequest, FetchResponse,
-    HeartbeatResponse, InitProducerIdResponse, OffsetCommitRequest, OffsetCommitResponse,
-    ProduceRequest, ProduceResponse, ResponseHeader,
+    AddOffsetsToTxnResponse, AlterPartitionRequest, AlterPartitionResponse, ApiKey, EndTxnResponse,
+    FetchRequest, FetchResponse, HeartbeatResponse, InitProducerIdResponse, OffsetCommitRequest,
+    OffsetCommitResponse, ProduceRequest, ProduceResponse, ResponseHeader,
+    alter_partition_response,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion};
 use uuid::Uuid;
 
-use super::request::{ClientRequest, compact_length};
+use super::request::{RawRequest, compact_length};
 
-type Builder = fn(&ClientRequest, i16) -> Result<Bytes>;
+type Builder = fn(&RawRequest, i16) -> Result<Bytes>;
 
-pub(super) const BUILDERS: &[(ApiKey, Builder)] = &[
+pub(super) const FOR_CLIENTS: &[(ApiKey, Builder)] = &[
     (ApiKey::Produce, produce),
     (ApiKey::Fetch, fetch),
     (ApiKey::OffsetCommit, offset_commit),
@@ -40,14 +41,30 @@ pub(super) const BUILDERS: &[(ApiKey, Builder)] = &[
     }),
 ];
 
+const FOR_NODES: &[(ApiKey, Builder)] = &[(ApiKey::AlterPartition, alter_partition)];
+
 /// Builds a response to `request` with error `code`, for each partition if it has partitions.
-pub(super) fn build(request: &ClientRequest, code: i16) -> Result<Bytes> {
-    let key = request.header.request_api_key;
-    let builder = BUILDERS.iter().find(|(api, _)| *api as i16 == key);
+pub(super) fn build(request: &RawRequest, code: i16) -> Result<Bytes> {
+    let key = request.api;
+    let builder = FOR_CLIENTS.iter().chain(FOR_NODES).find(|(api, _)| *api as i16 == key);
     builder.with_context(|| format!("API key {key} cannot be rejected"))?.1(request, code)
 }
 
-fn produce(request: &ClientRequest, code: i16) -> Result<Bytes> {
+fn alter_partition(request: &RawRequest, code: i16) -> Result<Bytes> {
+    let topics = decode::<AlterPartitionRequest>(request)?.topics.into_iter().map(|topic| {
+        let failed = alter_partition_response::PartitionData::default().with_error_code(code);
+        let partitions = topic
+            .partitions
+            .iter()
+            .map(|it| failed.clone().with_partition_index(it.partition_index));
+        alter_partition_response::TopicData::default()
+            .with_topic_id(topic.topic_id)
+            .with_partitions(partitions.collect())
+    });
+    encode(request, &AlterPartitionResponse::default().with_topics(topics.collect()))
+}
+
+fn produce(request: &RawRequest, code: i16) -> Result<Bytes> {
     let topics = decode::<ProduceRequest>(request)?.topic_data.into_iter().map(|topic| {
         let failed = PartitionProduceResponse::default().with_error_code(code).with_base_offset(-1);
         let partitions = topic.partition_data.iter().map(|it| failed.clone().with_index(it.index));
@@ -61,7 +78,7 @@ fn produce(request: &ClientRequest, code: i16) -> Result<Bytes> {
 
 /// The response has session ID 0, which ends a fetch session (KIP-227). The client's next request
 /// therefore lists all its partitions.
-fn fetch(request: &ClientRequest, code: i16) -> Result<Bytes> {
+fn fetch(request: &RawRequest, code: i16) -> Result<Bytes> {
     let topics = decode::<FetchRequest>(request)?.topics.into_iter().map(|topic| {
         let failed = PartitionData::default().with_error_code(code).with_high_watermark(-1);
         let partitions =
@@ -74,9 +91,9 @@ fn fetch(request: &ClientRequest, code: i16) -> Result<Bytes> {
     encode(request, &FetchResponse::default().with_responses(topics.collect()))
 }
 
-fn offset_commit(request: &ClientRequest, code: i16) -> Result<Bytes> {
-    let topics = match request.header.request_api_version {
-        10 => commit_topics_v10(&request.body).context("cannot decode OffsetCommit v10")?,
+fn offset_commit(request: &RawRequest, code: i16) -> Result<Bytes> {
+    let topics = match request.version {
+        10 => commit_topics_v10(&request.split()?.1).context("cannot decode OffsetCommit v10")?,
         _ => decode::<OffsetCommitRequest>(request)?.topics,
     };
     let topics = topics.into_iter().map(|topic| {
@@ -115,15 +132,15 @@ fn commit_topics_v10(mut body: &[u8]) -> Option<Vec<OffsetCommitRequestTopic>> {
     Some(topics)
 }
 
-fn decode<R: Decodable>(request: &ClientRequest) -> Result<R> {
-    R::decode(&mut request.body.clone(), request.header.request_api_version)
+fn decode<R: Decodable>(request: &RawRequest) -> Result<R> {
+    R::decode(&mut request.split()?.1, request.version)
 }
 
-fn encode<R: Encodable + HeaderVersion>(request: &ClientRequest, response: &R) -> Result<Bytes> {
-    let version = request.header.request_api_version;
+fn encode<R: Encodable + HeaderVersion>(request: &RawRequest, response: &R) -> Result<Bytes> {
+    let version = request.version;
     let mut bytes = BytesMut::new();
     ResponseHeader::default()
-        .with_correlation_id(request.header.correlation_id)
+        .with_correlation_id(request.correlation_id)
         .encode(&mut bytes, R::header_version(version))?;
     response.encode(&mut bytes, version)?;
     Ok(bytes.freeze())

@@ -64,19 +64,18 @@ impl ProxyListener {
     }
 
     /// Runs `proxy` for each connection, until the future is dropped.
-    pub(super) async fn serve<S, F>(self, state: Arc<S>, proxy: fn(Arc<S>, Accepted) -> F)
+    pub(super) async fn serve<F>(self, proxy: impl Fn(Accepted) -> F + Clone + Send + 'static)
     where
-        S: Send + Sync + 'static,
         F: Future<Output = ()> + Send + 'static,
     {
         let mut connections = JoinSet::new();
         loop {
             match self.listener.accept().await {
                 Ok((client, from)) => {
-                    let (upstream, state) = (self.upstream.clone(), Arc::clone(&state));
+                    let (upstream, proxy) = (self.upstream.clone(), proxy.clone());
                     connections.spawn(async move {
                         if let Some(accepted) = upstream.connect(client, from).await {
-                            proxy(state, accepted).await;
+                            proxy(accepted).await;
                         }
                     });
                 }

@@ -1,35 +1,43 @@
-//! The parts of a client's request that the proxy needs to forward it.
+//! The parts of a request that the proxy needs to forward it.
 
 use bytes::{Buf as _, Bytes};
 use kafka_protocol::messages::{ApiKey, RequestHeader};
 use kafka_protocol::protocol::Decodable as _;
 
-/// A request whose body has not been decoded, so that any API version can be forwarded.
+/// A request that has not been decoded, so that any API and version can be forwarded.
 #[derive(Clone, Debug)]
-pub(super) struct ClientRequest {
-    pub(super) header: RequestHeader,
-    pub(super) body: Bytes,
+pub(super) struct RawRequest {
+    pub(super) api: i16,
+    pub(super) version: i16,
+    pub(super) correlation_id: i32,
+    pub(super) frame: Bytes,
 }
 
-impl ClientRequest {
-    pub(super) fn parse(frame: &Bytes) -> anyhow::Result<Self> {
+impl RawRequest {
+    pub(super) fn parse(frame: Bytes) -> anyhow::Result<Self> {
         let mut start = &frame[..];
-        let (key, version) = (start.try_get_i16()?, start.try_get_i16()?);
+        let (api, version) = (start.try_get_i16()?, start.try_get_i16()?);
+        Ok(Self { api, version, correlation_id: start.try_get_i32()?, frame })
+    }
+
+    /// Returns the header and the body.
+    pub(super) fn split(&self) -> anyhow::Result<(RequestHeader, Bytes)> {
         let header_version =
-            ApiKey::try_from(key).map_or(1, |api| api.request_header_version(version));
-        let mut body = frame.clone();
-        Ok(Self { header: RequestHeader::decode(&mut body, header_version)?, body })
+            ApiKey::try_from(self.api).map_or(1, |api| api.request_header_version(self.version));
+        let mut body = self.frame.clone();
+        Ok((RequestHeader::decode(&mut body, header_version)?, body))
     }
 
     /// Returns false for a Produce request with acks=0.
     pub(super) fn expects_response(&self) -> bool {
-        self.header.request_api_key != ApiKey::Produce as i16 || self.acks() != Some(0)
+        self.api != ApiKey::Produce as i16 || self.acks() != Some(0)
     }
 
     /// Reads `acks`, which follows the nullable transactional ID in a Produce request.
     fn acks(&self) -> Option<i16> {
-        let mut body = &self.body[..];
-        let id_bytes = match self.header.request_api_version {
+        let (_, body) = self.split().ok()?;
+        let mut body = &body[..];
+        let id_bytes = match self.version {
             ..3 => 0,
             3..9 => usize::try_from(body.try_get_i16().ok()?).unwrap_or(0),
             _ => compact_length(&mut body)?,

@@ -8,22 +8,27 @@ use kafka_protocol::messages::offset_commit_request::{
 };
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{
-    EndTxnRequest, OffsetCommitRequest, OffsetCommitResponse, ProduceRequest, ProduceResponse,
-    RequestHeader, ResponseHeader, TopicName, TransactionalId,
+    AlterPartitionRequest, AlterPartitionResponse, ApiKey, EndTxnRequest, OffsetCommitRequest,
+    OffsetCommitResponse, ProduceRequest, ProduceResponse, RequestHeader, ResponseHeader,
+    TopicName, TransactionalId, alter_partition_request,
 };
 use kafka_protocol::protocol::{Decodable as _, Encodable as _, Request, StrBytes};
 use tokio::io::{AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use wire::frame;
 
-use super::connection::ClientConnection;
-use super::error_response;
-use super::request::ClientRequest;
-use super::rule::{ClientAction, ClientRule};
-use super::rule_set::{ClientRules, Released};
-use crate::node::NodeName;
-use crate::relay::rule::Side;
+use super::api::Api;
+use super::connection::Connection;
+use super::isr_changes::IsrChanges;
+use super::request::RawRequest;
+use super::{
+    ClientAction, ClientRule, ClientRules, ProxyRule, RelayAction, Released, Rule, Side, Stopped,
+    error_response,
+};
+use crate::network::Endpoint;
+use crate::node::{BROKER_PORT, CLIENT_PORT, CONTROLLER_PORT, NodeName};
 
+const OTHER_NODE: NodeName = NodeName::new(2);
 const BROKER: NodeName = NodeName::new(1);
 
 struct Peer(BufReader<TcpStream>);
@@ -40,7 +45,7 @@ impl Peer {
 }
 
 /// Proxies the next connection to the returned address. Also returns the broker's side of it.
-async fn proxy(rules: &Arc<ClientRules>) -> (String, Peer) {
+async fn proxy(rules: &Arc<ClientRules>, peer: Endpoint, port: u16) -> (String, Peer) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let server = TcpStream::connect(address).await.unwrap();
@@ -48,13 +53,20 @@ async fn proxy(rules: &Arc<ClientRules>) -> (String, Peer) {
     let rules = Arc::clone(rules);
     tokio::spawn(async move {
         let client = listener.accept().await.unwrap().0;
-        ClientConnection { rules: &rules, broker: BROKER }.run(client, server).await
+        let isr_changes = &IsrChanges::default();
+        Connection { rules: &rules, isr_changes, peer, node: BROKER, port }
+            .run(client, server)
+            .await
     });
     (address.to_string(), broker)
 }
 
 async fn connect(rules: &Arc<ClientRules>) -> (Peer, Peer) {
-    let (address, broker) = proxy(rules).await;
+    connect_from(rules, Endpoint::Clients, CLIENT_PORT).await
+}
+
+async fn connect_from(rules: &Arc<ClientRules>, peer: Endpoint, port: u16) -> (Peer, Peer) {
+    let (address, broker) = proxy(rules, peer, port).await;
     (Peer(BufReader::new(TcpStream::connect(address).await.unwrap())), broker)
 }
 
@@ -157,7 +169,7 @@ async fn response_is_replaced_or_dropped_after_broker_handled_request() {
 #[tokio::test]
 async fn wire_client_is_exempt() {
     let rules = rules(ClientAction::Drop, Side::Requests, "any", 0);
-    let (address, mut broker) = proxy(&rules).await;
+    let (address, mut broker) = proxy(&rules, Endpoint::Clients, CLIENT_PORT).await;
     tokio::spawn(async move { wire::Connection::open(&address).await.map(drop) });
     assert!(broker.receive().await.is_some());
     assert_eq!(rules.intercepted(1), Some(0));
@@ -171,8 +183,7 @@ fn offset_commit_v10_is_rejected_by_topic_id() {
         .with_partitions(vec![OffsetCommitRequestPartition::default().with_partition_index(4)]);
     let commit =
         OffsetCommitRequest::default().with_member_id("m".into()).with_topics(vec![topic; 2]);
-    let mut request = ClientRequest::parse(&encode(&commit, 9)).unwrap();
-    request.header.request_api_version = 10;
+    let request = RawRequest { version: 10, ..RawRequest::parse(encode(&commit, 9)).unwrap() };
     let mut response = error_response::build(&request, 16).unwrap();
     ResponseHeader::decode(&mut response, 1).unwrap();
     let topic = &OffsetCommitResponse::decode(&mut response, 10).unwrap().topics[1];
@@ -187,7 +198,7 @@ fn acks_is_found_after_any_transactional_id() {
             for acks in [-1, 0, 1] {
                 let id = length.map(|n| TransactionalId(StrBytes::from_string("x".repeat(n))));
                 let request = ProduceRequest::default().with_transactional_id(id).with_acks(acks);
-                let parsed = ClientRequest::parse(&encode(&request, version)).unwrap();
+                let parsed = RawRequest::parse(encode(&request, version)).unwrap();
                 assert_eq!(parsed.expects_response(), acks != 0, "v{version}, {length:?}");
             }
         }
@@ -203,4 +214,59 @@ fn holding_produce_or_fetch_reorders_no_commits() {
         let rule = ClientRule { action, side, api, brokers: [].into(), skip: 0, limit: None };
         assert_eq!(rule.reorders_commits(), expected, "{api}");
     }
+}
+
+fn node_rule(action: RelayAction, message: &str) -> ProxyRule {
+    let (message, from, to) = (message.parse().unwrap(), [OTHER_NODE].into(), [BROKER].into());
+    Rule { action, side: Side::Requests, message, from, to, spared: 0 }.into()
+}
+
+#[tokio::test]
+async fn rejected_alter_partition_counts_as_repeated_only_on_the_same_connection() {
+    let rules = Arc::new(ClientRules::default());
+    let reject = RelayAction::Refuse("INELIGIBLE_REPLICA".parse().unwrap());
+    rules.insert(1, node_rule(reject, "AlterPartition"));
+    let partition = alter_partition_request::PartitionData::default().with_partition_index(4);
+    let topic = alter_partition_request::TopicData::default().with_partitions(vec![partition]);
+    let request = encode(&AlterPartitionRequest::default().with_topics(vec![topic]), 3);
+    for attempts in [1, 2] {
+        let (mut node, _controller) =
+            connect_from(&rules, Endpoint::Node(OTHER_NODE), CONTROLLER_PORT).await;
+        for _ in 0..attempts {
+            node.send(&request).await;
+            let mut response = node.receive().await.unwrap();
+            assert_eq!(ResponseHeader::decode(&mut response, 1).unwrap().correlation_id, 9);
+            let response = AlterPartitionResponse::decode(&mut response, 3).unwrap();
+            let result = &response.topics[0].partitions[0];
+            assert_eq!((result.partition_index, result.error_code), (4, 107));
+        }
+    }
+    rules.deactivate(1);
+    assert_eq!(rules.counters(1), Stopped { stopped: 3, repeated: 1 });
+}
+
+#[tokio::test]
+async fn nodes_message_passes_through_every_rule_that_lets_it_go() {
+    let rules = Arc::new(ClientRules::default());
+    let actions = [ClientAction::Observe, ClientAction::Delay(Duration::ZERO), ClientAction::Drop];
+    for (id, action) in (1..).zip(actions) {
+        rules.insert(id, ProxyRule { action, ..node_rule(RelayAction::Hold, "quorum") });
+    }
+    // The in-repo broker's quorum messages have no client ID.
+    let message = b"\x70\0\0\0\0\0\0\x09{}";
+    let (mut client, mut broker) = connect(&rules).await;
+    client.send(message).await;
+    assert!(broker.receive().await.is_some(), "the rules do not select clients");
+    let (mut node, _voter) =
+        connect_from(&rules, Endpoint::Node(OTHER_NODE), CONTROLLER_PORT).await;
+    node.send(message).await;
+    assert_eq!(node.receive().await, None);
+    assert_eq!([1, 2, 3].map(|id| rules.intercepted(id)), [Some(1); 3]);
+}
+
+#[test]
+fn quorum_selects_only_the_fetches_of_the_metadata_log() {
+    assert!(Api::Quorum.matches(ApiKey::Fetch as i16, CONTROLLER_PORT));
+    assert!(!Api::Quorum.matches(ApiKey::Fetch as i16, BROKER_PORT));
+    assert!(!Api::Quorum.matches(ApiKey::BrokerHeartbeat as i16, CONTROLLER_PORT));
 }

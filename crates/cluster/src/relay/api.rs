@@ -1,0 +1,80 @@
+//! Selects messages by their API.
+
+use std::fmt;
+use std::str::FromStr;
+
+use kafka_protocol::messages::ApiKey;
+
+use crate::node::CONTROLLER_PORT;
+use crate::suggestions::nearest;
+
+/// The API key of the in-repo broker's metadata quorum, which is outside Kafka's range.
+const HIGHWATER_QUORUM: i16 = 0x7000;
+/// The APIs with which KRaft elects a leader and replicates its log.
+const KRAFT: [ApiKey; 5] = [
+    ApiKey::Vote,
+    ApiKey::BeginQuorumEpoch,
+    ApiKey::EndQuorumEpoch,
+    ApiKey::Fetch,
+    ApiKey::FetchSnapshot,
+];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Api {
+    Any,
+    /// Elections and replication of the metadata log, in either system.
+    Quorum,
+    Key(ApiKey),
+}
+
+impl Api {
+    /// Returns true for a message with API `key` on a connection to `port`.
+    pub(super) fn matches(self, key: i16, port: u16) -> bool {
+        match self {
+            Self::Any => true,
+            Self::Quorum => {
+                let is_kraft = KRAFT.iter().any(|api| *api as i16 == key);
+                key == HIGHWATER_QUORUM || (is_kraft && port == CONTROLLER_PORT)
+            }
+            Self::Key(api) => api as i16 == key,
+        }
+    }
+}
+
+impl fmt::Display for Api {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Any => f.write_str("any"),
+            Self::Quorum => f.write_str("quorum"),
+            Self::Key(api) => write!(f, "{api:?}"),
+        }
+    }
+}
+
+impl FromStr for Api {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        find_named(ApiKey::iter().map(Self::Key).chain([Self::Any, Self::Quorum]), text, "API")
+    }
+}
+
+/// Finds the item that displays as `text`. There are too many to list them in the error.
+pub(super) fn find_named<T: fmt::Display>(
+    all: impl Iterator<Item = T>,
+    text: &str,
+    what: &str,
+) -> Result<T, String> {
+    let mut names = Vec::new();
+    for item in all {
+        match item.to_string() {
+            name if name == text => return Ok(item),
+            name => names.push(name),
+        }
+    }
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    Err(match nearest(text, &names) {
+        Some(name) => format!("unknown {what} `{text}`; did you mean `{name}`?"),
+        None => format!("unknown {what} `{text}`; use its name in Kafka's protocol guide"),
+    })
+}

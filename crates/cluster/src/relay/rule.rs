@@ -1,0 +1,127 @@
+//! The rule that proxies apply: which messages it selects, and what happens to them.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::str::FromStr;
+use std::time::Duration;
+
+use kafka_protocol::ResponseError;
+use wire::error_name;
+
+use super::api::{Api, find_named};
+use crate::network::Endpoint;
+
+/// A selector for requests or responses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Side {
+    Requests,
+    Answers,
+}
+
+impl fmt::Display for Side {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Requests => "requests",
+            Self::Answers => "answers",
+        })
+    }
+}
+
+/// A Kafka error code other than `NONE`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ErrorCode(pub(super) ResponseError);
+
+impl fmt::Display for ErrorCode {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&error_name(self.0))
+    }
+}
+
+impl FromStr for ErrorCode {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let errors = (-1..i16::MAX).filter_map(ResponseError::try_from_code);
+        let known = errors.filter(|error| !matches!(error, ResponseError::Unknown(_)));
+        find_named(known.map(Self), text, "error code")
+    }
+}
+
+/// The fault to apply to a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ClientAction {
+    /// Forwards the message when the rule is removed, even if the client has disconnected.
+    Hold,
+    /// Holds a request and disconnects its client, which can then retry immediately.
+    Detach,
+    /// Holds the message for at most this long.
+    Delay(Duration),
+    /// Drops the message and closes the connection.
+    Drop,
+    /// Responds with this error instead of forwarding the request, or instead of its response.
+    Reject(ErrorCode),
+    /// Only counts the message, and leaves it to the other rules.
+    Observe,
+}
+
+/// An action for matching messages from any endpoint in `from` to any in `to`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ProxyRule {
+    pub action: ClientAction,
+    pub(super) side: Side,
+    pub(super) api: Api,
+    pub(super) from: BTreeSet<Endpoint>,
+    pub(super) to: BTreeSet<Endpoint>,
+    /// Number of initial matches to let through.
+    pub(super) skip: u64,
+    /// Maximum number of messages to intercept.
+    pub limit: Option<u64>,
+}
+
+/// The properties of a message that rules match on.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Envelope {
+    pub(super) side: Side,
+    pub(super) api: i16,
+    pub(super) from: Endpoint,
+    pub(super) to: Endpoint,
+    /// The listener that accepted the connection.
+    pub(super) port: u16,
+}
+
+impl ProxyRule {
+    pub(super) fn matches(&self, message: Envelope) -> bool {
+        self.side == message.side
+            && self.api.matches(message.api, message.port)
+            && self.from.contains(&message.from)
+            && self.to.contains(&message.to)
+    }
+
+    /// Returns how many of the first `matches` matching messages are intercepted.
+    pub(super) fn intercepted_of(&self, matches: u64) -> u64 {
+        matches.saturating_sub(self.skip).min(self.limit.unwrap_or(u64::MAX))
+    }
+}
+
+/// Formats the rule as a scenario step.
+impl fmt::Display for ProxyRule {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [from, to] = [&self.from, &self.to]
+            .map(|ends| ends.iter().map(ToString::to_string).collect::<Vec<_>>().join(","));
+        let side = if self.side == Side::Requests { "requests" } else { "responses" };
+        let messages = format!("{side} {} from {from} to {to}", self.api);
+        match self.action {
+            ClientAction::Hold => write!(f, "hold {messages}")?,
+            ClientAction::Detach => write!(f, "detach {messages}")?,
+            ClientAction::Delay(time) => write!(f, "delay {messages} by {}ms", time.as_millis())?,
+            ClientAction::Observe => write!(f, "observe {messages}")?,
+            ClientAction::Drop => write!(f, "drop {messages}")?,
+            ClientAction::Reject(error) => write!(f, "reject {messages} with {error}")?,
+        }
+        if self.skip > 0 {
+            write!(f, " after {}", self.skip)?;
+        }
+        self.limit.map_or(Ok(()), |limit| write!(f, " first {limit}"))
+    }
+}
