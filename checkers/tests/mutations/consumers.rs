@@ -5,7 +5,7 @@ use serde_json::{Value as Json, json};
 use crate::Expected::{Either, Invalid, Unknown};
 use crate::Violation;
 use crate::records::skew_clocks;
-use crate::trace::{Pass, Record, Trace, int, observer};
+use crate::trace::{Pass, Record, Trace, int, list, observer};
 
 pub(crate) const VIOLATIONS: &[Violation] = &[
     ("skip-between-polls", Invalid("poll-skip"), |trace| skip(trace, false, false)),
@@ -44,8 +44,12 @@ pub(crate) const VIOLATIONS: &[Violation] = &[
     }),
     ("out-of-range-inside-log", Either("false-out-of-range", "lost its position"), |trace| {
         trace.retains_all()?;
-        let Record { event, .. } = last_poll(trace)?;
-        fail_after(trace, event, "offset-out-of-range")
+        // After a fault, a deposed leader may reject a position that no read has confirmed.
+        let reads = trace.reads(..trace.closing());
+        let read = trace.pick_if(reads.clone(), |trace, it| {
+            has_read_every_partition(trace, &reads, it.event)
+        })?;
+        fail_after(trace, read.event, "offset-out-of-range")
     }),
     ("unclassified-poll-error", Unknown("never-seen-before"), |trace| {
         let Record { event, .. } = last_poll(trace)?;
@@ -184,6 +188,18 @@ fn last_poll(trace: &mut Trace) -> Option<Record> {
     let mut processes = std::collections::BTreeSet::new();
     reads.retain(|read| processes.insert(int(&trace[read.event]["process"])));
     trace.pick_if(reads, |trace, read| trace[read.event].get("rebalance-log").is_none())
+}
+
+/// Returns true if, by the end of `poll`, its consumer has read from each partition of its only
+/// assignment.
+fn has_read_every_partition(trace: &Trace, reads: &[Record], poll: usize) -> bool {
+    let is_own = |event: usize| event <= poll && trace[event]["process"] == trace[poll]["process"];
+    let assigns: Vec<_> =
+        trace.completions("assign", "ok").into_iter().filter(|it| is_own(*it)).collect();
+    let [assign] = assigns[..] else { return false };
+    list(trace.value(assign))
+        .iter()
+        .all(|key| reads.iter().any(|it| *key == it.key && is_own(it.event)))
 }
 
 /// Makes the next poll after `poll` its consumer's last, and ends it with `error`.
