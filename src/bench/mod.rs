@@ -4,6 +4,7 @@
 //!
 //! | module | subject |
 //! |---|---|
+//! | `args` | the command line |
 //! | `plan` | the benchmark plan, built from the command line |
 //! | `metric` | measurements, metrics and their units |
 //! | `schedule` | the order of trials, and the steps of a trial |
@@ -20,6 +21,7 @@
 //!
 //! `client::bench` generates the load.
 
+mod args;
 mod baseline;
 mod change_table;
 mod compare;
@@ -41,6 +43,7 @@ mod table;
 mod turn;
 mod warm_up;
 
+pub(crate) use args::{AgainstArgs, BenchArgs};
 pub(crate) use baseline::baseline;
 pub(crate) use change_table::{changes, regressions};
 pub(crate) use compare::{Comparison, compare};

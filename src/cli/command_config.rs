@@ -6,7 +6,7 @@ use cluster::security::{ClientProperties, PropertyError, Security};
 
 use crate::process::console::print_notice;
 use crate::process::exit::Failure;
-use crate::scenario::written_text;
+use crate::process::text_file::written_text;
 
 pub(super) fn read(path: &Path) -> Result<Security, Failure> {
     let text = written_text(path)?;

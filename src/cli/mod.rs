@@ -3,7 +3,6 @@
 mod allow;
 mod attach;
 mod backend;
-mod bench;
 mod client;
 mod cluster;
 mod command_config;
@@ -34,9 +33,8 @@ mod watch;
 
 use std::path::PathBuf;
 
-use clap::{Args, Parser, Subcommand, ValueEnum};
+use clap::{Args, Parser, Subcommand};
 
-pub(crate) use self::bench::{AgainstArgs, BenchArgs};
 pub(crate) use self::cluster::{ClusterCommand, ClusterExecArgs, ClusterUpArgs};
 pub(crate) use self::compare::CompareArgs;
 pub use self::custom_test::Test;
@@ -51,7 +49,9 @@ pub(crate) use self::replay::{By, IncidentArgs, ReplayArgs, ShrinkArgs};
 pub(crate) use self::report::{ExplainArgs, ReportArgs, ServeArgs, ShowArgs};
 pub(crate) use self::scenario::{ScenarioArgs, ScenarioCommand};
 pub(crate) use self::test::{ClusterArgs, ReleaseArgs, TestArgs};
+pub(crate) use crate::bench::{AgainstArgs, BenchArgs};
 pub(crate) use crate::plan::flag::GivenFlag;
+pub(crate) use crate::process::output::{Format, OutputArgs};
 
 /// Injects faults into Kafka-compatible clusters and checks their guarantees.
 #[derive(Debug, Parser)]
@@ -164,31 +164,6 @@ pub(crate) enum Command {
     Nemeses(NemesesArgs),
     /// List the workloads and their availability on this host.
     Workloads,
-}
-
-/// Output format.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Format {
-    /// Human-readable text.
-    #[default]
-    Human,
-    /// One JSON document on standard output.
-    Json,
-}
-
-/// Output options.
-#[derive(Debug, Default, Args)]
-#[command(next_help_heading = "Output")]
-pub(crate) struct OutputArgs {
-    /// Print only the verdict.
-    #[arg(long, short, conflicts_with = "verbose")]
-    pub(crate) quiet: bool,
-    /// Print more progress details (-vv for all).
-    #[arg(long, short, action = clap::ArgAction::Count)]
-    pub(crate) verbose: u8,
-    /// Output format.
-    #[arg(long, value_enum, default_value_t)]
-    pub(crate) format: Format,
 }
 
 /// Arguments of `runs`.

@@ -41,7 +41,6 @@ use crate::plan::final_steps::LastSteps;
 use crate::plan::probing::Probing;
 use crate::plan::system::{BackendKind, SystemKind};
 use crate::process::exit::Failure;
-use crate::scenario::Expectation;
 use crate::systems::SystemFlag;
 
 /// The system under test, its topology and its backend.
@@ -163,6 +162,18 @@ pub(crate) struct ScenarioPlan {
     /// Source text of the steps.
     pub(crate) steps: String,
     pub(crate) expected: Expectation,
+}
+
+/// A scenario's expected result on one system.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub(crate) enum Expectation {
+    /// A valid verdict.
+    Valid,
+    /// An invalid verdict that includes all of these anomalies.
+    Anomalies(Vec<String>),
+    /// The scenario cannot run on this system, for the given reason.
+    Unsupported(String),
 }
 
 impl ClusterPlan {

@@ -21,9 +21,9 @@ use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 use workloads::LiveStats;
 
-use crate::cli::{Format, OutputArgs};
 use crate::process::exit::Failure;
 use crate::process::log_line::LogLine;
+use crate::process::output::{Format, OutputArgs};
 
 /// Refresh interval of the panel.
 const REDRAW_INTERVAL: Duration = Duration::from_millis(250);

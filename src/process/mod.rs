@@ -4,3 +4,5 @@ pub(crate) mod console;
 pub(crate) mod exit;
 pub(crate) mod interrupt;
 pub(crate) mod log_line;
+pub(crate) mod output;
+pub(crate) mod text_file;

@@ -9,9 +9,9 @@ use tracing::{info, warn};
 
 use crate::plan::toml_error::describe;
 use crate::process::exit::Failure;
+use crate::process::text_file::written_text;
 use crate::report::plain_text::{sanitized, shell_path};
 use crate::run::store::{RunDir, near};
-use crate::scenario::written_text;
 
 /// A parsed hooks file.
 #[derive(Clone)]

@@ -1,8 +1,6 @@
 //! The scenario file format, used by the embedded `scenarios/*.toml` and by users' own files.
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::path::Path;
 
 use include_dir::{Dir, include_dir};
 use serde::{Deserialize, Serialize};
@@ -10,6 +8,7 @@ use workloads::ConsumerMode;
 
 use super::step::{Step, parse_steps};
 use super::validate;
+pub(crate) use crate::plan::Expectation;
 use crate::plan::features::Features;
 use crate::plan::system::SystemKind;
 use crate::process::exit::Failure;
@@ -202,18 +201,6 @@ pub(crate) struct Variant {
     pub(crate) expect: BTreeMap<String, Expectation>,
 }
 
-/// A scenario's expected result on one system.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub(crate) enum Expectation {
-    /// A valid verdict.
-    Valid,
-    /// An invalid verdict that includes all of these anomalies.
-    Anomalies(Vec<String>),
-    /// The scenario cannot run on this system, for the given reason.
-    Unsupported(String),
-}
-
 impl Scenario {
     /// Parses and validates a scenario.
     pub(crate) fn parse(name: &str, text: &str) -> Result<Self, String> {
@@ -309,16 +296,6 @@ fn parse_files(dir: &Dir<'_>) -> Result<Vec<Scenario>, Failure> {
     }
     all.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(all)
-}
-
-/// Reads a user-edited text file, normalizing its encoding and line endings.
-///
-/// # Errors
-/// Returns a bad-data error if the file cannot be read.
-pub(crate) fn written_text(path: &Path) -> Result<String, Failure> {
-    let bytes = fs::read(path)
-        .map_err(|error| Failure::bad_data(format!("{}: {error}", path.display())))?;
-    Ok(import::decode(&bytes).replace("\r\n", "\n"))
 }
 
 /// Returns the TOML source of a built-in scenario.

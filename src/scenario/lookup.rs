@@ -4,9 +4,10 @@ use std::path::Path;
 
 use cluster::no_such;
 
-use super::file::{Scenario, ours, track_record, written_text};
+use super::file::{Scenario, ours, track_record};
 use super::problems::problems;
 use crate::process::exit::Failure;
+use crate::process::text_file::written_text;
 
 /// Resolves `all`, `NAME`, `NAME/VARIANT` or a file path to scenarios, one per variant.
 ///

@@ -41,7 +41,7 @@ mod write;
 
 pub(crate) use file::{
     Bug, ClusterShape, Expectation, LoadShape, Scenario, TopicShape, guide, ours, source_of,
-    track_record, written_text,
+    track_record,
 };
 pub(crate) use incidents::{Ground, incidents};
 pub(crate) use lookup::find;

@@ -12,7 +12,7 @@ use crate::campaign::record::Release;
 use crate::plan::system::SystemKind;
 use crate::plan::toml_error;
 use crate::process::exit::Failure;
-use crate::scenario::written_text;
+use crate::process::text_file::written_text;
 
 /// The defects of Apache Kafka that `docs/findings.md` describes.
 pub(crate) const BUILT_IN: &str = include_str!("known-issues.toml");

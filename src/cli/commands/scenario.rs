@@ -16,6 +16,7 @@ use crate::plan::{ClusterPlan, Plan, ScenarioPlan, fresh_seed, node_log, pairs};
 use crate::process::console::{Console, print};
 use crate::process::exit::{Exit, Failure};
 use crate::process::interrupt::Interrupts;
+use crate::process::text_file::written_text;
 use crate::report::history_lines::by_line;
 use crate::report::page::leave_page;
 use crate::report::terminal::run_report;
@@ -23,7 +24,7 @@ use crate::run::store::{RunDir, TestFile, can_store_in, newest};
 use crate::run::{Ended, prepare, run_test};
 use crate::scenario::{
     Expectation, Outcome, PROBE_INTERVAL, Scenario, compare, find, guide, ours, problems,
-    source_of, system_problems, written_text,
+    source_of, system_problems,
 };
 
 pub(super) fn dispatch(command: &ScenarioCommand) -> Result<Exit, Failure> {

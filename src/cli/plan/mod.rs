@@ -16,7 +16,7 @@ use crate::plan::swarm::{Environment, draw};
 use crate::plan::system::{KafkaHome, SystemChoice};
 use crate::plan::{ClusterPlan, Plan, all_faults, fresh_seed, node_log, pairs};
 use crate::process::exit::Failure;
-use crate::scenario::written_text;
+use crate::process::text_file::written_text;
 
 impl ClusterPlan {
     /// Validates the cluster flags and builds the plan.

@@ -25,8 +25,8 @@ use crate::plan::system::SystemKind;
 use crate::process::console::print;
 use crate::process::exit::{Exit, Failure};
 use crate::process::interrupt::Interrupts;
+use crate::process::text_file::written_text;
 use crate::run::store::{can_store_in, near, now_text};
-use crate::scenario::written_text;
 
 pub(super) fn nightly(args: &NightlyArgs) -> Result<Exit, Failure> {
     match &args.command {

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::OutputArgs;
-use crate::bench::{Measure, RecordSize, WarmUp};
+use super::{Measure, RecordSize, WarmUp};
 use crate::plan::system::BackendKind;
+use crate::process::output::OutputArgs;
 
 /// Arguments of `bench`.
 #[derive(Debug, Args)]
