@@ -7,6 +7,7 @@
 mod admin;
 #[doc(hidden)]
 pub mod background_close;
+mod codec;
 mod compat;
 mod conformance;
 mod context;
@@ -34,7 +35,8 @@ mod workload;
 
 pub use admin::recreated_topic::REMADE;
 pub use async_trait::async_trait;
-pub use compat::*;
+#[allow(deprecated, reason = "kept for compatibility")]
+pub use compat::{Compression, WORKLOADS, WorkloadInfo};
 pub use conformance::{differences, record};
 pub use context::Context;
 pub use driver::external::{ClientDriver, StartError};
@@ -45,9 +47,7 @@ pub use log::topics::{
     COMPACTED, EXPIRES_AFTER_MS, EXPIRING, LEDGER, LEDGER_PARTITIONS, compacts_expiring,
     keeps_deletions,
 };
-pub use plan::{
-    Acks, Compression, ConsumerMode, ConsumerPlan, Isolation, PlanError, ProducerPlan, QueuePlan,
-};
+pub use plan::{Acks, ConsumerMode, ConsumerPlan, Isolation, PlanError, ProducerPlan, QueuePlan};
 pub use queue::clients::{QueueClients, QueueSummary};
 pub use queue::closing::{ClosingWrite, ClosingWrites};
 pub use queue::committed::SilentGroups;
@@ -64,6 +64,8 @@ pub use workload::{Clients, ClusterControl, Recovered, Setup, Workload};
 /// Items that only Highwater's own crates use.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::codec::Codec;
+    pub use crate::compat::{set_codec, take_codec};
     pub use crate::records::stamp::MAX_STAMP_BYTES;
     pub use crate::records::verifier::RecordVerifier;
 }

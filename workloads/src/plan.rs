@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize, Serializer};
 use thiserror::Error;
 use wire::security::is_secret;
 
+use crate::compat::Compression;
+
 /// The topics, clients, rate and client configs of the `queue` workload.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -84,17 +86,6 @@ impl Acks {
             Self::All => "all",
         }
     }
-}
-
-/// The compression codec for record batches.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Compression {
-    #[default]
-    None,
-    Gzip,
-    Snappy,
-    Lz4,
 }
 
 /// Producer configuration. The defaults avoid loss and duplicates.
