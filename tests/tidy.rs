@@ -182,6 +182,45 @@ fn sources_have_no_new_import_cycles() {
     assert!(known.is_subset(&cycles), "remove resolved cycles from KNOWN_CYCLES");
 }
 
+/// The pairs of modules in `src/` that still import each other. Never add one.
+const KNOWN_MODULE_PAIRS: &[&str] =
+    &["campaign report", "plan scenario", "plan systems", "report run"];
+
+/// Modules that import each other cannot become separate crates.
+#[test]
+fn modules_of_the_program_do_not_import_each_other() {
+    let (source, mut imports) = (root().join("src"), BTreeSet::new());
+    for file in sources().iter().filter(|file| !file.ends_with("tests.rs")) {
+        let Some(module) = file.strip_prefix(&source).ok().and_then(|it| it.iter().next()) else {
+            continue;
+        };
+        let module = module.to_string_lossy().trim_end_matches(".rs").to_owned();
+        let text = fs::read_to_string(file).expect("a source file");
+        // A test module ends its file. Other items for tests, such as `mod tests;`, do not.
+        let mut tests = text.match_indices("#[cfg(test)]\n").map(|(at, _)| at);
+        let is_module = |line: &str| line.contains("mod ") && line.ends_with('{');
+        let end = tests.find(|at| text[*at..].lines().nth(1).is_some_and(is_module));
+        let code = text[..end.unwrap_or(text.len())].lines();
+        for line in code.filter(|line| !line.trim_start().starts_with("//")) {
+            assert!(
+                !line.contains("crate::{"),
+                "{}: import each module separately",
+                file.display()
+            );
+            for path in line.split("crate::").skip(1) {
+                let name = path.split(|c: char| !c.is_alphanumeric() && c != '_').next();
+                imports.insert((module.clone(), name.unwrap_or_default().to_owned()));
+            }
+        }
+    }
+    let mutual = imports.iter().filter(|(a, b)| a < b && imports.contains(&(b.clone(), a.clone())));
+    let pairs: Vec<String> = mutual.map(|(a, b)| format!("{a} {b}")).collect();
+    assert_eq!(
+        pairs, KNOWN_MODULE_PAIRS,
+        "remove new pairs from the code, and old ones from the list"
+    );
+}
+
 /// Returns the transitive imports of `file`.
 fn reached_from<'a>(
     file: &'a PathBuf,

@@ -7,9 +7,10 @@ use std::time::Duration;
 use history::Capability;
 use serde::{Serialize, Serializer};
 
+use super::args::BenchArgs;
 use super::metric::Measure;
 use super::warm_up::WarmUp;
-use crate::cli::{BenchArgs, ClusterArgs, ReleaseArgs};
+use crate::plan::patch::options::{ClusterOptions, Config};
 use crate::plan::{ClusterPlan, fresh_seed};
 use crate::process::exit::Failure;
 
@@ -186,24 +187,18 @@ impl BenchPlan {
 }
 
 /// Returns the equivalent cluster arguments of `highwater test`.
-fn cluster_args(args: &BenchArgs, system: &str) -> ClusterArgs {
-    ClusterArgs {
-        system: system.to_owned(),
-        backend: args.backend,
+fn cluster_args(args: &BenchArgs, system: &str) -> ClusterOptions {
+    ClusterOptions {
+        system: Some(system.to_owned()),
+        backend: Some(args.backend),
         brokers: Some(BROKERS),
-        controllers: 0,
-        system_config: args.system_config.clone(),
-        stock_timeouts: args.stock_timeouts,
-        stock_jvm: args.stock_jvm,
-        node_log: None,
-        follower_reads: false,
-        log_dirs: 1,
-        tiered_storage: false,
-        releases: ReleaseArgs::default(),
-        rollback: false,
+        system_config: Some(args.system_config.iter().cloned().map(Config).collect()),
+        stock_timeouts: Some(args.stock_timeouts),
+        stock_jvm: Some(args.stock_jvm),
         kafka_home: args.kafka_home.clone(),
         kafka_image: args.kafka_image.clone(),
-        ready_limit: args.ready_limit,
+        ready_limit: Some(args.ready_limit),
+        ..ClusterOptions::default()
     }
 }
 

@@ -7,6 +7,8 @@ use std::time::Duration;
 use cluster::deadline::hard_limit;
 
 use crate::plan::Plan;
+use crate::plan::flag::GivenFlag;
+use crate::plan::patch::PlanPatch;
 use crate::plan::system::SystemKind;
 
 /// The time allowed for startup, final reads and checking on an idle host.
@@ -45,8 +47,10 @@ impl Timeout {
 /// One invocation of this program in a child process.
 #[derive(Clone, Debug)]
 pub(crate) struct Job {
-    /// The arguments, without `--results`.
+    /// The arguments, without `--results` and `--plan`.
     pub(crate) args: Vec<String>,
+    /// The options of a `test` run. They are resolved when it starts, and passed as `--plan`.
+    pub(crate) patch: Option<Box<PlanPatch>>,
     /// The child's results directory, which also holds its `output.log`.
     pub(crate) dir: PathBuf,
     pub(crate) timeout: Timeout,
@@ -60,7 +64,14 @@ pub(crate) struct Job {
 impl Job {
     /// Creates a job that occupies one slot, in the default group.
     pub(crate) const fn new(args: Vec<String>, dir: PathBuf, timeout: Timeout) -> Self {
-        Self { args, dir, timeout, weight: 1, group: String::new() }
+        Self { args, patch: None, dir, timeout, weight: 1, group: String::new() }
+    }
+
+    /// Creates a job that runs the plan of `patch` with `seed`.
+    pub(crate) fn test(patch: &PlanPatch, seed: u64, dir: PathBuf, timeout: Timeout) -> Self {
+        let mut patch = Box::new(patch.clone());
+        patch.run.seed = Some(seed);
+        Self { patch: Some(patch), ..Self::new(vec!["test".to_owned()], dir, timeout) }
     }
 }
 
@@ -79,9 +90,10 @@ pub(crate) fn command_line(args: &[String]) -> String {
 
 /// Returns the default flags of a campaign's short runs. The low recovery limit keeps one stuck
 /// cluster from using up the budget, and frequent probes catch short-lived states.
-pub(crate) fn run_flags(system: SystemKind) -> [(&'static str, &'static str); 3] {
+pub(crate) fn run_flags(system: SystemKind) -> [GivenFlag; 3] {
     let recovery_limit = system.tuning().recovery_limit;
     [("time-limit", "15s"), ("recovery-limit", recovery_limit), ("probe-interval", "200ms")]
+        .map(|(name, value)| GivenFlag::new(name, value))
 }
 
 /// Returns the number of CPUs available to this process.

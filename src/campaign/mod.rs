@@ -41,7 +41,7 @@ pub(crate) mod track_record;
 pub(crate) use archive::{Archive, Priority};
 pub(crate) use artifacts::{copy_tree, strip};
 pub(crate) use job::{Job, Timeout, command_line, cpus, default_jobs, run_flags};
-pub(crate) use plan_job::{plan_job, write_file};
+pub(crate) use plan_job::{ListedFlags, plan_job, write_file};
 pub(crate) use process::{end_with_parent, is_one_of_many};
 #[cfg(test)]
 pub(crate) use record::fixtures;

@@ -3,9 +3,10 @@
 use std::convert::Infallible;
 use std::fs::{self, File};
 use std::io;
+use std::path::Path;
 use std::process::{ExitStatus, Stdio};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use cluster::namespaces::sandbox;
 use nix::sys::prctl;
@@ -19,7 +20,9 @@ use super::assess::assess;
 use super::job::Job;
 use super::known::KnownIssues;
 use super::notify::URL_VARIABLE;
-use super::record::{Outcome, RunRecord};
+use super::plan_job::{store_plan, write_file};
+use super::record::{Assessment, Outcome, RunRecord};
+use crate::plan::patch::resolve;
 use crate::process::exit::{Exit, Failure};
 use crate::process::interrupt::Interrupts;
 use crate::run::store;
@@ -66,7 +69,20 @@ pub(super) async fn execute(
     };
     // Count the existing runs, because a resumed campaign can reuse a directory.
     let earlier_runs = store::list(&job.dir)?.len();
-    let mut child = spawn(job).map_err(failed)?;
+    let mut args = job.args.clone();
+    if let Some(patch) = job.patch.clone() {
+        // Resolving checks which faults this host supports, which can block.
+        let resolved = spawn_blocking(move || resolve(&[&patch])).await;
+        match resolved.map_err(|error| Failure::internal(error.to_string()))? {
+            Ok(plan) => args.push(store_plan(&plan, &job.dir)?),
+            Err(failure) => {
+                let output = job.dir.join(OUTPUT_FILE);
+                write_file(&output, &format!("highwater: {failure}\n"))?;
+                return Ok(without_plan(job, failure));
+            }
+        }
+    }
+    let mut child = spawn(&args, &job.dir).map_err(failed)?;
     let pid = child.id();
     let status = tokio::select! {
         biased;
@@ -121,15 +137,29 @@ fn last_message(output: &str, status: Option<ExitStatus>) -> &str {
     error.filter(|_| has_error).or(last_line).unwrap_or_default()
 }
 
-fn spawn(job: &Job) -> io::Result<Child> {
-    fs::create_dir_all(&job.dir)?;
-    let output = File::create(job.dir.join(OUTPUT_FILE))?;
+/// Returns the record of a run that was not started, because its seed drew options that conflict
+/// with the given ones.
+fn without_plan(job: &Job, failure: Failure) -> RunRecord {
+    let reasons = [("no-verdict".to_owned(), failure.message.clone())].into();
+    RunRecord {
+        outcome: Outcome::Unknown,
+        assessment: Assessment { reasons, ..Assessment::default() },
+        last_line: failure.message,
+        interrupted: false,
+        dir: job.dir.clone(),
+        took: Duration::ZERO,
+    }
+}
+
+fn spawn(args: &[String], dir: &Path) -> io::Result<Child> {
+    fs::create_dir_all(dir)?;
+    let output = File::create(dir.join(OUTPUT_FILE))?;
     Command::new(std::env::current_exe()?)
         .env(PARENT, std::process::id().to_string())
         .env_remove(URL_VARIABLE)
-        .args(&job.args)
+        .args(args)
         .arg("--results")
-        .arg(&job.dir)
+        .arg(dir)
         .stdin(Stdio::null())
         .stderr(output.try_clone()?)
         .stdout(output)

@@ -4,7 +4,8 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-use super::{ClusterArgs, OutputArgs};
+use super::OutputArgs;
+use crate::plan::patch::options::ClusterOptions;
 
 /// Commands for operating a cluster manually.
 #[derive(Debug, Subcommand)]
@@ -45,7 +46,7 @@ pub(crate) enum ClusterCommand {
         nodes: Vec<String>,
     },
     /// Create a network partition.
-    #[command(visible_alias = "block")]
+    #[command(name = "block", alias = "cut")]
     Cut {
         /// Nodes to disconnect.
         #[arg(required = true, value_name = "NODE")]
@@ -77,7 +78,7 @@ pub(crate) enum ClusterCommand {
 #[derive(Debug, Args)]
 pub(crate) struct ClusterUpArgs {
     #[command(flatten)]
-    pub(crate) cluster: ClusterArgs,
+    pub(crate) cluster: ClusterOptions,
     /// Create a topic with N partitions, e.g. orders:6.
     ///
     /// May be repeated. Other topics are created on first use.

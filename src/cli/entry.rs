@@ -3,7 +3,7 @@
 use std::io::Write as _;
 use std::process::ExitCode;
 
-use clap::FromArgMatches as _;
+use clap::Parser as _;
 use cluster::namespaces::sandbox;
 
 use super::{Cli, commands, help};
@@ -39,10 +39,10 @@ pub(super) fn run_process(program: impl FnOnce() -> Result<Exit, Failure>) -> Ex
 }
 
 pub(super) fn run_command_line() -> Result<Exit, Failure> {
-    let matches = help::command().try_get_matches();
-    match matches.and_then(|matches| Cli::from_arg_matches(&matches)) {
+    match Cli::try_parse() {
         Ok(cli) => commands::dispatch(cli),
         Err(error) => {
+            let error = help::command().try_get_matches().err().unwrap_or(error);
             let _ = error.print();
             // Clap returns --help and --version as errors, but they should exit successfully.
             Ok(if error.use_stderr() { Exit::Usage } else { Exit::Valid })

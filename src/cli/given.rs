@@ -1,4 +1,5 @@
-//! Extracts the flags that the user set explicitly, so that they can be passed on to child runs.
+//! Extracts the flags that the user set explicitly, to reject them by name or to show them in
+//! the command that repeats a run.
 
 use clap::parser::ValueSource;
 use clap::{ArgAction, ArgMatches, Command, CommandFactory as _};
@@ -31,7 +32,7 @@ fn flags_of(command: &Command, matches: &ArgMatches) -> Vec<GivenFlag> {
                 values.push(parts.join(&separator));
             }
         }
-        // These values end up in stored commands and in the arguments of child processes.
+        // These values end up in stored commands.
         if matches!(flag.get_long()?, "producer-config" | "consumer-config") {
             values = values.iter().map(|config| hide_secret(config)).collect();
         }

@@ -5,6 +5,8 @@ use std::fmt::Write as _;
 use clap::{Arg, Command, CommandFactory as _};
 
 use super::Cli;
+use crate::plan::Plan;
+use crate::plan::patch::{PlanPatch, texts};
 
 const GROUPS: &[(&str, &[&str])] = &[
     ("Run tests", &["test", "scenario", "hunt", "nightly"]),
@@ -50,9 +52,39 @@ Examples:
   Print a randomized plan without running it:
     highwater test --swarm --seed 7 --print-plan";
 
-/// Returns the command-line definition with the help layout applied.
+/// The options whose defaults depend on something else, as their help explains.
+const DERIVED_DEFAULTS: [&str; 7] =
+    ["brokers", "replication-factor", "producers", "warm-up", "probe-interval", "seed", "name"];
+
+/// Returns the command-line definition with the values of the default plan. It is only for
+/// display: parsing with it would make every option look set.
+pub(super) fn with_defaults() -> Command {
+    let options = <PlanPatch as clap::Args>::augment_args(Command::new("options"));
+    let values = PlanPatch::of(&Plan::default()).entries();
+    let defaults = options.get_arguments().filter_map(|option| {
+        let name = option.get_long().filter(|name| !DERIVED_DEFAULTS.contains(name))?;
+        let text = texts(values.get(name)?).join(",");
+        let takes_value = option.get_num_args().is_none_or(|count| count.takes_values());
+        // clap requires a `'static` value.
+        (takes_value && !text.is_empty()).then(|| (option, &*text.leak()))
+    });
+    add_defaults(Cli::command(), &defaults.collect::<Vec<_>>())
+}
+
+fn add_defaults(command: Command, defaults: &[(&Arg, &'static str)]) -> Command {
+    command.mut_subcommands(|inner| add_defaults(inner, defaults)).mut_args(|flag| {
+        // Some commands have a flag of their own with the name of an option.
+        let is_same = |it: &Arg| it.get_id() == flag.get_id() && it.get_help() == flag.get_help();
+        match defaults.iter().find(|(option, _)| is_same(option)) {
+            Some((_, value)) if flag.get_default_values().is_empty() => flag.default_value(*value),
+            _ => flag,
+        }
+    })
+}
+
+/// Returns the command-line definition for help and error messages.
 pub(super) fn command() -> Command {
-    let command = Cli::command();
+    let command = with_defaults();
     let test_flags: Vec<String> = command
         .find_subcommand("test")
         .into_iter()
@@ -125,5 +157,6 @@ mod tests {
         assert!(COMMON_FLAGS.iter().all(|flag| short.contains(&format!("--{flag} "))), "{short}");
         let long = test.render_long_help().to_string();
         assert!(long.contains("--linger") && long.contains("Examples:"), "{long}");
+        assert!(long.contains("[default: kill,pause,partition]"), "{long}");
     }
 }

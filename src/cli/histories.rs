@@ -5,7 +5,6 @@ use std::path::PathBuf;
 use clap::{Args, ValueEnum};
 
 use super::Format;
-use super::allow::AllowArgs;
 use super::input::ImportFlags;
 
 /// Format of an exported history.
@@ -30,7 +29,7 @@ pub(crate) struct CheckArgs {
     #[arg(long, default_value = "results", value_name = "DIR")]
     pub(crate) results: PathBuf,
     #[command(flatten)]
-    pub(crate) allow: AllowArgs,
+    pub(crate) allow: crate::plan::patch::options::AllowOptions,
     /// Print only the verdict.
     #[arg(long, short)]
     pub(crate) quiet: bool,

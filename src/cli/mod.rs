@@ -1,9 +1,7 @@
-//! Command-line definitions. `plan` converts flags to a plan, and `commands` runs each command.
+//! Command-line definitions. The options of a run are in `plan::patch`, and `commands` runs each
+//! command.
 
-mod allow;
 mod attach;
-mod backend;
-mod client;
 mod cluster;
 mod command_config;
 pub(crate) mod commands;
@@ -18,8 +16,6 @@ mod hooks;
 mod hunt;
 mod input;
 mod nightly;
-pub(crate) mod plan;
-mod probing;
 mod prove;
 #[cfg(test)]
 mod released;
@@ -48,7 +44,7 @@ pub(crate) use self::prove::ProveArgs;
 pub(crate) use self::replay::{By, IncidentArgs, ReplayArgs, ShrinkArgs};
 pub(crate) use self::report::{ExplainArgs, ReportArgs, ServeArgs, ShowArgs};
 pub(crate) use self::scenario::{ScenarioArgs, ScenarioCommand};
-pub(crate) use self::test::{ClusterArgs, ReleaseArgs, TestArgs};
+pub(crate) use self::test::TestArgs;
 pub(crate) use crate::bench::{AgainstArgs, BenchArgs};
 pub(crate) use crate::plan::flag::GivenFlag;
 pub(crate) use crate::process::output::{Format, OutputArgs};

@@ -33,9 +33,6 @@ pub(crate) struct IncidentArgs {
     /// Defaults to one per CPU, or one per four CPUs for Kafka.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) jobs: Option<u16>,
-    /// Print the scenario as TOML, then exit.
-    #[arg(long, conflicts_with = "print_plan")]
-    pub(crate) print_scenario: bool,
     #[command(flatten)]
     pub(crate) test: TestArgs,
 }

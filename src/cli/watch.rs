@@ -9,16 +9,13 @@ use clap::Args;
 use workloads::{Acks, ConsumerMode};
 
 use super::OutputArgs;
-use super::allow::AllowArgs;
 use super::attach::AttachArgs;
-use super::plan::producer_plan;
-use super::probing::ProbingArgs;
 use super::size::size;
-use super::test::ProducerArgs;
-use crate::plan::durations::{duration, millis};
+use crate::plan::Plan;
+use crate::plan::durations::duration;
 use crate::plan::flag::GivenFlag;
-use crate::plan::probing::Probing;
-use crate::plan::{Plan, pairs};
+use crate::plan::patch::PlanPatch;
+use crate::plan::patch::options::{AllowOptions, Config, ProbeOptions, ProducerOptions};
 use crate::process::exit::Failure;
 use crate::run::Attachment;
 
@@ -44,7 +41,7 @@ pub(crate) struct WatchArgs {
     replication_factor: Option<u32>,
     /// Override a config of the topic (repeatable).
     #[arg(long, value_name = "KEY=VALUE")]
-    topic_config: Vec<String>,
+    topic_config: Vec<Config>,
     /// Shortest time without an acknowledgement that counts as an outage.
     #[arg(long, default_value = "500ms", value_name = "TIME", value_parser = duration)]
     pub(crate) min_outage: Duration,
@@ -69,11 +66,11 @@ pub(crate) struct WatchArgs {
     #[command(flatten)]
     attach: AttachArgs,
     #[command(flatten)]
-    producer: ProducerArgs,
+    producer: ProducerOptions,
     #[command(flatten)]
-    allow: AllowArgs,
+    allow: AllowOptions,
     #[command(flatten)]
-    probing: ProbingArgs,
+    probing: ProbeOptions,
     #[command(flatten)]
     pub(crate) output: OutputArgs,
 }
@@ -104,18 +101,19 @@ impl WatchArgs {
         if self.attach.existing_topics.len() > 1 {
             return Err(Failure::usage("--existing-topics: `watch` uses one topic"));
         }
-        let mut plan = Plan {
-            name: self.name.clone(),
-            replication_factor: self.replication_factor.unwrap_or(1),
-            topic_config: pairs("--topic-config", &self.topic_config)?,
-            time_limit_ms: millis("--time-limit", self.time_limit)?,
-            recovery_limit_ms: millis("--recovery-limit", self.recovery_limit)?,
-            probing: Probing::from_args(&self.probing, Duration::from_secs(1))?,
-            allow: self.allow.names.clone(),
-            ..Plan::default()
+        let mut patch = PlanPatch {
+            producer: self.producer.clone(),
+            verdict: self.allow.clone(),
+            probing: self.probing.clone(),
+            ..PlanPatch::default()
         };
+        patch.run.name = Some(self.name.clone());
+        patch.workload.replication_factor = Some(self.replication_factor.unwrap_or(1));
+        patch.workload.topic_config = Some(self.topic_config.clone());
+        patch.workload.time_limit = Some(self.time_limit);
+        patch.nemesis.recovery_limit = Some(self.recovery_limit);
+        let mut plan = patch.draft()?;
         let queue = &mut plan.queue;
-        queue.producer = producer_plan(&self.producer)?;
         if queue.producer.clone().settled().acks == Acks::None {
             return Err(Failure::usage("`watch` measures acknowledgements; use --acks 1 or all"));
         }

@@ -110,23 +110,15 @@ impl Plan {
 
 #[cfg(test)]
 mod tests {
-    use clap::Parser as _;
-
-    use super::*;
-    use crate::cli::{Cli, Command};
+    use crate::plan::patch::tests::plan;
 
     /// Returns true if a run with `flags` expects high-latency followers to stay in the ISR.
     fn expects_delayed_followers_in_isr(flags: &str) -> bool {
         let line = format!(
-            "highwater test --seed 1 --nemesis-rhythm incidents --nemesis kill,impair --time-limit 60s --rate 100 \
+            "--seed 1 --nemesis-rhythm incidents --nemesis kill,impair --time-limit 60s --rate 100 \
              --value-bytes 100 --system-config replica.lag.time.max.ms=2000 {flags}"
         );
-        let Ok(Command::Test(args)) =
-            Cli::try_parse_from(line.split_whitespace()).map(|cli| cli.command)
-        else {
-            panic!("{line}")
-        };
-        let steps = Plan::from_args(&args).map(|plan| plan.steps());
+        let steps = plan(&line).map(|plan| plan.steps());
         steps.unwrap_or_else(|error| panic!("{error}")).unwrap().contains("expect isr of")
     }
 

@@ -209,17 +209,10 @@ impl Plan {
 
 #[cfg(test)]
 mod tests {
-    use clap::Parser as _;
-
     use super::*;
-    use crate::cli::{Cli, Command};
 
     fn plan(flags: &str) -> Result<Plan, String> {
-        let line = format!("highwater test {flags}");
-        let Command::Test(args) = Cli::parse_from(line.split_whitespace()).command else {
-            unreachable!()
-        };
-        Plan::from_args(&args).map_err(|failure| failure.message)
+        crate::plan::patch::tests::plan(flags).map_err(|failure| failure.message)
     }
 
     #[test]

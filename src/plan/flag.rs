@@ -1,4 +1,4 @@
-//! A plan option in command-line syntax, as swarm testing generates it and child runs receive it.
+//! A plan option in command-line syntax, as swarm testing draws it and reports show it.
 
 /// An explicitly set flag and its values.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -10,6 +10,10 @@ pub(crate) struct GivenFlag {
 }
 
 impl GivenFlag {
+    pub(crate) fn new(name: &str, value: &str) -> Self {
+        Self { name: name.to_owned(), values: vec![value.to_owned()] }
+    }
+
     /// Formats the flag as command-line arguments.
     pub(crate) fn words(&self) -> Vec<String> {
         if self.values.is_empty() {

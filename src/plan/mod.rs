@@ -1,5 +1,6 @@
 //! The plan of a run: one serializable value, stored before the run starts.
 
+mod backend;
 pub(crate) mod client;
 pub(crate) mod config_validation;
 pub(crate) mod durations;
@@ -10,6 +11,7 @@ pub(crate) mod final_steps;
 pub(crate) mod flag;
 mod groups;
 pub(crate) mod guarantee;
+pub(crate) mod patch;
 mod portable;
 pub(crate) mod preflight;
 pub(crate) mod probing;
@@ -31,17 +33,15 @@ use cluster::{NodeName, Role, SystemOptions};
 use history::{NodeEvent, SloLimit};
 use nemesis::{FaultKind, Needs, NemesisPlan, Rhythm};
 use serde::{Deserialize, Serialize};
-use tracing_subscriber::filter::Targets;
 use workloads::{ProducerPlan, QueuePlan, Workload, registry};
 
 use crate::plan::client::ClientChoice;
 use crate::plan::existing::ExistingPlan;
 use crate::plan::features::{Features, UpgradePlan};
 use crate::plan::final_steps::LastSteps;
-use crate::plan::probing::Probing;
+use crate::plan::probing::{Probing, default_jitter_percent};
 use crate::plan::system::{BackendKind, SystemKind};
 use crate::process::exit::Failure;
-use crate::systems::SystemFlag;
 
 /// The system under test, its topology and its backend.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -250,19 +250,9 @@ impl Default for ClusterPlan {
     }
 }
 
-/// Returns the `--node-log` filter, which is valid only for the in-repo broker.
-pub(crate) fn node_log(
-    system: SystemKind,
-    filter: Option<&Targets>,
-) -> Result<Option<String>, Failure> {
-    if filter.is_some() {
-        system.check_flag(SystemFlag::NodeLog)?;
-    }
-    Ok(filter.map(Targets::to_string))
-}
-
 impl Default for Plan {
-    /// The plan of `highwater test` without flags, with a random seed.
+    /// The plan of `highwater test` without flags, with a random seed. Every option takes its
+    /// default from here.
     fn default() -> Self {
         let producer = ProducerPlan { delivery_timeout_ms: 3_000, ..ProducerPlan::default() };
         Self {
@@ -288,7 +278,7 @@ impl Default for Plan {
             pause_writes: false,
             time_limit_ms: 60_000,
             warm_up_ms: 0,
-            probing: Probing { interval_ms: 1_000, jitter_percent: 50 },
+            probing: Probing { interval_ms: 1_000, jitter_percent: default_jitter_percent() },
             record_states: false,
             recovery_limit_ms: 60_000,
             last_steps: LastSteps::default(),
@@ -383,9 +373,12 @@ pub(crate) fn all_faults(cluster: &ClusterPlan) -> (Vec<FaultKind>, BTreeMap<Fau
 }
 
 /// Parses `key=value` arguments and rejects duplicate keys.
-pub(crate) fn pairs(flag: &str, texts: &[String]) -> Result<BTreeMap<String, String>, Failure> {
+pub(crate) fn pairs(
+    flag: &str,
+    texts: &[impl AsRef<str>],
+) -> Result<BTreeMap<String, String>, Failure> {
     let mut map = BTreeMap::new();
-    for text in texts {
+    for text in texts.iter().map(AsRef::as_ref) {
         let (key, value) =
             text.split_once('=').filter(|(key, _)| !key.trim().is_empty()).ok_or_else(|| {
                 Failure::usage(format!("{flag} `{}`: write KEY=VALUE", hide_secret(text)))

@@ -13,7 +13,7 @@ pub(crate) enum Format {
 }
 
 /// Output options.
-#[derive(Debug, Default, Args)]
+#[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Output")]
 pub(crate) struct OutputArgs {
     /// Print only the verdict.

@@ -227,10 +227,7 @@ pub(super) fn first_step(plan: &Plan) -> Option<Duration> {
 mod tests {
     use std::sync::Mutex;
 
-    use clap::Parser as _;
-
     use super::*;
-    use crate::cli::{Cli, Command};
 
     #[derive(Default)]
     struct Events(Mutex<Vec<Draft>>);
@@ -247,9 +244,7 @@ mod tests {
     }
 
     fn plan(flags: &str) -> Plan {
-        let words = ["highwater", "test"].into_iter().chain(flags.split_whitespace());
-        let Command::Test(args) = Cli::parse_from(words).command else { unreachable!() };
-        Plan::from_args(&args).unwrap_or_else(|error| panic!("{error}"))
+        crate::plan::patch::tests::plan(flags).unwrap_or_else(|error| panic!("{error}"))
     }
 
     fn completion(process: u64, kind: Kind, function: Function) -> Draft {

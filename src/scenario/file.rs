@@ -10,6 +10,7 @@ use super::step::{Step, parse_steps};
 use super::validate;
 pub(crate) use crate::plan::Expectation;
 use crate::plan::features::Features;
+use crate::plan::patch::PlanPatch;
 use crate::plan::system::SystemKind;
 use crate::process::exit::Failure;
 
@@ -34,7 +35,8 @@ pub(crate) struct Scenario {
     /// Description of the incident and the expected behavior.
     #[serde(alias = "description")]
     pub(crate) about: String,
-    /// The steps; see [`super::step`].
+    /// The steps; see [`super::step`]. Empty if `options` selects the faults.
+    #[serde(default)]
     pub(crate) steps: String,
     #[serde(default)]
     pub(crate) cluster: ClusterShape,
@@ -49,6 +51,9 @@ pub(crate) struct Scenario {
     /// librdkafka config for all consumers.
     #[serde(default)]
     pub(crate) consumer: BTreeMap<String, String>,
+    /// The options of `highwater test` that the other tables do not set.
+    #[serde(default, skip_serializing_if = "PlanPatch::is_empty")]
+    pub(crate) options: PlanPatch,
     /// The scenario depends on the behavior of the Java client.
     #[serde(default)]
     pub(crate) needs_java_client: bool,
@@ -212,6 +217,12 @@ impl Scenario {
 
     /// Checks everything that does not depend on the system under test.
     pub(crate) fn validate(&self) -> Result<(), String> {
+        if let Some(name) = self.options.entries().keys().find(|name| Self::defines(name)) {
+            return Err(format!(
+                "`options.{name}` conflicts with the tables [cluster], [topic], [load], [producer] \
+                 and [consumer]; use those"
+            ));
+        }
         let steps = self.parsed_steps()?;
         self.variants().iter().try_for_each(|variant| validate::check(variant, &steps))
     }
@@ -229,8 +240,15 @@ impl Scenario {
         configs
     }
 
+    /// Returns true if the faults come from `[options]` instead of steps.
+    pub(crate) fn is_generated(&self) -> bool {
+        let nemesis = &self.options.nemesis;
+        self.steps.trim().is_empty()
+            && (nemesis.nemesis.is_some() || nemesis.nemesis_script.is_some())
+    }
+
     pub(crate) fn parsed_steps(&self) -> Result<Vec<Step>, String> {
-        parse_steps(&self.steps)
+        if self.is_generated() { Ok(Vec::new()) } else { parse_steps(&self.steps) }
     }
 
     /// Expands each variant into its own named scenario. Without variants, returns the scenario

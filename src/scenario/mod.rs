@@ -19,11 +19,13 @@
 //! | incidents about node outages | `incidents/outages.rs` | yes |
 //! | building blocks of incidents | `incidents/faults.rs` | yes |
 //! | conversion to a run plan | `plan.rs` | yes |
+//! | conversion from a run plan | `from_plan.rs` | yes |
 //! | comparing the verdict with the expectation | `outcome.rs` | yes |
 
 mod condition;
 mod condition_syntax;
 mod file;
+mod from_plan;
 mod incidents;
 mod lookup;
 mod node_names;
@@ -40,14 +42,13 @@ mod validate;
 mod write;
 
 pub(crate) use file::{
-    Bug, ClusterShape, Expectation, LoadShape, Scenario, TopicShape, guide, ours, source_of,
-    track_record,
+    Bug, Expectation, LoadShape, Scenario, guide, ours, source_of, track_record,
 };
+pub(crate) use from_plan::scenario_file;
 pub(crate) use incidents::{Ground, incidents};
 pub(crate) use lookup::find;
 pub(crate) use node_names::NodeNames;
 pub(crate) use outcome::{Outcome, compare};
-pub(crate) use plan::PROBE_INTERVAL;
 pub(crate) use play::Player;
 pub(crate) use problems::{problems, system_problems};
 pub(crate) use step::{Action, Step, parse_steps};

@@ -1,94 +1,175 @@
 //! Converts a scenario into a run plan.
+//!
+//! A scenario is three patches, applied beneath the flags of the command: the defaults that differ
+//! from those of `test`, its tables, and its `[options]`. Its steps then replace the generated
+//! faults, unless it has none and `[options]` selects faults instead.
 
 use std::time::Duration;
 
-use workloads::{ConsumerPlan, ProducerPlan, QueuePlan};
+use workloads::ProducerPlan;
 
-use super::file::{Expectation, Scenario};
+use super::file::Scenario;
 use super::step::{Action, Step, parse_steps};
 use super::support::unsupported;
 use crate::plan::client::ClientChoice;
-use crate::plan::config_validation::{check_system_settings, check_topic_settings};
-use crate::plan::{ClusterPlan, Plan, ScenarioPlan};
+use crate::plan::patch::options::Config;
+use crate::plan::patch::{PlanPatch, WITHOUT_FAULTS};
+use crate::plan::system::SystemKind;
+use crate::plan::{ClusterPlan, Expectation, Plan, ScenarioPlan};
 use crate::process::exit::Failure;
 
 /// Default replica probe interval. Kept low because scenarios are short.
-pub(crate) const PROBE_INTERVAL: Duration = Duration::from_millis(500);
+const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 /// Maximum duration of the steps, not counting those with a fixed duration.
 const TIME_LIMIT: Duration = Duration::from_secs(600);
+
+/// Returns the defaults of scenarios that differ from those of `test`.
+pub(super) fn defaults() -> PlanPatch {
+    let mut patch = PlanPatch::default();
+    patch.probing.probe_interval = Some(PROBE_INTERVAL);
+    let timeout_ms = ProducerPlan::default().delivery_timeout_ms;
+    patch.producer.delivery_timeout = Some(Duration::from_millis(timeout_ms.into()));
+    patch
+}
+
+/// Returns the options in `patch` that name a program to execute.
+fn programs(patch: &PlanPatch) -> impl Iterator<Item = &'static str> {
+    let cluster = &patch.cluster;
+    let is_built_in = |text: &String| {
+        !text.contains('/')
+            && SystemKind::ALL.iter().any(|it| text.split(':').next() == Some(it.name()))
+    };
+    let named = [
+        ("system", !cluster.system.iter().all(is_built_in)),
+        ("upgrade-to", !cluster.upgrade_to.iter().all(is_built_in)),
+        ("kafka-home", cluster.kafka_home.is_some()),
+        ("kafka-image", cluster.kafka_image.is_some()),
+        ("program", cluster.program.is_some()),
+        ("client", matches!(patch.workload.client, Some(ClientChoice::Exec(_)))),
+    ];
+    named.into_iter().filter_map(|(name, is_named)| is_named.then_some(name))
+}
 
 impl Scenario {
     /// Returns the declared expectation for `cluster`, unless it or `client` lacks something that
     /// the scenario uses.
     pub(crate) fn expectation(&self, cluster: &ClusterPlan, client: &ClientChoice) -> Expectation {
-        let lacks_client = self.needs_java_client && !matches!(client, ClientChoice::Java(_));
         unsupported(self, cluster)
-            .or_else(|| lacks_client.then(|| "it needs --client java".to_owned()))
+            .or_else(|| self.lacks_client(client).then(|| "it needs --client java".to_owned()))
             .map_or_else(|| self.expected(cluster.system), Expectation::Unsupported)
     }
 
-    /// Builds the plan for running this scenario. `base` supplies what a scenario file does not
-    /// specify, such as the system, backend and seed. Its node configs override the scenario's.
+    const fn lacks_client(&self, client: &ClientChoice) -> bool {
+        self.needs_java_client && !matches!(client, ClientChoice::Java(_))
+    }
+
+    /// Returns the scenario without the options that name a program to execute.
+    pub(crate) fn without_programs(mut self) -> Self {
+        let names: Vec<&str> = programs(&self.options).collect();
+        self.options = self.options.filtered(|name, _| !names.contains(&name));
+        self
+    }
+
+    /// Builds the plan for running this scenario. `flags` override the scenario.
     ///
     /// # Errors
-    /// Returns a bad-data error if the scenario is invalid for the system.
-    pub(crate) fn plan(&self, base: Plan) -> Result<Plan, Failure> {
-        let mut plan = base;
-        let system = plan.cluster.system;
-        let mut configs = self.node_configs(system);
-        let expected = self.expectation(&plan.cluster, &plan.client);
-        plan.queue = self.workload();
-        plan.queue.validate().map_err(|error| Failure::bad_data(error.to_string()))?;
-        plan.client.check_configs(&plan.queue).map_err(Failure::bad_data)?;
-        let is_supported = !matches!(expected, Expectation::Unsupported(_));
-        if is_supported {
-            check_topic_settings(Some(system), &self.topic.settings).map_err(Failure::bad_data)?;
-            check_system_settings(system, &configs).map_err(Failure::bad_data)?;
-        }
-        configs.append(&mut plan.cluster.system_config);
-        plan.cluster.system_config = configs;
-        plan.cluster.features = self.cluster.features();
-        plan.cluster.brokers = self.cluster.brokers;
-        let has_controllers = system.definition().topology().has_controllers;
-        plan.cluster.controllers = if has_controllers { self.cluster.controllers } else { 0 };
-        plan.name = format!("scenario-{}", self.name.replace('/', "-"));
-        plan.replication_factor = self.replication_factor();
-        plan.topic_config.clone_from(&self.topic.settings);
+    /// Returns a usage error for invalid flags, and a bad-data error if the scenario is invalid
+    /// for the system.
+    pub(crate) fn plan(&self, flags: &PlanPatch) -> Result<Plan, Failure> {
+        self.check_flags(flags)?;
+        let given = self.options.clone().then(flags);
+        let is_from_file = !self.options.is_empty();
+        let blame =
+            |error: Failure| if is_from_file { Failure::bad_data(error.message) } else { error };
+        let mut cluster = ClusterPlan::default();
+        given.cluster.apply(&mut cluster).map_err(blame)?;
+        cluster.check_features().map_err(Failure::usage).map_err(blame)?;
+        let patch = defaults().then(&self.tables(cluster.system)).then(&given);
+        let mut plan = patch.draft().map_err(blame)?;
         for name in &self.load.workloads {
             if plan.workload.split(',').all(|known| known != name) {
                 plan.workload = format!("{},{name}", plan.workload);
             }
         }
-        plan.add_workload_topics();
-        plan.add_broker_configs(&plan.workloads());
-        plan.add_group_protocol_configs();
-        plan.add_feature_configs();
-        let (name, steps) = (self.name.clone(), self.steps.clone());
-        let plan = plan.with_scenario(ScenarioPlan { name, steps, expected })?;
+        let expected = self.expectation(&cluster, &plan.client);
+        let is_supported = !matches!(expected, Expectation::Unsupported(_));
+        if !self.is_generated() {
+            let (name, steps) = (self.name.clone(), self.steps.clone());
+            plan = plan.with_scenario(ScenarioPlan { name, steps, expected })?;
+        }
+        // `test` accepts options for faults in a run without any, and every run must be printable.
+        if let Some((name, reason)) = given.unused_by(&plan).filter(|it| it.1 != WITHOUT_FAULTS) {
+            return Err(if self.options.entries().contains_key(&name) {
+                Failure::bad_data(format!("`options.{name}` has no effect {reason}"))
+            } else {
+                Failure::usage(format!("--{name} has no effect {reason}"))
+            });
+        }
         if is_supported {
-            plan.check_transactions().map_err(Failure::bad_data)?;
+            plan = plan.resolve().map_err(|failure| Failure::bad_data(failure.message))?;
+        } else {
+            plan.queue.validate().map_err(|error| Failure::bad_data(error.to_string()))?;
+            if !self.lacks_client(&plan.client) {
+                plan.client.check_configs(&plan.queue).map_err(Failure::bad_data)?;
+            }
+        }
+        // Set last, because a file's name need not be valid for `--name`.
+        if given.run.name.is_none() {
+            plan.name = self.run_name();
         }
         Ok(plan)
     }
 
-    /// Returns the workload that `load on` starts.
-    fn workload(&self) -> QueuePlan {
-        QueuePlan {
-            topics: self.topic.names.clone(),
-            partitions_per_topic: self.topic.partitions,
-            producers: self.load.producers,
-            consumers: self.load.consumers,
-            rate_per_s: self.load.rate,
-            poll_share: self.load.poll_share,
-            producer: ProducerPlan { extra: self.producer.clone(), ..ProducerPlan::default() },
-            consumer: ConsumerPlan {
-                mode: self.load.consumer_mode,
-                static_membership: self.load.static_members,
-                extra: self.consumer.clone(),
-                ..ConsumerPlan::default()
-            },
-            ..QueuePlan::default()
+    pub(super) fn run_name(&self) -> String {
+        format!("scenario-{}", self.name.replace('/', "-"))
+    }
+
+    fn check_flags(&self, flags: &PlanPatch) -> Result<(), Failure> {
+        let given = flags.entries();
+        // The steps were validated against the tables, and configs cannot invalidate them.
+        let is_fixed = |name: &&String| Self::defines(name) && !name.ends_with("-config");
+        if let Some(name) = given.keys().find(is_fixed) {
+            return Err(Failure::usage(format!("--{name} cannot override a scenario's tables")));
         }
+        // Scenario files are shared, so they must not choose what is executed.
+        match programs(&self.options).find(|name| !given.contains_key(*name)) {
+            Some(name) => Err(Failure::usage(format!(
+                "`options.{name}` names a program to execute; confirm or replace it with --{name}"
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns true for an option that the tables set, or that would randomize them.
+    pub(super) fn defines(option: &str) -> bool {
+        option == "swarm"
+            || Self::default().tables(SystemKind::Kafka).entries().contains_key(option)
+    }
+
+    /// Returns the options that the tables set on `system`.
+    fn tables(&self, system: SystemKind) -> PlanPatch {
+        let mut patch = PlanPatch::default();
+        let PlanPatch { cluster, workload, producer, consumer, .. } = &mut patch;
+        let has_controllers = system.definition().topology().has_controllers;
+        cluster.brokers = Some(self.cluster.brokers);
+        cluster.controllers = has_controllers.then_some(self.cluster.controllers);
+        cluster.system_config = Some(Config::list(&self.node_configs(system)));
+        cluster.follower_reads = Some(self.cluster.follower_reads);
+        cluster.log_dirs = Some(self.cluster.log_dirs);
+        cluster.tiered_storage = Some(self.cluster.tiered_storage);
+        workload.topics = Some(self.topic.names.clone());
+        workload.partitions = Some(self.topic.partitions);
+        workload.replication_factor = Some(self.replication_factor());
+        workload.topic_config = Some(Config::list(&self.topic.settings));
+        workload.rate = Some(self.load.rate);
+        workload.poll_share = Some(self.load.poll_share);
+        workload.producers = Some(self.load.producers);
+        workload.consumers = Some(self.load.consumers);
+        producer.producer_config = Some(Config::list(&self.producer));
+        consumer.consumer_mode = Some(self.load.consumer_mode);
+        consumer.static_members = Some(self.load.static_members);
+        consumer.consumer_config = Some(Config::list(&self.consumer));
+        patch
     }
 }
 
@@ -112,6 +193,10 @@ impl Plan {
         self.nemesis = Self::default().nemesis;
         self.nemesis.faults.clear();
         self.triggers.clear();
+        self.pause_writes = false;
+        if let Some(upgrade) = &mut self.cluster.upgrade {
+            upgrade.rolls_back = false;
+        }
         self.scenario = Some(scenario);
         Ok(self)
     }

@@ -7,8 +7,9 @@ use std::path::Path;
 use super::file::{Expectation, Scenario};
 use super::step::{Step, numbered_steps};
 use super::validate;
-use crate::plan::system::SystemKind;
-use crate::plan::{Plan, toml_error};
+use crate::plan::system::{SystemKind, parse_system};
+use crate::plan::toml_error;
+use crate::process::exit::Failure;
 
 /// An error in a scenario file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,18 +59,32 @@ pub(crate) fn problems(text: &str) -> Vec<Problem> {
     problems
 }
 
-/// Returns the reasons why `system` would reject a variant that is not marked as unsupported there.
-pub(crate) fn system_problems(scenario: &Scenario, system: SystemKind) -> BTreeSet<String> {
-    let mut base = Plan::default();
-    base.cluster.system = system;
-    let check = |variant: &Scenario| match variant.plan(base.clone()) {
-        Err(failure) => Some(failure.message),
-        Ok(_) if matches!(variant.expected(system), Expectation::Unsupported(_)) => None,
-        Ok(plan) => {
-            system.definition().check_plan(&plan.cluster).err().map(|error| error.to_string())
-        }
+/// Returns each system that the scenario is meant for, with the reasons why it would reject a
+/// variant that is not marked as unsupported there. Executes nothing that the scenario names.
+pub(crate) fn system_problems(
+    scenario: &Scenario,
+) -> Result<Vec<(SystemKind, BTreeSet<String>)>, Failure> {
+    let own = scenario.options.cluster.system.clone();
+    let names = own.map_or_else(|| SystemKind::ALL.map(|it| it.to_string()).into(), |it| vec![it]);
+    let on_system = |name: String| {
+        let (system, _) = parse_system(&name)?;
+        let check = |variant: &Scenario| {
+            let mut flags = variant.options.clone();
+            flags.cluster.system = Some(name.clone());
+            if variant.needs_java_client && flags.workload.client.is_none() {
+                flags.workload.client = "java".parse().ok();
+            }
+            match variant.plan(&flags) {
+                Err(failure) => Some(failure.message),
+                Ok(_) if matches!(variant.expected(system), Expectation::Unsupported(_)) => None,
+                Ok(plan) => {
+                    system.definition().check_plan(&plan.cluster).err().map(|it| it.to_string())
+                }
+            }
+        };
+        Ok((system, scenario.variants().iter().filter_map(check).collect()))
     };
-    scenario.variants().iter().filter_map(check).collect()
+    names.into_iter().map(on_system).collect()
 }
 
 /// Returns the number of the line before the first line of `steps`.
@@ -96,14 +111,12 @@ mod tests {
 
     #[test]
     fn built_in_scenarios_are_playable_on_every_system() {
-        for scenario in super::super::ours().unwrap() {
-            for system in SystemKind::ALL {
-                assert_eq!(
-                    system_problems(&scenario, system),
-                    BTreeSet::new(),
-                    "{}",
-                    scenario.name
-                );
+        use super::super::{ours, track_record};
+        for scenario in [ours(), track_record()].into_iter().flat_map(Result::unwrap) {
+            for (system, problems) in system_problems(&scenario).unwrap() {
+                // The scenarios of Kafka's bugs may use configs that only Kafka has.
+                let is_exempt = scenario.bug.is_some() && system != SystemKind::Kafka;
+                assert!(problems.is_empty() || is_exempt, "{}: {problems:?}", scenario.name);
             }
         }
     }
@@ -117,8 +130,7 @@ mod tests {
             ("[cluster.config]\n'replica.lag.time.max.ms'='x'", "replica.lag.time.max.ms"),
         ] {
             let text = format!("title='x'\ndescription='y'\nsteps='heal'\n{table}");
-            let found =
-                system_problems(&Scenario::parse("s", &text).unwrap(), SystemKind::Highwater);
+            let found = system_problems(&Scenario::parse("s", &text).unwrap()).unwrap().remove(0).1;
             assert!(found.iter().any(|problem| problem.contains(expected)), "{found:?}");
         }
     }

@@ -17,6 +17,9 @@ impl Scenario {
         };
         let steps = format!("{}\n", self.steps.trim_end());
         let mut table = to_table(&Self { steps, ..self.clone() })?;
+        if self.is_generated() {
+            table.remove("steps");
+        }
         // Serialize the required keys individually to keep their order, because a TOML table sorts
         // its keys.
         let header = REQUIRED.map(|key| Table::from_iter(table.remove_entry(key)).to_string());

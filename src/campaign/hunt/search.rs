@@ -16,6 +16,7 @@ use crate::campaign::{
     Archive, Job, Outcome, Priority, Release, RunRecord, Runner, Shard, Timeout, command_line,
 };
 use crate::plan::durations::as_millis;
+use crate::plan::patch::PlanPatch;
 use crate::process::exit::Failure;
 use crate::process::interrupt::Interrupts;
 use crate::run::store;
@@ -43,7 +44,9 @@ pub(crate) struct Hunt {
     /// The duration of each run's workload.
     pub(crate) time_limit: Duration,
     pub(crate) timeout: Timeout,
-    /// The arguments of each run, without its seed.
+    /// The options of each run.
+    pub(crate) patch: PlanPatch,
+    /// The arguments that repeat a run, without its seed.
     pub(crate) args: Vec<String>,
     /// The hunt's directory.
     pub(crate) results: PathBuf,
@@ -53,8 +56,7 @@ pub(crate) struct Hunt {
 
 impl Hunt {
     fn job(&self, seed: u64) -> Job {
-        let args = self.args.iter().cloned().chain([format!("--seed={seed}")]).collect();
-        Job::new(args, self.results.join(seed.to_string()), self.timeout)
+        Job::test(&self.patch, seed, self.results.join(seed.to_string()), self.timeout)
     }
 }
 
@@ -99,7 +101,7 @@ pub(crate) async fn hunt(hunt: &Hunt, interrupts: &Interrupts) -> Result<Finding
         for transition in reached {
             *findings.transitions.entry(transition).or_default() += 1;
         }
-        let command = command_line(&hunt.job(seed).args);
+        let command = command_line(&[&hunt.args[..], &[format!("--seed={seed}")]].concat());
         let origin = Origin { seed, command, after_ms: as_millis(started.elapsed()) };
         store_result(hunt, &record, &origin, &mut findings, &mut archive).await;
         if !record.assessment.known.is_empty() {

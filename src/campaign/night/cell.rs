@@ -3,7 +3,7 @@
 use nemesis::Needs;
 use serde::{Deserialize, Serialize};
 
-use crate::campaign::{Release, Shard, Timeout, command_line};
+use crate::campaign::{ListedFlags, Release, Shard, Timeout, command_line};
 use crate::plan::ClusterPlan;
 use crate::plan::client::ClientChoice;
 use crate::plan::system::{BackendKind, SystemKind};
@@ -55,7 +55,9 @@ pub(crate) struct Cell {
     /// The cluster, with the prerequisites that every run of the cell has.
     pub(super) cluster: ClusterPlan,
     pub(super) client: ClientChoice,
-    /// Command-line arguments, without the seed.
+    /// The options of a [`Kind::Test`] cell.
+    pub(super) flags: Option<ListedFlags>,
+    /// The arguments that repeat a run, without the seed.
     pub(super) words: Vec<String>,
 }
 

@@ -174,15 +174,18 @@ fn prepare_job(night: &Night, night_dir: &Path, planned: Planned) -> Job {
     let dir = night_dir.join(run_dir(cell.name(), planned.seed));
     let _ = fs::remove_dir_all(&dir);
     info!("{}, seed {}: {}", cell.name(), planned.seed, planned.why.words());
+    let timeout = cell.timeout.unwrap_or_else(|| Timeout::expecting(planned.expected_ms));
+    let job = match &cell.flags {
+        Some(flags) => flags.job(planned.seed, dir, timeout),
+        None => Job::new(cell.words(planned.seed), dir, timeout),
+    };
     Job {
-        args: cell.words(planned.seed),
-        dir,
-        timeout: cell.timeout.unwrap_or_else(|| Timeout::expecting(planned.expected_ms)),
         // `--jobs` is measured in runs of the in-repo broker, so a run of a more expensive system
         // occupies several slots.
         weight: (default_jobs(SystemKind::Highwater) / default_jobs(cell.system_kind()))
             .clamp(1, night.jobs),
         group: cell.name().to_owned(),
+        ..job
     }
 }
 

@@ -10,11 +10,12 @@ use serde::Deserialize;
 use super::cell::{Cell, CellInfo, Kind};
 use super::selector::{Axis, Labelled, Selector};
 use crate::campaign::prove::catalog;
-use crate::campaign::{Release, Timeout, run_flags};
-use crate::cli::plan::swarm_plan;
-use crate::cli::{Cli, Command, given_flags};
+use crate::campaign::{ListedFlags, Release, Timeout, run_flags};
 use crate::plan::client::ClientChoice;
-use crate::plan::system::{KafkaHome, SystemChoice, parse_system};
+use crate::plan::flag::GivenFlag;
+use crate::plan::patch::options::Config;
+use crate::plan::patch::{PlanPatch, resolve};
+use crate::plan::system::parse_system;
 use crate::plan::{ClusterPlan, Plan, toml_error};
 use crate::process::exit::Failure;
 use crate::scenario::{self, Expectation, Scenario};
@@ -24,7 +25,8 @@ pub(crate) const BUILT_IN: &str = include_str!("suite.toml");
 /// Name of a matrix entry that is omitted from cell names.
 const UNNAMED: &str = "default";
 /// Flags that the night sets itself, or with which a run would not test its cell.
-const RESERVED_FLAGS: [&str; 4] = ["seed", "results", "plan", "print-plan"];
+const RESERVED_FLAGS: [&str; 7] =
+    ["system", "bootstrap-server", "seed", "results", "plan", "print-plan", "print-scenario"];
 
 /// Flags, as one whitespace-separated string or as a list of arguments.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -102,18 +104,16 @@ impl Suite {
             let (line, what) = toml_error::describe(text, &error);
             Failure::bad_data(line.map_or(what.clone(), |line| format!("line {line}: {what}")))
         })?;
-        let overrides: Vec<String> =
-            system_config.iter().map(|config| format!("--system-config={config}")).collect();
         let mut others = scenario_cells(&file)?;
         for bug in &file.bugs {
             others.push(bug_cell(bug)?);
         }
         for other in &mut others {
-            other.cell.words.extend_from_slice(&overrides);
+            other.cell.words.extend(config_flags(system_config));
         }
         file.validate_selectors(&others)?;
         let mut cells: Vec<Cell> = Vec::new();
-        for mut labelled in matrix_cells(&file, &overrides)?.into_iter().chain(others) {
+        for mut labelled in matrix_cells(&file, system_config)?.into_iter().chain(others) {
             if file.without.iter().any(|without| without.excludes(&labelled)) {
                 continue;
             }
@@ -180,7 +180,7 @@ fn info(name: String, system: &str, cluster: &ClusterPlan) -> CellInfo {
     CellInfo { name, system, release, optional: false, unsupported: None }
 }
 
-fn matrix_cells(file: &File, overrides: &[String]) -> Result<Vec<Labelled>, Failure> {
+fn matrix_cells(file: &File, system_config: &[String]) -> Result<Vec<Labelled>, Failure> {
     let mut cells = Vec::new();
     for system in &file.systems {
         let (kind, _) = parse_system(system)?;
@@ -192,53 +192,64 @@ fn matrix_cells(file: &File, overrides: &[String]) -> Result<Vec<Labelled>, Fail
             let name = std::iter::once(system.as_str()).chain(names).collect::<Vec<_>>().join(" ");
             let mut words = vec!["test".to_owned(), format!("--system={system}")];
             // Default to short runs, so that many fit in the budget.
-            for (flag, value) in run_flags(kind) {
-                if !flags.iter().any(|word| word.starts_with(&format!("--{flag}"))) {
-                    words.push(format!("--{flag}={value}"));
-                }
-            }
-            words.extend(flags.into_iter().chain(overrides.to_vec()));
-            let plan = plan(&name, &words)?;
-            let (timeout, cluster) = (Some(Timeout::of_plan(&plan)), plan.cluster);
-            let info = info(name, system, &cluster);
-            let cell =
-                Cell { info, kind: Kind::Test, timeout, cluster, client: plan.client, words };
+            let defaults = run_flags(kind);
+            let (listed, plan) = plan(system, &defaults, &flags, system_config)
+                .map_err(|failure| Failure { message: format!("{name}: {failure}"), ..failure })?;
+            let is_set =
+                |name: &str| flags.iter().any(|word| word.starts_with(&format!("--{name}")));
+            words.extend(defaults.iter().filter(|it| !is_set(&it.name)).flat_map(GivenFlag::words));
+            words.extend(flags.into_iter().chain(config_flags(system_config)));
+            let cell = Cell {
+                info: info(name, system, &plan.cluster),
+                kind: Kind::Test,
+                timeout: Some(Timeout::of_plan(&plan)),
+                cluster: plan.cluster,
+                client: plan.client,
+                flags: Some(listed),
+                words,
+            };
             cells.push(Labelled { cell, labels });
         }
     }
     Ok(cells)
 }
 
-/// Builds a cell's plan, so that invalid flags are rejected before the night starts.
-fn plan(name: &str, words: &[String]) -> Result<Plan, Failure> {
-    let wrong = |why: String| Failure::usage(format!("{name}: {}", why.trim()));
-    let line = || std::iter::once("highwater".to_owned()).chain(words.iter().cloned());
-    let cli =
-        <Cli as clap::Parser>::try_parse_from(line()).map_err(|error| wrong(error.to_string()))?;
-    let Command::Test(args) = cli.command else {
-        return Err(wrong("these are not flags of `highwater test`".to_owned()));
-    };
-    let given = given_flags(line().map(Into::into));
-    let is_given = |name: &str| given.iter().any(|flag| flag.name == name);
-    if let Some(flag) = RESERVED_FLAGS.into_iter().find(|flag| is_given(flag)) {
-        return Err(wrong(format!("--{flag} cannot be used in a suite")));
+fn config_flags(system_config: &[String]) -> impl Iterator<Item = String> {
+    system_config.iter().map(|config| format!("--system-config={config}"))
+}
+
+/// Returns the options of a matrix cell and one of its plans, so that invalid flags are rejected
+/// before the night starts.
+fn plan(
+    system: &str,
+    defaults: &[GivenFlag],
+    flags: &[String],
+    system_config: &[String],
+) -> Result<(ListedFlags, Plan), Failure> {
+    let mut names = flags.iter().filter_map(|word| word.strip_prefix("--")?.split('=').next());
+    if let Some(flag) = names.find(|name| RESERVED_FLAGS.contains(name)) {
+        return Err(Failure::usage(format!("--{flag} cannot be used in a suite")));
     }
-    let mut configs = args.producer.producer_config.iter().chain(&args.consumer.consumer_config);
-    if let Some(secret) = configs.find(|config| hide_secret(config) != **config) {
+    let mut listed = ListedFlags::read(flags)?;
+    let PlanPatch { producer, consumer, .. } = &listed.patch;
+    let configs = producer.producer_config.iter().chain(&consumer.consumer_config).flatten();
+    if let Some(secret) = configs.map(Config::as_ref).find(|it| hide_secret(it) != *it) {
         let config = hide_secret(secret);
-        return Err(wrong(format!(
+        return Err(Failure::usage(format!(
             "remove the credential {config}; suites are stored with results"
         )));
     }
-    let plan = if args.swarm { swarm_plan(&args, &given) } else { Plan::from_args(&args) };
-    let mut plan =
-        plan.map_err(|failure| Failure { message: format!("{name}: {failure}"), ..failure })?;
+    let mut of_night = PlanPatch::default();
+    of_night.cluster.system = Some(system.to_owned());
+    of_night.cluster.system_config = Some(system_config.iter().cloned().map(Config).collect());
+    listed.patch = PlanPatch::from_flags(defaults)?.then(&listed.patch).then(&of_night);
+    let mut plan = resolve(&[&listed.patch])?;
     // `--swarm` and `--nemesis all` choose among the faults that the host supports.
-    let names_faults = is_given("nemesis") && args.nemesis.nemesis.iter().all(|it| it != "all");
-    if !names_faults && !is_given("nemesis-script") {
+    let nemesis = &listed.patch.nemesis;
+    if nemesis.selects_all() || (nemesis.nemesis.is_none() && nemesis.nemesis_script.is_none()) {
         plan.cluster.node_needs.clear();
     }
-    Ok(plan)
+    Ok((listed, plan))
 }
 
 /// Builds a cell per system for each variant of a built-in scenario, and for each file.
@@ -267,23 +278,20 @@ fn scenario_cell(
     system: &str,
     client: &ClientChoice,
 ) -> Result<Cell, Failure> {
-    let SystemChoice { system: kind, version, kafka_home } =
-        SystemChoice::resolve(system, KafkaHome::from_flag_or_env(None))?;
-    let mut cluster = ClusterPlan { system: kind, version, kafka_home, ..ClusterPlan::default() };
+    let mut flags = PlanPatch::default();
+    flags.cluster.system = Some(system.to_owned());
+    flags.workload.client = Some(client.clone()).filter(|client| !client.is_built_in());
+    let mut cluster = ClusterPlan::default();
+    flags.cluster.apply(&mut cluster)?;
     let mut info = info(format!("{system} scenario {name}"), system, &cluster);
     let mut unsupported = Vec::new();
     for variant in variants {
-        if let Expectation::Unsupported(reason) = variant.expectation(&cluster, client) {
-            unsupported.push(reason);
-            continue;
-        }
-        let plan = variant.plan(Plan {
-            cluster: cluster.clone(),
-            client: client.clone(),
-            ..Plan::default()
-        });
+        let plan = variant.plan(&flags);
         let plan = plan.map_err(|error| Failure::bad_data(format!("{}: {error}", info.name)))?;
-        cluster.node_needs.extend(plan.cluster.node_needs);
+        match variant.expectation(&plan.cluster, &plan.client) {
+            Expectation::Unsupported(reason) => unsupported.push(reason),
+            _ => cluster.node_needs.extend(plan.cluster.node_needs),
+        }
     }
     // `scenario run` would exit with 0 without testing anything.
     if unsupported.len() == variants.len() {
@@ -291,7 +299,15 @@ fn scenario_cell(
     }
     let mut words = ["scenario", "run", name, "--system", system].map(str::to_owned).to_vec();
     words.extend((!client.is_built_in()).then(|| format!("--client={client}")));
-    Ok(Cell { info, kind: Kind::Scenario, timeout: None, cluster, client: client.clone(), words })
+    Ok(Cell {
+        info,
+        kind: Kind::Scenario,
+        timeout: None,
+        cluster,
+        client: client.clone(),
+        flags: None,
+        words,
+    })
 }
 
 fn bug_cell(bug: &str) -> Result<Labelled, Failure> {
@@ -307,6 +323,7 @@ fn bug_cell(bug: &str) -> Result<Labelled, Failure> {
         timeout: None,
         cluster,
         client: ClientChoice::default(),
+        flags: None,
         words,
     };
     Ok(Labelled { cell, labels: [bug, "all"].map(|name| (Axis::Bug, name.to_owned())).to_vec() })

@@ -6,7 +6,10 @@ use checkers::is_gray_box;
 use serde::{Deserialize, Serialize};
 
 use super::case::Case;
-use crate::campaign::{Job, Outcome, RunRecord, Timeout};
+use crate::campaign::{Job, ListedFlags, Outcome, RunRecord, Timeout};
+use crate::plan::flag::GivenFlag;
+use crate::plan::patch::PlanPatch;
+use crate::process::exit::Failure;
 use crate::process::interrupt::Interrupts;
 
 /// The test to run.
@@ -48,24 +51,32 @@ pub(super) fn job(
     course: &TestKind,
     seed: u64,
     timeout: Timeout,
-) -> Job {
+) -> Result<Job, Failure> {
     let kind = if bug.is_some() { "bug" } else { "control" };
     let run = context.results.join(format!("{}-{kind}-{seed}-{}", case.bug, slug(course)));
-    let mut words = match course {
-        TestKind::Scenario(name) => ["scenario", "run", name].map(str::to_owned).to_vec(),
-        TestKind::Random(flags) => {
-            std::iter::once("test").chain(flags.split_whitespace()).map(str::to_owned).collect()
-        }
+    let defaults = [("probe-interval", "100ms"), ("recovery-limit", "10s")];
+    let defaults = defaults.map(|(name, value)| GivenFlag::new(name, value));
+    let configs = context.system_config.iter().cloned();
+    let configs = GivenFlag {
+        name: "system-config".to_owned(),
+        values: configs.chain(bug.map(|bug| format!("seeded.bugs={bug}"))).collect(),
     };
-    words.extend(context.system_config.iter().map(|config| format!("--system-config={config}")));
-    words.extend(bug.map(|bug| format!("--system-config=seeded.bugs={bug}")));
-    for (name, value) in [("--probe-interval", "100ms"), ("--recovery-limit", "10s")] {
-        if !words.iter().any(|word| word.starts_with(name)) {
-            words.push(format!("{name}={value}"));
+    match course {
+        // Only this command runs all variants of a scenario and checks their expected results.
+        TestKind::Scenario(name) => {
+            let mut words = ["scenario", "run", name].map(str::to_owned).to_vec();
+            let overrides = configs.values.iter().map(|it| format!("--system-config={it}"));
+            words.extend(overrides.chain(defaults.iter().flat_map(GivenFlag::words)));
+            words.push(format!("--seed={seed}"));
+            Ok(Job::new(words, run, timeout))
+        }
+        TestKind::Random(flags) => {
+            let mut listed = ListedFlags::read(&flags.split_whitespace().collect::<Vec<_>>())?;
+            let patch = PlanPatch::from_flags(&defaults)?.then(&listed.patch);
+            listed.patch = patch.then(&PlanPatch::from_flags(&[configs])?);
+            Ok(listed.job(seed, run, timeout))
         }
     }
-    words.push(format!("--seed={seed}"));
-    Job::new(words, run, timeout)
 }
 
 /// Describes a run's result for the proof's table.

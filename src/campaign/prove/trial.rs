@@ -110,10 +110,8 @@ async fn trial(
     let budget = Duration::from_millis(settings.budget_ms);
     // Random mode runs attempts concurrently. Scenarios run in order, most effective first.
     let (scenarios, random, concurrency) = if settings.random {
-        let flags = run_flags(SystemKind::Highwater)
-            .into_iter()
-            .map(|(name, value)| format!(" --{name}={value}"));
-        (&[][..], format!("--swarm{}", flags.collect::<String>()), settings.jobs.max(1))
+        let flags = run_flags(SystemKind::Highwater).map(|flag| flag.words().concat());
+        (&[][..], format!("--swarm {}", flags.join(" ")), settings.jobs.max(1))
     } else {
         (case.scenarios, case.random.to_owned(), 1)
     };
@@ -121,11 +119,12 @@ async fn trial(
     let mut courses =
         (first_seed..).zip(written.chain(std::iter::repeat(TestKind::Random(random))));
     let mut runner = Runner::fixed(concurrency, &context.interrupts);
+    let mut invalid = None;
     let mut source = || {
         let left = budget.checked_sub(started.elapsed())?;
         let (seed, course) = courses.next()?;
         let job = job(context, case, Some(case.bug), &course, seed, Timeout::Budget(left));
-        Some(((seed, course), job))
+        Some(((seed, course), job.map_err(|failure| invalid = Some(failure)).ok()?))
     };
     while let Some(((seed, course), record)) = runner.next(&mut source).await? {
         let found = describe(&record, context.black_box_only);
@@ -153,7 +152,7 @@ async fn trial(
         }
     }
     line.cut_short = context.interrupts.is_stopped();
-    Ok(line)
+    invalid.map_or(Ok(line), Err)
 }
 
 /// Repeats a run without the bug. Returns `None` if it was interrupted without finding anomalies.
@@ -163,7 +162,7 @@ async fn control(
     course: &TestKind,
     seed: u64,
 ) -> Result<Option<Control>, Failure> {
-    let job = job(context, case, None, course, seed, Timeout::Hang(CONTROL_TIMEOUT));
+    let job = job(context, case, None, course, seed, Timeout::Hang(CONTROL_TIMEOUT))?;
     let record = run_one(&job, &context.interrupts).await?;
     let found = describe(&record, context.black_box_only);
     info!("{}: control, {} with seed {seed}: {found}", case.bug, course.words());

@@ -1,65 +1,27 @@
 //! Converts a run's plan to a scenario.
 
-use std::collections::BTreeMap;
+use workloads::Acks;
 
-use workloads::registry::TRANSACTIONAL;
-use workloads::{Acks, Compression, ProducerPlan, QueuePlan};
+use crate::plan::{Expectation, Plan, ScenarioPlan, system::SystemKind};
+use crate::scenario::{LoadShape, Scenario};
 
-use crate::plan::Plan;
-use crate::scenario::{ClusterShape, LoadShape, Scenario, TopicShape};
-
-/// Builds a scenario from `steps` and the cluster, topics and load of `plan`.
+/// Builds a scenario from `steps` and the options of `plan`, for any host and seed.
 pub(crate) fn to_scenario(plan: &Plan, steps: &str) -> Scenario {
-    let plan = plan.clone().portable();
-    let QueuePlan {
-        topics,
-        partitions_per_topic,
-        producers,
-        consumers,
-        rate_per_s,
-        poll_share,
-        producer,
-        consumer,
-        ..
-    } = &plan.queue;
-    let transactional = plan.workload.split(',').filter(|name| TRANSACTIONAL.contains(name));
-    let mut scenario = Scenario {
-        name: "replay".to_owned(),
-        steps: steps.to_owned(),
-        cluster: ClusterShape {
-            brokers: plan.cluster.brokers,
-            controllers: plan.cluster.controllers,
-            first_id: plan.cluster.system.definition().topology().first_id,
-            settings: plan.cluster.system_config.clone(),
-            settings_of: BTreeMap::new(),
-            follower_reads: plan.cluster.features.follower_reads,
-            log_dirs: plan.cluster.features.log_dirs.unwrap_or(1),
-            tiered_storage: plan.cluster.features.tiered_storage,
-        },
-        topic: TopicShape {
-            names: topics.clone(),
-            partitions: *partitions_per_topic,
-            replication_factor: Some(plan.replication_factor)
-                .filter(|factor| *factor != plan.cluster.brokers.min(3)),
-            settings: plan.topic_config.clone(),
-        },
-        load: LoadShape {
-            static_members: consumer.static_membership,
-            rate: *rate_per_s,
-            poll_share: *poll_share,
-            producers: *producers,
-            consumers: *consumers,
-            consumer_mode: consumer.mode,
-            workloads: transactional.map(str::to_owned).collect(),
-        },
-        producer: producer_configs(&producer.clone().settled()),
-        consumer: consumer.extra.clone(),
-        ..Scenario::default()
-    };
-    if !steps.contains("load on") {
+    let mut plan = plan.clone().portable();
+    plan.queue.producer = plan.queue.producer.settled();
+    let (name, has_load) = ("replay".to_owned(), steps.contains("load on"));
+    plan.scenario =
+        Some(ScenarioPlan { name, steps: steps.to_owned(), expected: Expectation::Valid });
+    let mut scenario = Scenario::of(&plan).without_programs();
+    scenario.options = scenario.options.filtered(|name, _| match name {
+        "seed" | "name" | "drawn" | "keep-data" => false,
+        "system" => !matches!(plan.cluster.system, SystemKind::Directory(_)),
+        // Only the load uses these. Each send step specifies its own `acks`.
+        "acks" | "workload" | "extra-topics" | "pipelined-producers" => has_load,
+        _ => true,
+    });
+    if !has_load {
         scenario.load = LoadShape::default();
-        // Remove the producer's `acks` config, because each send step specifies its own.
-        scenario.producer.remove("acks");
     }
     scenario
 }
@@ -90,59 +52,24 @@ pub(crate) fn with_acks(steps: &str, acks: Acks) -> String {
     lines.collect::<Vec<_>>().join("\n")
 }
 
-/// Returns the librdkafka producer configs that differ from the scenario defaults.
-fn producer_configs(producer: &ProducerPlan) -> BTreeMap<String, String> {
-    let defaults = ProducerPlan::default();
-    let mut settings = BTreeMap::new();
-    let mut set = |name: &str, value: String| drop(settings.insert(name.to_owned(), value));
-    if producer.acks != defaults.acks {
-        set("acks", producer.acks.as_str().to_owned());
-    }
-    if producer.acks == Acks::All && !producer.is_idempotent() {
-        set("enable.idempotence", "false".to_owned());
-    }
-    if let Some(retries) = producer.retries {
-        set("retries", retries.to_string());
-    }
-    for (name, value, default) in [
-        ("linger.ms", producer.linger_ms, defaults.linger_ms),
-        ("delivery.timeout.ms", producer.delivery_timeout_ms, defaults.delivery_timeout_ms),
-        ("max.in.flight", producer.max_in_flight, defaults.max_in_flight),
-    ] {
-        if value != default {
-            set(name, value.to_string());
-        }
-    }
-    match producer.compression {
-        Compression::None => {}
-        Compression::Gzip => set("compression.codec", "gzip".to_owned()),
-        Compression::Snappy => set("compression.codec", "snappy".to_owned()),
-        Compression::Lz4 => set("compression.codec", "lz4".to_owned()),
-    }
-    settings.extend(producer.extra.clone());
-    settings
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scenario::Expectation;
+    use crate::plan::patch::tests::{patch, plan};
 
     #[test]
-    fn client_configs_round_trip_through_scenario_file() {
-        let mut plan = Plan::default();
-        plan.cluster.brokers = 4;
-        plan.queue.producer.acks = Acks::Leader;
-        plan.queue.producer.retries = Some(3);
-        plan.queue.consumer.extra.insert("fetch.min.bytes".into(), "1".into());
-        let mut scenario = to_scenario(&plan, "let L = leader of orders-0\nload on\nkill L\n");
-        scenario.expect.insert("kafka".into(), Expectation::Anomalies(vec!["lost-write".into()]));
-        let text = scenario.to_toml().unwrap();
-        assert_eq!(Scenario::parse("replay", &text).as_ref(), Ok(&scenario), "{text}");
-        assert!(text.contains("acks = \"1\"") && !text.contains("variant"), "{text}");
-        let queue = scenario.plan(Plan::default()).unwrap().queue;
-        assert_eq!(queue.producer.settled(), plan.queue.producer);
-        assert_eq!(queue.consumer, plan.queue.consumer);
+    fn scenario_keeps_every_option_of_the_run() {
+        let steps = "let L = leader of orders-0\nload on\nkill L\n";
+        let plan = plan(
+            "--seed 1 --name a --brokers 4 --acks 1 --retries 3 --consumer-config fetch.min.bytes=1 \
+             --system kafka --stock-timeouts --workload queue,log --pipelined-producers 2 \
+             --vary-records 99 --compression zstd --crash-every 1s --final-restart --allow liveness",
+        )
+        .unwrap();
+        let text = to_scenario(&plan, steps).to_toml().unwrap();
+        let read = Scenario::parse("replay", &text).unwrap().plan(&patch("--seed 1 --name a"));
+        let read = read.unwrap();
+        assert_eq!(read, plan.with_scenario(read.scenario.clone().unwrap()).unwrap(), "{text}");
     }
 
     #[test]

@@ -6,6 +6,27 @@ use nemesis::{FaultStep, HealStep, HealTarget};
 
 use crate::scenario::{LoadShape, Scenario};
 
+/// The options that select the software and the host of every candidate.
+pub(super) const HOST_OPTIONS: [&str; 10] = [
+    "system",
+    "backend",
+    "kafka-home",
+    "kafka-image",
+    "node-log",
+    "program",
+    "upgrade-to",
+    "client",
+    "ready-limit",
+    "seed",
+];
+/// The options that decide how a run is observed and checked, not what happens in it.
+const CHECKING_OPTIONS: [&str; 5] =
+    ["allow", "slo", "recovery-limit", "probe-interval", "probe-jitter"];
+
+fn is_reducible(option: &str) -> bool {
+    !HOST_OPTIONS.contains(&option) && !CHECKING_OPTIONS.contains(&option)
+}
+
 /// Strips the `then` and `try` prefixes from a step.
 fn plain(line: &str) -> &str {
     let line = line.trim();
@@ -144,6 +165,13 @@ pub(crate) fn reductions(scenario: &Scenario) -> Vec<(String, Scenario)> {
         one.producer.retain(|name, _| name == "acks");
         one.consumer.clear();
     });
+    let retain = |one: &mut Scenario, keep: &dyn Fn(&str) -> bool| {
+        one.options = one.options.clone().filtered(|name, _| keep(name) || !is_reducible(name));
+    };
+    add("the options".into(), &|one| retain(one, &|name| name == "acks"));
+    for option in scenario.options.entries().keys() {
+        add(format!("the option {option}"), &|one| retain(one, &|name| name != option));
+    }
     for name in scenario.cluster.settings.keys().filter(|name| *name != "seeded.bugs") {
         add(format!("the node config {name}"), &|one| drop(one.cluster.settings.remove(name)));
     }
@@ -185,6 +213,19 @@ mod tests {
             assert!(one.parsed_steps().is_ok(), "{description}: {}", one.steps);
             assert_ne!(one, original, "{description}");
         }
+    }
+
+    #[test]
+    fn options_are_removed_one_by_one_except_the_system() {
+        let options = crate::plan::patch::tests::patch("--system kafka --acks 1 --final-restart");
+        let found = reductions(&Scenario { options, ..scenario(STEPS) });
+        let left =
+            found.iter().map(|(_, one)| Vec::from_iter(one.options.entries().keys().cloned()));
+        let left: BTreeSet<String> = left.map(|names| names.join(" ")).collect();
+        assert_eq!(
+            Vec::from_iter(left),
+            ["acks final-restart system", "acks system", "final-restart system"]
+        );
     }
 
     /// Simulates an anomaly that needs only the second kill.

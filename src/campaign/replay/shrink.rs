@@ -8,9 +8,10 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 
 use super::attempts::{Attempts, Tally};
+use super::reduce::HOST_OPTIONS;
 use super::search::{Trial, Trials};
 use crate::plan::Plan;
-use crate::plan::system::system_text;
+use crate::plan::patch::PlanPatch;
 use crate::process::exit::Failure;
 use crate::run::store::{read_json, write_json};
 use crate::scenario::Scenario;
@@ -31,7 +32,8 @@ struct State {
 /// Runs each candidate as `scenario run` would, so that the result holds for the written file.
 pub(crate) struct ClusterTrials<'a> {
     attempts: Attempts<'a>,
-    base: Plan,
+    /// The options that `scenario run` would get as flags.
+    flags: PlanPatch,
     dir: PathBuf,
     state: State,
     started: Instant,
@@ -41,18 +43,9 @@ pub(crate) struct ClusterTrials<'a> {
 impl<'a> ClusterTrials<'a> {
     /// Starts or resumes the search in `dir`, on the system, backend and client of `plan`.
     pub(crate) fn new(attempts: Attempts<'a>, plan: &Plan, dir: PathBuf, budget: Duration) -> Self {
-        let mut base = Plan {
-            seed: plan.seed,
-            cluster: plan.cluster.clone(),
-            client: plan.client.clone(),
-            probing: plan.probing.clone(),
-            recovery_limit_ms: plan.recovery_limit_ms,
-            ..Plan::default()
-        };
-        base.cluster.system_config.clear();
-        base.cluster.stock_timeouts = false;
+        let flags = PlanPatch::of(plan).filtered(|name, _| HOST_OPTIONS.contains(&name));
         let state = read_json(&dir.join(STATE_FILE)).unwrap_or_default();
-        Self { attempts, base, dir, state, started: Instant::now(), budget }
+        Self { attempts, flags, dir, state, started: Instant::now(), budget }
     }
 
     /// Returns the smallest scenario so far, if the search was started by an earlier release that
@@ -69,7 +62,7 @@ impl<'a> ClusterTrials<'a> {
 
 impl Trials for ClusterTrials<'_> {
     async fn run(&mut self, scenario: &Scenario, trial: Trial) -> Result<Option<Tally>, Failure> {
-        let system = system_text(self.base.cluster.system, &self.base.cluster.version);
+        let system = self.flags.cluster.system.as_deref().unwrap_or_default();
         let id =
             format!("{} on {system}, {trial:?}\n{}", self.attempts.target, scenario.to_toml()?);
         if let Some(tally) = self.state.trials.get(&id) {
@@ -77,7 +70,7 @@ impl Trials for ClusterTrials<'_> {
         }
         let number = self.state.trials.len() as u64;
         let dir = self.dir.join(format!("candidate-{number}"));
-        let plan = scenario.plan(self.base.clone())?;
+        let plan = scenario.plan(&self.flags)?;
         // Vary the seed between attempts. A scenario file stores no seed, so it must reproduce the
         // anomaly with any seed.
         let plans = (0..trial.attempts).map(|attempt| Plan {

@@ -3,22 +3,21 @@
 mod table;
 
 use std::path::Path;
+use std::time::Duration;
 
 use tracing::info;
 
 pub(crate) use self::table::{Row, page, text};
 use super::{Runner, plan_job};
+use crate::plan::Plan;
 use crate::plan::client::{ClientChoice, JavaVersion};
-use crate::plan::features::UpgradePlan;
-use crate::plan::probing::Probing;
-use crate::plan::system::{SystemKind, parse_system};
-use crate::plan::{ClusterPlan, Plan};
+use crate::plan::patch::PlanPatch;
 use crate::process::exit::Failure;
 use crate::process::interrupt::Interrupts;
-use crate::scenario::{Bug, Expectation, PROBE_INTERVAL, Scenario};
+use crate::scenario::{Bug, Expectation, Scenario};
 
 /// Half the default, because a run on an affected release often waits for all of it.
-const RECOVERY_LIMIT_MS: u64 = 30_000;
+const RECOVERY_LIMIT: Duration = Duration::from_secs(30);
 
 /// A bug's scenario, planned for both releases.
 pub(crate) struct Case {
@@ -42,24 +41,22 @@ impl Case {
 }
 
 fn plan(scenario: &Scenario, bug: &Bug, version: &str) -> Result<Plan, Failure> {
-    let (_, initial) =
-        parse_system(&format!("kafka:{}", bug.upgrade_from.as_deref().unwrap_or(version)))?;
-    let mut cluster =
-        ClusterPlan { system: SystemKind::Kafka, version: initial, ..ClusterPlan::default() };
-    if bug.upgrade_from.is_some() {
-        cluster.upgrade = Some(UpgradePlan::parse(&format!("kafka:{version}"), &cluster)?);
-    }
-    let mut base = Plan { cluster, recovery_limit_ms: RECOVERY_LIMIT_MS, ..Plan::default() };
-    base.probing =
-        Probing { interval_ms: crate::plan::durations::as_millis(PROBE_INTERVAL), ..base.probing };
+    let mut flags = PlanPatch::default();
+    flags.cluster.system =
+        Some(format!("kafka:{}", bug.upgrade_from.as_deref().unwrap_or(version)));
+    flags.cluster.upgrade_to = bug.upgrade_from.as_ref().map(|_| format!("kafka:{version}"));
+    flags.nemesis.recovery_limit = Some(RECOVERY_LIMIT);
     if scenario.needs_java_client {
         let version = JavaVersion::try_from(version.to_owned());
-        base.client =
-            ClientChoice::Java(version.map_err(|error| Failure::bad_data(error.to_string()))?);
+        let version = version.map_err(|error| Failure::bad_data(error.to_string()))?;
+        flags.workload.client = Some(ClientChoice::Java(version));
     }
-    match scenario.expectation(&base.cluster, &base.client) {
+    let mut plan = scenario.plan(&flags)?;
+    // `KAFKA_HOME` may hold a patched build of the release.
+    plan.cluster.kafka_home = None;
+    match scenario.expectation(&plan.cluster, &plan.client) {
         Expectation::Unsupported(reason) => Err(Failure::bad_data(reason)),
-        _ => scenario.plan(base),
+        _ => Ok(plan),
     }
 }
 

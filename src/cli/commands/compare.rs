@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use checkers::Validity;
 use tracing::info;
@@ -13,35 +14,37 @@ use crate::campaign::comparison::{
 };
 use crate::campaign::night::entries;
 use crate::campaign::{Job, Outcome, Timeout, run_one};
-use crate::cli::{CompareArgs, Format, GivenFlag, given_flags};
-use crate::plan::system::parse_system;
-use crate::plan::{Plan, fresh_seed};
-use crate::process::console::{Console, print};
+use crate::cli::{CompareArgs, Format, given_flags};
+use crate::plan::fresh_seed;
+use crate::plan::patch::{PlanPatch, resolve};
+use crate::process::console::{Console, print, print_notice};
 use crate::process::exit::{Exit, Failure};
 use crate::process::interrupt::Interrupts;
 use crate::run::store::{self, RunDir, can_store_in, write_json};
 
-/// Flags that are not passed on to the runs.
-const OWN: &[&str] = &[
-    "systems", "system", "seeds", "markdown", "seed", "name", "results", "format", "quiet",
-    "verbose",
-];
-
 /// Default `--warm-up`, in which clients connect and a JVM compiles its request path.
-const WARM_UP_MS: u64 = 20_000;
+const WARM_UP: Duration = Duration::from_secs(20);
 
 /// Prints a comparison of stored runs, or of new runs of one plan on several systems.
 pub(super) fn compare(args: &CompareArgs) -> Result<Exit, Failure> {
+    if args.test.print_plan || args.test.print_scenario {
+        return Err(Failure::usage(
+            "a comparison has several plans; print one with `highwater test`",
+        ));
+    }
     if args.scenarios {
         return super::compare_scenarios::compare_scenarios(args);
     }
     if args.runs.is_empty() {
-        return run_and_compare(args, args.test.seed.unwrap_or_else(fresh_seed));
+        return run_and_compare(args, args.test.patch.run.seed.unwrap_or_else(fresh_seed));
     }
     // The same stored runs must always give the same table.
-    let seed = args.test.seed.unwrap_or(0);
+    let seed = args.test.patch.run.seed.unwrap_or(0);
     if given_flags(std::env::args_os()).iter().any(|flag| flag.name == "systems") {
         return Err(Failure::usage("--systems cannot be combined with stored runs"));
+    }
+    if let Some(name) = args.test.patch.entries().keys().find(|name| *name != "seed") {
+        print_notice(&format!("--{name} has no effect on stored runs"));
     }
     if args.runs.len() < 2 {
         return Err(Failure::usage("a comparison needs at least two runs"));
@@ -100,26 +103,31 @@ fn by_cell(
 }
 
 fn run_and_compare(args: &CompareArgs, seed: u64) -> Result<Exit, Failure> {
-    let given = given_flags(std::env::args_os());
-    let flags = given.iter().filter(|flag| !OWN.contains(&flag.name.as_str()));
-    let mut words: Vec<String> = flags.flat_map(GivenFlag::words).collect();
-    for system in &args.systems {
-        parse_system(system)?;
+    let mut defaults = PlanPatch::default();
+    defaults.workload.warm_up = Some(WARM_UP);
+    let own = defaults.then(&args.test.campaign_patch()?);
+    if own.cluster.system.is_some() {
+        print_notice("--system has no effect in a comparison; use --systems");
     }
-    let mut plan = Plan::from_args(&args.test)?;
-    if args.test.workload.warm_up.is_none() {
-        plan.warm_up_ms = WARM_UP_MS;
-        words.push(format!("--warm-up={WARM_UP_MS}ms"));
-    }
+    let patch = |system: &str| {
+        let mut patch = own.clone();
+        patch.cluster.system = Some(system.to_owned());
+        patch
+    };
+    // Reject invalid flags before starting any run.
+    let plans = args.systems.iter().map(|system| resolve(&[&patch(system)]));
+    let plans = plans.collect::<Result<Vec<_>, _>>()?;
+    let plan = plans.first().ok_or_else(|| Failure::usage("--systems: name at least one"))?;
+    args.test.warn_of_unused(plan);
     can_store_in(&args.test.results)?;
     let dir = RunDir::create_beside(
         &args.test.results,
-        args.test.name.as_deref().unwrap_or("comparison"),
+        args.test.patch.run.name.as_deref().unwrap_or("comparison"),
     )?;
     let console = Console::begin(&args.test.output, Some(dir.path()))
         .map_err(|error| Failure::internal(format!("cannot write driver.log: {error}")))?;
     info!("seed {seed}; the runs are stored in {}", dir.path().display());
-    let timeout = Timeout::of_plan(&plan);
+    let timeout = Timeout::of_plan(plan);
     let columns = runtime()?.block_on(async {
         let interrupts = Interrupts::watch()?;
         let mut columns: Vec<Column> = args
@@ -137,11 +145,9 @@ fn run_and_compare(args: &CompareArgs, seed: u64) -> Result<Exit, Failure> {
                 if interrupts.is_stopped() {
                     break 'seeds;
                 }
-                let own = [format!("--system={}", column.name), format!("--seed={seed}")];
-                let words: Vec<String> =
-                    std::iter::once("test".to_owned()).chain(words.clone()).chain(own).collect();
                 let folder = dir.path().join(format!("{name}-{seed}"));
-                let record = run_one(&Job::new(words, folder, timeout), &interrupts).await?;
+                let job = Job::test(&patch(&column.name), seed, folder, timeout);
+                let record = run_one(&job, &interrupts).await?;
                 let failure = format!("{}: {}", column.name, record.last_line);
                 if record.outcome == Outcome::Unavailable {
                     return Err(Failure::unavailable(failure));

@@ -9,14 +9,12 @@ use crate::campaign::comparison::behavior::{Side, compare_stored, page, play_mis
 use crate::campaign::comparison::directory_names;
 use crate::campaign::write_file;
 use crate::cli::{CompareArgs, Format, given_flags};
-use crate::plan::probing::Probing;
-use crate::plan::system::{KafkaHome, SystemChoice};
-use crate::plan::{ClusterPlan, Plan, durations, fresh_seed, pairs};
+use crate::plan::{ClusterPlan, Plan, fresh_seed};
 use crate::process::console::Console;
 use crate::process::exit::{Exit, Failure};
 use crate::run::prepare;
 use crate::run::store::{RunDir, can_store_in, near, write_json};
-use crate::scenario::{PROBE_INTERVAL, Scenario, find};
+use crate::scenario::{Scenario, find};
 
 /// The flags that apply. A scenario defines its own cluster, workload and faults.
 const FLAGS: &str = "scenarios systems resume stored jobs markdown backend system-config \
@@ -31,7 +29,7 @@ pub(super) fn compare_scenarios(args: &CompareArgs) -> Result<Exit, Failure> {
     if let Some(repeated) = scenarios.iter().find(|it| !names.insert(it.name.replace('/', "-"))) {
         return Err(Failure::usage(format!("scenario {} is given twice", repeated.name)));
     }
-    let seed = args.test.seed.unwrap_or_else(fresh_seed);
+    let seed = args.test.patch.run.seed.unwrap_or_else(fresh_seed);
     let plans = args.systems.iter().map(|system| plans(args, system, seed, &scenarios));
     let plans = plans.collect::<Result<Vec<_>, _>>()?;
     let dir = directory(args)?;
@@ -68,7 +66,7 @@ fn validate(args: &CompareArgs) -> Result<(), Failure> {
     if args.systems.len() < 2 {
         return Err(Failure::usage("--systems: a comparison needs at least two systems"));
     }
-    if let Some(name) = &args.test.name {
+    if let Some(name) = &args.test.patch.run.name {
         Plan { name: name.clone(), ..Plan::default() }.resolve()?;
     }
     can_store_in(&args.test.results)
@@ -81,42 +79,27 @@ fn plans(
     seed: u64,
     scenarios: &[Scenario],
 ) -> Result<Vec<Plan>, Failure> {
-    let (test, backend) = (&args.test, args.test.cluster.backend);
-    let home = KafkaHome::from_flag_or_env(test.cluster.kafka_home.as_deref());
-    let SystemChoice { system, version, kafka_home } =
-        SystemChoice::for_backend(system, home, backend)?;
-    let system_config = pairs("--system-config", &test.cluster.system_config)?;
-    let cluster = ClusterPlan {
-        system,
-        version,
-        backend,
-        system_config,
-        kafka_home,
-        fixed_placement: true,
-        ..ClusterPlan::default()
-    };
+    let mut flags = args.test.campaign_patch()?;
+    (flags.cluster.system, flags.cluster.fixed_placement) = (Some(system.to_owned()), Some(true));
+    (flags.run.seed, flags.run.record_states) = (Some(seed), Some(true));
+    let mut cluster = ClusterPlan::default();
+    flags.cluster.apply(&mut cluster)?;
     if !args.stored {
         prepare(&cluster)?;
     }
-    let base = Plan {
-        seed,
-        cluster,
-        record_states: true,
-        probing: Probing::from_args(&test.probing, PROBE_INTERVAL)?,
-        recovery_limit_ms: durations::millis("--recovery-limit", test.nemesis.recovery_limit)?,
-        keep_data: test.keep_data,
-        ..Plan::default()
-    };
     let plan = |scenario: &Scenario| {
         let invalid = |error| Failure::bad_data(format!("scenario {}: {error}", scenario.name));
-        scenario.plan(base.clone()).map_err(invalid)
+        if scenario.is_generated() {
+            return Err(invalid(Failure::bad_data("it has no steps to compare")));
+        }
+        scenario.plan(&flags).map_err(invalid)
     };
     scenarios.iter().map(plan).collect()
 }
 
 /// Creates the comparison's directory, or finds the latest one.
 fn directory(args: &CompareArgs) -> Result<PathBuf, Failure> {
-    let name = args.test.name.as_deref().unwrap_or("behavior");
+    let name = args.test.patch.run.name.as_deref().unwrap_or("behavior");
     let latest = args.test.results.join(name).join("latest");
     match latest.canonicalize() {
         Ok(dir) if args.resume || args.stored => Ok(dir),

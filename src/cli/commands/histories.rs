@@ -23,7 +23,8 @@ pub(super) fn check(args: &CheckArgs) -> Result<Exit, Failure> {
     let mut verdicts = Vec::new();
     for input in &inputs {
         let history = input.read()?;
-        let verdict = checkers::judge_allowing(&history, &args.allow.names);
+        let verdict =
+            checkers::judge_allowing(&history, args.allow.allow.as_deref().unwrap_or_default());
         let is_quiet = args.quiet && args.format == Format::Human;
         let diagnoses = if is_quiet { Vec::new() } else { diagnose(&history, &verdict) };
         let name = if inputs.len() > 1 { format!("{}: ", input.name) } else { String::new() };

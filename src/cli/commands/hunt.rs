@@ -8,16 +8,15 @@ use super::runtime;
 use crate::campaign::hunt::{Hunt, hunt as search, text};
 use crate::campaign::known::{self, KnownIssues};
 use crate::campaign::{Release, Timeout, default_jobs, run_flags};
-use crate::cli::plan::swarm_plan;
 use crate::cli::{Format, GivenFlag, HuntArgs, given_flags};
-use crate::plan::fresh_seed;
-use crate::plan::system::parse_system;
+use crate::plan::patch::{PlanPatch, resolve};
+use crate::plan::{ClusterPlan, fresh_seed};
 use crate::process::console::Console;
 use crate::process::exit::{Exit, Failure};
 use crate::process::interrupt::Interrupts;
 use crate::run::store::{RunDir, can_store_in, now_text, write_json};
 
-/// Flags of a hunt that are not passed on to its runs.
+/// Flags of a hunt that the command to repeat a run omits.
 const OWN: &[&str] = &[
     "budget",
     "jobs",
@@ -41,16 +40,26 @@ pub(super) fn hunt(args: &HuntArgs) -> Result<Exit, Failure> {
     let given = given_flags(std::env::args_os());
     let passed_on = given.into_iter().filter(|flag| !OWN.contains(&flag.name.as_str()));
     let mut flags: Vec<GivenFlag> = passed_on.collect();
-    let (system, _) = parse_system(&args.test.cluster.system)?;
+    let own = args.test.campaign_patch()?;
+    let system = ClusterPlan::from_args(&own.cluster)?.system;
     // Restarting every node takes longer than a normal run of a hunt.
-    let for_upgrade = args.test.cluster.releases.upgrade_to.as_ref().map(|_| ("time-limit", "60s"));
-    for (name, value) in for_upgrade.into_iter().chain(run_flags(system)) {
-        if !flags.iter().any(|flag| flag.name == name) {
-            flags.push(GivenFlag { name: name.to_owned(), values: vec![value.to_owned()] });
+    let for_upgrade = own.cluster.upgrade_to.as_ref().map(|_| GivenFlag::new("time-limit", "60s"));
+    let mut patch = PlanPatch::default();
+    for default in for_upgrade.into_iter().chain(run_flags(system)) {
+        if flags.iter().all(|flag| flag.name != default.name) {
+            patch = patch.then(&PlanPatch::from_flags(std::slice::from_ref(&default))?);
+            flags.push(default);
         }
     }
+    let mut patch = patch.then(&own);
+    let seed = *patch.run.seed.get_or_insert_with(fresh_seed);
+    patch.run.swarm = Some(true);
     // Reject invalid flags before starting any run.
-    let run_plan = swarm_plan(&args.test, &flags)?;
+    let run_plan = resolve(&[&patch])?;
+    args.test.warn_of_unused(&run_plan);
+    if args.test.preview(&run_plan)? {
+        return Ok(Exit::Valid);
+    }
     let time_limit = Duration::from_millis(run_plan.time_limit_ms);
     if args.budget < time_limit {
         return Err(Failure::usage(format!(
@@ -59,21 +68,24 @@ pub(super) fn hunt(args: &HuntArgs) -> Result<Exit, Failure> {
             humantime::format_duration(time_limit)
         )));
     }
-    let seed = args.test.seed.unwrap_or_else(fresh_seed);
     let release = Release::of(&run_plan.cluster);
     let issues = known::load(&args.findings.known_issues, std::slice::from_ref(&release))?;
     let webhook = args.findings.notify.webhook()?;
     can_store_in(&args.test.results)?;
     let name =
         args.shard.map_or_else(|| "hunt".to_owned(), |shard| format!("hunt-{}", shard.slug()));
-    let dir = RunDir::create_beside(&args.test.results, args.test.name.as_ref().unwrap_or(&name))?;
+    let dir = RunDir::create_beside(
+        &args.test.results,
+        args.test.patch.run.name.as_ref().unwrap_or(&name),
+    )?;
     let console = Console::begin(&args.test.output, Some(dir.path()))
         .map_err(|error| Failure::internal(format!("cannot write driver.log: {error}")))?;
     let command = ["test", "--swarm"].map(str::to_owned).into_iter();
     let plan = Hunt {
         seed,
         shard: args.shard,
-        system: args.test.cluster.system.clone(),
+        system: own.cluster.system.unwrap_or_else(|| system.to_string()),
+        patch,
         release,
         known: KnownIssues::new(issues, &now_text()),
         budget: args.budget,

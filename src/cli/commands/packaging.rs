@@ -6,7 +6,7 @@ use std::path::Path;
 use clap::{Command, CommandFactory as _};
 use clap_complete::Shell;
 
-use crate::cli::Cli;
+use crate::cli::{Cli, help};
 use crate::process::console::print;
 use crate::process::exit::{Exit, Failure};
 
@@ -19,7 +19,7 @@ pub(super) fn completions(shell: Shell) -> Result<Exit, Failure> {
 
 /// Writes a man page for each command into `dir`.
 pub(super) fn manual(dir: &Path) -> Result<Exit, Failure> {
-    let mut command = Cli::command();
+    let mut command = help::with_defaults();
     command.build();
     std::fs::create_dir_all(dir)
         .and_then(|()| pages(&command, "highwater", dir))

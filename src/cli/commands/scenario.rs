@@ -9,10 +9,8 @@ use tracing::info;
 
 use crate::campaign::{self, Runner, plan_job};
 use crate::cli::{Format, ScenarioArgs, ScenarioCommand};
-use crate::plan::durations::millis;
-use crate::plan::probing::Probing;
-use crate::plan::system::{KafkaHome, SystemChoice, SystemKind};
-use crate::plan::{ClusterPlan, Plan, ScenarioPlan, fresh_seed, node_log, pairs};
+use crate::plan::Plan;
+use crate::plan::system::SystemKind;
 use crate::process::console::{Console, print};
 use crate::process::exit::{Exit, Failure};
 use crate::process::interrupt::Interrupts;
@@ -23,8 +21,8 @@ use crate::report::terminal::run_report;
 use crate::run::store::{RunDir, TestFile, can_store_in, newest};
 use crate::run::{Ended, prepare, run_test};
 use crate::scenario::{
-    Expectation, Outcome, PROBE_INTERVAL, Scenario, compare, find, guide, ours, problems,
-    source_of, system_problems,
+    Expectation, Outcome, Scenario, compare, find, guide, ours, problems, source_of,
+    system_problems,
 };
 
 pub(super) fn dispatch(command: &ScenarioCommand) -> Result<Exit, Failure> {
@@ -50,8 +48,9 @@ fn check(files: &[PathBuf]) -> Result<Exit, Failure> {
             continue;
         };
         let mut playable = Vec::new();
-        for system in SystemKind::ALL {
-            let found = system_problems(&scenario, system);
+        let systems = system_problems(&scenario)
+            .map_err(|failure| Failure::bad_data(format!("{}: {failure}", file.display())))?;
+        for (system, found) in systems {
             for problem in &found {
                 print(&format!("{}: cannot be played on {system}: {problem}", file.display()))?;
             }
@@ -105,55 +104,49 @@ fn describe(expected: &Expectation) -> String {
     }
 }
 
-/// Returns the parts of each scenario's plan that come from the flags.
-fn base_plan(args: &ScenarioArgs) -> Result<Plan, Failure> {
-    let home = KafkaHome::from_flag_or_env(args.kafka_home.as_deref());
-    let choice = SystemChoice::for_backend(&args.system, home, args.backend)?;
-    let mut cluster = ClusterPlan {
-        system: choice.system,
-        version: choice.version,
-        kafka_home: choice.kafka_home,
-        backend: args.backend,
-        system_config: pairs("--system-config", &args.system_config)?,
-        node_log: node_log(choice.system, args.node_log.as_ref())?,
-        ..ClusterPlan::default()
-    };
-    args.releases.apply(&mut cluster)?;
-    cluster.check_features().map_err(Failure::usage)?;
-    Ok(Plan {
-        seed: args.seed.unwrap_or_else(fresh_seed),
-        cluster,
-        probing: Probing::from_args(&args.probing, PROBE_INTERVAL)?,
-        recovery_limit_ms: millis("--recovery-limit", args.recovery_limit)?,
-        client: args.client.choice.clone(),
-        allow: args.allow.names.clone(),
-        keep_data: args.keep_data,
-        ..Plan::default()
-    })
-}
-
 fn start(args: &ScenarioArgs) -> Result<Exit, Failure> {
-    let mut plans = Vec::new();
+    let (mut plans, mut results) = (Vec::new(), Vec::new());
     for scenario in find(&args.names)? {
-        plans.push(scenario.plan(base_plan(args)?).map_err(|failure| {
-            Failure::bad_data(format!("scenario {}: {failure}", scenario.name))
-        })?);
+        let plan = scenario.plan(&args.patch).map_err(|failure| Failure {
+            message: format!("scenario {}: {failure}", scenario.name),
+            ..failure
+        })?;
+        results.push(ScenarioResult {
+            system: plan.cluster.system,
+            expected: scenario.expectation(&plan.cluster, &plan.client),
+            scenario: scenario.name,
+            outcome: Outcome::Unknown("interrupted".to_owned()),
+            run: None,
+        });
+        plans.push(plan);
     }
     can_store_in(&args.results)?;
-    let is_unsupported = |plan: &Plan| {
-        matches!(plan.scenario, Some(ScenarioPlan { expected: Expectation::Unsupported(_), .. }))
-    };
-    // Only tiered storage adds to what the first plan downloads.
-    let supported = plans.iter().filter(|plan| !is_unsupported(plan)).enumerate();
-    let mut needed =
-        supported.filter(|(index, plan)| *index == 0 || plan.cluster.features.tiered_storage);
-    let mut download = || needed.try_for_each(|(_, plan)| prepare(&plan.cluster).map(drop));
-    crate::run::client_driver::prepare(&args.client.choice)?;
-    if args.jobs > 1 {
-        download()?;
-        return super::runtime()?.block_on(play_all(args, &plans));
+    let is_supported =
+        |result: &ScenarioResult| !matches!(result.expected, Expectation::Unsupported(_));
+    // Prepare each combination of software once.
+    let mut needed: Vec<&Plan> = Vec::new();
+    for (plan, _) in plans.iter().zip(&results).filter(|(_, result)| is_supported(result)) {
+        if needed.iter().all(|known| software(known) != software(plan)) {
+            crate::run::client_driver::prepare(&plan.client)?;
+            needed.push(plan);
+        }
     }
-    super::in_two_processes(args.backend, download, || play_all(args, &plans))
+    let download = || needed.iter().try_for_each(|plan| prepare(&plan.cluster).map(drop));
+    // A process enters the sandbox of one backend, so several need child processes.
+    let backend = plans.first().map(|plan| plan.cluster.backend).unwrap_or_default();
+    let in_children = args.jobs > 1 || plans.iter().any(|plan| plan.cluster.backend != backend);
+    let play = || play_all(args, &plans, results, in_children);
+    if in_children {
+        download()?;
+        return super::runtime()?.block_on(play());
+    }
+    super::in_two_processes(backend, download, play)
+}
+
+/// Returns the parts of `plan` that decide what is downloaded or built.
+fn software(plan: &Plan) -> impl PartialEq {
+    let cluster = &plan.cluster;
+    (cluster.label(), cluster.backend, cluster.features.tiered_storage, &plan.client)
 }
 
 /// The result of one scenario.
@@ -177,23 +170,19 @@ struct Batch<'a> {
     interrupts: Interrupts,
 }
 
-async fn play_all(args: &ScenarioArgs, plans: &[Plan]) -> Result<Exit, Failure> {
+async fn play_all(
+    args: &ScenarioArgs,
+    plans: &[Plan],
+    results: Vec<ScenarioResult>,
+    in_children: bool,
+) -> Result<Exit, Failure> {
     let interrupts = Interrupts::watch()?;
     let console = Console::begin(&args.output, None)
         .map_err(|error| Failure::internal(format!("failed to set up logging: {error}")))?;
-    let mut batch = Batch { args, plans, results: Vec::new(), console, interrupts };
+    let mut batch = Batch { args, plans, results, console, interrupts };
     let mut supported = Vec::new();
-    for (index, plan) in plans.iter().enumerate() {
-        let ScenarioPlan { name, expected, .. } =
-            plan.scenario.clone().ok_or_else(|| Failure::internal("the plan has no scenario"))?;
-        batch.results.push(ScenarioResult {
-            scenario: name,
-            system: plan.cluster.system,
-            expected: expected.clone(),
-            outcome: Outcome::Unknown("interrupted".to_owned()),
-            run: None,
-        });
-        if let Expectation::Unsupported(reason) = expected {
+    for index in 0..plans.len() {
+        if let Expectation::Unsupported(reason) = batch.results[index].expected.clone() {
             batch.results[index].outcome = Outcome::Unsupported(reason);
             batch.report(index, None)?;
         } else {
@@ -201,7 +190,7 @@ async fn play_all(args: &ScenarioArgs, plans: &[Plan]) -> Result<Exit, Failure> 
         }
     }
     let mut unavailable = None;
-    if args.jobs > 1 {
+    if in_children {
         unavailable = batch.play_concurrently(supported).await?;
     } else {
         for index in supported {
@@ -301,7 +290,7 @@ impl Batch<'_> {
         {
             result.outcome = compare(&result.expected, &verdict);
             let is_expected = result.outcome == Outcome::AsExpected;
-            if is_expected && !self.args.keep_data {
+            if is_expected && !self.plans[index].keep_data {
                 run_dir.remove_data();
             }
             // With several scenarios, print full reports only for unexpected results.

@@ -9,11 +9,10 @@ use serde_json::Value as Json;
 use tracing::{info, warn};
 
 use crate::cli::hooks::plan_faults;
-use crate::cli::plan::{swarm_plan, unresolved_plan};
 use crate::cli::{Format, GivenFlag, OutputArgs, TestArgs, given_flags};
 use crate::plan::Plan;
-use crate::plan::text::plan_text;
-use crate::process::console::{Console, print};
+use crate::plan::patch::resolve;
+use crate::process::console::Console;
 use crate::process::exit::{Exit, Failure};
 use crate::process::interrupt::Interrupts;
 use crate::report::explain::{Diagnosed, diagnose_run};
@@ -34,7 +33,7 @@ pub(crate) fn test(args: &TestArgs) -> Result<Exit, Failure> {
             if extensions.hooks.is_some() {
                 store::list(&args.results).iter().flatten().try_for_each(require_healed)?;
             }
-            let (mut plan, attachment) = args.attach.connect(unresolved_plan(args)?, &given)?;
+            let (mut plan, attachment) = args.attach.connect(args.patch.draft()?, &given)?;
             if let Some(hooks) = &extensions.hooks {
                 plan_faults(&mut plan, &hooks.file, &given)?;
             }
@@ -42,11 +41,11 @@ pub(crate) fn test(args: &TestArgs) -> Result<Exit, Failure> {
             plan
         }
         Some(path) => stored_plan(path, &given_flags(std::env::args_os()))?,
-        None if args.swarm => swarm_plan(args, &given_flags(std::env::args_os()))?,
-        None => Plan::from_args(args)?,
+        None => resolve(&[&args.patch])?,
     };
-    if args.print_plan {
-        return print_plan(args, &plan);
+    args.warn_of_unused(&plan);
+    if args.preview(&plan)? {
+        return Ok(Exit::Valid);
     }
     run_plan(plan, &RunOptions { results: &args.results, output: &args.output, extensions })
 }
@@ -71,7 +70,8 @@ pub(crate) fn run_plan(plan: Plan, options: &RunOptions<'_>) -> Result<Exit, Fai
 }
 
 /// Flags that do not change the plan, and so can be combined with `--plan`.
-const ALLOWED_WITH_PLAN: &[&str] = &["plan", "results", "print-plan", "format", "quiet", "verbose"];
+const ALLOWED_WITH_PLAN: &[&str] =
+    &["plan", "results", "print-plan", "print-scenario", "format", "quiet", "verbose"];
 
 fn stored_plan(path: &Path, given: &[GivenFlag]) -> Result<Plan, Failure> {
     if let Some(other) = given.iter().find(|flag| !ALLOWED_WITH_PLAN.contains(&flag.name.as_str()))
@@ -83,14 +83,6 @@ fn stored_plan(path: &Path, given: &[GivenFlag]) -> Result<Plan, Failure> {
     let mut json: Json = serde_json::from_slice(&text).map_err(|error| wrong(error.to_string()))?;
     let plan = json.get_mut("plan").map(Json::take).unwrap_or(json);
     serde_json::from_value(plan).map_err(|error| wrong(format!("invalid plan: {error}")))
-}
-
-fn print_plan(args: &TestArgs, plan: &Plan) -> Result<Exit, Failure> {
-    match args.output.format {
-        Format::Json => super::stored::print_json(plan)?,
-        Format::Human => print(&plan_text(plan))?,
-    }
-    Ok(Exit::Valid)
 }
 
 async fn run(options: &RunOptions<'_>, plan: Plan) -> Result<Exit, Failure> {

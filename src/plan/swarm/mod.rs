@@ -1,6 +1,6 @@
 //! Randomizes a run's configs, clients and faults from its seed (swarm testing, Groce et al. 2012).
 //!
-//! The choices are flags of `highwater test`, so a run can be repeated and modified without
+//! The choices are options of `highwater test`, so a run can be repeated and modified without
 //! `--swarm`. Each option keeps its default in many runs, because enabling everything at once hides
 //! bugs. No generated combination permits data loss.
 
@@ -285,7 +285,7 @@ struct Draw {
 
 impl Draw {
     fn flag(&mut self, name: &str, value: &str) {
-        self.drawn.push(GivenFlag { name: name.to_owned(), values: vec![value.to_owned()] });
+        self.drawn.push(GivenFlag::new(name, value));
     }
 
     fn has_setting(&self, name: &str) -> bool {

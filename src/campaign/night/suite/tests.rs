@@ -1,4 +1,5 @@
 use super::*;
+use crate::cli::{Cli, Command};
 
 fn names(text: &str) -> Vec<String> {
     cells(text, &[]).unwrap().into_iter().map(|cell| cell.info.name).collect()
@@ -84,6 +85,16 @@ fn cell_command_is_shell_quoted() {
         command.ends_with("--slo 'send p99 < 250ms' --system-config=log.durability=fsync --seed=7"),
         "{command}"
     );
+}
+
+#[test]
+fn cell_runs_the_plan_of_the_command_that_it_reports() {
+    let text = "systems=['kafka']\nflags='--swarm --time-limit 9s --topic-config flush.ms=7 -v'";
+    let cell = cells(text, &["num.io.threads=3".to_owned()]).unwrap().remove(0);
+    let job = cell.flags.as_ref().unwrap().job(7, "run".into(), Timeout::expecting(0));
+    let reported = ListedFlags::read(&cell.words(7)[1..]).unwrap().patch;
+    assert_eq!(resolve(&[&job.patch.unwrap()]).unwrap(), resolve(&[&reported]).unwrap());
+    assert_eq!(job.args, ["test", "--verbose"]);
 }
 
 #[test]

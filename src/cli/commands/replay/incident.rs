@@ -9,7 +9,6 @@ use crate::campaign::replay::{
     Hypothesis, Parameter, Target, infer, recorded_steps, to_scenario, with_acks,
 };
 use crate::campaign::{cpus, default_jobs};
-use crate::cli::plan::override_plan;
 use crate::cli::{By, GivenFlag, IncidentArgs, given_flags};
 use crate::plan::client::ClientChoice;
 use crate::plan::system::{KafkaHome, SystemChoice, SystemKind, parse_system, system_text};
@@ -58,7 +57,7 @@ pub(super) struct Replay {
 
 impl<'a> Incident<'a> {
     pub(super) fn load(args: &'a IncidentArgs) -> Result<Self, Failure> {
-        if args.test.swarm || args.test.plan.is_some() {
+        if args.test.patch.run.swarm.is_some() || args.test.plan.is_some() {
             return Err(Failure::usage(
                 "--swarm and --plan replace the whole plan; use them with `highwater test`",
             ));
@@ -70,7 +69,7 @@ impl<'a> Incident<'a> {
         } else {
             args.anomaly.iter().map(|name| parse_anomaly(name)).collect::<Result<_, _>>()?
         };
-        if anomalies.is_empty() && !args.print_scenario && !args.test.print_plan {
+        if anomalies.is_empty() && !args.test.print_scenario && !args.test.print_plan {
             return Err(Failure::usage(format!(
                 "{} has no violation to reproduce; select one with --anomaly NAME",
                 input.name
@@ -92,14 +91,14 @@ impl<'a> Incident<'a> {
         let given = given_flags(std::env::args_os());
         if matches!(cluster.system, SystemKind::Directory(_)) {
             // The input may come from anyone, so it must not choose the program to execute.
-            if given.iter().all(|flag| flag.name != "system") {
+            let Some(system) = &args.test.patch.cluster.system else {
                 return Err(Failure::usage(format!(
                     "{} ran {} from a system.toml; to execute it again, name its directory with \
                      --system ./DIR",
                     input.name, cluster.system
                 )));
-            }
-            (cluster.system, cluster.version) = parse_system(&args.test.cluster.system)?;
+            };
+            (cluster.system, cluster.version) = parse_system(system)?;
         }
         // A run on an existing cluster is repeated on a local one.
         cluster.existing = None;
@@ -134,7 +133,7 @@ impl<'a> Incident<'a> {
             By::Time
         } else if lacks_faults && !has_steps && self.hypothesis().is_some() {
             By::Diagnosis
-        } else if has_steps || self.args.print_scenario || !history.probes.is_empty() {
+        } else if has_steps || self.args.test.print_scenario || !history.probes.is_empty() {
             By::Condition
         } else {
             By::Time
@@ -175,8 +174,8 @@ impl<'a> Incident<'a> {
                 "--{flag} does not apply to recorded steps; add --nemesis to replace them"
             )));
         }
-        if self.is_given("time-limit") {
-            let limit_ms = self.args.test.workload.time_limit.as_millis();
+        if let Some(limit) = self.args.test.patch.workload.time_limit {
+            let limit_ms = limit.as_millis();
             plan.nemesis.script.retain(|step| u128::from(step.at_ms) <= limit_ms);
         }
         Ok(Replay {
@@ -248,7 +247,7 @@ impl<'a> Incident<'a> {
         if self.is_inferred() {
             plan.topic_config.retain(|name, _| !self.overrides_config("system-config", name));
         }
-        let plan = override_plan(plan, &self.args.test, &self.given)?;
+        let plan = self.args.test.patch.apply(plan)?.resolve()?;
         // A system.toml may substitute configs into commands.
         let is_plain = |text: &str| text.chars().all(|c| c.is_alphanumeric() || "._,-".contains(c));
         let unconfirmed = plan.cluster.system_config.iter().find(|(name, value)| {

@@ -17,7 +17,6 @@ use crate::campaign::replay::{
 };
 use crate::campaign::write_file;
 use crate::cli::{By, Format, ReplayArgs, ShrinkArgs};
-use crate::plan::text::plan_text;
 use crate::process::console::{Console, print, print_notice};
 use crate::process::exit::{Exit, Failure};
 use crate::process::interrupt::Interrupts;
@@ -166,17 +165,11 @@ fn preview(incident: &Incident<'_>, replay: &Replay) -> Result<bool, Failure> {
     if !flags.output.quiet {
         print_notice(&origin_text(incident, replay));
     }
-    if incident.args.print_scenario {
-        print(&scenario_text(incident, replay)?.ok_or_else(|| {
-            Failure::usage("a timed fault schedule is not a scenario; use --print-plan")
-        })?)?;
-    } else if flags.print_plan {
-        match flags.output.format {
-            Format::Json => print_json(&replay.plan)?,
-            Format::Human => print(&plan_text(&replay.plan))?,
-        }
+    flags.warn_of_unused(&replay.plan);
+    match scenario_text(incident, replay)? {
+        Some(text) if flags.print_scenario => print(&text).map(|()| true),
+        _ => flags.preview(&replay.plan),
     }
-    Ok(incident.args.print_scenario || flags.print_plan)
 }
 
 fn origin_text(incident: &Incident<'_>, replay: &Replay) -> String {

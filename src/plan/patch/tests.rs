@@ -1,19 +1,29 @@
 use std::collections::BTreeSet;
 
+use clap::Parser;
 use cluster::Role;
 use nemesis::{FaultKind, NemesisPlan};
 
 use super::*;
-use crate::cli::given_flags;
 use crate::plan::system::SystemKind;
 use crate::process::exit::Exit;
 
-fn plan(flags: &str) -> Result<Plan, Failure> {
-    let words = ["highwater", "test"].into_iter().chain(flags.split_whitespace());
-    let Command::Test(args) = Cli::try_parse_from(words).unwrap().command else {
-        panic!("not a test command")
-    };
-    Plan::from_args(&args)
+#[derive(Parser)]
+#[command(no_binary_name = true)]
+struct Flags {
+    #[command(flatten)]
+    patch: PlanPatch,
+}
+
+/// Parses flags of `test`, in which `~` stands for a space within a value.
+pub(crate) fn patch(flags: &str) -> PlanPatch {
+    Flags::try_parse_from(flags.split_whitespace().map(|word| word.replace('~', " ")))
+        .unwrap()
+        .patch
+}
+
+pub(crate) fn plan(flags: &str) -> Result<Plan, Failure> {
+    resolve(&[&patch(flags)])
 }
 
 fn rejection(flags: &str) -> String {
@@ -85,9 +95,44 @@ fn invalid_flags_are_rejected_with_a_hint() {
 }
 
 fn overridden(plan: Plan, flags: &str) -> Plan {
-    let words = ["highwater", "test"].into_iter().chain(flags.split_whitespace());
-    let given = given_flags(words.map(Into::into));
-    override_plan(plan, &parse_test_args(&[], &given).unwrap(), &given).unwrap()
+    patch(flags).apply(plan).unwrap().resolve().unwrap()
+}
+
+#[test]
+fn later_patch_overrides_options_and_single_configs() {
+    let first = patch(
+        "--seed 1 --rate 5 --brokers 4 --topic-config flush.ms=1 --topic-config segment.ms=900",
+    );
+    let script = patch("--nemesis-script=1s~kill~n1");
+    let last = patch("--rate 7 --topic-config flush.ms=2 --nemesis pause");
+    let flags = "--seed 1 --rate 7 --brokers 4 --topic-config flush.ms=2 \
+                 --topic-config segment.ms=900 --nemesis pause";
+    assert_eq!(resolve(&[&first, &script, &last]).unwrap(), plan(flags).unwrap());
+}
+
+#[test]
+fn each_flag_has_the_name_of_its_key() {
+    let keys: Vec<String> = PlanPatch::default().slots().map(|(name, _)| name).collect();
+    for flag in <Flags as clap::CommandFactory>::command().get_arguments() {
+        assert!(keys.iter().any(|key| flag.get_long() == Some(key)), "{}", flag.get_id());
+    }
+}
+
+#[test]
+fn option_for_faults_is_unused_without_them() {
+    let unused = |flags| patch(flags).unused_by(&plan(flags).unwrap()).map(|(name, _)| name);
+    assert_eq!(unused("--nemesis none --target n1").as_deref(), Some("target"));
+    assert_eq!(unused("--nemesis none --pause-writes false"), None);
+    assert_eq!(unused("--nemesis kill --target n1"), None);
+}
+
+#[test]
+fn compression_flag_replaces_any_codec() {
+    let zstd = plan("--seed 1 --compression zstd").unwrap();
+    assert_eq!(PlanPatch::of(&zstd).producer.compression, Some(workloads::internal::Codec::Zstd));
+    let lz4 = overridden(zstd.clone(), "--compression lz4");
+    assert_eq!(lz4, plan("--seed 1 --compression lz4").unwrap());
+    assert_eq!(overridden(lz4, "--compression zstd"), zstd);
 }
 
 #[test]
@@ -119,7 +164,8 @@ fn randomized_flags_always_form_a_valid_plan() {
         let given = [GivenFlag { name: "system".into(), values: vec![system.name().into()] }];
         for seed in 0..500 {
             let drawn = draw(seed, &environment, &given);
-            let plan = Plan::from_args(&parse_test_args(&drawn, &given).unwrap());
+            let patches = [&drawn[..], &given].map(|flags| PlanPatch::from_flags(flags).unwrap());
+            let plan = resolve(&patches.each_ref());
             assert!(plan.is_ok(), "seed {seed}: {plan:?}: {drawn:?}");
         }
     }

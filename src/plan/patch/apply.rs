@@ -1,0 +1,270 @@
+//! Applies a patch to a plan. `describe.rs` is the inverse.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::str::FromStr;
+use std::time::Duration;
+
+use nemesis::{Rhythm, Step};
+use workloads::ProducerPlan;
+use workloads::internal::set_codec;
+
+use super::PlanPatch;
+use super::options::{
+    ClusterOptions, Config, ConsumerOptions, NemesisOptions, ProducerOptions, WorkloadOptions,
+    allowed,
+};
+use crate::plan::durations::{millis, millis_or_zero, small_millis};
+use crate::plan::features::{UpgradePlan, executable};
+use crate::plan::system::{KafkaHome, SystemChoice};
+use crate::plan::{ClusterPlan, Plan, all_faults, pairs};
+use crate::process::exit::Failure;
+use crate::process::text_file::written_text;
+use crate::systems::SystemFlag;
+
+const MAX_VALUE_BYTES: u32 = 900_000;
+
+fn set<T: Clone>(field: &mut T, option: Option<&T>) {
+    if let Some(value) = option {
+        field.clone_from(value);
+    }
+}
+
+/// Sets a field in milliseconds. `convert` checks the range.
+fn set_ms<T>(
+    field: &mut T,
+    flag: &str,
+    option: Option<Duration>,
+    convert: fn(&str, Duration) -> Result<T, Failure>,
+) -> Result<(), Failure> {
+    option.map_or(Ok(()), |time| convert(flag, time).map(|ms| *field = ms))
+}
+
+fn extend(
+    configs: &mut BTreeMap<String, String>,
+    flag: &str,
+    option: Option<&[Config]>,
+) -> Result<(), Failure> {
+    pairs(flag, option.unwrap_or_default()).map(|pairs| configs.extend(pairs))
+}
+
+impl PlanPatch {
+    /// Applies the patch to the default plan, without validating the result.
+    pub(crate) fn draft(&self) -> Result<Plan, Failure> {
+        let mut plan = self.apply(Plan::default())?;
+        let queue = &mut plan.queue;
+        // librdkafka sends one partition per request. With many partitions most batches hold one
+        // record, so a few producers could not sustain the default rate.
+        let topics = u32::try_from(queue.topics.len()).unwrap_or(1);
+        let needed = (queue.partitions_per_topic.saturating_mul(topics) / 200).clamp(2, 8);
+        queue.producers = self.workload.producers.unwrap_or(needed);
+        Ok(plan)
+    }
+
+    /// Applies the patch to `plan`, without validating the result.
+    pub(crate) fn apply(&self, mut plan: Plan) -> Result<Plan, Failure> {
+        self.cluster.apply(&mut plan.cluster)?;
+        self.workload.apply(&mut plan)?;
+        self.producer.apply(&mut plan.queue.producer)?;
+        self.consumer.apply(&mut plan)?;
+        self.nemesis.apply(&mut plan)?;
+        if let Some(names) = &self.verdict.allow {
+            let names = names.iter().map(|name| allowed(name).map_err(Failure::usage));
+            plan.allow = names.collect::<Result<_, _>>()?;
+        }
+        let (run, probing) = (&self.run, &mut plan.probing);
+        let (interval, jitter) = (self.probing.probe_interval, self.probing.probe_jitter);
+        set_ms(&mut probing.interval_ms, "--probe-interval", interval, millis_or_zero)?;
+        if let Some(percent) = jitter.filter(|percent| *percent > 100) {
+            return Err(Failure::usage(format!("--probe-jitter {percent}: must be in 0..=100")));
+        }
+        set(&mut probing.jitter_percent, jitter.as_ref());
+        set(&mut plan.seed, run.seed.as_ref());
+        set(&mut plan.name, run.name.as_ref());
+        set(&mut plan.keep_data, run.keep_data.as_ref());
+        set(&mut plan.drawn, run.drawn.as_ref());
+        set(&mut plan.queue.keeps_acknowledged, run.keeps_acknowledged.as_ref());
+        set(&mut plan.record_states, run.record_states.as_ref());
+        Ok(plan)
+    }
+}
+
+impl ClusterPlan {
+    /// Builds and validates the plan of a cluster without a workload.
+    pub(crate) fn from_args(options: &ClusterOptions) -> Result<Self, Failure> {
+        let mut cluster = Self::default();
+        options.apply(&mut cluster)?;
+        cluster.validate().map(|()| cluster)
+    }
+}
+
+impl ClusterOptions {
+    pub(crate) fn apply(&self, plan: &mut ClusterPlan) -> Result<(), Failure> {
+        set(&mut plan.backend, self.backend.as_ref());
+        if self.system.is_some() || self.kafka_home.is_some() {
+            let name = self.system.as_deref().unwrap_or(plan.system.name());
+            let home = KafkaHome::from_flag_or_env(self.kafka_home.as_deref());
+            let choice = SystemChoice::for_backend(name, home, plan.backend)?;
+            (plan.system, plan.version) = (choice.system, choice.version);
+            (plan.kafka_home, plan.kafka_image, plan.node_log) = (choice.kafka_home, None, None);
+            (plan.program, plan.upgrade) = (None, None);
+        }
+        let topology = plan.system.definition().topology();
+        plan.brokers = self.brokers.unwrap_or(plan.brokers.min(topology.max_brokers));
+        if !topology.has_controllers {
+            plan.controllers = 0;
+        }
+        set(&mut plan.controllers, self.controllers.as_ref());
+        set(&mut plan.stock_timeouts, self.stock_timeouts.as_ref());
+        set(&mut plan.stock_jvm, self.stock_jvm.as_ref());
+        set(&mut plan.fixed_placement, self.fixed_placement.as_ref());
+        plan.kafka_image = self.kafka_image.clone().or(plan.kafka_image.take());
+        if let Some(filter) = &self.node_log {
+            plan.system.check_flag(SystemFlag::NodeLog)?;
+            plan.node_log = Some(filter.to_string());
+        }
+        set_ms(&mut plan.ready_limit_ms, "--ready-limit", self.ready_limit, millis)?;
+        set(&mut plan.features.follower_reads, self.follower_reads.as_ref());
+        set(&mut plan.features.tiered_storage, self.tiered_storage.as_ref());
+        plan.features.log_dirs = self.log_dirs.or(plan.features.log_dirs).filter(|it| *it != 1);
+        if let Some(path) = &self.program {
+            plan.program = Some(executable("--program", path)?);
+        }
+        if let Some(target) = &self.upgrade_to {
+            plan.upgrade = Some(UpgradePlan::parse(target, plan)?);
+        }
+        if let Some(upgrade) = &mut plan.upgrade {
+            set(&mut upgrade.rolls_back, self.rollback.as_ref());
+        }
+        extend(&mut plan.system_config, "--system-config", self.system_config.as_deref())
+    }
+}
+
+impl WorkloadOptions {
+    fn apply(&self, plan: &mut Plan) -> Result<(), Failure> {
+        if let Some(names) = &self.workload {
+            plan.workload = names.iter().map(|name| name.trim()).collect::<Vec<_>>().join(",");
+        }
+        set_ms(&mut plan.warm_up_ms, "--warm-up", self.warm_up, millis_or_zero)?;
+        set_ms(&mut plan.time_limit_ms, "--time-limit", self.time_limit, millis)?;
+        plan.replication_factor =
+            self.replication_factor.unwrap_or(plan.replication_factor.min(plan.cluster.brokers));
+        plan.vary_records = self.vary_records.or(plan.vary_records);
+        set(&mut plan.client, self.client.as_ref());
+        let queue = &mut plan.queue;
+        set(&mut queue.topics, self.topics.as_ref());
+        set(&mut queue.partitions_per_topic, self.partitions.as_ref());
+        set(&mut queue.producers, self.producers.as_ref());
+        set(&mut queue.pipelined_producers, self.pipelined_producers.as_ref());
+        set(&mut queue.extra_topics, self.extra_topics.as_ref());
+        set(&mut queue.consumers, self.consumers.as_ref());
+        set(&mut queue.rate_per_s, self.rate.as_ref());
+        set(&mut queue.poll_share, self.poll_share.as_ref());
+        extend(&mut plan.topic_config, "--topic-config", self.topic_config.as_deref())
+    }
+}
+
+impl ProducerOptions {
+    fn apply(&self, plan: &mut ProducerPlan) -> Result<(), Failure> {
+        // First move configs such as `acks=1` from `extra` to their fields, so that options can
+        // override them.
+        *plan = plan.clone().settled();
+        set(&mut plan.acks, self.acks.as_ref());
+        plan.idempotence = self.idempotence.or(plan.idempotence);
+        plan.retries = self.retries.or(plan.retries);
+        set(&mut plan.max_in_flight, self.max_in_flight.as_ref());
+        set_ms(&mut plan.linger_ms, "--linger", self.linger, small_millis)?;
+        let timeout = self.delivery_timeout;
+        set_ms(&mut plan.delivery_timeout_ms, "--delivery-timeout", timeout, small_millis)?;
+        if let Some(codec) = self.compression {
+            set_codec(plan, codec);
+        }
+        if let Some(bytes) = self.value_bytes.filter(|bytes| *bytes > MAX_VALUE_BYTES) {
+            let reason = format!("--value-bytes {bytes}: must be in 0..={MAX_VALUE_BYTES}");
+            return Err(Failure::usage(reason));
+        }
+        set(&mut plan.value_bytes, self.value_bytes.as_ref());
+        extend(&mut plan.extra, "--producer-config", self.producer_config.as_deref())
+    }
+}
+
+impl ConsumerOptions {
+    fn apply(&self, plan: &mut Plan) -> Result<(), Failure> {
+        let plan = &mut plan.queue.consumer;
+        set(&mut plan.mode, self.consumer_mode.as_ref());
+        set(&mut plan.commits, self.commits.as_ref());
+        set(&mut plan.static_membership, self.static_members.as_ref());
+        let reassign = self.reassign_every;
+        set_ms(&mut plan.reassign_every_ms, "--reassign-every", reassign, millis_or_zero)?;
+        set_ms(&mut plan.crash_every_ms, "--crash-every", self.crash_every, millis_or_zero)?;
+        extend(&mut plan.extra, "--consumer-config", self.consumer_config.as_deref())
+    }
+}
+
+impl NemesisOptions {
+    fn apply(&self, plan: &mut Plan) -> Result<(), Failure> {
+        let nemesis = &mut plan.nemesis;
+        if self.nemesis.is_some() || self.nemesis_script.is_some() {
+            nemesis.faults.clear();
+            nemesis.left_out.clear();
+            nemesis.partitions.clear();
+            nemesis.script.clear();
+        }
+        match (&self.nemesis_script, &self.nemesis) {
+            (Some(script), _) => {
+                (nemesis.script, nemesis.rhythm) = (read_script(script)?, Rhythm::Steady);
+            }
+            _ if self.selects_all() => {
+                (nemesis.faults, nemesis.left_out) = all_faults(&plan.cluster);
+            }
+            (None, Some(names)) if *names != ["none"] => nemesis.faults = parse_all(names)?,
+            _ => {}
+        }
+        for (fault, reason) in pairs("left-out", self.left_out.as_deref().unwrap_or_default())? {
+            nemesis.left_out.insert(fault.parse().map_err(Failure::usage)?, reason);
+        }
+        set(&mut nemesis.rhythm, self.nemesis_rhythm.as_ref());
+        if let Some(targets) = &self.target {
+            nemesis.targets = parse_all(targets)?;
+        }
+        if let Some(shapes) = &self.partition {
+            nemesis.partitions = parse_all(shapes)?;
+        }
+        set_ms(&mut nemesis.interval_ms, "--nemesis-interval", self.nemesis_interval, millis)?;
+        set_ms(&mut plan.recovery_limit_ms, "--recovery-limit", self.recovery_limit, millis)?;
+        set(&mut plan.triggers, self.nemesis_trigger.as_ref());
+        set(&mut plan.pause_writes, self.pause_writes.as_ref());
+        set(&mut plan.slos, self.slo.as_ref());
+        let steps = &mut plan.last_steps;
+        set(&mut steps.final_restart, self.final_restart.as_ref());
+        set(&mut steps.final_election, self.final_election.as_ref());
+        set(&mut steps.compare_after_restart, self.compare_after_restart.as_ref());
+        Ok(())
+    }
+
+    /// Returns true for `--nemesis all`.
+    pub(crate) fn selects_all(&self) -> bool {
+        self.nemesis.iter().flatten().any(|name| name.trim() == "all")
+    }
+}
+
+/// Parses the value of `--nemesis-script`: steps, or `@FILE`.
+fn read_script(script: &str) -> Result<Vec<Step>, Failure> {
+    let text = match script.strip_prefix('@') {
+        Some(path) => written_text(Path::new(path))
+            .map_err(|error| Failure::usage(format!("--nemesis-script {script}: {error}")))?,
+        None => script.to_owned(),
+    };
+    let steps = nemesis::parse_script(&text)
+        .map_err(|error| Failure::usage(format!("--nemesis-script: {error}")))?;
+    if steps.is_empty() {
+        return Err(Failure::usage(
+            "--nemesis-script has no steps; use --nemesis none for no faults",
+        ));
+    }
+    Ok(steps)
+}
+
+fn parse_all<T: FromStr<Err = String>>(texts: &[String]) -> Result<Vec<T>, Failure> {
+    texts.iter().map(|text| text.trim().parse().map_err(Failure::usage)).collect()
+}

@@ -1,0 +1,264 @@
+//! The one description of a run that flags, scenario files, suites, campaigns and `--swarm` share.
+//!
+//! ```text
+//! Plan::default() <── patch of a campaign <── scenario <── flags ──> resolve ──> Plan
+//! ```
+//!
+//! Each source produces a [`PlanPatch`], in which every option is optional. [`resolve`] merges
+//! the patches in order, puts the options drawn from the seed beneath them, applies the result to
+//! the default plan, and validates that plan.
+//!
+//! Invariants:
+//!
+//! - An option has one name, which is both its flag and its key in a scenario's `[options]`.
+//! - Defaults are only in [`Plan::default`]. Help texts read them from there.
+//! - Patches are merged before any is applied, so an option that depends on another, as
+//!   `--nemesis all` does on the cluster, sees its final value whichever source set it.
+//! - Resolving [`PlanPatch::of`] a plan gives that plan again.
+
+mod apply;
+mod describe;
+pub(crate) mod options;
+#[cfg(test)]
+pub(crate) mod tests;
+mod value;
+
+use std::fmt;
+
+use clap::Args;
+use cluster::no_such;
+use serde::de::{self, DeserializeSeed, MapAccess};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use toml::{Table, Value};
+
+use self::options::{
+    AllowOptions, ClusterOptions, ConsumerOptions, NemesisOptions, ProducerOptions, RunOptions,
+    WorkloadOptions,
+};
+use self::value::Slot;
+pub(crate) use self::value::texts;
+use super::flag::GivenFlag;
+use super::swarm::{Environment, draw};
+use super::{ClusterPlan, Plan, all_faults, fresh_seed};
+use crate::process::exit::Failure;
+
+/// The options that shape a rotation of faults.
+const ROTATION_OPTIONS: [&str; 5] =
+    ["nemesis", "nemesis-interval", "nemesis-rhythm", "target", "partition"];
+/// The options that need faults, whether from a rotation or from a script.
+const FAULT_OPTIONS: [&str; 3] = ["nemesis-script", "nemesis-trigger", "pause-writes"];
+/// The other options that a scenario's steps replace.
+const TIMING_OPTIONS: [&str; 3] = ["time-limit", "warm-up", "rollback"];
+
+/// The reason why an option for faults is unused in a run that has none.
+pub(crate) const WITHOUT_FAULTS: &str = "without faults";
+
+/// The options that one source sets.
+#[derive(Clone, Debug, Default, PartialEq, Args)]
+pub(crate) struct PlanPatch {
+    #[command(flatten)]
+    pub(crate) cluster: ClusterOptions,
+    #[command(flatten)]
+    pub(crate) workload: WorkloadOptions,
+    #[command(flatten)]
+    pub(crate) producer: ProducerOptions,
+    #[command(flatten)]
+    pub(crate) consumer: ConsumerOptions,
+    #[command(flatten)]
+    pub(crate) nemesis: NemesisOptions,
+    #[command(flatten)]
+    pub(crate) verdict: AllowOptions,
+    #[command(flatten)]
+    pub(crate) run: RunOptions,
+    #[command(flatten)]
+    pub(crate) probing: options::ProbeOptions,
+}
+
+/// Builds and validates the plan that `patches` describe. Later patches take precedence.
+pub(crate) fn resolve(patches: &[&PlanPatch]) -> Result<Plan, Failure> {
+    let mut patch = patches.iter().fold(PlanPatch::default(), |all, patch| all.then(patch));
+    if patch.run.swarm == Some(true) {
+        patch = patch.randomized()?.then(&patch);
+    }
+    let mut plan = patch.draft()?;
+    if patch.run.name.is_none() {
+        plan.name = format!("{}-{}", plan.cluster.system, plan.workload.replace(',', "-"));
+    }
+    plan.resolve()
+}
+
+/// Returns true for an option that a scenario's steps replace.
+pub(crate) fn is_replaced_by_steps(name: &str) -> bool {
+    ROTATION_OPTIONS.iter().chain(&FAULT_OPTIONS).chain(&TIMING_OPTIONS).any(|it| *it == name)
+}
+
+impl PlanPatch {
+    /// Builds a patch from options in the syntax of their flags.
+    pub(crate) fn from_flags(flags: &[GivenFlag]) -> Result<Self, Failure> {
+        let mut patch = Self::default();
+        for GivenFlag { name, values } in flags {
+            for value in values {
+                let (mut one, value) = (Self::default(), Value::from(value.as_str()));
+                // Unlike other lists, a config is not split at its commas.
+                let value = if name.ends_with("-config") { vec![value].into() } else { value };
+                one.set(name, &value)
+                    .map_err(|reason| Failure::internal(format!("--{name}: {reason}")))?;
+                patch = patch.then(&one);
+            }
+        }
+        Ok(patch)
+    }
+
+    /// Returns this patch overridden by `later`. Configs are overridden one by one.
+    #[must_use]
+    pub(crate) fn then(mut self, later: &Self) -> Self {
+        if later.nemesis.nemesis.is_some() || later.nemesis.nemesis_script.is_some() {
+            (self.nemesis.nemesis, self.nemesis.nemesis_script) = (None, None);
+            self.nemesis.left_out = None;
+        }
+        self.cluster.merge(&later.cluster);
+        self.workload.merge(&later.workload);
+        self.producer.merge(&later.producer);
+        self.consumer.merge(&later.consumer);
+        self.nemesis.merge(&later.nemesis);
+        self.verdict.merge(&later.verdict);
+        self.run.merge(&later.run);
+        self.probing.merge(&later.probing);
+        self
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// Returns the options that are set, by name.
+    pub(crate) fn entries(&self) -> Table {
+        let mut copy = self.clone();
+        copy.slots().filter_map(|(name, slot)| Some((name, slot.get()?))).collect()
+    }
+
+    /// Returns the patch with only the options that `keep` accepts.
+    #[must_use]
+    pub(crate) fn filtered(mut self, keep: impl Fn(&str, &Value) -> bool) -> Self {
+        for (name, slot) in self.slots() {
+            if slot.get().is_some_and(|value| !keep(&name, &value)) {
+                slot.clear();
+            }
+        }
+        self
+    }
+
+    /// Returns the first of the options set here that has no effect on `plan`, with the reason.
+    pub(crate) fn unused_by(&self, plan: &Plan) -> Option<(String, &'static str)> {
+        let (has_script, entries) = (!plan.nemesis.script.is_empty(), self.entries());
+        let lacks_faults = !has_script && plan.nemesis.faults.is_empty();
+        entries.into_iter().find_map(|(name, value)| {
+            let shapes_rotation = ROTATION_OPTIONS.contains(&name.as_str());
+            let reason = match name.as_str() {
+                _ if value == Value::Boolean(false) => return None,
+                name if plan.scenario.is_some() && is_replaced_by_steps(name) => "with steps",
+                "rollback" if plan.cluster.upgrade.is_none() => "without --upgrade-to",
+                _ if shapes_rotation && has_script => "with --nemesis-script",
+                "nemesis" => return None,
+                name if lacks_faults && (shapes_rotation || FAULT_OPTIONS.contains(&name)) => {
+                    WITHOUT_FAULTS
+                }
+                _ => return None,
+            };
+            Some((name, reason))
+        })
+    }
+
+    fn slots(&mut self) -> impl Iterator<Item = (String, &mut dyn Slot)> {
+        let groups = [
+            self.cluster.slots(),
+            self.workload.slots(),
+            self.producer.slots(),
+            self.consumer.slots(),
+            self.nemesis.slots(),
+            self.verdict.slots(),
+            self.run.slots(),
+            self.probing.slots(),
+        ];
+        groups.into_iter().flatten().map(|(field, slot)| (field.replace('_', "-"), slot))
+    }
+
+    fn set(&mut self, name: &str, value: &Value) -> Result<(), String> {
+        let mut names = Vec::new();
+        for (known, slot) in self.slots() {
+            if known == name {
+                return slot.set(value).map_err(|reason| format!("`{name}`: {reason}"));
+            }
+            names.push(known);
+        }
+        Err(no_such("option", name, names.iter().map(String::as_str)))
+    }
+
+    /// Returns the options that the seed chooses for those that this patch leaves open.
+    fn randomized(&self) -> Result<Self, Failure> {
+        let seed = self.run.seed.unwrap_or_else(fresh_seed);
+        let cluster = ClusterPlan::from_args(&self.cluster)?;
+        // Include the faults that only need a flag, which can be randomized too.
+        let mut equipped = ClusterPlan { controllers: 1, ..cluster.clone() };
+        equipped.features.log_dirs = Some(2);
+        if equipped.check_features().is_err() {
+            equipped.features = cluster.features;
+        }
+        let environment = Environment {
+            system: cluster.system,
+            version: cluster.version,
+            brokers: self.cluster.brokers,
+            faults: all_faults(&equipped).0,
+        };
+        let given = self.entries().into_iter();
+        let given = given.map(|(name, value)| GivenFlag { name, values: texts(&value) });
+        let drawn = draw(seed, &environment, &given.collect::<Vec<_>>());
+        let mut patch = Self::from_flags(&drawn)?;
+        patch.run.seed = Some(seed);
+        patch.run.drawn = Some(drawn.iter().flat_map(GivenFlag::words).collect());
+        // No drawn combination permits data loss.
+        patch.run.keeps_acknowledged = Some(true);
+        Ok(patch)
+    }
+}
+
+impl Serialize for PlanPatch {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.entries().serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for PlanPatch {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_map(Self::default())
+    }
+}
+
+impl<'de> de::Visitor<'de> for PlanPatch {
+    type Value = Self;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("a table of options")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Self, A::Error> {
+        while let Some(name) = map.next_key::<String>()? {
+            map.next_value_seed(Entry { patch: &mut self, name })?;
+        }
+        Ok(self)
+    }
+}
+
+/// Sets an option while its value is being read, so that an error gets the line of that value.
+struct Entry<'a> {
+    patch: &'a mut PlanPatch,
+    name: String,
+}
+
+impl<'de> DeserializeSeed<'de> for Entry<'_> {
+    type Value = ();
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
+        self.patch.set(&self.name, &Value::deserialize(deserializer)?).map_err(de::Error::custom)
+    }
+}
