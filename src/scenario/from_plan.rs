@@ -17,8 +17,8 @@ impl Scenario {
         let implied = PlanPatch::of(&Plan::default()).then(&defaults()).entries();
         let options = PlanPatch::of(plan).filtered(|name, value| match name {
             _ if Self::defines(name) || (steps.is_some() && is_replaced_by_steps(name)) => false,
-            // This option marks a scenario without steps as generated.
-            "nemesis" => true,
+            // Without these, the file would need steps and would name the run after itself.
+            "nemesis" | "name" => true,
             _ => implied.get(name) != Some(value),
         });
         let mut producer = queue.producer.clone();
