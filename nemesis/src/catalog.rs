@@ -38,6 +38,11 @@ pub(crate) static CATALOG: &[&FaultSpec] = &[
     &f::upgrade::FINALIZE,
 ];
 
+/// Returns the user-facing name of the fault that histories and plans call `name`.
+pub fn display_name(name: &str) -> &str {
+    if name == f::corrupt::FAULT.name { "corrupt" } else { name }
+}
+
 /// An entry in the fault catalog. Serialized by name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
@@ -57,6 +62,10 @@ impl FaultKind {
         CATALOG[self.0]
     }
 
+    fn is_named(self, text: &str) -> bool {
+        self.spec().name == text || display_name(self.spec().name) == text
+    }
+
     /// Returns true if the fault needs proxies between clients and brokers.
     pub fn intercepts_clients(self) -> bool {
         self.spec().name == f::intercept_clients::FAULT.name
@@ -74,7 +83,7 @@ impl FaultKind {
 
 impl fmt::Display for FaultKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.spec().name)
+        f.write_str(display_name(self.spec().name))
     }
 }
 
@@ -83,7 +92,7 @@ impl FromStr for FaultKind {
 
     fn from_str(text: &str) -> Result<Self, String> {
         Self::scheduled().find(|fault| fault.spec().name == text).ok_or_else(|| {
-            if let Some(fault) = Self::all().find(|fault| fault.spec().name == text) {
+            if let Some(fault) = Self::all().find(|fault| fault.is_named(text)) {
                 let step = fault.spec().steps.first().map_or("", |form| form.pattern);
                 return format!("`{text}` cannot be scheduled randomly; use the step `{step}`");
             }
@@ -95,7 +104,7 @@ impl FromStr for FaultKind {
 
 impl From<FaultKind> for String {
     fn from(fault: FaultKind) -> Self {
-        fault.to_string()
+        fault.spec().name.to_owned()
     }
 }
 
@@ -104,7 +113,7 @@ impl TryFrom<String> for FaultKind {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
-        let found = Self::all().find(|fault| fault.spec().name == text);
+        let found = Self::all().find(|fault| fault.is_named(&text));
         found.ok_or_else(|| format!("unknown fault `{text}`"))
     }
 }

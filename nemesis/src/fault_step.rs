@@ -13,11 +13,25 @@ use crate::form::{Arguments, StepContext, StepForm};
 use crate::selector::{Names, Selector, endpoints, nodes};
 use crate::situation::Situation;
 use crate::spec::{HealedBy, Needs};
-use crate::synonyms::{canonical_step, with_synonyms};
+use crate::synonyms::canonical_step;
 
 /// Pads commas and `=` with spaces so that they become separate tokens.
 pub fn spaced(text: &str) -> String {
     text.replace(',', " , ").replace('=', " = ")
+}
+
+/// Reverts [`spaced`] on tokens that are joined by single spaces.
+pub(crate) fn compact(text: &str) -> String {
+    text.replace(" , ", ",").replace(" = ", "=")
+}
+
+/// Finds the fault and the index of its step form. Steps that intercept clients share their verbs
+/// with other faults.
+fn find_form(verb: &str, names_clients: bool) -> Option<(FaultKind, usize)> {
+    let forms = FaultKind::all().filter_map(|fault| {
+        Some((fault, fault.spec().steps.iter().position(|form| form.verb() == verb)?))
+    });
+    forms.min_by_key(|(fault, _)| fault.intercepts_clients() != names_clients)
 }
 
 /// Tokenizes `text` and parses it with `read`. `kind` names the kind of step in the error message.
@@ -31,7 +45,7 @@ fn parse<T>(
     read(&words).unwrap_or_else(|| Err(format!("`{text}` is not a {kind} step")))
 }
 
-/// A step that injects a fault, such as `slow L to 30kbit`.
+/// A step that injects a fault, such as `throttle L to 30kbit`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct FaultStep {
@@ -43,26 +57,42 @@ pub struct FaultStep {
 }
 
 impl FaultStep {
+    /// Builds the step `verb` from the values of its pattern's placeholders, in their order.
+    ///
+    /// # Panics
+    /// Panics if no fault declares `verb`, which is a constant of the caller.
+    pub(crate) fn new(verb: &'static str, who: Vec<Vec<Selector>>, words: &[(&str, &str)]) -> Self {
+        let names_clients = who.iter().flatten().any(|it| *it == Selector::Clients);
+        let Some((fault, form)) = find_form(verb, names_clients) else {
+            unreachable!("no fault declares the step `{verb}`")
+        };
+        let args = Arguments::new(who, words);
+        Self { fault, form, text: fault.spec().steps[form].text(&args), args }
+    }
+
+    /// Returns the step that heals this one's fault, if there is one.
+    #[doc(hidden)]
+    pub fn heal(&self) -> Option<HealStep> {
+        let spec = self.fault.spec();
+        let (what, arguments) = if spec.healed_by == HealedBy::Nodes {
+            let nodes = self.args.who.first()?;
+            let names: Vec<String> = nodes.iter().map(Selector::to_string).collect();
+            (HealTarget::Nodes(nodes.clone()), names.join(" , "))
+        } else {
+            (HealTarget::Label(self.label().to_owned()), self.label().to_owned())
+        };
+        Some(HealStep { what, text: format!("{} {arguments}", spec.heal_verb()?) })
+    }
+
     /// Parses a tokenized step. Returns `None` if the first token is not a fault verb.
     ///
     /// # Errors
     /// Describes the invalid argument or the expected syntax.
     pub fn read(step: &[&str]) -> Option<Result<Self, String>> {
-        let written_verb = step.first()?;
         let step = &canonical_step(step);
-        let verb = step.first()?;
-        let forms = FaultKind::all().filter_map(|fault| {
-            let index = fault.spec().steps.iter().position(|form| form.verb() == *verb)?;
-            Some((fault, index))
-        });
-        // Steps that intercept clients share their verbs with other faults.
-        let names_clients = step.contains(&"clients");
-        let (fault, index) =
-            forms.min_by_key(|(fault, _)| fault.intercepts_clients() != names_clients)?;
+        let (fault, index) = find_form(step.first()?, step.contains(&"clients"))?;
         let form = &fault.spec().steps[index];
-        let args = form.args(step).unwrap_or_else(|| {
-            Err(format!("expected `{}`", form.pattern.replacen(verb, written_verb, 1)))
-        });
+        let args = form.args(step).unwrap_or_else(|| Err(format!("expected `{}`", form.pattern)));
         Some(args.and_then(|args| {
             drop((form.read)(&args)?);
             Ok(Self { fault, form: index, args, text: step.join(" ") })
@@ -73,7 +103,7 @@ impl FaultStep {
     pub fn verbs() -> Vec<&'static str> {
         let forms = FaultKind::all().flat_map(|fault| fault.spec().steps);
         let mut seen = BTreeSet::new();
-        with_synonyms(forms.map(StepForm::verb).filter(|verb| seen.insert(*verb)).collect())
+        forms.map(StepForm::verb).filter(|verb| seen.insert(*verb)).collect()
     }
 
     /// Checks that the step may be used in a run that gets a verdict.
@@ -134,7 +164,7 @@ impl FaultStep {
 
 impl fmt::Display for FaultStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)
+        f.write_str(&compact(&self.text))
     }
 }
 
@@ -179,39 +209,26 @@ impl HealStep {
     pub fn read(step: &[&str]) -> Option<Result<Self, String>> {
         let step = canonical_step(step);
         let (verb, rest) = step.split_first()?;
-        let what = FaultKind::all().find_map(|fault| match fault.spec().healed_by {
-            HealedBy::Nodes if fault.spec().heal_name == *verb => {
-                Some(nodes(rest).map(HealTarget::Nodes))
-            }
-            HealedBy::Words(word) if word == *verb => Some(Ok(match rest {
-                [] => HealTarget::All(fault),
-                label => HealTarget::Label(label.join(" ")),
-            })),
-            _ => None,
-        })?;
+        let fault = FaultKind::all().find(|fault| fault.spec().heal_verb() == Some(verb))?;
+        let what = match (fault.spec().healed_by, rest) {
+            (HealedBy::Nodes, _) => nodes(rest).map(HealTarget::Nodes),
+            (_, []) => Ok(HealTarget::All(fault)),
+            (_, label) => Ok(HealTarget::Label(label.join(" "))),
+        };
         Some(what.map(|what| Self { what, text: step.join(" ") }))
     }
 
     /// Returns the verbs that start a heal step.
     pub fn verbs() -> Vec<&'static str> {
-        let mut verbs = Vec::new();
-        for fault in FaultKind::all() {
-            let verb = match fault.spec().healed_by {
-                HealedBy::Nodes => fault.spec().heal_name,
-                HealedBy::Words(verb) => verb,
-                HealedBy::NoStep => continue,
-            };
-            if !verbs.contains(&verb) {
-                verbs.push(verb);
-            }
-        }
-        with_synonyms(verbs)
+        let mut seen = BTreeSet::new();
+        let verbs = FaultKind::all().filter_map(|fault| fault.spec().heal_verb());
+        verbs.filter(|verb| seen.insert(*verb)).collect()
     }
 }
 
 impl fmt::Display for HealStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)
+        f.write_str(&compact(&self.text))
     }
 }
 
@@ -241,18 +258,18 @@ mod tests {
     fn synonyms_parse_to_the_same_step() {
         let dropped = step("drop responses Fetch from n1 to n2").unwrap();
         assert_eq!(dropped, step("lose answers Fetch from n1 to n2").unwrap());
-        assert_eq!(dropped.label(), crate::canonical_label("responses Fetch from n1 to n2"));
+        assert_eq!(dropped.label(), crate::canonical_label("answers Fetch from n1 to n2"));
         let heal = HealStep::try_from("release responses Fetch from n1 to n2".to_owned()).unwrap();
         assert_eq!(heal.what, HealTarget::Label(dropped.label().to_owned()));
-        assert_eq!(step("corrupt t-0 on n1 by truncate 9").unwrap().kind().to_string(), "spoil");
+        assert_eq!(step("corrupt t-0 on n1 by truncate 9").unwrap().kind().to_string(), "corrupt");
         assert_eq!(step("throttle n1").unwrap_err(), "expected `throttle NODES to RATE`");
     }
 
     #[test]
-    fn each_synonym_appears_exactly_once_among_step_verbs() {
+    fn only_canonical_verbs_are_listed() {
         let verbs = [FaultStep::verbs(), HealStep::verbs()].concat();
-        for (synonym, _) in crate::synonyms::VERBS {
-            assert_eq!(verbs.iter().filter(|verb| **verb == synonym).count(), 1, "{synonym}");
+        for (former, canonical) in crate::synonyms::VERBS {
+            assert!(verbs.contains(&canonical) && !verbs.contains(&former), "{former}");
         }
     }
 
@@ -264,7 +281,7 @@ mod tests {
         assert_eq!(cut.who().count(), 2);
         assert_eq!(step(&cut.to_string()), Ok(cut));
         let hold = step("hold answers Fetch from n1 to n2 after 3").unwrap();
-        assert_eq!(hold.label(), "answers Fetch from n1 to n2");
+        assert_eq!(hold.label(), "responses Fetch from n1 to n2");
     }
 
     #[test]
@@ -295,7 +312,7 @@ mod tests {
     fn invalid_fault_step_reports_reason() {
         for (text, error) in [
             ("jump n1", "not a fault step"),
-            ("slow n1", "expected `slow NODES to RATE`"),
+            ("slow n1", "expected `throttle NODES to RATE`"),
             ("slow n1 to 0kbit", "a rate such as 30kbit"),
             ("fill-disk n1 but much", "a size such as 64KiB"),
             ("set-clock n1 by 20s", "expected a clock offset"),
@@ -308,7 +325,7 @@ mod tests {
             ("detach responses Fetch from n1 to clients", "only requests"),
             ("reject any from clients to n1 with NOT_COORDINATOR", "only these APIs"),
             ("spoil t-0 on n1 by fire", "expected flip-bit"),
-            ("spoil t-0 on n1 by cut-tail", "`cut-tail` takes a number"),
+            ("spoil t-0 on n1 by cut-tail", "`truncate` takes a number"),
             ("impair n1 from n2 by magic=1", "magic"),
         ] {
             let actual = step(text).unwrap_err();

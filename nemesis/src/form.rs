@@ -1,4 +1,4 @@
-//! Syntax patterns for fault steps, such as `slow NODES to RATE`.
+//! Syntax patterns for fault steps, such as `throttle NODES to RATE`.
 //!
 //! Lowercase tokens are literals and uppercase tokens are placeholders. `NODES` and `ENDS` (nodes
 //! or clients) take comma-separated selectors, and `KEY` takes a partition. The fault parses all
@@ -49,6 +49,13 @@ pub(crate) struct Arguments {
 }
 
 impl Arguments {
+    /// Creates arguments from selectors and from pairs of a placeholder and its value.
+    pub(crate) fn new(who: Vec<Vec<Selector>>, words: &[(&str, &str)]) -> Self {
+        let (placeholders, words) =
+            words.iter().map(|(name, word)| ((*name).to_owned(), (*word).to_owned())).unzip();
+        Self { who, key: None, words, placeholders }
+    }
+
     /// Returns the fault-specific argument for `placeholder`, unless its clause was omitted.
     pub(crate) fn named(&self, placeholder: &str) -> Option<&str> {
         self.placeholders.iter().position(|name| name == placeholder).map(|index| self.word(index))
@@ -119,6 +126,23 @@ impl StepForm {
     /// Returns true if the step can name a file system call to intercept.
     pub(crate) fn names_a_call(&self) -> bool {
         self.pattern.contains("CALL of FILE")
+    }
+
+    /// Fills the pattern with `args`, omitting the optional clauses that have none.
+    pub(crate) fn text(&self, args: &Arguments) -> String {
+        let mut who = args.who.iter();
+        let mut fill = |part| match part {
+            "NODES" | "ENDS" => {
+                Some(who.next()?.iter().map(Selector::to_string).collect::<Vec<_>>().join(" , "))
+            }
+            "KEY" => args.key.as_ref().map(Key::to_string),
+            part if is_placeholder(part) => args.named(part).map(str::to_owned),
+            literal => Some(literal.to_owned()),
+        };
+        let clauses = self.pattern.split(['[', ']']).filter_map(|clause| {
+            clause.split_whitespace().map(&mut fill).collect::<Option<Vec<_>>>()
+        });
+        clauses.flatten().collect::<Vec<_>>().join(" ")
     }
 
     /// Extracts the arguments from `words`. Returns `None` if they do not match the pattern.

@@ -10,10 +10,11 @@
 //! | node, client and partition selectors in steps | `selector.rs` | yes |
 //! | how a schedule chooses its target nodes | `target.rs` | yes |
 //! | network partition shapes | `partition.rs` | yes |
-//! | the schedule of faults and heals, from a seed | `schedule.rs` | yes |
+//! | programs: their steps, syntax and interpreter | `program/` | partly |
+//! | programs from rhythms, incidents and upgrades | `generators/` | yes |
 //! | scripted schedules | `script.rs` | yes |
-//! | faults that start on a logged event | `trigger.rs` | no |
-//! | execution of schedules and single steps | `runner.rs` | no |
+//! | injecting, healing and recording one fault | `runner.rs` | no |
+//! | released types, and their conversion to programs | `compat.rs` | no |
 
 mod catalog;
 mod compat;
@@ -22,34 +23,56 @@ mod fault_step;
 #[doc(hidden)]
 pub mod faults;
 mod form;
+mod generators;
 pub mod hooks;
 mod outcome;
 mod partition;
+mod program;
 mod progress;
 mod runner;
-mod schedule;
 mod script;
 mod selector;
 mod situation;
 mod spec;
 mod synonyms;
 mod target;
-mod trigger;
 
 pub use catalog::FaultKind;
 #[doc(hidden)]
 #[allow(deprecated, reason = "kept for compatibility")]
 pub use compat::{CATALOG, Conductor, FaultSummary, Strike, Undo, Undone, UndoneBy, Who};
+pub use compat::{Inject, Step, StepAction, Target, Triggers};
 pub use fault_step::{FaultStep, HealStep, HealTarget, spaced};
 pub use form::StepForm;
+pub use generators::rhythm::{NemesisPlan, Rhythm, schedule};
 pub use outcome::{Outcome, Status};
 pub use partition::PartitionKind;
 pub use runner::{ActiveFaults, Ending, HealReport, NemesisRunner};
-pub use schedule::{Inject, NemesisPlan, Rhythm, Step, StepAction, schedule};
 pub use script::{ScriptError, parse_script};
 pub use selector::{Known, Names, Selector, key_of, names, nodes};
 pub use situation::{Leadership, Situation};
 pub use spec::{FaultSpec, HealedBy, Needs, Victims};
 pub use synonyms::canonical_label;
-pub use target::{Target, TargetError};
-pub use trigger::Triggers;
+pub use target::TargetError;
+
+/// Items that only the crates of this workspace use.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::catalog::display_name;
+    pub use crate::generators::incidents::{INCIDENT_SHAPES, IncidentConfig, incidents};
+    pub use crate::generators::timed::{pause_track, timed_track, under_load};
+    pub use crate::generators::upgrade::upgrade_track;
+    pub use crate::program::condition::{Condition, OffsetKind};
+    pub use crate::program::interpreter::{Interpreter, Logged, Mode, Workload};
+    pub use crate::program::parse::{
+        configured_values, numbered_steps, offset_groups, parse_steps, transactional_ids,
+    };
+    pub use crate::program::scope::Scope;
+    pub use crate::program::step::{
+        Acks, Action, DEFAULT_TIMEOUT, Injection, LOGGER, Program, RecordKey, Start, Step,
+        TransactionStep, Trigger, UpgradeStep,
+    };
+    pub use crate::program::step_error::StepError;
+    pub use crate::program::upgrade::RemainingUpgrade;
+    pub use crate::target::NodeTarget;
+}

@@ -6,13 +6,12 @@ use std::str::FromStr;
 
 use cluster::network::{Cut, Endpoint, Plane};
 use cluster::{NodeName, no_such};
-use history::Key;
 use rand::Rng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use serde::{Deserialize, Serialize};
 
 use crate::situation::Situation;
-use crate::target::{Target, TargetError, choose_partition};
+use crate::target::{LocatedTarget, TargetError};
 
 /// The shape of a network partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -75,17 +74,17 @@ impl PartitionKind {
     ///
     /// # Errors
     /// Fails if the target cannot be resolved in `situation`.
-    pub fn cuts(
+    pub(crate) fn links(
         self,
         situation: &Situation,
-        target: Option<&Target>,
+        target: LocatedTarget<'_>,
         rng: &mut impl Rng,
     ) -> Result<BTreeSet<Cut>, TargetError> {
         let mut nodes: Vec<NodeName> = situation.nodes.keys().copied().collect();
         nodes.shuffle(rng);
         let everyone: BTreeSet<NodeName> = nodes.iter().copied().collect();
         let mut isolated = || -> Result<BTreeSet<Cut>, TargetError> {
-            let alone = chosen(situation, target, rng)?;
+            let alone = target.resolve(situation, rng)?;
             let others = everyone.difference(&alone).copied().collect();
             Ok(between(&alone, &others))
         };
@@ -104,7 +103,7 @@ impl PartitionKind {
                 between(&left.iter().copied().collect(), &right.iter().copied().collect())
             }
             Self::OneWay => {
-                let one = chosen(situation, target, rng)?;
+                let one = target.resolve(situation, rng)?;
                 let others: BTreeSet<_> = everyone.difference(&one).copied().collect();
                 let inbound = [true, false].choose(rng).copied().unwrap_or(true);
                 between(&one, &others)
@@ -115,45 +114,22 @@ impl PartitionKind {
                     .collect()
             }
             Self::LeaderFromFollowers => {
-                let (leader, replicas) = led(situation, target, rng)?;
+                let (leader, replicas) = target.leader(situation, rng)?;
                 let followers = replicas.into_iter().filter(|node| *node != leader).collect();
                 between(&BTreeSet::from([leader]), &followers)
             }
             Self::LeaderFromControllers => {
-                let (leader, _) = led(situation, target, rng)?;
+                let (leader, _) = target.leader(situation, rng)?;
                 let controllers =
                     situation.controllers().into_iter().filter(|node| *node != leader).collect();
                 between(&BTreeSet::from([leader]), &controllers)
             }
             Self::ClientsFromLeader => {
-                let (leader, _) = led(situation, target, rng)?;
+                let (leader, _) = target.leader(situation, rng)?;
                 Cut::both(Endpoint::Clients, Endpoint::Node(leader)).into()
             }
         })
     }
-}
-
-fn chosen(
-    situation: &Situation,
-    target: Option<&Target>,
-    rng: &mut impl Rng,
-) -> Result<BTreeSet<NodeName>, TargetError> {
-    target.unwrap_or(&Target::One).resolve(situation, rng)
-}
-
-/// Returns the leader and replicas of the target's partition, or of a random one with a leader.
-fn led(
-    situation: &Situation,
-    target: Option<&Target>,
-    rng: &mut impl Rng,
-) -> Result<(NodeName, BTreeSet<NodeName>), TargetError> {
-    let requested: Option<&Key> = match target {
-        Some(Target::Leader(key) | Target::Followers(key)) => key.as_ref(),
-        _ => None,
-    };
-    let (key, leadership) = choose_partition(situation, requested, rng)?;
-    let leader = leadership.leader.ok_or(TargetError::Leaderless(key))?;
-    Ok((leader, leadership.replicas.iter().copied().collect()))
 }
 
 fn between(left: &BTreeSet<NodeName>, right: &BTreeSet<NodeName>) -> BTreeSet<Cut> {
@@ -213,6 +189,7 @@ mod tests {
     use rand_chacha::ChaCha8Rng;
 
     use super::*;
+    use crate::Target;
     use crate::situation::Leadership;
 
     fn cluster_of(count: u32) -> Situation {

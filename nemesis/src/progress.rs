@@ -4,6 +4,8 @@ use std::fmt::Write as _;
 
 use history::internal::fault::{FaultOutcome, FaultTargets, FaultValue};
 
+use crate::catalog::display_name;
+
 /// Maximum number of nodes or links to list before "and N more".
 const MAX_NAMES: usize = 4;
 
@@ -12,6 +14,7 @@ pub(crate) fn progress(name: &str, value: &FaultValue) -> Option<String> {
     let problems = value.problems.iter().map(|(targets, why)| format!("{targets}: {why}"));
     let problems = problems.collect::<Vec<_>>().join("; ");
     let healed = value.of.as_deref().unwrap_or(name);
+    let name = display_name(name);
     Some(match value.outcome? {
         FaultOutcome::Installed => format!("{name} {}", format_targets(value)),
         FaultOutcome::Healed => format!("healed: {}", shorten(healed)),
@@ -26,8 +29,7 @@ pub(crate) fn progress(name: &str, value: &FaultValue) -> Option<String> {
 fn shorten(of: &str) -> String {
     match of.split_once(": ") {
         Some((fault, nodes)) => {
-            let words = fault.trim_start_matches("try ");
-            let verb = words.split(' ').next().unwrap_or(words);
+            let verb = fault.split(' ').next().unwrap_or(fault);
             format!("{verb} {}", nodes.split(' ').collect::<Vec<_>>().join(", "))
         }
         None => of.to_owned(),

@@ -1,8 +1,12 @@
-//! Executes a fault schedule against a cluster and records each attempt and its outcome.
+//! Injects and heals faults, and records each attempt and its outcome.
+//!
+//! The tracks of a program share one runner. It holds no borrow of its state across an await, and
+//! takes a fault out of that state while it works on it, so no operation waits for another.
 
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use cluster::probe::{CoordinatorKind, coordinator};
 use cluster::{Cluster, NodeName};
@@ -12,31 +16,28 @@ use rand::SeedableRng;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
-use tokio::sync::watch;
-use tokio::time::sleep_until;
 use tracing::{debug, info, warn};
 
 use crate::catalog::FaultKind;
+use crate::compat::Triggers;
 use crate::fault::{Context, Fault};
 use crate::fault_step::{FaultStep, HealStep, HealTarget};
 use crate::hooks::{Hooked, Hooks};
-use crate::outcome::{Outcome, Status, millis};
+use crate::outcome::{Outcome, Status};
+use crate::program::step::Injection;
 use crate::progress::progress;
-use crate::schedule::{Inject, Step, StepAction};
 use crate::selector::Names;
-use crate::situation::{Leadership, Situation};
-use crate::spec::{HealFallback, Sampler, Victims};
+use crate::situation::Situation;
+use crate::spec::{HealFallback, Sampler};
 use crate::synonyms::canonical_label;
-use crate::target::Target;
-use crate::trigger::Triggers;
-
-/// Backoff before retrying a skipped fault.
-const RETRY_BACKOFF_MS: u64 = 1_000;
+use crate::target::{LocatedTarget, NodeTarget};
 
 const DEFAULT_RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Base ID for unscheduled end-of-run faults. Higher than any ID in a schedule.
+/// Base ID for unscheduled end-of-run faults. Higher than any ID in a program.
 const LAST_ID: u64 = 1 << 40;
+/// First ID of the attempts of an upgrade.
+const FIRST_UPGRADE_ID: u64 = 1 << 41;
 
 /// The currently active faults, shared with observers.
 #[derive(Debug, Default)]
@@ -97,19 +98,20 @@ pub struct NemesisRunner {
     cluster: Arc<Cluster>,
     context: Context,
     active: Arc<ActiveFaults>,
-    open: BTreeMap<u64, ActiveFault>,
+    open: RefCell<BTreeMap<u64, ActiveFault>>,
     /// Faults whose heal failed.
-    failed: BTreeMap<u64, ActiveFault>,
+    failed: RefCell<BTreeMap<u64, ActiveFault>>,
     /// Fault IDs by step label.
-    by_label: BTreeMap<String, u64>,
+    by_label: RefCell<BTreeMap<String, u64>>,
     /// Number of unscheduled terminations, used to assign their fault IDs.
     ended: u64,
+    next_upgrade_id: Cell<u64>,
     hooks: Option<Arc<Hooks>>,
     /// The group IDs and transactional IDs that the clients use.
     coordinated: BTreeMap<CoordinatorKind, Vec<String>>,
-    triggers: Option<Triggers>,
-    /// Whether a triggered fault targets the node that logged the event.
-    targets_trigger: bool,
+    zones: Vec<Vec<NodeName>>,
+    /// The arguments of [`Self::set_triggers`].
+    pub(crate) triggers: Option<(Triggers, bool)>,
 }
 
 impl NemesisRunner {
@@ -118,29 +120,28 @@ impl NemesisRunner {
         recorder: Arc<dyn Record>,
         active: Arc<ActiveFaults>,
     ) -> Self {
-        let (open, failed, by_label) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
         let context =
             Context { recorder, recovery_timeout: DEFAULT_RECOVERY_TIMEOUT, step_timeout: None };
-        let coordinated = BTreeMap::new();
         Self {
             cluster,
             context,
             active,
-            open,
-            failed,
-            by_label,
+            open: RefCell::default(),
+            failed: RefCell::default(),
+            by_label: RefCell::default(),
             ended: 0,
+            next_upgrade_id: Cell::new(FIRST_UPGRADE_ID),
             hooks: None,
-            coordinated,
+            coordinated: BTreeMap::new(),
+            zones: Vec::new(),
             triggers: None,
-            targets_trigger: false,
         }
     }
 
-    /// Lets logged events start scheduled faults early. With `targets_node`, such a fault targets
-    /// the node that logged the event.
-    pub fn set_triggers(&mut self, triggers: Triggers, targets_node: bool) {
-        (self.triggers, self.targets_trigger) = (Some(triggers), targets_node);
+    /// Sets the nodes of each zone, among which the target `zone` chooses.
+    #[doc(hidden)]
+    pub fn set_zones(&mut self, zones: Vec<Vec<NodeName>>) {
+        self.zones = zones;
     }
 
     /// Sets the IDs among whose coordinators a coordinator target of this `kind` chooses.
@@ -164,53 +165,16 @@ impl NemesisRunner {
         self.context.step_timeout = timeout;
     }
 
-    /// Executes `steps`, timed from now, until all are done or `stop_signal` is true. Call
-    /// [`NemesisRunner::heal_all`] afterwards to heal any remaining faults.
-    ///
-    /// A skipped fault, such as one whose targets are all down, is retried every second until its
-    /// heal is due.
-    pub async fn run(&mut self, steps: &[Step], mut stop_signal: watch::Receiver<bool>) {
-        let started_at = Instant::now();
-        let mut pending: BTreeMap<(u64, u64), Step> =
-            steps.iter().map(|step| ((step.at_ms, step.id), step.clone())).collect();
-        let time_of = |(at_ms, _): (u64, u64)| (started_at + Duration::from_millis(at_ms)).into();
-        while let Some(first) = pending.keys().next().copied() {
-            let injection =
-                pending.iter().find(|(_, it)| matches!(it.action, StepAction::Inject(_)));
-            let next_trigger = async {
-                match self.triggers.as_mut().zip(injection) {
-                    Some((triggers, (key, _))) => (*key, Some(triggers.next(time_of(*key)).await)),
-                    None => std::future::pending().await,
-                }
-            };
-            let (key, trigger) = tokio::select! {
-                biased;
-                _ = stop_signal.wait_for(|stopped| *stopped) => return,
-                () = sleep_until(time_of(first)) => (first, None),
-                early = next_trigger => early,
-            };
-            let Some(step) = pending.remove(&key) else { continue };
-            match &step.action {
-                StepAction::Inject(inject) => {
-                    let status = self.inject(step.id, inject, trigger).await;
-                    // Back off from the current time, since a slow fault may have delayed this
-                    // step.
-                    let again_ms = millis(started_at.elapsed())
-                        .max(step.at_ms)
-                        .saturating_add(RETRY_BACKOFF_MS);
-                    let heal_is_later =
-                        pending.values().any(|later| later.id == step.id && later.at_ms > again_ms);
-                    if status == Status::Skipped && heal_is_later {
-                        pending.insert((again_ms, step.id), Step { at_ms: again_ms, ..step });
-                    }
-                }
-                StepAction::Heal => drop(self.heal(step.id).await),
-                StepAction::FaultStep(fault_step) => {
-                    self.inject_scheduled(step.id, fault_step).await;
-                }
-                StepAction::HealStep(heal_step) => self.heal_scheduled(heal_step).await,
-            }
-        }
+    pub(crate) fn cluster(&self) -> &Cluster {
+        &self.cluster
+    }
+
+    pub(crate) fn is_active(&self, id: u64) -> bool {
+        self.open.borrow().contains_key(&id)
+    }
+
+    pub(crate) fn record(&self, event: FaultEvent) {
+        self.context.recorder.record(event.into());
     }
 
     /// Terminates all nodes at once and restarts them, so that only on-disk state survives.
@@ -223,10 +187,10 @@ impl NemesisRunner {
     /// Terminates `nodes` at the same time.
     pub async fn end(&mut self, nodes: BTreeSet<NodeName>, by: Ending) {
         let Ok(fault) = by.fault().parse() else { return };
-        let inject =
-            Inject { fault, target: Some(Target::Nodes(nodes)), partition: None, choice: 0 };
+        let target = Some(NodeTarget::Nodes(nodes));
+        let injection = Injection { fault, shape: None, target, prefers_logger: false, seed: 0 };
         self.ended += 1;
-        self.inject(LAST_ID + self.ended, &inject, None).await;
+        self.inject(LAST_ID + self.ended, &injection, None).await;
     }
 
     /// Restarts the nodes terminated by the last call to [`Self::end`].
@@ -242,8 +206,7 @@ impl NemesisRunner {
                 Ok(Some(found)) => {
                     warn!(target: "nemesis", "{} was started again: {found}", node.name);
                     let (node, done) = (node.name.to_string(), "started again".to_owned());
-                    let event = FaultEvent::Crashed(CrashedValue { node, found, done });
-                    self.context.recorder.record(event.into());
+                    self.record(FaultEvent::Crashed(CrashedValue { node, found, done }));
                 }
                 Err(error) => report.problems.push(error.to_string()),
             }
@@ -252,9 +215,10 @@ impl NemesisRunner {
 
     /// Heals all active faults, newest first, then restores every link and starts any node that is
     /// down. Finally applies the fallback of each fault whose heal failed, now or earlier.
-    pub async fn heal_all(&mut self) -> HealReport {
+    pub async fn heal_all(&self) -> HealReport {
         let mut report = HealReport::default();
-        while let Some(id) = self.open.keys().next_back().copied() {
+        let newest = || self.open.borrow().keys().next_back().copied();
+        while let Some(id) = newest() {
             self.heal(id).await;
         }
         match self.cluster.network().reset().await {
@@ -268,7 +232,7 @@ impl NemesisRunner {
         }
         self.ensure_running(&mut report).await;
         let is_healthy = report.problems.is_empty();
-        for (id, mut open) in std::mem::take(&mut self.failed) {
+        for (id, mut open) in self.failed.take() {
             // The backend cannot see a hook's fault, so a healthy cluster proves nothing.
             let fallback = if self.hooks.is_some() {
                 HealFallback::Retry
@@ -302,7 +266,7 @@ impl NemesisRunner {
     /// # Errors
     /// Fails without injecting anything if the targets cannot be resolved in `situation`.
     pub async fn inject_step(
-        &mut self,
+        &self,
         id: u64,
         request: &str,
         step: &FaultStep,
@@ -310,9 +274,47 @@ impl NemesisRunner {
         (situation, names): (&Situation, &Names),
     ) -> Result<Outcome, String> {
         let fault = step.fault(id, seed, situation, names)?;
-        self.by_label.insert(step.label().to_owned(), id);
+        Ok(self.execute_step(id, request, step, Ok(fault), None).await)
+    }
+
+    /// Injects the `fault` of `step`, or records why there is none. `timeout` overrides the step
+    /// timeout.
+    pub(crate) async fn execute_step(
+        &self,
+        id: u64,
+        request: &str,
+        step: &FaultStep,
+        fault: Result<Box<dyn Fault>, String>,
+        timeout: Option<Duration>,
+    ) -> Outcome {
+        if fault.is_ok() && id < FIRST_UPGRADE_ID {
+            self.by_label.borrow_mut().insert(step.label().to_owned(), id);
+        }
         let origin = FaultValue { step: Some(request.to_owned()), ..FaultValue::default() };
-        Ok(self.execute(id, step.kind(), request, origin, Ok(fault)).await)
+        self.execute(id, step.kind(), request, origin, fault, timeout).await
+    }
+
+    /// Injects a step of an upgrade, waits for its background work unless `ended` resolves first,
+    /// and heals it. Returns the outcomes of the injection and the heal.
+    pub(crate) async fn complete(
+        &self,
+        request: &str,
+        step: &FaultStep,
+        ended: impl Future<Output = ()>,
+    ) -> Result<(Outcome, Option<Outcome>), String> {
+        let id = self.next_upgrade_id.replace(self.next_upgrade_id.get() + 1);
+        let fault = step.fault(id, 0, &self.situation().await, &Names::new())?;
+        let timeout = Some(self.context.recovery_timeout);
+        let injected = self.execute_step(id, request, step, Ok(fault), timeout).await;
+        let Some(mut open) = self.open.borrow_mut().remove(&id) else {
+            return Ok((injected, None));
+        };
+        tokio::select! {
+            () = open.fault.completion() => {}
+            () = ended => {}
+        }
+        self.open.borrow_mut().insert(id, open);
+        Ok((injected, self.heal(id).await))
     }
 
     /// Executes a heal step and returns one outcome per affected fault.
@@ -320,7 +322,7 @@ impl NemesisRunner {
     /// # Errors
     /// Fails if a selector cannot be resolved in `situation`, or the label is unknown.
     pub async fn heal_step(
-        &mut self,
+        &self,
         step: &HealStep,
         (situation, names): (&Situation, &Names),
     ) -> Result<Vec<Outcome>, String> {
@@ -335,7 +337,7 @@ impl NemesisRunner {
             HealTarget::All(kind) => Ok(self.heal_kind(*kind).await),
             HealTarget::Label(words) => {
                 let id = self.by_label(words)?;
-                self.by_label.remove(words);
+                self.by_label.borrow_mut().remove(words);
                 Ok(self.heal(id).await.into_iter().collect())
             }
         }
@@ -347,56 +349,43 @@ impl NemesisRunner {
     /// Fails if the label is unknown or a heal step has already used it.
     pub fn by_label(&self, words: &str) -> Result<u64, String> {
         self.by_label
+            .borrow()
             .get(&canonical_label(words))
             .copied()
             .ok_or_else(|| format!("no active fault step has the arguments `{words}`"))
     }
 
-    /// Executes a script's fault step. Records it as skipped if its targets cannot be resolved.
-    async fn inject_scheduled(&mut self, id: u64, step: &FaultStep) {
-        let situation = self.situation().await;
-        let request = step.to_string();
-        let names = Names::new();
-        if let Err(why) = self.inject_step(id, &request, step, id, (&situation, &names)).await {
-            let origin = FaultValue { step: Some(request.clone()), ..FaultValue::default() };
-            self.execute(id, step.kind(), &request, origin, Err(why)).await;
-        }
-    }
-
-    async fn heal_scheduled(&mut self, step: &HealStep) {
-        let situation = self.situation().await;
-        if let Err(why) = self.heal_step(step, (&situation, &Names::new())).await {
-            warn!(target: "nemesis", "{step}: {why}");
-        }
-    }
-
     /// Heals all per-node faults on `nodes`, leaving them active on other nodes. Returns one
     /// outcome per affected fault.
-    async fn release(&mut self, nodes: &BTreeSet<NodeName>) -> Vec<Outcome> {
-        let ids: Vec<u64> = self.open.keys().rev().copied().collect();
+    async fn release(&self, nodes: &BTreeSet<NodeName>) -> Vec<Outcome> {
+        let ids: Vec<u64> = self.open.borrow().keys().rev().copied().collect();
         let mut outcomes = Vec::new();
         for id in ids {
-            let Some(affected) = self.open.get_mut(&id).and_then(|open| open.fault.injected())
-            else {
-                continue;
-            };
-            let (now, later): (BTreeSet<_>, BTreeSet<_>) =
-                affected.iter().copied().partition(|node| nodes.contains(node));
-            if now.is_empty() {
-                continue;
+            if let Some(later) = self.narrow(id, nodes) {
+                outcomes.extend(self.heal_in_part(id, &later).await);
             }
-            *affected = now;
-            outcomes.extend(self.heal_in_part(id, &later).await);
         }
         outcomes
     }
 
+    /// Restricts the next heal of fault `id` to `nodes`, and returns its other nodes. Returns `None`
+    /// if the fault has none of `nodes`.
+    fn narrow(&self, id: u64, nodes: &BTreeSet<NodeName>) -> Option<BTreeSet<NodeName>> {
+        let mut open = self.open.borrow_mut();
+        let affected = open.get_mut(&id)?.fault.injected().filter(|it| !it.is_disjoint(nodes))?;
+        let later = &*affected - nodes;
+        affected.retain(|node| nodes.contains(node));
+        Some(later)
+    }
+
     /// Heals every fault of this kind and returns one outcome per fault.
-    async fn heal_kind(&mut self, kind: FaultKind) -> Vec<Outcome> {
+    async fn heal_kind(&self, kind: FaultKind) -> Vec<Outcome> {
         // Kinds that share a heal verb are healed together.
         let healed_by = kind.spec().healed_by;
-        let open = self.open.iter().filter(|(_, open)| open.kind.spec().healed_by == healed_by);
-        let ids: Vec<u64> = open.map(|(id, _)| *id).collect();
+        let matches = |(id, open): (&u64, &ActiveFault)| {
+            (open.kind.spec().healed_by == healed_by).then_some(*id)
+        };
+        let ids: Vec<u64> = self.open.borrow().iter().filter_map(matches).collect();
         let mut outcomes = Vec::new();
         for id in ids {
             outcomes.extend(self.heal(id).await);
@@ -404,55 +393,63 @@ impl NemesisRunner {
         outcomes
     }
 
-    async fn inject(
-        &mut self,
+    /// Chooses the nodes and parameters of `injection`, and injects it as fault `id`. `trigger` is
+    /// the event that started it.
+    pub(crate) async fn inject(
+        &self,
         id: u64,
-        inject: &Inject,
+        injection: &Injection,
         trigger: Option<(NodeName, NodeEvent)>,
-    ) -> Status {
-        let mut inject = inject.clone();
-        if let Some((node, _)) = trigger
-            && self.targets_trigger
-            && inject.fault.spec().victims == Victims::Target
-        {
-            inject.target = Some(Target::Nodes([node].into()));
-        }
-        let mut rng = ChaCha8Rng::seed_from_u64(inject.choice);
-        let mut situation = self.situation().await;
-        let (target, shape) = (inject.target.as_ref(), inject.partition);
-        if let Some(target @ Target::Leader(Some(key))) = target
-            && let Some(kind) = target.coordinator()
-        {
-            let leader = match self.coordinated.get(&kind).and_then(|ids| ids.choose(&mut rng)) {
-                Some(id) => coordinator(self.cluster.nodes(), kind, id).await,
-                None => None,
-            };
-            let replicas = situation.brokers();
-            situation.keys.insert(key.clone(), Leadership { leader, replicas });
-        }
-        let mut sampler = Sampler { id, target, shape, situation: &situation, rng: &mut rng };
-        let fault = match inject.fault.spec().by_schedule {
-            Some(build) => build(&mut sampler).map_err(|error| error.to_string()),
+    ) -> Outcome {
+        let Injection { fault: kind, shape, prefers_logger, seed, .. } = *injection;
+        let target = match trigger {
+            Some((node, _)) if prefers_logger => Some(NodeTarget::Nodes([node].into())),
+            _ => injection.target.clone(),
+        };
+        let rng = &mut ChaCha8Rng::seed_from_u64(seed);
+        let situation = &self.situation().await;
+        let nodes = &self.locate(target.as_ref(), rng).await;
+        let located = LocatedTarget { target: target.as_ref(), nodes };
+        let fault = match kind.spec().by_schedule {
+            Some(build) => build(&mut Sampler { id, target: located, shape, situation, rng })
+                .map_err(|error| error.to_string()),
             None => Err("this fault cannot be scheduled".to_owned()),
         };
         let origin = FaultValue {
-            target: inject.target.as_ref().map(ToString::to_string),
-            partition: inject.partition.as_ref().map(ToString::to_string),
+            target: target.as_ref().map(ToString::to_string),
+            partition: shape.as_ref().map(ToString::to_string),
             trigger: trigger.map(|(node, event)| format!("{event} on {node}")),
             ..FaultValue::default()
         };
-        self.execute(id, inject.fault, &inject.to_string(), origin, fault).await.status
+        let words = match origin.partition.as_ref().or(origin.target.as_ref()) {
+            Some(word) => format!("{kind} {word}"),
+            None => kind.to_string(),
+        };
+        self.execute(id, kind, &words, origin, fault, None).await
     }
 
-    /// Records the attempt, injects the fault and records the outcome. Shared by schedules and
-    /// steps.
+    /// Chooses the nodes of a coordinator or zone target.
+    async fn locate(&self, target: Option<&NodeTarget>, rng: &mut ChaCha8Rng) -> Vec<NodeName> {
+        match target {
+            Some(NodeTarget::Coordinator(kind)) => {
+                let id = self.coordinated.get(kind).and_then(|ids| ids.choose(rng));
+                let Some(id) = id else { return Vec::new() };
+                coordinator(self.cluster.nodes(), *kind, id).await.into_iter().collect()
+            }
+            Some(NodeTarget::Zone) => self.zones.choose(rng).cloned().unwrap_or_default(),
+            _ => Vec::new(),
+        }
+    }
+
+    /// Records the attempt, injects the fault and records the outcome.
     async fn execute(
-        &mut self,
+        &self,
         id: u64,
         kind: FaultKind,
         words: &str,
         origin: FaultValue,
         fault: Result<Box<dyn Fault>, String>,
+        timeout: Option<Duration>,
     ) -> Outcome {
         let name = kind.spec().name;
         let fault = fault.map(|fault| match &self.hooks {
@@ -468,12 +465,13 @@ impl NemesisRunner {
         self.note_request(name, id, FaultValue { effects, targets, ..origin });
         let outcome = match fault {
             Ok(mut fault) => {
-                fault.configure(&self.context);
+                let step_timeout = timeout.or(self.context.step_timeout);
+                fault.configure(&Context { step_timeout, ..self.context.clone() });
                 let outcome = fault.inject(&self.cluster).await;
                 if outcome.status != Status::Skipped {
                     let text = describe(words, &affected);
                     self.active.lock().insert(id, text.clone());
-                    self.open.insert(id, ActiveFault { kind, text, fault });
+                    self.open.borrow_mut().insert(id, ActiveFault { kind, text, fault });
                 }
                 outcome
             }
@@ -485,19 +483,19 @@ impl NemesisRunner {
 
     /// Waits until fault `id`, such as a rolling restart, has finished its background work.
     pub async fn completion(&mut self, id: u64) {
-        if let Some(open) = self.open.get_mut(&id) {
+        if let Some(open) = self.open.get_mut().get_mut(&id) {
             open.fault.completion().await;
         }
     }
 
     /// Heals fault `id` if it is still active.
-    pub async fn heal(&mut self, id: u64) -> Option<Outcome> {
+    pub async fn heal(&self, id: u64) -> Option<Outcome> {
         self.heal_in_part(id, &BTreeSet::new()).await
     }
 
     /// Heals fault `id`, but keeps it active for the nodes in `later`.
-    async fn heal_in_part(&mut self, id: u64, later: &BTreeSet<NodeName>) -> Option<Outcome> {
-        let mut open = self.open.remove(&id)?;
+    async fn heal_in_part(&self, id: u64, later: &BTreeSet<NodeName>) -> Option<Outcome> {
+        let mut open = self.open.borrow_mut().remove(&id)?;
         let name = open.kind.spec().heal_name;
         let of = FaultValue { later: FaultTargets::names(later), ..open.heal_fields() };
         self.note_request(name, id, of.clone());
@@ -506,12 +504,12 @@ impl NemesisRunner {
         match open.fault.injected() {
             Some(affected) if !later.is_empty() => {
                 affected.clone_from(later);
-                self.open.insert(id, open);
+                self.open.borrow_mut().insert(id, open);
             }
             _ => {
                 self.active.lock().remove(&id);
                 if outcome.status == Status::Failed {
-                    self.failed.insert(id, open);
+                    self.failed.borrow_mut().insert(id, open);
                 }
             }
         }
@@ -530,18 +528,7 @@ impl NemesisRunner {
                 alive.insert(node.name);
             }
         }
-        Situation {
-            alive,
-            nodes: self.cluster.nodes().iter().map(|node| (node.name, node.role)).collect(),
-            controller: view.controller,
-            keys: view
-                .keys
-                .into_iter()
-                .map(|(key, seen)| {
-                    (key, Leadership { leader: seen.leader, replicas: seen.replicas })
-                })
-                .collect(),
-        }
+        Situation { alive, ..Situation::new(self.cluster.nodes(), view) }
     }
 
     fn note_request(&self, name: &str, id: u64, value: FaultValue) {
@@ -565,8 +552,7 @@ impl NemesisRunner {
             info!(target: "nemesis", "{progress}");
         }
         debug!(target: "nemesis", "{name} {}", json!(value));
-        let event = FaultEvent::Fault { name: name.to_owned(), value: Box::new(value) };
-        self.context.recorder.record(event.into());
+        self.record(FaultEvent::Fault { name: name.to_owned(), value: Box::new(value) });
     }
 }
 

@@ -11,19 +11,20 @@
 //! 40s  heal p
 //! ```
 //!
-//! Fault and heal steps in scenario syntax are also accepted: `5s cut n1 from clients`, `9s
-//! reconnect`. Faults that the script does not heal are healed at the end of the run.
+//! Fault and heal steps in scenario syntax are also accepted: `5s block n1 from clients`, `9s
+//! unblock`. Faults that the script does not heal are healed at the end of the run.
 
 use std::collections::BTreeMap;
 
 use thiserror::Error;
 
 use crate::catalog::FaultKind;
-use crate::fault_step::{FaultStep, HealStep, spaced};
-use crate::partition::PartitionKind;
-use crate::schedule::{Inject, Step, StepAction};
-use crate::spec::Victims;
-use crate::target::Target;
+use crate::compat::{Step, StepAction};
+use crate::fault_step::spaced;
+use crate::outcome::millis;
+use crate::program::condition::duration_of;
+use crate::program::parse::{fault_or_heal, injection};
+use crate::program::step::Action;
 
 /// An error from parsing a script.
 #[derive(Debug, Error, PartialEq, Eq)]
@@ -59,7 +60,7 @@ pub fn parse_script(text: &str) -> Result<Vec<Step>, ScriptError> {
 fn parse_step(line: &str, number: u64, labels: &mut BTreeMap<String, u64>) -> Result<Step, String> {
     let mut words = line.split_whitespace();
     let time = words.next().unwrap_or_default();
-    let at_ms = parse_duration_ms(time.trim_end_matches(':'))?;
+    let at_ms = millis(duration_of(time.trim_end_matches(':'))?);
     let verb = words.next().ok_or("a fault or `heal` must follow the time")?;
     let rest: Vec<&str> = words.collect();
     if verb == "heal" {
@@ -75,9 +76,16 @@ fn parse_step(line: &str, number: u64, labels: &mut BTreeMap<String, u64>) -> Re
         [ref what @ .., "as", label] => (what, Some(label)),
         ref what => (what, None),
     };
-    let action = match fault(verb, what, number) {
-        Ok(inject) => StepAction::Inject(inject),
-        Err(why) => parse_scenario_step(verb, what).ok_or(why)??,
+    let words = spaced(&format!("{verb} {}", what.join(" ")));
+    let words: Vec<&str> = words.split_whitespace().collect();
+    let action = match (injection(&words, number), fault_or_heal(&words)) {
+        (Ok(injection), _) if !injection.prefers_logger => StepAction::Inject(injection.into()),
+        (Ok(_), _) => return Err("`or Logger` is valid only in scenarios".into()),
+        (_, Some(Ok(Action::FaultStep(step)))) => StepAction::FaultStep(step),
+        (_, Some(Ok(Action::HealStep(step)))) => StepAction::HealStep(step),
+        // If the verb also names a fault, the error of that form is more helpful.
+        (_, Some(Err(reason))) if verb.parse::<FaultKind>().is_err() => return Err(reason),
+        (Err(reason), _) => return Err(reason),
     };
     if let Some(label) = label
         && labels.insert(label.to_owned(), number).is_some()
@@ -87,64 +95,15 @@ fn parse_step(line: &str, number: u64, labels: &mut BTreeMap<String, u64>) -> Re
     Ok(Step { at_ms, id: number, action })
 }
 
-/// Parses `FAULT [SHAPE] TARGET`.
-fn fault(verb: &str, what: &[&str], number: u64) -> Result<Inject, String> {
-    let fault: FaultKind = verb.parse()?;
-    let (partition, what) = match what {
-        [shape, rest @ ..] if fault.has_shape() => (Some(shape.parse::<PartitionKind>()?), rest),
-        [] if fault.has_shape() => return Err(format!("`{fault}` must be followed by a shape")),
-        what => (None, what),
-    };
-    let takes_target = fault.spec().victims != Victims::Nobody;
-    let target = match what {
-        [] if partition.is_some() || !takes_target => None,
-        [target, ..] if !takes_target => {
-            return Err(format!("`{fault}` takes no target, got `{target}`"));
-        }
-        [] => return Err(format!("`{fault}` must be followed by a target")),
-        [target] => Some(target.parse::<Target>()?),
-        [_, extra, ..] => return Err(format!("unexpected argument `{extra}`")),
-    };
-    Ok(Inject { fault, target, partition, choice: number })
-}
-
-/// Parses a step in scenario syntax. Returns `None` if the verb is unknown. Also returns `None` for
-/// an invalid step whose verb is a fault name, because the error from `fault` is more helpful.
-fn parse_scenario_step(verb: &str, what: &[&str]) -> Option<Result<StepAction, String>> {
-    let words = spaced(&format!("{verb} {}", what.join(" ")));
-    let words: Vec<&str> = words.split_whitespace().collect();
-    let fault_step = FaultStep::read(&words).map(|read| read.map(StepAction::FaultStep));
-    let read =
-        fault_step.or_else(|| HealStep::read(&words).map(|read| read.map(StepAction::HealStep)))?;
-    (read.is_ok() || verb.parse::<FaultKind>().is_err()).then_some(read)
-}
-
-/// Parses a duration such as `500ms`, `5s`, `2m` or `1h`.
-fn parse_duration_ms(text: &str) -> Result<u64, String> {
-    let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    let (number, unit) = text.split_at(digits);
-    let factor = match unit {
-        "ms" => 1,
-        "s" => 1_000,
-        "m" => 60_000,
-        "h" => 3_600_000,
-        _ => return Err(format!("`{text}` is not a time; use for example 500ms, 5s, 2m or 1h")),
-    };
-    number
-        .parse::<u64>()
-        .ok()
-        .and_then(|number| number.checked_mul(factor))
-        .ok_or_else(|| format!("`{text}` is not a time; use for example 500ms, 5s, 2m or 1h"))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::PartitionKind;
 
     #[test]
     fn script_parses_times_and_resolves_labels() {
         let steps = parse_script(
-            "5s kill followers:t-0 as f  # comment\n 15s: pause leader as l; 20s heal f\n\n25s partition halves",
+            "5s kill followers:t-0 as f  # comment\n 15s: pause leader as l; 20s heal f\n\n1m5s partition halves",
         )
         .unwrap();
         let seen: Vec<_> = steps
@@ -153,7 +112,7 @@ mod tests {
             .collect();
         assert_eq!(
             seen,
-            [(5_000, 1, false), (15_000, 2, false), (20_000, 1, true), (25_000, 4, false)]
+            [(5_000, 1, false), (15_000, 2, false), (20_000, 1, true), (65_000, 4, false)]
         );
         let StepAction::Inject(last) = &steps[3].action else { panic!("not an injection") };
         assert_eq!(last.partition, Some(PartitionKind::Halves));
@@ -173,16 +132,16 @@ mod tests {
         assert_eq!(
             actual.collect::<Vec<_>>(),
             [
-                "inject: kill leader of t-0 , n2",
-                "inject: cut n1 from clients",
-                "heal: reconnect n1 from clients",
-                "inject: slow n1 to 30kbit",
-                "heal: hurry n1",
+                "inject: kill leader of t-0,n2",
+                "inject: block n1 from clients",
+                "heal: unblock n1 from clients",
+                "inject: throttle n1 to 30kbit",
+                "heal: unthrottle n1",
                 "Heal",
             ]
         );
         let invalid = parse_script("1s cut n1").unwrap_err().to_string();
-        assert!(invalid.contains("expected `cut ENDS from ENDS"), "{invalid}");
+        assert!(invalid.contains("expected `block ENDS from ENDS"), "{invalid}");
     }
 
     #[test]

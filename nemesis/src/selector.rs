@@ -1,6 +1,7 @@
 //! Parsing and resolution of the node, client and partition references in steps.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 use cluster::NodeName;
 use cluster::network::Endpoint;
@@ -76,6 +77,22 @@ impl Selector {
             Self::All => situation.nodes.keys().copied().collect(),
             Self::Clients => BTreeSet::new(),
         })
+    }
+}
+
+impl fmt::Display for Selector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Node(node) => node.fmt(f),
+            Self::Named(name) => f.write_str(name),
+            Self::Leader(key) => write!(f, "leader of {key}"),
+            Self::Followers(key) => write!(f, "followers of {key}"),
+            Self::Outsiders(key) => write!(f, "outsiders of {key}"),
+            Self::Controller => f.write_str("controller"),
+            Self::Controllers => f.write_str("controllers"),
+            Self::All => f.write_str("all"),
+            Self::Clients => f.write_str("clients"),
+        }
     }
 }
 

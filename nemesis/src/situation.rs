@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cluster::{NodeName, Role};
+use cluster::probe::View;
+use cluster::{NodeName, NodeSpec, Role};
 use history::Key;
 use serde::Serialize;
 
@@ -28,6 +29,19 @@ pub struct Situation {
 }
 
 impl Situation {
+    /// Describes `nodes` as `view` shows them, assuming that all are running.
+    pub(crate) fn new(nodes: &[NodeSpec], view: View) -> Self {
+        let keys = view.keys.into_iter();
+        let keys =
+            keys.map(|(key, it)| (key, Leadership { leader: it.leader, replicas: it.replicas }));
+        Self {
+            nodes: nodes.iter().map(|node| (node.name, node.role)).collect(),
+            alive: nodes.iter().map(|node| node.name).collect(),
+            controller: view.controller,
+            keys: keys.collect(),
+        }
+    }
+
     /// Returns the nodes with the broker role.
     pub fn brokers(&self) -> Vec<NodeName> {
         self.nodes.iter().filter(|(_, role)| role.is_broker()).map(|(name, _)| *name).collect()

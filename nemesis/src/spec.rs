@@ -11,7 +11,8 @@ use crate::fault::Fault;
 use crate::form::StepForm;
 use crate::partition::PartitionKind;
 use crate::situation::Situation;
-use crate::target::{Target, TargetError};
+use crate::synonyms::canonical_verb;
+use crate::target::{LocatedTarget, TargetError};
 
 /// A capability that a fault requires the cluster to be created with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -35,7 +36,7 @@ pub enum Needs {
 /// The kind of target that a scheduled fault takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Victims {
-    /// The nodes of a [`Target`].
+    /// The nodes of a [`Target`](crate::Target).
     Target,
     /// The links of a [`PartitionKind`]; a target may name the nodes to isolate.
     Shape,
@@ -89,6 +90,15 @@ pub struct FaultSpec {
 }
 
 impl FaultSpec {
+    /// Returns the verb of the step that heals the fault, if there is one.
+    pub(crate) fn heal_verb(&self) -> Option<&'static str> {
+        match self.healed_by {
+            HealedBy::Nodes => Some(canonical_verb(self.heal_name)),
+            HealedBy::Words(verb) => Some(verb),
+            HealedBy::NoStep => None,
+        }
+    }
+
     /// Returns true if a schedule may choose this fault.
     pub const fn is_scheduled(&self) -> bool {
         self.by_schedule.is_some()
@@ -102,8 +112,7 @@ pub(crate) type BySchedule = fn(&mut Sampler<'_>) -> Result<Box<dyn Fault>, Targ
 pub(crate) struct Sampler<'a> {
     /// The fault's id.
     pub(crate) id: u64,
-    /// The scheduled target. `None` means any.
-    pub(crate) target: Option<&'a Target>,
+    pub(crate) target: LocatedTarget<'a>,
     /// The network partition shape.
     pub(crate) shape: Option<PartitionKind>,
     pub(crate) situation: &'a Situation,
@@ -113,6 +122,6 @@ pub(crate) struct Sampler<'a> {
 impl Sampler<'_> {
     /// Resolves the target, which defaults to one random broker.
     pub(crate) fn nodes(&mut self) -> Result<BTreeSet<NodeName>, TargetError> {
-        self.target.unwrap_or(&Target::One).resolve(self.situation, self.rng)
+        self.target.resolve(self.situation, self.rng)
     }
 }

@@ -10,15 +10,13 @@ use cluster::{NodeName, nearest};
 use history::Key;
 use rand::seq::{IndexedRandom, IteratorRandom};
 use rand::{Rng, RngExt};
-use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::situation::{Leadership, Situation};
 
-/// A way to choose nodes; resolved when the fault fires and recorded as node names.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(into = "String", try_from = "String")]
-pub enum Target {
+/// A way to choose nodes; resolved when the fault starts and recorded as node names.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum NodeTarget {
     /// Any one broker.
     One,
     /// The largest minority of brokers, such as one of three.
@@ -29,13 +27,32 @@ pub enum Target {
     All,
     /// Any number of brokers, at least one.
     Random,
-    /// The leader of the given partition, or of a random one. See also [`Target::coordinator`].
+    /// The leader of the given partition, or of a random one.
     Leader(Option<Key>),
     /// The followers of the given partition, or of a random one.
     Followers(Option<Key>),
     /// The active controller.
     Controller,
+    /// The coordinator of one of the clients' groups or transactional IDs.
+    Coordinator(CoordinatorKind),
+    /// Every node of one zone.
+    Zone,
     Nodes(BTreeSet<NodeName>),
+}
+
+/// A target, with what a [`Situation`] does not say about it.
+#[derive(Clone, Copy)]
+pub(crate) struct LocatedTarget<'a> {
+    /// `None` means any one broker.
+    pub(crate) target: Option<&'a NodeTarget>,
+    /// The nodes of a coordinator or zone. Empty if they are unknown.
+    pub(crate) nodes: &'a [NodeName],
+}
+
+impl<'a> From<Option<&'a NodeTarget>> for LocatedTarget<'a> {
+    fn from(target: Option<&'a NodeTarget>) -> Self {
+        Self { target, nodes: &[] }
+    }
 }
 
 /// An error from resolving a target against the current cluster state.
@@ -65,78 +82,49 @@ pub enum TargetError {
     NoSuchNode(NodeName),
 }
 
-/// The kind, target name and internal topic of each coordinator.
-const COORDINATORS: [(CoordinatorKind, &str, &str); 2] = [
-    (CoordinatorKind::Transaction, "txn-coordinator", "__transaction_state"),
-    (CoordinatorKind::Group, "group-coordinator", "__consumer_offsets"),
-];
+/// The internal topic that the coordinators of `kind` lead.
+pub(crate) fn coordinator_topic(kind: CoordinatorKind) -> Key {
+    let is_group = kind == CoordinatorKind::Group;
+    Key::from(if is_group { "__consumer_offsets" } else { "__transaction_state" })
+}
 
-impl Target {
-    /// Targets a schedule may choose from when the user names none.
-    pub const USUAL: [Self; 8] = [
-        Self::One,
-        Self::Minority,
-        Self::Majority,
-        Self::All,
-        Self::Random,
-        Self::Leader(None),
-        Self::Followers(None),
-        Self::Controller,
-    ];
-
-    /// Returns the kind of coordinator that the target selects, if any.
-    ///
-    /// A coordinator is the leader of a partition of an internal topic. Its target has only that
-    /// topic's name, because the partition depends on the ID that is chosen when the fault fires.
-    pub fn coordinator(&self) -> Option<CoordinatorKind> {
-        let Self::Leader(Some(key)) = self else { return None };
-        COORDINATORS.iter().find(|(.., topic)| *topic == key.as_str()).map(|(kind, ..)| *kind)
-    }
-
-    /// Returns true if the target specifies only a number of brokers.
-    const fn is_of_size(&self) -> bool {
-        matches!(self, Self::One | Self::Minority | Self::Majority | Self::All | Self::Random)
-    }
-
+impl LocatedTarget<'_> {
     /// Resolves the target to nodes. Count-based targets choose only among running brokers.
     /// Deterministic for a given `rng` state.
     ///
     /// # Errors
     /// Fails if the target cannot be resolved now. The fault is then recorded as skipped.
-    pub fn resolve(
-        &self,
+    pub(crate) fn resolve(
+        self,
         situation: &Situation,
         rng: &mut impl Rng,
     ) -> Result<BTreeSet<NodeName>, TargetError> {
+        use NodeTarget as T;
         let brokers = situation.brokers();
         let alive: Vec<NodeName> =
             brokers.iter().copied().filter(|node| situation.alive.contains(node)).collect();
-        if alive.is_empty() && self.is_of_size() {
-            return Err(TargetError::NobodyLeft);
-        }
         let some = |count: usize, rng: &mut _| alive.sample(rng, count).copied().collect();
-        Ok(match self {
-            Self::One => some(1, rng),
-            Self::Minority => some((brokers.len().saturating_sub(1) / 2).max(1), rng),
-            Self::Majority => some(brokers.len() / 2 + 1, rng),
-            Self::All => alive.into_iter().collect(),
-            Self::Random => {
+        Ok(match self.target.unwrap_or(&T::One) {
+            T::One | T::Minority | T::Majority | T::All | T::Random if alive.is_empty() => {
+                return Err(TargetError::NobodyLeft);
+            }
+            T::One => some(1, rng),
+            T::Minority => some((brokers.len().saturating_sub(1) / 2).max(1), rng),
+            T::Majority => some(brokers.len() / 2 + 1, rng),
+            T::All => alive.into_iter().collect(),
+            T::Random => {
                 let count = rng.random_range(1..=alive.len());
                 some(count, rng)
             }
-            Self::Leader(key) => {
-                let (key, leadership) = choose_partition(situation, key.as_ref(), rng)?;
-                BTreeSet::from([leadership.leader.ok_or(TargetError::Leaderless(key))?])
+            T::Leader(_) | T::Coordinator(_) => [self.leader(situation, rng)?.0].into(),
+            T::Followers(_) => {
+                let (leader, replicas) = self.leader(situation, rng)?;
+                replicas.into_iter().filter(|node| *node != leader).collect()
             }
-            Self::Followers(key) => {
-                let (key, leadership) = choose_partition(situation, key.as_ref(), rng)?;
-                let leader = leadership.leader.ok_or(TargetError::Leaderless(key))?;
-                leadership.replicas.iter().copied().filter(|node| *node != leader).collect()
-            }
-            Self::Controller => {
-                BTreeSet::from([situation.controller.ok_or(TargetError::NoController)?])
-            }
-            Self::Nodes(nodes) => {
+            T::Controller => [situation.controller.ok_or(TargetError::NoController)?].into(),
+            T::Zone if self.nodes.is_empty() => return Err(TargetError::NobodyLeft),
+            T::Zone => self.nodes.iter().copied().collect(),
+            T::Nodes(nodes) => {
                 if let Some(missing) = nodes.iter().find(|node| !situation.nodes.contains_key(node))
                 {
                     return Err(TargetError::NoSuchNode(*missing));
@@ -144,6 +132,25 @@ impl Target {
                 nodes.clone()
             }
         })
+    }
+
+    /// Returns the leader and replicas of the target's partition, or of a random one with a leader.
+    /// Any broker may be a replica of a coordinator's partition.
+    pub(crate) fn leader(
+        self,
+        situation: &Situation,
+        rng: &mut impl Rng,
+    ) -> Result<(NodeName, Vec<NodeName>), TargetError> {
+        let requested = match self.target {
+            Some(NodeTarget::Coordinator(kind)) => {
+                let unknown = || TargetError::Leaderless(coordinator_topic(*kind));
+                return Ok((*self.nodes.first().ok_or_else(unknown)?, situation.brokers()));
+            }
+            Some(NodeTarget::Leader(key) | NodeTarget::Followers(key)) => key.as_ref(),
+            _ => None,
+        };
+        let (key, leadership) = choose_partition(situation, requested, rng)?;
+        Ok((leadership.leader.ok_or(TargetError::Leaderless(key))?, leadership.replicas.clone()))
     }
 }
 
@@ -168,13 +175,8 @@ pub(crate) fn choose_partition<'a>(
     Err(TargetError::Leaderless(any.clone()))
 }
 
-impl fmt::Display for Target {
+impl fmt::Display for NodeTarget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some((_, name, _)) =
-            COORDINATORS.iter().find(|(kind, ..)| self.coordinator() == Some(*kind))
-        {
-            return f.write_str(name);
-        }
         let of_key = |f: &mut fmt::Formatter<'_>, name: &str, key: &Option<Key>| match key {
             Some(key) => write!(f, "{name}:{key}"),
             None => f.write_str(name),
@@ -188,6 +190,9 @@ impl fmt::Display for Target {
             Self::Leader(key) => of_key(f, "leader", key),
             Self::Followers(key) => of_key(f, "followers", key),
             Self::Controller => f.write_str("controller"),
+            Self::Coordinator(CoordinatorKind::Group) => f.write_str("group-coordinator"),
+            Self::Coordinator(_) => f.write_str("txn-coordinator"),
+            Self::Zone => f.write_str("zone"),
             Self::Nodes(nodes) => {
                 let names: Vec<_> = nodes.iter().map(ToString::to_string).collect();
                 f.write_str(&names.join("+"))
@@ -197,7 +202,7 @@ impl fmt::Display for Target {
 }
 
 /// Target keywords, for suggestions in error messages.
-const NAMES: [&str; 10] = [
+const NAMES: [&str; 11] = [
     "one",
     "minority",
     "majority",
@@ -208,9 +213,10 @@ const NAMES: [&str; 10] = [
     "controller",
     "txn-coordinator",
     "group-coordinator",
+    "zone",
 ];
 
-impl FromStr for Target {
+impl FromStr for NodeTarget {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -222,9 +228,6 @@ impl FromStr for Target {
             None => Ok(target),
             Some(key) => Err(format!("target `{name}` takes no partition, got `:{key}`")),
         };
-        if let Some((.., topic)) = COORDINATORS.iter().find(|(_, known, _)| *known == name) {
-            return plain(Self::Leader(Some(Key::from(*topic))));
-        }
         match name {
             "one" => plain(Self::One),
             "minority" => plain(Self::Minority),
@@ -232,6 +235,9 @@ impl FromStr for Target {
             "all" => plain(Self::All),
             "random" => plain(Self::Random),
             "controller" => plain(Self::Controller),
+            "txn-coordinator" => plain(Self::Coordinator(CoordinatorKind::Transaction)),
+            "group-coordinator" => plain(Self::Coordinator(CoordinatorKind::Group)),
+            "zone" => plain(Self::Zone),
             "leader" => Ok(Self::Leader(key)),
             "followers" => Ok(Self::Followers(key)),
             nodes => {
@@ -244,25 +250,11 @@ impl FromStr for Target {
                     format!(
                         "unknown target `{text}`; expected one, minority, majority, all, \
                          random, leader[:PARTITION], followers[:PARTITION], controller, \
-                         txn-coordinator, group-coordinator, or node names joined by +, such as n1+n3"
+                         txn-coordinator, group-coordinator, zone, or node names joined by +, such as n1+n3"
                     )
                 })
             }
         }
-    }
-}
-
-impl From<Target> for String {
-    fn from(target: Target) -> Self {
-        target.to_string()
-    }
-}
-
-impl TryFrom<String> for Target {
-    type Error = String;
-
-    fn try_from(text: String) -> Result<Self, String> {
-        text.parse()
     }
 }
 
@@ -273,6 +265,7 @@ mod tests {
     use rand_chacha::ChaCha8Rng;
 
     use super::*;
+    use crate::Target;
 
     fn five() -> Situation {
         let nodes: Vec<NodeName> = (1..=5).map(NodeName::new).collect();
@@ -354,7 +347,11 @@ mod tests {
         for text in ["one", "leader", "leader:orders-0", "followers:a-b-1", "n1+n2", "controller"] {
             assert_eq!(text.parse::<Target>().unwrap().to_string(), text);
         }
-        for (kind, name, _) in COORDINATORS {
+        assert_eq!(NodeTarget::from(&"zone".parse::<Target>().unwrap()), NodeTarget::Zone);
+        for (kind, name) in [
+            (CoordinatorKind::Transaction, "txn-coordinator"),
+            (CoordinatorKind::Group, "group-coordinator"),
+        ] {
             let target: Target = name.parse().unwrap();
             assert_eq!((target.coordinator(), target.to_string()), (Some(kind), name.to_owned()));
         }

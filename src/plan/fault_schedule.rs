@@ -1,15 +1,24 @@
-//! Derives a run's fault schedule from its plan and seed.
+//! Derives a run's program from its plan and seed.
+
+use std::time::Duration;
 
 use broker::topic_settings::find;
-use nemesis::{Rhythm, Step};
+use history::Key;
+use nemesis::internal::{
+    Action, INCIDENT_SHAPES, IncidentConfig, NodeTarget, Program, Start, Step, Trigger, incidents,
+    pause_track, timed_track, under_load, upgrade_track,
+};
+use nemesis::{Rhythm, Target};
 use workloads::rng::stream;
 
 use crate::plan::Plan;
-use crate::scenario::{Ground, incidents};
+use crate::process::exit::Failure;
 
 /// The values of `--nemesis-trigger`, as [`history::NodeEvent`] serializes them.
 pub(crate) const TRIGGERS: [&str; 4] = ["election", "isr-expansion", "truncation", "snapshot"];
 
+/// Kafka's default of the replica lag limit, and of the fetch and controller socket timeouts.
+const STOCK_TIMEOUT_MS: u64 = 30_000;
 /// Typical minimum duration of an incident.
 const MIN_INCIDENT_MS: u64 = 500;
 
@@ -34,7 +43,7 @@ const MAX_BYTES_PER_FETCH: u64 = 50_000;
 
 impl Plan {
     /// Generates the timed fault schedule.
-    pub(crate) fn schedule(&self) -> Vec<Step> {
+    pub(crate) fn schedule(&self) -> Vec<nemesis::Step> {
         let nodes = self.cluster.roles().len();
         let mut rng = stream(self.seed, "nemesis");
         let mut steps = nemesis::schedule(&self.nemesis, nodes, self.time_limit_ms, &mut rng);
@@ -44,17 +53,109 @@ impl Plan {
         steps
     }
 
-    /// Returns the steps of a run whose faults are driven by cluster state instead of time. These
-    /// are a scenario's steps, or seeded incidents that run alongside the full workload. Generates
-    /// more incidents than fit in the time limit.
+    /// Returns everything that happens between the start of the cluster and its final recovery. The
+    /// program's text is valid as the steps of a scenario.
+    ///
+    /// # Errors
+    /// Fails if the plan has a scenario with invalid steps.
+    pub(crate) fn program(&self) -> Result<Program, Failure> {
+        match &self.scenario {
+            Some(scenario) => scenario.steps.parse().map_err(Failure::bad_data),
+            None if self.has_incidents() => Ok(self.incident_program()),
+            None => Ok(self.timed_program()),
+        }
+    }
+
+    /// Returns the steps of a run whose faults are driven by cluster state instead of time.
     pub(crate) fn steps(&self) -> Option<String> {
-        if let Some(scenario) = &self.scenario {
-            return Some(scenario.steps.clone());
+        match &self.scenario {
+            Some(scenario) => Some(scenario.steps.clone()),
+            None => self.has_incidents().then(|| self.incident_program().to_string()),
         }
-        if self.nemesis.rhythm != Rhythm::Incidents || self.nemesis.faults.is_empty() {
-            return None;
+    }
+
+    pub(crate) fn has_incidents(&self) -> bool {
+        self.nemesis.rhythm == Rhythm::Incidents && !self.nemesis.faults.is_empty()
+    }
+
+    fn timed_program(&self) -> Program {
+        let (nemesis, ms) = (&self.nemesis, Duration::from_millis);
+        let trigger = Trigger { events: self.triggers.clone(), lead: ms(nemesis.interval_ms) };
+        let trigger = Some(&trigger).filter(|trigger| !trigger.events.is_empty());
+        let prefers_logger = nemesis.targets.is_empty() && nemesis.script.is_empty();
+        let faults = timed_track(&self.schedule(), trigger, prefers_logger);
+        let pauses = if self.pause_writes { pause_track(&faults) } else { Vec::new() };
+        let upgrade = self.cluster.upgrade.as_ref().map_or_else(Vec::new, |upgrade| {
+            let (start, length) = (ms(self.warm_up_ms), ms(self.time_limit_ms));
+            upgrade_track(self.cluster.roles(), upgrade.rolls_back, start, length)
+        });
+        under_load(vec![faults, pauses, upgrade], ms(self.duration_ms()))
+    }
+
+    /// Generates more incidents than fit in the time limit, at which another track ends them.
+    fn incident_program(&self) -> Program {
+        let count = 1 + self.time_limit_ms / MIN_INCIDENT_MS;
+        let mut steps =
+            incidents(&self.incident_config(), count, &mut stream(self.seed, "incidents"));
+        if self.warm_up_ms > 0 {
+            steps.insert(0, Action::Wait(Duration::from_millis(self.warm_up_ms)).into());
         }
-        let ground = Ground {
+        steps.push(Action::End.into());
+        let start = [Action::Load(true), Action::AwaitProgress(Duration::ZERO)];
+        let mut program = Program { steps: start.map(Step::from).into() };
+        let limit = Start::At(Duration::from_millis(self.duration_ms()), None);
+        program.add_track(vec![Step { start: limit, ..Action::End.into() }]);
+        program.add_track(steps);
+        program
+    }
+
+    /// Rejects the targets and shapes that incidents cannot use.
+    pub(super) fn check_incidents(&self) -> Result<(), Failure> {
+        let nemesis = &self.nemesis;
+        if !self.has_incidents() {
+            return Ok(());
+        }
+        if let Some(shape) = nemesis.partitions.iter().find(|it| !INCIDENT_SHAPES.contains(it)) {
+            return Err(Failure::usage(format!(
+                "--partition {shape} splits the whole cluster, but incidents block only the links \
+                 of one partition's replicas; use {}, or another --nemesis-rhythm",
+                INCIDENT_SHAPES.map(|shape| shape.to_string()).join(", ")
+            )));
+        }
+        let partitions = self.targeted_partitions();
+        let is_usable = |target: &&Target| match NodeTarget::from(*target) {
+            NodeTarget::Leader(Some(key)) | NodeTarget::Followers(Some(key)) => {
+                partitions.contains(&key)
+            }
+            _ => false,
+        };
+        nemesis.targets.iter().find(|target| !is_usable(target)).map_or(Ok(()), |target| {
+            Err(Failure::usage(format!(
+                "--target {target}: an incident injects faults on both the leader and the followers \
+                 of a partition; use --target leader:PARTITION,followers:PARTITION, or another \
+                 --nemesis-rhythm"
+            )))
+        })
+    }
+
+    /// Returns the partitions whose leader and followers are both targets.
+    fn targeted_partitions(&self) -> Vec<Key> {
+        let mut keys = self.queue.keys();
+        keys.retain(|key| {
+            let mut roles = [Target::Leader, Target::Followers].into_iter();
+            roles.all(|role| self.nemesis.targets.contains(&role(Some(key.clone()))))
+        });
+        keys
+    }
+
+    fn incident_config(&self) -> IncidentConfig {
+        let timeout = |name, shortened_ms| {
+            self.setting(
+                name,
+                if self.cluster.stock_timeouts { STOCK_TIMEOUT_MS } else { shortened_ms },
+            )
+        };
+        IncidentConfig {
             keys: self.queue.keys(),
             replicas: self.replication_factor,
             outsiders: self.cluster.brokers.saturating_sub(self.replication_factor),
@@ -64,10 +165,10 @@ impl Plan {
                 _ => u32::MAX,
             },
             min_isr: u32::try_from(self.setting("min.insync.replicas", 2)).unwrap_or(u32::MAX),
-            controller_timeout_ms: self.setting("controller.socket.timeout.ms", 4_000),
+            controller_timeout_ms: timeout("controller.socket.timeout.ms", 4_000),
             session_ms: self.setting("broker.session.timeout.ms", 9_000),
-            lag_ms: self.setting("replica.lag.time.max.ms", 3_000),
-            fetch_timeout_ms: self.setting("replica.socket.timeout.ms", 3_000),
+            lag_ms: timeout("replica.lag.time.max.ms", 3_000),
+            fetch_timeout_ms: timeout("replica.socket.timeout.ms", 3_000),
             fetches_whole: self.has_low_write_rate()
                 && self.config_override("segment.ms").is_none()
                 && FETCH_SIZE_CONFIGS
@@ -75,13 +176,10 @@ impl Plan {
                     .all(|name| self.setting(name, MAX_BYTES_PER_FETCH) >= MAX_BYTES_PER_FETCH),
             recovery_limit_ms: self.recovery_limit_ms,
             faults: self.nemesis.faults.clone(),
-        };
-        let count = 1 + self.time_limit_ms / MIN_INCIDENT_MS;
-        let steps = incidents(&ground, count, &mut stream(self.seed, "incidents"));
-        Some(match self.warm_up_ms {
-            0 => format!("load on\n{steps}"),
-            ms => format!("load on\nsleep {ms}ms\n{steps}"),
-        })
+            shapes: self.nemesis.partitions.clone(),
+            targets: self.targeted_partitions(),
+            pauses_writes: self.pause_writes,
+        }
     }
 
     /// Returns true if the write rate is low enough for a follower to keep up over a high-latency
@@ -112,14 +210,53 @@ impl Plan {
 mod tests {
     use crate::plan::patch::tests::plan;
 
+    fn incident_steps(flags: &str) -> Result<String, String> {
+        let plan = plan(&format!("--seed 1 --nemesis-rhythm incidents {flags}"));
+        plan.map(|plan| plan.steps().unwrap()).map_err(|failure| failure.message)
+    }
+
     /// Returns true if a run with `flags` expects high-latency followers to stay in the ISR.
     fn expects_delayed_followers_in_isr(flags: &str) -> bool {
-        let line = format!(
-            "--seed 1 --nemesis-rhythm incidents --nemesis kill,impair --time-limit 60s --rate 100 \
-             --value-bytes 100 --system-config replica.lag.time.max.ms=2000 {flags}"
-        );
-        let steps = plan(&line).map(|plan| plan.steps());
-        steps.unwrap_or_else(|error| panic!("{error}")).unwrap().contains("expect isr of")
+        let steps = incident_steps(&format!(
+            "--nemesis kill,impair --rate 100 --value-bytes 100 \
+             --system-config replica.lag.time.max.ms=2000 {flags}"
+        ));
+        steps.unwrap().contains("expect isr of")
+    }
+
+    #[test]
+    fn incidents_use_or_reject_each_fault_option() {
+        for (flags, expected) in [
+            ("--stock-timeouts", "reaches end within 48s"),
+            ("--pause-writes", "heal\nsleep 1500ms"),
+        ] {
+            assert!(incident_steps(flags).unwrap().contains(expected), "{flags}");
+            assert!(!incident_steps("").unwrap().contains(expected), "{flags}");
+        }
+        for (flags, excluded) in [
+            ("--target leader:orders-1,followers:orders-1", "of orders-0"),
+            ("--partition one-way", "try block "),
+        ] {
+            assert!(!incident_steps(flags).unwrap().contains(excluded), "{flags}");
+            assert!(incident_steps("").unwrap().contains(excluded), "{flags}");
+        }
+        for flags in ["--target n2", "--target leader:orders-0", "--partition halves"] {
+            assert!(incident_steps(flags).unwrap_err().starts_with(flags), "{flags}");
+        }
+    }
+
+    #[test]
+    fn program_of_any_run_equals_its_parsed_text() {
+        for flags in [
+            "--nemesis none",
+            "--nemesis-rhythm bursts --nemesis-trigger election,snapshot --pause-writes",
+            "--nemesis-rhythm incidents --warm-up 2s",
+            "--upgrade-to highwater --target group-coordinator,n1+n2",
+        ] {
+            let program = plan(flags).and_then(|plan| plan.program());
+            let program = program.unwrap_or_else(|error| panic!("{error}"));
+            assert_eq!(program.to_string().parse(), Ok(program), "{flags}");
+        }
     }
 
     #[test]

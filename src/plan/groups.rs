@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use history::Capability;
+use nemesis::internal::offset_groups;
 
 use super::swarm::CONSUMER_PROTOCOL_CONFIGS;
 use super::{ClusterPlan, Plan};
-use crate::scenario::offset_groups;
 
 /// Consumer configs that the coordinator replaces in KIP-848, and that both libraries reject there.
 const CLASSIC_CONFIGS: [&str; 3] =

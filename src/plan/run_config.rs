@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use history::internal::record_check::{RecordSetup, TimestampType};
 use history::{Key, Retention, RetentionValue, RunConfigValue};
+use nemesis::internal::configured_values;
 use serde_json::json;
 use workloads::internal::MAX_STAMP_BYTES;
 
 use crate::plan::Plan;
 use crate::plan::system::BackendKind;
-use crate::scenario::configured_values;
 
 /// Upper bound for what a batch header, record framing, a unique key and compression add to one
 /// value.

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use history::{Capability, Retention};
+use nemesis::internal::transactional_ids;
 use workloads::Isolation;
 
 use super::Plan;
 use super::run_config::{compacted_topics, run_config};
-use crate::scenario::transactional_ids;
 
 const CLEANUP_INTERVAL: &str = "transaction.abort.timed.out.transaction.cleanup.interval.ms";
 /// Kafka's default for [`CLEANUP_INTERVAL`].

@@ -132,6 +132,7 @@ impl Plan {
                 )));
             }
         }
+        self.check_incidents()?;
         let nodes = cluster.roles().len();
         if let Some(shape) = nemesis.partitions.iter().find(|shape| shape.min_nodes() > nodes) {
             return Err(Failure::usage(format!(

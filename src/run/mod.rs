@@ -20,7 +20,6 @@ mod recovery;
 pub(crate) mod store;
 mod topic_configs;
 mod transactions;
-mod upgrade;
 
 pub(crate) use attachment::{Attachment, TopicSource};
 pub(crate) use bring_up::{BringUp, Prepared, bring_up, prepare, run_id};

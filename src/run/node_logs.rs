@@ -11,29 +11,30 @@ use tracing::debug;
 
 /// Short enough for a triggered fault to start while the event's effects still spread.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
+/// A step that waits for one kind of event may miss it in a larger burst of others.
+const MAX_UNREAD_EVENTS: usize = 4096;
 
 pub(super) struct NodeLogs {
     tails: Mutex<Vec<(NodeName, LogTail)>>,
     recorder: Arc<dyn Record>,
-    triggers: Vec<NodeEvent>,
-    triggered: Sender<(NodeName, NodeEvent)>,
+    logged: Sender<(NodeName, NodeEvent)>,
 }
 
 impl NodeLogs {
-    pub(super) fn new(
-        cluster: &Cluster,
-        recorder: Arc<dyn Record>,
-        triggers: Vec<NodeEvent>,
-    ) -> Self {
+    pub(super) fn new(cluster: &Cluster, recorder: Arc<dyn Record>) -> Self {
         let patterns = cluster.system().log_patterns();
         let tails =
             cluster.nodes().iter().map(|node| (node.name, LogTail::new(node.clone(), &patterns)));
-        Self { tails: Mutex::new(tails.collect()), recorder, triggers, triggered: Sender::new(16) }
+        Self {
+            tails: Mutex::new(tails.collect()),
+            recorder,
+            logged: Sender::new(MAX_UNREAD_EVENTS),
+        }
     }
 
-    /// Returns a receiver of the events that trigger faults.
+    /// Returns a receiver of the events, which can start steps.
     pub(super) fn subscribe(&self) -> Receiver<(NodeName, NodeEvent)> {
-        self.triggered.subscribe()
+        self.logged.subscribe()
     }
 
     /// Records the messages that were written since the last call.
@@ -43,10 +44,8 @@ impl NodeLogs {
                 tail.poll().inspect_err(|error| debug!("{node}: cannot read its log: {error}"));
             for value in events.unwrap_or_default() {
                 self.recorder.record(ObserverEvent::NodeLog(value.clone()).into());
-                if self.triggers.contains(&value.event) {
-                    // Sending fails only if no schedule is running.
-                    let _ = self.triggered.send((*node, value.event));
-                }
+                // Sending fails only if no program is running.
+                let _ = self.logged.send((*node, value.event));
             }
         }
     }

@@ -1,7 +1,7 @@
 //! The phases of a run.
 //!
 //! 1. Start the cluster.
-//! 2. Run the clients, the nemesis and any upgrade until the time limit. The first fault waits for
+//! 2. Run the plan's program: the clients, the faults and any upgrade. The first fault waits for
 //!    the clients' [progress](super::progress).
 //! 3. Heal all faults and wait for recovery. Complete the upgrade.
 //! 4. Apply `--final-restart` and `--final-election`, and wait for recovery after each.
@@ -27,22 +27,20 @@ use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use history::internal::ObserverEvent;
 use history::{Capability, Key, PromiseValue, Record, Resource, ShortageValue};
-use nemesis::{ActiveFaults, NemesisRunner, Step, Triggers};
+use nemesis::internal::{Interpreter, Mode, RemainingUpgrade};
+use nemesis::{ActiveFaults, NemesisRunner};
 use serde_json::json;
 use tokio::sync::{OnceCell, watch};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep_until};
 use tracing::{info, warn};
 use workloads::internal::RecordVerifier;
-use workloads::{
-    ClientDriver, ClusterControl as _, QueueClients, QueuePlan, Setup, Stop, Workload,
-};
+use workloads::{ClientDriver, ClusterControl as _, QueueClients, QueuePlan, Setup, Workload};
 
 use super::attachment::Attachment;
 use super::bring_up::{BringUp, Prepared, bring_up};
 use super::client_driver;
 use super::disks;
-use super::hidden_losses::{pause_writes, sample_offsets};
+use super::hidden_losses::sample_offsets;
 use super::hooks::HookSource;
 use super::judge::judge;
 use super::node_logs::NodeLogs;
@@ -52,7 +50,6 @@ use super::read_back::ReadBack;
 use super::records::start_verifying;
 use super::recovery::Recovery;
 use super::transactions;
-use super::upgrade::Upgrade;
 use crate::plan::Plan;
 use crate::plan::guarantee::promise;
 use crate::plan::run_config::run_config;
@@ -62,7 +59,7 @@ use crate::process::exit::Failure;
 use crate::process::interrupt::Interrupts;
 use crate::run::recorder::Recorder;
 use crate::run::store::{FileCallsSeen, RunDir, TestFile};
-use crate::scenario::{Player, parse_steps};
+use crate::scenario::Player;
 
 /// Timeout for writing one record to each partition of a healed cluster, including retries.
 const CLOSING_TIMEOUT: Duration = Duration::from_secs(60);
@@ -193,34 +190,17 @@ impl Run<'_> {
         recorder.record(ObserverEvent::System(cluster.system().describe()).into());
         let promise = promise(self.plan, &cluster);
         self.record_promises(promise.as_ref());
-        let node_logs =
-            Arc::new(NodeLogs::new(&cluster, Arc::clone(&recorder), self.plan.triggers.clone()));
-        let mut upgrade =
-            Upgrade::new(self.plan, Arc::clone(&cluster), recorder, Arc::clone(&faults));
-        let mut nemesis_runner = self.nemesis_runner(&cluster, faults, &node_logs)?;
+        let node_logs = Arc::new(NodeLogs::new(&cluster, Arc::clone(&recorder)));
+        let mut nemesis_runner = self.nemesis_runner(&cluster, faults)?;
         let mut watching = self.observe(&cluster, &verifier);
         watching.spawn(Arc::clone(&node_logs).follow());
-        match self.plan.steps() {
-            None => {
-                let nemesis = &mut nemesis_runner;
-                Box::pin(self.run_with_faults(&clients, &progress, nemesis, &mut upgrade)).await?;
-            }
-            Some(steps) => {
-                let steps = parse_steps(&steps).map_err(Failure::bad_data)?;
-                let recorder: Arc<dyn Record> = Arc::clone(&self.recorder) as Arc<dyn Record>;
-                let seed = self.plan.seed;
-                let player =
-                    Player::new(&cluster, &clients, recorder, &mut nemesis_runner, promise, seed)
-                        .with_topics(self.plan.topics(), self.plan.cluster.placement());
-                if self.plan.record_states {
-                    player.record_states(&mut watching);
-                }
-                let is_drawn = self.plan.scenario.is_none();
-                let ready = progress.schedule_start(Duration::ZERO).map(drop).boxed();
-                let player = if is_drawn { player.for_drawn_steps(ready) } else { player };
-                player.play(&steps, time_limit, self.interrupts.stopped()).await?;
-            }
+        let await_progress = |due| progress.schedule_start(due).boxed_local();
+        let load = (&clients, Duration::from_millis(self.queue_plan().time_limit_ms));
+        let player = Player::new(self.plan, &cluster, load, recorder, promise, &await_progress);
+        if self.plan.record_states {
+            player.record_states(&mut watching);
         }
+        let upgrade = Box::pin(self.run_program(player, &nemesis_runner, &node_logs)).await?;
         if self.interrupts.is_stopped() {
             self.recorder.record(ObserverEvent::Interrupted(json!({})).into());
         }
@@ -235,7 +215,7 @@ impl Run<'_> {
             recorder: &*self.recorder,
             timeout: Duration::from_millis(self.plan.recovery_limit_ms),
         };
-        self.recover_after_faults(&mut recovery, &mut upgrade).await;
+        self.recover_after_faults(&mut recovery, upgrade).await;
         phase.send_replace("reading back");
         let result = self.read_back(&clients, &mut recovery).await;
         client_driver::finish(driver).await?;
@@ -264,7 +244,6 @@ impl Run<'_> {
         &self,
         cluster: &Arc<Cluster>,
         faults: Arc<ActiveFaults>,
-        node_logs: &NodeLogs,
     ) -> Result<NemesisRunner, Failure> {
         let plan = self.plan;
         let mut runner = NemesisRunner::new(Arc::clone(cluster), self.recorder.clone(), faults);
@@ -274,11 +253,6 @@ impl Run<'_> {
         runner.set_recovery_timeout(Duration::from_millis(plan.recovery_limit_ms));
         runner.set_coordinated_ids(CoordinatorKind::Group, plan.groups());
         runner.set_coordinated_ids(CoordinatorKind::Transaction, plan.transactional_ids());
-        if !plan.triggers.is_empty() {
-            let lead = Duration::from_millis(plan.nemesis.interval_ms);
-            let chooses_targets = plan.nemesis.targets.is_empty() && plan.nemesis.script.is_empty();
-            runner.set_triggers(Triggers::new(node_logs.subscribe(), lead), chooses_targets);
-        }
         Ok(runner)
     }
 
@@ -311,10 +285,10 @@ impl Run<'_> {
 
     /// Waits for recovery both before and after the final restart and election, because either
     /// could hide that the cluster was stuck.
-    async fn recover_after_faults(&self, recovery: &mut Recovery<'_>, upgrade: &mut Upgrade) {
+    async fn recover_after_faults(&self, recovery: &mut Recovery<'_>, upgrade: RemainingUpgrade) {
         recovery.wait("recovery.after-heal").await;
-        if !upgrade.is_complete() {
-            upgrade.finish(|| self.interrupts.is_stopped()).await;
+        if !upgrade.is_empty() {
+            upgrade.finish(recovery.nemesis, || self.interrupts.is_stopped()).await;
             recovery.wait("recovery.after-upgrade").await;
         }
         if self.plan.last_steps.final_restart && !self.interrupts.is_stopped() {
@@ -444,65 +418,29 @@ impl Run<'_> {
         watching
     }
 
-    /// Runs the clients and the nemesis concurrently. Stops the nemesis when the clients finish.
-    async fn run_with_faults(
+    async fn run_program(
         &self,
-        clients: &QueueClients,
-        progress: &Progress,
-        nemesis_runner: &mut NemesisRunner,
-        upgrade: &mut Upgrade,
-    ) -> Result<(), Failure> {
-        let plan = self.plan;
-        let stop = Stop::new();
-        let (nemesis_stop, nemesis_stopped) = watch::channel(false);
-        let work = async {
-            let summary = clients.run(plan.seed, &stop).await;
-            clients.hold_writes(false);
-            nemesis_stop.send_replace(true);
-            summary
+        player: Player<'_>,
+        runner: &NemesisRunner,
+        node_logs: &NodeLogs,
+    ) -> Result<RemainingUpgrade, Failure> {
+        let (plan, logged) = (self.plan, node_logs.subscribe());
+        let mode = match plan.scenario {
+            Some(_) => Mode::Scenario(Duration::from_millis(plan.duration_ms())),
+            None if plan.has_incidents() => Mode::Incidents,
+            None => Mode::Schedule,
         };
-        let faults = async {
-            let Some(first_step) = first_step(plan) else { return };
-            let Some(start) = unless(&nemesis_stopped, progress.schedule_start(first_step)).await
-            else {
-                return;
-            };
-            let steps = remaining(plan.schedule(), start);
-            let ending = async {
-                sleep_until(start + Duration::from_millis(plan.duration_ms())).await;
-                stop.stop();
-            };
-            let pausing = async {
-                if plan.pause_writes {
-                    pause_writes(clients, &steps).await;
-                }
-            };
-            tokio::join!(
-                unless(&nemesis_stopped, ending),
-                unless(&nemesis_stopped, pausing),
-                nemesis_runner.run(&steps, nemesis_stopped.clone()),
-                Box::pin(upgrade.run(plan, start, nemesis_stopped.clone())),
-            );
-        };
-        let both = async { tokio::join!(work, faults).0 };
-        tokio::pin!(both);
-        let summary = tokio::select! {
-            biased;
-            () = self.interrupts.stopped() => {
-                stop.stop();
-                nemesis_stop.send_replace(true);
-                both.await
+        let stopped = async {
+            tokio::select! {
+                () = self.interrupts.stopped() => {}
+                // The clients end early if their driver fails.
+                () = player.load_ended(), if mode == Mode::Schedule => {}
             }
-            summary = &mut both => summary,
         };
-        let summary = summary?;
-        if summary.given_up_sends > 0 {
-            info!("{} sends had no response at the deadline", summary.given_up_sends);
-        }
-        if summary.lost_consumers > 0 {
-            warn!("{} consumers are stuck in their last operation", summary.lost_consumers);
-        }
-        Ok(())
+        let interpreter = Interpreter::new(runner, &player, &logged, mode, plan.seed);
+        let upgrade = interpreter.run(&plan.program()?, stopped).await;
+        player.finish(runner).await?;
+        Ok(upgrade)
     }
 
     async fn read_back(
@@ -577,27 +515,6 @@ impl Run<'_> {
             self.recorder.record(ObserverEvent::Shortage(shortage).into());
         }
     }
-}
-
-/// Runs `future`, unless or until `stopped` is true.
-async fn unless<T>(stopped: &watch::Receiver<bool>, future: impl Future<Output = T>) -> Option<T> {
-    let mut stopped = stopped.clone();
-    tokio::select! {
-        biased;
-        _ = stopped.wait_for(|stopped| *stopped) => None,
-        output = future => Some(output),
-    }
-}
-
-/// Converts `steps`, which are timed from `start`, to steps that are timed from now.
-fn remaining(mut steps: Vec<Step>, start: Instant) -> Vec<Step> {
-    let elapsed_ms = u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
-    let first_ms = steps.iter().map(|step| step.at_ms).min().unwrap_or(0);
-    for step in &mut steps {
-        // Shift all steps equally, so that they keep their order.
-        step.at_ms -= elapsed_ms.min(first_ms);
-    }
-    steps
 }
 
 /// Returns the effective configs that each node reports, or the error for that node.

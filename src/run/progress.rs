@@ -17,6 +17,7 @@ use history::{
     COMMIT, CommitPhase, CommitValue, Draft, EXTRA, ExtraValue, Function, Kind, MEMBER,
     MemberValue, MicroOp, Process, Record, TXN_INIT, TxnInitValue, Value,
 };
+use nemesis::internal::Action;
 use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
@@ -208,19 +209,12 @@ impl Record for Progress {
     }
 }
 
-/// Returns the earliest time at which the plan disturbs the cluster. Returns `None` if it never
-/// does, or if it is a scenario, whose steps state their own conditions.
+/// Returns the time at which the plan's program waits for progress, if it does.
 pub(super) fn first_step(plan: &Plan) -> Option<Duration> {
-    if plan.scenario.is_some() {
-        return None;
-    }
-    if plan.steps().is_some() {
-        return Some(Duration::ZERO);
-    }
-    // A trigger can start a fault one interval early.
-    let lead_ms = if plan.triggers.is_empty() { 0 } else { plan.nemesis.interval_ms };
-    let fault_ms = plan.schedule().iter().map(|step| step.at_ms.saturating_sub(lead_ms)).min();
-    fault_ms.map(Duration::from_millis).into_iter().chain(super::upgrade::first_step(plan)).min()
+    plan.program().ok()?.steps.iter().find_map(|step| match step.action {
+        Action::AwaitProgress(due) => Some(due),
+        _ => None,
+    })
 }
 
 #[cfg(test)]

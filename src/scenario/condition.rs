@@ -7,8 +7,7 @@ use cluster::NodeName;
 use cluster::probe::{PartitionView, View};
 use history::Key;
 use history::wait::{ObservedState, Response};
-
-use super::condition_syntax::{Condition, OffsetKind};
+use nemesis::internal::{Condition, OffsetKind};
 
 /// A replica's offsets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use include_dir::{Dir, include_dir};
+use nemesis::internal::{Step, parse_steps};
 use serde::{Deserialize, Serialize};
 use workloads::ConsumerMode;
 
-use super::step::{Step, parse_steps};
 use super::validate;
 pub(crate) use crate::plan::Expectation;
 use crate::plan::features::Features;
@@ -35,7 +35,7 @@ pub(crate) struct Scenario {
     /// Description of the incident and the expected behavior.
     #[serde(alias = "description")]
     pub(crate) about: String,
-    /// The steps; see [`super::step`]. Empty if `options` selects the faults.
+    /// The steps; see `scenarios/README.md`. Empty if `options` selects the faults.
     #[serde(default)]
     pub(crate) steps: String,
     #[serde(default)]
@@ -359,10 +359,7 @@ mod tests {
         let documented: BTreeSet<&str> =
             steps.iter().filter_map(|step| step.split(' ').next()).collect();
         let verbs = FaultStep::verbs().into_iter().chain(HealStep::verbs());
-        // Older spellings are listed below the table.
-        let is_synonym = |verb: &str| guide().contains(&format!("`{verb}`"));
-        let missing: Vec<&str> =
-            verbs.filter(|verb| !documented.contains(verb) && !is_synonym(verb)).collect();
+        let missing: Vec<&str> = verbs.filter(|verb| !documented.contains(verb)).collect();
         assert!(missing.is_empty(), "scenarios/README.md does not document {missing:?}");
         for condition in conditions {
             parse_steps(&format!("await {condition}")).unwrap();

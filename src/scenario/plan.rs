@@ -6,10 +6,10 @@
 
 use std::time::Duration;
 
+use nemesis::internal::{Step, parse_steps};
 use workloads::ProducerPlan;
 
 use super::file::Scenario;
-use super::step::{Action, Step, parse_steps};
 use super::support::unsupported;
 use crate::plan::client::ClientChoice;
 use crate::plan::patch::options::Config;
@@ -177,19 +177,17 @@ impl Plan {
     /// Replaces the fault schedule and the time limit with the steps of `scenario`.
     pub(crate) fn with_scenario(mut self, scenario: ScenarioPlan) -> Result<Self, Failure> {
         let steps = parse_steps(&scenario.steps).map_err(Failure::bad_data)?;
-        let limit = steps.iter().fold(TIME_LIMIT, |limit, step| match step.action {
-            Action::Wait(time) | Action::ExpectFor(_, time) => limit.saturating_add(time),
-            _ => limit,
-        });
+        let last_time = steps.iter().filter_map(Step::time).max().unwrap_or_default();
+        let fixed = steps.iter().map(Step::fixed_duration).chain([last_time]);
+        let limit = fixed.fold(TIME_LIMIT, Duration::saturating_add);
         self.time_limit_ms = u32::try_from(limit.as_millis())
             .map_err(|_| Failure::bad_data("the steps wait for more than 49 days"))?
             .into();
         self.warm_up_ms = 0;
         self.queue.time_limit_ms = self.time_limit_ms;
         self.cluster.node_needs = steps.iter().flat_map(Step::needs).collect();
-        self.cluster.client_proxies = steps.iter().any(|step| {
-            matches!(&step.action, Action::FaultStep(step) if step.kind().intercepts_clients())
-        });
+        self.cluster.client_proxies =
+            steps.iter().filter_map(Step::fault).any(nemesis::FaultKind::intercepts_clients);
         self.nemesis = Self::default().nemesis;
         self.nemesis.faults.clear();
         self.triggers.clear();

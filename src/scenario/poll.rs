@@ -10,11 +10,10 @@ use cluster::{Cluster, NodeName};
 use futures_util::future::join_all;
 use history::wait::Timing;
 use history::{Key, Record};
+use nemesis::internal::{Condition, StepError};
 use tokio::time::sleep;
 
 use super::condition::{Backlog, ReplicaOffsets, Sample, closeness, mismatch};
-use super::condition_syntax::Condition;
-use super::step_error::StepError;
 use crate::plan::probing::seen;
 
 /// Poll interval.

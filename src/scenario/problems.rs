@@ -4,8 +4,9 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use nemesis::internal::{Step, numbered_steps};
+
 use super::file::{Expectation, Scenario};
-use super::step::{Step, numbered_steps};
 use super::validate;
 use crate::plan::system::{SystemKind, parse_system};
 use crate::plan::toml_error;

@@ -1,10 +1,9 @@
 //! Decides whether a system has the nodes, configs and capabilities that a scenario uses.
 
 use history::{Capability, Effect};
+use nemesis::internal::{Action, Condition, Step, parse_steps};
 
-use super::condition_syntax::Condition;
 use super::file::Scenario;
-use super::step::{Action, Step, parse_steps};
 use super::validate::names_node_by_id;
 use crate::plan::ClusterPlan;
 
@@ -38,7 +37,7 @@ pub(super) fn unsupported(scenario: &Scenario, cluster: &ClusterPlan) -> Option<
         if first_id != definition.topology().first_id && names_node_by_id(step) {
             return Some(format!("`{step}` needs node IDs that start at {first_id}"));
         }
-        let changes_release = matches!(&step.action, Action::FaultStep(it) if it.kind().has_effect(Effect::ReleaseChange));
+        let changes_release = step.fault().is_some_and(|it| it.has_effect(Effect::ReleaseChange));
         if changes_release && cluster.upgrade.is_none() {
             return Some("it needs --upgrade-to".to_owned());
         }
@@ -51,10 +50,8 @@ pub(super) fn unsupported(scenario: &Scenario, cluster: &ClusterPlan) -> Option<
 }
 
 fn capability(step: &Step) -> Option<Capability> {
-    match &step.action {
-        Action::Await(condition, _)
-        | Action::Expect(condition, _)
-        | Action::ExpectFor(condition, _) => matches!(
+    let needs_probes = |condition: &Condition| {
+        matches!(
             condition,
             Condition::IsrIs(..)
                 | Condition::IsrHas(..)
@@ -62,16 +59,17 @@ fn capability(step: &Step) -> Option<Capability> {
                 | Condition::Reached(..)
                 | Condition::Commits(_)
         )
-        .then_some(Capability::ReplicaProbes),
-        Action::Transaction(..) => Some(Capability::Transactions),
-        Action::FaultStep(fault) => {
-            fault.kind().spec().effects.iter().find_map(|effect| match effect {
-                Effect::ReplicaCorruption => Some(Capability::KafkaDiskFormat),
-                Effect::ForgedFetches => Some(Capability::ReplicaProbes),
-                Effect::BrokerConfigChange => Some(Capability::DynamicBrokerConfigs),
-                _ => None,
-            })
-        }
-        _ => None,
+    };
+    if step.conditions().any(needs_probes) {
+        return Some(Capability::ReplicaProbes);
     }
+    if matches!(step.action, Action::Transaction(..)) {
+        return Some(Capability::Transactions);
+    }
+    step.fault()?.spec().effects.iter().find_map(|effect| match effect {
+        Effect::ReplicaCorruption => Some(Capability::KafkaDiskFormat),
+        Effect::ForgedFetches => Some(Capability::ReplicaProbes),
+        Effect::BrokerConfigChange => Some(Capability::DynamicBrokerConfigs),
+        _ => None,
+    })
 }

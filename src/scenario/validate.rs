@@ -6,13 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use checkers::ANOMALIES;
 use cluster::no_such;
 use history::{Effect, Key};
+use nemesis::internal::{
+    Acks, Action, Condition, Injection, LOGGER, NodeTarget, Start, Step, TransactionStep,
+};
 use nemesis::{HealTarget, Known as Scope, Selector};
 use workloads::registry::TRANSACTIONAL;
-use workloads::{Acks, TransactionStep};
 
-use super::condition_syntax::Condition;
 use super::file::{Expectation, Scenario};
-use super::step::{Action, Step};
 use crate::plan::ClusterPlan;
 use crate::plan::config_validation::check_topic_settings;
 use crate::plan::system::SystemKind;
@@ -113,6 +113,8 @@ struct Known<'a> {
     requires_idempotence: bool,
     /// Labels of earlier fault steps.
     labels: BTreeSet<&'a str>,
+    /// Numbers of earlier fault steps.
+    ids: BTreeSet<u64>,
     /// Topics that are deleted, with their partitions.
     deleted: BTreeMap<String, BTreeSet<Key>>,
     /// The number of the step that deleted a topic last.
@@ -150,6 +152,7 @@ impl<'a> Known<'a> {
                 .get("enable.idempotence")
                 .is_some_and(|value| value == "true"),
             labels: BTreeSet::new(),
+            ids: BTreeSet::new(),
             deleted: BTreeMap::new(),
             deleted_at: BTreeMap::new(),
             is_combined: scenario.cluster.controllers == 0,
@@ -173,33 +176,42 @@ impl<'a> Known<'a> {
 
     /// Validates a step and applies its effect on the state.
     fn take(&mut self, step: &'a Step) -> Result<(), String> {
-        let References { key, who, label } = references(&step.action);
-        key.into_iter().try_for_each(|key| self.scope.key(key))?;
-        who.into_iter().flatten().try_for_each(|who| self.check_selector(who))?;
-        if let Some(label) = label.filter(|label| !self.labels.contains(label)) {
-            return Err(format!("no earlier fault step has the arguments `{label}`"));
+        if matches!(step.start, Start::Logged(..)) {
+            self.scope.names.insert(LOGGER.to_owned());
         }
+        for References { key, who, label } in references_of(step) {
+            key.into_iter().try_for_each(|key| self.scope.key(key))?;
+            who.iter().try_for_each(|who| self.check_selector(who))?;
+            if let Some(label) = label.filter(|label| !self.labels.contains(label)) {
+                return Err(format!("no earlier fault step has the arguments `{label}`"));
+            }
+        }
+        if let (Start::With(id), _) | (_, Action::Heal(id)) = (&step.start, &step.action)
+            && !self.ids.contains(id)
+        {
+            return Err(format!("no earlier step ends with `as {id}`"));
+        }
+        if let Some(id) = step.id.filter(|id| !self.ids.insert(*id)) {
+            return Err(format!("an earlier step also ends with `as {id}`"));
+        }
+        let has_effect = |effect| step.fault().is_some_and(|fault| fault.has_effect(effect));
         match &step.action {
             Action::Configure(_, name, value) => {
                 check_topic_settings(None, &[(name.clone(), value.clone())].into())?;
             }
             Action::Let(names, _) => self.scope.names.extend(names.iter().cloned()),
             Action::LetCoordinator(name, ..) => drop(self.scope.names.insert(name.clone())),
-            Action::FaultStep(step) if step.kind().has_effect(Effect::ReleaseChange) => {
-                let text = step.to_string();
+            action if has_effect(Effect::ReleaseChange) => {
+                let text = action.to_string();
                 if self.is_finalized && text.contains("downgrade") {
                     return Err("an upgrade cannot be rolled back after `finalize-upgrade`".into());
                 }
-                self.is_finalized |= text == "finalize-upgrade";
+                self.is_finalized |= text.ends_with("finalize-upgrade");
             }
-            Action::FaultStep(step)
-                if step.kind().has_effect(Effect::LogDirFailure) && self.log_dirs < 2 =>
-            {
+            _ if has_effect(Effect::LogDirFailure) && self.log_dirs < 2 => {
                 return Err("`[cluster]` needs `log-dirs = 2` or more".into());
             }
-            Action::FaultStep(step)
-                if self.is_combined && step.kind().has_effect(Effect::DiskLoss) =>
-            {
+            _ if has_effect(Effect::DiskLoss) && self.is_combined => {
                 return Err("replacing the disk of a combined node would erase its Raft vote; `[cluster]` needs `controllers = 1`".into());
             }
             Action::FaultStep(fault_step) => drop(self.labels.insert(fault_step.label())),
@@ -212,6 +224,9 @@ impl<'a> Known<'a> {
             }
             Action::Load(true) if self.is_loaded => {
                 return Err("the workload is already running".into());
+            }
+            Action::AwaitProgress(_) if !self.is_loaded => {
+                return Err("no workload is running; add `load on` first".into());
             }
             Action::Load(on) => self.is_loaded = *on,
             Action::Delete(_) if self.is_loaded => {
@@ -281,7 +296,7 @@ impl<'a> Known<'a> {
             {
                 format!("a step can send at most {MAX_RECORDS} records")
             }
-            Action::HealStep(_) if self.labels.is_empty() => {
+            Action::HealStep(_) if self.labels.is_empty() && self.ids.is_empty() => {
                 "no earlier step injects a fault that this step could heal".into()
             }
             Action::Reassign(_, nodes)
@@ -331,7 +346,7 @@ impl<'a> Known<'a> {
 #[derive(Debug, Default)]
 struct References<'a> {
     key: Option<&'a Key>,
-    who: Vec<&'a [Selector]>,
+    who: Vec<Selector>,
     /// Label of an earlier fault step.
     label: Option<&'a str>,
 }
@@ -341,8 +356,8 @@ impl<'a> References<'a> {
         Self { key: Some(key), ..Self::default() }
     }
 
-    fn who(who: &'a [Selector]) -> Self {
-        Self { who: vec![who], ..Self::default() }
+    fn who(who: &[Selector]) -> Self {
+        Self { who: who.to_vec(), ..Self::default() }
     }
 
     fn both(key: &'a Key, who: &'a [Selector]) -> Self {
@@ -351,7 +366,11 @@ impl<'a> References<'a> {
 }
 
 pub(super) fn names_node_by_id(step: &Step) -> bool {
-    references(&step.action).who.into_iter().flatten().any(|who| matches!(who, Selector::Node(_)))
+    references_of(step).flat_map(|it| it.who).any(|who| matches!(who, Selector::Node(_)))
+}
+
+fn references_of(step: &Step) -> impl Iterator<Item = References<'_>> {
+    step.conditions().map(in_condition).chain([references(&step.action)])
 }
 
 fn references(action: &Action) -> References<'_> {
@@ -369,47 +388,34 @@ fn references(action: &Action) -> References<'_> {
         | Action::Send { key, .. } => References::key(key),
         Action::Reassign(key, who) => References::both(key, who),
         Action::Let(_, who) | Action::Sync(who) | Action::Boot(who) => References::who(who),
-        Action::FaultStep(fault_step) => {
-            References { key: fault_step.key(), who: fault_step.who().collect(), label: None }
-        }
+        Action::FaultStep(fault_step) => References {
+            key: fault_step.key(),
+            who: fault_step.who().flatten().cloned().collect(),
+            label: None,
+        },
         Action::HealStep(heal_step) => match &heal_step.what {
             HealTarget::Nodes(who) => References::who(who),
             HealTarget::All(_) => References::default(),
             HealTarget::Label(label) => References { label: Some(label), ..References::default() },
         },
-        Action::Await(condition, _)
-        | Action::Expect(condition, _)
-        | Action::ExpectFor(condition, _) => in_condition(condition),
+        Action::Inject(Injection { target: Some(target), .. }) => match target {
+            NodeTarget::Leader(Some(key)) | NodeTarget::Followers(Some(key)) => {
+                References::key(key)
+            }
+            NodeTarget::Nodes(nodes) => {
+                References::who(&nodes.iter().copied().map(Selector::Node).collect::<Vec<_>>())
+            }
+            _ => References::default(),
+        },
+        Action::Ensure(step) => References::who(step.node().map(Selector::Node).as_slice()),
         Action::ExpectRejected(request) => references(request),
-        Action::Load(_)
-        | Action::LetCoordinator(..)
-        | Action::Transaction(..)
-        | Action::Delete(_)
-        | Action::Create(_)
-        | Action::User(..)
-        | Action::Writes(_)
-        | Action::ExpectRecovery(_)
-        | Action::Wait(_)
-        | Action::HealAll => References::default(),
+        _ => References::default(),
     }
 }
 
 fn in_condition(condition: &Condition) -> References<'_> {
-    match condition {
-        Condition::LeaderIs(key, _)
-        | Condition::LeaderIsNot(key, _)
-        | Condition::IsrIs(key, _)
-        | Condition::IsrHas(key, _)
-        | Condition::IsrLacks(key, _)
-        | Condition::Reached(_, key, ..)
-        | Condition::EpochIs(key, _)
-        | Condition::Finds(key, ..)
-        | Condition::Commits(key) => References::both(key, condition.who()),
-        Condition::Respond(_) | Condition::Alive(_) | Condition::Fenced(_) => {
-            References::who(condition.who())
-        }
-        Condition::Intercepted(label) => References { label: Some(label), ..References::default() },
-    }
+    let label = if let Condition::Intercepted(label) = condition { Some(&**label) } else { None };
+    References { key: condition.key(), who: condition.who().to_vec(), label }
 }
 
 #[cfg(test)]
@@ -430,7 +436,7 @@ mod tests {
             ("kill L", "", "L is not defined"),
             ("kill L\nlet L = n1", "", "L is not defined"),
             (
-                "cut n1 from n2\nreconnect n1 from n3",
+                "block n1 from n2\nunblock n1 from n3",
                 "",
                 "no earlier fault step has the arguments `n1 from n3`",
             ),
@@ -442,6 +448,13 @@ mod tests {
                 "[producer]\n'enable.idempotence'='true'",
                 "requires acks=all",
             ),
+            ("heal 1", "", "no earlier step ends with `as 1`"),
+            ("kill n1 as 1\nwith 2: kill n2", "", "no earlier step ends with `as 2`"),
+            ("kill n1 as 1\nkill n2 as 1", "", "also ends with `as 1`"),
+            ("inject kill n9", "", "unknown node n9"),
+            ("when isr of u-0 has n1: heal", "", "unknown partition u-0"),
+            ("kill Logger", "", "Logger is not defined"),
+            ("await progress", "", "add `load on` first"),
             ("start n1", "", "no earlier step injects"),
             ("reassign t-0 to n1,n4", "", "dedicated controller"),
             ("let F,G,H = followers of t-0", "", "3 names to 2 nodes"),

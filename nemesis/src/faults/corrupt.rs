@@ -17,14 +17,13 @@ use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "spoil",
     heal_name: "leave",
-    sentence: "Corrupt a replica's log or checkpoints on a stopped node (scenarios only, with \
-        the step `corrupt`). Not healed.",
+    sentence: "Corrupt a replica's log or checkpoints on a stopped node (scenarios only). Not healed.",
     effects: &[Effect::ReplicaCorruption],
     needs: Needs::Nothing,
     victims: Victims::Target,
     healed_by: HealedBy::NoStep,
     steps: &[StepForm {
-        pattern: "spoil KEY on NODES by HOW",
+        pattern: "corrupt KEY on NODES by HOW",
         read: |args| {
             let corruption = corruption(args.word(0))?;
             Ok(Box::new(move |step| {
@@ -42,7 +41,7 @@ fn corruption(how: &str) -> Result<Corruption, String> {
     match (how, number) {
         ("flip-bit", "") => Ok(Corruption::FlipBit),
         ("empty-epochs", "") => Ok(Corruption::EmptyEpochs),
-        ("truncate" | "cut-tail", _) => number.parse().map(Corruption::CutTail).map_err(|_| invalid()),
+        ("truncate", _) => number.parse().map(Corruption::CutTail).map_err(|_| invalid()),
         ("stale-epochs", _) => number.parse().map(Corruption::StaleEpochs).map_err(|_| invalid()),
         ("set-hw", _) => number.parse().map(Corruption::SetHighWatermark).map_err(|_| invalid()),
         _ => Err("expected flip-bit, empty-epochs, `stale-epochs N`, `truncate BYTES` or `set-hw OFFSET`".into()),

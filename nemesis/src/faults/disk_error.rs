@@ -17,7 +17,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     victims: Victims::Target,
     healed_by: HealedBy::Nodes,
     steps: &[StepForm {
-        pattern: "break-disk NODES",
+        pattern: "fail-disk NODES",
         read: |_| constructor(|step| BadDisk::new(step.nodes(), DiskFault::Failing)),
     }],
     by_schedule: Some(|sampler| Ok(Box::new(BadDisk::new(sampler.nodes()?, DiskFault::Failing)))),

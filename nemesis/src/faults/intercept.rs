@@ -24,18 +24,18 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     effects: &[Effect::InterceptedRequests],
     needs: Needs::Relays,
     victims: Victims::Target,
-    healed_by: HealedBy::Words("let-through"),
+    healed_by: HealedBy::Words("release"),
     steps: &[
         StepForm {
             pattern: "hold SIDE MESSAGE from NODES to NODES [after N] [first COUNT]",
             read: |args| intercepts(RelayAction::Hold, args),
         },
         StepForm {
-            pattern: "lose SIDE MESSAGE from NODES to NODES [after N] [first COUNT]",
+            pattern: "drop SIDE MESSAGE from NODES to NODES [after N] [first COUNT]",
             read: |args| intercepts(RelayAction::Lose, args),
         },
         StepForm {
-            pattern: "refuse MESSAGE from NODES to NODES [after N] with ERROR",
+            pattern: "reject MESSAGE from NODES to NODES [after N] with ERROR",
             read: refuses,
         },
     ],
@@ -56,18 +56,18 @@ fn sample(sampler: &mut Sampler<'_>) -> Result<Box<dyn Fault>, TargetError> {
     Ok(Box::new(Intercept { id: sampler.id, rule, limit: None }))
 }
 
-/// Parses the arguments of `hold` and `lose`: side, message type and an optional number of messages
+/// Parses the arguments of `hold` and `drop`: side, message type and an optional number of messages
 /// to let through first.
 fn intercepts(action: RelayAction, args: &Arguments) -> Result<Constructor, String> {
     let side = match args.word(0) {
         "requests" => Side::Requests,
-        "answers" => Side::Answers,
+        "responses" => Side::Answers,
         other => return Err(format!("expected `requests` or `responses`, got `{other}`")),
     };
     rule(action, side, args.word(1), args)
 }
 
-/// Parses the arguments of `refuse`: message type, an optional number of messages to let through
+/// Parses the arguments of `reject`: message type, an optional number of messages to let through
 /// first, and error code.
 fn refuses(args: &Arguments) -> Result<Constructor, String> {
     let (message, error) = (args.word(0), args.named("ERROR").unwrap_or_default());

@@ -27,7 +27,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     effects: &[Effect::InterceptedRequests],
     needs: Needs::Namespaces,
     victims: Victims::Target,
-    healed_by: HealedBy::Words("let-through"),
+    healed_by: HealedBy::Words("release"),
     steps: &[
         StepForm {
             pattern: "hold MESSAGES from ENDS to ENDS [after N] [first COUNT]",
@@ -38,7 +38,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
             read: |args| step(parse(ClientAction::Detach, args)?),
         },
         StepForm {
-            pattern: "lose MESSAGES from ENDS to ENDS [after N] [first COUNT]",
+            pattern: "drop MESSAGES from ENDS to ENDS [after N] [first COUNT]",
             read: |args| step(parse(ClientAction::Drop, args)?),
         },
         StepForm {
@@ -51,7 +51,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
             },
         },
         StepForm {
-            pattern: "refuse MESSAGES from ENDS to ENDS with ERROR [after N] [first COUNT]",
+            pattern: "reject MESSAGES from ENDS to ENDS with ERROR [after N] [first COUNT]",
             read: |args| {
                 let error = args.named("ERROR").unwrap_or_default().parse()?;
                 step(parse(ClientAction::Reject(error), args)?)
@@ -91,7 +91,7 @@ fn parse(action: ClientAction, args: &Arguments) -> Result<ClientRule, String> {
     let (side, api) = match messages.split_once(' ') {
         None => (Side::Requests, messages),
         Some(("requests", api)) => (Side::Requests, api),
-        Some(("answers", api)) => (Side::Answers, api),
+        Some(("responses", api)) => (Side::Answers, api),
         Some((other, _)) => {
             return Err(format!("expected `requests` or `responses`, got `{other}`"));
         }

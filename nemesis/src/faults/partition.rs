@@ -26,11 +26,11 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     effects: &[Effect::NetworkPartition],
     needs: Needs::Nothing,
     victims: Victims::Shape,
-    healed_by: HealedBy::Words("reconnect"),
+    healed_by: HealedBy::Words("unblock"),
     steps: &[
-        StepForm { pattern: "cut ENDS from ENDS [on LISTENER]", read: |args| cuts(true, args) },
+        StepForm { pattern: "block ENDS from ENDS [on LISTENER]", read: |args| cuts(true, args) },
         StepForm {
-            pattern: "cut-one-way ENDS from ENDS [on LISTENER]",
+            pattern: "block-one-way ENDS from ENDS [on LISTENER]",
             read: |args| cuts(false, args),
         },
     ],
@@ -41,11 +41,11 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
 fn sample(sampler: &mut Sampler<'_>) -> Result<Box<dyn Fault>, TargetError> {
     // Schedules and scripts always set a shape, so the default is only a fallback.
     let shape = sampler.shape.unwrap_or(PartitionKind::IsolateOne);
-    let cuts = shape.cuts(sampler.situation, sampler.target, sampler.rng)?;
+    let cuts = shape.links(sampler.situation, sampler.target, sampler.rng)?;
     Ok(Box::new(Partition::new(sampler.id, cuts)))
 }
 
-/// Parses `cut` and `cut-one-way`, which may be restricted to one listener.
+/// Parses `block` and `block-one-way`, which may be restricted to one listener.
 fn cuts(both: bool, args: &Arguments) -> Result<Constructor, String> {
     let plane = args.words.first().map(|listener| plane(listener, args)).transpose()?;
     Ok(Box::new(move |step| {

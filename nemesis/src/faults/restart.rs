@@ -109,7 +109,7 @@ impl Fault for Restart {
                     .await;
             return Outcome::of_injection(results, true);
         }
-        // An upgrade has its own runner, so its wait delays no other fault.
+        // An upgrade has its own track, so its wait delays no other fault.
         let timeout = self.release.and(context.step_timeout).unwrap_or(FIRST_EXIT_TIMEOUT);
         let keep_going = Arc::new(AtomicBool::new(true));
         let (first, ended) = oneshot::channel();

@@ -28,7 +28,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     victims: Victims::Target,
     healed_by: HealedBy::Nodes,
     steps: &[StepForm {
-        pattern: "slow NODES to RATE",
+        pattern: "throttle NODES to RATE",
         read: |args| {
             let kbit = kbit_per_s(args.word(0))?;
             constructor(move |step| Slow::new(step.nodes(), kbit))

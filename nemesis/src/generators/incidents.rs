@@ -4,58 +4,80 @@
 //! Replication bugs often need three or four such faults in a row: for example, a follower leaves
 //! the ISR, returns, and the leader dies during the ISR expansion. Timer-driven faults rarely line
 //! up that way.
+//!
+//! Each incident binds `L` and the followers' names, injects faults, and heals all of them. Its
+//! steps may fail, for example on a busy host. An expectation therefore follows, in an unbroken
+//! chain of `then` steps, the steps that establish its preconditions.
 
 mod faults;
 mod isr;
 mod outages;
 
 use std::collections::BTreeSet;
-use std::fmt::Display;
+use std::time::Duration;
 
 use history::Key;
-use nemesis::FaultKind;
 use rand::RngExt as _;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
-use workloads::rng::Stream;
+use rand_chacha::ChaCha8Rng;
 
+pub use self::faults::INCIDENT_SHAPES;
 use self::faults::{
-    FaultPair, Heal, cut, cut_one_way, down, final_faults, hold_after_one, message, one,
+    Candidate, Heal, Messages, Nodes, block, down, final_faults, isr_requests, isr_responses,
+    requests, responses, throttle,
 };
+use super::timed::PAUSE_AFTER_HEAL;
+use crate::catalog::FaultKind;
+use crate::partition::PartitionKind::{
+    self, BrokerOnly, ControllerOnly, IsolateOne, LeaderFromControllers, LeaderFromFollowers,
+    OneWay,
+};
+use crate::program::condition::Condition::{
+    self, Commits, Intercepted, IsrHas, IsrLacks, LeaderIsNot,
+};
+use crate::program::step::{Action, Step};
+use crate::selector::Selector::{self, Controllers};
 
 /// The properties of a run that determine which incidents can be generated.
 #[derive(Clone, Debug)]
-pub(crate) struct Ground {
+pub struct IncidentConfig {
     /// The partitions of the run.
-    pub(crate) keys: Vec<Key>,
+    pub keys: Vec<Key>,
     /// Replication factor.
-    pub(crate) replicas: u32,
+    pub replicas: u32,
     /// Number of brokers that have no replica of a given partition.
-    pub(crate) outsiders: u32,
+    pub outsiders: u32,
     /// Number of nodes that can be down without losing the controller quorum. `u32::MAX` with
     /// dedicated controllers.
-    pub(crate) spare_controllers: u32,
+    pub spare_controllers: u32,
     /// The topics' `min.insync.replicas`.
-    pub(crate) min_isr: u32,
+    pub min_isr: u32,
     /// `replica.lag.time.max.ms`.
-    pub(crate) lag_ms: u64,
+    pub lag_ms: u64,
     /// `replica.socket.timeout.ms`: time that a follower waits for a Fetch response before
     /// retrying.
-    pub(crate) fetch_timeout_ms: u64,
+    pub fetch_timeout_ms: u64,
     /// `broker.session.timeout.ms`: after this a silent broker is fenced.
-    pub(crate) session_ms: u64,
+    pub session_ms: u64,
     /// `controller.socket.timeout.ms`: time that a leader waits for an unresponsive controller.
     /// Meanwhile, a replica proposed for the ISR holds back the high watermark.
-    pub(crate) controller_timeout_ms: u64,
+    pub controller_timeout_ms: u64,
     /// Whether every Fetch response reaches the log end, even over a slow link. Requires small
     /// records, and large fetch and segment sizes.
-    pub(crate) fetches_whole: bool,
+    pub fetches_whole: bool,
     /// Time allowed for the cluster to recover.
-    pub(crate) recovery_limit_ms: u64,
+    pub recovery_limit_ms: u64,
     /// The faults that may be used.
-    pub(crate) faults: Vec<FaultKind>,
+    pub faults: Vec<FaultKind>,
+    /// The shapes that network partitions may have. Empty means all.
+    pub shapes: Vec<PartitionKind>,
+    /// If not empty, faults affect only the replicas of these partitions.
+    pub targets: Vec<Key>,
+    /// Pause writes from the first fault of every second incident until shortly after its heals.
+    pub pauses_writes: bool,
 }
 
-impl Ground {
+impl IncidentConfig {
     /// Returns the time allowed for a leader with enough healthy replicas to commit its log.
     const fn commit_limit_ms(&self) -> u64 {
         COMMIT_LIMIT_MS + self.controller_timeout_ms * 3 / 2
@@ -67,7 +89,16 @@ impl Ground {
     }
 
     fn has(&self, fault: &str) -> bool {
-        self.faults.iter().any(|known| known.to_string() == fault)
+        self.faults.iter().any(|known| known.spec().name == fault)
+    }
+
+    fn allows_shape(&self, shape: PartitionKind) -> bool {
+        self.has("partition") && (self.shapes.is_empty() || self.shapes.contains(&shape))
+    }
+
+    /// Returns true if faults may affect nodes that have no replica of the incident's partition.
+    const fn allows_any_node(&self) -> bool {
+        self.targets.is_empty()
     }
 }
 
@@ -82,52 +113,75 @@ const RAISE_MIN_ISR_PROBABILITY: f64 = 0.3;
 /// Largest `replica.lag.time.max.ms` for which incidents wait for lag to shrink the ISR.
 const MAX_LAG_MS: u64 = 2_000;
 
-/// Generates `count` incidents as scenario steps. Steps use `try`, so that one failing does not end
-/// the run.
-pub(crate) fn incidents(config: &Ground, count: u64, rng: &mut Stream) -> String {
+/// Generates `count` incidents, whose steps may fail without ending the run.
+pub fn incidents(config: &IncidentConfig, count: u64, rng: &mut ChaCha8Rng) -> Vec<Step> {
     let mut steps = Vec::new();
     let mut config = config.clone();
-    for _ in 0..count {
+    for number in 1..=count {
         let keys = config.keys.clone();
-        let Some(partition) = keys.choose(rng) else { break };
+        let targets = if config.allows_any_node() { &keys } else { &config.targets };
+        let Some(partition) = &targets.choose(rng).cloned() else { break };
         if rng.random_bool(RAISE_MIN_ISR_PROBABILITY) && config.min_isr < config.replicas.min(2) {
             config.min_isr += 1;
             // Reconfigure all topics, since `min_isr` is assumed to hold for each of them.
             let topics: BTreeSet<&str> =
                 keys.iter().filter_map(|partition| Some(partition.split()?.0)).collect();
-            steps.extend(topics.into_iter().map(|topic| {
-                format!("try configure {topic}-0 with min.insync.replicas={}", config.min_isr)
-            }));
+            let raises = topics.into_iter().map(|topic| set_min_isr(topic, config.min_isr));
+            steps.extend(raises.map(|action| Step { may_fail: true, ..action.into() }));
         }
         let config = &config;
         let followers = usize::try_from(config.replicas.saturating_sub(1)).unwrap_or(0);
         let mut followers: Vec<_> = FOLLOWERS.into_iter().take(followers).collect();
         followers.shuffle(rng);
-        let incident = Incident { config, partition, followers, rng, steps, undo: Vec::new() };
-        steps = incident.generate();
+        let incident =
+            Incident { config, partition, followers, rng, steps: Vec::new(), undo: Vec::new() };
+        let mut incident = incident.generate();
+        if config.pauses_writes && number % 2 == 0 {
+            pause_writes(&mut incident);
+        }
+        steps.append(&mut incident);
     }
-    steps.join("\n")
+    steps
+}
+
+/// Keeps writes paused from the first fault of `incident` until shortly after its last heal.
+fn pause_writes(incident: &mut Vec<Step>) {
+    let Some(first) = incident.iter().position(|step| step.fault().is_some()) else { return };
+    let healed = incident.iter().rposition(|step| step.action == Action::HealAll).unwrap_or(first);
+    for step in incident[first..healed].iter_mut().filter(|it| it.action == Action::Writes(true)) {
+        step.action = Action::Writes(false);
+    }
+    incident.insert(healed + 1, Action::Wait(PAUSE_AFTER_HEAL).into());
+    // Join the fault's chain of `then` steps. Otherwise, this step would satisfy its precondition.
+    incident
+        .insert(first, Step { follows: incident[first].follows, ..Action::Writes(false).into() });
+}
+
+fn set_min_isr(topic: &str, min_isr: u32) -> Action {
+    Action::Configure(Key::new(topic, 0), "min.insync.replicas".to_owned(), min_isr.to_string())
+}
+
+const fn sleep(ms: u64) -> Action {
+    Action::Wait(Duration::from_millis(ms))
 }
 
 /// A builder for the steps of one incident.
 struct Incident<'a> {
-    config: &'a Ground,
+    config: &'a IncidentConfig,
     partition: &'a Key,
     /// Follower names, shuffled.
     followers: Vec<&'static str>,
-    rng: &'a mut Stream,
-    /// The steps generated so far, in scenario syntax.
-    steps: Vec<String>,
+    rng: &'a mut ChaCha8Rng,
+    steps: Vec<Step>,
     /// Heals for the active faults, oldest first.
     undo: Vec<Heal>,
 }
 
 impl Incident<'_> {
-    fn generate(mut self) -> Vec<String> {
-        let partition = self.partition;
-        self.attempt(format!("let L = leader of {partition}"));
+    fn generate(mut self) -> Vec<Step> {
+        self.bind_leader("L");
         if !self.followers.is_empty() {
-            self.attempt(format!("let {} = followers of {partition}", self.followers.join(",")));
+            self.bind(&self.followers.clone(), Selector::Followers(self.partition.clone()));
         }
         if let Some(follower) = self.followers.first().copied() {
             // With fewer than three nodes, losing one may break the controller quorum.
@@ -144,9 +198,9 @@ impl Incident<'_> {
                 8..=9 if can_intercept => self.lagging_follower_gets_no_responses(follower),
                 10..=11 if can_intercept => self.isr_change_is_lost(follower),
                 12 => self.returns_after_long(follower),
-                13 => self.all_die(),
+                13 if self.config.allows_any_node() => self.all_die(),
                 14 if has_quorum => self.leader_fails(),
-                15 if has_quorum => self.controller_fails(),
+                15 if has_quorum && self.config.allows_any_node() => self.controller_fails(),
                 29..=30 if can_intercept && self.config.has("kill") => self.returns_with_tail(),
                 31..=32 if can_intercept && self.config.retries_fetch_within_lag() => {
                     self.in_sync_follower_gets_no_responses(follower);
@@ -163,7 +217,7 @@ impl Incident<'_> {
                 36..=38 if has_quorum && self.config.allows_reassignment() => {
                     self.leader_fails_during_reassignment();
                 }
-                20 if self.config.lag_ms <= MAX_LAG_MS && self.config.has("partition") => {
+                20 if self.config.lag_ms <= MAX_LAG_MS && self.config.allows_shape(BrokerOnly) => {
                     self.leader_is_alone();
                 }
                 _ => self.follower_returns(follower),
@@ -176,36 +230,72 @@ impl Incident<'_> {
         self.steps
     }
 
-    fn attempt(&mut self, step: impl Display) {
-        self.steps.push(format!("try {step}"));
+    fn push(&mut self, action: Action) {
+        self.steps.push(action.into());
+    }
+
+    fn attempt(&mut self, action: Action) {
+        self.steps.push(Step { may_fail: true, ..action.into() });
+    }
+
+    fn then(&mut self, action: Action) {
+        self.steps.push(Step { follows: true, ..action.into() });
+    }
+
+    fn then_attempt(&mut self, action: Action) {
+        self.steps.push(Step { follows: true, may_fail: true, ..action.into() });
+    }
+
+    fn try_await(&mut self, condition: Condition, limit_ms: u64) {
+        self.attempt(Action::Await(condition, Duration::from_millis(limit_ms)));
+    }
+
+    fn then_await(&mut self, condition: Condition, limit_ms: u64) {
+        self.then_attempt(Action::Await(condition, Duration::from_millis(limit_ms)));
+    }
+
+    fn then_expect(&mut self, condition: Condition, limit_ms: u64) {
+        self.then(Action::Expect(condition, Duration::from_millis(limit_ms)));
+    }
+
+    /// Builds a condition on the incident's partition and `nodes`.
+    fn of(&self, condition: fn(Key, Vec<Selector>) -> Condition, nodes: impl Nodes) -> Condition {
+        condition(self.partition.clone(), nodes.selectors())
+    }
+
+    fn bind(&mut self, names: &[&str], nodes: Selector) {
+        self.attempt(Action::Let(names.iter().map(|&name| name.to_owned()).collect(), vec![nodes]));
+    }
+
+    fn bind_leader(&mut self, name: &str) {
+        self.bind(&[name], Selector::Leader(self.partition.clone()));
     }
 
     fn wait(&mut self, max_ms: u64) {
         let time_ms = self.rng.random_range(0..=max_ms);
-        self.steps.push(format!("wait {time_ms}ms"));
+        self.push(sleep(time_ms));
     }
 
     /// Fails successive leaders, each with a log tail that few or no followers have.
     fn successive_leaders_fail(&mut self) {
-        let partition = self.partition;
         // Sometimes start with a lagging follower.
         if let (0..=4, Some(follower)) =
             (self.rng.random_range(0..10), self.followers.first().copied())
         {
-            let falls = self.falls_behind(follower, &[follower]);
+            let falls = self.falls_behind(&[follower]);
             if self.inject_one_of(falls) {
-                self.attempt(format!("await isr of {partition} lacks {follower} within 1500ms"));
+                self.try_await(self.of(IsrLacks, follower), 1_500);
             }
         }
         for (number, leader) in LEADERS.into_iter().take(self.rng.random_range(2..=4)).enumerate() {
-            self.attempt(format!("let {leader} = leader of {partition}"));
+            self.bind_leader(leader);
             self.grow_tail(leader);
             // Sometimes leave the next leader's epoch without records.
             if self.rng.random_bool(0.3) {
-                self.steps.push("writes off".to_owned());
+                self.push(Action::Writes(false));
             }
             self.inject_one_of(down(leader, &[]));
-            self.attempt(format!("await leader of {partition} is not {leader} within 1500ms"));
+            self.try_await(self.of(LeaderIsNot, leader), 1_500);
             // Usually bring an earlier leader back once a later one has been elected.
             if number > 0 && self.rng.random_bool(0.7) {
                 self.one_returns();
@@ -215,7 +305,7 @@ impl Incident<'_> {
             }
             self.wait(500);
             if self.rng.random_bool(0.7) {
-                self.steps.push("writes on".to_owned());
+                self.push(Action::Writes(true));
             }
         }
     }
@@ -228,30 +318,30 @@ impl Incident<'_> {
         }
         let undo = self.undo.remove(self.rng.random_range(0..self.undo.len()));
         if self.rng.random_bool(0.3) {
-            self.attempt(format!("let N = leader of {}", self.partition));
+            self.bind_leader("N");
             let one = self.followers.choose(self.rng).copied().unwrap_or("L");
             self.inject_one_of([
-                message("hold", &format!("answers Fetch from N to {one}")),
-                hold_after_one(&format!("answers Fetch from N to {one}")),
+                responses("Fetch", "N", one).hold(),
+                responses("Fetch", "N", one).hold_after_one(),
             ]);
         }
-        self.attempt(undo.step);
+        self.attempt(undo.action);
     }
 
     /// Usually disrupts replication, so that the leader's new records reach few or no followers.
     fn grow_tail(&mut self, leader: &str) {
-        let followers = format!("followers of {}", self.partition);
+        let followers = &Selector::Followers(self.partition.clone());
         let one = self.followers.choose(self.rng).copied().unwrap_or("L");
         let tail = [
-            cut(&format!("{leader} from {followers}")),
-            cut(&format!("{leader} from {one}")),
-            cut(&format!("{one} from {leader},{followers}")),
-            cut_one_way(&format!("{leader} from {followers}")),
-            message("hold", &format!("answers Fetch from {leader} to {one}")),
-            hold_after_one(&format!("answers Fetch from {leader} to {followers}")),
-            message("hold", &format!("requests Fetch from {one} to {leader}")),
+            block(LeaderFromFollowers, leader, followers),
+            block(LeaderFromFollowers, leader, one),
+            block(IsolateOne, one, (leader, followers)),
+            block(OneWay, leader, followers),
+            responses("Fetch", leader, one).hold(),
+            responses("Fetch", leader, followers).hold_after_one(),
+            requests("Fetch", one, leader).hold(),
             // The follower keeps stale metadata that names an earlier leader.
-            message("hold", &format!("answers any from controllers to {one}")),
+            responses("any", Controllers, one).hold(),
         ];
         if self.rng.random_bool(0.8) && self.inject_one_of(tail) {
             self.wait(500);
@@ -260,29 +350,27 @@ impl Incident<'_> {
 
     /// Takes out one or all followers, and expects progress if enough replicas remain.
     fn followers_fail(&mut self, follower: &'static str) {
-        let partition = self.partition;
         // With no followers and min.insync.replicas above 1, nothing may be committed (R19).
         let all = self.rng.random_bool(if self.config.min_isr == 1 { 0.5 } else { 0.3 });
         let away = if all { self.followers.clone() } else { vec![follower] };
-        let behind = away.join(",");
-        let falls = self.falls_behind(&behind, &away);
+        let falls = self.falls_behind(&away);
         self.inject_one_of(falls);
         self.wait(300);
         // Sometimes pause writes, to check that pending records commit without a new append.
         if self.rng.random_bool(0.5) {
-            self.steps.push("writes off".to_owned());
+            self.push(Action::Writes(false));
         }
         if self.config.lag_ms <= MAX_LAG_MS && self.rng.random_bool(0.4) {
             // The followers must either keep up or leave the ISR.
             self.expect_progress(2 * self.config.lag_ms);
         } else {
-            self.attempt(format!("await isr of {partition} lacks {behind} within 2s"));
+            self.try_await(self.of(IsrLacks, &away), 2_000);
             self.expect_progress(0);
         }
         if self.rng.random_bool(0.4) {
-            let worse = self.falls_behind(&behind, &away);
+            let worse = self.falls_behind(&away);
             self.inject_one_of(worse);
-            self.attempt(format!("await isr of {partition} lacks {behind} within 1s"));
+            self.try_await(self.of(IsrLacks, &away), 1_000);
             self.expect_progress(0);
         }
     }
@@ -290,18 +378,20 @@ impl Incident<'_> {
     /// Lets a follower leave the ISR and return while leader-controller traffic is disrupted. Then
     /// a follower drops out again, the leader fails, or the cluster is left to settle.
     fn follower_returns(&mut self, follower: &'static str) {
-        let partition = self.partition;
         let Some(comes_back) = self.leaves(follower) else { return };
         let obstacles = self.obstacles(follower);
         let is_obstructed = self.rng.random_bool(0.85) && self.inject_one_of(obstacles);
-        self.attempt(comes_back.step);
-        match self.undo.first().and_then(|undo| undo.step.strip_prefix("let-through ")) {
-            Some(label) if is_obstructed => {
-                let label = label.to_owned();
-                self.attempt(format!("await {label} stopped within 1500ms"));
+        self.attempt(comes_back.action);
+        let obstacle = self.steps.iter().rev().find_map(|step| match &step.action {
+            Action::FaultStep(step) if is_obstructed => Some(step),
+            _ => None,
+        });
+        match obstacle.filter(|step| !step.kind().has_shape()) {
+            Some(step) => {
+                self.try_await(Intercepted(step.label().to_owned()), 1_500);
                 self.wait(300);
             }
-            _ => self.attempt(format!("await isr of {partition} has {follower} within 1500ms")),
+            None => self.try_await(self.of(IsrHas, follower), 1_500),
         }
         // A different follower may drop out while the first one's ISR expansion is pending.
         let goes_again = self.rng.random_bool(0.7);
@@ -310,10 +400,10 @@ impl Incident<'_> {
             _ => follower,
         };
         if goes_again {
-            let falls = self.falls_behind(again, &[again]);
+            let falls = self.falls_behind(&[again]);
             self.inject_one_of(falls);
             if self.rng.random_bool(0.6) {
-                self.attempt(format!("await isr of {partition} lacks {again} within 1500ms"));
+                self.try_await(self.of(IsrLacks, again), 1_500);
             } else {
                 self.wait(700);
             }
@@ -322,7 +412,7 @@ impl Incident<'_> {
             // Deliver the held messages, which are now stale.
             self.undo_one();
             if self.rng.random_bool(0.5) {
-                self.attempt(format!("await isr of {partition} lacks {again} within 1500ms"));
+                self.try_await(self.of(IsrLacks, again), 1_500);
                 return self.expect_progress(0);
             }
             self.wait(300);
@@ -344,25 +434,21 @@ impl Incident<'_> {
         if !enough || self.undo.iter().any(|undo| undo.away.is_empty()) {
             return;
         }
-        let (partition, others) =
-            (self.partition, ["L"].into_iter().chain(others).collect::<Vec<_>>());
         // First wait for the other replicas to be in the ISR, because one may still be catching up
         // after the previous incident.
-        let others = others.join(",");
-        self.steps.push(format!("then try await isr of {partition} has {others} within 3s"));
-        self.steps.push(format!("then expect hw of {partition} reaches end within {limit_ms}ms"));
+        self.then_await(self.of(IsrHas, ("L", others)), 3_000);
+        self.then_expect(Commits(self.partition.clone()), limit_ms);
     }
 
     /// Injects a final fault to expose records that were not safely replicated.
     fn inject_final_fault(&mut self) {
-        let partition = self.partition;
         let followers = self.followers.clone();
         let (final_faults, takes_leader) = final_faults(&followers, self.rng);
         if !self.inject_one_of(final_faults) {
             return;
         }
         if takes_leader {
-            self.attempt(format!("await leader of {partition} is not L within 1500ms"));
+            self.try_await(self.of(LeaderIsNot, "L"), 1_500);
             self.wait(400);
         } else {
             self.wait(1_200);
@@ -375,7 +461,7 @@ impl Incident<'_> {
         // If the new leader has written nothing, a returning replica must rely on epochs alone
         // (R21).
         if self.rng.random_bool(0.6) {
-            self.steps.push("writes on".to_owned());
+            self.push(Action::Writes(true));
         }
         if self.rng.random_bool(0.5) {
             self.undo.shuffle(self.rng);
@@ -387,43 +473,47 @@ impl Incident<'_> {
             }
         }
         // Clear any fault whose own heal step failed, so that it cannot affect the next incident.
-        self.steps.push("heal".to_owned());
+        self.push(Action::HealAll);
         if self.rng.random_bool(0.8) {
             // Pause writes, because on a busy host replicas may never catch up under continuous
             // load.
-            self.steps.push("writes off".to_owned());
-            self.steps.push(format!("expect recovery within {}ms", self.config.recovery_limit_ms));
+            self.push(Action::Writes(false));
+            self.push(Action::ExpectRecovery(Duration::from_millis(self.config.recovery_limit_ms)));
         }
-        self.steps.push("writes on".to_owned());
+        self.push(Action::Writes(true));
     }
 
     fn undo_one(&mut self) {
         if !self.undo.is_empty() {
             let undo = self.undo.remove(0);
-            self.attempt(undo.step);
+            self.attempt(undo.action);
         }
     }
 
     /// Adds a random candidate whose fault is enabled. Returns false if there is none.
-    fn inject_one_of(&mut self, candidates: impl IntoIterator<Item = FaultPair>) -> bool {
-        // Heal steps identify faults by their text, so skip candidates that duplicate an active fault.
-        let is_new = |one: &FaultPair| self.undo.iter().all(|undo| undo.step != one.undo.step);
-        let candidates = candidates.into_iter();
-        let possible: Vec<FaultPair> =
-            candidates.filter(|one| self.config.has(one.fault) && is_new(one)).collect();
-        let Some(FaultPair { step, undo, .. }) = possible.choose(self.rng) else { return false };
-        self.steps.push(format!("try {step}"));
-        self.undo.push(undo.clone());
-        true
+    fn inject_one_of(&mut self, candidates: impl IntoIterator<Item = Candidate>) -> bool {
+        let is_possible = |one: &Candidate| {
+            // Heal steps identify faults by their arguments, so skip duplicates of an active fault.
+            let heal = one.heal().action;
+            self.config.faults.contains(&one.step.kind())
+                && one.shape.is_none_or(|shape| self.config.allows_shape(shape))
+                && self.undo.iter().all(|undo| undo.action != heal)
+        };
+        let possible: Vec<Candidate> = candidates.into_iter().filter(is_possible).collect();
+        possible.choose(self.rng).map(|chosen| self.inject(chosen)).is_some()
     }
 
-    /// Returns the faults that make the followers `nodes` drop out of the ISR.
-    fn falls_behind(&mut self, nodes: &str, away: &[&'static str]) -> Vec<FaultPair> {
-        let mut candidates: Vec<FaultPair> = down(nodes, away).into();
-        candidates.extend([
-            cut(&format!("{nodes} from controllers on controllers")),
-            cut(&format!("{nodes} from controllers on controllers")),
-        ]);
+    fn inject(&mut self, fault: &Candidate) {
+        self.attempt(fault.action());
+        self.undo.push(fault.heal());
+    }
+
+    /// Returns the faults that make the followers `away` drop out of the ISR.
+    fn falls_behind(&mut self, away: &[&'static str]) -> Vec<Candidate> {
+        let nodes = &away.to_vec();
+        let mut candidates: Vec<Candidate> = down(nodes, away).into();
+        let fenced = block(ControllerOnly, nodes, Controllers);
+        candidates.extend([fenced.clone(), fenced]);
         // Whole-node network faults. On combined nodes they also separate the leader from
         // controllers.
         let mut of_nodes = Vec::new();
@@ -431,59 +521,57 @@ impl Incident<'_> {
         // full limit for any other replica that had caught up, even outside the ISR (R17).
         if self.config.lag_ms <= MAX_LAG_MS {
             candidates.extend([
-                cut(&format!("{nodes} from L on brokers")),
-                message("hold", &format!("requests Fetch from {nodes} to L")),
-                message("hold", &format!("answers Fetch from L to {nodes}")),
+                block(BrokerOnly, nodes, "L"),
+                requests("Fetch", nodes, "L").hold(),
+                responses("Fetch", "L", nodes).hold(),
             ]);
             let rate = ["20kbit", "60kbit"].choose(self.rng).copied().unwrap_or("20kbit");
             of_nodes = vec![
-                cut(&format!("{nodes} from L")),
-                cut_one_way(&format!("{nodes} from L")),
-                one("slow", format!("slow {nodes} to {rate}"), format!("hurry {nodes}")),
+                block(LeaderFromFollowers, nodes, "L"),
+                block(OneWay, nodes, "L"),
+                throttle(nodes, rate),
             ];
         }
         if self.config.has_own_controllers() {
             candidates.append(&mut of_nodes);
         }
-        for one in &mut candidates {
-            one.undo.away = away.to_vec();
-        }
-        candidates.append(&mut of_nodes);
-        candidates
+        candidates.into_iter().map(|one| one.taking_out(away)).chain(of_nodes).collect()
     }
 
     /// Returns the faults that keep a leader from requesting or learning of an ISR change.
-    fn obstacles(&mut self, follower: &str) -> Vec<FaultPair> {
-        let spares = self.rng.random_bool(0.3);
-        let held = |label: &str| {
-            if spares { hold_after_one(label) } else { message("hold", label) }
-        };
-        let rejection = "AlterPartition from L to controllers with INELIGIBLE_REPLICA";
+    fn obstacles(&mut self, follower: &str) -> Vec<Candidate> {
+        let held =
+            if self.rng.random_bool(0.3) { Messages::hold_after_one } else { Messages::hold };
         vec![
-            held("answers AlterPartition from controllers to L"),
-            held("requests AlterPartition from L to controllers"),
+            held(isr_responses()),
+            held(isr_requests()),
             // The leader gets no metadata updates and continues with stale state.
-            held("answers any from controllers to L"),
-            message("hold", "answers any from controllers to L"),
-            held(&format!("answers Fetch from L to {follower}")),
-            message("lose", "answers AlterPartition from controllers to L"),
-            message("lose", "requests AlterPartition from L to controllers"),
-            one("intercept", format!("refuse {rejection}"), format!("let-through {rejection}")),
-            one("intercept", format!("refuse {rejection}"), format!("let-through {rejection}")),
-            cut("L from controllers on controllers"),
+            held(responses("any", Controllers, "L")),
+            responses("any", Controllers, "L").hold(),
+            held(responses("Fetch", "L", follower)),
+            isr_responses().drop(),
+            isr_requests().drop(),
+            isr_requests().reject("INELIGIBLE_REPLICA"),
+            isr_requests().reject("INELIGIBLE_REPLICA"),
+            block(LeaderFromControllers, "L", Controllers),
         ]
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use workloads::rng::stream;
+    use rand::SeedableRng as _;
 
-    use super::super::parse_steps;
     use super::*;
+    use crate::program::step::Program;
 
-    fn config(replicas: u32) -> Ground {
-        Ground {
+    fn text(config: &IncidentConfig, count: u64, seed: u64) -> String {
+        let steps = incidents(config, count, &mut ChaCha8Rng::seed_from_u64(seed));
+        Program { steps }.to_string()
+    }
+
+    fn config(replicas: u32) -> IncidentConfig {
+        IncidentConfig {
             keys: vec![Key::new("t", 0), Key::new("t", 1)],
             replicas,
             outsiders: 1,
@@ -496,28 +584,61 @@ mod tests {
             fetches_whole: true,
             recovery_limit_ms: 60_000,
             faults: FaultKind::scheduled().collect(),
+            shapes: Vec::new(),
+            targets: Vec::new(),
+            pauses_writes: false,
         }
     }
 
     #[test]
-    fn generated_steps_parse_and_are_deterministic() {
+    fn generated_steps_are_deterministic_and_equal_their_parsed_text() {
         for (seed, replicas) in (0..300).zip((1..=4).cycle()) {
-            let text = incidents(&config(replicas), 5, &mut stream(seed, "incidents"));
-            let steps = parse_steps(&text).unwrap_or_else(|error| panic!("{error}"));
-            assert!(steps.len() >= 10, "{text}");
-            assert_eq!(text, incidents(&config(replicas), 5, &mut stream(seed, "incidents")));
+            let config = IncidentConfig {
+                lag_ms: [700, 3_000][usize::from(seed % 3 == 0)],
+                ..config(replicas)
+            };
+            let steps = incidents(&config, 5, &mut ChaCha8Rng::seed_from_u64(seed));
+            assert!(steps.len() >= 10);
+            assert_eq!(text(&config, 5, seed).parse(), Ok(Program { steps }));
+        }
+    }
+
+    #[test]
+    fn network_partitions_have_only_the_configured_shapes() {
+        let text = text(&IncidentConfig { shapes: vec![OneWay], ..config(3) }, 300, 1);
+        assert!(text.contains("try block-one-way ") && !text.contains("try block "));
+    }
+
+    #[test]
+    fn targets_confine_faults_to_the_replicas_of_their_partitions() {
+        let text = text(&IncidentConfig { targets: vec![Key::new("t", 1)], ..config(3) }, 500, 1);
+        for other in [" of t-0", " all\n", "= controller", "outsiders"] {
+            assert!(!text.contains(other), "{other}");
+        }
+    }
+
+    #[test]
+    fn every_second_incident_has_no_writes_from_its_first_fault_until_after_its_heals() {
+        let config = IncidentConfig { pauses_writes: true, ..config(3) };
+        let steps = incidents(&config, 100, &mut ChaCha8Rng::seed_from_u64(1));
+        let incidents = steps.split(|step| step.action == Action::HealAll);
+        for incident in incidents.skip(1).step_by(2) {
+            let first = incident.iter().position(|step| step.fault().is_some()).unwrap();
+            assert_eq!(incident[first - 1].action, Action::Writes(false));
+            assert_eq!(incident[first - 1].follows, incident[first].follows);
+            assert!(incident[first..].iter().all(|step| step.action != Action::Writes(true)));
         }
     }
 
     #[test]
     fn incidents_use_only_enabled_faults_and_heal_them() {
-        let kill = Ground { faults: vec!["kill".parse().unwrap()], ..config(3) };
-        let text = incidents(&kill, 50, &mut stream(3, "incidents"));
+        let kill = IncidentConfig { faults: vec!["kill".parse().unwrap()], ..config(3) };
+        let text = text(&kill, 50, 3);
         let lines = text.lines().map(|line| line.trim_start_matches("then "));
         let count = |verb: &str| lines.clone().filter(|line| line.starts_with(verb)).count();
         assert!(count("try kill") > 50);
         assert_eq!(count("try kill"), count("try start"));
-        assert_eq!(count("try cut") + count("try pause") + count("try hold"), 0);
+        assert_eq!(count("try block") + count("try pause") + count("try hold"), 0);
         assert_eq!(count("heal"), 50);
     }
 
@@ -528,8 +649,8 @@ mod tests {
             // leader.
             let faults =
                 FaultKind::scheduled().filter(|fault| fault.to_string() != "partition").collect();
-            let config = Ground { min_isr, faults, ..config(replicas) };
-            let text = incidents(&config, 260, &mut stream(5, "incidents"));
+            let config = IncidentConfig { min_isr, faults, ..config(replicas) };
+            let text = text(&config, 260, 5);
             text.lines().filter(|line| line.starts_with("then expect hw")).count()
         };
         assert!(expectations(3, 2) > 50);
@@ -540,12 +661,12 @@ mod tests {
     #[test]
     fn progress_is_not_expected_if_leader_may_have_lost_controllers() {
         let count_expectations = |spare_controllers| {
-            let config = Ground { spare_controllers, min_isr: 1, ..config(3) };
-            let text = incidents(&config, 500, &mut stream(5, "incidents"));
+            let config = IncidentConfig { spare_controllers, min_isr: 1, ..config(3) };
+            let text = text(&config, 500, 5);
             let mut cut_off = false;
             let expectations = text.lines().filter(|line| {
-                let is_healed = *line == "heal" || line.starts_with("try reconnect");
-                let of_nodes = line.starts_with("try cut") && line.ends_with(" from L");
+                let is_healed = *line == "heal" || line.starts_with("try unblock");
+                let of_nodes = line.starts_with("try block") && line.ends_with(" from L");
                 cut_off = of_nodes || cut_off && !is_healed;
                 cut_off && line.starts_with("then expect hw")
             });
@@ -557,7 +678,7 @@ mod tests {
 
     #[test]
     fn lone_leader_must_commit_only_if_min_isr_was_lowered() {
-        let text = incidents(&config(3), 520, &mut stream(5, "incidents"));
+        let text = text(&config(3), 520, 5);
         let lines: Vec<&str> = text.lines().collect();
         let lowered: Vec<usize> = (0..lines.len())
             .filter(|at| lines[*at].ends_with("with min.insync.replicas=1"))

@@ -1,17 +1,15 @@
 //! The schedule of faults and heals: a pure function of the plan and the seed.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, RngExt};
 use serde::{Deserialize, Serialize};
 
 use crate::catalog::FaultKind;
-use crate::fault_step::{FaultStep, HealStep};
+use crate::compat::{Inject, Step, StepAction, Target};
 use crate::partition::PartitionKind;
 use crate::spec::{Needs, Victims};
-use crate::target::Target;
 
 /// The fault configuration of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,57 +74,6 @@ impl NemesisPlan {
             .chain(by_steps.flat_map(|step| step.needs().map(|needs| (step.kind(), needs))))
             .filter(|(_, needs)| *needs != Needs::Nothing)
     }
-}
-
-/// A scheduled fault whose target is not yet resolved.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Inject {
-    pub fault: FaultKind,
-    /// The nodes to affect. For a network partition, selects the isolated nodes or the leader.
-    /// `None` means any.
-    pub target: Option<Target>,
-    /// The shape, for network partitions only.
-    pub partition: Option<PartitionKind>,
-    /// Seed for the random choices made at injection time.
-    pub choice: u64,
-}
-
-impl fmt::Display for Inject {
-    /// Formats the fault with its shape or unresolved target, such as `kill leader`.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.fault)?;
-        match (&self.partition, &self.target) {
-            (Some(shape), _) => write!(f, " {shape}"),
-            (None, Some(target)) => write!(f, " {target}"),
-            (None, None) => Ok(()),
-        }
-    }
-}
-
-/// The action of a schedule entry.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum StepAction {
-    /// Inject a fault.
-    Inject(Inject),
-    /// Inject a fault written in scenario syntax.
-    #[serde(rename = "strike")]
-    FaultStep(FaultStep),
-    /// Heal the fault with the same ID.
-    Heal,
-    /// Run a heal step written in scenario syntax.
-    #[serde(rename = "undo")]
-    HealStep(HealStep),
-}
-
-/// A schedule entry.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Step {
-    /// Time since the start of the workload.
-    pub at_ms: u64,
-    /// The fault's ID, which its injection and its heal share.
-    pub id: u64,
-    pub action: StepAction,
 }
 
 /// Minimum remaining run time for starting a fault, as a fraction of the interval.

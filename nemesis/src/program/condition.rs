@@ -1,13 +1,15 @@
-//! Parser for the conditions of `await` and `expect` steps, such as `leader of t-0 is not L`.
+//! The conditions of `await` and `expect` steps, such as `leader of t-0 is not L`.
 
 use std::time::Duration;
 
 use history::Key;
-use nemesis::{Selector, key_of, nodes};
+
+use crate::selector::{Selector, key_of, nodes};
+use crate::synonyms::canonical_label;
 
 /// A condition on cluster state.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Condition {
+pub enum Condition {
     /// One of these nodes leads the partition. An empty list means it has no leader.
     LeaderIs(Key, Vec<Selector>),
     /// The partition has a leader, and it is none of these nodes.
@@ -37,8 +39,24 @@ pub(crate) enum Condition {
 }
 
 impl Condition {
+    /// Returns the partition that the condition is about.
+    pub const fn key(&self) -> Option<&Key> {
+        match self {
+            Self::LeaderIs(key, _)
+            | Self::LeaderIsNot(key, _)
+            | Self::IsrIs(key, _)
+            | Self::IsrHas(key, _)
+            | Self::IsrLacks(key, _)
+            | Self::Reached(_, key, ..)
+            | Self::EpochIs(key, _)
+            | Self::Finds(key, ..)
+            | Self::Commits(key) => Some(key),
+            Self::Respond(_) | Self::Alive(_) | Self::Fenced(_) | Self::Intercepted(_) => None,
+        }
+    }
+
     /// Returns the condition's node selectors.
-    pub(crate) fn who(&self) -> &[Selector] {
+    pub fn who(&self) -> &[Selector] {
         match self {
             Self::LeaderIs(_, who)
             | Self::LeaderIsNot(_, who)
@@ -56,7 +74,7 @@ impl Condition {
 
 /// The replica offset that a condition tests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum OffsetKind {
+pub enum OffsetKind {
     LogEnd,
     HighWatermark,
 }
@@ -77,6 +95,12 @@ pub(super) fn expectable_condition(words: &[&str]) -> Result<Condition, String> 
         }
         condition => Ok(condition),
     }
+}
+
+/// Parses a duration such as `500ms` or `1m30s`.
+pub(crate) fn duration_of(word: &str) -> Result<Duration, String> {
+    humantime::parse_duration(word)
+        .map_err(|_| format!("`{word}` is not a time; use for example 500ms, 5s, 2m or 1h"))
 }
 
 /// Parses a non-negative offset.
@@ -106,12 +130,10 @@ pub(super) fn condition(words: &[&str]) -> Result<Condition, String> {
             Condition::Reached(mark, key_of(key)?, nodes(on)?, offset_of(offset)?)
         }
         ["lookup", "of", key, "since", age, "finds", offset] => {
-            let age =
-                humantime::parse_duration(age).map_err(|error| format!("`{age}`: {error}"))?;
-            Condition::Finds(key_of(key)?, age, offset_of(offset)?)
+            Condition::Finds(key_of(key)?, duration_of(age)?, offset_of(offset)?)
         }
         [rest @ .., "intercepted" | "stopped"] => {
-            Condition::Intercepted(nemesis::canonical_label(&rest.join(" ")))
+            Condition::Intercepted(canonical_label(&rest.join(" ")))
         }
         [rest @ .., "are" | "is", "alive"] => Condition::Alive(nodes(rest)?),
         [rest @ .., "are" | "is", "fenced" | "gone"] => Condition::Fenced(nodes(rest)?),

@@ -1,123 +1,28 @@
-//! Parser for scenario steps, such as `pause L` or `await isr of t-0 is L,F within 20s`.
-//! `scenarios/README.md` documents each step.
+//! The parser of programs, with steps such as `pause L` or `await isr of t-0 is L,F within 20s`.
 
-use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use cluster::no_such;
 use cluster::probe::CoordinatorKind;
-use history::Key;
-use nemesis::{FaultStep, HealStep, Needs, Selector, key_of, names, nodes, spaced};
-use workloads::{Acks, RecordKey, TransactionStep};
+use cluster::{NodeName, no_such};
+use history::NodeEvent;
+use serde::Deserialize as _;
 
-use super::condition_syntax::{Condition, condition, expectable_condition, offset_of};
+use super::condition::{condition, duration_of, expectable_condition, offset_of};
+use super::step::{
+    Acks, Action, DEFAULT_TIMEOUT, Injection, LOGGER, Program, RecordKey, Start, Step,
+    TransactionStep, Trigger, UpgradeStep,
+};
+use crate::catalog::FaultKind;
+use crate::fault_step::{FaultStep, HealStep, spaced};
+use crate::selector::{key_of, names, nodes};
+use crate::spec::Victims;
 
-/// Timeout of a step without a `within` clause.
-pub(super) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
+impl FromStr for Program {
+    type Err = String;
 
-/// The action of a scenario step.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Action {
-    /// Binds one name to all selected nodes, or several names to one node each.
-    Let(Vec<String>, Vec<Selector>),
-    /// Binds a name to the coordinator of this group or transactional ID.
-    LetCoordinator(String, CoordinatorKind, String),
-    /// Produces `count` records. If `must` is set, all must be acknowledged.
-    Send {
-        count: usize,
-        key: Key,
-        acks: Acks,
-        limit: Duration,
-        must: bool,
-        record_key: Option<RecordKey>,
-    },
-    /// An action of the transactional producer with this name.
-    Transaction(String, TransactionStep),
-    /// Reads the partition.
-    Read(Key),
-    /// Starts or stops the background workload.
-    Load(bool),
-    /// Resumes or pauses the workload's writes.
-    Writes(bool),
-    /// Injects a fault.
-    FaultStep(FaultStep),
-    /// Heals faults.
-    HealStep(HealStep),
-    /// Reassigns a partition.
-    Reassign(Key, Vec<Selector>),
-    /// Cancels a reassignment in progress.
-    CancelReassign(Key),
-    /// Deletes a topic.
-    Delete(String),
-    /// Recreates a deleted topic.
-    Create(String),
-    /// Creates (`true`) or deletes (`false`) a SCRAM user.
-    User(String, bool),
-    /// Runs a preferred leader election.
-    Elect(Key),
-    /// Sets a config (name, value) on the partition's topic.
-    Configure(Key, String, String),
-    /// Deletes the records before this offset.
-    DeleteRecords(Key, i64),
-    /// Syncs disks.
-    Sync(Vec<Selector>),
-    /// Starts the nodes' processes without healing their other faults.
-    Boot(Vec<Selector>),
-    /// Waits for a condition. A timeout is not an anomaly.
-    Await(Condition, Duration),
-    /// Asserts that the condition holds within the timeout.
-    Expect(Condition, Duration),
-    /// Asserts that the condition holds for the whole duration.
-    ExpectFor(Condition, Duration),
-    /// Asserts that the cluster rejects the action, regardless of active faults.
-    ExpectRejected(Box<Action>),
-    /// Asserts that the cluster fully recovers within the timeout.
-    ExpectRecovery(Duration),
-    /// Sleeps.
-    Wait(Duration),
-    /// Heals all faults.
-    HealAll,
-}
-
-/// A parsed step.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Step {
-    /// Source text, without any comment.
-    pub(crate) text: String,
-    pub(crate) action: Action,
-    /// `try` prefix: the scenario continues if this step fails.
-    pub(crate) may_fail: bool,
-    /// `then` prefix: the step is skipped if the previous one failed or was skipped.
-    pub(crate) follows: bool,
-}
-
-impl Step {
-    /// Returns the cluster capabilities that the step requires.
-    pub(crate) fn needs(&self) -> impl Iterator<Item = Needs> {
-        let needs = match &self.action {
-            Action::FaultStep(fault_step) => Some(fault_step.needs()),
-            _ => None,
-        };
-        let needs = needs.into_iter().flatten();
-        needs.filter(|needs| !matches!(needs, Needs::Nothing | Needs::Namespaces))
-    }
-
-    /// Returns true for `expect` steps.
-    pub(crate) const fn is_expectation(&self) -> bool {
-        matches!(
-            self.action,
-            Action::Expect(..)
-                | Action::ExpectFor(..)
-                | Action::ExpectRejected(_)
-                | Action::ExpectRecovery(_)
-        )
-    }
-}
-
-impl fmt::Display for Step {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)
+    fn from_str(text: &str) -> Result<Self, String> {
+        parse_steps(text).map(|steps| Self { steps })
     }
 }
 
@@ -125,7 +30,7 @@ impl fmt::Display for Step {
 ///
 /// # Errors
 /// Reports the first invalid line, or that there are no steps.
-pub(crate) fn parse_steps(text: &str) -> Result<Vec<Step>, String> {
+pub fn parse_steps(text: &str) -> Result<Vec<Step>, String> {
     let steps = numbered_steps(text).map(|(number, line, step)| {
         step.map_err(|reason| format!("step line {number}, `{line}`: {reason}"))
     });
@@ -137,16 +42,14 @@ pub(crate) fn parse_steps(text: &str) -> Result<Vec<Step>, String> {
 }
 
 /// Yields the one-based number, text and parse result of each line that contains a step.
-pub(super) fn numbered_steps(
-    text: &str,
-) -> impl Iterator<Item = (usize, &str, Result<Step, String>)> {
+pub fn numbered_steps(text: &str) -> impl Iterator<Item = (usize, &str, Result<Step, String>)> {
     let without_comment = |line: &str| line.find('#').unwrap_or(line.len());
     let lines = (1..).zip(text.lines().map(move |line| line[..without_comment(line)].trim()));
     lines.filter(|(_, line)| !line.is_empty()).map(|(number, line)| (number, line, line.parse()))
 }
 
 /// Returns the values that `configure` steps give to the config `name` of `topic`.
-pub(crate) fn configured_values(steps: &str, topic: &str, name: &str) -> Vec<String> {
+pub fn configured_values(steps: &str, topic: &str, name: &str) -> Vec<String> {
     numbered_steps(steps)
         .filter_map(|(_, _, step)| match step.ok()?.action {
             Action::Configure(key, config, value) if config == name => {
@@ -158,7 +61,7 @@ pub(crate) fn configured_values(steps: &str, topic: &str, name: &str) -> Vec<Str
 }
 
 /// Returns the transactional IDs of the `begin` steps.
-pub(crate) fn transactional_ids(steps: &str) -> impl Iterator<Item = String> {
+pub fn transactional_ids(steps: &str) -> impl Iterator<Item = String> {
     numbered_steps(steps).filter_map(|(_, _, step)| match step.ok()?.action {
         Action::Transaction(_, TransactionStep::Begin { transactional_id }) => {
             Some(transactional_id)
@@ -168,7 +71,7 @@ pub(crate) fn transactional_ids(steps: &str) -> impl Iterator<Item = String> {
 }
 
 /// Returns the groups of the `send-offsets` steps.
-pub(crate) fn offset_groups(steps: &str) -> impl Iterator<Item = String> {
+pub fn offset_groups(steps: &str) -> impl Iterator<Item = String> {
     numbered_steps(steps).filter_map(|(_, _, step)| match step.ok()?.action {
         Action::Transaction(_, TransactionStep::SendOffsets { group, .. }) => Some(group),
         _ => None,
@@ -179,6 +82,14 @@ impl FromStr for Step {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
+        let (start, text) = match text.split_whitespace().next() {
+            Some(word @ ("at" | "when" | "on" | "with")) => {
+                let colon = || format!("expected `{word} …: STEP`");
+                let (start, text) = text.split_once(':').ok_or_else(colon)?;
+                (parse_start(&spaced(start).split_whitespace().collect::<Vec<_>>())?, text)
+            }
+            _ => (Start::Next, text),
+        };
         let words = spaced(text);
         let mut words: &[&str] = &words.split_whitespace().collect::<Vec<_>>();
         let mut prefix = |required: &str| match words {
@@ -189,21 +100,131 @@ impl FromStr for Step {
             _ => false,
         };
         let (follows, may_fail) = (prefix("then"), prefix("try"));
-        Ok(Self { text: text.to_owned(), action: parse(words)?, may_fail, follows })
+        let (words, id) = match words {
+            // In `begin B as A`, the last word is a transactional ID.
+            [rest @ .., "as", id] if rest.first() != Some(&"begin") => (rest, Some(id_of(id)?)),
+            words => (words, None),
+        };
+        let step = Self { start, action: parse(words)?, may_fail, follows, id };
+        match step.action {
+            Action::FaultStep(_) | Action::Inject(_) => Ok(step),
+            _ if id.is_some() => Err("`as N` applies only to steps that inject a fault".into()),
+            Action::Track | Action::Join if step != step.action.clone().into() => {
+                Err(format!("`{}` takes no prefix", step.action))
+            }
+            _ => Ok(step),
+        }
     }
+}
+
+/// Parses the clause before the colon.
+fn parse_start(words: &[&str]) -> Result<Start, String> {
+    Ok(match split_timeout(words)? {
+        (["at", time], None) => Start::At(duration_of(time)?, None),
+        (["at", time, "or", "up", "to", lead, "earlier", "on", logged @ ..], None) => {
+            let trigger = Trigger { events: events(logged)?, lead: duration_of(lead)? };
+            Start::At(duration_of(time)?, Some(trigger))
+        }
+        (["when", rest @ ..], limit) => {
+            Start::When(condition(rest)?, limit.unwrap_or(DEFAULT_TIMEOUT))
+        }
+        (["on", logged @ ..], limit) => {
+            Start::Logged(events(logged)?, limit.unwrap_or(DEFAULT_TIMEOUT))
+        }
+        (["with", id], None) => Start::With(id_of(id)?),
+        _ => {
+            return Err("expected `at TIME [or up to TIME earlier on EVENTS]:`, `when CONDITION \
+                        [within TIME]:`, `on EVENTS [within TIME]:` or `with N:`"
+                .into());
+        }
+    })
+}
+
+fn events(words: &[&str]) -> Result<Vec<NodeEvent>, String> {
+    if words == ["any"] {
+        return Ok(Vec::new());
+    }
+    let event = |words: &[&str]| {
+        let name = words.join(" ");
+        let event = NodeEvent::deserialize(serde_json::Value::from(name.as_str())).ok();
+        event.filter(|event| *event != NodeEvent::Unknown).ok_or_else(|| {
+            format!("expected a logged event such as election or truncation, got `{name}`")
+        })
+    };
+    words.split(|word| *word == ",").map(event).collect()
+}
+
+/// Parses a fault's ID. Larger IDs are reserved for the faults that the rig adds.
+fn id_of(word: &str) -> Result<u64, String> {
+    word.parse::<u32>().map(u64::from).map_err(|_| format!("`{word}` is not a fault number"))
+}
+
+/// Splits off a trailing `within TIME`.
+fn split_timeout<'a>(words: &'a [&'a str]) -> Result<(&'a [&'a str], Option<Duration>), String> {
+    match words {
+        [rest @ .., "within", time] => Ok((rest, Some(duration_of(time)?))),
+        words => Ok((words, None)),
+    }
+}
+
+/// Parses `FAULT [SHAPE] [TARGET] [or Logger] [seed=N]`.
+pub(crate) fn injection(words: &[&str], default_seed: u64) -> Result<Injection, String> {
+    let (words, seed) = match words {
+        [rest @ .., "seed", "=", seed] => {
+            (rest, seed.parse().map_err(|_| format!("`{seed}` is not a seed"))?)
+        }
+        words => (words, default_seed),
+    };
+    let (words, prefers_logger) = match words {
+        [rest @ .., "or", LOGGER] => (rest, true),
+        words => (words, false),
+    };
+    let (verb, words) = words.split_first().ok_or("expected a fault")?;
+    let fault: FaultKind = verb.parse()?;
+    let (shape, words) = match words {
+        [shape, rest @ ..] if fault.has_shape() => (Some(shape.parse()?), rest),
+        [] if fault.has_shape() => return Err(format!("`{fault}` must be followed by a shape")),
+        words => (None, words),
+    };
+    let target = match (words, fault.spec().victims) {
+        ([], Victims::Target) => return Err(format!("`{fault}` must be followed by a target")),
+        ([], Victims::Nobody) if prefers_logger => {
+            return Err(format!("`{fault}` takes no target"));
+        }
+        ([], _) => None,
+        ([target, ..], Victims::Nobody) => {
+            return Err(format!("`{fault}` takes no target, got `{target}`"));
+        }
+        ([target], _) => Some(target.parse()?),
+        ([_, extra, ..], _) => return Err(format!("unexpected argument `{extra}`")),
+    };
+    Ok(Injection { fault, shape, target, prefers_logger, seed })
+}
+
+fn upgrade_step(words: &[&str]) -> Result<UpgradeStep, String> {
+    let node = |word: &str| {
+        NodeName::try_from(word.to_owned())
+            .map_err(|_| format!("expected a node such as n1, got `{word}`"))
+    };
+    match words {
+        ["upgrade", word] => node(word).map(UpgradeStep::Upgrade),
+        ["downgrade", word] => node(word).map(UpgradeStep::Downgrade),
+        ["finalize-upgrade"] => Ok(UpgradeStep::Finalize),
+        _ => Err("`ensure` takes `upgrade NODE`, `downgrade NODE` or `finalize-upgrade`".into()),
+    }
+}
+
+/// Parses a step that a fault declares. Returns `None` if no fault declares its verb.
+pub(crate) fn fault_or_heal(words: &[&str]) -> Option<Result<Action, String>> {
+    let fault_step = FaultStep::read(words).map(|read| read.map(Action::FaultStep));
+    fault_step.or_else(|| HealStep::read(words).map(|read| read.map(Action::HealStep)))
 }
 
 fn parse(words: &[&str]) -> Result<Action, String> {
     if let ["expect", "rejected:" | "refused:", rest @ ..] = words {
         return rejected_action(rest);
     }
-    let (words, limit) = match words {
-        [rest @ .., "within", time] => (
-            rest,
-            Some(humantime::parse_duration(time).map_err(|error| format!("`{time}`: {error}"))?),
-        ),
-        words => (words, None),
-    };
+    let (words, limit) = split_timeout(words)?;
     let timed = limit.unwrap_or(DEFAULT_TIMEOUT);
     let action = match words {
         ["send", count, "to", key, "in", producer] if limit.is_none() => {
@@ -212,22 +233,26 @@ fn parse(words: &[&str]) -> Result<Action, String> {
         }
         ["send", rest @ ..] => send(rest, timed, true)?,
         ["attempt", rest @ ..] => send(rest, timed, false)?,
+        ["await", "progress"] if limit.is_none() => Action::AwaitProgress(Duration::ZERO),
+        ["await", "progress", "at", time] if limit.is_none() => {
+            Action::AwaitProgress(duration_of(time)?)
+        }
         ["await", rest @ ..] => Action::Await(condition(rest)?, timed),
         ["expect", "recovery"] => Action::ExpectRecovery(timed),
         ["expect", rest @ .., "for", time] => {
-            let length = humantime::parse_duration(time);
-            Action::ExpectFor(
-                expectable_condition(rest)?,
-                length.map_err(|error| format!("`{time}`: {error}"))?,
-            )
+            Action::ExpectFor(expectable_condition(rest)?, duration_of(time)?)
         }
         ["expect", rest @ ..] => Action::Expect(expectable_condition(rest)?, timed),
         [verb, ..] if limit.is_some() && verbs().contains(verb) => {
             return Err("`within` applies only to send, attempt, await and expect".into());
         }
-        ["sleep" | "wait", time] => Action::Wait(
-            humantime::parse_duration(time).map_err(|error| format!("`{time}`: {error}"))?,
-        ),
+        ["track"] => Action::Track,
+        ["join"] => Action::Join,
+        ["end"] => Action::End,
+        ["inject", rest @ ..] => Action::Inject(injection(rest, 0)?),
+        ["ensure", rest @ ..] => Action::Ensure(upgrade_step(rest)?),
+        ["heal", id] => Action::Heal(id_of(id)?),
+        ["sleep" | "wait", time] => Action::Wait(duration_of(time)?),
         ["let", name, "=", "txn-coordinator", "of", id] => Action::LetCoordinator(
             names(&[name])?.concat(),
             CoordinatorKind::Transaction,
@@ -275,15 +300,11 @@ fn parse(words: &[&str]) -> Result<Action, String> {
         }
         ["sync", rest @ ..] => Action::Sync(nodes(rest)?),
         ["boot", rest @ ..] => Action::Boot(nodes(rest)?),
-        words => {
-            let fault_step = FaultStep::read(words).map(|read| {
-                read.and_then(|step| step.check_for_verdict().map(|()| Action::FaultStep(step)))
-            });
-            let read =
-                fault_step.or_else(|| HealStep::read(words).map(|read| read.map(Action::HealStep)));
-            read.unwrap_or_else(|| Err(no_such_step(words)))?
-        }
+        words => fault_or_heal(words).unwrap_or_else(|| Err(no_such_step(words)))?,
     };
+    if let Action::FaultStep(step) = &action {
+        step.check_for_verdict()?;
+    }
     Ok(action)
 }
 
@@ -296,10 +317,14 @@ fn count_of(word: &str) -> Result<usize, String> {
 }
 
 /// Step keywords other than the fault and heal verbs.
-const VERBS: [&str; 27] = [
+const VERBS: [&str; 31] = [
+    "track",
+    "join",
+    "end",
+    "inject",
+    "ensure",
     "try",
     "then",
-    "wait",
     "sleep",
     "heal",
     "let",
@@ -379,10 +404,11 @@ fn send(words: &[&str], limit: Duration, must: bool) -> Result<Action, String> {
 
 #[cfg(test)]
 mod tests {
-    use cluster::NodeName;
+    use history::Key;
 
-    use super::super::condition_syntax::OffsetKind;
+    use super::super::condition::{Condition, OffsetKind};
     use super::*;
+    use crate::selector::Selector;
 
     fn action(text: &str) -> Action {
         text.parse::<Step>().unwrap().action
@@ -471,13 +497,6 @@ mod tests {
     }
 
     #[test]
-    fn guide_documents_every_fault_and_heal_verb() {
-        for verb in FaultStep::verbs().into_iter().chain(HealStep::verbs()) {
-            assert!(super::super::guide().contains(&format!("`{verb}")), "`{verb}`");
-        }
-    }
-
-    #[test]
     fn invalid_step_reports_line_and_reason() {
         for (text, message) in [
             ("jump n1", "unknown step `jump`"),
@@ -490,6 +509,11 @@ mod tests {
             ("send ten to t-0", "not a number of sends"),
             ("kill n1 within 5s", "`within` applies only"),
             ("expect refused: kill n1", "supports only send"),
+            ("at 5s kill n1", "expected `at …: STEP`"),
+            ("on sunrise: kill n1", "got `sunrise`"),
+            ("at 1s: track", "takes no prefix"),
+            ("read t-0 as 1", "only to steps that inject"),
+            ("ensure kill n1", "`ensure` takes"),
             ("await it", "expected `leader of PARTITION"),
             ("await n1 answers within never", "`never`"),
         ] {

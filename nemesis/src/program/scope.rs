@@ -1,77 +1,74 @@
-//! Resolves a scenario's names and selectors to nodes.
+//! Resolves a program's names, selectors and labels. All tracks share one scope.
 
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use cluster::NodeName;
 use cluster::deadline::Deadline;
 use cluster::probe::{CoordinatorKind, View, coordinator};
-use cluster::{Cluster, NodeName};
-use nemesis::{Leadership, Names, Selector, Situation};
 use serde_json::{Value, json};
 
 use super::step::DEFAULT_TIMEOUT;
 use super::step_error::StepError;
+use crate::runner::NemesisRunner;
+use crate::selector::{Names, Selector};
+use crate::situation::Situation;
 
 const RETRY_BACKOFF: Duration = Duration::from_millis(200);
 
-/// A selector resolver that holds a scenario's `let` bindings.
-pub(crate) struct NodeNames<'a> {
-    cluster: &'a Cluster,
-    names: Names,
+/// A selector resolver that holds a program's `let` bindings.
+pub struct Scope<'a> {
+    runner: &'a NemesisRunner,
+    names: RefCell<Names>,
+    /// Skip nodes that do not respond promptly, at the risk of missing a leader.
     is_quick: bool,
 }
 
-impl<'a> NodeNames<'a> {
-    pub(crate) fn new(cluster: &'a Cluster) -> Self {
-        Self { cluster, names: Names::new(), is_quick: false }
+impl<'a> Scope<'a> {
+    pub(super) fn new(runner: &'a NemesisRunner, is_quick: bool) -> Self {
+        Self { runner, names: RefCell::default(), is_quick }
     }
 
-    /// Skips nodes that do not respond promptly, at the risk of missing a leader. Intended for
-    /// steps that may fail.
-    pub(super) const fn quick(mut self) -> Self {
-        self.is_quick = true;
-        self
+    pub(super) fn names(&self) -> Names {
+        self.names.borrow().clone()
     }
 
-    /// Returns the `let` bindings.
-    pub(crate) const fn names(&self) -> &Names {
-        &self.names
+    pub(super) fn bind_one(&self, name: &str, nodes: BTreeSet<NodeName>) {
+        self.names.borrow_mut().insert(name.to_owned(), nodes);
     }
 
     /// Binds a single name to all `nodes`, or several names to one node each.
-    pub(super) fn name(
-        &mut self,
+    pub(super) fn bind(
+        &self,
         names: &[String],
         nodes: BTreeSet<NodeName>,
-    ) -> Result<(), StepError> {
-        if let [name] = names {
-            self.names.insert(name.clone(), nodes);
-            return Ok(());
+    ) -> Result<Value, StepError> {
+        let found = json!(nodes);
+        match (names, nodes.len()) {
+            ([name], _) => self.bind_one(name, nodes),
+            (_, count) if count == names.len() => {
+                names.iter().zip(nodes).for_each(|(name, node)| self.bind_one(name, [node].into()));
+            }
+            (_, count) => {
+                let reason = format!("cannot bind {} names to {count} nodes", names.len());
+                return Err(StepError(reason));
+            }
         }
-        if names.len() != nodes.len() {
-            return Err(StepError(format!(
-                "cannot bind {} names to {} nodes",
-                names.len(),
-                nodes.len()
-            )));
-        }
-        for (name, node) in names.iter().zip(nodes) {
-            self.names.insert(name.clone(), BTreeSet::from([node]));
-        }
-        Ok(())
+        Ok(found)
     }
 
     /// Binds `name` to the coordinator of `id`, once it has one.
-    pub(super) async fn name_coordinator(
-        &mut self,
+    pub(super) async fn bind_coordinator(
+        &self,
         name: &str,
         kind: CoordinatorKind,
         id: &str,
     ) -> Result<Value, StepError> {
         let deadline = Deadline::after(DEFAULT_TIMEOUT);
         while deadline.expiry().is_none() {
-            if let Some(node) = coordinator(self.cluster.nodes(), kind, id).await {
-                self.names.insert(name.to_owned(), [node].into());
+            if let Some(node) = coordinator(self.runner.cluster().nodes(), kind, id).await {
+                self.bind_one(name, [node].into());
                 return Ok(json!([node]));
             }
             tokio::time::sleep(RETRY_BACKOFF).await;
@@ -79,37 +76,34 @@ impl<'a> NodeNames<'a> {
         Err(StepError(format!("{id} has no coordinator")))
     }
 
-    pub(super) async fn nodes(&self, who: &[Selector]) -> Result<BTreeSet<NodeName>, StepError> {
+    /// Returns the ID of the active fault with this step label.
+    pub fn fault(&self, label: &str) -> Result<u64, StepError> {
+        self.runner.by_label(label).map_err(StepError)
+    }
+
+    pub async fn nodes(&self, who: &[Selector]) -> Result<BTreeSet<NodeName>, StepError> {
         Ok(self.in_order(who).await?.into_iter().collect())
     }
 
     /// Resolves selectors, preserving their order.
-    pub(super) async fn in_order(&self, who: &[Selector]) -> Result<Vec<NodeName>, StepError> {
+    pub async fn in_order(&self, who: &[Selector]) -> Result<Vec<NodeName>, StepError> {
         let situation = self.situation(who.iter().any(Selector::depends_on_view)).await;
         let mut nodes = Vec::new();
         for one in who {
-            nodes.extend(one.nodes(&situation, &self.names).map_err(StepError)?);
+            nodes.extend(one.nodes(&situation, &self.names.borrow()).map_err(StepError)?);
         }
         Ok(nodes)
     }
 
-    /// Returns a snapshot of the nodes. If `query_metadata` is set, also queries the brokers for partition
-    /// leaders and the active controller.
-    pub(crate) async fn situation(&self, query_metadata: bool) -> Situation {
+    /// Returns a snapshot of the nodes. If `query_metadata` is set, also queries the brokers for
+    /// partition leaders and the active controller.
+    pub(super) async fn situation(&self, query_metadata: bool) -> Situation {
+        let cluster = self.runner.cluster();
         let view = match (query_metadata, self.is_quick) {
             (false, _) => View::default(),
-            (true, true) => self.cluster.quick_view().await,
-            (true, false) => self.cluster.view().await,
+            (true, true) => cluster.quick_view().await,
+            (true, false) => cluster.view().await,
         };
-        let leadership = |seen: cluster::probe::PartitionView| Leadership {
-            leader: seen.leader,
-            replicas: seen.replicas,
-        };
-        Situation {
-            nodes: self.cluster.nodes().iter().map(|node| (node.name, node.role)).collect(),
-            alive: self.cluster.nodes().iter().map(|node| node.name).collect(),
-            controller: view.controller,
-            keys: view.keys.into_iter().map(|(key, seen)| (key, leadership(seen))).collect(),
-        }
+        Situation::new(cluster.nodes(), view)
     }
 }

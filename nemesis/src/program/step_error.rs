@@ -1,13 +1,14 @@
-//! The error that ends a scenario early.
+//! The error that ends a program early.
 
 use std::fmt;
 
-/// The reason that a step could not be completed. It makes the scenario inconclusive and is not an
+/// The reason that a step could not be completed. It makes the run inconclusive and is not an
 /// anomaly.
-pub(super) struct StepError(pub(super) String);
+#[derive(Debug)]
+pub struct StepError(pub String);
 
 impl StepError {
-    pub(super) fn because(reason: impl fmt::Display) -> Self {
+    pub fn because(reason: impl fmt::Display) -> Self {
         Self(reason.to_string())
     }
 }

@@ -1,5 +1,6 @@
 //! Converts a run's plan to a scenario.
 
+use nemesis::internal::{self, Action, numbered_steps};
 use workloads::Acks;
 
 use crate::plan::{Expectation, Plan, ScenarioPlan, system::SystemKind};
@@ -29,24 +30,20 @@ pub(crate) fn to_scenario(plan: &Plan, steps: &str) -> Scenario {
 /// Makes all send steps use `acks`. Changed steps become `attempt` steps, which may fail, because a
 /// write that succeeded with `acks=1` can legitimately time out with `acks=all`.
 pub(crate) fn with_acks(steps: &str, acks: Acks) -> String {
-    let option = format!("acks={}", acks.as_str());
+    let acks = match acks {
+        Acks::None => internal::Acks::None,
+        Acks::Leader => internal::Acks::Leader,
+        Acks::All => internal::Acks::All,
+    };
     let rewrite = |line: &str| {
-        let words: Vec<&str> = line.split('#').next()?.split_whitespace().collect();
-        let text = words.join(" ").replace(" =", "=").replace("= ", "=");
-        let mut words: Vec<&str> = text.split(' ').collect();
-        let verb = words.iter().position(|word| !["then", "try"].contains(word))?;
-        let ["send" | "attempt", _, "to", _, ..] = words[verb..] else { return None };
-        // A transactional send always has acks=all.
-        if words.get(verb + 4) == Some(&"in") {
-            return None;
+        let mut step = numbered_steps(line).next()?.2.ok()?;
+        match &mut step.action {
+            Action::Send { acks: current, must, .. } if *current != acks => {
+                (*current, *must) = (acks, false);
+            }
+            _ => return None,
         }
-        let current = words.iter().position(|word| word.starts_with("acks="));
-        if current.map_or("acks=all", |index| words.remove(index)) == option {
-            return None;
-        }
-        words[verb] = "attempt";
-        words.insert(verb + 4, &option);
-        Some(words.join(" "))
+        Some(step.to_string())
     };
     let lines = steps.lines().map(|line| rewrite(line).unwrap_or_else(|| line.to_owned()));
     lines.collect::<Vec<_>>().join("\n")
@@ -76,7 +73,7 @@ mod tests {
     fn acks_override_rewrites_only_sends_with_other_acks() {
         assert_eq!(
             with_acks("send 1 to t-0\ntry send 2 to t-0 acks = 1 within 3s\nkill n1", Acks::All),
-            "send 1 to t-0\ntry attempt 2 to t-0 acks=all within 3s\nkill n1"
+            "send 1 to t-0\ntry attempt 2 to t-0 within 3s\nkill n1"
         );
     }
 }

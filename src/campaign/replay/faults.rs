@@ -35,7 +35,7 @@ impl Aliases {
             }
         }
         all.extend(steps);
-        all.push("wait 2s".to_owned());
+        all.push("sleep 2s".to_owned());
         all
     }
 }
@@ -126,16 +126,20 @@ fn convert(fault: &Fault, aliases: &Aliases) -> Vec<(String, String)> {
         "disk-error" => format!("fail-disk {nodes}"),
         name => format!("{name} {nodes}"),
     };
-    let Ok(fault) = fault.name.parse::<FaultKind>() else { return Vec::new() };
-    vec![(step, format!("{} {nodes}", fault.spec().heal_name))]
+    let fault = FaultStep::try_from(step).ok().filter(|_| fault.name.parse::<FaultKind>().is_ok());
+    fault.into_iter().map(|fault| with_heal(&fault)).collect()
+}
+
+/// Returns `fault` and its heal step, which is empty if the fault ends by itself.
+fn with_heal(fault: &FaultStep) -> (String, String) {
+    (fault.to_string(), fault.heal().map(|heal| heal.to_string()).unwrap_or_default())
 }
 
 /// Returns the step that recreates an interception rule, paired with its `release` step.
 fn interception(value: &FaultTargets, aliases: &Aliases) -> Option<(String, String)> {
     let rule = nemesis::spaced(value.messages.as_deref()?);
     let step = rule.split_whitespace().map(|word| aliases.of(word)).collect::<Vec<_>>().join(" ");
-    let release = format!("release {}", FaultStep::try_from(step.clone()).ok()?.label());
-    Some((step, release))
+    FaultStep::try_from(step).ok().as_ref().map(with_heal)
 }
 
 /// Returns the steps that recreate a network partition, each paired with its `unblock` step.

@@ -62,7 +62,7 @@ pub(super) fn outage_steps(history: &History, partition: &str) -> Option<Vec<Str
             _ => continue,
         };
         let gap_ms = at.time_ns.saturating_sub(previous_ns) / 1_000_000;
-        steps.push(format!("wait {}ms", gap_ms.min(MAX_GAP_MS)));
+        steps.push(format!("sleep {}ms", gap_ms.min(MAX_GAP_MS)));
         steps.extend(verbs.iter().map(|verb| format!("{verb} {}", aliases.of(&node))));
         previous_ns = at.time_ns;
         match verbs {
@@ -101,8 +101,8 @@ mod tests {
         assert_eq!(outage_steps(&history(events[..3].to_vec()), "t-0"), None);
         assert_eq!(
             outage_steps(&history(events), "t-0").unwrap().join("; "),
-            "load on; let A = leader of t-0; let B = followers of t-0; wait 1000ms; pause B; \
-             wait 1000ms; kill A; wait 1000ms; resume B; wait 10000ms; start A; wait 2s"
+            "load on; let A = leader of t-0; let B = followers of t-0; sleep 1000ms; pause B; \
+             sleep 1000ms; kill A; sleep 1000ms; resume B; sleep 10000ms; start A; sleep 2s"
         );
     }
 }

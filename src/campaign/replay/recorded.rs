@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use history::internal::fault::FaultPhase;
 use history::{History, Probe};
+use nemesis::internal::{Action, Program, Step};
 
 use super::faults::{Aliases, timeline, workload_start_ns};
 use crate::plan::Plan;
@@ -32,11 +33,21 @@ struct State {
 /// relative to `partition`.
 pub(crate) fn recorded_steps(plan: &Plan, history: &History, partition: &str) -> Recorded {
     let executed = history.faults().steps.iter().map(|event| &event.value);
-    let steps: Vec<String> = if let Some(steps) = plan.steps() {
-        let last = executed.filter_map(|step| step.number).max();
-        let lines = steps.lines().map(|line| line.split('#').next().unwrap_or_default().trim());
-        let lines = lines.filter(|line| !line.is_empty()).zip(1..=last.unwrap_or(u64::MAX));
-        lines.map(|(line, _)| line.to_owned()).collect()
+    let program = plan.program().ok().filter(|_| plan.scenario.is_some() || plan.has_incidents());
+    let steps: Vec<String> = if let Some(Program { mut steps }) = program {
+        if let Some(last) = executed.max_by_key(|step| step.number) {
+            // Search from the step's number on, because older releases numbered incidents lower.
+            let first = last.number.and_then(|it| usize::try_from(it).ok()).unwrap_or(usize::MAX);
+            let action = last.step.parse::<Step>().ok().map(|step| step.action);
+            let is_last = |number: &usize| Some(&steps[number - 1].action) == action.as_ref();
+            steps.truncate((first.max(1)..=steps.len()).find(is_last).unwrap_or(first));
+        }
+        // The executed incidents need no time limit.
+        steps.retain(|step| {
+            plan.scenario.is_some()
+                || !matches!(step.action, Action::Track | Action::End | Action::AwaitProgress(_))
+        });
+        steps.iter().map(Step::to_string).collect()
     } else {
         let started = executed.filter(|step| step.phase == Some(FaultPhase::Started));
         started.map(|step| step.step.clone()).collect()
@@ -78,7 +89,7 @@ fn from_faults(history: &History, partition: &str, replicas: u32) -> Recorded {
         }
         let wait_ms = time_ns.saturating_sub(previous_ns) / 1_000_000 / MIN_WAIT_MS * MIN_WAIT_MS;
         if wait_ms > 0 {
-            steps.push(format!("wait {wait_ms}ms"));
+            steps.push(format!("sleep {wait_ms}ms"));
         }
         steps.push(format!("try {step}"));
         previous_ns = time_ns;
@@ -125,7 +136,7 @@ mod tests {
 
     use super::super::fixtures::{fault, history, probe, send};
     use super::*;
-    use crate::scenario::parse_steps;
+    use nemesis::internal::parse_steps;
 
     fn steps(events: &[serde_json::Value]) -> Recorded {
         recorded_steps(&Plan::default(), &history(events.to_vec()), "t-0")
@@ -139,7 +150,7 @@ mod tests {
             fault(21_000, "kill", r#""id":1,"phase":"done","outcome":"skipped""#),
             fault(22_000, "clock", r#""id":2,"nodes":["n1"],"offset_ms":4000"#),
         ]);
-        assert_eq!(recorded.steps[1..3], ["wait 2000ms", "try set-clock n1 by +4000ms"]);
+        assert_eq!(recorded.steps[1..3], ["sleep 2000ms", "try set-clock n1 by +4000ms"]);
     }
 
     #[test]
@@ -165,15 +176,15 @@ mod tests {
                 "load on",
                 "let A = leader of t-0",
                 "let B,C = followers of t-0",
-                "wait 1000ms",
+                "sleep 1000ms",
                 "try kill C",
                 "try await isr of t-0 lacks C within 10s",
-                "wait 500ms",
+                "sleep 500ms",
                 "try block B from A",
                 "try block-one-way A from clients",
-                "wait 500ms",
+                "sleep 500ms",
                 "try start C",
-                "wait 2s",
+                "sleep 2s",
             ]
         );
         assert_eq!(recorded.unsupported, BTreeSet::from(["clock".to_owned()]));

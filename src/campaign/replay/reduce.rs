@@ -43,10 +43,7 @@ fn fault(line: &str) -> Option<FaultStep> {
 fn heals(line: &str, fault: &FaultStep) -> bool {
     HealStep::try_from(plain(line).to_owned()).is_ok_and(|heal| match &heal.what {
         HealTarget::Label(label) => label == fault.label(),
-        HealTarget::Nodes(nodes) => {
-            heal.to_string().split(' ').next() == Some(fault.kind().spec().heal_name)
-                && fault.who().next() == Some(nodes.as_slice())
-        }
+        HealTarget::Nodes(_) => fault.heal().as_ref() == Some(&heal),
         HealTarget::All(_) => false,
     })
 }

@@ -9,13 +9,11 @@ use cluster::deadline::Deadline;
 use history::internal::ObserverEvent;
 use history::wait::{Expectation, ObservedState, PartitionCondition, Response, Timing, WaitValue};
 use history::{Draft, Key, Process, RECOVERY};
+use nemesis::internal::{Condition, OffsetKind, Scope, Step, StepError};
 use serde_json::{Value as Json, json};
 use tokio::time::sleep;
 
-use super::super::condition_syntax::{Condition, OffsetKind};
 use super::super::poll::{POLL_INTERVAL, Poller, Subject, Waited};
-use super::super::step::Step;
-use super::super::step_error::StepError;
 use super::Player;
 
 impl Player<'_> {
@@ -31,11 +29,12 @@ impl Player<'_> {
     pub(super) async fn wait_for(
         &self,
         step: &Step,
+        scope: &Scope<'_>,
         condition: &Condition,
         limit: Duration,
     ) -> Result<Json, StepError> {
         let start = if step.may_fail { Deadline::for_attempt } else { Deadline::after };
-        let Waited { mismatch, timing, .. } = self.wait(condition, || start(limit)).await?;
+        let Waited { mismatch, timing, .. } = self.wait(scope, condition, || start(limit)).await?;
         let Timing { waited_ms, starved_ms, .. } = timing;
         match mismatch {
             None => Ok(json!({ "waited_ms": waited_ms })),
@@ -46,25 +45,28 @@ impl Player<'_> {
         }
     }
 
-    pub(super) async fn expect_condition(
+    pub(super) async fn expect_within(
         &self,
         step: &Step,
+        scope: &Scope<'_>,
         condition: &Condition,
         limit: Duration,
     ) -> Result<Json, StepError> {
-        let waited = self.wait(condition, || Deadline::after(limit)).await?;
+        let waited = self.wait(scope, condition, || Deadline::after(limit)).await?;
         self.record_condition(step, condition, &waited)
     }
 
     pub(super) async fn expect_for(
         &self,
         step: &Step,
+        scope: &Scope<'_>,
         condition: &Condition,
         length: Duration,
     ) -> Result<Json, StepError> {
         let period = Deadline::after(length);
         loop {
-            let mut waited = self.wait(condition, || Deadline::after(Duration::ZERO)).await?;
+            let mut waited =
+                self.wait(scope, condition, || Deadline::after(Duration::ZERO)).await?;
             // Measure the period in wall-clock time. If CPU starvation extended it, a broker
             // timeout could expire and legitimately make the condition false.
             if waited.mismatch.is_some() || period.elapsed() >= length {
@@ -84,14 +86,13 @@ impl Player<'_> {
     /// Resolves the condition's nodes, then starts the deadline and waits.
     async fn wait(
         &self,
+        scope: &Scope<'_>,
         condition: &Condition,
         start: impl FnOnce() -> Deadline,
     ) -> Result<Waited, StepError> {
         let subject = match condition {
-            Condition::Intercepted(label) => {
-                Subject::Messages(self.nemesis_runner.by_label(label).map_err(StepError)?)
-            }
-            _ => Subject::Nodes(self.node_names.nodes(condition.who()).await?),
+            Condition::Intercepted(label) => Subject::Messages(scope.fault(label)?),
+            _ => Subject::Nodes(scope.nodes(condition.who()).await?),
         };
         let poller = Poller { cluster: self.cluster, recorder: &*self.recorder };
         poller.wait(condition, &subject, &start()).await
@@ -123,8 +124,7 @@ impl Player<'_> {
     ) {
         let check = check_id(&condition).to_owned();
         let expectation = Expectation::Partition { key: key.to_string(), condition };
-        let wait =
-            WaitValue { check, step: Some(step.text.clone()), expectation, observed, timing };
+        let wait = WaitValue { check, step: Some(step.command()), expectation, observed, timing };
         self.recorder.record(ObserverEvent::Wait(wait.clone()).into());
         for violation in violations(&wait) {
             self.recorder.record(Draft::note(

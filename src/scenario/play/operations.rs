@@ -1,6 +1,5 @@
 //! Admin steps, such as reassignment, config changes and topic recreation, and `expect rejected`.
 
-use std::mem;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -10,11 +9,11 @@ use history::internal::ObserverEvent;
 use history::internal::fault::{FaultEvent, FaultTargets, FaultValue};
 use history::wait::Response;
 use history::{Effect, ExtraValue, Key, PromiseValue};
+use nemesis::NemesisRunner;
+use nemesis::internal::{Action, Scope, Step, StepError};
 use serde_json::{Value as Json, json};
 use tracing::warn;
 
-use super::super::step::{Action, Step};
-use super::super::step_error::StepError;
 use super::Player;
 use crate::plan::guarantee::changed;
 use crate::plan::run_config::retention_change;
@@ -24,10 +23,14 @@ const OPERATION_TIMEOUT: Duration = Duration::from_secs(20);
 
 impl Player<'_> {
     /// Sends the admin request for `action`. The inner result is the cluster's response.
-    pub(super) async fn operate(&self, action: &Action) -> Result<Result<(), NotDone>, StepError> {
+    pub(super) async fn operate(
+        &self,
+        scope: &Scope<'_>,
+        action: &Action,
+    ) -> Result<Result<(), NotDone>, StepError> {
         let (key, operation) = match action {
             Action::Reassign(key, who) => {
-                let replicas = self.node_names.in_order(who).await?;
+                let replicas = scope.in_order(who).await?;
                 // Checkers must know that a replica may now have less data than before.
                 let value = Box::new(FaultValue {
                     effects: Some(vec![Effect::Reassignment, Effect::AdminOnly]),
@@ -64,11 +67,12 @@ impl Player<'_> {
     }
 
     /// Records how a topic config change affects retention and the durability guarantee.
-    pub(super) fn record_config_change(&mut self, key: &Key, name: &str, value: &str) {
+    pub(super) fn record_config_change(&self, key: &Key, name: &str, value: &str) {
         if let Some(change) = retention_change(&self.clients.key_in_history(key), name, value) {
             self.recorder.record(ObserverEvent::Retention(change).into());
         }
-        let Some(promise) = &mut self.promise else { return };
+        let mut promise = self.promise.borrow_mut();
+        let Some(promise) = &mut *promise else { return };
         if let Some(other) = changed(promise, key, name, value) {
             self.recorder.record(ObserverEvent::Promise(other.clone()).into());
             promise.topics.extend(other.topics);
@@ -76,9 +80,9 @@ impl Player<'_> {
     }
 
     /// Restores a topic's initial guarantee, since it is recreated with its original config.
-    fn restore_initial_guarantee(&mut self, topic: &str) {
+    fn restore_initial_guarantee(&self, topic: &str) {
         let first = self.initial_promise.as_ref().and_then(|first| first.topics.get(topic));
-        if let (Some(promise), Some(first)) = (&mut self.promise, first)
+        if let (Some(promise), Some(first)) = (&mut *self.promise.borrow_mut(), first)
             && promise.topics.insert(topic.to_owned(), *first) != Some(*first)
         {
             let again = PromiseValue { topics: [(topic.to_owned(), *first)].into() };
@@ -89,15 +93,15 @@ impl Player<'_> {
     /// Sends a request that the cluster must reject. A send counts as rejected if no record is
     /// acknowledged.
     pub(super) async fn expect_rejected(
-        &mut self,
+        &self,
         step: &Step,
+        scope: &Scope<'_>,
         request: &Action,
     ) -> Result<Json, StepError> {
         let (key, error) = match request {
             Action::Send { key, count, acks, limit, record_key, .. } => {
-                self.producer.set_record_key(record_key.clone());
-                let sent = self.producer.send(key, *count, *acks, *limit, false).await;
-                let sent = sent.map_err(StepError::because)?;
+                let sent =
+                    self.send((key, *count, *acks), *limit, false, record_key.as_ref()).await?;
                 let error = sent.refused.first().cloned();
                 let error = error.unwrap_or_else(|| "no response".to_owned());
                 (key, (sent.acknowledged == 0).then_some(error))
@@ -106,7 +110,7 @@ impl Player<'_> {
             | Action::CancelReassign(key)
             | Action::Elect(key)
             | Action::Configure(key, ..)
-            | Action::DeleteRecords(key, _) => match self.operate(request).await? {
+            | Action::DeleteRecords(key, _) => match self.operate(scope, request).await? {
                 Ok(()) => (key, None),
                 Err(NotDone::Refused(message)) => (key, Some(message)),
                 Err(late @ NotDone::InTime(_)) => {
@@ -128,7 +132,7 @@ impl Player<'_> {
     }
 
     /// Deletes a topic. Fails if any send is in flight or indeterminate.
-    pub(super) async fn delete(&mut self, topic: &str) -> Result<Json, StepError> {
+    pub(super) async fn delete(&self, topic: &str) -> Result<(), StepError> {
         let sends = &self.clients.live().send;
         let open = self.clients.live().outstanding.load(Ordering::Relaxed)
             + sends.info.load(Ordering::Relaxed);
@@ -137,45 +141,45 @@ impl Player<'_> {
                 "cannot delete the topic: {open} indeterminate sends could still reach the recreated topic"
             )));
         }
-        self.pending_recreation.insert(topic.to_owned(), false);
+        self.pending_recreation.borrow_mut().insert(topic.to_owned(), false);
         let deleted = delete_topic(self.cluster.nodes(), topic, OPERATION_TIMEOUT).await;
         deleted.map_err(StepError)?;
-        self.pending_recreation.insert(topic.to_owned(), true);
+        self.pending_recreation.borrow_mut().insert(topic.to_owned(), true);
         self.clients.topic_deleted(topic);
         self.restore_initial_guarantee(topic);
         // Replace the producers, because the old ones hold sequence numbers for the deleted
         // partitions.
-        self.producer = self.clients.by_hand();
-        Ok(Json::Null)
+        *self.producer.lock().await = self.clients.by_hand();
+        Ok(())
     }
 
     /// Recreates a deleted topic from its original spec.
-    pub(super) async fn create(&mut self, topic: &str) -> Result<Json, StepError> {
+    pub(super) async fn create(&self, topic: &str) -> Result<(), StepError> {
         let specs: Vec<TopicSpec> =
             self.topics.iter().filter(|spec| spec.name == topic).cloned().collect();
         let created =
             create_topics_with(self.cluster.nodes(), &specs, self.placement, OPERATION_TIMEOUT)
                 .await;
         created.map_err(StepError::because)?;
-        self.pending_recreation.remove(topic);
-        Ok(Json::Null)
+        self.pending_recreation.borrow_mut().remove(topic);
+        Ok(())
     }
 
     /// Recreates the topics that the steps left deleted, since the recovery check covers all
     /// topics. An unconfirmed deletion could still take effect, so it is retried first.
-    pub(super) async fn recreate_deleted_topics(&mut self) {
-        if self.pending_recreation.is_empty() {
+    pub(super) async fn recreate_deleted_topics(&self, runner: &NemesisRunner) {
+        if self.pending_recreation.borrow().is_empty() {
             return;
         }
-        self.nemesis_runner.heal_all().await;
-        for (topic, is_deleted) in mem::take(&mut self.pending_recreation) {
+        runner.heal_all().await;
+        for (topic, is_deleted) in self.pending_recreation.take() {
             if let Err(StepError(reason)) = self.recreate(&topic, is_deleted).await {
                 warn!(target: "scenario", "failed to recreate the deleted topic {topic}: {reason}");
             }
         }
     }
 
-    async fn recreate(&mut self, topic: &str, is_deleted: bool) -> Result<Json, StepError> {
+    async fn recreate(&self, topic: &str, is_deleted: bool) -> Result<(), StepError> {
         if !is_deleted {
             self.delete(topic).await?;
         }
@@ -183,8 +187,7 @@ impl Player<'_> {
     }
 
     /// Creates or deletes a SCRAM user. The result is verified on every broker after recovery.
-    pub(super) async fn set_user(&self, name: &str, exists: bool) -> Result<Json, StepError> {
-        let set = self.clients.set_user(name, exists, OPERATION_TIMEOUT).await;
-        set.map(|()| Json::Null).map_err(StepError)
+    pub(super) async fn set_user(&self, name: &str, exists: bool) -> Result<(), StepError> {
+        self.clients.set_user(name, exists, OPERATION_TIMEOUT).await.map_err(StepError)
     }
 }

@@ -4,8 +4,16 @@
 use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 
-use super::faults::{FaultPair, Heal, cut, down, message, one};
-use super::{Ground, Incident, MAX_LAG_MS};
+use super::faults::{
+    Candidate, Heal, Nodes as _, block, delay, down, isr_requests, isr_responses, on, responses,
+};
+use super::{Incident, IncidentConfig, MAX_LAG_MS, set_min_isr, sleep};
+use crate::partition::PartitionKind::{BrokerOnly, ControllerOnly, LeaderFromFollowers};
+use crate::program::condition::Condition::{
+    Alive, Commits, Fenced, Intercepted, IsrHas, IsrIs, IsrLacks, LeaderIsNot,
+};
+use crate::program::step::Action;
+use crate::selector::Selector::{self, Controllers};
 
 /// Values of `replica.lag.time.max.ms` that suit the high-latency follower incident: several fetch
 /// round trips long, yet short enough for a brief run.
@@ -24,7 +32,7 @@ const FETCH_RETRY_MS: u64 = 700;
 /// Time for the observer to sample all replicas several times.
 const SAMPLING_MS: u64 = 900;
 
-impl Ground {
+impl IncidentConfig {
     /// Returns true if the run allows adding latency to a follower that stays in sync.
     pub(super) fn allows_slow_follower(&self) -> bool {
         SLOW_FOLLOWER_LAG_MS.contains(&self.lag_ms) && self.fetches_whole && self.has("impair")
@@ -41,37 +49,31 @@ impl Incident<'_> {
     /// end offset as of its previous fetch, so it must stay in the ISR (R8). If it is outside the
     /// ISR, the leader must wait for it to rejoin even though other followers are faster (R17).
     pub(super) fn slow_follower_stays_in_sync(&mut self, follower: &'static str) {
-        let partition = self.partition;
         let returns = self.rng.random_bool(0.6);
         if returns {
             self.inject_one_of(down(follower, &[follower]));
-            self.attempt(format!("await isr of {partition} lacks {follower} within 3s"));
+            self.try_await(self.of(IsrLacks, follower), 3_000);
         }
         let delay_ms = MAX_DELAY_MS.min(self.config.lag_ms / LAG_TO_DELAY_RATIO);
-        let link = format!("{follower} from L by delay={delay_ms}ms");
-        let is_delayed =
-            self.inject_one_of([one("impair", format!("impair {link}"), format!("repair {link}"))]);
+        let is_delayed = self.inject_one_of([delay(follower, "L", delay_ms)]);
         if returns {
             self.undo_one();
         }
         if is_delayed {
-            self.steps.push(format!("wait {}ms", self.config.lag_ms + 500));
-            self.attempt(format!("await {follower} is alive within 3s"));
-            self.steps.push(format!("then expect isr of {partition} has {follower} within 5s"));
+            self.push(sleep(self.config.lag_ms + 500));
+            self.try_await(Alive(follower.selectors()), 3_000);
+            self.then_expect(self.of(IsrHas, follower), 5_000);
         }
     }
 
     /// Forces a follower out of the ISR, and returns the heal that lets it back.
     pub(super) fn leaves(&mut self, follower: &'static str) -> Option<Heal> {
-        let falls = self.falls_behind(follower, &[follower]);
+        let falls = self.falls_behind(&[follower]);
         if !self.inject_one_of(falls) {
             return None;
         }
         let limit_ms = self.config.session_ms + FENCED_MS;
-        self.attempt(format!(
-            "await isr of {} lacks {follower} within {limit_ms}ms",
-            self.partition
-        ));
+        self.try_await(self.of(IsrLacks, follower), limit_ms);
         // The leader must not wait for a replica that is ineligible for the ISR (R17).
         self.expect_progress(0);
         Some(self.undo.remove(0))
@@ -80,39 +82,30 @@ impl Incident<'_> {
     /// Holds the `AlterPartition` request or response of an ISR expansion while the partition's
     /// state changes.
     pub(super) fn isr_change_is_late(&mut self, follower: &'static str) {
-        let partition = self.partition;
         let Some(comes_back) = self.leaves(follower) else { return };
         let holds_response = self.rng.random_bool(0.4);
-        let label = if holds_response {
-            "answers AlterPartition from controllers to L"
-        } else {
-            "requests AlterPartition from L to controllers"
-        };
-        self.inject_one_of([message("hold", label)]);
-        self.attempt(comes_back.step);
-        self.attempt(format!("await {label} stopped within 3s"));
+        let hold = if holds_response { isr_responses() } else { isr_requests() }.hold();
+        self.intercept_after(&hold, comes_back);
         let other = self.followers.get(1).copied().filter(|_| self.rng.random_bool(0.5));
         if holds_response && self.rng.random_bool(0.5) {
             // The controller has added the follower, so the leader must already count it (R9).
-            self.inject_one_of([cut(&format!("{follower} from L"))]);
+            self.inject_one_of([block(LeaderFromFollowers, follower, "L")]);
             self.wait(700);
         } else if holds_response {
             // Remove the follower again, so that the response is stale on arrival (R12). If the
             // request would time out before fencing, only a controlled shutdown is fast enough.
             let is_patient = self.config.controller_timeout_ms > self.config.session_ms + FENCED_MS;
             let down = down(follower, &[follower]).into_iter();
-            self.inject_one_of(down.filter(|one| is_patient || one.fault == "stop"));
-            self.attempt(format!("await isr of {partition} lacks {follower} within 2s"));
+            self.inject_one_of(down.filter(|one| is_patient || one.is("stop")));
+            self.try_await(self.of(IsrLacks, follower), 2_000);
             self.undo_one();
             self.wait(100);
             return self.expect_progress(0);
         } else if let Some(other) = other {
             // Change the partition epoch before the request arrives (R35).
             let fenced = down(other, &[other]).into_iter();
-            self.inject_one_of(
-                fenced.chain([cut(&format!("{other} from controllers on controllers"))]),
-            );
-            self.attempt(format!("await isr of {partition} lacks {other} within 2s"));
+            self.inject_one_of(fenced.chain([block(ControllerOnly, other, Controllers)]));
+            self.try_await(self.of(IsrLacks, other), 2_000);
         } else {
             return self.follower_restarts(follower);
         }
@@ -126,19 +119,18 @@ impl Incident<'_> {
     fn follower_restarts(&mut self, follower: &'static str) {
         // Pause writes, because new records would reveal to the leader that the follower is
         // lagging.
-        self.steps.push("writes off".to_owned());
-        self.inject_one_of([cut(&format!("{follower} from L on brokers"))]);
-        let ways = [("power-off", "power-on"), ("stop", "start"), ("kill", "start")];
-        let ways: Vec<_> = ways.into_iter().filter(|(fault, _)| self.config.has(fault)).collect();
-        if let Some((fault, heal)) = ways.choose(self.rng) {
-            let limit_ms = self.config.session_ms + FENCED_MS;
-            self.attempt(format!("{fault} {follower}"));
-            self.attempt(format!("await {follower} is gone within {limit_ms}ms"));
-            self.attempt(format!("{heal} {follower}"));
-            self.attempt(format!("await {follower} is alive within 3s"));
+        self.push(Action::Writes(false));
+        self.inject_one_of([block(BrokerOnly, follower, "L")]);
+        let ways = ["power-off", "stop", "kill"].into_iter().filter(|it| self.config.has(it));
+        if let Some(verb) = ways.collect::<Vec<_>>().choose(self.rng) {
+            let fault = on(verb, follower);
+            self.attempt(fault.action());
+            self.try_await(Fenced(follower.selectors()), self.config.session_ms + FENCED_MS);
+            self.attempt(fault.heal().action);
+            self.try_await(Alive(follower.selectors()), 3_000);
         }
         self.undo_one();
-        self.steps.push(format!("wait {SAMPLING_MS}ms"));
+        self.push(sleep(SAMPLING_MS));
     }
 
     /// Holds Fetch responses to a lagging follower, which must not join the ISR merely by fetching
@@ -146,35 +138,39 @@ impl Incident<'_> {
     pub(super) fn lagging_follower_gets_no_responses(&mut self, follower: &'static str) {
         let Some(comes_back) = self.leaves(follower) else { return };
         let tail_ms = self.rng.random_range(TAIL_MS);
-        self.steps.push(format!("wait {tail_ms}ms"));
-        let label = format!("answers Fetch from L to {follower}");
-        self.inject_one_of([message("hold", &label)]);
-        self.attempt(comes_back.step);
+        self.push(sleep(tail_ms));
+        self.intercept_after(&responses("Fetch", "L", follower).hold(), comes_back);
         self.kill_leader_if_follower_joins(follower, "L");
     }
 
-    /// Waits for a Fetch response to `follower` to be held. Kills the leader if the follower joins
-    /// the ISR anyway.
+    /// Injects `rule`, executes `heal`, and waits for a message to be intercepted.
+    fn intercept_after(&mut self, rule: &Candidate, heal: Heal) {
+        self.inject_one_of([rule.clone()]);
+        self.attempt(heal.action);
+        self.await_interception(rule);
+    }
+
+    fn await_interception(&mut self, rule: &Candidate) {
+        self.try_await(Intercepted(rule.step.label().to_owned()), 3_000);
+    }
+
+    /// Kills the leader if the follower joins the ISR although its Fetch responses are held.
     fn kill_leader_if_follower_joins(&mut self, follower: &str, leader: &str) {
-        let partition = self.partition;
-        self.attempt(format!("await answers Fetch from {leader} to {follower} stopped within 3s"));
-        self.attempt(format!("await isr of {partition} has {follower} within 500ms"));
-        self.steps.push(format!("then wait {SAMPLING_MS}ms"));
+        self.try_await(self.of(IsrHas, follower), 500);
+        self.then(sleep(SAMPLING_MS));
         if self.config.has("kill") {
-            self.steps.push(format!("then try kill {leader}"));
-            self.steps
-                .push(format!("then try await leader of {partition} is not {leader} within 3s"));
-            self.undo.push(Heal { step: format!("start {leader}"), away: Vec::new() });
+            let kill = on("kill", leader);
+            self.then_attempt(kill.action());
+            self.then_await(self.of(LeaderIsNot, leader), 3_000);
+            self.undo.push(kill.heal());
         }
     }
 
     /// Holds Fetch responses to a follower that keeps retrying. It must leave the ISR so that
     /// pending writes can commit (R6).
     pub(super) fn in_sync_follower_gets_no_responses(&mut self, follower: &'static str) {
-        let hold = message("hold", &format!("answers Fetch from L to {follower}"));
-        let undo = Heal { away: vec![follower], ..hold.undo };
-        if self.inject_one_of([FaultPair { undo, ..hold }]) {
-            self.steps.push(format!("wait {SAMPLING_MS}ms"));
+        if self.inject_one_of([responses("Fetch", "L", follower).hold().taking_out(&[follower])]) {
+            self.push(sleep(SAMPLING_MS));
             self.expect_progress(2 * self.config.lag_ms);
         }
     }
@@ -183,20 +179,21 @@ impl Incident<'_> {
     /// reports the divergence. Its fetch offset must not count as replication progress (R7). Kills
     /// the new leader if it joins the ISR.
     pub(super) fn returns_with_tail(&mut self) {
-        let partition = self.partition;
-        self.inject_one_of([cut(&format!("L from followers of {partition} on brokers"))]);
+        self.inject_one_of([block(BrokerOnly, "L", Selector::Followers(self.partition.clone()))]);
         self.wait(500);
-        self.kill("L");
-        self.attempt(format!("await leader of {partition} is not L within 3s"));
-        self.attempt(format!("let N = leader of {partition}"));
+        self.inject(&on("kill", "L"));
+        self.try_await(self.of(LeaderIsNot, "L"), 3_000);
+        self.bind_leader("N");
         // Producers retry unacknowledged records, so the new leader's log soon reaches the same
         // length.
         self.wait(300);
-        self.steps.push("writes off".to_owned());
-        self.inject_one_of([message("hold", "answers Fetch from N to L")]);
+        self.push(Action::Writes(false));
+        let hold = responses("Fetch", "N", "L").hold();
+        self.inject_one_of([hold.clone()]);
         while self.undo.len() > 1 {
             self.undo_one();
         }
+        self.await_interception(&hold);
         self.kill_leader_if_follower_joins("L", "N");
     }
 
@@ -204,67 +201,50 @@ impl Incident<'_> {
     /// retry once the fault is healed.
     pub(super) fn isr_change_is_lost(&mut self, follower: &'static str) {
         let Some(comes_back) = self.leaves(follower) else { return };
-        let request = "AlterPartition from L to controllers";
-        let (verb, label) = match self.rng.random_range(0..6) {
-            0 | 1 => ("refuse", format!("{request} with INELIGIBLE_REPLICA")),
-            2 if self.config.has("kill") => return self.isr_change_is_rejected(&comes_back.step),
+        let (rule, is_rejected) = match self.rng.random_range(0..6) {
+            0 | 1 => (isr_requests().reject("INELIGIBLE_REPLICA"), true),
+            2 if self.config.has("kill") => return self.isr_change_is_rejected(comes_back),
             // Drop the request, because a held one would still arrive and succeed.
-            _ => ("lose", format!("requests {request}")),
+            _ => (isr_requests().drop(), false),
         };
-        self.inject_one_of([message(verb, &label)]);
-        self.attempt(comes_back.step);
-        self.attempt(format!("await {label} stopped within 3s"));
+        self.intercept_after(&rule, comes_back);
         // The leader notices a lost request only when the controller dies or the request times out.
-        if verb == "refuse" {
+        if is_rejected {
             self.wait(500);
-        } else if self.rng.random_bool(0.5) && self.config.has("kill") {
-            self.attempt("let C = controller");
-            self.kill("C");
+        } else if self.rng.random_bool(0.5)
+            && self.config.has("kill")
+            && self.config.allows_any_node()
+        {
+            self.bind(&["C"], Selector::Controller);
+            self.inject(&on("kill", "C"));
             self.wait(300);
         } else {
-            self.steps.push(format!("wait {}ms", self.config.controller_timeout_ms + 300));
+            self.push(sleep(self.config.controller_timeout_ms + 300));
         }
-    }
-
-    fn kill(&mut self, nodes: &str) {
-        self.attempt(format!("kill {nodes}"));
-        self.undo.push(Heal { step: format!("start {nodes}"), away: Vec::new() });
     }
 
     /// Rejects `AlterPartition` as stale. The leader must not retry until it has newer metadata
     /// (R14). Killing it then forces a metadata change.
-    fn isr_change_is_rejected(&mut self, comes_back: &str) {
-        let label = "AlterPartition from L to controllers with INVALID_UPDATE_VERSION";
-        self.inject_one_of([message("refuse", label)]);
-        self.attempt(comes_back);
-        self.attempt(format!("await {label} stopped within 3s"));
+    fn isr_change_is_rejected(&mut self, comes_back: Heal) {
+        self.intercept_after(&isr_requests().reject("INVALID_UPDATE_VERSION"), comes_back);
         self.wait(600);
         self.undo_one();
-        self.kill("L");
+        self.inject(&on("kill", "L"));
     }
 
     /// Shrinks the ISR to the leader while writes are pending. The shrink alone must advance the
     /// high watermark, since no fetch or append follows (R13).
     pub(super) fn leader_is_alone(&mut self) {
-        let (partition, followers) = (self.partition, self.followers.join(","));
-        let Some((topic, _)) = partition.split() else { return };
-        let limit_ms = self.config.commit_limit_ms();
-        let link = format!("{followers} from L on brokers");
-        self.attempt(format!("configure {topic}-0 with min.insync.replicas=1"));
-        self.undo.push(Heal {
-            step: format!("configure {topic}-0 with min.insync.replicas={}", self.config.min_isr),
-            away: Vec::new(),
-        });
-        self.undo.push(Heal { step: format!("reconnect {link}"), away: Vec::new() });
-        for step in [
-            format!("try await isr of {partition} has L,{followers} within 3s"),
-            format!("try cut {link}"),
-            "wait 100ms".to_owned(),
-            "writes off".to_owned(),
-            format!("try await isr of {partition} is L within 3s"),
-            format!("expect hw of {partition} reaches end within {limit_ms}ms"),
-        ] {
-            self.steps.push(format!("then {step}"));
-        }
+        let Some((topic, _)) = self.partition.split() else { return };
+        let alone = block(BrokerOnly, &self.followers, "L");
+        self.attempt(set_min_isr(topic, 1));
+        self.undo.push(Heal { action: set_min_isr(topic, self.config.min_isr), away: Vec::new() });
+        self.undo.push(alone.heal());
+        self.then_await(self.of(IsrHas, ("L", &self.followers)), 3_000);
+        self.then_attempt(alone.action());
+        self.then(sleep(100));
+        self.then(Action::Writes(false));
+        self.then_await(self.of(IsrIs, "L"), 3_000);
+        self.then_expect(Commits(self.partition.clone()), self.config.commit_limit_ms());
     }
 }

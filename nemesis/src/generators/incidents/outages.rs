@@ -2,8 +2,12 @@
 
 use rand::RngExt as _;
 
-use super::faults::{FaultPair, Heal, cut, down, message};
-use super::{Ground, Incident};
+use super::faults::{Candidate, Nodes as _, block, down, down_at_once, on, responses};
+use super::{Incident, IncidentConfig, sleep};
+use crate::partition::PartitionKind::BrokerOnly;
+use crate::program::condition::Condition::{Alive, IsrHas, IsrIs, LeaderIs, LeaderIsNot};
+use crate::program::step::{Action, Step};
+use crate::selector::Selector::{self, Controllers, Followers, Leader};
 
 /// Downtime long enough for segments to be rolled, compacted and deleted.
 const LONG_MS: std::ops::RangeInclusive<u64> = 2_000..=4_500;
@@ -15,37 +19,40 @@ const OUTSIDERS: [&str; 4] = ["N", "O", "P", "Q"];
 /// Maximum number of partitions whose leaders are checked.
 const MAX_CHECKED_PARTITIONS: usize = 3;
 
-impl Ground {
+impl IncidentConfig {
     /// Returns true if the run allows killing a leader during a reassignment.
     pub(super) fn allows_reassignment(&self) -> bool {
-        self.outsiders > 0 && ["reassign", "partition", "kill"].iter().all(|fault| self.has(fault))
+        self.outsiders > 0
+            && self.has("reassign")
+            && self.has("kill")
+            && self.allows_shape(BrokerOnly)
+            && self.allows_any_node()
     }
 }
 
 impl Incident<'_> {
     /// Like `inject_one_of`, but the fault is injected only if the previous step succeeded.
-    fn then_inject_one_of(&mut self, candidates: impl IntoIterator<Item = FaultPair>) -> bool {
+    fn then_inject_one_of(&mut self, candidates: impl IntoIterator<Item = Candidate>) -> bool {
         let is_broken = self.inject_one_of(candidates);
         if let Some(fault_step) = self.steps.last_mut().filter(|_| is_broken) {
-            fault_step.insert_str(0, "then ");
+            fault_step.follows = true;
         }
         is_broken
     }
 
     /// Brings a follower back after a long outage, then makes it the leader.
     pub(super) fn returns_after_long(&mut self, follower: &'static str) {
-        let partition = self.partition;
         if !self.inject_one_of(down(follower, &[follower])) {
             return;
         }
         let away_ms = self.rng.random_range(LONG_MS);
-        self.steps.push(format!("wait {away_ms}ms"));
+        self.push(sleep(away_ms));
         self.undo_one();
-        self.attempt(format!("await isr of {partition} has {follower} within 5s"));
+        self.try_await(self.of(IsrHas, follower), 5_000);
         let others = self.followers.iter().filter(|other| **other != follower);
-        let others: Vec<&str> = ["L"].into_iter().chain(others.copied()).collect();
-        if self.inject_one_of(down(&others.join(","), &[])) {
-            self.attempt(format!("await leader of {partition} is {follower} within 3s"));
+        let others: Vec<&str> = others.copied().collect();
+        if self.inject_one_of(down(("L", others), &[])) {
+            self.try_await(self.of(LeaderIs, follower), 3_000);
             self.wait(1_000);
         }
     }
@@ -54,23 +61,19 @@ impl Incident<'_> {
     /// the session timeout, so that former leaders are re-elected without a restart.
     pub(super) fn all_die(&mut self) {
         self.wait(1_500);
-        let at_once = |one: &FaultPair| ["kill", "power-off", "pause"].contains(&one.fault);
-        self.inject_one_of(down("all", &[]).into_iter().filter(at_once));
-        let is_paused = self.steps.last().is_some_and(|step| step.contains("pause"));
+        self.inject_one_of(down_at_once(Selector::All));
+        let fault = self.steps.last().and_then(Step::fault);
+        let is_paused = fault.is_some_and(|fault| fault.spec().name == "pause");
         let session_ms = self.config.session_ms;
         self.wait(if is_paused { session_ms + 500 } else { 300 });
     }
 
     /// Fails the leader of a fully replicated partition, and expects a new leader.
     pub(super) fn leader_fails(&mut self) {
-        let partition = self.partition;
-        let replicas = ["L"].into_iter().chain(self.followers.iter().copied());
-        let replicas = replicas.collect::<Vec<_>>().join(",");
-        self.attempt(format!("await isr of {partition} has {replicas} within 5s"));
+        self.try_await(self.of(IsrHas, ("L", &self.followers)), 5_000);
         let limit_ms = self.config.session_ms + ELECTION_MS;
         if self.then_inject_one_of(down("L", &[])) {
-            self.steps
-                .push(format!("then expect leader of {partition} is not L within {limit_ms}ms"));
+            self.then_expect(self.of(LeaderIsNot, "L"), limit_ms);
             self.wait(500);
         }
     }
@@ -78,21 +81,20 @@ impl Incident<'_> {
     /// Fails the active controller. Its successor has had no heartbeat from that node, but must
     /// still fence it and elect new leaders for its partitions.
     pub(super) fn controller_fails(&mut self) {
-        self.attempt("let C = controller");
+        self.bind(&["C"], Selector::Controller);
         let keys = self.config.keys.iter().take(MAX_CHECKED_PARTITIONS);
-        let mut then = "";
-        for partition in keys.clone() {
-            self.steps.push(format!(
-                "{then}try await isr of {partition} has leader of {partition},followers of {partition} within 5s"
-            ));
-            then = "then ";
+        for (index, key) in keys.clone().enumerate() {
+            let is_full = IsrHas(key.clone(), vec![Leader(key.clone()), Followers(key.clone())]);
+            if index == 0 {
+                self.try_await(is_full, 5_000)
+            } else {
+                self.then_await(is_full, 5_000)
+            }
         }
         let limit_ms = self.config.session_ms + ELECTION_MS;
         if self.then_inject_one_of(down("C", &[])) {
             for partition in keys {
-                self.steps.push(format!(
-                    "then expect leader of {partition} is not C within {limit_ms}ms"
-                ));
+                self.then_expect(LeaderIsNot(partition.clone(), "C".selectors()), limit_ms);
             }
             self.wait(500);
         }
@@ -100,16 +102,12 @@ impl Incident<'_> {
 
     /// Fails the leader and a follower together. A surviving replica must be elected (R27).
     pub(super) fn two_fail(&mut self, follower: &'static str) {
-        let partition = self.partition;
         let others = self.followers.iter().copied().filter(|other| *other != follower);
-        let others = others.collect::<Vec<_>>().join(",");
-        self.attempt(format!("await isr of {partition} has L,{follower},{others} within 5s"));
-        let at_once = |one: &FaultPair| ["kill", "power-off", "pause"].contains(&one.fault);
+        let others = others.collect::<Vec<_>>();
+        self.try_await(self.of(IsrHas, ("L", (follower, &others))), 5_000);
         let limit_ms = self.config.session_ms + ELECTION_MS;
-        if self.then_inject_one_of(down(&format!("L,{follower}"), &[]).into_iter().filter(at_once))
-        {
-            self.steps
-                .push(format!("then expect leader of {partition} is {others} within {limit_ms}ms"));
+        if self.then_inject_one_of(down_at_once(("L", follower))) {
+            self.then_expect(self.of(LeaderIs, &others), limit_ms);
         }
     }
 
@@ -117,21 +115,20 @@ impl Incident<'_> {
     /// records reach one follower, and the second leader's records reach none. When the second
     /// leader returns, truncation needs several rounds of epoch comparison (R21 to R23, KIP-279).
     pub(super) fn two_tails(&mut self, second: &'static str) {
-        let partition = self.partition;
         // Replica order decides the next leader. If it is not `second`, this is just another
         // election.
-        self.inject_one_of([cut(&format!("{second} from L,followers of {partition} on brokers"))]);
+        self.inject_one_of([block(BrokerOnly, second, ("L", Followers(self.partition.clone())))]);
         self.wait(300);
         if !self.inject_one_of(down("L", &[]).into_iter().take(1)) {
             return;
         }
-        self.attempt(format!("await leader of {partition} is {second} within 3s"));
-        self.steps.push("then wait 250ms".to_owned());
-        self.attempt("start L");
-        self.attempt("await L is alive within 3s");
-        self.steps.push("writes off".to_owned());
+        self.try_await(self.of(LeaderIs, second), 3_000);
+        self.then(sleep(250));
+        self.attempt(on("kill", "L").heal().action);
+        self.try_await(Alive("L".selectors()), 3_000);
+        self.push(Action::Writes(false));
         self.inject_one_of(down(second, &[]).into_iter().take(1));
-        self.attempt(format!("await leader of {partition} is not {second} within 3s"));
+        self.try_await(self.of(LeaderIsNot, second), 3_000);
     }
 
     /// Kills a node during controlled shutdown, as a process supervisor does after a timeout. The
@@ -139,46 +136,35 @@ impl Incident<'_> {
     pub(super) fn dies_while_stopping(&mut self, follower: &'static str) {
         // Hold heartbeat responses to prolong the shutdown, which otherwise completes within
         // milliseconds.
-        let is_heard = !self.inject_one_of([message(
-            "hold",
-            &format!("answers BrokerHeartbeat from controllers to {follower}"),
-        )]);
-        self.attempt(format!("begin-stop {follower}"));
+        let hold = responses("BrokerHeartbeat", Controllers, follower).hold();
+        let is_heard = !self.inject_one_of([hold]);
+        self.attempt(on("begin-stop", follower).action());
         self.wait(if is_heard { 20 } else { 600 });
-        self.attempt(format!("kill {follower}"));
-        self.undo.push(Heal { step: format!("start {follower}"), away: vec![follower] });
+        self.inject(&on("kill", follower).taking_out(&[follower]));
         while !self.undo.is_empty() {
             self.undo_one();
         }
-        self.attempt(format!("await isr of {} has {follower} within 5s", self.partition));
+        self.try_await(self.of(IsrHas, follower), 5_000);
     }
 
     /// Kills the leader during a reassignment whose new replica cannot fetch yet. The next leader
     /// must complete the reassignment (KIP-455).
     pub(super) fn leader_fails_during_reassignment(&mut self) {
-        let partition = self.partition;
         // The new replica replaces the second follower.
         let [first, _, others @ ..] = &self.followers[..] else { return };
-        let stay = [*first].into_iter().chain(others.iter().copied()).collect::<Vec<_>>().join(",");
         let names: Vec<&str> = OUTSIDERS.into_iter().take(self.config.outsiders as usize).collect();
         let Some(new) = names.first() else { return };
-        let link = format!("{new} from L,{} on brokers", self.followers.join(","));
-        let limit_ms = self.config.recovery_limit_ms;
-        for undo in [format!("reconnect {link}"), "start L".to_owned()] {
-            self.undo.push(Heal { step: undo, away: Vec::new() });
-        }
-        self.attempt(format!("let {} = outsiders of {partition}", names.join(",")));
-        for step in [
-            format!("try cut {link}"),
-            format!("try reassign {partition} to L,{stay},{new}"),
-            "wait 200ms".to_owned(),
-            "try kill L".to_owned(),
-            format!("try await leader of {partition} is not L within 5s"),
-            "try start L".to_owned(),
-            format!("try reconnect {link}"),
-            format!("expect isr of {partition} is L,{stay},{new} within {limit_ms}ms"),
-        ] {
-            self.steps.push(format!("then {step}"));
-        }
+        let replicas = (("L", first), (others.to_vec(), new)).selectors();
+        let (blocked, kill) = (block(BrokerOnly, new, ("L", &self.followers)), on("kill", "L"));
+        self.undo.extend([blocked.heal(), kill.heal()]);
+        self.bind(&names, Selector::Outsiders(self.partition.clone()));
+        self.then_attempt(blocked.action());
+        self.then_attempt(Action::Reassign(self.partition.clone(), replicas.clone()));
+        self.then(sleep(200));
+        self.then_attempt(kill.action());
+        self.then_await(self.of(LeaderIsNot, "L"), 5_000);
+        self.then_attempt(kill.heal().action);
+        self.then_attempt(blocked.heal().action);
+        self.then_expect(self.of(IsrIs, replicas), self.config.recovery_limit_ms);
     }
 }

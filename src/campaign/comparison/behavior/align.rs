@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use nemesis::internal::{Action, Step};
 use serde::{Deserialize, Serialize};
 
 use super::lag::{Point, Window};
 use super::roles::Roles;
 use super::timeline::{TIMED_OUT, Timeline};
 use crate::scenario::states::PartitionState;
-use crate::scenario::{Action, Step};
 
 /// Timeout below which a send may time out only because the system is slow.
 const SHORT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -150,7 +150,7 @@ impl<'a> Aligner<'a> {
         }
         let end_ms = runs
             .map(|run| Some(run.steps.get(index)?.end_ns.saturating_sub(run.start_ns) / 1_000_000));
-        AlignedStep { number: index + 1, text: self.steps[index].text.clone(), end_ms, cells }
+        AlignedStep { number: index + 1, text: self.steps[index].to_string(), end_ms, cells }
     }
 
     /// Makes the new leaders interchangeable if both runs elected one from equally eligible

@@ -3,8 +3,9 @@
 //! A step does not wait for its effects, so one run is often ahead of the other. Only waiting steps
 //! bring the runs back in line, so the search for a common state extends to the nearest of those.
 
+use nemesis::internal::{Action, Step};
+
 use super::timeline::Timeline;
-use crate::scenario::{Action, Step};
 
 /// One observed value of a field.
 #[derive(Clone, Debug)]

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use cluster::NodeName;
+use nemesis::internal::{Action, Step};
 
 use super::timeline::Timeline;
-use crate::scenario::{Action, Step};
 
 /// The role of each node in one run: the first name that a `let` step binds to it.
 #[derive(Clone, Debug)]

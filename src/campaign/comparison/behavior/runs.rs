@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use anyhow::{Context as _, ensure};
 use checkers::Validity;
 use history::Event;
+use nemesis::internal::{Step, parse_steps};
 use tracing::info;
 
 use super::align::align;
@@ -18,7 +19,7 @@ use crate::process::exit::Failure;
 use crate::process::interrupt::Interrupts;
 use crate::report::history_lines::by_line;
 use crate::run::store::{self, RunDir};
-use crate::scenario::{Expectation, Step, parse_steps};
+use crate::scenario::Expectation;
 
 /// One system's part of a comparison.
 pub(crate) struct Side {

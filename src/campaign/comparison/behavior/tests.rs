@@ -1,4 +1,5 @@
 use history::Event;
+use nemesis::internal::parse_steps;
 use serde_json::json;
 
 use super::align::{Cell, Field, Status, align};
@@ -6,7 +7,7 @@ use super::deliberate::Deliberate;
 use super::report::{Compared, Difference, Outcome, Report};
 use super::timeline::Timeline;
 use crate::process::exit::Exit;
-use crate::scenario::{find, parse_steps};
+use crate::scenario::find;
 
 const STEPS: &str = "let L = leader of t-0
 let F,G = followers of t-0

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::NodeName;
 use history::{Event, Value};
+use nemesis::internal::{Action, Step};
 use serde::Deserialize;
 use serde_json::Value as Json;
 
 use crate::scenario::states::{BROKER_STATE, BrokerState, PartitionState};
-use crate::scenario::{Action, Step};
 
 /// The result of a step whose sends neither all succeeded nor returned a broker error.
 pub(super) const TIMED_OUT: &str = "timed out";

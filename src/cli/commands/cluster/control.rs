@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use cluster::Cluster;
 use history::{Draft, Record};
-use nemesis::{ActiveFaults, FaultStep, HealStep, NemesisRunner, Outcome, Status, spaced};
+use nemesis::{ActiveFaults, FaultStep, HealStep, Names, NemesisRunner, Outcome, Status, spaced};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixListener;
 use tokio::time::timeout;
@@ -19,7 +19,6 @@ use tokio::time::timeout;
 use super::state::socket;
 use crate::process::console::print;
 use crate::process::exit::{Exit, Failure};
-use crate::scenario::NodeNames;
 
 /// Timeout for one step. A graceful node shutdown can take a minute.
 const STEP_TIMEOUT: Duration = Duration::from_secs(180);
@@ -83,7 +82,6 @@ pub(super) async fn serve(cluster: &Arc<Cluster>) -> Result<Infallible, Failure>
     let recorder = Arc::new(Unrecorded(Instant::now()));
     let faults = Arc::new(ActiveFaults::default());
     let mut handler = StepHandler {
-        cluster,
         nemesis: NemesisRunner::new(Arc::clone(cluster), recorder, Arc::clone(&faults)),
         faults,
         steps: 0,
@@ -104,14 +102,13 @@ pub(super) async fn serve(cluster: &Arc<Cluster>) -> Result<Infallible, Failure>
     }
 }
 
-struct StepHandler<'a> {
-    cluster: &'a Arc<Cluster>,
+struct StepHandler {
     nemesis: NemesisRunner,
     faults: Arc<ActiveFaults>,
     steps: u64,
 }
 
-impl StepHandler<'_> {
+impl StepHandler {
     async fn execute(&mut self, step: &str) -> Result<String, String> {
         if step == FAULTS {
             return Ok(self.faults.list().join("; "));
@@ -126,9 +123,8 @@ impl StepHandler<'_> {
         }
         let words = spaced(step);
         let words: Vec<&str> = words.split_whitespace().collect();
-        let names = NodeNames::new(self.cluster);
-        let situation = names.situation(true).await;
-        let at = (&situation, names.names());
+        let (situation, names) = (self.nemesis.situation().await, Names::new());
+        let at = (&situation, &names);
         self.steps += 1;
         if let Some(fault) = FaultStep::read(&words) {
             let outcome = self.nemesis.inject_step(self.steps, step, &fault?, 0, at).await?;

@@ -1,0 +1,105 @@
+//! Builds the program of a run from the schedule of a rhythm or a script.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crate::compat;
+use crate::program::step::{Action, Program, Start, Step, Trigger};
+use crate::spec::Victims;
+
+/// Time after a heal for its nodes to return and be sampled.
+pub(super) const PAUSE_AFTER_HEAL: Duration = Duration::from_millis(1_500);
+
+/// Converts a schedule to a track. `trigger` may start each random fault early, on the node that
+/// logged the event if `prefers_logger` is set.
+pub fn timed_track(
+    schedule: &[compat::Step],
+    trigger: Option<&Trigger>,
+    prefers_logger: bool,
+) -> Vec<Step> {
+    let mut schedule: Vec<&compat::Step> = schedule.iter().collect();
+    schedule.sort_by_key(|step| (step.at_ms, step.id));
+    let mut steps: Vec<Step> = schedule.into_iter().map(Step::from).collect();
+    for step in steps.iter_mut().filter(|_| trigger.is_some()) {
+        if let (Start::At(_, early), Action::Inject(injection)) =
+            (&mut step.start, &mut step.action)
+        {
+            *early = trigger.cloned();
+            injection.prefers_logger =
+                prefers_logger && injection.fault.spec().victims == Victims::Target;
+        }
+    }
+    steps
+}
+
+/// Returns a track that pauses writes from the actual start of every second fault of `faults` until
+/// shortly after its heal is due. A fault that is due during a pause does not extend it.
+pub fn pause_track(faults: &[Step]) -> Vec<Step> {
+    let (mut steps, mut waiting) = (Vec::new(), BTreeSet::new());
+    let mut paused_until = None;
+    for step in faults {
+        if let Some(id) = step.id.filter(|id| id % 2 == 0 && step.time() > paused_until) {
+            waiting.insert(id);
+        } else if let (Action::Heal(id), Some(time)) = (&step.action, step.time())
+            && waiting.contains(id)
+        {
+            let end = time.saturating_add(PAUSE_AFTER_HEAL);
+            steps.push(Step { start: Start::With(*id), ..Action::Writes(false).into() });
+            steps.push(Step { start: Start::At(end, None), ..Action::Writes(true).into() });
+            paused_until = Some(end);
+            waiting.clear();
+        }
+    }
+    steps
+}
+
+/// Returns a program that runs `tracks` under load for `duration`. Its clock stops before the first
+/// step of any track until every workload has made progress.
+pub fn under_load(tracks: Vec<Vec<Step>>, duration: Duration) -> Program {
+    let earliest = |step: &Step| match &step.start {
+        Start::At(time, Some(trigger)) => Some(time.saturating_sub(trigger.lead)),
+        _ => step.time(),
+    };
+    let mut program = Program { steps: vec![Action::Load(true).into()] };
+    let Some(first) = tracks.iter().flatten().filter_map(earliest).min() else {
+        program.steps.extend([Action::Wait(duration), Action::Load(false)].map(Step::from));
+        return program;
+    };
+    program.steps.push(Action::AwaitProgress(first).into());
+    tracks.into_iter().for_each(|track| program.add_track(track));
+    let stop = Step { start: Start::At(duration, None), ..Action::Load(false).into() };
+    program.add_track(vec![stop, Action::End.into()]);
+    program
+}
+
+#[cfg(test)]
+mod tests {
+    use history::NodeEvent;
+
+    use super::*;
+    use crate::parse_script;
+
+    #[test]
+    fn every_second_fault_pauses_writes_from_its_start_unless_it_overlaps_a_pause() {
+        let script = "1s kill n1; 2s kill n2 as a; 3s heal a; 4s kill n2 as b; 5s heal b; \
+                      7s kill n2 as c; 8s heal c";
+        let steps = pause_track(&timed_track(&parse_script(script).unwrap(), None, false));
+        assert_eq!(
+            Program { steps }.to_string(),
+            "with 2: writes off\nat 4500ms: writes on\nwith 6: writes off\nat 9500ms: writes on"
+        );
+    }
+
+    #[test]
+    fn progress_is_awaited_before_a_trigger_can_start_the_first_fault() {
+        let trigger = Trigger { events: vec![NodeEvent::Election], lead: Duration::from_secs(2) };
+        let script = parse_script("5s kill leader as a; 6s heal a").unwrap();
+        let track = timed_track(&script, Some(&trigger), true);
+        assert_eq!(
+            under_load(vec![track, Vec::new()], Duration::from_secs(9)).to_string(),
+            "load on\nawait progress at 3s\ntrack\n\
+             at 5s or up to 2s earlier on election: try inject kill leader or Logger seed=1 as 1\n\
+             at 6s: try heal 1\ntrack\nat 9s: load off\nend"
+        );
+    }
+}

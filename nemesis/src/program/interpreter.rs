@@ -1,0 +1,497 @@
+//! Runs a program against a cluster.
+//!
+//! The stages of a program run one after the other, and the tracks of a stage concurrently on one
+//! task. Each track is a queue: it waits for the start of its first step, executes that step,
+//! records it and continues. Only timed steps leave that order:
+//!
+//! - A step whose trigger fires overtakes the timed steps before it.
+//! - An optional `inject` that had no effect, for example because its targets were down, returns to
+//!   the queue one second later, unless its heal is due by then.
+//!
+//! Invariants:
+//!
+//! - A track executes one step at a time and never waits for another track's fault or heal. A slow
+//!   upgrade therefore cannot delay a heal.
+//! - Once the program has ended, no step starts. `end`, a failed step without `try`, the time limit
+//!   and an interrupt end it. The last three record an `unmet` step, so the verdict is not valid.
+//! - Only an interrupt cancels a running step, and never a timed one. A cancelled injection could
+//!   leave a fault that the runner cannot heal.
+
+use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::future::pending;
+use std::pin::pin;
+use std::slice;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use cluster::NodeName;
+use cluster::deadline::{Deadline, hard_limit};
+use cluster::probe::await_brokers;
+use futures_util::future::join_all;
+use history::NodeEvent;
+use history::internal::fault::{FaultEvent, FaultPhase, StepValue};
+use serde_json::{Value as Json, json};
+use tokio::sync::broadcast::Receiver;
+use tokio::sync::broadcast::error::RecvError;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, sleep_until};
+use tracing::{debug, info, warn};
+
+use super::scope::Scope;
+use super::step::{Action, DEFAULT_TIMEOUT, LOGGER, Program, Start, Step, Track, UpgradeStep};
+use super::step_error::StepError;
+use super::upgrade::{RemainingUpgrade, ensure};
+use crate::fault_step::{FaultStep, HealStep, HealTarget};
+use crate::outcome::{Outcome, Status};
+use crate::runner::NemesisRunner;
+use crate::selector::Selector;
+
+/// Backoff before repeating an injection that had no effect.
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
+/// Timeout of a `boot` step, per node.
+const BOOT_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// An event and the node that logged it.
+pub type Logged = (NodeName, NodeEvent);
+
+/// The executor of the steps that need clients or checkers: sends, reads, the load, admin requests,
+/// waits and expectations. Tracks call it concurrently.
+#[async_trait(?Send)]
+pub trait Workload {
+    /// Executes `step`. A result with the field `not` means that the step was not satisfied.
+    async fn execute(&self, step: &Step, scope: &Scope<'_>) -> Result<Json, StepError>;
+
+    /// Waits until every workload has made progress. Returns the origin of a clock that starts now
+    /// and stands still at `due` until then.
+    async fn await_progress(&self, _due: Duration) -> Instant {
+        Instant::now()
+    }
+
+    /// Called after each completed step.
+    fn step_ended(&self) {}
+}
+
+/// The origin of a program, which decides what is recorded and what ends it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mode {
+    /// No step starts after this limit, which CPU starvation extends.
+    Scenario(Duration),
+    /// The first failed expectation ends the program. Selectors do not wait for slow nodes.
+    Incidents,
+    /// Only the faults are recorded, and not the steps.
+    Schedule,
+}
+
+/// The state that tracks wait on.
+#[derive(Default)]
+struct Signals {
+    has_ended: bool,
+    is_interrupted: bool,
+    /// The IDs of the faults whose steps have started.
+    started: BTreeSet<u64>,
+}
+
+/// A step in a track's queue.
+#[derive(Clone, Copy)]
+struct Queued<'p> {
+    number: u64,
+    step: &'p Step,
+    /// The step's time, which a retry postpones.
+    due: Option<Duration>,
+}
+
+/// The executor of one program.
+pub struct Interpreter<'a> {
+    runner: &'a NemesisRunner,
+    workload: &'a dyn Workload,
+    logged: &'a Receiver<Logged>,
+    scope: Scope<'a>,
+    mode: Mode,
+    seed: u64,
+    limit: Option<(Deadline, Duration)>,
+    /// Time zero of the program's clock.
+    origin: Cell<Instant>,
+    last_id: Cell<u64>,
+    signals: watch::Sender<Signals>,
+}
+
+impl<'a> Interpreter<'a> {
+    /// Creates an interpreter. `seed` seeds the faults that have no ID in the program.
+    pub fn new(
+        runner: &'a NemesisRunner,
+        workload: &'a dyn Workload,
+        logged: &'a Receiver<Logged>,
+        mode: Mode,
+        seed: u64,
+    ) -> Self {
+        Self {
+            runner,
+            workload,
+            logged,
+            scope: Scope::new(runner, mode == Mode::Incidents),
+            mode,
+            seed,
+            limit: match mode {
+                Mode::Scenario(limit) => Some((Deadline::after(limit), limit)),
+                Mode::Incidents | Mode::Schedule => None,
+            },
+            origin: Cell::new(Instant::now()),
+            last_id: Cell::new(0),
+            signals: watch::Sender::default(),
+        }
+    }
+
+    /// Runs `program` until it ends or `interrupted` resolves. Its faults may still be active.
+    pub async fn run(
+        self,
+        program: &Program,
+        interrupted: impl Future<Output = ()>,
+    ) -> RemainingUpgrade {
+        self.last_id.set(program.steps.iter().filter_map(|step| step.id).max().unwrap_or(0));
+        let mut stages = pin!(async {
+            let mut remaining = Vec::new();
+            for tracks in program.stages() {
+                let tracks = tracks.into_iter().map(|track| self.run_track(track));
+                remaining.extend(join_all(tracks).await.concat());
+            }
+            RemainingUpgrade(remaining)
+        });
+        tokio::select! {
+            biased;
+            () = interrupted => self.signals.send_modify(|it| it.is_interrupted = true),
+            remaining = &mut stages => return remaining,
+        }
+        stages.await
+    }
+
+    async fn until(&self, holds: impl FnMut(&Signals) -> bool) {
+        // The sender is a field of `self`, so the channel is never closed.
+        let _ = self.signals.subscribe().wait_for(holds).await;
+    }
+
+    fn end(&self) {
+        self.signals.send_modify(|it| it.has_ended = true);
+    }
+
+    /// Runs one track, and returns its `ensure` steps that did not succeed.
+    async fn run_track(&self, track: Track<'_>) -> Vec<UpgradeStep> {
+        let queued =
+            track.into_iter().map(|(number, step)| Queued { number, step, due: step.time() });
+        let mut queue: VecDeque<Queued<'_>> = queued.collect();
+        let mut held = true;
+        while let Some(first) = queue.front() {
+            if first.step.follows && !held {
+                queue.pop_front();
+                continue;
+            }
+            let (index, start) = tokio::select! {
+                biased;
+                () = self.until(|it| it.has_ended) => break,
+                reason = self.aborted() => {
+                    self.abort(first, reason);
+                    break;
+                }
+                next = self.next(&queue) => next,
+            };
+            let Some(queued) = queue.remove(index) else { break };
+            let Queued { step, .. } = queued;
+            self.note(&queued, FaultPhase::Started, Ok(Json::Null));
+            let result = match start {
+                Ok(logged) => self.execute_unless_interrupted(step, logged).await,
+                Err(error) => Some(Err(error)),
+            };
+            let found = match result {
+                Some(Ok(found)) => found,
+                Some(Err(StepError(reason))) if step.may_fail => json!({ "not": reason }),
+                Some(Err(StepError(reason))) => {
+                    self.abort(&queued, reason);
+                    break;
+                }
+                // The next iteration finds the interrupt or the end.
+                None => {
+                    queue.push_front(queued);
+                    continue;
+                }
+            };
+            held = found.get("not").is_none();
+            self.note(&queued, FaultPhase::Done, Ok(found));
+            self.workload.step_ended();
+            if !held && step.is_expectation() && self.mode == Mode::Incidents {
+                self.end();
+            }
+            if let (Action::Inject(_), Some(id)) = (&step.action, step.id)
+                && !self.runner.is_active(id)
+            {
+                retry(&mut queue, queued, self.origin.get().elapsed());
+            }
+        }
+        let remaining = queue.into_iter().filter_map(|queued| match queued.step.action {
+            Action::Ensure(step) => Some(step),
+            _ => None,
+        });
+        remaining.collect()
+    }
+
+    /// Waits for an interrupt or the time limit, and describes it.
+    async fn aborted(&self) -> String {
+        let expired = async {
+            let Some((deadline, limit)) = &self.limit else { return pending().await };
+            format!("the scenario {} before this step (limit {limit:?})", deadline.expired().await)
+        };
+        tokio::select! {
+            biased;
+            () = self.until(|it| it.is_interrupted) => "interrupted".to_owned(),
+            reason = expired => reason,
+        }
+    }
+
+    /// Ends the program because `queued` could not be completed.
+    fn abort(&self, queued: &Queued<'_>, reason: String) {
+        self.note(queued, FaultPhase::Done, Err(reason));
+        self.end();
+    }
+
+    /// Waits for the first step of `queue` to start, or for a trigger that starts a later one.
+    async fn next(
+        &self,
+        queue: &VecDeque<Queued<'_>>,
+    ) -> (usize, Result<Option<Logged>, StepError>) {
+        let mut timed = queue.iter().map_while(|it| Some((it.due?, &it.step.start))).enumerate();
+        let triggered = async {
+            let found = timed.find_map(|(index, (due, start))| match start {
+                Start::At(_, Some(trigger)) => Some((index, due, trigger)),
+                _ => None,
+            });
+            let Some((index, due, trigger)) = found else { return pending().await };
+            self.sleep_until(due.saturating_sub(trigger.lead)).await;
+            (index, Ok(Some(self.next_logged(&trigger.events).await)))
+        };
+        tokio::select! {
+            biased;
+            start = self.start(&queue[0]) => (0, start),
+            early = triggered => early,
+        }
+    }
+
+    async fn start(&self, queued: &Queued<'_>) -> Result<Option<Logged>, StepError> {
+        match &queued.step.start {
+            Start::Next => {}
+            Start::At(due, _) => self.sleep_until(queued.due.unwrap_or(*due)).await,
+            Start::With(id) => self.until(|it| it.started.contains(id)).await,
+            Start::When(condition, timeout) => {
+                let wait = Action::Await(condition.clone(), *timeout).into();
+                let wait = Step { may_fail: queued.step.may_fail, ..wait };
+                self.workload.execute(&wait, &self.scope).await?;
+            }
+            Start::Logged(events, timeout) => {
+                let logged = Deadline::after(*timeout).run(self.next_logged(events)).await;
+                let reason = |_| StepError(format!("no node logged the event within {timeout:?}"));
+                return logged.map(Some).map_err(reason);
+            }
+        }
+        Ok(None)
+    }
+
+    async fn sleep_until(&self, time: Duration) {
+        match self.origin.get().checked_add(time) {
+            Some(instant) => sleep_until(instant).await,
+            None => pending().await,
+        }
+    }
+
+    /// Waits for one of `events`, or for any if there are none. Earlier events do not count.
+    async fn next_logged(&self, events: &[NodeEvent]) -> Logged {
+        let mut logged = self.logged.resubscribe();
+        loop {
+            match logged.recv().await {
+                Ok(it) if events.is_empty() || events.contains(&it.1) => return it,
+                Ok(_) | Err(RecvError::Lagged(_)) => {}
+                Err(RecvError::Closed) => return pending().await,
+            }
+        }
+    }
+
+    fn note(&self, queued: &Queued<'_>, phase: FaultPhase, result: Result<Json, String>) {
+        let Queued { number, step, .. } = *queued;
+        if self.mode == Mode::Schedule {
+            // Faults and heals report their own outcomes, unless a heal finds no fault.
+            if let (Action::HealStep(_), Ok(found)) = (&step.action, &result)
+                && let Some(reason) = found["not"].as_str()
+            {
+                warn!(target: "nemesis", "{}: {reason}", step.action);
+            }
+            return;
+        }
+        match result.as_ref().map(|found| found["not"].as_str()) {
+            _ if phase == FaultPhase::Started => info!(target: "scenario", "step {number}: {step}"),
+            Err(why) => warn!(target: "scenario", "step {number} could not be completed: {why}"),
+            Ok(Some(found)) => {
+                info!(target: "scenario", "step {number} was not satisfied: {found}")
+            }
+            Ok(None) => {}
+        }
+        let value = StepValue {
+            number: Some(number),
+            step: step.command(),
+            phase: Some(phase),
+            unmet: result.as_ref().err().cloned(),
+            found: result.unwrap_or_default(),
+        };
+        debug!(target: "scenario", "step {}", json!(value));
+        self.runner.record(FaultEvent::Step(value));
+    }
+
+    /// Returns `None` if the step was cancelled.
+    async fn execute_unless_interrupted(
+        &self,
+        step: &Step,
+        logged: Option<Logged>,
+    ) -> Option<Result<Json, StepError>> {
+        if let Action::Ensure(upgrade) = step.action {
+            let ended = self.until(|it| it.has_ended || it.is_interrupted);
+            return ensure(self.runner, upgrade, ended).await.then_some(Ok(Json::Null));
+        }
+        if let Some(id) = step.id {
+            self.signals.send_modify(|it| it.started.extend([id]));
+        }
+        if let Some((node, _)) = logged {
+            self.scope.bind_one(LOGGER, [node].into());
+        }
+        tokio::select! {
+            biased;
+            () = self.until(|it| it.is_interrupted), if step.time().is_none() => None,
+            result = self.execute(step, logged) => Some(result),
+        }
+    }
+
+    async fn execute(&self, step: &Step, logged: Option<Logged>) -> Result<Json, StepError> {
+        let (runner, scope) = (self.runner, &self.scope);
+        match &step.action {
+            Action::End => self.end(),
+            Action::Wait(time) => sleep(*time).await,
+            Action::AwaitProgress(due) => self.origin.set(self.workload.await_progress(*due).await),
+            Action::Let(names, who) => return scope.bind(names, scope.nodes(who).await?),
+            Action::LetCoordinator(name, kind, id) => {
+                return scope.bind_coordinator(name, *kind, id).await;
+            }
+            Action::Sync(who) => {
+                for node in scope.nodes(who).await? {
+                    runner.cluster().sync(node).map_err(StepError::because)?;
+                }
+            }
+            Action::Boot(who) => {
+                let mut found = BTreeMap::new();
+                for node in scope.nodes(who).await? {
+                    found.insert(node, self.boot(node).await?);
+                }
+                return Ok(json!(found));
+            }
+            Action::FaultStep(fault_step) => installed(&self.inject(step, fault_step).await?)?,
+            Action::Inject(injection) => {
+                installed(&runner.inject(self.id_of(step), injection, logged).await)?;
+            }
+            Action::HealStep(heal_step) => healed(&self.heal(heal_step).await?)?,
+            Action::Heal(id) => healed(runner.heal(*id).await.as_slice())?,
+            Action::HealAll => match &*runner.heal_all().await.problems {
+                [] => {}
+                problems => return Err(StepError(problems.join("; "))),
+            },
+            _ => return self.workload.execute(step, scope).await,
+        }
+        Ok(Json::Null)
+    }
+
+    fn id_of(&self, step: &Step) -> u64 {
+        step.id.unwrap_or_else(|| {
+            self.last_id.set(self.last_id.get().saturating_add(1));
+            self.last_id.get()
+        })
+    }
+
+    async fn inject(&self, step: &Step, fault_step: &FaultStep) -> Result<Outcome, StepError> {
+        let needs_metadata =
+            fault_step.key().is_some() || fault_step.who().flatten().any(Selector::depends_on_view);
+        let situation = match step.time() {
+            // Other faults may be active at a fixed time, so find out which nodes are running.
+            Some(_) => self.runner.situation().await,
+            None => self.scope.situation(needs_metadata).await,
+        };
+        let (id, seed) = (self.id_of(step), step.id.unwrap_or(self.seed));
+        let fault = fault_step.fault(id, seed, &situation, &self.scope.names());
+        if let (Err(reason), None) = (&fault, step.time()) {
+            return Err(StepError::because(reason));
+        }
+        let timeout = (!step.may_fail).then_some(DEFAULT_TIMEOUT);
+        Ok(self.runner.execute_step(id, &fault_step.to_string(), fault_step, fault, timeout).await)
+    }
+
+    async fn heal(&self, step: &HealStep) -> Result<Vec<Outcome>, StepError> {
+        let needs_metadata = matches!(&step.what, HealTarget::Nodes(who) if who.iter().any(Selector::depends_on_view));
+        let situation = self.scope.situation(needs_metadata).await;
+        self.runner.heal_step(step, (&situation, &self.scope.names())).await.map_err(StepError)
+    }
+
+    async fn boot(&self, node: NodeName) -> Result<Json, StepError> {
+        let cluster = self.runner.cluster();
+        let spec = cluster.spec(node).map_err(StepError::because)?;
+        cluster.ensure_running(node).await.map_err(StepError::because)?;
+        tokio::select! {
+            ready = await_brokers(slice::from_ref(spec), BOOT_TIMEOUT) => {
+                ready.map(|()| json!("answers")).map_err(StepError)
+            }
+            ended = cluster.backend().wait_exit(node, hard_limit(BOOT_TIMEOUT)) => {
+                ended.map(|code| json!({ "ended": code })).map_err(StepError::because)
+            }
+        }
+    }
+}
+
+/// Returns a timed injection that had no effect to `queue`, unless its heal is due first.
+fn retry<'p>(queue: &mut VecDeque<Queued<'p>>, injection: Queued<'p>, now: Duration) {
+    let (Some(due), Some(id)) = (injection.due, injection.step.id) else { return };
+    // Back off from the current time, since a slow fault may have delayed this step.
+    let due = Some(due.max(now).saturating_add(RETRY_BACKOFF));
+    let position = queue.iter().take_while(|it| it.due.is_some() && it.due <= due).count();
+    if queue.range(position..).any(|it| it.step.action == Action::Heal(id) && it.due > due) {
+        queue.insert(position, Queued { due, ..injection });
+    }
+}
+
+/// Checks that a fault was verified on all of its targets.
+fn installed(outcome: &Outcome) -> Result<(), StepError> {
+    let is_installed = outcome.status == Status::Installed && outcome.problems.is_empty();
+    if is_installed { Ok(()) } else { Err(StepError::because(json!(outcome))) }
+}
+
+/// Checks that at least one fault was healed and that no heal failed.
+fn healed(outcomes: &[Outcome]) -> Result<(), StepError> {
+    if outcomes.is_empty() {
+        return Err(StepError::because("no active fault matches this step"));
+    }
+    let failed = outcomes.iter().find(|outcome| outcome.status == Status::Failed);
+    failed.map_or(Ok(()), |failed| Err(StepError::because(json!(failed))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn skipped_injection_is_retried_in_time_order_until_its_heal_is_due() {
+        let program: Program =
+            "at 1s: try inject kill one seed=1 as 1\nat 2s: try heal 2\nat 4s: try heal 1"
+                .parse()
+                .unwrap();
+        let numbers_after_retry = |now_ms| {
+            let steps = (1..).zip(&program.steps);
+            let mut queue: VecDeque<_> =
+                steps.map(|(number, step)| Queued { number, step, due: step.time() }).collect();
+            let injection = queue.pop_front().unwrap();
+            retry(&mut queue, injection, Duration::from_millis(now_ms));
+            queue.iter().map(|it| it.number).collect::<Vec<_>>()
+        };
+        assert_eq!(numbers_after_retry(1_100), [2, 1, 3]);
+        assert_eq!(numbers_after_retry(3_000), [2, 3]);
+    }
+}

@@ -1,0 +1,310 @@
+//! The types of a program. `scenarios/README.md` documents each step.
+
+use std::time::Duration;
+
+use cluster::NodeName;
+use cluster::probe::CoordinatorKind;
+use history::{Key, NodeEvent};
+
+use super::condition::Condition;
+use crate::catalog::FaultKind;
+use crate::fault_step::{FaultStep, HealStep};
+use crate::partition::PartitionKind;
+use crate::selector::Selector;
+use crate::spec::Needs;
+use crate::target::NodeTarget;
+
+/// Timeout of a step without a `within` clause.
+pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
+/// The name of the node that logged the event that started a step.
+pub const LOGGER: &str = "Logger";
+
+/// Steps, some of which form concurrent tracks.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Program {
+    pub steps: Vec<Step>,
+}
+
+/// The steps of one track, each with its number.
+pub(super) type Track<'a> = Vec<(u64, &'a Step)>;
+
+impl Program {
+    /// Appends `steps` as a track, unless there are none.
+    pub fn add_track(&mut self, steps: Vec<Step>) {
+        if !steps.is_empty() {
+            self.steps.push(Action::Track.into());
+            self.steps.extend(steps);
+        }
+    }
+
+    /// Splits the steps into consecutive stages, each a set of concurrent tracks.
+    pub(super) fn stages(&self) -> Vec<Vec<Track<'_>>> {
+        let (mut stages, mut tracks, mut track) = (Vec::new(), Vec::new(), Vec::new());
+        let mut is_forked = false;
+        for (number, step) in (1..).zip(&self.steps) {
+            let forks = step.action == Action::Track;
+            if !forks && step.action != Action::Join {
+                track.push((number, step));
+                continue;
+            }
+            tracks.push(std::mem::take(&mut track));
+            if !(is_forked && forks) {
+                stages.push(std::mem::take(&mut tracks));
+            }
+            is_forked = forks;
+        }
+        tracks.push(track);
+        stages.push(tracks);
+        stages
+    }
+}
+
+/// An action and what starts it.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Step {
+    pub start: Start,
+    pub action: Action,
+    /// `try` prefix: the program continues if this step fails.
+    pub may_fail: bool,
+    /// `then` prefix: the step is skipped if the previous one failed or was skipped.
+    pub follows: bool,
+    /// `as N` suffix: the ID of the injected fault, by which other steps refer to it.
+    pub id: Option<u64>,
+}
+
+impl From<Action> for Step {
+    fn from(action: Action) -> Self {
+        Self { start: Start::Next, action, may_fail: false, follows: false, id: None }
+    }
+}
+
+impl Step {
+    /// Creates a step that starts at `time` and may fail.
+    pub fn at(time: Duration, action: Action) -> Self {
+        Self { start: Start::At(time, None), may_fail: true, ..action.into() }
+    }
+
+    /// Returns the kind of fault that the step injects.
+    pub fn fault(&self) -> Option<FaultKind> {
+        match &self.action {
+            Action::FaultStep(step) => Some(step.kind()),
+            Action::Inject(injection) => Some(injection.fault),
+            Action::Ensure(step) => Some(step.fault_step().kind()),
+            _ => None,
+        }
+    }
+
+    /// Returns the cluster capabilities that the step requires.
+    pub fn needs(&self) -> impl Iterator<Item = Needs> + use<> {
+        let needs: Vec<Needs> = match &self.action {
+            Action::FaultStep(fault_step) => fault_step.needs().collect(),
+            _ => self.fault().map(|fault| fault.spec().needs).into_iter().collect(),
+        };
+        needs.into_iter().filter(|needs| !matches!(needs, Needs::Nothing | Needs::Namespaces))
+    }
+
+    /// Returns the conditions that the step waits for or asserts.
+    pub fn conditions(&self) -> impl Iterator<Item = &Condition> {
+        let start = if let Start::When(it, _) = &self.start { Some(it) } else { None };
+        let action = match &self.action {
+            Action::Await(it, _) | Action::Expect(it, _) | Action::ExpectFor(it, _) => Some(it),
+            _ => None,
+        };
+        start.into_iter().chain(action)
+    }
+
+    /// Returns true for `expect` steps.
+    pub const fn is_expectation(&self) -> bool {
+        matches!(
+            self.action,
+            Action::Expect(..)
+                | Action::ExpectFor(..)
+                | Action::ExpectRejected(_)
+                | Action::ExpectRecovery(_)
+        )
+    }
+
+    /// Returns the time at which the step is due, if it has one.
+    pub const fn time(&self) -> Option<Duration> {
+        if let Start::At(time, _) = self.start { Some(time) } else { None }
+    }
+
+    /// Returns the time that the step takes even on an ideal cluster.
+    pub const fn fixed_duration(&self) -> Duration {
+        match self.action {
+            Action::Wait(time) | Action::ExpectFor(_, time) => time,
+            _ => Duration::ZERO,
+        }
+    }
+}
+
+/// What starts a step. No step starts while another step of its track is running.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Start {
+    /// The end of the previous step.
+    Next,
+    /// A time on the program's clock, or a trigger shortly before it.
+    At(Duration, Option<Trigger>),
+    /// A condition. The step fails after the timeout.
+    When(Condition, Duration),
+    /// One of these logged events, or any if there are none. The step fails after the timeout.
+    Logged(Vec<NodeEvent>, Duration),
+    /// The start of the fault with this ID.
+    With(u64),
+}
+
+/// The logged events that start a timed step early.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Trigger {
+    /// Empty means any.
+    pub events: Vec<NodeEvent>,
+    /// How much earlier the step may start.
+    pub lead: Duration,
+}
+
+/// The action of a step.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Action {
+    /// Starts a track.
+    Track,
+    /// Waits for all tracks.
+    Join,
+    /// Ends the program. Steps that are running in other tracks are completed.
+    End,
+    /// Binds one name to all selected nodes, or several names to one node each.
+    Let(Vec<String>, Vec<Selector>),
+    /// Binds a name to the coordinator of this group or transactional ID.
+    LetCoordinator(String, CoordinatorKind, String),
+    /// Produces `count` records. If `must` is set, all must be acknowledged.
+    Send {
+        count: usize,
+        key: Key,
+        acks: Acks,
+        limit: Duration,
+        must: bool,
+        record_key: Option<RecordKey>,
+    },
+    /// An action of the transactional producer with this name.
+    Transaction(String, TransactionStep),
+    /// Reads the partition.
+    Read(Key),
+    /// Starts or stops the background workload.
+    Load(bool),
+    /// Resumes or pauses the workload's writes.
+    Writes(bool),
+    /// Restarts the program's clock, and stops it at this time until every workload has made
+    /// progress.
+    AwaitProgress(Duration),
+    /// Injects a fault whose nodes and parameters the step names.
+    FaultStep(FaultStep),
+    /// Injects a fault whose nodes and parameters are chosen from a seed.
+    Inject(Injection),
+    /// Repeats a step of an upgrade until it succeeds.
+    Ensure(UpgradeStep),
+    /// Heals faults by their nodes, kind or arguments.
+    HealStep(HealStep),
+    /// Heals the fault with this ID.
+    Heal(u64),
+    /// Heals all faults.
+    HealAll,
+    /// Reassigns a partition.
+    Reassign(Key, Vec<Selector>),
+    /// Cancels a reassignment in progress.
+    CancelReassign(Key),
+    /// Deletes a topic.
+    Delete(String),
+    /// Recreates a deleted topic.
+    Create(String),
+    /// Creates (`true`) or deletes (`false`) a SCRAM user.
+    User(String, bool),
+    /// Runs a preferred leader election.
+    Elect(Key),
+    /// Sets a config (name, value) on the partition's topic.
+    Configure(Key, String, String),
+    /// Deletes the records before this offset.
+    DeleteRecords(Key, i64),
+    /// Syncs disks.
+    Sync(Vec<Selector>),
+    /// Starts the nodes' processes without healing their other faults.
+    Boot(Vec<Selector>),
+    /// Waits for a condition. A timeout is not an anomaly.
+    Await(Condition, Duration),
+    /// Asserts that the condition holds within the timeout.
+    Expect(Condition, Duration),
+    /// Asserts that the condition holds for the whole duration.
+    ExpectFor(Condition, Duration),
+    /// Asserts that the cluster rejects the action, regardless of active faults.
+    ExpectRejected(Box<Action>),
+    /// Asserts that the cluster fully recovers within the timeout.
+    ExpectRecovery(Duration),
+    /// Sleeps.
+    Wait(Duration),
+}
+
+/// A fault whose nodes and parameters are chosen when it starts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Injection {
+    pub fault: FaultKind,
+    /// The shape, for network partitions only.
+    pub shape: Option<PartitionKind>,
+    /// `None` means any.
+    pub target: Option<NodeTarget>,
+    /// If a logged event starts the step, the node that logged it replaces the target.
+    pub prefers_logger: bool,
+    pub seed: u64,
+}
+
+/// A step of a rolling upgrade.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum UpgradeStep {
+    Upgrade(NodeName),
+    Downgrade(NodeName),
+    Finalize,
+}
+
+impl UpgradeStep {
+    /// Returns the node that the step restarts.
+    pub const fn node(self) -> Option<NodeName> {
+        match self {
+            Self::Upgrade(node) | Self::Downgrade(node) => Some(node),
+            Self::Finalize => None,
+        }
+    }
+
+    /// Returns the fault step that begins one attempt.
+    pub(super) fn fault_step(self) -> FaultStep {
+        let verb = match self {
+            Self::Upgrade(_) => "begin-upgrade",
+            Self::Downgrade(_) => "begin-downgrade",
+            Self::Finalize => "finalize-upgrade",
+        };
+        let nodes = self.node().map(|node| vec![Selector::Node(node)]);
+        FaultStep::new(verb, nodes.into_iter().collect(), &[])
+    }
+}
+
+/// The `acks` of a send.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Acks {
+    None,
+    Leader,
+    All,
+}
+
+/// The record key of a send.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RecordKey {
+    pub name: String,
+    pub is_tombstone: bool,
+}
+
+/// An action of a named transactional producer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum TransactionStep {
+    Begin { transactional_id: String },
+    Send { partition: Key, count: usize },
+    SendOffsets { partition: Key, offset: i64, group: String },
+    Commit,
+    Abort,
+    Abandon,
+}
