@@ -36,6 +36,7 @@ pub(crate) static CATALOG: &[&FaultSpec] = &[
     &f::log_dir_error::FAULT,
     &f::upgrade::FAULT,
     &f::upgrade::FINALIZE,
+    &f::add_partitions::FAULT,
 ];
 
 /// Returns the user-facing name of the fault that histories and plans call `name`.
@@ -64,6 +65,12 @@ impl FaultKind {
 
     fn is_named(self, text: &str) -> bool {
         self.spec().name == text || display_name(self.spec().name) == text
+    }
+
+    /// Returns true if the fault changes the workload's topics for good, so `all` omits it.
+    #[doc(hidden)]
+    pub fn changes_topics(self) -> bool {
+        self.spec().name == f::add_partitions::FAULT.name
     }
 
     /// Returns true if the fault needs proxies between clients and brokers.

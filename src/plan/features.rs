@@ -1,11 +1,11 @@
-//! Optional features of a cluster: follower reads, several log directories, tiered storage and a
+//! Optional features of a cluster: zones, follower reads, several log directories, tiered storage and a
 //! second release to upgrade to.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use cluster::kafka::{Distribution, TIERED_TOPIC_CONFIGS, apache_release};
-use cluster::log_dir_configs;
+use cluster::{NodeName, log_dir_configs};
 use history::{Capability, Effect};
 use nemesis::FaultKind;
 use semver::Version;
@@ -18,16 +18,13 @@ use crate::systems::SystemFlag;
 
 const MAX_LOG_DIRS: u32 = 16;
 
-const RACK_CONFIGS: [(&str, &str); 2] = [
-    ("broker.rack", "rack-{{id}}"),
-    ("replica.selector.class", "org.apache.kafka.common.replica.RackAwareReplicaSelector"),
-];
+const RACK_AWARE_SELECTOR: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
 
 /// Features that take several configs each.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Features {
-    /// Give each broker its own rack, and spread the consumers over the racks.
+    /// Give each broker its own rack unless there are zones, and spread the consumers over the racks.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) follower_reads: bool,
     /// Log directories per broker, if there are several.
@@ -35,14 +32,22 @@ pub(crate) struct Features {
     pub(crate) log_dirs: Option<u32>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) tiered_storage: bool,
+    /// The number of zones. A node's zone, and a broker's rack, is its ID modulo this number.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) zones: Option<u32>,
 }
 
 impl Features {
     /// Returns the broker configs. The system adds those of tiered storage, which name its plugin.
     pub(super) fn broker_configs(self) -> BTreeMap<String, String> {
         let mut configs = self.log_dirs.map(log_dir_configs).unwrap_or_default();
+        let mut set = |name: &str, value: String| configs.insert(name.to_owned(), value);
         if self.follower_reads {
-            configs.extend(RACK_CONFIGS.map(|(name, value)| (name.to_owned(), value.to_owned())));
+            set("broker.rack", "rack-{{id}}".to_owned());
+            set("replica.selector.class", RACK_AWARE_SELECTOR.to_owned());
+        }
+        if let Some(zones) = self.zones {
+            set("broker.rack", format!("rack-{{{{id%{zones}}}}}"));
         }
         configs
     }
@@ -132,7 +137,10 @@ impl ClusterPlan {
 
     /// Returns the reason why the cluster cannot have its features.
     pub(crate) fn check_features(&self) -> Result<(), String> {
-        let Features { follower_reads, log_dirs, tiered_storage } = self.features;
+        let Features { follower_reads, log_dirs, tiered_storage, zones } = self.features;
+        if let Some(zones) = zones {
+            self.check_zones(zones).map_err(|reason| format!("--zones {zones}: {reason}"))?;
+        }
         if let Some(count) = log_dirs.filter(|count| !(2..=MAX_LOG_DIRS).contains(count)) {
             return Err(format!("--log-dirs {count}: must be from 1 to {MAX_LOG_DIRS}"));
         }
@@ -171,6 +179,29 @@ impl ClusterPlan {
         Ok(())
     }
 
+    fn check_zones(&self, zones: u32) -> Result<(), String> {
+        if zones < 2 || !self.brokers.is_multiple_of(zones) {
+            return Err(format!(
+                "must be at least 2, and divide the {} brokers evenly",
+                self.brokers
+            ));
+        }
+        if self.existing.is_some() || !self.system.accepts(SystemFlag::FollowerReads) {
+            return Err(format!("the rig cannot set the racks of {}", self.label()));
+        }
+        if self.system_config.contains_key("broker.rack") {
+            return Err("cannot be combined with the config broker.rack".to_owned());
+        }
+        Ok(())
+    }
+
+    /// Returns the nodes of each zone, including dedicated controllers.
+    pub(crate) fn zones(&self) -> Vec<Vec<NodeName>> {
+        let count = self.features.zones.unwrap_or(0);
+        let nodes = || self.roles().into_iter().map(|(node, _)| node);
+        (0..count).map(|zone| nodes().filter(|node| node.id() % count == zone).collect()).collect()
+    }
+
     /// Returns what the cluster lacks for `fault`, such as `--log-dirs 2 or more`.
     pub(crate) fn lacks_for(&self, fault: FaultKind) -> Option<&'static str> {
         if self.existing.is_some() {
@@ -199,8 +230,11 @@ impl Plan {
         }
         if features.follower_reads {
             let brokers = self.cluster.roles().into_iter().filter(|(_, role)| role.is_broker());
-            let racks: Vec<String> =
-                brokers.map(|(node, _)| format!("rack-{}", node.id())).collect();
+            let racks: Vec<u32> = match features.zones {
+                Some(zones) => (0..zones).collect(),
+                None => brokers.map(|(node, _)| node.id()).collect(),
+            };
+            let racks: Vec<String> = racks.iter().map(|rack| format!("rack-{rack}")).collect();
             let configs = &mut self.queue.consumer.extra;
             configs.entry("client.rack".to_owned()).or_insert_with(|| racks.join(","));
         }
@@ -268,5 +302,21 @@ mod tests {
         let configs = upgraded.system_options().overrides;
         assert_eq!(configs["log.dirs"], "{{data-dir}}/disk1,{{data-dir}}/disk2");
         assert_eq!(configs["broker.rack"], "rack-{{id}}");
+    }
+
+    #[test]
+    fn zones_divide_the_nodes_evenly_and_are_needed_by_their_target() {
+        let cluster = plan("--brokers 4 --controllers 1 --zones 2 --target zone").unwrap().cluster;
+        let nodes = |ids: &[u32]| ids.iter().copied().map(NodeName::new).collect::<Vec<_>>();
+        assert_eq!(cluster.zones(), [nodes(&[2, 4]), nodes(&[1, 3, 5])]);
+        assert_eq!(cluster.system_options().overrides["broker.rack"], "rack-{{id%2}}");
+        for (flags, reason) in [
+            ("--zones 2", "divide the 3 brokers"),
+            ("--zones 0", "at least 2"),
+            ("--zones 3 --system-config broker.rack=a", "broker.rack"),
+            ("--target zone", "needs --zones"),
+        ] {
+            assert!(plan(flags).unwrap_err().contains(reason), "{flags}");
+        }
     }
 }

@@ -355,6 +355,7 @@ pub(crate) fn all_faults(cluster: &ClusterPlan) -> (Vec<FaultKind>, BTreeMap<Fau
     let mut left_out = BTreeMap::new();
     for kind in FaultKind::scheduled() {
         let availability = match cluster.lacks_for(kind) {
+            _ if kind.changes_topics() => Err("it changes the topics for good".to_owned()),
             Some(lacking) => Err(format!("it needs {lacking}")),
             None => preflight::fault_prerequisite(
                 kind.spec().needs,

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use cluster::probe::CoordinatorKind;
 use cluster::{NodeName, no_such};
 use history::Capability;
+use nemesis::internal::NodeTarget;
 use nemesis::{FaultKind, Known, Rhythm, Selector, Step, StepAction, Target};
 use workloads::QueuePlan;
 use workloads::registry::{QUEUE, REGISTRY};
@@ -250,6 +251,11 @@ fn check_targets(
     for target in targets {
         match target {
             _ if target.coordinator().is_some() => {}
+            _ if NodeTarget::from(target) == NodeTarget::Zone => {
+                if cluster.features.zones.is_none() {
+                    return Err(Failure::usage("the target zone needs --zones"));
+                }
+            }
             Target::Leader(Some(key)) | Target::Followers(Some(key)) if !keys.contains(key) => {
                 return Err(Failure::usage(format!(
                     "--target {target}: this run has no partition `{key}`; its first is `{}`",

@@ -100,6 +100,7 @@ pub(crate) struct ClusterShape {
     /// Log directories per broker.
     pub(crate) log_dirs: u32,
     pub(crate) tiered_storage: bool,
+    pub(crate) zones: u32,
 }
 
 impl ClusterShape {
@@ -108,6 +109,7 @@ impl ClusterShape {
             follower_reads: self.follower_reads,
             log_dirs: Some(self.log_dirs).filter(|count| *count != 1),
             tiered_storage: self.tiered_storage,
+            zones: Some(self.zones).filter(|count| *count != 1),
         }
     }
 }
@@ -123,6 +125,7 @@ impl Default for ClusterShape {
             follower_reads: false,
             log_dirs: 1,
             tiered_storage: false,
+            zones: 1,
         }
     }
 }

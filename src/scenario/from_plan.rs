@@ -35,6 +35,7 @@ impl Scenario {
                 settings: cluster.system_config.clone(),
                 follower_reads: cluster.features.follower_reads,
                 log_dirs: cluster.features.log_dirs.unwrap_or(1),
+                zones: cluster.features.zones.unwrap_or(1),
                 tiered_storage: cluster.features.tiered_storage,
                 ..ClusterShape::default()
             },

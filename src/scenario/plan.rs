@@ -156,6 +156,7 @@ impl Scenario {
         cluster.system_config = Some(Config::list(&self.node_configs(system)));
         cluster.follower_reads = Some(self.cluster.follower_reads);
         cluster.log_dirs = Some(self.cluster.log_dirs);
+        cluster.zones = Some(self.cluster.zones);
         cluster.tiered_storage = Some(self.cluster.tiered_storage);
         workload.topics = Some(self.topic.names.clone());
         workload.partitions = Some(self.topic.partitions);

@@ -20,6 +20,7 @@ const FIRST_VALUE: i64 = 1_000_000;
 /// whole library, but needs root.
 const PLAYED: &[(&str, &str, &[Need])] = &[
     ("highwater", "lost-answers", &[]),
+    ("highwater", "added-partitions", &[]),
     ("highwater", "crash-between-calls", &[]),
     ("highwater", "raised-min-isr", &[]),
     ("kafka", "moved-away-and-back", &[Need::Kafka]),

@@ -66,7 +66,7 @@ pub use log_tail::LogTail;
 pub use node::{Launch, NodeName, NodeSpec, Role};
 pub use not_done::NotDone;
 pub use on_disk::ReplicaLog;
-pub use operations::{Operation, elect_preferred_leaders, set_broker_config};
+pub use operations::{Operation, add_partitions, elect_preferred_leaders, set_broker_config};
 #[doc(hidden)]
 pub use probe::compat::crate_root::*;
 pub use proc_stat::start_ticks;

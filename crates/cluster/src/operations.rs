@@ -2,6 +2,8 @@
 //! and record deletion. Any broker forwards the first three to the controller.
 
 use std::iter::once;
+use std::ops::Range;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use history::Key;
@@ -117,6 +119,39 @@ pub async fn set_broker_config(
         Ok(response.responses.iter().map(|resource| resource.error_code).collect())
     })
     .await
+}
+
+/// Adds `count` partitions to `topic`, and returns their indices.
+///
+/// # Errors
+/// Fails on a non-retriable error or after `timeout`.
+#[doc(hidden)]
+pub async fn add_partitions(
+    nodes: &[NodeSpec],
+    topic: &str,
+    count: u16,
+    timeout: Duration,
+) -> Result<Range<i32>, NotDone> {
+    // Every attempt requests the same total, so that a retry cannot add partitions twice.
+    let added = &OnceLock::new();
+    until_accepted(nodes, timeout, |node| async move {
+        let lookup = requests::metadata(&[topic]);
+        let metadata = send(node, versions::METADATA, &lookup, ATTEMPT_TIMEOUT).await?;
+        let Some(known) = metadata.topics.iter().find(|it| !it.partitions.is_empty()) else {
+            return Ok(vec![ResponseError::UnknownTopicOrPartition.code()]);
+        };
+        let existing = i32::try_from(known.partitions.len()).unwrap_or(i32::MAX);
+        let total = added.get_or_init(|| existing..existing.saturating_add(count.into())).end;
+        if existing >= total {
+            return Ok(Vec::new());
+        }
+        let topics = vec![requests::new_partitions(topic, total, None)];
+        let request = requests::create_partitions(topics, TIMEOUT_MS);
+        let response = send(node, versions::CREATE_PARTITIONS, &request, ATTEMPT_TIMEOUT).await?;
+        Ok(response.results.iter().map(|result| result.error_code).collect())
+    })
+    .await?;
+    Ok(added.get().cloned().unwrap_or_default())
 }
 
 async fn reassign(

@@ -21,7 +21,8 @@ const AT_MOST_BROKERS_INTERNAL: [&str; 2] =
     ["transaction.state.log.min.isr", "share.coordinator.state.topic.min.isr"];
 
 /// Merges `defaults`, the node's identity and the user's overrides, in increasing precedence. In an
-/// override, `{{id}}` and `{{data-dir}}` stand for the node's own.
+/// override, `{{id}}` and `{{data-dir}}` stand for the node's own, and `{{id%3}}` for its ID
+/// modulo 3.
 pub fn settings(
     node: &NodeSpec,
     all: &[NodeSpec],
@@ -39,10 +40,20 @@ pub fn settings(
     }
     map.extend(identity(node, all).map(|(key, value)| (key.to_owned(), value)));
     map.extend(options.overrides.iter().map(|(name, value)| {
-        let value = value.replace("{{id}}", &node.name.id().to_string());
+        let value = expand_id(value, node.name.id());
         (name.clone(), value.replace("{{data-dir}}", &node.data_dir().display().to_string()))
     }));
     map
+}
+
+fn expand_id(value: &str, id: u32) -> String {
+    let modulus = value.split_once("{{id%").and_then(|(_, rest)| rest.split_once("}}"));
+    let remainder = modulus.and_then(|(text, _)| Some((text, id.checked_rem(text.parse().ok()?)?)));
+    let value = value.replace("{{id}}", &id.to_string());
+    match remainder {
+        Some((text, rest)) => value.replace(&format!("{{{{id%{text}}}}}"), &rest.to_string()),
+        None => value,
+    }
 }
 
 /// Returns the configs for the node's id, roles, listeners, quorum voters and log directory.

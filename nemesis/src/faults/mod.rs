@@ -3,6 +3,7 @@
 //! A fault is reported as installed only after its effect is verified, for example that the process
 //! exited, its threads are frozen or packets are dropped.
 
+pub(crate) mod add_partitions;
 mod at_call;
 mod bad_disk;
 pub(crate) mod clock;

@@ -11,7 +11,7 @@ use super::faults::{Aliases, timeline, workload_start_ns};
 use crate::plan::Plan;
 
 const AWAIT_TIMEOUT: &str = "within 10s";
-/// Granularity of `wait` steps. Shorter pauses are omitted.
+/// Granularity of `sleep` steps. Shorter pauses are omitted.
 const MIN_WAIT_MS: u64 = 100;
 
 /// The result of converting a run's faults.

@@ -127,6 +127,7 @@ impl ClusterOptions {
         set(&mut plan.features.follower_reads, self.follower_reads.as_ref());
         set(&mut plan.features.tiered_storage, self.tiered_storage.as_ref());
         plan.features.log_dirs = self.log_dirs.or(plan.features.log_dirs).filter(|it| *it != 1);
+        plan.features.zones = self.zones.or(plan.features.zones).filter(|it| *it != 1);
         if let Some(path) = &self.program {
             plan.program = Some(executable("--program", path)?);
         }

@@ -84,6 +84,7 @@ fn cluster(plan: &ClusterPlan) -> ClusterOptions {
         node_log: plan.node_log.as_ref().and_then(|filter| filter.parse().ok()),
         follower_reads: Some(plan.features.follower_reads),
         log_dirs: Some(plan.features.log_dirs.unwrap_or(1)),
+        zones: Some(plan.features.zones.unwrap_or(1)),
         tiered_storage: Some(plan.features.tiered_storage),
         upgrade_to: upgrade.map(|upgrade| match &upgrade.path {
             Some(path) => path.display().to_string(),

@@ -74,6 +74,11 @@ options! {
         /// Gives each broker its own rack, and spreads the consumers over the racks.
         #[arg(long, num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
         follower_reads: bool,
+        /// Spread the nodes over N zones, and each partition's replicas with them.
+        ///
+        /// N must divide the number of brokers. Enables `--target zone`.
+        #[arg(long, value_name = "N")]
+        zones: u32,
         /// Log directories per broker (Kafka 3.7 or later).
         #[arg(long, value_name = "N")]
         log_dirs: u32,
@@ -298,8 +303,8 @@ options! {
         /// Comma-separated fault targets.
         ///
         /// Each is one, minority, majority, all, random, leader[:PARTITION], followers[:PARTITION],
-        /// controller, txn-coordinator, group-coordinator, or a node set such as n1+n3. Defaults to
-        /// any of the first eight.
+        /// controller, txn-coordinator, group-coordinator, zone, or a node set such as n1+n3.
+        /// Defaults to any of the first eight.
         #[arg(long, value_delimiter = ',', value_name = "TARGETS")]
         target: Vec<String>,
         /// Comma-separated network partition shapes.

@@ -473,7 +473,7 @@ impl Draw {
         let mut drawn = Vec::new();
         // Iterate over the whole catalog, so that an unavailable fault does not shift the other
         // choices.
-        for fault in FaultKind::scheduled() {
+        for fault in FaultKind::scheduled().filter(|fault| !fault.changes_topics()) {
             let name = fault.to_string();
             let share = if favoured.contains(&name.as_str()) { 0.85 } else { share };
             if self.rng.random_bool(share)

@@ -226,7 +226,7 @@ settings! {
 settings! {
     /// Configs for fetching from followers (KIP-392).
     RackSettings {
-        /// rack of this broker; it does not affect replica placement
+        /// rack of this broker; a new partition has its replicas in distinct racks if possible
         rack: Option<String> = "broker.rack", or_none(rack);
         /// `org.apache.kafka.common.replica.RackAwareReplicaSelector` directs a consumer to an in-sync replica in its `client.rack`
         selects_by_rack: bool = "replica.selector.class", or_none(replica_selector);

@@ -1,11 +1,14 @@
-//! Spreads replicas evenly across brokers, preferring unfenced ones.
+//! Spreads replicas evenly across brokers and racks, preferring unfenced ones.
+
+use std::collections::BTreeMap;
 
 use crate::controller::{ControllerError, ErrorKind};
 use crate::metadata::Image;
 use crate::types::NodeId;
 
 /// Assigns `factor` replicas to each new partition, preferred leader first. Spreads leaders and
-/// followers evenly, starting at a broker chosen by `seed`. Inactive brokers are a last resort.
+/// followers evenly, starting at a broker chosen by `seed`. A rack gets a second replica only after
+/// every rack has one. Inactive brokers are a last resort.
 ///
 /// # Errors
 ///
@@ -40,17 +43,48 @@ pub fn place(
             let followers = (0..rest)
                 .map(|step| serving[(first + 1 + (shift + step) % rest.max(1)) % serving.len()]);
             let fenced = (0..others.len()).map(|step| others[(partition + step) % others.len()]);
-            std::iter::once(serving[first]).chain(followers).chain(fenced).take(factor).collect()
+            let active = alternate_racks(image, std::iter::once(serving[first]).chain(followers));
+            active.chain(fenced).take(factor).collect()
         })
         .collect())
 }
 
+/// Orders `brokers` so that each rack's first broker precedes any rack's second, and so on.
+fn alternate_racks(
+    image: &Image,
+    brokers: impl Iterator<Item = NodeId>,
+) -> impl Iterator<Item = NodeId> {
+    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+    let ranked = brokers.map(|id| {
+        let rack = image.broker(id).and_then(|broker| broker.rack.as_deref());
+        (rack.map_or(0, |rack| *counts.entry(rack).and_modify(|it| *it += 1).or_default()), id)
+    });
+    let mut ranked: Vec<(usize, NodeId)> = ranked.collect();
+    ranked.sort_by_key(|(rank, _)| *rank);
+    ranked.into_iter().map(|(_, id)| id)
+}
+
 #[cfg(test)]
 mod tests {
-    use std::collections::{BTreeMap, BTreeSet};
+    use std::collections::BTreeSet;
 
     use super::*;
-    use crate::controller::testing::Cluster;
+    use crate::controller::testing::{Cluster, registration};
+    use crate::metadata::{BrokerRegistration, Record};
+
+    #[test]
+    fn replicas_of_a_partition_are_in_distinct_racks() {
+        let mut cluster = Cluster::of(0);
+        for id in 1..=6 {
+            let rack = Some((id % 3).to_string());
+            cluster
+                .apply(&[Record::RegisterBroker(BrokerRegistration { rack, ..registration(id) })]);
+            cluster.unfence(id);
+        }
+        for replicas in place(cluster.image(), 30, 3, 1).unwrap() {
+            assert_eq!(replicas.iter().map(|id| id.0 % 3).collect::<BTreeSet<_>>().len(), 3);
+        }
+    }
 
     #[test]
     fn leaders_and_replicas_are_spread_evenly() {
