@@ -185,6 +185,7 @@ impl FromStr for PartitionKind {
 #[cfg(test)]
 mod tests {
     use cluster::Role;
+    use history::Key;
     use rand::SeedableRng;
     use rand_chacha::ChaCha8Rng;
 

@@ -66,7 +66,9 @@ pub fn under_load(tracks: Vec<Vec<Step>>, duration: Duration) -> Program {
         return program;
     };
     program.steps.push(Action::AwaitProgress(first).into());
-    tracks.into_iter().for_each(|track| program.add_track(track));
+    for track in tracks {
+        program.add_track(track);
+    }
     let stop = Step { start: Start::At(duration, None), ..Action::Load(false).into() };
     program.add_track(vec![stop, Action::End.into()]);
     program

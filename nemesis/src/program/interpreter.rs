@@ -327,7 +327,7 @@ impl<'a> Interpreter<'a> {
             _ if phase == FaultPhase::Started => info!(target: "scenario", "step {number}: {step}"),
             Err(why) => warn!(target: "scenario", "step {number} could not be completed: {why}"),
             Ok(Some(found)) => {
-                info!(target: "scenario", "step {number} was not satisfied: {found}")
+                info!(target: "scenario", "step {number} was not satisfied: {found}");
             }
             Ok(None) => {}
         }

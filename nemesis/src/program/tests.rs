@@ -117,7 +117,7 @@ fn actions(key: &Key, nodes: &[Selector], time: Duration, count: u8, flag: bool)
         acks: [Acks::None, Acks::Leader, Acks::All][usize::from(count % 3)],
         limit: time,
         must,
-        record_key: (count % 2 == 0).then(|| RecordKey { name: name(), is_tombstone: flag }),
+        record_key: count.is_multiple_of(2).then(|| RecordKey { name: name(), is_tombstone: flag }),
     };
     let conditions = conditions(&key(), nodes, time, offset);
     let expectable = conditions[usize::from(count % 9)].clone();

@@ -86,9 +86,9 @@ impl Incident<'_> {
         for (index, key) in keys.clone().enumerate() {
             let is_full = IsrHas(key.clone(), vec![Leader(key.clone()), Followers(key.clone())]);
             if index == 0 {
-                self.try_await(is_full, 5_000)
+                self.try_await(is_full, 5_000);
             } else {
-                self.then_await(is_full, 5_000)
+                self.then_await(is_full, 5_000);
             }
         }
         let limit_ms = self.config.session_ms + ELECTION_MS;
