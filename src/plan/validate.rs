@@ -249,13 +249,11 @@ fn check_targets(
     let keys = queue.keys();
     let nodes = cluster.roles();
     for target in targets {
+        let is_zone = NodeTarget::from(target) == NodeTarget::Zone;
         match target {
             _ if target.coordinator().is_some() => {}
-            _ if NodeTarget::from(target) == NodeTarget::Zone => {
-                if cluster.features.zones.is_none() {
-                    return Err(Failure::usage("the target zone needs --zones"));
-                }
-            }
+            _ if is_zone && cluster.features.zones.is_some() => {}
+            _ if is_zone => return Err(Failure::usage("the target zone needs --zones")),
             Target::Leader(Some(key)) | Target::Followers(Some(key)) if !keys.contains(key) => {
                 return Err(Failure::usage(format!(
                     "--target {target}: this run has no partition `{key}`; its first is `{}`",

@@ -106,12 +106,15 @@ pub async fn watch_recovery(
     is_done: impl Fn(&View, &RecoveryReport) -> bool,
 ) -> RecoveryWait {
     let deadline = Deadline::after(budget);
+    let awaited: BTreeSet<&Key> = keys.iter().collect();
     let (mut targets, mut progress) = (HwTargets::default(), Progress::default());
     loop {
         // Check the deadline before sampling. Only a sample taken after it expired proves that the
         // cluster did not recover in time.
         let mut expiry = deadline.expiry();
-        let view = cluster_view(nodes, keys).await;
+        let mut view = cluster_view(nodes, keys).await;
+        // A topic may have gained partitions that the run does not use.
+        view.keys.retain(|key, _| awaited.contains(key));
         let mut observed = view.observed();
         let view = if replication == Replication::Isr { view } else { view.ignoring_isr() };
         let mut report = build_report(&view, keys);
