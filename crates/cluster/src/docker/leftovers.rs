@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::time::sleep;
@@ -113,8 +114,11 @@ async fn remove_labelled(
     let mut first_error = None;
     let query = [("all", "1"), ("filters", filters.as_str())];
     let containers: Vec<Container> = engine.get("/containers/json", &query).await?;
-    for found in containers.iter().filter(|it| it.labels.as_ref().is_some_and(&is_selected)) {
-        match container::remove(engine, &found.id).await {
+    let selected: Vec<_> =
+        containers.iter().filter(|it| it.labels.as_ref().is_some_and(&is_selected)).collect();
+    let results = join_all(selected.iter().map(|it| container::remove(engine, &it.id))).await;
+    for (found, result) in selected.into_iter().zip(results) {
+        match result {
             Ok(()) => removed.containers.push(
                 found.names.first().map_or(&*found.id, |name| name.trim_start_matches('/')).into(),
             ),
