@@ -27,11 +27,14 @@ pub(crate) fn compact(text: &str) -> String {
 
 /// Finds the fault and the index of its step form. Steps that intercept clients share their verbs
 /// with other faults.
-fn find_form(verb: &str, names_clients: bool) -> Option<(FaultKind, usize)> {
+fn find_form(verb: &str, names_clients: bool, names_side: bool) -> Option<(FaultKind, usize)> {
     let forms = FaultKind::all().filter_map(|fault| {
         Some((fault, fault.spec().steps.iter().position(|form| form.verb() == verb)?))
     });
-    forms.min_by_key(|(fault, _)| fault.intercepts_clients() != names_clients)
+    forms.min_by_key(|(fault, form)| {
+        let takes_side = fault.spec().steps[*form].pattern.contains(" SIDE ");
+        (fault.intercepts_clients() != names_clients, takes_side != names_side)
+    })
 }
 
 /// Tokenizes `text` and parses it with `read`. `kind` names the kind of step in the error message.
@@ -63,7 +66,8 @@ impl FaultStep {
     /// Panics if no fault declares `verb`, which is a constant of the caller.
     pub(crate) fn new(verb: &'static str, who: Vec<Vec<Selector>>, words: &[(&str, &str)]) -> Self {
         let names_clients = who.iter().flatten().any(|it| *it == Selector::Clients);
-        let Some((fault, form)) = find_form(verb, names_clients) else {
+        let names_side = words.iter().any(|(placeholder, _)| *placeholder == "SIDE");
+        let Some((fault, form)) = find_form(verb, names_clients, names_side) else {
             unreachable!("no fault declares the step `{verb}`")
         };
         let args = Arguments::new(who, words);
@@ -90,7 +94,8 @@ impl FaultStep {
     /// Describes the invalid argument or the expected syntax.
     pub fn read(step: &[&str]) -> Option<Result<Self, String>> {
         let step = &canonical_step(step);
-        let (fault, index) = find_form(step.first()?, step.contains(&"clients"))?;
+        let names_side = matches!(step.get(1), Some(&("requests" | "responses")));
+        let (fault, index) = find_form(step.first()?, step.contains(&"clients"), names_side)?;
         let form = &fault.spec().steps[index];
         let args = form.args(step).unwrap_or_else(|| Err(format!("expected `{}`", form.pattern)));
         Some(args.and_then(|args| {
@@ -282,6 +287,17 @@ mod tests {
         assert_eq!(step(&cut.to_string()), Ok(cut));
         let hold = step("hold answers Fetch from n1 to n2 after 3").unwrap();
         assert_eq!(hold.label(), "responses Fetch from n1 to n2");
+    }
+
+    #[test]
+    fn delay_selects_messages_between_nodes_only_if_step_names_a_side() {
+        for (text, fault) in [
+            ("delay responses quorum from L to F by 1s first 2", "intercept"),
+            ("observe requests Vote from L to F", "intercept"),
+            ("delay L sync of *.log by 1s", "io-error-at"),
+        ] {
+            assert_eq!(step(text).unwrap().kind().to_string(), fault, "{text}");
+        }
     }
 
     #[test]

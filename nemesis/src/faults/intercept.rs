@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use cluster::Cluster;
-use cluster::relay::{Message, RelayAction, Rule, Side};
+use cluster::relay::{ClientAction, Message, ProxyRule, Refusal, Side};
 use history::Effect;
 use history::internal::fault::FaultTargets;
 use rand::RngExt as _;
@@ -28,15 +28,23 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     steps: &[
         StepForm {
             pattern: "hold SIDE MESSAGE from NODES to NODES [after N] [first COUNT]",
-            read: |args| intercepts(RelayAction::Hold, args),
+            read: |args| intercepts(ClientAction::Hold, args),
         },
         StepForm {
             pattern: "drop SIDE MESSAGE from NODES to NODES [after N] [first COUNT]",
-            read: |args| intercepts(RelayAction::Lose, args),
+            read: |args| intercepts(ClientAction::Drop, args),
         },
         StepForm {
             pattern: "reject MESSAGE from NODES to NODES [after N] with ERROR",
             read: refuses,
+        },
+        StepForm {
+            pattern: "observe SIDE MESSAGE from NODES to NODES [after N] [first COUNT]",
+            read: |args| intercepts(ClientAction::Observe, args),
+        },
+        StepForm {
+            pattern: "delay SIDE MESSAGE from NODES to NODES by TIME [after N] [first COUNT]",
+            read: |args| intercepts(super::intercept_clients::delay(args)?, args),
         },
     ],
     by_schedule: Some(sample),
@@ -52,13 +60,13 @@ fn sample(sampler: &mut Sampler<'_>) -> Result<Box<dyn Fault>, TargetError> {
     let side = if rng.random_bool(0.5) { Side::Requests } else { Side::Answers };
     let everyone = situation.nodes.keys().copied().collect();
     let (from, to) = if rng.random_bool(0.5) { (victims, everyone) } else { (everyone, victims) };
-    let rule = Rule { action: RelayAction::Hold, side, message, from, to, spared: 0 };
-    Ok(Box::new(Intercept { id: sampler.id, rule, limit: None }))
+    let rule = ProxyRule::between_nodes(ClientAction::Hold, side, message, [from, to]);
+    Ok(Box::new(Intercept { id: sampler.id, rule }))
 }
 
 /// Parses the arguments of `hold` and `drop`: side, message type and an optional number of messages
 /// to let through first.
-fn intercepts(action: RelayAction, args: &Arguments) -> Result<Constructor, String> {
+fn intercepts(action: ClientAction, args: &Arguments) -> Result<Constructor, String> {
     let side = match args.word(0) {
         "requests" => Side::Requests,
         "responses" => Side::Answers,
@@ -74,11 +82,11 @@ fn refuses(args: &Arguments) -> Result<Constructor, String> {
     if message != "AlterPartition" {
         return Err("only AlterPartition requests can be rejected".into());
     }
-    rule(RelayAction::Refuse(error.parse()?), Side::Requests, message, args)
+    rule(ClientAction::Reject(error.parse::<Refusal>()?.into()), Side::Requests, message, args)
 }
 
 fn rule(
-    action: RelayAction,
+    action: ClientAction,
     side: Side,
     message: &str,
     args: &Arguments,
@@ -91,30 +99,29 @@ fn rule(
     };
     let (spared, limit) = (count("N")?.unwrap_or(0), count("COUNT")?);
     constructor(move |step| {
-        let (from, to) = (step.nodes_at(0), step.nodes_at(1));
-        Intercept { id: step.id, rule: Rule { action, side, message, from, to, spared }, limit }
+        let ends = [step.nodes_at(0), step.nodes_at(1)];
+        let mut rule = ProxyRule::between_nodes(action, side, message, ends);
+        (rule.skip, rule.limit) = (spared, limit);
+        Intercept { id: step.id, rule }
     })
 }
 
 /// Installs `rule` in the proxies between nodes.
 pub(crate) struct Intercept {
     id: u64,
-    rule: Rule,
-    /// The maximum number of messages to intercept.
-    limit: Option<u64>,
+    rule: ProxyRule,
 }
 
 #[async_trait]
 impl Fault for Intercept {
     fn targets(&self) -> FaultTargets {
-        FaultTargets { messages: Some(self.rule.to_string()), ..FaultTargets::default() }
+        FaultTargets { messages: Some(self.rule.recorded_text()), ..FaultTargets::default() }
     }
 
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
         let mut results = TargetResults::default();
-        let evidence = cluster
-            .intercept_first(self.id, self.rule.clone(), self.limit)
-            .map(|()| json!("in force"));
+        let evidence =
+            cluster.add_node_rule(self.id, self.rule.clone()).map(|()| json!("in force"));
         let installed = results.add(&"relays", evidence);
         Outcome::of_injection(results, installed)
     }

@@ -43,12 +43,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
         },
         StepForm {
             pattern: "delay MESSAGES from ENDS to ENDS by TIME [after N] [first COUNT]",
-            read: |args| {
-                let time = args.named("TIME").unwrap_or_default();
-                let time = humantime::parse_duration(time)
-                    .map_err(|_| format!("expected a duration such as 300ms, got `{time}`"))?;
-                step(parse(ClientAction::Delay(time), args)?)
-            },
+            read: |args| step(parse(delay(args)?, args)?),
         },
         StepForm {
             pattern: "reject MESSAGES from ENDS to ENDS with ERROR [after N] [first COUNT]",
@@ -56,6 +51,10 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
                 let error = args.named("ERROR").unwrap_or_default().parse()?;
                 step(parse(ClientAction::Reject(error), args)?)
             },
+        },
+        StepForm {
+            pattern: "observe MESSAGES from ENDS to ENDS [after N] [first COUNT]",
+            read: |args| step(parse(ClientAction::Observe, args)?),
         },
     ],
     by_schedule: Some(sample),
@@ -117,6 +116,13 @@ fn parse(action: ClientAction, args: &Arguments) -> Result<ClientRule, String> {
     let limit = args.named("COUNT").map(str::parse).transpose();
     let limit = limit.map_err(|_| "`first` takes a positive number and must end the step")?;
     Ok(ClientRule { action, side, api, brokers: BTreeSet::new(), skip, limit })
+}
+
+/// Parses the argument `TIME` of a `delay` step.
+pub(super) fn delay(args: &Arguments) -> Result<ClientAction, String> {
+    let time = args.named("TIME").unwrap_or_default();
+    let parsed = humantime::parse_duration(time).map(ClientAction::Delay);
+    parsed.map_err(|_| format!("expected a duration such as 300ms, got `{time}`"))
 }
 
 fn step(mut rule: ClientRule) -> Result<Constructor, String> {

@@ -91,7 +91,10 @@ impl ClientRule {
     pub fn reorders_commits(&self) -> bool {
         self.side == Side::Requests
             && ![ClientApi::PRODUCE, ClientApi::FETCH].contains(&self.api)
-            && !matches!(self.action, ClientAction::Drop | ClientAction::Reject(_))
+            && !matches!(
+                self.action,
+                ClientAction::Drop | ClientAction::Reject(_) | ClientAction::Observe
+            )
     }
 }
 

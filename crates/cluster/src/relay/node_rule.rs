@@ -97,22 +97,7 @@ pub struct Rule {
 
 impl fmt::Display for Rule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names = |nodes: &BTreeSet<NodeName>| {
-            nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
-        };
-        let (from, to) = (names(&self.from), names(&self.to));
-        let Self { side, message, .. } = self;
-        match self.action {
-            RelayAction::Hold => write!(f, "hold {side} {message} from {from} to {to}")?,
-            RelayAction::Lose => write!(f, "lose {side} {message} from {from} to {to}")?,
-            RelayAction::Refuse(error) => {
-                write!(f, "refuse {message} from {from} to {to} with {error}")?;
-            }
-        }
-        if self.spared > 0 {
-            write!(f, " after {}", self.spared)?;
-        }
-        Ok(())
+        f.write_str(&ProxyRule::from(self.clone()).recorded_text())
     }
 }
 
@@ -122,17 +107,47 @@ impl Serialize for Rule {
     }
 }
 
+impl From<Refusal> for ErrorCode {
+    fn from(refusal: Refusal) -> Self {
+        Self(refusal.0)
+    }
+}
+
 impl From<Rule> for ProxyRule {
     fn from(Rule { action, side, message, from, to, spared }: Rule) -> Self {
         let action = match action {
             RelayAction::Hold => ClientAction::Hold,
             RelayAction::Refuse(error) if side == Side::Requests => {
-                ClientAction::Reject(ErrorCode(error.0))
+                ClientAction::Reject(error.into())
             }
             RelayAction::Lose | RelayAction::Refuse(_) => ClientAction::Drop,
         };
-        let [from, to] = [from, to].map(|nodes| nodes.into_iter().map(Endpoint::Node).collect());
-        Self { action, side, api: message.0, from, to, skip: spared, limit: None }
+        Self { skip: spared, ..Self::between_nodes(action, side, message, [from, to]) }
+    }
+}
+
+impl ProxyRule {
+    /// Creates a rule for all matching messages from the first set of nodes to the second.
+    pub fn between_nodes(
+        action: ClientAction,
+        side: Side,
+        message: Message,
+        ends: [BTreeSet<NodeName>; 2],
+    ) -> Self {
+        let [from, to] = ends.map(|nodes| nodes.into_iter().map(Endpoint::Node).collect());
+        Self { action, side, api: message.0, from, to, skip: 0, limit: None }
+    }
+
+    /// Formats a rule between nodes in the wording that histories store and checkers read.
+    pub fn recorded_text(&self) -> String {
+        let (side, selection) = (self.side, self.selection());
+        let text = match self.action {
+            ClientAction::Hold => format!("hold {side} {selection}"),
+            ClientAction::Drop => format!("lose {side} {selection}"),
+            ClientAction::Reject(error) => format!("refuse {selection} with {error}"),
+            _ => return self.to_string(),
+        };
+        if self.skip > 0 { format!("{text} after {}", self.skip) } else { text }
     }
 }
 

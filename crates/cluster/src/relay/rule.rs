@@ -74,7 +74,7 @@ pub struct ProxyRule {
     pub(super) from: BTreeSet<Endpoint>,
     pub(super) to: BTreeSet<Endpoint>,
     /// Number of initial matches to let through.
-    pub(super) skip: u64,
+    pub skip: u64,
     /// Maximum number of messages to intercept.
     pub limit: Option<u64>,
 }
@@ -98,6 +98,13 @@ impl ProxyRule {
             && self.to.contains(&message.to)
     }
 
+    /// Formats the API and the endpoints, as in `Fetch from n1 to n2,n3`.
+    pub(super) fn selection(&self) -> String {
+        let [from, to] = [&self.from, &self.to]
+            .map(|ends| ends.iter().map(ToString::to_string).collect::<Vec<_>>().join(","));
+        format!("{} from {from} to {to}", self.api)
+    }
+
     /// Returns how many of the first `matches` matching messages are intercepted.
     pub(super) fn intercepted_of(&self, matches: u64) -> u64 {
         matches.saturating_sub(self.skip).min(self.limit.unwrap_or(u64::MAX))
@@ -107,10 +114,8 @@ impl ProxyRule {
 /// Formats the rule as a scenario step.
 impl fmt::Display for ProxyRule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let [from, to] = [&self.from, &self.to]
-            .map(|ends| ends.iter().map(ToString::to_string).collect::<Vec<_>>().join(","));
         let side = if self.side == Side::Requests { "requests" } else { "responses" };
-        let messages = format!("{side} {} from {from} to {to}", self.api);
+        let messages = format!("{side} {}", self.selection());
         match self.action {
             ClientAction::Hold => write!(f, "hold {messages}")?,
             ClientAction::Detach => write!(f, "detach {messages}")?,
