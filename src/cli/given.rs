@@ -2,7 +2,7 @@
 //! the command that repeats a run.
 
 use clap::parser::ValueSource;
-use clap::{ArgAction, ArgMatches, Command, CommandFactory as _};
+use clap::{ArgMatches, Command, CommandFactory as _};
 use cluster::security::hide_secret;
 
 use super::Cli;
@@ -23,7 +23,7 @@ fn flags_of(command: &Command, matches: &ArgMatches) -> Vec<GivenFlag> {
         matches.value_source(flag.get_id().as_str()) == Some(ValueSource::CommandLine)
     });
     let flag = |flag: &clap::Arg| {
-        let takes_value = matches!(flag.get_action(), ArgAction::Set | ArgAction::Append);
+        let takes_value = flag.get_num_args().is_some_and(|count| count.takes_values());
         let mut values = Vec::new();
         if takes_value {
             let separator = flag.get_value_delimiter().unwrap_or(',').to_string();

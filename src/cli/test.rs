@@ -66,7 +66,7 @@ impl TestArgs {
             _ if self.print_scenario => print(&scenario_file(plan)?)?,
             _ if !self.print_plan => return Ok(false),
             Format::Json => {
-                print(&serde_json::to_string_pretty(plan).map_err(anyhow::Error::from)?)?
+                print(&serde_json::to_string_pretty(plan).map_err(anyhow::Error::from)?)?;
             }
             Format::Human => print(&plan_text(plan))?,
         }

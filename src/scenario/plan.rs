@@ -4,6 +4,7 @@
 //! from those of `test`, its tables, and its `[options]`. Its steps then replace the generated
 //! faults, unless it has none and `[options]` selects faults instead.
 
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use nemesis::internal::{Step, parse_steps};
@@ -142,8 +143,9 @@ impl Scenario {
 
     /// Returns true for an option that the tables set, or that would randomize them.
     pub(super) fn defines(option: &str) -> bool {
-        option == "swarm"
-            || Self::default().tables(SystemKind::Kafka).entries().contains_key(option)
+        static DEFINED: LazyLock<toml::Table> =
+            LazyLock::new(|| Scenario::default().tables(SystemKind::Kafka).entries());
+        option == "swarm" || DEFINED.contains_key(option)
     }
 
     /// Returns the options that the tables set on `system`.

@@ -217,7 +217,7 @@ mod tests {
         let options = crate::plan::patch::tests::patch("--system kafka --acks 1 --final-restart");
         let found = reductions(&Scenario { options, ..scenario(STEPS) });
         let left =
-            found.iter().map(|(_, one)| Vec::from_iter(one.options.entries().keys().cloned()));
+            found.iter().map(|(_, one)| one.options.entries().keys().cloned().collect::<Vec<_>>());
         let left: BTreeSet<String> = left.map(|names| names.join(" ")).collect();
         assert_eq!(
             Vec::from_iter(left),
