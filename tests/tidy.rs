@@ -183,7 +183,7 @@ fn sources_have_no_new_import_cycles() {
 }
 
 /// The pairs of modules in `src/` that still import each other. Never add one.
-const KNOWN_MODULE_PAIRS: &[&str] = &["campaign report", "plan systems", "report run"];
+const KNOWN_MODULE_PAIRS: &[&str] = &["campaign report", "plan systems"];
 
 /// Modules that import each other cannot become separate crates.
 #[test]

@@ -5,4 +5,5 @@ pub(crate) mod exit;
 pub(crate) mod interrupt;
 pub(crate) mod log_line;
 pub(crate) mod output;
+pub(crate) mod quoting;
 pub(crate) mod text_file;

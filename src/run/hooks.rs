@@ -9,8 +9,8 @@ use tracing::{info, warn};
 
 use crate::plan::toml_error::describe;
 use crate::process::exit::Failure;
+use crate::process::quoting::{sanitized, shell_path};
 use crate::process::text_file::written_text;
-use crate::report::plain_text::{sanitized, shell_path};
 use crate::run::store::{RunDir, near};
 
 /// A parsed hooks file.
