@@ -6,6 +6,7 @@ use uuid::Uuid;
 
 use super::Committed;
 use super::group::{Group, Member};
+use crate::wire::varint;
 
 const OFFSET_KEY: i16 = 1;
 const GROUP_KEY: i16 = 2;
@@ -96,26 +97,6 @@ fn block(bytes: &mut Bytes) -> Option<Bytes> {
     (length <= bytes.len()).then(|| bytes.split_to(length))
 }
 
-pub(crate) fn put_varint(buffer: &mut BytesMut, mut number: usize) {
-    while number >= 0x80 {
-        buffer.put_u8(u8::try_from(number & 0x7f).unwrap_or_default() | 0x80);
-        number >>= 7;
-    }
-    buffer.put_u8(u8::try_from(number).unwrap_or_default());
-}
-
-pub(crate) fn varint(bytes: &mut Bytes) -> Option<u64> {
-    let mut number = 0;
-    for shift in (0..35).step_by(7) {
-        let byte = bytes.try_get_u8().ok()?;
-        number |= u64::from(byte & 0x7f) << shift;
-        if byte & 0x80 == 0 {
-            return Some(number);
-        }
-    }
-    None
-}
-
 /// Splits off `length` bytes, if available.
 pub(crate) fn taken(bytes: &mut Bytes, length: u64) -> Option<Bytes> {
     let length = usize::try_from(length).ok().filter(|length| *length <= bytes.len())?;
@@ -140,7 +121,7 @@ pub fn offset_value(committed: &Committed) -> Bytes {
         value.put_i16(OFFSET_VALUE_WITH_TOPIC);
         value.put_i64(committed.offset);
         value.put_i32(committed.leader_epoch);
-        put_varint(&mut value, committed.metadata.len() + 1);
+        varint::put(&mut value, committed.metadata.len() + 1);
         value.put_slice(committed.metadata.as_bytes());
         value.put_i64(committed.timestamp_ms);
         // Write the topic ID as the only tagged field: count 1, tag 0, length 16.
@@ -220,7 +201,7 @@ pub fn read_offset(mut value: Bytes) -> Option<Committed> {
     let leader_epoch = if version >= 3 { value.try_get_i32().ok()? } else { -1 };
     let has_tags = version >= OFFSET_VALUE_WITH_TOPIC;
     let metadata = if has_tags {
-        let length = varint(&mut value)?.checked_sub(1)?;
+        let length = varint::get(&mut value)?.checked_sub(1)?;
         String::from_utf8(taken(&mut value, length)?.to_vec()).ok()?
     } else {
         text(&mut value)?
@@ -235,8 +216,8 @@ pub fn read_offset(mut value: Bytes) -> Option<Committed> {
 #[expect(clippy::option_option, reason = "distinguishes truncated input from an absent tag")]
 fn tagged_topic(value: &mut Bytes) -> Option<Option<TopicId>> {
     let mut topic = None;
-    for _ in 0..varint(value)? {
-        let (tag, length) = (varint(value)?, varint(value)?);
+    for _ in 0..varint::get(value)? {
+        let (tag, length) = (varint::get(value)?, varint::get(value)?);
         let field = taken(value, length)?;
         if tag == TOPIC_TAG {
             let id: [u8; ID_BYTES] = field[..].try_into().ok()?;

@@ -6,6 +6,7 @@ use std::io::{self, BufRead, BufReader, Read};
 use thiserror::Error;
 
 use crate::log::batch::{Batch, HEADER_BYTES};
+use crate::wire::varint;
 
 /// Limit on a batch's decompressed size. Streaming bounds memory, but not CPU time.
 pub(super) const MAX_DECOMPRESSED_BYTES: u64 = 128 * 1024 * 1024;
@@ -44,11 +45,11 @@ impl<'a> Record<'a> {
     /// Parses a record without its length prefix. Returns `None` unless it fills `body` exactly.
     fn parse(body: &'a [u8]) -> Option<Self> {
         let mut rest = body.get(1..)?;
-        let timestamp_delta = varint(&mut rest)?;
-        let offset_delta = varint(&mut rest)?;
+        let timestamp_delta = varint::get_signed(&mut rest)?;
+        let offset_delta = varint::get_signed(&mut rest)?;
         let key = bytes(&mut rest)?.0;
         let value = bytes(&mut rest)?.0;
-        for _ in 0..varint(&mut rest).filter(|headers| *headers >= 0)? {
+        for _ in 0..varint::get_signed(&mut rest).filter(|headers| *headers >= 0)? {
             bytes(&mut rest)?.0?;
             bytes(&mut rest)?;
         }
@@ -61,7 +62,7 @@ struct Nullable<'a>(Option<&'a [u8]>);
 
 /// Reads length-prefixed bytes. A length of -1 means null.
 fn bytes<'a>(rest: &mut &'a [u8]) -> Option<Nullable<'a>> {
-    let length = varint(rest)?;
+    let length = varint::get_signed(rest)?;
     if length == -1 {
         return Some(Nullable(None));
     }
@@ -70,30 +71,9 @@ fn bytes<'a>(rest: &mut &'a [u8]) -> Option<Nullable<'a>> {
     Some(Nullable(Some(found)))
 }
 
-/// Reads a zigzag varint of at most 64 bits.
-fn varint(rest: &mut &[u8]) -> Option<i64> {
-    decode_varint(|| {
-        let (byte, behind) = rest.split_first()?;
-        *rest = behind;
-        Some(*byte)
-    })
-}
-
-fn decode_varint(mut next: impl FnMut() -> Option<u8>) -> Option<i64> {
-    let mut value = 0_u64;
-    for shift in (0..64).step_by(7) {
-        let byte = next()?;
-        value |= u64::from(byte & 0x7f) << shift;
-        if byte & 0x80 == 0 {
-            return Some((value >> 1).cast_signed() ^ -((value & 1).cast_signed()));
-        }
-    }
-    None
-}
-
 /// Writes `length` as a zigzag varint.
 pub(super) fn put_length(out: &mut Vec<u8>, length: usize) {
-    put_varint(out, i64::try_from(length).unwrap_or(i64::MAX));
+    varint::put_signed(out, i64::try_from(length).unwrap_or(i64::MAX));
 }
 
 /// Rewrites the timestamp deltas of uncompressed `records` for a base timestamp that has increased
@@ -104,24 +84,15 @@ pub(super) fn rebased(records: &[u8], count: i32, later: i64) -> Result<Vec<u8>,
     walk(records, count, |record| {
         let (attributes, mut rest) = record.body.split_at(1);
         // Skip the old timestamp delta.
-        let _ = varint(&mut rest);
+        let _ = varint::get_signed(&mut rest);
         body.clear();
         body.extend_from_slice(attributes);
-        put_varint(&mut body, record.timestamp_delta.wrapping_sub(later));
+        varint::put_signed(&mut body, record.timestamp_delta.wrapping_sub(later));
         body.extend_from_slice(rest);
         put_length(&mut out, body.len());
         out.extend_from_slice(&body);
     })?;
     Ok(out)
-}
-
-fn put_varint(out: &mut Vec<u8>, number: i64) {
-    let mut value = ((number << 1) ^ (number >> 63)).cast_unsigned();
-    while value >= 0x80 {
-        out.push(u8::try_from(value & 0x7f).unwrap_or_default() | 0x80);
-        value >>= 7;
-    }
-    out.push(u8::try_from(value).unwrap_or_default());
 }
 
 /// Calls `visit` for each record of a complete batch. Some records may be visited before an error
@@ -149,7 +120,7 @@ fn walk(
     mut visit: impl FnMut(&Record<'_>),
 ) -> Result<(), RecordsError> {
     for number in 0..count {
-        let body = varint(&mut rest)
+        let body = varint::get_signed(&mut rest)
             .and_then(|length| rest.split_at_checked(usize::try_from(length).ok()?));
         let Some((body, behind)) = body else { return Err(RecordsError::Malformed(number)) };
         rest = behind;
@@ -166,18 +137,10 @@ fn walk_decompressed(
     let mut left = MAX_DECOMPRESSED_BYTES;
     let mut body = Vec::new();
     for number in 0..count {
-        let mut failed = None;
-        let length = decode_varint(|| match byte(&mut from) {
-            Ok(byte) => byte,
-            Err(error) => {
-                failed = Some(error);
-                None
-            }
-        });
-        if let Some(error) = failed {
-            return Err(badly_compressed(error));
-        }
-        let length = length.and_then(|length| u64::try_from(length).ok());
+        let length = varint::decode(u64::BITS, || {
+            byte(&mut from).map_err(badly_compressed)?.ok_or(RecordsError::Malformed(number))
+        })?;
+        let length = length.and_then(|length| u64::try_from(varint::to_signed(length)).ok());
         let length = length.ok_or(RecordsError::Malformed(number))?;
         left = left.checked_sub(length).ok_or(RecordsError::TooLarge)?;
         body.clear();

@@ -4,8 +4,9 @@
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 
 use super::state::{Partitions, Protocol, State, Transaction, by_topic};
-use crate::coordinator::records::{put_text, put_varint, taken, text, varint};
+use crate::coordinator::records::{put_text, taken, text};
 use crate::log::ProducerEpoch;
+use crate::wire::varint;
 
 const KEY_VERSION: i16 = 0;
 const VALUE_VERSION: i16 = 1;
@@ -37,11 +38,11 @@ pub(super) fn encode_value(transaction: &Transaction) -> Bytes {
     let code = (0..).zip(State::ALL).find(|(_, (state, _))| *state == transaction.state);
     value.put_u8(code.map_or(0, |(code, _)| code));
     let topics = by_topic(&transaction.partitions);
-    put_varint(&mut value, topics.len() + 1);
+    varint::put(&mut value, topics.len() + 1);
     for (topic, indexes) in topics {
-        put_varint(&mut value, topic.len() + 1);
+        varint::put(&mut value, topic.len() + 1);
         value.put_slice(topic.as_bytes());
-        put_varint(&mut value, indexes.len() + 1);
+        varint::put(&mut value, indexes.len() + 1);
         value.extend(indexes.into_iter().flat_map(i32::to_be_bytes));
         // The topic has no tagged fields.
         value.put_u8(0);
@@ -55,11 +56,11 @@ pub(super) fn encode_value(transaction: &Transaction) -> Bytes {
         (CLIENT_VERSION_TAG, (transaction.protocol == Protocol::V2).then(|| vec![0, 2])),
         (PREVIOUS_EPOCH_TAG, previous.map(|it| it.epoch.to_be_bytes().to_vec())),
     ];
-    put_varint(&mut value, tags.iter().filter(|(_, field)| field.is_some()).count());
+    varint::put(&mut value, tags.iter().filter(|(_, field)| field.is_some()).count());
     for (tag, field) in tags {
         let Some(field) = field else { continue };
         value.put_u8(tag);
-        put_varint(&mut value, field.len());
+        varint::put(&mut value, field.len());
         value.put_slice(&field);
     }
     value.freeze()
@@ -74,10 +75,10 @@ pub(super) fn decode_value(mut value: Bytes) -> Option<Transaction> {
     let timeout_ms = value.try_get_i32().ok()?;
     let (state, _) = *State::ALL.get(usize::from(value.try_get_u8().ok()?))?;
     let mut partitions = Partitions::new();
-    for _ in 1..varint(value)? {
-        let length = varint(value)?.checked_sub(1)?;
+    for _ in 1..varint::get(value)? {
+        let length = varint::get(value)?.checked_sub(1)?;
         let topic = String::from_utf8(taken(value, length)?.to_vec()).ok()?;
-        for _ in 1..varint(value)? {
+        for _ in 1..varint::get(value)? {
             partitions.insert((topic.clone(), value.try_get_i32().ok()?));
         }
         tagged_fields(value)?;
@@ -103,8 +104,8 @@ pub(super) fn decode_value(mut value: Bytes) -> Option<Transaction> {
 
 fn tagged_fields(value: &mut Bytes) -> Option<Vec<(u64, Bytes)>> {
     let mut fields = Vec::new();
-    for _ in 0..varint(value)? {
-        let (tag, length) = (varint(value)?, varint(value)?);
+    for _ in 0..varint::get(value)? {
+        let (tag, length) = (varint::get(value)?, varint::get(value)?);
         fields.push((tag, taken(value, length)?));
     }
     Some(fields)

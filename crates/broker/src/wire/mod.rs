@@ -8,6 +8,7 @@
 //! | a body's lengths and counts, checked before the library decodes it | [`shape`] |
 //! | request schemas | [`field`] |
 //! | decoding integers and lengths | `reader` |
+//! | variable-length integers, also those in records | `varint` |
 //!
 //! A request passes through [`frame::read_frame`], [`header::read_header`], [`shape::check`] and
 //! then the protocol library's `decode`. The check must precede decoding, because the library
@@ -19,6 +20,7 @@ pub mod header;
 mod reader;
 pub mod shape;
 pub mod split_response;
+pub(crate) mod varint;
 
 #[cfg(test)]
 pub(crate) mod library;

@@ -1,5 +1,7 @@
 //! Zero-copy reader for integers and lengths in untrusted input.
 
+use super::varint;
+
 /// Kafka's maximum string length in bytes, for both compact and plain strings.
 const MAX_STRING_BYTES: usize = 32_767;
 
@@ -118,19 +120,8 @@ impl<'a> Reader<'a> {
     /// Reads an unsigned varint of one to five bytes. Accepts non-minimal encodings, as Kafka and
     /// the protocol library do. Rejects values over 32 bits, which both of them truncate.
     pub(super) fn varint(&mut self) -> Result<u32, FieldError> {
-        let mut value = 0;
-        for shift in [0, 7, 14, 21, 28] {
-            let [byte] = self.array()?;
-            let bits = u32::from(byte & 0x7f);
-            if shift == 28 && byte > 0x0f {
-                return Err(FieldError::Varint);
-            }
-            value |= bits << shift;
-            if byte < 0x80 {
-                break;
-            }
-        }
-        Ok(value)
+        let value = varint::decode(u32::BITS, || self.array().map(|[byte]| byte))?;
+        value.and_then(|value| value.try_into().ok()).ok_or(FieldError::Varint)
     }
 
     /// Reads a compact length, encoded as length + 1, with 0 for null.

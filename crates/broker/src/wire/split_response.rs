@@ -8,6 +8,8 @@ use kafka_protocol::messages::fetch_response::FetchableTopicResponse;
 use kafka_protocol::messages::{FetchResponse, ResponseHeader};
 use kafka_protocol::protocol::{Encodable, HeaderVersion};
 
+use super::varint;
+
 /// First Fetch version with varint lengths and tagged fields (KIP-482).
 const FIRST_FLEXIBLE: i16 = 12;
 /// First Fetch version whose response has an error code and a session ID after the throttle time.
@@ -84,7 +86,7 @@ impl Frame {
     /// Writes the length of an array or record set.
     fn length(&mut self, length: usize) -> anyhow::Result<()> {
         if self.is_flexible() {
-            put_varint(&mut self.open, u32::try_from(length + 1)?);
+            varint::put(&mut self.open, u32::try_from(length + 1)? as usize);
         } else {
             self.open.put_i32(i32::try_from(length)?);
         }
@@ -124,16 +126,6 @@ impl Frame {
         self.end();
         Ok(())
     }
-}
-
-/// Writes an unsigned varint: seven bits per byte, least significant first, with the high bit set
-/// on all but the last byte.
-fn put_varint(bytes: &mut BytesMut, mut value: u32) {
-    while value >= 0x80 {
-        bytes.put_u8(value.to_le_bytes()[0] | 0x80);
-        value >>= 7;
-    }
-    bytes.put_u8(value.to_le_bytes()[0]);
 }
 
 #[cfg(test)]
