@@ -1,8 +1,10 @@
-//! Deprecated aliases that keep the paths of renamed items compiling.
+//! Released items that the broker no longer uses: aliases of renamed items, and frozen types that
+//! are converted to the current ones on entry.
 //!
 //! Each module here is re-exported by the module that used to define its items. Enums use
 //! `pub use`, which cannot be deprecated, because variants cannot be imported from a type alias.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use kafka_protocol::ResponseError;
@@ -10,7 +12,9 @@ use kafka_protocol::protocol::Request;
 use replication::types::{LeaderEpoch, Offset};
 use tokio::time::Instant;
 
+use crate::config::{Config, NodeConfig, RackSettings, TransactionSettings};
 use crate::fatal::Fatal;
+use crate::lifecycle::Lifecycle;
 use crate::log::{Log, LogError};
 use crate::net::connection::{Connection, RequestError};
 use crate::net::controllers::Controllers;
@@ -56,6 +60,205 @@ pub(crate) mod shape {
     pub const MOST_ELEMENTS: usize = crate::wire::shape::MAX_ELEMENTS;
     #[deprecated(note = "use `MAX_DECODED_BYTES`")]
     pub const MOST_DECODED_BYTES: usize = crate::wire::shape::MAX_DECODED_BYTES;
+}
+
+pub(crate) mod services {
+    use std::sync::{Arc, Mutex, PoisonError, Weak};
+    use std::time::Duration;
+
+    use kafka_protocol::ResponseError;
+    use replication::metadata::Image;
+    use replication::types::{BrokerEpoch, LeaderEpoch, NodeId, TopicId};
+    use tokio::net::TcpListener;
+    use tokio::sync::watch;
+
+    use crate::admin::metrics::Metrics;
+    use crate::admin::{self, AdminState};
+    use crate::config::{Config, NodeConfig};
+    use crate::controller::Controller;
+    use crate::controller::entry::Metadata;
+    use crate::coordinator::Coordinator;
+    use crate::lifecycle::Stage;
+    use crate::net::controllers::Controllers;
+    use crate::producers::ids::ProducerIds;
+    use crate::quorum::{Applied, Quorum};
+    use crate::replica::{Partition, Replicas};
+    use crate::server::budget::Budget;
+    use crate::server::limits::ConnectionLimits;
+    use crate::server::listener;
+    use crate::server::listener_kind::ListenerKind;
+    use crate::server::services::{Endpoint, NodeServices, TopicRef};
+    use crate::transactions::TransactionServices;
+
+    /// The transaction components that running tasks created from a [`Services`]. It has no field
+    /// for them, yet all tasks of a node must share them, so they are found by group coordinator.
+    static TRANSACTIONS: Mutex<Vec<Weak<TransactionServices>>> = Mutex::new(Vec::new());
+
+    /// The components of a node that the caller assembles without [`crate::node::run`].
+    #[derive(Debug)]
+    pub struct Services {
+        pub config: Arc<Config>,
+        pub quorum: Quorum,
+        pub state: watch::Receiver<Applied>,
+        pub controller: Option<Controller>,
+        pub controllers: Arc<Controllers>,
+        pub replicas: Arc<Replicas>,
+        pub coordinator: Arc<Coordinator>,
+        pub producer_ids: Arc<ProducerIds>,
+        pub responses: Budget,
+        pub metrics: Arc<Metrics>,
+    }
+
+    /// Builds `$to` from its own fields and clones of the fields that both types have.
+    macro_rules! convert {
+        ($from:expr => $to:ident { $($own:tt)* }) => {
+            $to {
+                quorum: $from.quorum.clone(),
+                state: $from.state.clone(),
+                controller: $from.controller.clone(),
+                controllers: Arc::clone(&$from.controllers),
+                replicas: Arc::clone(&$from.replicas),
+                coordinator: Arc::clone(&$from.coordinator),
+                producer_ids: Arc::clone(&$from.producer_ids),
+                responses: $from.responses.clone(),
+                metrics: Arc::clone(&$from.metrics),
+                $($own)*
+            }
+        };
+    }
+
+    impl Services {
+        pub(crate) fn from_node(node: &NodeServices) -> Self {
+            convert!(node => Self { config: Arc::clone(&node.config.base) })
+        }
+
+        pub(crate) fn to_node(&self) -> Arc<NodeServices> {
+            let Self { state, replicas, coordinator, producer_ids, .. } = self;
+            let config = NodeConfig::new(Arc::clone(&self.config));
+            let mut known = TRANSACTIONS.lock().unwrap_or_else(PoisonError::into_inner);
+            known.retain(|it| it.strong_count() > 0);
+            let mut running = known.iter().filter_map(Weak::upgrade);
+            let found = running.find(|it| Arc::ptr_eq(&it.markers.groups, coordinator));
+            let transactions = found.unwrap_or_else(|| {
+                let new =
+                    TransactionServices::new(&config, state, replicas, coordinator, producer_ids);
+                known.push(Arc::downgrade(&new));
+                new
+            });
+            Arc::new(convert!(self => NodeServices { config, transactions }))
+        }
+
+        pub fn new(
+            config: Arc<Config>,
+            quorum: Quorum,
+            controller: Option<Controller>,
+            controllers: Arc<Controllers>,
+            replicas: Arc<Replicas>,
+            epoch: watch::Receiver<BrokerEpoch>,
+        ) -> Self {
+            let config = NodeConfig::new(config);
+            let node = NodeServices::new(config, quorum, controller, controllers, replicas, epoch);
+            Self::from_node(&node)
+        }
+
+        pub async fn follow_metadata(
+            self: Arc<Self>,
+            epoch: watch::Receiver<BrokerEpoch>,
+            result: watch::Sender<i64>,
+        ) {
+            self.to_node().follow_metadata(epoch, result).await;
+        }
+
+        pub async fn lost(&self, broker: NodeId) {
+            self.to_node().lost(broker).await;
+        }
+
+        pub fn image(&self) -> Arc<Metadata> {
+            self.to_node().image()
+        }
+
+        pub async fn image_once_served(&self, limit: Duration) -> Arc<Metadata> {
+            self.to_node().image_once_served(limit).await
+        }
+
+        pub fn topic_id(
+            &self,
+            image: &Image,
+            topic: TopicRef<'_>,
+        ) -> Result<TopicId, ResponseError> {
+            topic.resolve(image)
+        }
+
+        pub fn replica(
+            &self,
+            topic: TopicRef<'_>,
+            index: i32,
+        ) -> Result<Arc<Partition>, ResponseError> {
+            self.to_node().replica(topic, index)
+        }
+
+        pub fn leader(&self, topic: TopicRef<'_>, index: i32) -> Option<(NodeId, LeaderEpoch)> {
+            self.to_node().leader(topic, index)
+        }
+
+        pub fn serving(&self, image: &Image, listener: &str) -> Vec<Endpoint> {
+            self.to_node().serving(image, listener)
+        }
+
+        pub fn endpoints(
+            &self,
+            brokers: &[NodeId],
+            listener: &str,
+        ) -> impl Iterator<Item = Endpoint> {
+            self.to_node().endpoints(brokers, listener)
+        }
+    }
+
+    /// The state of the admin listener.
+    #[derive(Clone, Debug)]
+    pub struct Admin {
+        pub services: Arc<Services>,
+        /// The broker's lifecycle stage, or `None` on a controller-only node.
+        pub stage: Option<watch::Receiver<Stage>>,
+    }
+
+    /// Serves HTTP requests until `stop` becomes true.
+    pub async fn serve_admin(listener: TcpListener, admin: Admin, stop: watch::Receiver<bool>) {
+        let state = AdminState { services: admin.services.to_node(), stage: admin.stage };
+        admin::accept(listener, state, stop).await;
+    }
+
+    /// Accepts and serves connections until `stop` becomes true.
+    pub async fn serve_listener(
+        listener: TcpListener,
+        name: String,
+        listener_kind: ListenerKind,
+        limits: Arc<ConnectionLimits>,
+        services: Arc<Services>,
+        stop: watch::Receiver<bool>,
+    ) {
+        listener::accept(listener, name, listener_kind, limits, services.to_node(), stop).await;
+    }
+}
+
+impl Config {
+    /// Parses the configs of the transaction coordinator.
+    pub fn transactions(&self) -> TransactionSettings {
+        NodeConfig::new(Arc::new(self.clone())).transactions
+    }
+
+    /// Parses the configs for fetching from followers.
+    pub fn racks(&self) -> RackSettings {
+        NodeConfig::new(Arc::new(self.clone())).racks
+    }
+}
+
+impl Lifecycle {
+    /// Registers and sends heartbeats until shutdown.
+    pub async fn run(self) {
+        let rack = self.config.racks().rack;
+        self.run_in_rack(rack).await;
+    }
 }
 
 impl Connection {

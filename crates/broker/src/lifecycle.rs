@@ -58,10 +58,10 @@ pub struct Lifecycle {
 
 impl Lifecycle {
     /// Registers and sends heartbeats until shutdown.
-    pub async fn run(mut self) {
-        let incarnation = Uuid::new_v4();
+    pub(crate) async fn run_in_rack(mut self, rack: Option<String>) {
+        let request = self.registration(Uuid::new_v4(), rack);
         loop {
-            let epoch = self.register(incarnation).await;
+            let epoch = self.register(&request).await;
             self.epoch.send_replace(epoch);
             self.stage.send_replace(Stage::Fenced);
             info!(broker_epoch = epoch.0, "broker registered");
@@ -81,12 +81,11 @@ impl Lifecycle {
         }
     }
 
-    async fn register(&self, incarnation: Uuid) -> BrokerEpoch {
-        let request = self.registration(incarnation);
+    async fn register(&self, request: &BrokerRegistrationRequest) -> BrokerEpoch {
         let limit = self.config.times.controller_request.min(Duration::from_secs(2));
         let mut last_error = String::new();
         loop {
-            let problem = match self.controllers.call(REGISTRATION_VERSION, &request, limit).await {
+            let problem = match self.controllers.call(REGISTRATION_VERSION, request, limit).await {
                 Ok(response) => match response.error_code.err() {
                     None => return BrokerEpoch(response.broker_epoch),
                     Some(error) => format!("{error:?}"),
@@ -101,7 +100,7 @@ impl Lifecycle {
         }
     }
 
-    fn registration(&self, incarnation: Uuid) -> BrokerRegistrationRequest {
+    fn registration(&self, incarnation: Uuid, rack: Option<String>) -> BrokerRegistrationRequest {
         let listeners = self.config.broker_listeners().map(|listener| {
             Listener::default()
                 .with_name(StrBytes::from_string(listener.name.clone()))
@@ -114,7 +113,7 @@ impl Lifecycle {
             .with_cluster_id(StrBytes::from_string(self.config.cluster_id.clone()))
             .with_incarnation_id(incarnation)
             .with_listeners(listeners.collect())
-            .with_rack(self.config.racks().rack.map(StrBytes::from_string))
+            .with_rack(rack.map(StrBytes::from_string))
             .with_previous_broker_epoch(self.previous_epoch.0)
     }
 

@@ -14,9 +14,9 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 use tracing::{info, warn};
 
-use crate::admin::{self, Admin};
+use crate::admin::{self, AdminState};
 use crate::clock;
-use crate::config::{Config, Listener};
+use crate::config::{Config, Listener, NodeConfig};
 use crate::controller::{self, ActiveSettings, Controller};
 use crate::fatal::Fatal;
 use crate::lifecycle::{Lifecycle, Stage};
@@ -28,9 +28,9 @@ use crate::open_files::OpenFiles;
 use crate::quorum::{Quorum, QuorumConfig};
 use crate::replica::{Replicas, ReplicasContext};
 use crate::server::limits::ConnectionLimits;
-use crate::server::listener::serve;
+use crate::server::listener::accept;
 use crate::server::listener_kind::ListenerKind;
-use crate::server::services::Services;
+use crate::server::services::NodeServices;
 
 /// A startup failure or fatal runtime error.
 #[derive(Debug, Error)]
@@ -99,7 +99,7 @@ async fn run_until(config: Config, stop: BoxFuture<'static, ()>) -> Result<(), N
 struct Node {
     config: Arc<Config>,
     files: OpenFiles,
-    services: Arc<Services>,
+    services: Arc<NodeServices>,
     lifecycle: Option<RunningLifecycle>,
     directory: LogDirectory,
 }
@@ -130,8 +130,8 @@ impl Node {
             controllers: Arc::clone(&controllers),
             fatal,
         });
-        let services = Arc::new(Services::new(
-            Arc::clone(&config),
+        let services = Arc::new(NodeServices::new(
+            NodeConfig::new(Arc::clone(&config)),
             quorum,
             controller,
             controllers,
@@ -152,7 +152,7 @@ impl Node {
                 previous_epoch: directory.previous_epoch().unwrap_or(BrokerEpoch::BYPASS),
                 leave: leave_receiver,
             };
-            tokio::spawn(lifecycle.run());
+            tokio::spawn(lifecycle.run_in_rack(services.config.racks.rack.clone()));
             RunningLifecycle { stage: stage_receiver, epoch: epoch_receiver, leave }
         });
         if config.roles.broker {
@@ -169,7 +169,7 @@ impl Node {
         let limits = Arc::new(ConnectionLimits::new(&self.config, self.files.connections));
         for (listener, socket) in listeners {
             let listener_kind = listener_kind(&self.config, &listener.name);
-            tokio::spawn(serve(
+            tokio::spawn(accept(
                 socket,
                 listener.name,
                 listener_kind,
@@ -184,11 +184,11 @@ impl Node {
                 address: address.to_string(),
                 reason,
             })?;
-            let admin = Admin {
+            let admin = AdminState {
                 services: Arc::clone(&self.services),
                 stage: self.lifecycle.as_ref().map(|lifecycle| lifecycle.stage.clone()),
             };
-            tokio::spawn(admin::serve(socket, admin, stopped.clone()));
+            tokio::spawn(admin::accept(socket, admin, stopped.clone()));
         }
         info!(node = self.config.node.0, roles = ?self.config.roles, "node started");
         Ok(())
@@ -293,4 +293,42 @@ fn start_controller(config: &Config, most_replicas: usize, quorum: &Quorum) -> C
 
 fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::server::services::Services;
+
+    /// Opens a node that neither listens nor connects: it is its own quorum and is not a broker.
+    async fn released_services(dir: &tempfile::TempDir) -> Services {
+        let settings = [
+            ("node.id", "1"),
+            ("process.roles", "controller"),
+            ("controller.quorum.voters", "1@127.0.0.1:0"),
+            ("listeners", "CONTROLLER://127.0.0.1:0"),
+            ("log.dirs", dir.path().to_str().unwrap()),
+            ("transaction.version", "1"),
+            ("broker.rack", "r1"),
+        ];
+        let settings = settings.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let config = Arc::new(Config::from_settings(settings.into()).unwrap());
+        let node = Node::open(config, OpenFiles::raise(10), Fatal::default()).await.unwrap();
+        Services::from_node(&node.services)
+    }
+
+    /// Otherwise a listener would ask a coordinator that `follow_metadata` never elects.
+    #[tokio::test]
+    async fn tasks_of_one_released_services_value_share_its_transaction_coordinator() {
+        let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let (one, other) = (released_services(&dirs[0]).await, released_services(&dirs[1]).await);
+        let [first, foreign, second] = [&one, &other, &one].map(Services::to_node);
+        assert!(Arc::ptr_eq(&first.transactions, &second.transactions));
+        assert!(!Arc::ptr_eq(&first.transactions, &foreign.transactions));
+        assert_eq!(first.config.transactions.version, 1);
+        assert_eq!(one.config.racks().rack.as_deref(), Some("r1"));
+        let transactions = Arc::downgrade(&first.transactions);
+        drop((first, second));
+        assert_eq!(transactions.strong_count(), 0, "only the tasks keep it alive");
+    }
 }

@@ -25,18 +25,24 @@ use tracing::warn;
 
 use crate::clock;
 use crate::lifecycle::Stage;
-use crate::server::services::Services;
+use crate::server::services::NodeServices;
+
+pub use crate::compat::services::{Admin, serve_admin as serve};
 
 /// State shared by the HTTP handlers.
 #[derive(Clone, Debug)]
-pub struct Admin {
-    pub services: Arc<Services>,
+pub(crate) struct AdminState {
+    pub(crate) services: Arc<NodeServices>,
     /// The broker's lifecycle stage, or `None` on a controller-only node.
-    pub stage: Option<watch::Receiver<Stage>>,
+    pub(crate) stage: Option<watch::Receiver<Stage>>,
 }
 
 /// Serves until `stop` turns true.
-pub async fn serve(listener: TcpListener, admin: Admin, mut stop: watch::Receiver<bool>) {
+pub(crate) async fn accept(
+    listener: TcpListener,
+    admin: AdminState,
+    mut stop: watch::Receiver<bool>,
+) {
     let router = Router::new()
         .route("/healthz", get(health))
         .route("/metrics", get(metrics_text))
@@ -53,7 +59,7 @@ pub async fn serve(listener: TcpListener, admin: Admin, mut stop: watch::Receive
     }
 }
 
-async fn health(State(admin): State<Admin>) -> (StatusCode, Json<Value>) {
+async fn health(State(admin): State<AdminState>) -> (StatusCode, Json<Value>) {
     let stage = admin.stage.as_ref().map(|stage| *stage.borrow());
     let leadership = admin.services.quorum.leadership();
     let leader = leadership.borrow().leader.as_ref().map(|(id, _)| id.0);
@@ -63,7 +69,7 @@ async fn health(State(admin): State<Admin>) -> (StatusCode, Json<Value>) {
     (code, Json(json!({ "broker": stage, "controller": leader })))
 }
 
-async fn metrics_text(State(admin): State<Admin>) -> impl IntoResponse {
+async fn metrics_text(State(admin): State<AdminState>) -> impl IntoResponse {
     let services = &admin.services;
     let summary = services.replicas.summary();
     let text = services.metrics.text(&summary, services.state.borrow().index);
@@ -71,7 +77,7 @@ async fn metrics_text(State(admin): State<Admin>) -> impl IntoResponse {
     ([(header::CONTENT_TYPE, kind)], text)
 }
 
-async fn partitions(State(admin): State<Admin>) -> Json<Value> {
+async fn partitions(State(admin): State<AdminState>) -> Json<Value> {
     let replicas = admin.services.replicas.all();
     let metadata = admin.services.image();
     let replicas: Vec<_> =
@@ -83,7 +89,7 @@ async fn wall_clock() -> Json<Value> {
     Json(json!({ "wall_ms": clock::wall_ms() }))
 }
 
-async fn metadata(State(admin): State<Admin>) -> Json<Value> {
+async fn metadata(State(admin): State<AdminState>) -> Json<Value> {
     let applied = admin.services.state.borrow().clone();
     let leadership = admin.services.quorum.leadership();
     let leadership = leadership.borrow();

@@ -1,6 +1,11 @@
 //! A node's configuration. It uses Java properties and Kafka's config names, so that a comparison
 //! can give this broker and Kafka the same settings.
 //!
+//! Loading replaces synonyms with canonical names. Each config then removes its own entry from the
+//! map and parses it, topic defaults and ignored Kafka configs are removed, and any entry that
+//! remains is unknown. Errors are collected, so one attempt reports them together. A node reads
+//! only the typed result, `NodeConfig`, which does not change while it runs.
+//!
 //! | subject | module |
 //! |---|---|
 //! | config definitions | [`settings`] |
@@ -24,6 +29,7 @@ use thiserror::Error;
 
 pub use listeners::{HostPort, Listener};
 use reader::Reader;
+pub(crate) use settings::NodeConfig;
 pub use settings::{
     Config, Durability, Fetching, GroupSettings, Limits, RackSettings, Roles, Times,
     TransactionSettings,

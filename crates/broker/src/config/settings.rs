@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::ops::Deref;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use replication::types::NodeId;
@@ -282,18 +284,35 @@ pub fn described() -> impl Iterator<Item = (Described, Option<String>)> {
     .map(move |setting| (*setting, defaults.get(setting.name).cloned()))
 }
 
+/// A node's complete configuration, parsed once at startup.
+///
+/// Callers can construct the public structs of this module, so those cannot gain fields. Add new
+/// groups of configs here, and to [`described`] and `Config::taken_from`.
+#[derive(Debug)]
+pub(crate) struct NodeConfig {
+    pub(crate) base: Arc<Config>,
+    pub(crate) transactions: TransactionSettings,
+    pub(crate) racks: RackSettings,
+}
+
+impl NodeConfig {
+    /// Parses the remaining configs of `base`, which [`Config::from_settings`] has validated.
+    pub(crate) fn new(base: Arc<Config>) -> Self {
+        let reader = &mut Reader::new(base.in_file.clone());
+        let transactions = TransactionSettings::take(reader);
+        Self { base, transactions, racks: RackSettings::take(reader) }
+    }
+}
+
+impl Deref for NodeConfig {
+    type Target = Config;
+
+    fn deref(&self) -> &Config {
+        &self.base
+    }
+}
+
 impl Config {
-    /// Parses the configs of the transaction coordinator. Like any later group of configs, they are
-    /// not a field, because a new field would break callers' struct literals.
-    pub fn transactions(&self) -> TransactionSettings {
-        TransactionSettings::take(&mut Reader::new(self.in_file.clone()))
-    }
-
-    /// Parses the configs for fetching from followers.
-    pub fn racks(&self) -> RackSettings {
-        RackSettings::take(&mut Reader::new(self.in_file.clone()))
-    }
-
     /// Consumes all broker configs from `reader`, which records invalid and missing ones.
     pub(super) fn taken_from(reader: &mut Reader) -> Self {
         let mut config = Self::take(reader);

@@ -1,5 +1,23 @@
 //! The group coordinator, for the classic protocol: members, assignments, committed offsets.
 //!
+//! Each group hashes to a partition of `__consumer_offsets`. That partition's leader replays it
+//! into a shard, and then serves its groups. A request that changes stored state validates and
+//! appends under the lock, releases the lock, and waits for the high watermark to pass its records.
+//! Any request that finds records below the high watermark applies their changes.
+//!
+//! A rebalance has two rounds. JoinGroup collects the members until all have rejoined or the
+//! rebalance timeout expires, and starts a new generation. SyncGroup stores the assignment that the
+//! group's leader computed, and returns each member's part.
+//!
+//! # Invariants
+//!
+//! - A shard belongs to one leader epoch, and serves nothing until it is loaded.
+//! - Changes apply in log order and only once committed, so a later coordinator has every offset
+//!   and assignment that a client was given.
+//! - A write whose wait fails may still be committed. It then applies like any other.
+//! - A member of an earlier generation cannot commit offsets.
+//! - A transaction's offsets stay pending until its commit marker (T15).
+//!
 //! | subject | module |
 //! |---|---|
 //! | a group: members, generations, rebalances | [`group`] |
@@ -31,10 +49,9 @@ mod static_members;
 mod subscription;
 mod transactional;
 
-use std::any::Any;
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -201,8 +218,6 @@ pub struct Coordinator {
     shards: Mutex<BTreeMap<i32, Shard>>,
     /// Wakes the timer task when a session or rebalance deadline changes.
     changed: Notify,
-    /// Storage for the node components that depend on this coordinator; see `Services::parts`.
-    pub(crate) dependents: OnceLock<Box<dyn Any + Send + Sync>>,
 }
 
 impl std::fmt::Debug for Coordinator {
@@ -226,13 +241,8 @@ pub fn partition_for(group: &str, partitions: i32) -> i32 {
 impl Coordinator {
     /// Creates an empty coordinator and starts its session and rebalance timer.
     pub fn new(settings: GroupSettings, store: Arc<dyn OffsetsTopic>) -> Arc<Self> {
-        let coordinator = Arc::new(Self {
-            settings,
-            store,
-            shards: Mutex::default(),
-            changed: Notify::new(),
-            dependents: OnceLock::new(),
-        });
+        let coordinator =
+            Arc::new(Self { settings, store, shards: Mutex::default(), changed: Notify::new() });
         tokio::spawn(membership::watch_deadlines(Arc::downgrade(&coordinator)));
         let check = coordinator.settings.retention_check;
         tokio::spawn(expiry::run(Arc::downgrade(&coordinator), check));

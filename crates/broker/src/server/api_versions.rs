@@ -13,7 +13,7 @@ use crate::server::api;
 use crate::server::listener_kind::ListenerKind;
 use crate::server::request::{IncomingRequest, Reply, encode};
 use crate::server::served_api::{ServedApi, handled_by};
-use crate::server::services::Services;
+use crate::server::services::NodeServices;
 use crate::wire::field::{Request, string};
 use crate::wire::header::Header;
 
@@ -98,14 +98,14 @@ pub(super) fn find(listener_kind: ListenerKind, key: ApiKey) -> Option<&'static 
 async fn handle(
     _request: ApiVersionsRequest,
     incoming: &IncomingRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> ApiVersionsResponse {
     let response = announcement(incoming.origin.listener_kind);
     let version = incoming.header.api_version;
     if version < FIRST_WITH_FEATURES {
         return response;
     }
-    let level = services.parts().transaction_settings.version;
+    let level = services.config.transactions.version;
     let supported = SupportedFeatureKey::default()
         .with_name(TRANSACTION_VERSION.into())
         .with_min_version(i16::from(version < FIRST_WITH_LEVEL_ZERO))

@@ -22,7 +22,7 @@ use crate::server::dispatch;
 use crate::server::limits::ConnectionLimits;
 use crate::server::request::{Handling, Origin, Pending, Reply};
 use crate::server::sender::{SendError, Sender};
-use crate::server::services::Services;
+use crate::server::services::NodeServices;
 use crate::wire::frame::{FrameError, read_body, read_length};
 
 /// Maximum number of pending requests per connection.
@@ -39,7 +39,7 @@ pub(super) async fn run(
     stream: TcpStream,
     origin: Origin,
     limits: Arc<ConnectionLimits>,
-    services: Arc<Services>,
+    services: Arc<NodeServices>,
     mut stop: watch::Receiver<bool>,
 ) {
     if let Err(error) = stream.set_nodelay(true) {
@@ -100,7 +100,7 @@ async fn read_requests(
     mut read: BufReader<tokio::net::tcp::OwnedReadHalf>,
     origin: &Origin,
     limits: &ConnectionLimits,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
     in_flight: mpsc::Sender<InFlight>,
 ) -> Result<(), End> {
     loop {

@@ -10,7 +10,7 @@ use crate::server::api::forwarding;
 use crate::server::api_versions;
 use crate::server::listener_kind::ListenerKind;
 use crate::server::request::{Handling, IncomingRequest, Origin, Reply};
-use crate::server::services::Services;
+use crate::server::services::NodeServices;
 use crate::wire::header::read_header;
 use crate::wire::shape;
 
@@ -23,7 +23,7 @@ use crate::wire::shape;
 pub(super) fn begin(
     mut frame: Bytes,
     origin: &Origin,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> Result<Handling, String> {
     let services = Arc::clone(services);
     if frame.get(..2) == Some(&QUORUM_KEY.to_be_bytes())
@@ -61,7 +61,7 @@ pub(super) fn begin(
 }
 
 /// Handles a metadata quorum message: API key, version, correlation ID and payload.
-fn quorum(mut frame: Bytes, services: Arc<Services>) -> Result<Handling, String> {
+fn quorum(mut frame: Bytes, services: Arc<NodeServices>) -> Result<Handling, String> {
     let cut = |_| "truncated metadata quorum message".to_owned();
     frame.try_get_i32().map_err(cut)?;
     let correlation_id = frame.try_get_i32().map_err(cut)?;

@@ -12,18 +12,19 @@ use crate::server::connection;
 use crate::server::limits::ConnectionLimits;
 use crate::server::listener_kind::ListenerKind;
 use crate::server::request::Origin;
-use crate::server::services::Services;
+use crate::server::services::NodeServices;
 
 #[doc(hidden)]
 pub use crate::compat::listener::*;
+pub use crate::compat::services::serve_listener as serve;
 
 /// Accepts and serves connections until `stop` becomes true.
-pub async fn serve(
+pub(crate) async fn accept(
     listener: TcpListener,
     name: String,
     listener_kind: ListenerKind,
     limits: Arc<ConnectionLimits>,
-    services: Arc<Services>,
+    services: Arc<NodeServices>,
     mut stop: watch::Receiver<bool>,
 ) {
     let port = listener.local_addr().map_or(0, |address| address.port());

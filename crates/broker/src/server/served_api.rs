@@ -7,12 +7,12 @@ use kafka_protocol::protocol::Decodable;
 
 use crate::server::listener_kind::ListenerKind;
 use crate::server::request::{Handling, IncomingRequest};
-use crate::server::services::Services;
+use crate::server::services::NodeServices;
 use crate::wire::field::Request;
 
 /// Handles a request. Work that must follow the connection's request order is done before
 /// returning or in [`Handling::Starting`], and the rest in the response future.
-pub(super) type Handler = fn(IncomingRequest, Arc<Services>) -> Handling;
+pub(super) type Handler = fn(IncomingRequest, Arc<NodeServices>) -> Handling;
 
 /// Extracts the error codes from a response body of the given version.
 pub(super) type ErrorCodes = fn(&Bytes, i16) -> Vec<i16>;
@@ -110,7 +110,7 @@ pub(super) fn error_codes<T: Decodable>(
 }
 
 /// Builds a [`Handler`] that decodes the request, calls the given async function and encodes its
-/// response. The function takes the decoded request, `&IncomingRequest` and `&Arc<Services>`.
+/// response. The function takes the decoded request, `&IncomingRequest` and `&Arc<NodeServices>`.
 macro_rules! handled_by {
     ($reply:path) => {
         |incoming, services| {

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use crate::admin::metrics::Metrics;
-use crate::config::{Config, TransactionSettings};
+use crate::config::NodeConfig;
 use crate::controller::entry::Metadata;
 use crate::controller::{Controller, ControllerResult};
 use crate::coordinator::Coordinator;
@@ -25,8 +25,9 @@ use crate::quorum::{Applied, Quorum};
 use crate::replica::offsets_topic::{ReplicatedOffsets, TRANSACTIONS_TOPIC};
 use crate::replica::{Changes, Partition, Replicas};
 use crate::server::budget::Budget;
-use crate::transactions::{Leaders, MarkerWriter, TransactionCoordinator, Verifier};
+use crate::transactions::TransactionServices;
 
+pub use crate::compat::services::Services;
 pub use crate::replica::offsets_topic::OFFSETS_TOPIC;
 
 /// A topic identified by name or, if the name is empty, by ID.
@@ -38,6 +39,21 @@ pub struct TopicRef<'a> {
     pub id: Uuid,
 }
 
+impl TopicRef<'_> {
+    /// Returns the topic's ID.
+    ///
+    /// # Errors
+    /// `UNKNOWN_TOPIC_ID` for an unknown ID, `UNKNOWN_TOPIC_OR_PARTITION` for an unknown name.
+    pub(crate) fn resolve(self, image: &Image) -> Result<TopicId, ResponseError> {
+        let topic = if self.id.is_nil() {
+            image.topic_by_name(self.name).ok_or(ResponseError::UnknownTopicOrPartition)
+        } else {
+            image.topic(TopicId(self.id)).ok_or(ResponseError::UnknownTopicId)
+        };
+        Ok(topic?.id)
+    }
+}
+
 /// A broker's advertised address for one listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Endpoint {
@@ -46,58 +62,27 @@ pub struct Endpoint {
     pub port: i32,
 }
 
+/// The components of a running node.
 #[derive(Debug)]
-pub struct Services {
-    pub config: Arc<Config>,
+pub(crate) struct NodeServices {
+    pub(crate) config: NodeConfig,
     /// The metadata log.
-    pub quorum: Quorum,
+    pub(crate) quorum: Quorum,
     /// The metadata that this node has applied.
-    pub state: watch::Receiver<Applied>,
+    pub(crate) state: watch::Receiver<Applied>,
     /// This node's controller, if it has that role.
-    pub controller: Option<Controller>,
+    pub(crate) controller: Option<Controller>,
     /// Client for the active controller.
-    pub controllers: Arc<Controllers>,
+    pub(crate) controllers: Arc<Controllers>,
     /// This node's replicas; none on a pure controller.
-    pub replicas: Arc<Replicas>,
-    pub coordinator: Arc<Coordinator>,
-    pub producer_ids: Arc<ProducerIds>,
+    pub(crate) replicas: Arc<Replicas>,
+    /// The group coordinator.
+    pub(crate) coordinator: Arc<Coordinator>,
+    pub(crate) transactions: Arc<TransactionServices>,
+    pub(crate) producer_ids: Arc<ProducerIds>,
     /// Memory budget for unsent responses.
-    pub responses: Budget,
-    pub metrics: Arc<Metrics>,
-}
-
-/// See [`Services::parts`].
-pub(super) struct Parts {
-    pub(super) transaction_settings: TransactionSettings,
-    pub(super) transactions: Arc<TransactionCoordinator>,
-    pub(super) markers: Arc<MarkerWriter>,
-    pub(super) verifier: Verifier,
-    /// See [`crate::config::RackSettings::selects_by_rack`].
-    pub(super) selects_by_rack: bool,
-}
-
-impl Parts {
-    fn new(services: &Services) -> Self {
-        let Services { config, replicas, .. } = services;
-        let leaders = Arc::new(Leaders::new(config, services.quorum.state()));
-        let markers = Arc::new(MarkerWriter {
-            leaders: Arc::clone(&leaders),
-            replicas: Arc::clone(replicas),
-            groups: Arc::downgrade(&services.coordinator),
-        });
-        let log =
-            ReplicatedOffsets::of_transactions(Arc::clone(replicas), config.offsets_commit_limit);
-        let transaction_settings = config.transactions();
-        let transactions = TransactionCoordinator::new(
-            transaction_settings.clone(),
-            Arc::new(log),
-            Arc::clone(&services.producer_ids),
-            Arc::<MarkerWriter>::clone(&markers),
-        );
-        let verifier = Verifier { leaders, coordinator: Arc::clone(&transactions) };
-        let selects_by_rack = config.racks().selects_by_rack;
-        Self { transaction_settings, transactions, markers, verifier, selects_by_rack }
-    }
+    pub(crate) responses: Budget,
+    pub(crate) metrics: Arc<Metrics>,
 }
 
 /// Allocates producer ID blocks from the active controller.
@@ -127,9 +112,9 @@ impl Blocks for ControllerBlocks {
     }
 }
 
-impl Services {
-    pub fn new(
-        config: Arc<Config>,
+impl NodeServices {
+    pub(crate) fn new(
+        config: NodeConfig,
         quorum: Quorum,
         controller: Option<Controller>,
         controllers: Arc<Controllers>,
@@ -146,36 +131,32 @@ impl Services {
             limit: config.times.controller_request.min(Duration::from_secs(3)),
         };
         let producer_ids = Arc::new(ProducerIds::new(Arc::new(blocks)));
-        let services = Self {
-            state: quorum.state(),
+        let state = quorum.state();
+        let transactions =
+            TransactionServices::new(&config, &state, &replicas, &coordinator, &producer_ids);
+        Self {
+            state,
             quorum,
             controller,
             controllers,
             replicas,
             coordinator,
+            transactions,
             producer_ids,
             responses: Budget::new(config.limits.all_responses_bytes),
             metrics: Arc::default(),
             config,
-        };
-        services.parts();
-        services
+        }
     }
 
-    /// Returns the components that are not fields. All fields are public, so a new one would break
-    /// callers' struct literals.
-    pub(super) fn parts(&self) -> &Parts {
-        let parts = self.coordinator.dependents.get_or_init(|| Box::new(Parts::new(self)));
-        parts.downcast_ref().unwrap_or_else(|| unreachable!("only `Parts` is stored"))
-    }
-
-    /// Applies metadata updates to replicas and groups, and publishes the applied index. Starts at
-    /// this broker's registration, because earlier metadata may name stale leaders.
-    pub async fn follow_metadata(
+    /// Applies metadata updates to replicas and coordinators, and publishes the applied index.
+    /// Starts at this broker's registration, because earlier metadata may name stale leaders.
+    pub(crate) async fn follow_metadata(
         self: Arc<Self>,
         mut epoch: watch::Receiver<BrokerEpoch>,
         result: watch::Sender<i64>,
     ) {
+        self.transactions.coordinator.start_timer();
         let mut state = self.state.clone();
         loop {
             let applied = state.borrow_and_update().clone();
@@ -203,7 +184,7 @@ impl Services {
 
     /// Shortens the session of a broker whose heartbeat connection closed, since it has probably
     /// crashed.
-    pub async fn lost(&self, broker: NodeId) {
+    pub(crate) async fn lost(&self, broker: NodeId) {
         let Some(controller) = &self.controller else { return };
         let grace_ms = u64::try_from(self.config.times.heartbeat.as_millis() * 2);
         let grace_ms = grace_ms.unwrap_or(u64::MAX);
@@ -221,8 +202,8 @@ impl Services {
             match (&*change.partition.topic, change.leads) {
                 (OFFSETS_TOPIC, true) => self.coordinator.elected(index, epoch),
                 (OFFSETS_TOPIC, false) => self.coordinator.resigned(index),
-                (TRANSACTIONS_TOPIC, true) => self.parts().transactions.elected(index, epoch),
-                (TRANSACTIONS_TOPIC, false) => self.parts().transactions.resigned(index),
+                (TRANSACTIONS_TOPIC, true) => self.transactions.coordinator.elected(index, epoch),
+                (TRANSACTIONS_TOPIC, false) => self.transactions.coordinator.resigned(index),
                 _ => {}
             }
         }
@@ -230,13 +211,13 @@ impl Services {
     }
 
     /// Returns this node's current metadata image.
-    pub fn image(&self) -> Arc<Metadata> {
+    pub(crate) fn image(&self) -> Arc<Metadata> {
         Arc::clone(&self.state.borrow().state)
     }
 
     /// Returns the metadata once any broker is unfenced, or after `limit`. A single node briefly
     /// leads nothing after startup, and clients would cache that.
-    pub async fn image_once_served(&self, limit: Duration) -> Arc<Metadata> {
+    pub(crate) async fn image_once_served(&self, limit: Duration) -> Arc<Metadata> {
         let mut state = self.state.clone();
         let serves = |applied: &Applied| applied.state.0.brokers().any(|broker| !broker.fenced);
         match timeout(limit, state.wait_for(serves)).await {
@@ -245,33 +226,18 @@ impl Services {
         }
     }
 
-    /// Resolves `topic` to its ID.
-    ///
-    /// # Errors
-    /// `UNKNOWN_TOPIC_ID` for an unknown ID, `UNKNOWN_TOPIC_OR_PARTITION` for an unknown name.
-    pub fn topic_id(&self, image: &Image, topic: TopicRef<'_>) -> Result<TopicId, ResponseError> {
-        if topic.id.is_nil() {
-            return image
-                .topic_by_name(topic.name)
-                .map(|topic| topic.id)
-                .ok_or(ResponseError::UnknownTopicOrPartition);
-        }
-        let id = TopicId(topic.id);
-        image.topic(id).map(|topic| topic.id).ok_or(ResponseError::UnknownTopicId)
-    }
-
     /// This node's replica of a partition.
     ///
     /// # Errors
     /// `NOT_LEADER_OR_FOLLOWER` if only other brokers host it, otherwise an unknown topic or
     /// partition error.
-    pub fn replica(
+    pub(crate) fn replica(
         &self,
         topic: TopicRef<'_>,
         index: i32,
     ) -> Result<Arc<Partition>, ResponseError> {
         let image = self.image();
-        let id = PartitionId { topic: self.topic_id(&image.0, topic)?, index };
+        let id = PartitionId { topic: topic.resolve(&image.0)?, index };
         if let Some(replica) = self.replicas.get(id) {
             return Ok(replica);
         }
@@ -282,15 +248,15 @@ impl Services {
     }
 
     /// Returns a partition's leader and leader epoch from the local metadata.
-    pub fn leader(&self, topic: TopicRef<'_>, index: i32) -> Option<(NodeId, LeaderEpoch)> {
+    pub(crate) fn leader(&self, topic: TopicRef<'_>, index: i32) -> Option<(NodeId, LeaderEpoch)> {
         let image = self.image();
-        let topic = self.topic_id(&image.0, topic).ok()?;
+        let topic = topic.resolve(&image.0).ok()?;
         leader_of(image.0.partition(PartitionId { topic, index })?)
     }
 
     /// Returns the endpoints of unfenced brokers on `listener`. Falls back to this broker, so that
     /// clients always have one to retry.
-    pub fn serving(&self, image: &Image, listener: &str) -> Vec<Endpoint> {
+    pub(crate) fn serving(&self, image: &Image, listener: &str) -> Vec<Endpoint> {
         let serving = image.brokers().filter(|broker| !broker.fenced);
         let found: Vec<Endpoint> =
             serving.filter_map(|broker| endpoint(image, broker.id, listener)).collect();
@@ -307,7 +273,11 @@ impl Services {
     }
 
     /// Returns the distinct endpoints of `brokers` on `listener`.
-    pub fn endpoints(&self, brokers: &[NodeId], listener: &str) -> impl Iterator<Item = Endpoint> {
+    pub(crate) fn endpoints(
+        &self,
+        brokers: &[NodeId],
+        listener: &str,
+    ) -> impl Iterator<Item = Endpoint> + use<> {
         let image = self.image();
         let mut ids = brokers.to_vec();
         ids.sort_unstable();

@@ -10,9 +10,9 @@ use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
 
-use crate::config::Config;
+use crate::config::NodeConfig;
 use crate::replica::offsets_topic::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
-use crate::server::services::Services;
+use crate::server::services::NodeServices;
 
 /// Configs of a coordinator's topic, however it is created.
 const COORDINATOR_TOPIC_CONFIGS: [(&str, &str); 3] = [
@@ -26,7 +26,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Creates a topic through the controller. Succeeds if it already exists.
 pub(super) async fn create(
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
     name: &str,
     partitions: i32,
     replication_factor: i16,
@@ -80,12 +80,11 @@ pub(super) fn add_own_settings(
 }
 
 /// Returns the default partition count and replication factor of `topic`.
-pub(super) fn default_layout(topic: &str, config: &Config) -> (i32, i16) {
+pub(super) fn default_layout(topic: &str, config: &NodeConfig) -> (i32, i16) {
     match topic {
         OFFSETS_TOPIC => (config.offsets_topic_partitions, config.offsets_topic_replication_factor),
         TRANSACTIONS_TOPIC => {
-            let transactions = config.transactions();
-            (transactions.topic_partitions, transactions.topic_replication_factor)
+            (config.transactions.topic_partitions, config.transactions.topic_replication_factor)
         }
         _ => (config.default_partitions, config.default_replication_factor),
     }
@@ -93,7 +92,7 @@ pub(super) fn default_layout(topic: &str, config: &Config) -> (i32, i16) {
 
 /// Creates `__consumer_offsets` or `__transaction_state`.
 pub(super) async fn create_coordinator_topic(
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
     topic: &str,
 ) -> Result<(), String> {
     let brokers = services.image().0.brokers().filter(|broker| !broker.fenced).count();

@@ -96,11 +96,12 @@ impl TransactionCoordinator {
         producer_ids: Arc<ProducerIds>,
         markers: Arc<dyn MarkerSink>,
     ) -> Arc<Self> {
-        let interval = settings.timeout_check;
-        let coordinator =
-            Arc::new(Self { settings, store, producer_ids, markers, shards: Mutex::default() });
-        tokio::spawn(run_timer(Arc::downgrade(&coordinator), interval));
-        coordinator
+        Arc::new(Self { settings, store, producer_ids, markers, shards: Mutex::default() })
+    }
+
+    /// Starts the task that aborts timed-out transactions and expires transactional IDs.
+    pub(crate) fn start_timer(self: &Arc<Self>) {
+        tokio::spawn(run_timer(Arc::downgrade(self), self.settings.timeout_check));
     }
 
     /// Handles InitProducerId and returns the producer's new ID and epoch.

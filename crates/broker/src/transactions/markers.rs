@@ -1,7 +1,7 @@
 //! Writes transaction markers to partitions on this and other brokers.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -37,7 +37,7 @@ const REPLICATION_TIMEOUT: Duration = Duration::from_secs(4);
 pub(crate) struct MarkerWriter {
     pub(crate) leaders: Arc<Leaders>,
     pub(crate) replicas: Arc<Replicas>,
-    pub(crate) groups: Weak<Coordinator>,
+    pub(crate) groups: Arc<Coordinator>,
 }
 
 impl MarkerWriter {
@@ -55,8 +55,7 @@ impl MarkerWriter {
             });
         };
         if topic == OFFSETS_TOPIC {
-            let groups = self.groups.upgrade().ok_or(ResponseError::NotCoordinator)?;
-            return groups.write_marker(index, marker).await;
+            return self.groups.write_marker(index, marker).await;
         }
         let appended = replica.append_marker(marker, None).map_err(|rejected| rejected.error)?;
         replica.wait_for_acks_all(&appended, Instant::now() + REPLICATION_TIMEOUT).await

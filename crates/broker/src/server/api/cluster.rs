@@ -19,7 +19,7 @@ use crate::quorum::{QuorumNode, QuorumView};
 use crate::server::listener_kind::ListenerKind;
 use crate::server::request::IncomingRequest;
 use crate::server::served_api::{ServedApi, handled_by};
-use crate::server::services::{Endpoint, Services, endpoint};
+use crate::server::services::{Endpoint, NodeServices, endpoint};
 use crate::wire::field::{Request, array, boolean, int8, int32, string};
 
 /// Kafka's topic name for the metadata log.
@@ -43,7 +43,7 @@ pub(in crate::server) static DESCRIBE_CLUSTER: ServedApi = ServedApi::by_all(
 async fn handle(
     request: DescribeClusterRequest,
     incoming: &IncomingRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> DescribeClusterResponse {
     let at_controller = incoming.origin.listener_kind == ListenerKind::Controllers;
     let here = if at_controller { CONTROLLERS } else { BROKERS };
@@ -115,7 +115,7 @@ pub(in crate::server) static DESCRIBE_QUORUM: ServedApi = ServedApi::by_active_c
 async fn describe_quorum(
     request: DescribeQuorumRequest,
     incoming: &IncomingRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> DescribeQuorumResponse {
     let view = services.quorum.describe();
     let leads = services.quorum.leadership().borrow().i_lead;

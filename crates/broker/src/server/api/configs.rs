@@ -33,7 +33,7 @@ use crate::config::settings::described;
 use crate::controller::ControllerResult;
 use crate::server::request::IncomingRequest;
 use crate::server::served_api::{ServedApi, error_codes, handled_by};
-use crate::server::services::Services;
+use crate::server::services::NodeServices;
 use crate::wire::field::{Request, array, boolean, int8, int8s, string, strings};
 
 const TOPIC: i8 = 2;
@@ -85,7 +85,7 @@ pub(in crate::server) static DESCRIBE_CONFIGS: ServedApi = ServedApi::by_all(
 async fn describe(
     request: DescribeConfigsRequest,
     _incoming: &IncomingRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> DescribeConfigsResponse {
     let results = request.resources.iter().map(|resource| {
         let response = DescribeConfigsResult::default()
@@ -104,7 +104,7 @@ async fn describe(
 fn describe_one(
     resource: &DescribeConfigsResource,
     requested: &DescribeConfigsRequest,
-    services: &Services,
+    services: &NodeServices,
 ) -> Result<Vec<DescribeConfigsResourceResult>, (ResponseError, String)> {
     let desired = |name: &str| {
         resource
@@ -261,7 +261,7 @@ pub(in crate::server) static INCREMENTAL_ALTER_CONFIGS: ServedApi = ServedApi::b
 async fn alter(
     request: IncrementalAlterConfigsRequest,
     _incoming: &IncomingRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> IncrementalAlterConfigsResponse {
     let names = request.resources.iter();
     let twice = duplicates(names.map(|one| (one.resource_type, one.resource_name.clone())));
@@ -288,7 +288,7 @@ async fn alter(
 async fn alter_one(
     resource: &AlterConfigsResource,
     validate_only: bool,
-    services: &Services,
+    services: &NodeServices,
 ) -> Result<(), (ResponseError, String)> {
     if let Some(setting) = duplicates(resource.configs.iter().map(|one| &one.name)).first() {
         let reason = format!("duplicate config key {}", setting.as_str());
@@ -343,7 +343,7 @@ type Changes = Box<dyn FnOnce(ClusterState<'_>) -> Result<Vec<Record>, Controlle
 async fn decide(
     changes: Changes,
     validate_only: bool,
-    services: &Services,
+    services: &NodeServices,
 ) -> Result<(), (ResponseError, String)> {
     let unreached =
         |error: ResponseError| (error, "the active controller is unavailable".to_owned());
@@ -385,7 +385,7 @@ pub(in crate::server) static ALTER_CONFIGS: ServedApi = ServedApi::by_active_con
 async fn replace(
     request: AlterConfigsRequest,
     _incoming: &IncomingRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> AlterConfigsResponse {
     let names = request.resources.iter();
     let twice = duplicates(names.map(|one| (one.resource_type, one.resource_name.clone())));
@@ -412,7 +412,7 @@ async fn replace(
 async fn replace_one(
     resource: &ToReplace,
     validate_only: bool,
-    services: &Services,
+    services: &NodeServices,
 ) -> Result<(), (ResponseError, String)> {
     let of = resource_of(resource.resource_type, &resource.resource_name)?;
     let mut requested = BTreeMap::new();
@@ -438,7 +438,7 @@ pub(in crate::server) static LIST_CONFIG_RESOURCES: ServedApi = ServedApi::by_br
 async fn list(
     request: ListConfigResourcesRequest,
     incoming: &IncomingRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> ListConfigResourcesResponse {
     let kinds = &request.resource_types;
     let is_requested =

@@ -6,7 +6,7 @@ use replication::controller::ControllerError;
 
 use super::controllers::undecided;
 use crate::controller::{ControllerResult, DecisionContext};
-use crate::server::services::Services;
+use crate::server::services::NodeServices;
 
 /// Returns the error message for the response.
 pub(super) fn message(error: &ControllerError) -> StrBytes {
@@ -15,7 +15,7 @@ pub(super) fn message(error: &ControllerError) -> StrBytes {
 
 /// Runs `decide` on the controller. Fails if it is not active or the outcome is unknown.
 pub(super) async fn decide<T: Send + 'static>(
-    services: &Services,
+    services: &NodeServices,
     decide: impl FnOnce(&mut DecisionContext<'_>) -> ControllerResult<T> + Send + 'static,
 ) -> Result<T, ResponseError> {
     let controller = services.controller.as_ref().ok_or(ResponseError::NotController)?;

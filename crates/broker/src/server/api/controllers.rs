@@ -26,7 +26,7 @@ use tracing::{debug, info, warn};
 use crate::controller::{Controller, ControllerResult, DecisionError};
 use crate::server::request::IncomingRequest;
 use crate::server::served_api::{ServedApi, error_codes, handled_by};
-use crate::server::services::Services;
+use crate::server::services::NodeServices;
 use crate::wire::field::{
     Request, array, boolean, int8, int16, int32, int32s, int64, string, uint16, uuid, uuids,
 };
@@ -35,7 +35,7 @@ use crate::wire::field::{
 const ADD_LEARNER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns this node's controller, or `NOT_CONTROLLER`.
-fn here(services: &Services) -> Result<&Controller, ResponseError> {
+fn here(services: &NodeServices) -> Result<&Controller, ResponseError> {
     services.controller.as_ref().ok_or(ResponseError::NotController)
 }
 
@@ -75,7 +75,7 @@ pub(in crate::server) static BROKER_REGISTRATION: ServedApi = ServedApi::by_cont
 async fn register(
     request: BrokerRegistrationRequest,
     _incoming: &IncomingRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> BrokerRegistrationResponse {
     match try_register(request, services).await {
         Ok(epoch) => BrokerRegistrationResponse::default().with_broker_epoch(epoch.0),
@@ -87,7 +87,7 @@ async fn register(
 
 async fn try_register(
     request: BrokerRegistrationRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> Result<BrokerEpoch, ResponseError> {
     let controller = here(services)?;
     if request.cluster_id.as_str() != services.config.cluster_id {
@@ -148,7 +148,7 @@ async fn try_register(
 /// Adds a non-voting broker as a learner of the metadata log.
 async fn follow_as_learner(
     request: &BrokerRegistrationRequest,
-    services: &Services,
+    services: &NodeServices,
 ) -> Result<(), ResponseError> {
     let id = NodeId(request.broker_id.0);
     if services.config.voters.contains_key(&id) {
@@ -194,7 +194,7 @@ pub(in crate::server) static BROKER_HEARTBEAT: ServedApi = ServedApi::by_control
 async fn heartbeat(
     request: BrokerHeartbeatRequest,
     incoming: &IncomingRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> BrokerHeartbeatResponse {
     let rejected =
         |error: ResponseError| BrokerHeartbeatResponse::default().with_error_code(error.code());
@@ -245,7 +245,7 @@ pub(in crate::server) static UNREGISTER_BROKER: ServedApi = ServedApi::by_active
 async fn unregister(
     request: UnregisterBrokerRequest,
     _incoming: &IncomingRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> UnregisterBrokerResponse {
     let id = NodeId(request.broker_id.0);
     let outcome = match here(services) {
@@ -295,7 +295,7 @@ pub(in crate::server) static ALTER_PARTITION: ServedApi = ServedApi::by_controll
 async fn alter_partition(
     request: AlterPartitionRequest,
     incoming: &IncomingRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> AlterPartitionResponse {
     let rejected =
         |error: ResponseError| AlterPartitionResponse::default().with_error_code(error.code());
@@ -380,7 +380,7 @@ pub(in crate::server) static ALLOCATE_PRODUCER_IDS: ServedApi = ServedApi::by_co
 async fn producer_ids(
     request: AllocateProducerIdsRequest,
     _incoming: &IncomingRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> AllocateProducerIdsResponse {
     let rejected =
         |error: ResponseError| AllocateProducerIdsResponse::default().with_error_code(error.code());

@@ -17,7 +17,7 @@ use uuid::Uuid;
 
 use crate::server::request::IncomingRequest;
 use crate::server::served_api::{ServedApi, handled_by};
-use crate::server::services::{Services, TopicRef};
+use crate::server::services::{NodeServices, TopicRef};
 use crate::wire::field::{Request, array, int32, int64, string};
 
 /// The offset that requests deletion up to the high watermark.
@@ -42,7 +42,7 @@ pub(in crate::server) static DELETE_RECORDS: ServedApi = ServedApi::by_brokers(
 async fn handle(
     request: DeleteRecordsRequest,
     _incoming: &IncomingRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> DeleteRecordsResponse {
     let limit = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let until = Instant::now() + limit;
@@ -74,7 +74,7 @@ async fn delete(
     index: i32,
     offset: i64,
     until: Instant,
-    services: &Services,
+    services: &NodeServices,
 ) -> Result<Offset, ResponseError> {
     let replica = services.replica(topic, index)?;
     if topics::is_internal(&replica.topic) {

@@ -17,7 +17,7 @@ use super::controllers::code;
 use crate::controller::ControllerResult;
 use crate::server::request::IncomingRequest;
 use crate::server::served_api::{ServedApi, error_codes, handled_by};
-use crate::server::services::Services;
+use crate::server::services::NodeServices;
 use crate::wire::field::{Request, array, int8, int32, int32s, string};
 
 pub(in crate::server) static ELECT_LEADERS: ServedApi = ServedApi::by_active_controller(
@@ -42,7 +42,7 @@ type Elected = Result<Result<(), ControllerError>, ResponseError>;
 async fn elect_leaders(
     request: ElectLeadersRequest,
     incoming: &IncomingRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> ElectLeadersResponse {
     let unclean = request.election_type == 1;
     let metadata = services.image();
@@ -64,7 +64,7 @@ async fn elect_leaders(
     elect_each(requested, all, incoming.header.api_version, elect).await
 }
 
-async fn elect(services: &Services, topic: String, index: i32, unclean: bool) -> Elected {
+async fn elect(services: &NodeServices, topic: String, index: i32, unclean: bool) -> Elected {
     decide(services, move |deciding| {
         let topic = deciding.cluster.image.topic_by_name(&topic).map(|topic| topic.id);
         let id = PartitionId { topic: topic.unwrap_or(TopicId(Uuid::nil())), index };

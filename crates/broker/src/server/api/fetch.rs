@@ -25,7 +25,7 @@ use crate::server::fetch_session::FetchSession;
 use crate::server::read_replica::preferred_follower;
 use crate::server::request::{Handling, IncomingRequest, Part, Reply, decode, encode};
 use crate::server::served_api::ServedApi;
-use crate::server::services::{Services, TopicRef};
+use crate::server::services::{NodeServices, TopicRef};
 use crate::wire::field::{Request, array, int8, int32, int32s, int64, string, structure, uuid};
 use crate::wire::header::Header;
 use crate::wire::split_response::{Outside, encode_split};
@@ -89,7 +89,7 @@ pub(in crate::server) static FETCH: ServedApi = ServedApi::by_brokers(
     begin,
 );
 
-fn begin(incoming: IncomingRequest, services: Arc<Services>) -> Handling {
+fn begin(incoming: IncomingRequest, services: Arc<NodeServices>) -> Handling {
     Handling::started(async move {
         let respond = match decode(&incoming) {
             Ok(request) => respond(request, &incoming, &services).await,
@@ -103,7 +103,7 @@ fn begin(incoming: IncomingRequest, services: Arc<Services>) -> Handling {
 async fn respond(
     mut request: FetchRequest,
     incoming: &IncomingRequest,
-    services: &Services,
+    services: &NodeServices,
 ) -> anyhow::Result<Reply> {
     let mut session = incoming.origin.fetch_session.lock().await;
     if let Err(error) = FetchSession::apply(&mut session, &mut request, incoming.header.api_version)
@@ -115,7 +115,7 @@ async fn respond(
     let most = size(request.max_bytes).min(services.config.limits.fetch_bytes);
     let least = size(request.min_bytes).min(most);
     let mut targets = targets(&request, incoming.header.api_version, services);
-    if services.parts().selects_by_rack {
+    if services.config.racks.selects_by_rack {
         let session = session.as_ref().filter(|_| FetchSession::is_used_by(&request));
         enable_follower_reads(&mut targets, &request, session, services);
     }
@@ -221,7 +221,7 @@ fn size(bytes: i32) -> usize {
     usize::try_from(bytes).unwrap_or(0)
 }
 
-async fn share(services: &Services, bytes: usize) -> Option<Share> {
+async fn share(services: &NodeServices, bytes: usize) -> Option<Share> {
     let least = MIN_RESERVATION_BYTES.min(bytes);
     match services.responses.take_now(bytes, least) {
         Some(share) => Some(share),
@@ -229,7 +229,7 @@ async fn share(services: &Services, bytes: usize) -> Option<Share> {
     }
 }
 
-fn targets(request: &FetchRequest, version: i16, services: &Services) -> Vec<FetchTarget> {
+fn targets(request: &FetchRequest, version: i16, services: &NodeServices) -> Vec<FetchTarget> {
     let follower = follower_of(request);
     let mut all = Vec::new();
     for (topic, requested) in request.topics.iter().enumerate() {
@@ -255,7 +255,7 @@ fn enable_follower_reads(
     targets: &mut [FetchTarget],
     request: &FetchRequest,
     session: Option<&FetchSession>,
-    services: &Services,
+    services: &NodeServices,
 ) {
     let metadata = services.image();
     for target in targets {
@@ -373,7 +373,7 @@ fn read_all(
     targets: &[FetchTarget],
     most: usize,
     incoming: &IncomingRequest,
-    services: &Services,
+    services: &NodeServices,
 ) -> (FetchResponse, Vec<SliceAt>) {
     let mut topics: Vec<FetchableTopicResponse> = request
         .topics

@@ -13,7 +13,7 @@ use crate::coordinator::partition_for;
 use crate::replica::offsets_topic::TRANSACTIONS_TOPIC;
 use crate::server::request::IncomingRequest;
 use crate::server::served_api::{ServedApi, handled_by};
-use crate::server::services::{Endpoint, OFFSETS_TOPIC, Services, endpoint};
+use crate::server::services::{Endpoint, NodeServices, OFFSETS_TOPIC, endpoint};
 use crate::server::topic_creation;
 use crate::wire::field::{Request, int8, string, strings};
 
@@ -35,7 +35,7 @@ pub(in crate::server) static FIND_COORDINATOR: ServedApi = ServedApi::by_brokers
 async fn handle(
     request: FindCoordinatorRequest,
     incoming: &IncomingRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> FindCoordinatorResponse {
     let listener = &incoming.origin.listener;
     if incoming.header.api_version >= FIRST_WITH_KEYS {
@@ -83,7 +83,7 @@ async fn find(
     key: &str,
     key_type: i8,
     listener: &str,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> Result<Endpoint, ResponseError> {
     let name = match key_type {
         GROUP => OFFSETS_TOPIC,

@@ -11,7 +11,7 @@ use crate::net::connection::RequestError;
 use crate::net::controllers::Forwarded;
 use crate::server::request::{IncomingRequest, Reply};
 use crate::server::served_api::ErrorCodes;
-use crate::server::services::Services;
+use crate::server::services::NodeServices;
 
 /// Timeout for a forwarded request.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -26,7 +26,7 @@ pub(in crate::server) async fn forward(
     key: ApiKey,
     error_codes: ErrorCodes,
     incoming: &IncomingRequest,
-    services: &Services,
+    services: &NodeServices,
 ) -> anyhow::Result<Reply> {
     let version = incoming.header.api_version;
     let response_header_version = key.response_header_version(version);
@@ -63,7 +63,7 @@ pub(in crate::server) async fn forward(
 }
 
 /// Waits for this broker to apply the committed change, normally within one quorum heartbeat.
-async fn catch_up(services: &Services) {
+async fn catch_up(services: &NodeServices) {
     let mut state = services.state.clone();
     state.borrow_and_update();
     let quiet = Duration::from_millis(20);

@@ -20,7 +20,7 @@ use super::authorized;
 use crate::coordinator::Caller;
 use crate::server::request::IncomingRequest;
 use crate::server::served_api::{ServedApi, handled_by};
-use crate::server::services::Services;
+use crate::server::services::NodeServices;
 use crate::wire::field::{
     Request, array, boolean, bytes, int32, int32s, int64, string, strings, uuid,
 };
@@ -175,7 +175,7 @@ macro_rules! delegate {
         pub(in crate::server) async fn $name(
             request: $request,
             incoming: &IncomingRequest,
-            services: &Arc<Services>,
+            services: &Arc<NodeServices>,
         ) -> $response {
             services.coordinator.$method(request, &caller(incoming)).await
         }
@@ -194,7 +194,7 @@ pub(in crate::server) static DESCRIBE_GROUPS: ServedApi = ServedApi::by_brokers(
 async fn describe(
     request: DescribeGroupsRequest,
     incoming: &IncomingRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> DescribeGroupsResponse {
     let may =
         authorized::if_requested(request.include_authorized_operations, authorized::ON_GROUPS);
@@ -232,7 +232,7 @@ pub(in crate::server) static CONSUMER_GROUP_HEARTBEAT: ServedApi = ServedApi::by
 async fn reject_consumer_protocol(
     _request: ConsumerGroupHeartbeatRequest,
     _incoming: &IncomingRequest,
-    _services: &Arc<Services>,
+    _services: &Arc<NodeServices>,
 ) -> ConsumerGroupHeartbeatResponse {
     let reason = "this broker does not support group.protocol=consumer; set group.protocol=classic";
     ConsumerGroupHeartbeatResponse::default()

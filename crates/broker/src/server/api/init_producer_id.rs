@@ -11,7 +11,7 @@ use crate::log::ProducerEpoch;
 use crate::producers::ids::ProducerIds;
 use crate::server::request::IncomingRequest;
 use crate::server::served_api::{ServedApi, handled_by};
-use crate::server::services::Services;
+use crate::server::services::NodeServices;
 use crate::wire::field::{Request, int16, int32, int64, string};
 
 /// First version with `PRODUCER_FENCED`.
@@ -31,7 +31,7 @@ pub(in crate::server) static INIT_PRODUCER_ID: ServedApi = ServedApi::by_brokers
 async fn handle(
     request: InitProducerIdRequest,
     incoming: &IncomingRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> InitProducerIdResponse {
     let Some(id) = &request.transactional_id else {
         return respond(&request, &services.producer_ids).await;
@@ -42,8 +42,8 @@ async fn handle(
         (id, epoch) => Some(ProducerEpoch { id, epoch }),
     };
     match services
-        .parts()
         .transactions
+        .coordinator
         .init_producer(id, expected, request.transaction_timeout_ms)
         .await
     {

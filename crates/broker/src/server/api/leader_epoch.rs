@@ -13,7 +13,7 @@ use uuid::Uuid;
 
 use crate::server::request::IncomingRequest;
 use crate::server::served_api::{ServedApi, handled_by};
-use crate::server::services::{Services, TopicRef};
+use crate::server::services::{NodeServices, TopicRef};
 use crate::wire::field::{Request, array, int32, string};
 
 pub(in crate::server) static OFFSET_FOR_LEADER_EPOCH: ServedApi = ServedApi::by_brokers(
@@ -35,7 +35,7 @@ pub(in crate::server) static OFFSET_FOR_LEADER_EPOCH: ServedApi = ServedApi::by_
 async fn handle(
     request: OffsetForLeaderEpochRequest,
     _incoming: &IncomingRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> OffsetForLeaderEpochResponse {
     let topics = request.topics.iter().map(|topic| {
         let of = TopicRef { name: &topic.topic, id: Uuid::nil() };

@@ -14,7 +14,7 @@ use uuid::Uuid;
 use crate::replica::{FetchedByFollower, Isolation, Partition, Requester};
 use crate::server::request::IncomingRequest;
 use crate::server::served_api::{ServedApi, handled_by};
-use crate::server::services::{Services, TopicRef};
+use crate::server::services::{NodeServices, TopicRef};
 use crate::wire::field::{Request, array, int8, int32, int64, string};
 
 const LATEST: i64 = -1;
@@ -49,7 +49,7 @@ pub(in crate::server) static LIST_OFFSETS: ServedApi = ServedApi::by_brokers(
 async fn handle(
     request: ListOffsetsRequest,
     incoming: &IncomingRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> ListOffsetsResponse {
     let origin = match request.replica_id.0 {
         OBSERVER => Requester::Observer,

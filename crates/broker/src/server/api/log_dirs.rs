@@ -14,7 +14,7 @@ use nix::sys::statvfs::statvfs;
 
 use crate::server::request::IncomingRequest;
 use crate::server::served_api::{ServedApi, handled_by};
-use crate::server::services::Services;
+use crate::server::services::NodeServices;
 use crate::wire::field::{Request, array, int32s, string};
 
 pub(in crate::server) static DESCRIBE_LOG_DIRS: ServedApi = ServedApi::by_brokers(
@@ -30,7 +30,7 @@ pub(in crate::server) static DESCRIBE_LOG_DIRS: ServedApi = ServedApi::by_broker
 async fn handle(
     request: DescribeLogDirsRequest,
     _incoming: &IncomingRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> DescribeLogDirsResponse {
     let desired = |topic: &str, index: i32| {
         request.topics.as_ref().is_none_or(|topics| {

@@ -20,7 +20,7 @@ use tracing::debug;
 use super::authorized;
 use crate::server::request::IncomingRequest;
 use crate::server::served_api::{ServedApi, handled_by};
-use crate::server::services::{OFFSETS_TOPIC, Services, endpoint};
+use crate::server::services::{NodeServices, OFFSETS_TOPIC, endpoint};
 use crate::server::topic_creation;
 use crate::wire::field::{Request, array, boolean, string, uuid};
 
@@ -44,7 +44,7 @@ pub(in crate::server) static METADATA: ServedApi = ServedApi::by_brokers(
 async fn handle(
     request: MetadataRequest,
     incoming: &IncomingRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> MetadataResponse {
     let metadata = services.image_once_served(STARTUP_TIMEOUT).await;
     let image = &metadata.0;
@@ -105,7 +105,7 @@ async fn handle(
 }
 
 /// Picks the broker to report as the controller. Any listed broker can forward controller requests.
-pub(super) fn some_broker(image: &Image, services: &Services) -> NodeId {
+pub(super) fn some_broker(image: &Image, services: &NodeServices) -> NodeId {
     let serves = |id: &NodeId| image.broker(*id).is_some_and(|broker| !broker.fenced);
     let me = services.config.node;
     let first = || image.brokers().map(|broker| broker.id).find(serves);
@@ -154,7 +154,7 @@ pub(super) fn offline<'a>(
 async fn unknown(
     name: &TopicName,
     client_allows: bool,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> MetadataResponseTopic {
     let is_name = topics::check_name(name).is_ok();
     let may_create = is_name && client_allows && services.config.auto_create_topics;
@@ -170,7 +170,7 @@ async fn unknown(
 }
 
 /// Auto-creates a topic that a client requested.
-async fn is_created(name: &str, services: &Arc<Services>) -> bool {
+async fn is_created(name: &str, services: &Arc<NodeServices>) -> bool {
     let config = &services.config;
     let (partitions, factor) = (config.default_partitions, config.default_replication_factor);
     let made = match name {

@@ -23,7 +23,7 @@ use crate::producers::Guard;
 use crate::replica::{Appended, Partition, Refused};
 use crate::server::request::{Handling, IncomingRequest, Origin, Pending, Reply, decode, encode};
 use crate::server::served_api::ServedApi;
-use crate::server::services::{Services, TopicRef};
+use crate::server::services::{NodeServices, TopicRef};
 use crate::transactions::state::Protocol;
 use crate::wire::field::{Request, array, bytes, int16, int32, string, uuid};
 
@@ -68,7 +68,7 @@ pub(in crate::server) static PRODUCE: ServedApi = ServedApi::by_brokers(
 
 /// Appends the request's batches. Transactional ones are verified first, which delays the
 /// connection's later requests to keep the batches in order.
-fn begin(incoming: IncomingRequest, services: Arc<Services>) -> Handling {
+fn begin(incoming: IncomingRequest, services: Arc<NodeServices>) -> Handling {
     let request: ProduceRequest = match decode(&incoming) {
         Ok(request) => request,
         Err(error) => {
@@ -99,7 +99,7 @@ fn transactional_batches(
 }
 
 /// T10: confirms that the producer's transaction includes the partitions that this broker leads.
-async fn verify(request: &ProduceRequest, version: i16, services: &Services) -> Verified {
+async fn verify(request: &ProduceRequest, version: i16, services: &NodeServices) -> Verified {
     let Some(id) = &request.transactional_id else {
         let reason = "a transactional batch requires a transactional ID";
         return Err(Refused::new(ResponseError::TransactionalIdAuthorizationFailed, reason));
@@ -117,19 +117,20 @@ async fn verify(request: &ProduceRequest, version: i16, services: &Services) -> 
     }
     let Some(producer) = producer else { return Ok(BTreeMap::new()) };
     let protocol = Protocol::of(version, FIRST_WITH_V2);
-    let guards = services.parts().verifier.verify(id, producer, &writes, protocol).await.map_err(
-        |cause| {
-            let error = match cause {
-                ResponseError::TransactionAbortable if version < FIRST_WITH_ABORTABLE => {
-                    ResponseError::InvalidTxnState
-                }
-                // As in Kafka: producers retry this error, but not the coordinator errors.
-                ResponseError::CoordinatorNotAvailable => ResponseError::NotEnoughReplicas,
-                error => error,
-            };
-            Refused::new(error, format!("cannot verify the partition's transaction: {cause:?}"))
-        },
-    )?;
+    let guards =
+        services.transactions.verifier.verify(id, producer, &writes, protocol).await.map_err(
+            |cause| {
+                let error = match cause {
+                    ResponseError::TransactionAbortable if version < FIRST_WITH_ABORTABLE => {
+                        ResponseError::InvalidTxnState
+                    }
+                    // As in Kafka: producers retry this error, but not the coordinator errors.
+                    ResponseError::CoordinatorNotAvailable => ResponseError::NotEnoughReplicas,
+                    error => error,
+                };
+                Refused::new(error, format!("cannot verify the partition's transaction: {cause:?}"))
+            },
+        )?;
     Ok(writes.iter().zip(guards).map(|((replica, _), guard)| (replica.id, guard)).collect())
 }
 
@@ -138,7 +139,7 @@ fn start(
     request: ProduceRequest,
     verified: &Verified,
     incoming: IncomingRequest,
-    services: Arc<Services>,
+    services: Arc<NodeServices>,
 ) -> Pending {
     let acks = request.acks;
     let until = Instant::now()
@@ -166,7 +167,7 @@ fn without_acks(failed: Option<String>) -> Reply {
 fn append_all(
     request: ProduceRequest,
     verified: &Verified,
-    services: &Services,
+    services: &NodeServices,
 ) -> Vec<InFlightTopic> {
     let acks = request.acks;
     let append_topic = |topic: TopicProduceData| {
@@ -191,7 +192,7 @@ fn append(
     topic: TopicRef<'_>,
     acks: i16,
     guards: &Guards,
-    services: &Services,
+    services: &NodeServices,
 ) -> Result<(Arc<Partition>, Appended), Refused> {
     let partition = services.replica(topic, data.index);
     // As in Kafka, the unknown partition error takes precedence.
@@ -233,7 +234,7 @@ async fn respond(
     acks: i16,
     until: Instant,
     origin: &Origin,
-    services: &Services,
+    services: &NodeServices,
 ) -> ProduceResponse {
     let mut responses = Vec::with_capacity(topics.len());
     let mut leaders = Vec::new();

@@ -12,7 +12,7 @@ use uuid::Uuid;
 
 use crate::server::request::IncomingRequest;
 use crate::server::served_api::{ServedApi, handled_by};
-use crate::server::services::{Services, TopicRef};
+use crate::server::services::{NodeServices, TopicRef};
 use crate::wire::field::{Request, array, int32s, string};
 
 pub(in crate::server) static DESCRIBE_PRODUCERS: ServedApi = ServedApi::by_brokers(
@@ -28,7 +28,7 @@ pub(in crate::server) static DESCRIBE_PRODUCERS: ServedApi = ServedApi::by_broke
 async fn handle(
     request: DescribeProducersRequest,
     _incoming: &IncomingRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> DescribeProducersResponse {
     let topics = request.topics.iter().map(|topic| {
         let of = TopicRef { name: &topic.name, id: Uuid::nil() };

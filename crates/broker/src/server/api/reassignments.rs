@@ -24,7 +24,7 @@ use super::metadata::ids;
 use crate::controller::ControllerResult;
 use crate::server::request::IncomingRequest;
 use crate::server::served_api::{ServedApi, error_codes, handled_by};
-use crate::server::services::Services;
+use crate::server::services::NodeServices;
 use crate::wire::field::{Request, array, boolean, int32, int32s, string};
 
 pub(in crate::server) static ALTER_PARTITION_REASSIGNMENTS: ServedApi =
@@ -53,7 +53,7 @@ pub(in crate::server) static ALTER_PARTITION_REASSIGNMENTS: ServedApi =
 async fn reassign(
     request: AlterPartitionReassignmentsRequest,
     _incoming: &IncomingRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> AlterPartitionReassignmentsResponse {
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
@@ -116,7 +116,7 @@ pub(in crate::server) static LIST_PARTITION_REASSIGNMENTS: ServedApi =
 async fn reassignments(
     request: ListPartitionReassignmentsRequest,
     _incoming: &IncomingRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> ListPartitionReassignmentsResponse {
     let metadata = services.image();
     let desired = |topic: &str, index: i32| {

@@ -27,7 +27,7 @@ use super::controllers::undecided;
 use crate::controller::ControllerResult;
 use crate::server::request::IncomingRequest;
 use crate::server::served_api::{ServedApi, error_codes, handled_by};
-use crate::server::services::Services;
+use crate::server::services::NodeServices;
 use crate::wire::field::{Request, array, bytes, int8, int32, string};
 
 /// Mechanism IDs and their user config names.
@@ -64,7 +64,7 @@ pub(in crate::server) static DESCRIBE_USER_SCRAM_CREDENTIALS: ServedApi = Served
 async fn describe(
     request: DescribeUserScramCredentialsRequest,
     _incoming: &IncomingRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> DescribeUserScramCredentialsResponse {
     let metadata = services.image();
     let mut users: BTreeMap<String, usize> = BTreeMap::new();
@@ -131,7 +131,7 @@ pub(in crate::server) static ALTER_USER_SCRAM_CREDENTIALS: ServedApi =
 async fn alter(
     request: AlterUserScramCredentialsRequest,
     _incoming: &IncomingRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> AlterUserScramCredentialsResponse {
     let changes = changes(&request);
     let users: Vec<String> = changes.iter().map(|(user, _)| user.clone()).collect();

@@ -19,7 +19,7 @@ use super::authorized;
 use super::metadata::{ids, offline};
 use crate::server::request::IncomingRequest;
 use crate::server::served_api::{ServedApi, handled_by};
-use crate::server::services::Services;
+use crate::server::services::NodeServices;
 use crate::wire::field::{Request, array, int32, string, structure};
 
 /// Maximum number of partitions per response.
@@ -41,7 +41,7 @@ pub(in crate::server) static DESCRIBE_TOPIC_PARTITIONS: ServedApi = ServedApi::b
 async fn handle(
     request: DescribeTopicPartitionsRequest,
     _incoming: &IncomingRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> DescribeTopicPartitionsResponse {
     let metadata = services.image();
     let image = &metadata.0;

@@ -26,11 +26,11 @@ use super::configs::source_number;
 use super::controller_decision::{decide, message};
 use super::controllers::code;
 use super::duplicates::duplicates;
-use crate::config::Config;
+use crate::config::NodeConfig;
 use crate::controller::ControllerResult;
 use crate::server::request::IncomingRequest;
 use crate::server::served_api::{ServedApi, error_codes, handled_by};
-use crate::server::services::Services;
+use crate::server::services::NodeServices;
 use crate::server::topic_creation;
 use crate::wire::field::{Request, array, boolean, int16, int32, int32s, string, strings, uuid};
 
@@ -66,7 +66,7 @@ pub(in crate::server) static CREATE_TOPICS: ServedApi = ServedApi::by_active_con
 async fn create_topics(
     request: CreateTopicsRequest,
     _incoming: &IncomingRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> CreateTopicsResponse {
     let twice = duplicates(request.topics.iter().map(|topic| topic.name.clone()));
     let mut results: Vec<_> = twice
@@ -89,7 +89,7 @@ async fn create_topics(
 async fn create_topic(
     topic: CreatableTopic,
     validate_only: bool,
-    services: &Services,
+    services: &NodeServices,
 ) -> CreatableTopicResult {
     let layout = layout(&topic, &services.config);
     let result = CreatableTopicResult::default()
@@ -104,7 +104,7 @@ async fn create_topic(
     if let Err(reason) = topic_creation::add_own_settings(
         &topic.name,
         &mut settings,
-        services.parts().transaction_settings.topic_min_isr,
+        services.config.transactions.topic_min_isr,
     ) {
         return result
             .with_error_code(ResponseError::InvalidConfig.code())
@@ -147,7 +147,10 @@ async fn create_topic(
 }
 
 /// Returns a topic's effective configs: the broker defaults, overridden by `own`.
-fn effective(own: &BTreeMap<String, String>, services: &Services) -> Vec<CreatableTopicConfigs> {
+fn effective(
+    own: &BTreeMap<String, String>,
+    services: &NodeServices,
+) -> Vec<CreatableTopicConfigs> {
     let metadata = services.image();
     let config = &services.config;
     let of = |setting: &Setting| {
@@ -164,7 +167,7 @@ fn effective(own: &BTreeMap<String, String>, services: &Services) -> Vec<Creatab
 }
 
 /// Returns the requested replica layout, with broker defaults for unspecified values.
-fn layout(topic: &CreatableTopic, config: &Config) -> Layout {
+fn layout(topic: &CreatableTopic, config: &NodeConfig) -> Layout {
     if !topic.assignments.is_empty() {
         let explicit = topic.assignments.iter().map(|assignment| {
             let replicas = assignment.broker_ids.iter().map(|id| NodeId(id.0)).collect();
@@ -201,7 +204,7 @@ pub(in crate::server) static DELETE_TOPICS: ServedApi = ServedApi::by_active_con
 async fn delete_topics(
     request: DeleteTopicsRequest,
     _incoming: &IncomingRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> DeleteTopicsResponse {
     let by_name = request.topic_names.into_iter().map(|name| (Some(name), Uuid::nil()));
     let by_either = request.topics.into_iter().map(|topic| (topic.name, topic.topic_id));
@@ -272,7 +275,7 @@ pub(in crate::server) static CREATE_PARTITIONS: ServedApi = ServedApi::by_active
 async fn create_partitions(
     request: CreatePartitionsRequest,
     _incoming: &IncomingRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> CreatePartitionsResponse {
     let is_dry_run = request.validate_only;
     let twice = duplicates(request.topics.iter().map(|topic| topic.name.clone()));

@@ -13,7 +13,7 @@ use kafka_protocol::protocol::StrBytes;
 use crate::clock;
 use crate::server::request::IncomingRequest;
 use crate::server::served_api::{ServedApi, handled_by};
-use crate::server::services::Services;
+use crate::server::services::NodeServices;
 use crate::transactions::state::{State, Transaction, by_topic};
 use crate::wire::field::{Request, int64, int64s, string, strings};
 
@@ -29,11 +29,11 @@ pub(in crate::server) static DESCRIBE_TRANSACTIONS: ServedApi = ServedApi::by_br
 async fn describe(
     request: DescribeTransactionsRequest,
     _incoming: &IncomingRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> DescribeTransactionsResponse {
     let mut response = DescribeTransactionsResponse::default();
     for id in request.transactional_ids {
-        let state = match services.parts().transactions.describe(&id).await {
+        let state = match services.transactions.coordinator.describe(&id).await {
             Ok(transaction) => description(&transaction),
             Err(error) => described::TransactionState::default().with_error_code(error.code()),
         };
@@ -71,11 +71,13 @@ pub(in crate::server) static LIST_TRANSACTIONS: ServedApi = ServedApi::by_broker
 async fn list(
     request: ListTransactionsRequest,
     _incoming: &IncomingRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> ListTransactionsResponse {
     let now_ms = clock::wall_ms();
-    let found =
-        services.parts().transactions.list(|transaction| matches(&request, transaction, now_ms));
+    let found = services
+        .transactions
+        .coordinator
+        .list(|transaction| matches(&request, transaction, now_ms));
     let transactions = match found.await {
         Ok(transactions) => transactions,
         Err(error) => return ListTransactionsResponse::default().with_error_code(error.code()),

@@ -32,7 +32,7 @@ use crate::log::{Marker, Outcome, ProducerEpoch};
 use crate::producers::Guard;
 use crate::server::request::IncomingRequest;
 use crate::server::served_api::{ServedApi, handled_by};
-use crate::server::services::{OFFSETS_TOPIC, Services};
+use crate::server::services::{NodeServices, OFFSETS_TOPIC};
 use crate::transactions::DECIDED_AT_TAG;
 use crate::transactions::state::{Partitions, Protocol};
 use crate::wire::field::{Field, Request, array, boolean, int16, int32, int32s, int64, string};
@@ -84,7 +84,7 @@ pub(in crate::server) static ADD_PARTITIONS_TO_TXN: ServedApi = ServedApi::by_br
 async fn add_partitions(
     request: AddPartitionsToTxnRequest,
     incoming: &IncomingRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> AddPartitionsToTxnResponse {
     let mut response = AddPartitionsToTxnResponse::default();
     if incoming.header.api_version < FIRST_FROM_BROKERS {
@@ -108,9 +108,9 @@ async fn add_partitions(
 async fn add(
     request: &AddPartitionsToTxnTransaction,
     incoming: &IncomingRequest,
-    services: &Services,
+    services: &NodeServices,
 ) -> Vec<AddPartitionsToTxnTopicResult> {
-    let (id, coordinator) = (&request.transactional_id, &services.parts().transactions);
+    let (id, coordinator) = (&request.transactional_id, &services.transactions.coordinator);
     let producer = ProducerEpoch { id: request.producer_id.0, epoch: request.producer_epoch };
     let partitions: Partitions = request
         .topics
@@ -159,18 +159,18 @@ pub(in crate::server) static ADD_OFFSETS_TO_TXN: ServedApi = ServedApi::by_broke
 async fn add_offsets(
     request: AddOffsetsToTxnRequest,
     incoming: &IncomingRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> AddOffsetsToTxnResponse {
     let producer = ProducerEpoch { id: request.producer_id.0, epoch: request.producer_epoch };
     let index = offsets_partition(&request.group_id, services);
     let partitions = Partitions::from([(OFFSETS_TOPIC.to_owned(), index)]);
     let id = &request.transactional_id;
-    let result = services.parts().transactions.add_partitions(id, producer, &partitions).await;
+    let result = services.transactions.coordinator.add_partitions(id, producer, &partitions).await;
     AddOffsetsToTxnResponse::default().with_error_code(result_code(&result, incoming))
 }
 
 /// Returns the group's partition of `__consumer_offsets`, which may not have been created yet.
-fn offsets_partition(group: &str, services: &Services) -> i32 {
+fn offsets_partition(group: &str, services: &NodeServices) -> i32 {
     match services.replicas.partition_count(OFFSETS_TOPIC) {
         0 => partition_for(group, services.config.offsets_topic_partitions),
         count => partition_for(group, count),
@@ -191,14 +191,14 @@ pub(in crate::server) static END_TXN: ServedApi = ServedApi::by_brokers(
 async fn end(
     request: EndTxnRequest,
     incoming: &IncomingRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> EndTxnResponse {
     let producer = ProducerEpoch { id: request.producer_id.0, epoch: request.producer_epoch };
     let outcome = Outcome::from_committed(request.committed);
     let protocol = Protocol::of(incoming.header.api_version, FIRST_WITH_V2);
     let id = &request.transactional_id;
     let result =
-        services.parts().transactions.end_transaction(id, producer, (outcome, protocol)).await;
+        services.transactions.coordinator.end_transaction(id, producer, (outcome, protocol)).await;
     let response = EndTxnResponse::default().with_error_code(result_code(&result, incoming));
     match (result, protocol) {
         (Ok(next), Protocol::V2) => {
@@ -224,13 +224,16 @@ pub(in crate::server) static WRITE_TXN_MARKERS: ServedApi = ServedApi::by_broker
 async fn write_markers(
     request: WriteTxnMarkersRequest,
     _incoming: &IncomingRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> WriteTxnMarkersResponse {
     let markers = join_all(request.markers.iter().map(|entry| write_marker(entry, services)));
     WriteTxnMarkersResponse::default().with_markers(markers.await)
 }
 
-async fn write_marker(entry: &WritableTxnMarker, services: &Services) -> WritableTxnMarkerResult {
+async fn write_marker(
+    entry: &WritableTxnMarker,
+    services: &NodeServices,
+) -> WritableTxnMarkerResult {
     let decided_at = entry.unknown_tagged_fields.get(&DECIDED_AT_TAG);
     let marker = Marker {
         producer: ProducerEpoch { id: entry.producer_id.0, epoch: entry.producer_epoch },
@@ -240,7 +243,8 @@ async fn write_marker(entry: &WritableTxnMarker, services: &Services) -> Writabl
     };
     let topics = entry.topics.iter().map(|topic| async move {
         let partitions = topic.partition_indexes.iter().map(|index| async move {
-            let result = services.parts().markers.write_local(marker, &topic.name, *index).await;
+            let result =
+                services.transactions.markers.write_local(marker, &topic.name, *index).await;
             WritableTxnMarkerPartitionResult::default()
                 .with_partition_index(*index)
                 .with_error_code(result.err().map_or(0, |error| error.code()))
@@ -280,7 +284,7 @@ pub(in crate::server) static TXN_OFFSET_COMMIT: ServedApi = ServedApi::by_broker
 async fn commit_offsets(
     request: TxnOffsetCommitRequest,
     incoming: &IncomingRequest,
-    services: &Arc<Services>,
+    services: &Arc<NodeServices>,
 ) -> TxnOffsetCommitResponse {
     let version = incoming.header.api_version;
     let verified = verify_offsets(&request, version, services).await.map_err(|error| match error {
@@ -297,13 +301,14 @@ async fn commit_offsets(
 async fn verify_offsets(
     request: &TxnOffsetCommitRequest,
     version: i16,
-    services: &Services,
+    services: &NodeServices,
 ) -> Result<Option<Guard>, ResponseError> {
     let index = offsets_partition(&request.group_id, services);
     let replica = services.replicas.by_name(OFFSETS_TOPIC, index);
     let replica = replica.filter(|it| it.progress().leads).ok_or(ResponseError::NotCoordinator)?;
     let producer = ProducerEpoch { id: request.producer_id.0, epoch: request.producer_epoch };
     let (id, protocol) = (&request.transactional_id, Protocol::of(version, FIRST_WITH_V2));
-    let guards = services.parts().verifier.verify(id, producer, &[(replica, 0)], protocol).await?;
+    let guards =
+        services.transactions.verifier.verify(id, producer, &[(replica, 0)], protocol).await?;
     Ok(guards.into_iter().next().flatten())
 }
