@@ -17,7 +17,7 @@ use crate::run::input::Input;
 pub(super) fn report(args: &ReportArgs) -> Result<Exit, Failure> {
     let input = args.input.load(&args.results)?;
     let (path, contents) = match &args.svg {
-        Some(path) => (path.clone(), svg_chart(&input.history, &input.verdict)?),
+        Some(path) => (path.clone(), svg_chart(&input.history, &input.verdict)),
         None => (
             args.output.clone().unwrap_or_else(|| default_path(args, &input)),
             page_of_input(&input)?,
