@@ -2,6 +2,7 @@
 
 pub(crate) mod anomaly_order;
 pub(crate) mod diagnosis;
+pub(crate) mod document;
 pub(crate) mod explain;
 pub(crate) mod fault_context;
 pub(crate) mod figures;
@@ -12,6 +13,7 @@ pub(crate) mod page;
 mod permissions;
 pub(crate) mod plain_text;
 pub(crate) mod serve;
+pub(crate) mod table;
 pub(crate) mod terminal;
 pub(crate) mod timeline_event;
 pub(crate) mod transaction_events;

@@ -174,7 +174,9 @@ mod tests {
             run.figures.missed_faults.push("pause".to_owned());
             run.figures.warnings.push(format!("host CPU was contended for {} s", run.seed));
         }
+        columns[0].name = "<x>|y".to_owned();
         let comparison = compare(&columns, 1);
+        assert!(markdown(&comparison).contains(r"| speed | &lt;x>\|y | b | runs |"));
         assert_eq!(comparison.speed[0].differences, [0, 0]);
         for table in [text(&comparison), markdown(&comparison)] {
             for part in ["500 ms ?", "3/3", "pause never ran", "b, 3 of 3 runs: host CPU"] {

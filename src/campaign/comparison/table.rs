@@ -1,70 +1,36 @@
 //! Formats a comparison as text or Markdown.
 
-use std::fmt::Write as _;
-
 use super::{Comparison, Row};
-use crate::report::plain_text::{sanitized, wrapped};
-use crate::statistics::Interval;
+use crate::report::document::Document;
+use crate::report::table::{Format, Table};
 
-/// Formats the comparison for a terminal.
 pub(crate) fn text(comparison: &Comparison) -> String {
-    let names = comparison.behaviour.iter().chain(&comparison.speed).map(|row| &row.name);
-    let name_width = names.map(|name| name.chars().count()).max().unwrap_or(0);
-    let width = comparison.columns.iter().map(|name| name.chars().count()).fold(8, usize::max);
-    let mut text = String::new();
-    for (title, rows, ms) in parts(comparison) {
-        if rows.is_empty() {
-            continue;
-        }
-        let _ = write!(text, "\n{title:<name_width$}");
-        for name in &comparison.columns {
-            let _ = write!(text, " {:>width$}  ", sanitized(name));
-        }
-        text.push_str(" runs\n");
-        for row in rows {
-            let _ = write!(text, "{:<name_width$}", sanitized(&row.name));
-            for (column, value) in row.values.iter().enumerate() {
-                let _ =
-                    write!(text, " {:>width$}{:<2}", number(value.as_ref(), ms), mark(row, column));
-            }
-            let _ = writeln!(text, " {}", sample_sizes(row));
-        }
-    }
-    text.push('\n');
-    for note in notes(comparison) {
-        let _ = writeln!(text, "{}", wrapped(&note, 0));
-    }
-    text
+    render(comparison, Format::Terminal)
 }
 
-/// Formats the comparison as Markdown, with confidence intervals.
 pub(crate) fn markdown(comparison: &Comparison) -> String {
-    let mut text = String::new();
-    for (title, rows, ms) in parts(comparison) {
-        if rows.is_empty() {
-            continue;
-        }
-        let _ = writeln!(text, "\n| {title} | {} | runs |", comparison.columns.join(" | "));
-        let _ = writeln!(text, "|---|{}", "--:|".repeat(comparison.columns.len() + 1));
+    render(comparison, Format::Markdown)
+}
+
+fn render(comparison: &Comparison, format: Format) -> String {
+    let mut document = Document::new(format);
+    for (title, rows, unit) in
+        [("behaviour", &comparison.behaviour, ""), ("speed", &comparison.speed, " ms")]
+    {
+        let mut table =
+            Table::default().columns([title]).numbers(&comparison.columns).numbers(["runs"]);
         for row in rows {
-            let _ = write!(text, "| {} |", row.name.replace('|', "\\|"));
-            for (column, value) in row.values.iter().enumerate() {
-                let range = value
-                    .filter(|value| value.low < value.high)
-                    .map_or_else(String::new, |value| {
-                        format!(" ({} to {})", rounded(value.low), rounded(value.high))
-                    });
-                let _ =
-                    write!(text, " {}{range}{} |", number(value.as_ref(), ms), mark(row, column));
-            }
-            let _ = writeln!(text, " {} |", sample_sizes(row));
+            let mut cells = vec![row.name.clone()];
+            cells.extend((0..row.values.len()).map(|column| cell(row, column, unit, format)));
+            cells.push(row.samples.iter().map(usize::to_string).collect::<Vec<_>>().join("/"));
+            table.row(cells);
         }
+        document.table(&table);
     }
-    text.push('\n');
     for note in notes(comparison) {
-        let _ = writeln!(text, "- {}", sanitized(&note));
+        document.bullet(note);
     }
-    text
+    format!("\n{}", document.finish())
 }
 
 /// Returns the legend and the warnings.
@@ -82,17 +48,16 @@ fn notes(comparison: &Comparison) -> Vec<String> {
     notes
 }
 
-fn parts(comparison: &Comparison) -> [(&'static str, &[Row], bool); 2] {
-    [("behaviour", &comparison.behaviour, false), ("speed", &comparison.speed, true)]
-}
-
-fn sample_sizes(row: &Row) -> String {
-    row.samples.iter().map(usize::to_string).collect::<Vec<_>>().join("/")
-}
-
-fn number(value: Option<&Interval>, ms: bool) -> String {
-    let unit = if ms { " ms" } else { "" };
-    value.map_or_else(|| "-".to_owned(), |value| format!("{}{unit}", rounded(value.median)))
+/// Formats a median and its mark. Markdown also has room for the confidence interval.
+fn cell(row: &Row, column: usize, unit: &str, format: Format) -> String {
+    let (value, mark) = (row.values[column], mark(row, column));
+    let median = value.map_or("-".to_owned(), |it| format!("{}{unit}", rounded(it.median)));
+    match value.filter(|it| it.low < it.high) {
+        // Pad the mark, so that the digits line up.
+        _ if format == Format::Terminal => format!("{median}{mark:<2}"),
+        Some(it) => format!("{median} ({} to {}){mark}", rounded(it.low), rounded(it.high)),
+        None => median + mark,
+    }
 }
 
 fn rounded(value: f64) -> String {

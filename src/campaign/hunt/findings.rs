@@ -9,8 +9,10 @@ use checkers::{Class, Validity};
 use cluster::Crashed;
 use serde::Serialize;
 
-use crate::campaign::known::{IssueStatus, NewFindings, statuses_text};
+use crate::campaign::known::{IssueStatus, NewFindings, list_statuses};
 use crate::campaign::{Outcome, RunRecord, Shard, labels};
+use crate::report::document::Document;
+use crate::report::table::Format;
 
 /// The length at which the summary truncates a list. `hunt.json` is complete.
 const MAX_LISTED: usize = 8;
@@ -151,19 +153,20 @@ impl Findings {
 pub(crate) fn text(findings: &Findings) -> String {
     let Findings { runs, seed, evicted, .. } = findings;
     let seconds = findings.took_ms as f64 / 1000.0;
-    let mut text =
-        format!("{runs} runs in {seconds:.0} s, from seed {seed}: {}\n", findings.counts());
+    let mut document = Document::new(Format::Terminal);
+    document
+        .line(format!("{runs} runs in {seconds:.0} s, from seed {seed}: {}", findings.counts()));
     if !findings.transitions.is_empty() {
         let once = findings.transitions.values().filter(|runs| **runs == 1).count();
         let count = findings.transitions.len();
-        let _ =
-            writeln!(text, "coverage: {count} state transitions, {once} of them in only one run");
+        document
+            .line(format!("coverage: {count} state transitions, {once} of them in only one run"));
     }
     if let Some(shard) = findings.shard {
-        let _ = writeln!(text, "shard {shard}");
+        document.line(format!("shard {shard}"));
     }
     if let Some(reason) = &findings.ended_early {
-        let _ = writeln!(text, "ended early: {reason}");
+        document.line(format!("ended early: {reason}"));
     }
     for (title, groups, max) in [
         ("INVALID", &findings.anomalies, usize::MAX),
@@ -171,44 +174,40 @@ pub(crate) fn text(findings: &Findings) -> String {
         ("UNKNOWN: most frequent reasons first", &findings.unknown, MAX_LISTED),
         ("KNOWN", &findings.known, MAX_LISTED),
     ] {
-        if !groups.is_empty() {
-            let _ = writeln!(text, "\n{title}");
-        }
+        document.section(title);
         let mut groups = Vec::from_iter(groups);
         groups.sort_by_key(|(_, group)| (group.class, Reverse(group.runs)));
-        text.extend(groups.iter().take(max).map(|(name, group)| group_text(name, group, evicted)));
+        for (name, group) in groups.iter().take(max) {
+            list_group(&mut document, name, group, evicted);
+        }
         if groups.len() > max {
-            let _ = writeln!(text, "  and {} more in hunt.json", groups.len() - max);
+            document.item(&format!("and {} more in hunt.json", groups.len() - max));
         }
     }
-    if !findings.new_findings.0.is_empty() {
-        text.push_str("\nnew findings\n");
-    }
+    document.section("new findings");
     for finding in &findings.new_findings.0 {
-        let _ = write!(text, "  {}\n{}", finding.title(), finding.entry_text());
+        document.item(&finding.title());
+        finding.suggest_entry(&mut document);
     }
-    text.push_str(&statuses_text(&findings.known_issues));
+    list_statuses(&mut document, &findings.known_issues);
     if !evicted.is_empty() {
         let seeds = evicted.iter().map(|run| run.file_name().unwrap_or_default().to_string_lossy());
-        let _ = writeln!(text, "\nevicted for lack of space (see --keep): seeds {}", list(seeds));
+        document.footer(&format!("evicted for lack of space (see --keep): seeds {}", list(seeds)));
     }
-    text + &crash_text(findings)
+    document.finish() + &crash_text(findings)
 }
 
-fn group_text(name: &str, group: &Group, evicted: &[PathBuf]) -> String {
+fn list_group(document: &mut Document, name: &str, group: &Group, evicted: &[PathBuf]) {
     let Group { runs, seeds, class, example, run, first } = group;
     let class = class.map(|class| format!(" [{class}]")).unwrap_or_default();
     let note = if evicted.iter().any(|dir| run.starts_with(dir)) { " (evicted)" } else { "" };
-    let example = example.replace('\n', "\n      ");
-    let mut text = format!(
-        "  {name} x {runs}{class}\n    {example}\n    run    {}{note}\n    rerun  {}\n",
-        run.display(),
-        first.command
-    );
+    document.item(&format!("{name} x {runs}{class}"));
+    document.detail(example);
+    document.field("run", &format!("{}{note}", run.display()));
+    document.field("rerun", &first.command);
     if *runs > 1 {
-        let _ = writeln!(text, "    seeds  {}", list(seeds.iter()));
+        document.field("seeds", &list(seeds.iter()));
     }
-    text
 }
 
 fn list(items: impl ExactSizeIterator<Item = impl ToString>) -> String {

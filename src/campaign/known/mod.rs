@@ -17,4 +17,4 @@ pub(crate) mod tests;
 pub(crate) use file::{BUILT_IN, load};
 pub(crate) use issue::{Issue, KnownIssues};
 pub(crate) use new_finding::{NewFinding, NewFindings, Sighting};
-pub(crate) use status::{IssueStatus, statuses, statuses_text};
+pub(crate) use status::{IssueStatus, list_statuses, statuses};

@@ -10,6 +10,7 @@ use serde::Serialize;
 use super::file::is_specific;
 use super::issue::numeric_version;
 use crate::campaign::record::Finding;
+use crate::report::document::Document;
 use crate::report::plain_text::{sanitized, shell_path};
 
 /// A failed run.
@@ -51,14 +52,15 @@ impl NewFinding {
         format!("highwater explain {}", shell_path(&self.run))
     }
 
-    /// Formats the ready-made entry for a terminal. TOML ignores the indentation.
-    pub(crate) fn entry_text(&self) -> String {
-        let Some(entry) = &self.known_issue_entry else {
-            return "    It has no diagnosed cause or check id, so it cannot be a known issue.\n"
-                .to_owned();
-        };
-        let entry = textwrap::indent(entry, "      ");
-        format!("    To accept it, add this to a --known-issues file:\n{entry}")
+    /// Adds the ready-made entry to the finding's item in `document`.
+    pub(crate) fn suggest_entry(&self, document: &mut Document) {
+        if let Some(entry) = &self.known_issue_entry {
+            document.detail("To accept it, add this to a --known-issues file:");
+            document.toml(entry);
+        } else {
+            document
+                .detail("It has no diagnosed cause or check id, so it cannot be a known issue.");
+        }
     }
 }
 

@@ -1,12 +1,11 @@
 //! Reports which known issues a campaign reproduced, so that obsolete entries can be removed.
 
-use std::fmt::Write as _;
-
 use serde::Serialize;
 
 use super::issue::{Issue, KnownIssues};
 use crate::campaign::record::{Assessment, Release};
-use crate::report::plain_text::sanitized;
+use crate::report::document::Document;
+use crate::report::table::Format;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -70,16 +69,14 @@ pub(crate) fn statuses(
     statuses
 }
 
-/// Formats a section of a terminal summary.
-pub(crate) fn statuses_text(statuses: &[IssueStatus]) -> String {
-    let mut text = if statuses.is_empty() { "" } else { "\nknown issues\n" }.to_owned();
+/// Adds a section to the summary of a campaign.
+pub(crate) fn list_statuses(document: &mut Document, statuses: &[IssueStatus]) {
+    document.section("known issues");
     for status in statuses {
         let Issue { system, signature, link, .. } = &status.issue;
-        let line = format!("{system} {signature}: {}", status.describe());
-        let _ = writeln!(text, "  {}", sanitized(&line));
-        if status.status != Status::NotReproduced {
-            let _ = writeln!(text, "    {}", sanitized(link));
+        document.item(&format!("{system} {signature}: {}", status.describe()));
+        if status.status != Status::NotReproduced || document.format == Format::Markdown {
+            document.detail(link);
         }
     }
-    text
 }

@@ -15,23 +15,22 @@
 //! | `news.rs` | changes since earlier nightlies | yes |
 //! | `untested.rs` | cells without a verdict | yes |
 //! | `summary.rs` | the result of a night | yes |
-//! | `terminal.rs`, `markdown.rs`, `junit.rs` | format a summary | yes |
+//! | `render.rs`, `junit.rs` | format a summary | yes |
 
 mod agenda;
 mod cell;
 mod entry;
 mod host;
 mod junit;
-mod markdown;
 mod merge;
 mod news;
+mod render;
 mod run;
 mod selector;
 mod shards;
 mod store;
 mod suite;
 mod summary;
-mod terminal;
 #[cfg(test)]
 mod tests;
 mod untested;
@@ -40,10 +39,9 @@ pub(crate) use cell::{Cell, cells_of_shard};
 pub(crate) use entry::{Entry, entries};
 pub(crate) use host::blocked_cells;
 pub(crate) use junit::junit;
-pub(crate) use markdown::markdown;
 pub(crate) use merge::merge;
+pub(crate) use render::{markdown, progress, text};
 pub(crate) use run::{Night, run};
 pub(crate) use store::{Manifest, SUMMARY_FILE, Store, subdirectories};
 pub(crate) use suite::{BUILT_IN, Suite};
 pub(crate) use summary::{Frame, Summary, summary};
-pub(crate) use terminal::{progress, text};

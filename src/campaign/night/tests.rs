@@ -170,7 +170,7 @@ fn markdown_lists_findings_first_and_escapes_messages() {
     let page = markdown(&summary);
     let (new, all) = (page.find("## New findings"), page.find("## Cells"));
     assert!(new.is_some() && new < all, "{page}");
-    assert!(page.contains(r"&lt;b>\|x\|&lt;/b>"), "{page}");
+    assert!(page.contains("&lt;b>|x|&lt;/b>") && !page.contains("<b>"), "{page}");
     assert!(text(&summary).starts_with("1 runs in 10 min: 1 of 1 cells failed, 1 new findings"));
     assert_eq!(summary.outcome, Outcome::Failed);
 }

@@ -1,6 +1,5 @@
 //! Results of `highwater prove`.
 
-use std::fmt::Write as _;
 use std::path::PathBuf;
 
 use checkers::Validity;
@@ -9,6 +8,8 @@ use serde::{Deserialize, Serialize};
 use super::attempt::TestKind;
 use super::case::Case;
 use super::trial::Settings;
+use crate::report::document::Document;
+use crate::report::table::{Format, Table, Text};
 
 /// Options and results, as stored in `proof.json`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -144,7 +145,7 @@ impl Proof {
 }
 
 /// Returns a table row in the order of [`COLUMNS`].
-pub(super) fn cells(line: &BugResult) -> [String; 9] {
+fn cells(line: &BugResult) -> [String; 9] {
     let last = line.tries.last();
     let tries = line.tries.len().to_string();
     let course = last.map_or_else(String::new, |last| last.course.words().to_owned());
@@ -153,6 +154,7 @@ pub(super) fn cells(line: &BugResult) -> [String; 9] {
         Some(control) => format!("NOT CLEAN: {}", control.found),
         None => "-".to_owned(),
     };
+    let missed = |why| [why, "-", "-", "-"].map(str::to_owned);
     let [by, visibility, after, seed] = match &line.caught {
         Some(catch) => [
             catch.anomalies.join(", "),
@@ -160,43 +162,38 @@ pub(super) fn cells(line: &BugResult) -> [String; 9] {
             format!("{:.1} s", catch.after_ms as f64 / 1000.0),
             catch.seed.to_string(),
         ],
-        None if line.unobservable.is_some() => {
-            ["unobservable".to_owned(), "-".to_owned(), "-".to_owned(), "-".to_owned()]
-        }
-        None if line.cut_short => {
-            ["interrupted".to_owned(), "-".to_owned(), "-".to_owned(), "-".to_owned()]
-        }
-        None => ["NOT CAUGHT".to_owned(), "-".to_owned(), "-".to_owned(), "-".to_owned()],
+        None if line.unobservable.is_some() => missed("unobservable"),
+        None if line.cut_short => missed("interrupted"),
+        None => missed("NOT CAUGHT"),
     };
     [line.bug.clone(), line.rule.clone(), by, visibility, after, tries, course, seed, control]
 }
 
-pub(super) const COLUMNS: [&str; 9] =
+const COLUMNS: [&str; 9] =
     ["bug", "rule", "caught by", "visibility", "time", "attempts", "test", "seed", "control"];
+
+/// Adds a row for each bug, and the reasons why some are unobservable.
+pub(super) fn list_results(document: &mut Document, proof: &Proof) {
+    // Descriptions would make the rows too wide for a terminal.
+    let is_wide = document.format == Format::Markdown;
+    let mut table = Table::default().columns(COLUMNS).columns(is_wide.then_some("description"));
+    for line in &proof.lines {
+        table.row(cells(line).into_iter().chain(is_wide.then(|| line.mistake.clone())));
+    }
+    document.table(&table);
+    for line in &proof.lines {
+        if let Some(reason) = &line.unobservable {
+            document.line(Text::Prose(format!("`{}` is unobservable: {reason}", line.bug)));
+        }
+    }
+}
 
 /// Formats the results for the terminal.
 pub(crate) fn text(proof: &Proof) -> String {
-    let rows: Vec<[String; 9]> =
-        std::iter::once(COLUMNS.map(str::to_owned)).chain(proof.lines.iter().map(cells)).collect();
-    let mut widths = [0; 9];
-    for row in &rows {
-        for (width, cell) in widths.iter_mut().zip(row) {
-            *width = cell.chars().count().max(*width);
-        }
-    }
-    let mut text = String::new();
-    for row in &rows {
-        let padded: Vec<String> =
-            row.iter().zip(widths).map(|(cell, width)| format!("{cell:<width$}")).collect();
-        let _ = writeln!(text, "{}", padded.join("  ").trim_end());
-    }
-    for line in &proof.lines {
-        if let Some(reason) = &line.unobservable {
-            let _ = writeln!(text, "{} is unobservable: {reason}", line.bug);
-        }
-    }
-    let _ = writeln!(text, "\n{}", proof.summary());
-    text
+    let mut document = Document::new(Format::Terminal);
+    list_results(&mut document, proof);
+    document.footer(&proof.summary());
+    document.finish()
 }
 
 #[cfg(test)]

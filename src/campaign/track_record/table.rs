@@ -7,10 +7,20 @@ use checkers::Validity;
 use serde::Serialize;
 
 use crate::campaign::{Outcome, RunRecord};
+use crate::report::document::Document;
+use crate::report::table::{Format, Table, Text};
 use crate::scenario::{Bug, Scenario};
 
-const HEADER: &str = "| bug | defect | affected | fixed | anomaly | reproduced | valid with the fix | caught by |\n\
-                      |---|---|---|---|---|---|---|---|\n";
+const COLUMNS: [&str; 8] = [
+    "bug",
+    "defect",
+    "affected",
+    "fixed",
+    "anomaly",
+    "reproduced",
+    "valid with the fix",
+    "caught by",
+];
 
 /// The results for one bug.
 #[derive(Clone, Debug, Serialize)]
@@ -79,23 +89,27 @@ impl Row {
         }
     }
 
-    fn markdown(&self) -> String {
+    /// Returns the header of the Markdown table, and this row.
+    fn markdown(&self) -> (String, String) {
         let caught_by = match (self.affected.as_expected, self.by_general_checker) {
             (0, _) => "nothing",
             (_, true) => "a general checker",
             (_, false) => "the scenario's `expect`",
         };
-        let text = |cell: &str| cell.replace('|', "\\|").replace('<', "&lt;").replace('\n', " ");
-        let Self { bug, title, anomaly, affected, fixed, .. } = self;
-        format!(
-            "| {} | {} | {} | {} | `{anomaly}` | {} | {} | {caught_by} |\n",
-            text(bug),
-            text(title),
-            affected.version,
-            fixed.version,
-            affected.rate(),
-            fixed.rate()
-        )
+        let mut table = Table::default().columns(COLUMNS);
+        table.row([
+            Text::from(&self.bug),
+            Text::Prose(self.title.clone()),
+            Text::from(&self.affected.version),
+            Text::from(&self.fixed.version),
+            Text::Code(self.anomaly.clone()),
+            Text::from(self.affected.rate()),
+            Text::from(self.fixed.rate()),
+            Text::Prose(caught_by.to_owned()),
+        ]);
+        let mut lines = table.lines(Format::Markdown);
+        let row = lines.pop().unwrap_or_default();
+        (lines.join("\n") + "\n", row)
     }
 }
 
@@ -109,37 +123,37 @@ impl Tally {
 
 /// Formats the results for a terminal.
 pub(crate) fn text(rows: &[Row]) -> String {
-    let lines = rows.iter().map(|Row { bug, anomaly, affected, fixed, .. }| {
+    let mut document = Document::new(Format::Terminal);
+    for Row { bug, anomaly, affected, fixed, .. } in rows {
         let (with_bug, with_fix) = (&affected.version, &fixed.version);
-        format!(
-            "{bug}: {anomaly} in {} on {with_bug}; {} valid on {with_fix}\n",
+        document.line(format!(
+            "{bug}: {anomaly} in {} on {with_bug}; {} valid on {with_fix}",
             affected.rate(),
             fixed.rate()
-        )
-    });
+        ));
+    }
     let caught = rows.iter().filter(|row| row.validity() == Validity::True).count();
-    format!(
-        "{}\n{caught} of {} bugs reproduced, and absent with their fix",
-        lines.collect::<String>(),
-        rows.len()
-    )
+    document
+        .footer(&format!("{caught} of {} bugs reproduced, and absent with their fix", rows.len()));
+    document.finish().trim_end().to_owned()
 }
 
 /// Returns `before` with `row` in its table. Keeps the other rows and all other text.
 pub(crate) fn page(before: &str, row: &Row) -> String {
     let before = before.replace("\r\n", "\n");
     let with_gap = format!("{before}{}", if before.is_empty() { "" } else { "\n" });
-    let (head, rest) = before.split_once(HEADER).unwrap_or((&with_gap, ""));
+    let (header, new) = row.markdown();
+    let (head, rest) = before.split_once(&header).unwrap_or((&with_gap, ""));
     let table: Vec<&str> =
         rest.split_inclusive('\n').take_while(|line| line.starts_with('|')).collect();
     let tail = &rest[table.concat().len()..];
-    let new = row.markdown();
+    // Ignore escapes in the bug's name, which earlier releases wrote without them.
     let lines = table
         .into_iter()
         .chain([new.as_str()])
-        .map(|line| (line.split(" | ").next(), line.trim_end()));
+        .map(|line| (line.split(" | ").next().map(|bug| bug.replace('\\', "")), line.trim_end()));
     let lines: Vec<&str> = lines.collect::<BTreeMap<_, _>>().into_values().collect();
-    format!("{head}{HEADER}{}\n{tail}", lines.join("\n"))
+    format!("{head}{header}{}\n{tail}", lines.join("\n"))
 }
 
 #[cfg(test)]
@@ -174,7 +188,16 @@ mod tests {
         let [a, b] = ["a", "b"].map(|name| row(name, &["lost-write"], Outcome::Passed));
         let both = page(&(page("# T\n", &b) + "\n| b | other table |\n"), &a);
         let missed = row("b", &["duplicate"], Outcome::Passed);
-        let rows = a.markdown() + &missed.markdown();
-        assert_eq!(page(&both, &missed), format!("# T\n\n{HEADER}{rows}\n| b | other table |\n"));
+        let ((header, first), (_, second)) = (a.markdown(), missed.markdown());
+        let expected = format!("# T\n\n{header}{first}\n{second}\n\n| b | other table |\n");
+        assert_eq!(page(&both, &missed), expected);
+    }
+
+    #[test]
+    fn page_of_an_earlier_release_is_updated_in_place() {
+        let before = "| bug | defect | affected | fixed | anomaly | reproduced | valid with the fix \
+                      | caught by |\n|---|---|---|---|---|---|---|---|\n| lib#1 | old |\n";
+        let after = page(before, &row("lib#1", &["lost-write"], Outcome::Passed));
+        assert!(after.lines().count() == 3 && !after.contains("old"), "{after}");
     }
 }

@@ -8,6 +8,7 @@ use maud::{DOCTYPE, Markup, html};
 use super::rows::{CellInNight, Filter, Nights, RunRow, counts};
 use crate::campaign::Outcome;
 use crate::campaign::comparison::{Comparison, Row};
+use crate::report::table::{Table, Text};
 
 const STYLE: &str = include_str!("site.css");
 
@@ -168,13 +169,14 @@ fn short(stamp: &str) -> String {
 /// Renders a comparison of runs.
 pub(super) fn comparison(comparison: &Comparison) -> String {
     let table = |title: &str, rows: &[Row], unit: &str| {
-        html! { div.scroll { table {
-            thead { tr { th { (title) } @for name in &comparison.columns { th.number { a href=(address("run", name)) { (name) } } } } }
-            tbody { @for row in rows { tr {
-                td { (row.name) }
-                @for value in &row.values { td.number { @match value { Some(value) => { (format!("{:.1}{unit}", value.median)) } None => "-" } } }
-            } } }
-        } } }
+        let link = |name: &String| Text::Link(name.clone(), address("run", name));
+        let runs = comparison.columns.iter().map(link);
+        let mut table = Table::default().columns([title]).numbers(runs);
+        for Row { name, values, .. } in rows {
+            let medians = values.iter().map(|it| it.map(|it| format!("{:.1}{unit}", it.median)));
+            table.row([name.clone()].into_iter().chain(medians.map(|it| it.unwrap_or("-".into()))));
+        }
+        table.html()
     };
     let body = html! {
         (table("Behaviour", &comparison.behaviour, ""))

@@ -4,6 +4,7 @@ use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use super::align::{AlignedStep, Field, Status};
 use super::report::{Compared, Outcome, Report};
+use crate::report::table::Text;
 
 const COLUMNS: [Field; 4] = [Field::Leader, Field::Isr, Field::HighWatermark, Field::Result];
 
@@ -37,11 +38,7 @@ fn section(scenario: &Compared) -> Markup {
     html! {
         details id=(scenario.scenario) open[scenario.outcome <= Outcome::Deliberate] {
             summary { (scenario.title()) }
-            ul { @for line in scenario.lines() { li {
-                @for (index, part) in line.split('`').enumerate() {
-                    @if index % 2 == 1 { code { (part) } } @else { (part) }
-                }
-            } } }
+            ul { @for line in scenario.lines() { li { (Text::Prose(line).html()) } } }
             @if !scenario.steps.is_empty() { div.scroll { table {
                 thead {
                     tr {

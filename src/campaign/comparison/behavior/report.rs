@@ -7,7 +7,8 @@ use serde::Serialize;
 
 use super::align::{AlignedStep, Cell, Status};
 use crate::process::exit::Exit;
-use crate::report::plain_text::{sanitized, wrapped};
+use crate::report::document::Document;
+use crate::report::table::{Format, Text};
 
 #[derive(Debug, Serialize)]
 pub(crate) struct Report {
@@ -146,20 +147,22 @@ impl Report {
     }
 
     pub(crate) fn text(&self) -> String {
-        self.format("", |line| wrapped(line, 4).replacen("    ", "  - ", 1))
+        self.render(Format::Terminal)
     }
 
     pub(crate) fn markdown(&self) -> String {
-        self.format("### ", |line| format!("- {}", sanitized(line).replace('<', "\\<")))
+        self.render(Format::Markdown)
     }
 
-    fn format(&self, heading: &str, item: fn(&str) -> String) -> String {
-        let mut text = String::new();
+    fn render(&self, format: Format) -> String {
+        let mut document = Document::new(format);
         for scenario in self.scenarios.iter().filter(|it| it.outcome != Outcome::Same) {
-            let items: Vec<String> = scenario.lines().iter().map(|line| item(line)).collect();
-            let _ =
-                writeln!(text, "{heading}{}\n{}\n", sanitized(&scenario.title()), items.join("\n"));
+            document.heading(&scenario.title());
+            for line in scenario.lines() {
+                document.bullet(Text::Prose(line));
+            }
         }
-        text + &wrapped(&self.summary(), 0) + "\n"
+        document.footer(&self.summary());
+        document.finish()
     }
 }
