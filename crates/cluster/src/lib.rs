@@ -32,6 +32,7 @@ mod not_done;
 mod on_disk;
 mod operations;
 pub mod packets;
+mod placeholders;
 pub mod probe;
 mod proc_stat;
 mod programs;
@@ -84,4 +85,5 @@ pub use wire::security;
 pub mod internal {
     pub use crate::disk::isolate_mounts;
     pub use crate::docker::run_launcher_if_requested;
+    pub use crate::placeholders::{Part, Syntax};
 }

@@ -1,33 +1,25 @@
 //! Text with `${name}` placeholders. `$${` stands for a literal `${`.
 
+use std::collections::BTreeMap;
+
+use cluster::internal::{Part, Syntax};
 use serde::Deserialize;
 
-/// A parsed template. It does not implement `Debug`, because its text may contain secrets.
+/// A valid template. It does not implement `Debug`, because its text may contain secrets.
 #[derive(Clone, Deserialize)]
 #[serde(try_from = "String")]
-pub(super) struct Template(Vec<Part>);
-
-#[derive(Clone)]
-enum Part {
-    Literal(String),
-    Placeholder(String),
-}
+pub(super) struct Template(String);
 
 impl Template {
     pub(super) fn placeholders(&self) -> impl Iterator<Item = &str> {
-        self.0.iter().filter_map(|part| match part {
-            Part::Placeholder(name) => Some(name.as_str()),
-            Part::Literal(_) => None,
-        })
+        Syntax::DOLLAR.names(&self.0)
     }
 
     /// Substitutes every placeholder. Substituted values are not scanned again.
     pub(super) fn render<E>(&self, value: impl Fn(&str) -> Result<String, E>) -> Result<String, E> {
-        let parts = self.0.iter().map(|part| match part {
-            Part::Literal(text) => Ok(text.clone()),
-            Part::Placeholder(name) => value(name),
-        });
-        parts.collect()
+        let values = self.placeholders().map(|name| Ok((name, value(name)?)));
+        let values = values.collect::<Result<BTreeMap<_, _>, E>>()?;
+        Ok(Syntax::DOLLAR.expand(&self.0, |name| values.get(name)))
     }
 }
 
@@ -35,23 +27,14 @@ impl TryFrom<String> for Template {
     type Error = &'static str;
 
     fn try_from(text: String) -> Result<Self, Self::Error> {
-        let is_name = |name: &str| {
-            !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || "_-.:".contains(c))
-        };
-        let (mut parts, mut rest) = (Vec::new(), text.as_str());
-        while let Some((before, after)) = rest.split_once("${") {
-            if before.ends_with('$') {
-                parts.push(Part::Literal(format!("{before}{{")));
-                rest = after;
-                continue;
+        let is_valid = Syntax::DOLLAR.split(&text).into_iter().all(|part| match part {
+            Part::Literal(_) => true,
+            Part::Placeholder("") | Part::Unclosed(_) => false,
+            Part::Placeholder(name) => {
+                name.chars().all(|c| c.is_alphanumeric() || "_-.:".contains(c))
             }
-            let (name, after) = after.split_once('}').filter(|(name, _)| is_name(name)).ok_or(
-                "`${` must start a placeholder such as `${id}`; write `$${` for a literal `${`",
-            )?;
-            parts.extend([Part::Literal(before.to_owned()), Part::Placeholder(name.to_owned())]);
-            rest = after;
-        }
-        parts.push(Part::Literal(rest.to_owned()));
-        Ok(Self(parts))
+        });
+        let error = "`${` must start a placeholder such as `${id}`; write `$${` for a literal `${`";
+        is_valid.then_some(Self(text)).ok_or(error)
     }
 }

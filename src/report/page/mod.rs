@@ -23,6 +23,7 @@ mod svg;
 use std::collections::{BTreeMap, BTreeSet};
 
 use checkers::{CheckReport, Example, SHORTAGE, Validity, times_of};
+use cluster::internal::Syntax;
 use serde::Serialize;
 
 use crate::report::anomaly_order::rank;
@@ -191,24 +192,16 @@ fn page(context: &Context, header: &Header) -> Result<String, serde_json::Error>
     // Escape `<` so that the data cannot close its script element.
     let data = serde_json::to_string(&data)?.replace('<', "\\u003c");
     let parts = [
-        ("{{refresh}}", refresh),
-        ("{{title}}", &escaped(&header.title)),
-        ("{{plots-style}}", PLOTS_STYLE),
-        ("{{style}}", STYLE),
-        ("{{plots}}", PLOTS),
-        ("{{script}}", SCRIPT),
-        ("{{data}}", &data),
+        ("refresh", refresh),
+        ("title", &escaped(&header.title)),
+        ("plots-style", PLOTS_STYLE),
+        ("style", STYLE),
+        ("plots", PLOTS),
+        ("script", SCRIPT),
+        ("data", &data),
     ];
-    let mut page = String::with_capacity(data.len() + 100_000);
-    let mut rest = TEMPLATE;
-    // Substitute in template order, so that inserted text is never scanned for placeholders.
-    for (placeholder, part) in parts {
-        let (before, after) = rest.split_once(placeholder).unwrap_or((rest, ""));
-        page.extend([before, part]);
-        rest = after;
-    }
-    page.push_str(rest);
-    Ok(page)
+    let part = |name| parts.iter().find(|(known, _)| *known == name).map(|(_, part)| *part);
+    Ok(Syntax::BRACES.expand(TEMPLATE, part))
 }
 
 fn seconds(ns: u64) -> f64 {

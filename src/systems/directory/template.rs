@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use cluster::internal::{Part, Syntax};
 use cluster::no_such;
 use serde::Deserialize;
 use thiserror::Error;
@@ -23,39 +24,30 @@ pub(super) struct TemplateError {
 impl Template {
     /// Returns the placeholders' names.
     pub(super) fn names(&self) -> impl Iterator<Item = &str> {
-        self.0.split("{{").skip(1).filter_map(|part| Some(part.split_once("}}")?.0.trim()))
+        Syntax::BRACES.names(&self.0)
     }
 
     /// Checks that every placeholder is closed and is one of `known`.
     pub(super) fn check(&self, known: &[&str]) -> Result<(), TemplateError> {
-        for part in self.0.split("{{").skip(1) {
-            let line = part.lines().next().unwrap_or_default();
-            let (text, reason) = match line.split_once("}}") {
-                Some((name, _)) if known.contains(&name.trim()) => continue,
-                Some((name, _)) if name.trim().starts_with(CONFIG_PREFIX) => {
-                    ([name, "}}"].concat(), format!("`{}` has no default in [config]", name.trim()))
+        for part in Syntax::BRACES.split(&self.0) {
+            let (text, close, reason) = match part {
+                Part::Literal(_) => continue,
+                Part::Placeholder(name) if known.contains(&name.trim()) => continue,
+                Part::Placeholder(name) if name.trim().starts_with(CONFIG_PREFIX) => {
+                    (name, "}}", format!("`{}` has no default in [config]", name.trim()))
                 }
-                Some((name, _)) => (
-                    [name, "}}"].concat(),
-                    no_such("placeholder", name.trim(), known.iter().copied()),
-                ),
-                None => (line.to_owned(), "`{{` is not closed by `}}`".to_owned()),
+                Part::Placeholder(name) => {
+                    (name, "}}", no_such("placeholder", name.trim(), known.iter().copied()))
+                }
+                Part::Unclosed(line) => (line, "", "`{{` is not closed by `}}`".to_owned()),
             };
-            return Err(TemplateError { source_text: ["{{", &text].concat(), reason });
+            return Err(TemplateError { source_text: ["{{", text, close].concat(), reason });
         }
         Ok(())
     }
 
     /// Substitutes `values`, which are not expanded again.
     pub(super) fn render(&self, values: &BTreeMap<String, String>) -> String {
-        let mut parts = self.0.split("{{");
-        let mut text = parts.next().unwrap_or_default().to_owned();
-        for part in parts {
-            let found = part.split_once("}}");
-            let found =
-                found.and_then(|(name, rest)| Some([values.get(name.trim())?.as_str(), rest]));
-            text.extend(found.unwrap_or(["{{", part]));
-        }
-        text
+        Syntax::BRACES.expand(&self.0, |name| values.get(name))
     }
 }
