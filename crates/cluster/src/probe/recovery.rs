@@ -283,7 +283,7 @@ mod tests {
             silent: [NodeName::new(1)].into(),
             behind: [(NodeName::new(2), "why".to_owned())].into(),
         };
-        let read: RecoveryValue = serde_json::from_value(json!(report)).unwrap();
+        let read: RecoveryValue = serde_json::from_value(serde_json::json!(report)).unwrap();
         let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
         let expected = RecoveryValue {
             expected: false,
