@@ -122,6 +122,10 @@ impl Plan {
                 INCIDENT_SHAPES.map(|shape| shape.to_string()).join(", ")
             )));
         }
+        // Stored plans of `--swarm` may have a random target, which their incidents did not use.
+        if self.drawn.iter().any(|flag| flag.starts_with("--target")) {
+            return Ok(());
+        }
         let partitions = self.targeted_partitions();
         let is_usable = |target: &&Target| match NodeTarget::from(*target) {
             NodeTarget::Leader(Some(key)) | NodeTarget::Followers(Some(key)) => {

@@ -171,7 +171,8 @@ pub(crate) fn draw(seed: u64, environment: &Environment, given: &[GivenFlag]) ->
         draw.flag("rate", rate);
     }
     let rhythm = *RHYTHMS.choose(&mut draw.rng).unwrap_or(&"steady");
-    let needs_schedule = has_flag(given, "upgrade-to") || has_flag(given, "nemesis-trigger");
+    let schedule_flags = ["upgrade-to", "nemesis-trigger", "target", "partition"];
+    let needs_schedule = schedule_flags.iter().any(|name| has_flag(given, name));
     let rhythm = if needs_schedule && rhythm == "incidents" { "steady" } else { rhythm };
     if rhythm != "steady" {
         draw.flag("nemesis-rhythm", rhythm);
@@ -227,6 +228,11 @@ pub(crate) fn draw(seed: u64, environment: &Environment, given: &[GivenFlag]) ->
         drawn.retain(|flag| !flag.values.iter().any(|value| value.starts_with("segment.bytes=")));
     }
     drawn.retain(|flag| !is_given(flag, given) && is_supported(flag, system));
+    if drawn.iter().chain(given).any(|it| it.name == "nemesis-rhythm" && it.values == ["incidents"])
+    {
+        // Incidents choose their own nodes.
+        drawn.retain(|flag| flag.name != "target");
+    }
     if environment.brokers.is_some_and(|brokers| brokers < 3) {
         drawn.retain(|flag| !flag.values.iter().any(|value| value == "min.insync.replicas=3"));
     }
