@@ -29,6 +29,12 @@ jobs:
         with:
           go-version-file: drivers/franz-go/go.mod
           cache: false
+      # Dependencies, including OpenSSL and librdkafka, are reused until the lock file changes.
+      - uses: actions/cache@v4
+        with:
+          path: ${{ runner.temp }}/build
+          key: build-${{ strategy.job-index }}-${{ hashFiles('Cargo.lock', '.cargo/*') }}
+          restore-keys: build-${{ strategy.job-index }}-
       - name: Allow unprivileged user namespaces
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       # .ci/run needs Debian and root, and starts its own Docker engine. A `container:` job would
@@ -39,8 +45,17 @@ jobs:
           docker run --rm --privileged --init --cgroupns host
           --volume /dev:/dev --volume /var/lib/docker --volume "$PWD:/checkout:ro"
           --volume "$(go env GOROOT):/usr/local/go:ro"
+          --volume "$RUNNER_TEMP/build/registry:/usr/local/cargo/registry"
+          --volume "$RUNNER_TEMP/build/target:/highwater/target"
           rust:1-bookworm sh -ec '
           ln -s /usr/local/go/bin/go /usr/local/bin/go;
-          cp -R /checkout /highwater;
+          cp -R /checkout/. /highwater;
           rustup component add clippy rustfmt;
           /highwater/.ci/run ${{ matrix.steps }}'
+      # The container wrote as root. Test binaries are rebuilt anyway, and would fill the cache.
+      - name: Prepare the cache
+        run: |
+          sudo chown -R "$(id -u):$(id -g)" "$RUNNER_TEMP/build"
+          cd "$RUNNER_TEMP/build/target"
+          rm -rf drivers tmp
+          find . -path '*/deps/*' -type f ! -name '*.*' -delete

@@ -145,3 +145,9 @@ impl<'a> Removals<'a> {
         }
     }
 }
+
+pub(super) fn describe(record: &ExtraRecord) -> String {
+    let value =
+        record.value.map_or_else(|| "a tombstone".to_owned(), |value| format!("value {value}"));
+    format!("{value} at offset {}", record.offset)
+}

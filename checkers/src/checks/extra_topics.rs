@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use history::{At, ExtraRecord, ExtraValue, History, ReadFrom};
 
 use super::checker::{Checker, overall};
-use super::extra_ledger::{Entry, ExtraLedger};
+use super::extra_ledger::{Entry, ExtraLedger, describe};
 use super::extra_unacknowledged;
 use crate::anomaly::AnomalyKind;
 use crate::class::Class;
@@ -463,10 +463,4 @@ fn missing<'a>(
         }
     }
     found
-}
-
-pub(super) fn describe(record: &ExtraRecord) -> String {
-    let value =
-        record.value.map_or_else(|| "a tombstone".to_owned(), |value| format!("value {value}"));
-    format!("{value} at offset {}", record.offset)
 }

@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use history::{At, ExtraRecord, ExtraValue, History, ReadFrom};
 
-use super::extra_topics::describe;
+use super::extra_ledger::describe;
 use crate::anomaly::AnomalyKind;
 use crate::findings::Findings;
 use crate::verdict::{Example, Validity};

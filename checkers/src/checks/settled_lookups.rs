@@ -9,7 +9,7 @@ use history::observation::Check;
 use history::{At, ExtraRecord, ExtraValue, History, ReadFrom};
 
 use super::checker::{Checker, overall};
-use super::extra_topics::describe;
+use super::extra_ledger::describe;
 use crate::anomaly::AnomalyKind;
 use crate::class::Class;
 use crate::findings::Findings;
