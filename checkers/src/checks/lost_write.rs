@@ -22,10 +22,10 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
     let before_fault = |invoked: u32| Some(u64::from(invoked)) < order.horizon.last_fault;
     let (mut unverified, mut expected) = (Vec::new(), None);
     for value in order.value_ids().filter(|value| order.is_committed(*value)) {
-        let Some((sent, summary)) = order.writer(value).zip(order.writer_summary(value)) else {
+        let Some((written, summary)) = order.writer(value).zip(order.writer_summary(value)) else {
             continue;
         };
-        let send = order.history.op(sent.op);
+        let send = order.history.op(written.op);
         let is_acknowledged = summary.outcome == Outcome::Ok;
         if !is_acknowledged && let Some(read) = order.reader(value) {
             // The `vanished` checker covers records that were read but never acknowledged.
@@ -61,7 +61,7 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
         } else if state == RecordState::Lost
             && let Some(config) = expected
                 .get_or_insert_with(|| ExpectedLosses::new(order.history, order.id()))
-                .config_for(&lost_record(order, value, sent))
+                .config_for(&lost_record(order, value, written))
         {
             *findings.ledger.expected_losses.entry(config.to_owned()).or_default() += 1;
         }

@@ -65,13 +65,13 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
 
 fn placed<'a>(order: &PartitionOrder<'a>, rank: u32) -> Option<Placed<'a>> {
     let value = order.at(rank);
-    let (sent, offset) = (order.writer(value)?, order.offset(rank));
-    let send = order.history.op(sent.op);
+    let (written, offset) = (order.writer(value)?, order.offset(rank));
+    let send = order.history.op(written.op);
     let is_settled = send.outcome == Outcome::Ok
-        && sent.offset() == Some(offset)
+        && written.offset() == Some(offset)
         && order.is_read(value)
         && !order.conflicts.contains_key(&rank);
-    is_settled.then_some(Placed { offset, value: sent.value, send })
+    is_settled.then_some(Placed { offset, value: written.value, send })
 }
 
 /// Returns the config or fault because of which `send` may have been retried or rerouted.

@@ -71,7 +71,7 @@ fn elr_overlap(history: &History, probe: &Probe, findings: &mut Findings) {
 }
 
 /// Checks that a leader's high watermark never decreases within a leader epoch (R18), unless the
-/// node restarts. With ZooKeeper, a leader can resume its epoch from an older checkpoint.
+/// node restarts. Without KRaft, a leader can resume its epoch from an older checkpoint.
 fn regressions(
     history: &History,
     permissions: &Permissions<'_>,

@@ -60,7 +60,9 @@ impl Waivers {
 
     pub(crate) fn append(&mut self, other: Self) {
         for (permission, counts) in other.0 {
-            counts.into_iter().for_each(|(what, count)| self.add(&permission, what, count));
+            for (what, count) in counts {
+                self.add(&permission, what, count);
+            }
         }
     }
 

@@ -54,7 +54,7 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
             | Check::OtherConfigs
             | Check::Replicas
             | Check::ReassignedReplicas => {
-                register::check(&series, AnomalyKind::WrongTopic, findings)
+                register::check(&series, AnomalyKind::WrongTopic, findings);
             }
             Check::NewTopic => recreated_topic::check_initial_state(&series, findings),
             Check::TopicExists => recreated_topic::check_exists(&series, findings),

@@ -186,11 +186,12 @@ impl Assembly {
                 let offsets = &mut self.open_txn(value.process)?.txn_offsets;
                 offsets.push(At { index: index.into(), time_ns, value });
             }
-            Some(OfProcess::Isolation(value)) => {
-                if value.level == IsolationLevel::ReadUncommitted {
-                    self.processes.set_reads_uncommitted(value.process);
+            Some(OfProcess::Isolation(value)) => match value.level {
+                IsolationLevel::ReadUncommitted => {
+                    self.processes.set_reads_uncommitted(value.process)
                 }
-            }
+                IsolationLevel::ReadCommitted => {}
+            },
         }
         Ok(())
     }
