@@ -13,11 +13,11 @@ use history::{History, NameId, Probe};
 use crate::lost_records::LostRecord;
 use crate::order::recorded_txn;
 
-pub const ACKS_ONE: &str = "acks=1";
+pub(crate) const ACKS_ONE: &str = "acks=1";
 const UNCLEAN_ELECTION: &str = "unclean leader election";
 
 /// The evidence about the lost records of one partition.
-pub struct ExpectedLosses<'a> {
+pub(crate) struct ExpectedLosses<'a> {
     history: &'a History,
     name: &'a str,
     /// The first value seen at each offset, or `None` if it held several.
@@ -30,7 +30,7 @@ pub struct ExpectedLosses<'a> {
 }
 
 impl<'a> ExpectedLosses<'a> {
-    pub fn new(history: &'a History, partition: NameId) -> Self {
+    pub(crate) fn new(history: &'a History, partition: NameId) -> Self {
         let (name, log) = (history.key(partition), &history.logs[partition as usize]);
         let sent = log.sends.iter().filter_map(|sent| Some((sent.offset()?, sent.value)));
         let mut values = BTreeMap::new();
@@ -46,7 +46,7 @@ impl<'a> ExpectedLosses<'a> {
     }
 
     /// Returns the config under which Kafka does not guarantee that `record` survives a failover.
-    pub fn config_for(&self, record: &LostRecord) -> Option<&'static str> {
+    pub(crate) fn config_for(&self, record: &LostRecord) -> Option<&'static str> {
         let Self { history, name, .. } = *self;
         let send = history.op(record.send);
         let is_replaced = record.offset.is_some_and(|at| self.values.get(&at) == Some(&None));

@@ -10,6 +10,7 @@ mod compaction;
 mod compat;
 mod cursor;
 mod custom;
+mod diagnosis;
 mod epoch_bumps;
 mod event_times;
 mod exhaustive;
@@ -61,7 +62,10 @@ pub use windows::{CheckedWindow, Windowing, check_in_windows};
 #[doc(hidden)]
 pub mod internal {
     pub use crate::checks::reader_of;
-    pub use crate::expected_loss::{ACKS_ONE, ExpectedLosses};
+
+    pub mod diagnosis {
+        pub use crate::diagnosis::*;
+    }
 }
 
 use std::io::Read;

@@ -2,6 +2,7 @@
 
 use std::fs::File;
 
+use checkers::internal::diagnosis::violations;
 use checkers::{Class, Validity, Verdict};
 use history::History;
 use tracing::warn;
@@ -10,7 +11,6 @@ use super::known::KnownIssues;
 use super::record::{Assessment, Finding, Release, Signature, findings_of};
 use crate::plan::ScenarioPlan;
 use crate::process::exit::Failure;
-use crate::report::diagnosis::violations;
 use crate::run::store::RunDir;
 use crate::scenario::{self, Expectation::Anomalies};
 

@@ -5,11 +5,11 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use checkers::internal::diagnosis::history_lines::by_line;
 use checkers::{CheckReport, CheckStatus, Class, Validity, Verdict};
 use serde::{Deserialize, Serialize};
 
 use crate::plan::ClusterPlan;
-use crate::report::history_lines::by_line;
 
 /// The subdirectory of a job's directory that holds its rerun.
 pub(super) const RERUN_DIR: &str = "rerun";

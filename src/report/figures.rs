@@ -2,11 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use checkers::internal::diagnosis::transaction_log::is_transaction;
 use checkers::{Availability, Verdict, cluster_gaps, partition_gaps};
 use history::{Change, History, NameId, Outcome, Probe};
 use serde::{Deserialize, Serialize};
-
-use crate::report::transaction_log::is_transaction;
 
 /// Settling time after a heal. Sends in this period count as neither fault-free nor under a fault.
 const SETTLE_NS: u64 = 3_000_000_000;

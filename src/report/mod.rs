@@ -1,12 +1,13 @@
 //! Presents verdicts and histories: terminal reports, explanations and HTML pages.
 
-pub(crate) mod anomaly_order;
-pub(crate) mod diagnosis;
 pub(crate) mod document;
 pub(crate) mod explain;
 pub(crate) mod fault_context;
 pub(crate) mod figures;
-pub(crate) mod history_lines;
+#[cfg(test)]
+#[path = "../../checkers/src/diagnosis/fixture.rs"]
+#[allow(dead_code, reason = "the tests of the diagnosis use the rest")]
+mod fixture;
 pub(crate) mod inputs;
 pub(crate) mod offset_events;
 pub(crate) mod page;
@@ -15,7 +16,8 @@ pub(crate) mod plain_text;
 pub(crate) mod serve;
 pub(crate) mod table;
 pub(crate) mod terminal;
+#[cfg(test)]
+mod tests;
 pub(crate) mod timeline_event;
 pub(crate) mod transaction_events;
-pub(crate) mod transaction_log;
 pub(crate) mod verdict_summary;

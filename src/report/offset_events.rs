@@ -4,16 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::str::FromStr;
 
+use checkers::internal::diagnosis::history_lines::source_of;
+use checkers::internal::diagnosis::transaction_log::is_transaction;
+use checkers::internal::diagnosis::{node_list, probes_of};
 use history::internal::fault::{FaultEvent, FaultPhase, FaultValue};
 use history::source::Origin;
 use history::{History, Key, KeyLog, Note, OpId, Outcome, Probe, Sent};
 
-use crate::report::diagnosis::{node_list, probes_of};
-use crate::report::history_lines::source_of;
 use crate::report::plain_text::sanitized;
 use crate::report::timeline_event::OffsetEvent;
 use crate::report::transaction_events::{end_event, log_events};
-use crate::report::transaction_log::is_transaction;
 
 /// An offset of a partition, written `orders-0@123`.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use checkers::internal::diagnosis::anomaly_order::rank;
+use checkers::internal::diagnosis::history_lines::by_line;
 use checkers::{
     Anomaly, CheckerReport, Class, Example, FaultWindow, Latency, SHORTAGE, Stats, Validity,
     Verdict,
@@ -10,10 +12,8 @@ use checkers::{
 use nemesis::FaultKind;
 
 use crate::plan::text::drawn_text;
-use crate::report::anomaly_order::rank;
 use crate::report::explain::{Diagnosis, diagnose_run, diagnosis_report};
 use crate::report::fault_context::time_with_fault;
-use crate::report::history_lines::by_line;
 use crate::report::plain_text::{sanitized, shell_path, wrapped};
 use crate::report::verdict_summary::summary_rows;
 use crate::run::store::{RunDir, TestFile, near};

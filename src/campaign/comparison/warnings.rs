@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use checkers::internal::diagnosis::history_lines::by_line;
+
 use super::{Column, Sample};
-use crate::report::history_lines::by_line;
 
 pub(super) fn warnings(column: &Column) -> Vec<String> {
     let (name, runs) = (&column.name, &column.samples);

@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 use std::fs;
 use std::path::PathBuf;
 
+use checkers::internal::diagnosis::history_lines::by_line;
 use serde::Serialize;
 use tracing::info;
 
@@ -15,7 +16,6 @@ use crate::process::console::{Console, print};
 use crate::process::exit::{Exit, Failure};
 use crate::process::interrupt::Interrupts;
 use crate::process::text_file::written_text;
-use crate::report::history_lines::by_line;
 use crate::report::page::leave_page;
 use crate::report::terminal::run_report;
 use crate::run::store::{RunDir, TestFile, can_store_in, newest};

@@ -1,9 +1,8 @@
 //! Describes imported broker events for a timeline.
 
+use checkers::internal::diagnosis::{node_list, offset_range};
 use history::BatchMark;
 use history::broker::{BrokerChange as Change, Election};
-
-use crate::report::diagnosis::{node_list, offset_range};
 
 /// Describes `change` for a timeline. Returns `None` for events that are too minor to show.
 pub(super) fn describe(change: &Change) -> Option<String> {

@@ -16,14 +16,14 @@ mod timeline;
 
 use std::fs::File;
 
+use checkers::internal::diagnosis::record_fate;
 use checkers::{Validity, Verdict};
 use history::History;
 use serde::Serialize;
 use tracing::warn;
 
-use crate::report::diagnosis::record_fate;
-pub(crate) use crate::report::diagnosis::{Basis, Diagnosis, diagnose};
 use crate::run::store::RunDir;
+pub(crate) use checkers::internal::diagnosis::{Basis, Diagnosis, diagnose};
 pub(crate) use subject::{Subject, subjects};
 pub(crate) use text::{diagnosis_report, explanation_report};
 pub(crate) use timeline::Context;

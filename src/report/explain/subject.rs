@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use checkers::internal::diagnosis::transaction_log::samples;
+use checkers::internal::diagnosis::{Diagnosis, probes_of};
 use checkers::{Example, Verdict};
 use history::{History, Sent};
 use serde::Serialize;
 
-use crate::report::diagnosis::{Diagnosis, probes_of};
 use crate::report::offset_events::{has_partition, log};
-use crate::report::transaction_log::samples;
 
 /// The maximum number of partitions whose timelines are shown without being selected.
 const MAX_PARTITIONS: usize = 5;

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use checkers::internal::diagnosis::history_lines::by_line;
+use checkers::internal::diagnosis::{Basis, Diagnosis};
 use chrono::DateTime;
 
 use super::Explanation;
-use crate::report::diagnosis::{Basis, Diagnosis};
-use crate::report::history_lines::by_line;
 use crate::report::plain_text::{sanitized, wrapped};
 
 /// The number of further ranges listed for one cause, unless all are requested.

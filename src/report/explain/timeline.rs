@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::path::Path;
 
+use checkers::internal::diagnosis::history_lines::source_of;
+use checkers::internal::diagnosis::{events_of, probes_of};
 use checkers::{FaultWindow, Verdict, times_of};
 use history::History;
 use history::source::Origin;
@@ -11,8 +13,6 @@ use serde::Serialize;
 
 use super::subject::Subject;
 use super::{broker_events, node_logs};
-use crate::report::diagnosis::{events_of, probes_of};
-use crate::report::history_lines::source_of;
 use crate::report::offset_events::{
     PartitionOffset, events_at, fault_event, log, sample_event, send_events,
 };

@@ -1,10 +1,10 @@
 //! Time series of a partition's last stable offset and transaction markers.
 
+use checkers::internal::diagnosis::transaction_log::samples;
 use history::{History, TxnBatchKind};
 use serde::Serialize;
 
 use super::rates::rounded;
-use crate::report::transaction_log::samples;
 
 /// Maximum number of samples and of markers shown per partition, chosen for screen resolution.
 const MAX_POINTS: usize = 800;
@@ -63,7 +63,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::report::diagnosis::fixture::Fixture;
+    use crate::report::fixture::Fixture;
 
     #[test]
     fn downsampling_keeps_regressions_and_markers_follow_the_high_watermark() {

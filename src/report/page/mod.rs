@@ -22,14 +22,14 @@ mod svg;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use checkers::internal::diagnosis::anomaly_order::rank;
+use checkers::internal::diagnosis::history_lines::{by_line, source_of};
 use checkers::{CheckReport, Example, SHORTAGE, Validity, times_of};
 use cluster::internal::Syntax;
 use serde::Serialize;
 
-use crate::report::anomaly_order::rank;
 use crate::report::explain::{Context, Diagnosis, Explanation, diagnose, explain, subjects};
 use crate::report::fault_context::time_with_fault;
-use crate::report::history_lines::{by_line, source_of};
 use crate::report::verdict_summary::summary_rows;
 use lanes::{Lanes, lanes};
 use partitions::{Partition, partitions};

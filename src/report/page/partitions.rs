@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use checkers::internal::diagnosis::{Fault, events_of, faults};
 use history::broker::BrokerChange;
 use history::{Effect, History, NameId, Probe};
 use serde::Serialize;
 
 use super::last_stable::{LastStable, last_stable};
 use super::rates::rounded;
-use crate::report::diagnosis::{Fault, events_of, faults};
 
 /// Maximum number of probes shown over all partitions. Each adds about 30 bytes to the page.
 const MAX_PROBES: usize = 60_000;
@@ -280,7 +280,7 @@ mod tests {
     #[test]
     fn chart_has_gap_while_sampled_node_is_down() {
         for (killed, gaps, spans) in [("n1", vec![2], 2), ("n2", vec![], 1)] {
-            let mut fixture = crate::report::diagnosis::fixture::Fixture::default();
+            let mut fixture = crate::report::fixture::Fixture::default();
             fixture.leader(1, 0, 5, &[1]).leader(1, 0, 6, &[1]).fault("kill", killed).heal();
             let history = fixture.leader(1, 0, 7, &[1]).leader(1, 0, 8, &[1]).history();
             let partition = &partitions(&history, &BTreeSet::new())[0];

@@ -3,11 +3,10 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
+use checkers::internal::diagnosis::transaction_log::is_transaction;
 use history::source::Origin;
 use history::{History, Outcome};
 use serde::Serialize;
-
-use crate::report::transaction_log::is_transaction;
 
 /// Maximum number of time buckets, chosen for the resolution of a wide screen.
 const MAX_BUCKETS: u64 = 1_000;

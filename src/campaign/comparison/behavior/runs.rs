@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context as _, ensure};
 use checkers::Validity;
+use checkers::internal::diagnosis::history_lines::by_line;
 use history::Event;
 use nemesis::internal::{Step, parse_steps};
 use tracing::info;
@@ -17,7 +18,6 @@ use crate::campaign::{self, Runner, plan_job};
 use crate::plan::Plan;
 use crate::process::exit::Failure;
 use crate::process::interrupt::Interrupts;
-use crate::report::history_lines::by_line;
 use crate::run::store::{self, RunDir};
 use crate::scenario::Expectation;
 

@@ -1,9 +1,8 @@
-use checkers::Anomaly;
+use crate::Anomaly;
 use serde_json::{Value, json};
 
 use super::fixture::Fixture;
 use super::*;
-use crate::report::explain::subjects;
 
 /// Starts a history in which n1 leads and offset 0 is committed.
 fn start(acks: &str, unclean: bool) -> Fixture {
@@ -39,7 +38,7 @@ impl Fixture {
 
     fn diagnoses(&self) -> Vec<Diagnosis> {
         let history = self.history();
-        diagnose(&history, &checkers::judge(&history))
+        diagnose(&history, &crate::judge(&history))
     }
 
     /// Returns the cause of `anomaly`, assuming that the last event proves it.
@@ -272,25 +271,6 @@ fn divergence_is_reported_at_first_differing_batch_but_not_for_shorter_log() {
 }
 
 #[test]
-fn explain_selector_accepts_offset_record_id_anomaly_or_cause() {
-    let mut fixture = start("1", false);
-    let diagnoses = [fixture.write(&[1, 2]).fail_over()];
-    let history = fixture.history();
-    let select = |text| subjects(&history, &checkers::judge(&history), &diagnoses, Some(text));
-    for text in ["t-0@1", " t-0:11 ", "11", "Lost-Write", "acks-1.failover-race"] {
-        let subject = select(text).unwrap().remove(0);
-        assert_eq!(
-            (subject.record.unwrap().value, &subject.diagnoses[..]),
-            (Some(11), &diagnoses[..]),
-            "{text}"
-        );
-    }
-    for text in ["t-0@9", "t-0:99", "t-1", "duplicate"] {
-        assert!(select(text).is_err(), "{text}");
-    }
-}
-
-#[test]
 fn logged_election_explains_only_the_next_truncation() {
     let mut fixture = Fixture::default();
     for change in [
@@ -334,7 +314,7 @@ fn restart_changes(changes: &[(&str, &str, &str)]) -> Fixture {
 
 #[test]
 fn signatures_include_occurrences_beyond_the_examples_of_a_verdict() {
-    let mut changes = vec![("scram-users", "a", "b"); checkers::MAX_EXAMPLES];
+    let mut changes = vec![("scram-users", "a", "b"); crate::MAX_EXAMPLES];
     changes.push(("topic-id", "a", "b"));
     let expected = ["scram-users", "topic-id"].map(|id| Some(format!("conformance.restart.{id}")));
     assert_eq!(signatures_of(&restart_changes(&changes)), expected.into());
@@ -343,7 +323,7 @@ fn signatures_include_occurrences_beyond_the_examples_of_a_verdict() {
 #[test]
 fn occurrences_beyond_the_limit_have_no_signature() {
     let example = Example { check: Some("a.b".into()), ..Example::default() };
-    let examples = vec![example; checkers::MAX_OCCURRENCES];
+    let examples = vec![example; crate::MAX_OCCURRENCES];
     let anomaly = Anomaly { valid: Validity::False, examples, ..Anomaly::default() };
     let verdict =
         Verdict { anomalies: [("stuck-hw".into(), anomaly)].into(), ..Verdict::default() };

@@ -9,7 +9,7 @@ use super::case::Case;
 use super::faults::Fault;
 use super::finding::{Basis, Conclusion};
 use super::patterns::Symptom;
-use crate::report::transaction_log::{Logged, is_transaction, logged_at, samples};
+use crate::diagnosis::transaction_log::{Logged, is_transaction, logged_at, samples};
 
 /// A record of a transaction, as the final log holds it.
 struct Write<'a> {

@@ -1,10 +1,10 @@
 //! The order in which anomalies are reported: data loss first.
 
-use checkers::{Anomaly, Validity, is_gray_box};
+use crate::{Anomaly, Validity, is_gray_box};
 
 /// Returns the sort key. The order is lost writes, other client-visible anomalies, anomalies that
 /// only the observer sees, inconclusive ones, and allowed ones.
-pub(crate) fn rank(name: &str, anomaly: &Anomaly) -> u8 {
+pub fn rank(name: &str, anomaly: &Anomaly) -> u8 {
     match anomaly.valid {
         Validity::False if name == "lost-write" => 0,
         Validity::False if !is_gray_box(name) => 1,

@@ -7,7 +7,7 @@ use serde::Serialize;
 /// The strength of the evidence for a cause.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Basis {
+pub enum Basis {
     /// Replica samples or broker logs show the cause.
     Observed,
     /// The cause fits the evidence, but part of it was not recorded.
@@ -20,44 +20,44 @@ pub(crate) enum Basis {
 /// The diagnosis of one range of lost records in a partition, or of other anomalies that share a
 /// cause.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub(crate) struct Diagnosis {
-    pub(crate) anomaly: String,
+pub struct Diagnosis {
+    pub anomaly: String,
     /// A stable id, listed in `docs/explain.md`.
-    pub(crate) cause: String,
-    pub(crate) basis: Basis,
-    pub(crate) partition: Option<String>,
+    pub cause: String,
+    pub basis: Basis,
+    pub partition: Option<String>,
     /// The first and last affected offsets.
-    pub(crate) offsets: Option<(i64, i64)>,
-    pub(crate) lost_writes: u64,
+    pub offsets: Option<(i64, i64)>,
+    pub lost_writes: u64,
     /// The user's ids of the first and last affected records.
-    pub(crate) ids: Option<(String, String)>,
+    pub ids: Option<(String, String)>,
     /// The times of the first and last affected acknowledgements, since the start of the history.
-    pub(crate) acknowledged_ns: Option<(u64, u64)>,
-    pub(crate) old_leader: Option<String>,
-    pub(crate) new_leader: Option<String>,
+    pub acknowledged_ns: Option<(u64, u64)>,
+    pub old_leader: Option<String>,
+    pub new_leader: Option<String>,
     /// A description of the cause in complete sentences, which says which parts were inferred.
-    pub(crate) summary: String,
+    pub summary: String,
     /// Other anomalies that this finding explains, with their counts in the whole history.
-    pub(crate) consequences: BTreeMap<String, u64>,
+    pub consequences: BTreeMap<String, u64>,
     /// Indices of the supporting events.
-    pub(crate) events: Vec<u64>,
+    pub events: Vec<u64>,
     /// The locations of `events` in the user's files.
-    pub(crate) sources: Vec<String>,
+    pub sources: Vec<String>,
 }
 
 impl Diagnosis {
-    pub(crate) fn covers(&self, partition: &str, offset: i64) -> bool {
+    pub fn covers(&self, partition: &str, offset: i64) -> bool {
         self.partition.as_deref() == Some(partition)
             && self.offsets.is_some_and(|(first, last)| (first..=last).contains(&offset))
     }
 
     /// Returns true if the finding says more than the verdict's examples do.
-    pub(crate) fn is_informative(&self) -> bool {
+    pub fn is_informative(&self) -> bool {
         self.basis != Basis::Unknown || self.offsets.is_some() || self.ids.is_some()
     }
 
     /// Describes the affected records, as in `orders-0, offsets 5-9: 5 writes lost (ids 7 to 11)`.
-    pub(crate) fn extent(&self) -> String {
+    pub fn extent(&self) -> String {
         let range = self.partition.iter().cloned().chain(self.offsets.map(offset_range));
         let range = range.collect::<Vec<_>>().join(", ");
         let effect = match self.lost_writes {
@@ -106,12 +106,12 @@ impl Conclusion {
     }
 }
 
-pub(crate) fn offset_range((first, last): (i64, i64)) -> String {
+pub fn offset_range((first, last): (i64, i64)) -> String {
     if first == last { format!("offset {first}") } else { format!("offsets {first}-{last}") }
 }
 
 /// Formats broker ids as in `[n1, n2]`.
-pub(crate) fn node_list(ids: &[i32]) -> String {
+pub fn node_list(ids: &[i32]) -> String {
     let mut ids = ids.to_vec();
     ids.sort_unstable();
     format!("[{}]", ids.iter().map(|id| format!("n{id}")).collect::<Vec<_>>().join(", "))

@@ -1,29 +1,29 @@
 //! Assigns each violation the id by which a known issue can identify it.
 
-use checkers::{Example, MAX_OCCURRENCES, Verdict};
+use crate::{Example, MAX_OCCURRENCES, Verdict};
 use history::History;
 
 use super::faults::faults;
 use super::finding::{Basis, Diagnosis};
 use super::patterns::Symptom;
 use super::{diagnose_losses, explains};
-use crate::report::history_lines::by_line;
+use crate::diagnosis::history_lines::by_line;
 
 /// The occurrences of an anomaly that have the same check and signature.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Violation {
-    pub(crate) anomaly: String,
-    pub(crate) check: Option<String>,
+pub struct Violation {
+    pub anomaly: String,
+    pub check: Option<String>,
     /// The diagnosed cause, or else the check id. `None` if there is neither.
-    pub(crate) signature: Option<String>,
+    pub signature: Option<String>,
     /// A description of the first occurrence.
-    pub(crate) example: String,
+    pub example: String,
 }
 
 /// Returns the distinct violations in `history`, losses first. Checks the history again, because
 /// a second cause could hide among the occurrences that a stored verdict has no room for.
-pub(crate) fn violations(history: &History) -> Vec<Violation> {
-    of_verdict(history, &checkers::judge_exhaustively(history))
+pub fn violations(history: &History) -> Vec<Violation> {
+    of_verdict(history, &crate::judge_exhaustively(history))
 }
 
 pub(super) fn of_verdict(history: &History, verdict: &Verdict) -> Vec<Violation> {

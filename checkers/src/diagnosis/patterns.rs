@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use checkers::Example;
+use crate::Example;
 use history::conformance::Outcome;
 use history::observation::{Check, Metadata, Observed, WriteOutcome};
 use history::wait::{PartitionState, Response, WaitValue};

@@ -1,6 +1,6 @@
 //! Keeps a diagnosis from blaming the cluster for what a client driver may have misreported.
 
-use checkers::is_gray_box;
+use crate::is_gray_box;
 
 use super::case::{Acks, Case};
 use super::finding::{Basis, Conclusion, Diagnosis};
@@ -58,7 +58,7 @@ mod tests {
                 fixture.fault("kill", "n1").heal();
             }
             let history = fixture.send(1, 2).read(&[0, 2]).history();
-            diagnose(&history, &checkers::judge(&history)).remove(0)
+            diagnose(&history, &crate::judge(&history)).remove(0)
         };
         assert_eq!(diagnosis(true, false).cause, "client.early-ack");
         assert!(diagnosis(true, true).summary.contains("may also be in the client, acme 1"));

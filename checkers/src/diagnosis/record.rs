@@ -1,6 +1,6 @@
 //! Determines what happened to one record that no finding covers.
 
-use checkers::LostRecord;
+use crate::LostRecord;
 use history::History;
 
 use super::case::Case;
@@ -8,10 +8,10 @@ use super::divergence::untruncated_follower;
 use super::finding::Diagnosis;
 use super::losses::group;
 use super::probes::{contains, probes_of};
-use crate::report::transaction_log::logged_at;
+use crate::diagnosis::transaction_log::logged_at;
 
 /// Returns a summary and its supporting events, or `None` if no replica state covers the record.
-pub(crate) fn record_fate(
+pub fn record_fate(
     history: &History,
     partition: &str,
     offset: i64,

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use checkers::internal::ExpectedLosses;
-use checkers::{LostRecord, Verdict};
+use crate::expected_loss::ExpectedLosses;
+use crate::{LostRecord, Verdict};
 use history::{History, NEVER, NameId, Operation, Outcome};
 
-use crate::report::transaction_log::is_transaction;
+use crate::diagnosis::transaction_log::is_transaction;
 
 /// Lost records at non-adjacent offsets belong together if acknowledged within this time.
 const MAX_GAP_NS: u64 = 2_000_000_000;
@@ -42,7 +42,7 @@ pub(super) fn losses<'a>(history: &'a History, verdict: &Verdict) -> Vec<Loss<'a
     for anomaly in ["lost-write", "inconsistent-offsets", "read-uncommitted-hw"] {
         let mut records = match anomaly {
             _ if !verdict.broken().any(|name| name == anomaly) => continue,
-            "lost-write" => checkers::lost_records(history),
+            "lost-write" => crate::lost_records(history),
             "inconsistent-offsets" => overwritten(history),
             _ => vanished(history, verdict, anomaly),
         };

@@ -4,12 +4,12 @@
 use history::{At, History, LsoValue, OpId, TxnBatch, TxnBatchKind};
 
 /// Returns true if `op` is one of Highwater's own transactions.
-pub(crate) fn is_transaction(history: &History, op: OpId) -> bool {
+pub fn is_transaction(history: &History, op: OpId) -> bool {
     history.transactions.is_recorded() && history.functions.get(history.op(op).function) == "txn"
 }
 
 /// Iterates over the samples of a partition's last stable offset.
-pub(crate) fn samples<'a>(
+pub fn samples<'a>(
     history: &'a History,
     partition: &'a str,
 ) -> impl Iterator<Item = &'a At<LsoValue>> + Clone {
@@ -18,17 +18,17 @@ pub(crate) fn samples<'a>(
 
 /// A transactional batch and the marker that ended its transaction.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Logged {
-    pub(crate) batch: TxnBatch,
+pub struct Logged {
+    pub batch: TxnBatch,
     /// The next marker of the batch's producer. A marker is its own.
-    pub(crate) marker: Option<TxnBatch>,
+    pub marker: Option<TxnBatch>,
     /// Index and time of the event that lists the batch.
-    pub(crate) index: u64,
-    pub(crate) time_ns: u64,
+    pub index: u64,
+    pub time_ns: u64,
 }
 
 /// Returns the transactional batch that contains `offset`.
-pub(crate) fn logged_at(history: &History, partition: &str, offset: i64) -> Option<Logged> {
+pub fn logged_at(history: &History, partition: &str, offset: i64) -> Option<Logged> {
     let events = history.transactions.logs_of(partition);
     let mut batches = events.flat_map(|event| {
         let batches = &event.value.batches;
@@ -44,12 +44,12 @@ pub(crate) fn logged_at(history: &History, partition: &str, offset: i64) -> Opti
 
 impl Logged {
     /// Returns true for a commit marker, false for an abort marker, and `None` without a marker.
-    pub(crate) fn is_committed(&self) -> Option<bool> {
+    pub fn is_committed(&self) -> Option<bool> {
         self.marker.map(|marker| marker.kind == TxnBatchKind::Commit)
     }
 
     /// Describes the marker, as in `an abort marker at offset 7 (producer epoch 2)`.
-    pub(crate) fn describe_marker(&self) -> String {
+    pub fn describe_marker(&self) -> String {
         let Some(TxnBatch { first, producer_epoch, kind, .. }) = self.marker else {
             return "no marker".to_owned();
         };
@@ -57,7 +57,7 @@ impl Logged {
         format!("{kind} marker at offset {first} (producer epoch {producer_epoch})")
     }
 
-    pub(crate) fn describe(&self) -> String {
+    pub fn describe(&self) -> String {
         let TxnBatch { producer_id, producer_epoch, kind, .. } = self.batch;
         let marker = self.describe_marker();
         if kind == TxnBatchKind::Data {

@@ -10,6 +10,7 @@
 //! | ids for known issues | `signatures.rs` |
 
 mod acks_one;
+pub mod anomaly_order;
 mod broker_logs;
 mod case;
 mod client;
@@ -18,7 +19,9 @@ mod failover;
 mod faults;
 mod finding;
 #[cfg(test)]
-pub(crate) mod fixture;
+#[allow(dead_code, reason = "the tests of the reports use it too")]
+mod fixture;
+pub mod history_lines;
 mod loss_causes;
 mod losses;
 mod patterns;
@@ -27,6 +30,7 @@ mod record;
 mod signatures;
 #[cfg(test)]
 mod tests;
+pub mod transaction_log;
 #[cfg(test)]
 mod transaction_tests;
 mod transactions;
@@ -34,22 +38,22 @@ mod transactions;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use checkers::{Example, Validity, Verdict};
+use crate::{Example, Validity, Verdict};
 use history::History;
 
-use crate::report::anomaly_order::rank;
-use crate::report::history_lines::{by_line, source_of};
-pub(crate) use broker_logs::events_of;
+use anomaly_order::rank;
+pub use broker_logs::events_of;
 use case::Case;
 use failover::Replication;
-pub(crate) use faults::{Fault, faults};
+pub use faults::{Fault, faults};
 use finding::Conclusion;
-pub(crate) use finding::{Basis, Diagnosis, node_list, offset_range};
+pub use finding::{Basis, Diagnosis, node_list, offset_range};
+use history_lines::{by_line, source_of};
 use losses::Loss;
 use patterns::Symptom;
-pub(crate) use probes::probes_of;
-pub(crate) use record::record_fate;
-pub(crate) use signatures::violations;
+pub use probes::probes_of;
+pub use record::record_fate;
+pub use signatures::violations;
 
 /// Anomalies that follow from a loss if they involve its offsets.
 const CONSEQUENCES: &[&str] = &[
@@ -69,7 +73,7 @@ const CONSEQUENCES: &[&str] = &[
 
 /// Returns one diagnosis for each lost range and for each other cause. Losses come first, starting
 /// with the cause that lost the most writes.
-pub(crate) fn diagnose(history: &History, verdict: &Verdict) -> Vec<Diagnosis> {
+pub fn diagnose(history: &History, verdict: &Verdict) -> Vec<Diagnosis> {
     let faults = faults(history);
     let mut found = diagnose_losses(history, verdict, &faults);
     add_other_anomalies(history, verdict, &faults, &mut found);

@@ -4,12 +4,11 @@ use serde_json::{Value, json};
 
 use super::diagnose;
 use super::fixture::Fixture;
-use crate::report::offset_events::events_at;
 
 /// Returns the causes of `anomaly`.
 fn causes(fixture: &Fixture, anomaly: &str) -> Vec<String> {
     let history = fixture.history();
-    let diagnoses = diagnose(&history, &checkers::judge(&history)).into_iter();
+    let diagnoses = diagnose(&history, &crate::judge(&history)).into_iter();
     diagnoses.filter(|it| it.anomaly == anomaly).map(|it| it.cause).collect()
 }
 
@@ -118,29 +117,6 @@ fn exactly_once_violations_are_attributed_to_the_offsets() {
         ),
     ] {
         let history = history::History::read(history.as_bytes()).unwrap();
-        assert_eq!(diagnose(&history, &checkers::judge(&history))[0].cause, expected);
+        assert_eq!(diagnose(&history, &crate::judge(&history))[0].cause, expected);
     }
-}
-
-#[test]
-fn offset_timeline_shows_the_transaction_the_lso_and_the_marker() {
-    let mut fixture = Fixture::default();
-    fixture.init(1).begin().last_stable(0, 0, 1).last_stable(0, 0, 1).end(false);
-    fixture.complete("fail", &[(0, 10)]).last_stable(0, 2, 2).markers(log(0, 0, "abort"));
-    let timeline = |at: &str| -> Vec<String> {
-        let events = events_at(&fixture.history(), &at.parse().unwrap()).unwrap();
-        events.into_iter().map(|event| event.description).collect()
-    };
-    let expected = [
-        "transaction that sends 10: begin",
-        "leader in epoch 0: last stable offset 0, high watermark 1",
-        "abort requested",
-        "transaction that sends 10 at offset 0: not committed",
-        "leader in epoch 0: last stable offset 2, high watermark 2",
-        "final log has a record of producer id 7, epoch 0, followed by an abort marker at offset 1 \
-         (producer epoch 0)",
-    ];
-    assert_eq!(timeline("t-0@0"), expected);
-    let marker = "final log has an abort marker at offset 1 (producer epoch 0) for producer id 7";
-    assert_eq!(timeline("t-0@1")[1], marker);
 }

@@ -3,7 +3,7 @@
 use history::History;
 
 /// Returns the file and line that the event at `index` was imported from.
-pub(crate) fn source_of(history: &History, index: u64) -> Option<String> {
+pub fn source_of(history: &History, index: u64) -> Option<String> {
     let Ok(position) = history.broker_events.binary_search_by_key(&index, |event| event.index)
     else {
         return history.source.location(index);
@@ -13,7 +13,7 @@ pub(crate) fn source_of(history: &History, index: u64) -> Option<String> {
 }
 
 /// Rewrites references such as `index 12` to `line 13`.
-pub(crate) fn by_line(text: &str) -> String {
+pub fn by_line(text: &str) -> String {
     let mut parts = text.split("index ");
     let first = parts.next().unwrap_or_default().to_owned();
     parts.fold(first, |rewritten, part| {

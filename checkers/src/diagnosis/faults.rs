@@ -1,6 +1,6 @@
 //! Queries over the faults and steps of a history.
 
-pub(crate) use history::internal::fault::Fault;
+pub use history::internal::fault::Fault;
 use history::internal::fault::FaultPhase;
 use history::internal::fault::StepValue;
 use history::{At, Effect, History};
@@ -14,7 +14,7 @@ pub(super) fn broker_id(node: &str) -> Option<i32> {
 }
 
 /// Returns the faults that were, or may have been, injected, in the order of their requests.
-pub(crate) fn faults(history: &History) -> Vec<&Fault> {
+pub fn faults(history: &History) -> Vec<&Fault> {
     history.faults().possible().filter(|fault| fault.injection.is_some()).collect()
 }
 

@@ -12,7 +12,7 @@ use super::losses::Loss;
 pub(super) type Event = At<BrokerEvent>;
 
 /// Returns the events of `partition` and those that concern whole nodes or topics.
-pub(crate) fn events_of<'a>(history: &'a History, partition: &str) -> Vec<&'a Event> {
+pub fn events_of<'a>(history: &'a History, partition: &str) -> Vec<&'a Event> {
     let topic = partition.rsplit_once('-').map(|(topic, _)| topic);
     let is_relevant = |event: &&Event| match &event.value.change {
         Change::Config { topic: Some(name), .. } => Some(name.as_str()) == topic,

@@ -14,7 +14,7 @@ pub(super) fn recreated_name(history: &History, partition: &str) -> Option<Strin
 }
 
 /// Returns the samples of `partition`, without those of a deleted topic with the same name.
-pub(crate) fn probes_of<'a>(history: &'a History, partition: &str) -> Vec<&'a Probe> {
+pub fn probes_of<'a>(history: &'a History, partition: &str) -> Vec<&'a Probe> {
     let recreated = recreated_name(history, partition);
     let name = history.probed.find(recreated.as_deref().unwrap_or(partition));
     let mut probes: Vec<_> = history.probes.iter().filter(|it| Some(it.key) == name).collect();

@@ -1,0 +1,54 @@
+use checkers::internal::diagnosis::diagnose;
+use serde_json::json;
+
+use super::explain::subjects;
+use super::fixture::Fixture;
+use super::offset_events::events_at;
+
+#[test]
+fn explain_selector_accepts_offset_record_id_anomaly_or_cause() {
+    let mut fixture = Fixture::default();
+    fixture.observe("exempt", json!({ "key": "t-0", "first": 0, "last": 99 }));
+    fixture.send(0, 10).leader(1, 0, 1, &[1, 2]).send(1, 11).send(2, 12).leader(1, 0, 3, &[1, 2]);
+    fixture.leader(2, 2, 1, &[2]).send(1, 21).send(2, 22).send(3, 23).read(&[10, 21, 22, 23]);
+    let history = fixture.history();
+    let diagnoses = [diagnose(&history, &checkers::judge(&history)).remove(0)];
+    let select = |text| subjects(&history, &checkers::judge(&history), &diagnoses, Some(text));
+    for text in ["t-0@1", " t-0:11 ", "11", "Lost-Write", "acks-1.failover-race"] {
+        let subject = select(text).unwrap().remove(0);
+        assert_eq!(
+            (subject.record.unwrap().value, &subject.diagnoses[..]),
+            (Some(11), &diagnoses[..]),
+            "{text}"
+        );
+    }
+    for text in ["t-0@9", "t-0:99", "t-1", "duplicate"] {
+        assert!(select(text).is_err(), "{text}");
+    }
+}
+
+#[test]
+fn offset_timeline_shows_the_transaction_the_lso_and_the_marker() {
+    let mut fixture = Fixture::default();
+    fixture.init(1).begin().last_stable(0, 0, 1).last_stable(0, 0, 1).end(false);
+    fixture
+        .complete("fail", &[(0, 10)])
+        .last_stable(0, 2, 2)
+        .markers(json!([[0, 0, 7, 0, "data"], [1, 1, 7, 0, "abort"]]));
+    let timeline = |at: &str| -> Vec<String> {
+        let events = events_at(&fixture.history(), &at.parse().unwrap()).unwrap();
+        events.into_iter().map(|event| event.description).collect()
+    };
+    let expected = [
+        "transaction that sends 10: begin",
+        "leader in epoch 0: last stable offset 0, high watermark 1",
+        "abort requested",
+        "transaction that sends 10 at offset 0: not committed",
+        "leader in epoch 0: last stable offset 2, high watermark 2",
+        "final log has a record of producer id 7, epoch 0, followed by an abort marker at offset 1 \
+         (producer epoch 0)",
+    ];
+    assert_eq!(timeline("t-0@0"), expected);
+    let marker = "final log has an abort marker at offset 1 (producer epoch 0) for producer id 7";
+    assert_eq!(timeline("t-0@1")[1], marker);
+}
