@@ -26,7 +26,7 @@ fn row(cause: &str, used: &[&UsedPermission]) -> String {
     let waived: Vec<String> =
         waived.iter().map(|(what, count)| format!("{what} x {count}")).collect();
     let scopes: BTreeSet<&str> = used.iter().flat_map(|it| it.scope.split(", ")).collect();
-    let mut text = Vec::from_iter(scopes.iter().copied().take(MAX_SCOPES)).join(", ");
+    let mut text = scopes.iter().copied().take(MAX_SCOPES).collect::<Vec<_>>().join(", ");
     if let more @ 1.. = scopes.len().saturating_sub(MAX_SCOPES) {
         text = format!("{text} and {more} more");
     }

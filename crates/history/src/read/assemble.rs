@@ -188,7 +188,7 @@ impl Assembly {
             }
             Some(OfProcess::Isolation(value)) => match value.level {
                 IsolationLevel::ReadUncommitted => {
-                    self.processes.set_reads_uncommitted(value.process)
+                    self.processes.set_reads_uncommitted(value.process);
                 }
                 IsolationLevel::ReadCommitted => {}
             },
