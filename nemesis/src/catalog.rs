@@ -138,7 +138,9 @@ mod tests {
         let mut verbs = BTreeSet::new();
         for fault in FaultKind::all() {
             for form in fault.spec().steps {
-                assert!(verbs.insert((form.verb(), fault.intercepts_clients())), "{form:?}");
+                let key =
+                    (form.verb(), fault.intercepts_clients(), form.pattern.contains(" SIDE "));
+                assert!(verbs.insert(key), "{form:?}");
             }
         }
     }

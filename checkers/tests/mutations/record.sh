@@ -62,6 +62,7 @@ if is_wanted faults; then
       10s replace-disk n4; 12s start n4'
     # In the first run, these may find the node stopped by another fault.
     faults --nemesis restart,replace-disk --target n4 --nemesis-interval 8s --time-limit 18s
+    faults --nemesis add-partitions --nemesis-interval 3s --time-limit 4s
     faults --system kafka --log-dirs 2 --nemesis log-dir-error --target n4 --time-limit 12s
   } | zstd -19 --quiet --force -o "$recorded/faults.jsonl.zst"
 fi

@@ -82,14 +82,16 @@ fn verdict_lists_a_used_permission_with_its_limits() {
     assert_eq!(retaining(1_000).finish().permissions, []);
     let expected = json!([{
         "permits": "remove-prefix", "cause": "retention.ms=1000", "scope": "all partitions",
-        "from_ns": 0, "until_ns": null, "size": "older than 1000 ms", "waived": { "lost-write": 2 },
+        "from_ns": 0, "until_ns": null, "size": "older than 1000 ms",
+        "waived": { "lost-write": 2, "poll-skip": 1 },
     }]);
     assert_eq!(json!(trimmed(retaining(1_000)).permissions), expected);
 }
 
 #[test]
 fn clock_fault_shortens_retention_only_by_its_skew() {
-    let by_clock = waived("the clock fault: lost-write x 2");
+    let by_clock = ["the clock fault: lost-write x 2", "the clock fault: poll-skip x 1"];
+    let by_clock = (True, by_clock.map(str::to_owned).to_vec());
     assert_eq!(trimmed(retaining(DAY_MS).skew(3_700)).valid, False);
     assert_eq!(trimmed(retaining(60_000).skew(30_000)).valid, False);
     assert_eq!(waivers(&trimmed(retaining(60_000).skew(59_000))), by_clock);
