@@ -2,10 +2,11 @@
 //! so the headline and the causes agree. An expected loss is still a `lost-write`.
 //!
 //! Either config needs a failover. The evidence is that a fault may have ended after the send was
-//! invoked, or that another record took the lost one's offset. The second covers a deposed leader
-//! that acknowledges writes after the heal, until it learns of the election.
+//! invoked, or that the record is in a divergent tail: another record took its offset, or it follows
+//! such a record without a gap and nothing was read at its offset. The second covers a deposed
+//! leader that acknowledges writes after the heal, until it learns of the election.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use history::{History, NameId, Probe};
@@ -20,8 +21,8 @@ const UNCLEAN_ELECTION: &str = "unclean leader election";
 pub(crate) struct ExpectedLosses<'a> {
     history: &'a History,
     name: &'a str,
-    /// The first value seen at each offset, or `None` if it held several.
-    values: BTreeMap<i64, Option<i64>>,
+    /// The offsets of the divergent tails.
+    divergent: BTreeSet<i64>,
     /// The probes of leaders, in order.
     leaders: Vec<&'a Probe>,
     /// The offsets that the leader of each epoch committed, and a later epoch replaced.
@@ -38,19 +39,27 @@ impl<'a> ExpectedLosses<'a> {
             let known = values.entry(offset).or_insert(Some(value));
             *known = known.filter(|known| *known == value);
         }
+        let read: BTreeSet<i64> = log.records.iter().map(|(offset, _)| *offset).collect();
+        let mut divergent = BTreeSet::new();
+        for (offset, only_value) in values {
+            let follows = divergent.last().is_some_and(|last| last + 1 == offset);
+            if only_value.is_none() || (follows && !read.contains(&offset)) {
+                divergent.insert(offset);
+            }
+        }
         let last_fault = history.faults().possible().map(|fault| fault.last().index).max();
         let key = history.probed.find(name);
         let leaders: Vec<&Probe> =
             history.probes.iter().filter(|probe| probe.leads && Some(probe.key) == key).collect();
-        Self { history, name, values, replaced: replaced_commits(&leaders), leaders, last_fault }
+        Self { history, name, divergent, replaced: replaced_commits(&leaders), leaders, last_fault }
     }
 
     /// Returns the config under which Kafka does not guarantee that `record` survives a failover.
     pub(crate) fn config_for(&self, record: &LostRecord) -> Option<&'static str> {
         let Self { history, name, .. } = *self;
         let send = history.op(record.send);
-        let is_replaced = record.offset.is_some_and(|at| self.values.get(&at) == Some(&None));
-        if !is_replaced && Some(u64::from(send.invoked)) >= self.last_fault {
+        let is_divergent = record.offset.is_some_and(|at| self.divergent.contains(&at));
+        if !is_divergent && Some(u64::from(send.invoked)) >= self.last_fault {
             return None;
         }
         let is_acks_1 = history.run_config.as_ref().is_some_and(|config| config.acks == "1")

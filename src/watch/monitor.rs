@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use cluster::probe::View;
-use history::internal::ObserverEvent;
+use history::internal::{ObserverEvent, ObserverKind};
 use history::{COMMIT, COMMITTED, Draft, Function, Kind, Process, Record};
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use serde_json::json;
@@ -60,8 +60,10 @@ impl Record for Monitor {
     fn record(&self, mut draft: Draft) -> u64 {
         // Offset commits cannot be checked one window at a time, so they are kept under a name that
         // the checkers ignore.
-        if [COMMIT, COMMITTED].contains(&draft.function.as_str()) {
-            draft.function = format!("unchecked-{}", draft.function.as_str()).as_str().into();
+        match draft.function.as_str() {
+            COMMIT => draft.function = ObserverKind::UncheckedCommit.name().into(),
+            COMMITTED => draft.function = ObserverKind::UncheckedCommitted.name().into(),
+            _ => {}
         }
         let mut state = self.lock();
         let now_ns = self.now_ns();

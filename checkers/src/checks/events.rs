@@ -80,6 +80,9 @@ const fn use_of(kind: Kind) -> Use {
         Kind::WorkloadStopped => Use::Harmless("it marks where the final reads of a watch start"),
         Kind::BrokerState => Use::Harmless("`compare` compares it between systems"),
         Kind::MetadataChange => Use::Harmless("leaders and ISRs may change at any time"),
+        Kind::UncheckedCommit | Kind::UncheckedCommitted => {
+            Use::Harmless("a watch checks one window at a time, and skips `offset-commit`")
+        }
     }
 }
 

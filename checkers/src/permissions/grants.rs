@@ -224,7 +224,7 @@ fn unclean_elections(history: &History, permissions: &mut Vec<Permission>) {
     let partitions = probed.map(|key| history.probed.get(key)).chain(logged);
     let topics: BTreeSet<&str> = partitions.map(super::topic_of).collect();
     for topic in topics.into_iter().filter(|topic| !first.contains_key(topic)) {
-        let cause = "a topic whose durability configs were not recorded";
+        let cause = "no recorded durability guarantee";
         permissions.push(permit(Act::ShortenReplica, cause, topic));
         permissions.extend(is_enabled_anywhere.then(|| permit(Act::LoseCommitted, CAUSE, topic)));
     }

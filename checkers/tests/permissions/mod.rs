@@ -223,11 +223,11 @@ fn unknown_event_makes_only_a_recorded_run_unknown() {
 
 #[test]
 fn acks_1_explains_a_loss_on_a_leader_that_was_deposed_before_the_heal() {
-    let script = native(json!({ "acks": "1" })).on("partition", "n1").send(&[3]);
+    let script = native(json!({ "acks": "1" })).on("partition", "n1").send(&[3, 4]);
     let script = script.event(2, "invoke", "send", json!([["send", "t-0", 9]]));
     let script = script.event(2, "ok", "send", json!([["send", "t-0", [3, 9]]])).close();
     let script = script.event(1, "invoke", "poll", json!([["poll"]]));
     let records = json!([["poll", { "t-0": [[0, 0], [1, 1], [2, 2], [3, 9]] }]]);
     let verdict = script.event(1, "ok", "poll", records).verdict();
-    assert_eq!(verdict.headline(), "1 acknowledged write lost (expected with acks=1)");
+    assert_eq!(verdict.headline(), "2 acknowledged writes lost (expected with acks=1)");
 }

@@ -156,6 +156,8 @@ observer_events! {
     BrokerState(Json) = "broker-state", "a broker's state";
     WorkloadStopped(Json) = "workload-stopped", "the end of a watch";
     MetadataChange(Json) = "metadata-change", "a metadata change";
+    UncheckedCommit(Json) = "unchecked-commit", "an offset commit of a watch";
+    UncheckedCommitted(Json) = "unchecked-committed", "the committed offsets of a watch";
 }
 
 impl ObserverKind {

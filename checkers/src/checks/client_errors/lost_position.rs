@@ -5,10 +5,13 @@
 //! is deleted, or committed records are lost. Each of those needs a permission. So does a deposed
 //! leader, which only a client that has not yet read from its successor can mistake for the leader.
 //!
+//! The exception is offset 0, where a group without a committed offset starts. It is out of range in
+//! an existing topic whose log started later before the run wrote to it.
+//!
 //! Without a permission, the error is a violation if the leader later reported offsets around every
 //! position, and no fault was recent. Otherwise the verdict is unknown.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use history::internal::client_error::ErrorCode;
@@ -36,7 +39,16 @@ pub(super) fn check(
     let mut removals: BTreeMap<NameId, Removal> = BTreeMap::new();
     let last_bounds: BTreeMap<&str, _> =
         history.log_bounds.iter().map(|event| (event.value.partition.as_str(), event)).collect();
+    let started_later: BTreeSet<&str> = (last_bounds.iter())
+        .filter(|(name, bounds)| predates_run(history, name, bounds.value.log_start))
+        .map(|(name, _)| *name)
+        .collect();
     for poll in polls {
+        if poll.positions.iter().any(|(partition, position)| {
+            position.unwrap_or(0) == 0 && started_later.contains(history.key(*partition))
+        }) {
+            continue;
+        }
         for partition in poll.positions.keys() {
             if let Some(log) = history.logs.get(*partition as usize) {
                 let name = history.key(*partition);
@@ -78,6 +90,13 @@ pub(super) fn check(
             format!("{reason}; {doubt}"),
         );
     }
+}
+
+/// Returns true if `log_start` is above 0, although every record that the run wrote is still there.
+fn predates_run(history: &History, partition: &str, log_start: i64) -> bool {
+    let log = history.names.find(partition).and_then(|id| history.logs.get(id as usize));
+    let offsets = log.into_iter().flat_map(|log| &log.sends).filter_map(|sent| sent.offset());
+    log_start > 0 && offsets.min().is_some_and(|first| first >= log_start)
 }
 
 /// Returns the permission under which one of the poll's positions may have been out of range.

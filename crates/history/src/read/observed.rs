@@ -127,7 +127,11 @@ pub(super) fn store(
         Event::LsoWait(value) => push(&mut history.transactions.lso_waits, at, value),
         Event::TxnClosing(value) => push(&mut history.transactions.closing, at, value),
         // Reports read these from the file.
-        Event::BrokerState(_) | Event::WorkloadStopped(_) | Event::MetadataChange(_) => {}
+        Event::BrokerState(_)
+        | Event::WorkloadStopped(_)
+        | Event::MetadataChange(_)
+        | Event::UncheckedCommit(_)
+        | Event::UncheckedCommitted(_) => {}
     }
     Ok(None)
 }
