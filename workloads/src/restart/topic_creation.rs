@@ -1,5 +1,6 @@
 //! Checks that topics created while a broker is down get working leaders and full ISRs.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use history::conformance::AttemptValue;
@@ -12,6 +13,9 @@ use crate::conformance::suite::Suite;
 
 /// Partitions per topic. Exceeds the number of brokers.
 const PARTITIONS: i32 = 6;
+
+/// Whether each surviving broker has a `broker.rack`, by ID.
+type Racks = BTreeMap<i32, bool>;
 
 /// Runs the suite against `bootstrap`, which lists the surviving brokers.
 pub(crate) async fn create_topics_without_broker(
@@ -27,6 +31,10 @@ async fn create_topics(attempt: &mut Attempt) -> Result<(), Abort> {
     let (check, survivors) = ("broker-fenced", attempt.addresses.len());
     let listed = async |attempt: &Attempt| Ok(attempt.brokers(check).await?.len());
     attempt.await_state(check, &attempt.any_broker(), &survivors, listed).await?;
+    let metadata = requests::metadata(&[]);
+    let brokers = attempt.send(check, &attempt.any_broker(), versions::METADATA, &metadata).await?;
+    let racks: Racks =
+        brokers.brokers.iter().map(|broker| (broker.node_id.0, broker.rack.is_some())).collect();
     for (check, replicas) in [("create-unreplicated-topic", 1), ("create-replicated-topic", 2)] {
         let topic = format!("{}-{replicas}", attempt.name);
         let broker = attempt.any_broker();
@@ -46,10 +54,34 @@ async fn create_topics(attempt: &mut Attempt) -> Result<(), Abort> {
         let leaders = attempt.leaders(&topic, PARTITIONS).await?;
         let isr_sizes = async |attempt: &Attempt| {
             let known = attempt.partitions(check, &broker, &topic).await?.unwrap_or_default();
-            Ok(known.iter().map(|entry| entry.isr_nodes.len()).collect::<Vec<_>>())
+            let sizes = known.iter().map(|entry| {
+                let assigned = entry.replica_nodes.iter().map(|id| id.0);
+                entry.isr_nodes.len() + excused_replicas(assigned, &racks)
+            });
+            Ok(sizes.collect::<Vec<_>>())
         };
         let expected = vec![usize::from(replicas.unsigned_abs()); leaders.len()];
         attempt.await_state(check, &broker, &expected, isr_sizes).await?;
     }
     Ok(())
+}
+
+/// Counts the `assigned` replicas that cannot be in the ISR. Kafka spreads a partition across racks
+/// even if a rack has only a fenced broker. Without racks, it uses unfenced brokers first.
+fn excused_replicas(assigned: impl Iterator<Item = i32>, survivors: &Racks) -> usize {
+    let has_racks = survivors.values().any(|has_rack| *has_rack);
+    assigned.filter(|id| has_racks && !survivors.contains_key(id)).count()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn replica_on_a_fenced_broker_is_excused_only_with_racks() {
+        let survivors = |has_rack| Racks::from([(1, has_rack), (3, has_rack)]);
+        assert_eq!(excused_replicas([1, 2].into_iter(), &survivors(true)), 1);
+        assert_eq!(excused_replicas([1, 3].into_iter(), &survivors(true)), 0);
+        assert_eq!(excused_replicas([1, 2].into_iter(), &survivors(false)), 0);
+    }
 }
