@@ -301,10 +301,11 @@ mod tests {
     fn merge_keeps_an_example_for_each_partition() {
         let of = |key: &str, count: usize| {
             let mut findings = Findings::default();
-            (0..count).for_each(|_| {
-                findings
-                    .add(AnomalyKind::Custom("anomaly"), False, || Example::new(key, String::new()))
-            });
+            for _ in 0..count {
+                findings.add(AnomalyKind::Custom("anomaly"), False, || {
+                    Example::new(key, String::new())
+                });
+            }
             findings
         };
         let mut all = Findings::default();

@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use history::internal::client_error::ErrorCode;
-use history::{At, History, LogBoundsValue, NameId};
+use history::{At, History, LogBoundsValue, NameId, Sent};
 
 use super::is_unmanaged;
 use super::positions::FailedPoll;
@@ -95,7 +95,7 @@ pub(super) fn check(
 /// Returns true if `log_start` is above 0, although every record that the run wrote is still there.
 fn predates_run(history: &History, partition: &str, log_start: i64) -> bool {
     let log = history.names.find(partition).and_then(|id| history.logs.get(id as usize));
-    let offsets = log.into_iter().flat_map(|log| &log.sends).filter_map(|sent| sent.offset());
+    let offsets = log.into_iter().flat_map(|log| &log.sends).filter_map(Sent::offset);
     log_start > 0 && offsets.min().is_some_and(|first| first >= log_start)
 }
 
