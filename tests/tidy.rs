@@ -23,17 +23,27 @@ const EDGES: &[(&str, &[&str])] = &[
     ("seeded-bugs", &[]),
     ("wire", &[]),
     ("broker", &["replication"]),
+    ("rig", &["broker", "checkers", "cluster", "history", "import", "nemesis", "workloads"]),
+    ("report", &["checkers", "cluster", "history", "import", "nemesis", "rig", "workloads"]),
+    (
+        "campaign",
+        &["checkers", "cluster", "history", "nemesis", "report", "rig", "seeded-bugs", "workloads"],
+    ),
+    ("bench", &["client", "cluster", "history", "report", "rig"]),
     (
         "highwater",
         &[
+            "bench",
             "broker",
+            "campaign",
             "checkers",
             "client",
             "cluster",
             "history",
             "import",
             "nemesis",
-            "seeded-bugs",
+            "report",
+            "rig",
             "workloads",
         ],
     ),
@@ -155,9 +165,9 @@ const KNOWN_CYCLES: &[&str] = &[
     "crates/broker/src/replica/housekeeping.rs crates/broker/src/replica/replicas.rs",
     "crates/cluster/src/probe/quorum.rs crates/cluster/src/probe/view.rs",
     "crates/history/src/read/chunk.rs crates/history/src/read/fast.rs",
-    "src/bench/record.rs src/bench/summary.rs",
-    "src/campaign/prove/table.rs src/campaign/prove/trial.rs",
-    "src/scenario/file.rs src/scenario/validate.rs",
+    "crates/bench/src/record.rs crates/bench/src/summary.rs",
+    "crates/campaign/src/prove/table.rs crates/campaign/src/prove/trial.rs",
+    "crates/rig/src/scenario/file.rs crates/rig/src/scenario/validate.rs",
 ];
 
 /// A file in an import cycle cannot be understood on its own.
@@ -183,14 +193,16 @@ fn sources_have_no_new_import_cycles() {
 }
 
 /// The pairs of modules in `src/` that still import each other. Never add one.
-const KNOWN_MODULE_PAIRS: &[&str] = &["campaign report", "plan systems"];
+const KNOWN_MODULE_PAIRS: &[&str] = &["plan systems"];
 
 /// Modules that import each other cannot become separate crates.
 #[test]
 fn modules_of_the_program_do_not_import_each_other() {
-    let (source, mut imports) = (root().join("src"), BTreeSet::new());
+    let (parents, mut imports) =
+        (["highwater", "rig"].map(|it| crate_dir(it).join("src")), BTreeSet::new());
     for file in sources().iter().filter(|file| !file.ends_with("tests.rs")) {
-        let Some(module) = file.strip_prefix(&source).ok().and_then(|it| it.iter().next()) else {
+        let Some(module) = parents.iter().find_map(|it| file.strip_prefix(it).ok()?.iter().next())
+        else {
             continue;
         };
         let module = module.to_string_lossy().trim_end_matches(".rs").to_owned();

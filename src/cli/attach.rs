@@ -7,12 +7,12 @@ use clap::Args;
 use cluster::security::{self, is_secret, is_security_property};
 use history::Key;
 use nemesis::{StepAction, Target};
+use rig::internal::plan::flag::GivenFlag;
+use rig::internal::plan::{Plan, fresh_seed};
+use rig::internal::process::exit::Failure;
+use rig::internal::run::{Attachment, TopicSource};
 
 use super::command_config;
-use crate::plan::flag::GivenFlag;
-use crate::plan::{Plan, fresh_seed};
-use crate::process::exit::Failure;
-use crate::run::{Attachment, TopicSource};
 
 const DEFAULT_RATE_PER_S: f64 = 100.0;
 /// A producer is replaced when a send is overdue, so this must cover its TLS and SASL handshakes

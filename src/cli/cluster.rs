@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use rig::internal::plan::patch::options::ClusterOptions;
 
 use super::OutputArgs;
-use crate::plan::patch::options::ClusterOptions;
 
 /// Commands for operating a cluster manually.
 #[derive(Debug, Subcommand)]

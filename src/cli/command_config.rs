@@ -3,10 +3,9 @@
 use std::path::Path;
 
 use cluster::security::{ClientProperties, PropertyError, Security};
-
-use crate::process::console::print_notice;
-use crate::process::exit::Failure;
-use crate::process::text_file::written_text;
+use rig::internal::process::console::print_notice;
+use rig::internal::process::exit::Failure;
+use rig::internal::process::text_file::written_text;
 
 pub(super) fn read(path: &Path) -> Result<Security, Failure> {
     let text = written_text(path)?;

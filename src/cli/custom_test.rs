@@ -4,13 +4,13 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use checkers::CustomChecker;
+use rig::internal::plan::Plan;
+use rig::internal::run::extensions::Extensions;
 use workloads::Workload;
 
 use super::OutputArgs;
 use super::commands::test::{RunOptions, run_plan};
 use super::entry::{run_command_line, run_process};
-use crate::plan::Plan;
-use crate::run::extensions::Extensions;
 
 /// A plan with custom workloads and checkers, which run in addition to the built-in ones.
 #[derive(Debug)]

@@ -5,10 +5,10 @@ use std::process::ExitCode;
 
 use clap::Parser as _;
 use cluster::namespaces::sandbox;
+use rig::internal::process::exit::{Exit, Failure};
+use rig::internal::process::parent::end_with_parent;
 
 use super::{Cli, commands, help};
-use crate::campaign;
-use crate::process::exit::{Exit, Failure};
 
 /// Runs the command in the process arguments.
 pub fn main() -> ExitCode {
@@ -28,7 +28,7 @@ pub(super) fn run_process(program: impl FnOnce() -> Result<Exit, Failure>) -> Ex
     }
     cluster::internal::run_launcher_if_requested();
     cluster::serve_disk_image_if_requested();
-    campaign::end_with_parent();
+    end_with_parent();
     match program() {
         Ok(exit) => exit.into(),
         Err(failure) => {

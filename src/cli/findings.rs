@@ -2,10 +2,9 @@
 
 use std::fmt;
 
+use campaign::internal::notify::{Payload, URL_VARIABLE, Webhook};
 use clap::Args;
-
-use crate::campaign::notify::{Payload, URL_VARIABLE, Webhook};
-use crate::process::exit::Failure;
+use rig::internal::process::exit::Failure;
 
 #[derive(Debug, Args)]
 pub(crate) struct FindingsArgs {

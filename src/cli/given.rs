@@ -4,9 +4,9 @@
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command, CommandFactory as _};
 use cluster::security::hide_secret;
+use rig::internal::plan::flag::GivenFlag;
 
 use super::Cli;
-use crate::plan::flag::GivenFlag;
 
 /// Returns the explicit flags of the subcommand in `words`, a complete command line that has
 /// already been validated.

@@ -3,10 +3,10 @@
 use std::fmt::Write as _;
 
 use clap::{Arg, Command, CommandFactory as _};
+use rig::internal::plan::Plan;
+use rig::internal::plan::patch::{PlanPatch, texts};
 
 use super::Cli;
-use crate::plan::Plan;
-use crate::plan::patch::{PlanPatch, texts};
 
 const GROUPS: &[(&str, &[&str])] = &[
     ("Run tests", &["test", "scenario", "hunt", "nightly"]),

@@ -6,11 +6,10 @@ use clap::Args;
 use history::Effect;
 use nemesis::hooks::HookFile;
 use nemesis::{FaultKind, Needs, Rhythm, StepAction};
-
-use crate::plan::Plan;
-use crate::plan::flag::GivenFlag;
-use crate::process::exit::Failure;
-use crate::run::hooks::HookSource;
+use rig::internal::plan::Plan;
+use rig::internal::plan::flag::GivenFlag;
+use rig::internal::process::exit::Failure;
+use rig::internal::run::hooks::HookSource;
 
 /// Options for faults on an existing cluster.
 #[derive(Debug, Args)]

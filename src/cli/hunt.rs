@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use campaign::internal::Shard;
 use clap::Args;
 
 use super::TestArgs;
 use super::findings::FindingsArgs;
 use super::size::size;
-use crate::campaign::Shard;
 
 /// Arguments of `hunt`.
 #[derive(Debug, Args)]
@@ -15,7 +15,7 @@ pub(crate) struct HuntArgs {
     /// Time budget.
     ///
     /// Reruns that confirm a finding can exceed it.
-    #[arg(long, default_value = "10m", value_name = "TIME", value_parser = crate::plan::durations::duration, help_heading = "Hunt")]
+    #[arg(long, default_value = "10m", value_name = "TIME", value_parser = rig::internal::plan::durations::duration, help_heading = "Hunt")]
     pub(crate) budget: Duration,
     /// Maximum number of concurrent runs.
     ///

@@ -5,12 +5,11 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use import::{AssumedConfig, EventAlias, FieldRule, OffsetRange, Options};
-
-use crate::plan::durations::duration;
-use crate::process::console::print_notice;
-use crate::process::exit::Failure;
-use crate::report::inputs::inputs_report;
-use crate::run::input::{self, Input};
+use report::internal::inputs::inputs_report;
+use rig::internal::plan::durations::duration;
+use rig::internal::process::console::print_notice;
+use rig::internal::process::exit::Failure;
+use rig::internal::run::input::{self, Input};
 
 /// Format of an imported history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

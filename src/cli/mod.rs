@@ -45,9 +45,9 @@ pub(crate) use self::replay::{By, IncidentArgs, ReplayArgs, ShrinkArgs};
 pub(crate) use self::report::{ExplainArgs, ReportArgs, ServeArgs, ShowArgs};
 pub(crate) use self::scenario::{ScenarioArgs, ScenarioCommand};
 pub(crate) use self::test::TestArgs;
-pub(crate) use crate::bench::{AgainstArgs, BenchArgs};
-pub(crate) use crate::plan::flag::GivenFlag;
-pub(crate) use crate::process::output::{Format, OutputArgs};
+pub(crate) use bench::internal::{AgainstArgs, BenchArgs};
+pub(crate) use rig::internal::plan::flag::GivenFlag;
+pub(crate) use rig::internal::process::output::{Format, OutputArgs};
 
 /// Injects faults into Kafka-compatible clusters and checks their guarantees.
 #[derive(Debug, Parser)]
@@ -195,7 +195,7 @@ pub(crate) struct BrokerArgs {
 pub(crate) struct NemesesArgs {
     /// Backend to check the faults for.
     #[arg(long, value_enum, default_value_t)]
-    pub(crate) backend: crate::plan::system::BackendKind,
+    pub(crate) backend: rig::internal::plan::system::BackendKind,
     /// System to check the faults for, instead of all built-in ones.
     #[arg(long, value_name = "NAME[:VERSION]|DIR")]
     pub(crate) system: Option<String>,

@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use campaign::internal::Shard;
 use clap::{Args, Subcommand};
 
 use super::OutputArgs;
 use super::findings::{FindingsArgs, NotifyArgs};
 use super::size::size;
-use crate::campaign::Shard;
 
 /// Arguments of `nightly`.
 #[derive(Debug, Args)]
@@ -22,7 +22,7 @@ pub(crate) struct NightlyArgs {
     #[arg(value_name = "SUITE.toml")]
     pub(crate) suite: Option<PathBuf>,
     /// Time budget. No run starts after it has ended.
-    #[arg(long, default_value = "6h", value_name = "TIME", value_parser = crate::plan::durations::duration)]
+    #[arg(long, default_value = "6h", value_name = "TIME", value_parser = rig::internal::plan::durations::duration)]
     pub(crate) budget: Duration,
     /// Maximum number of concurrent runs.
     ///

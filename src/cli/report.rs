@@ -4,9 +4,9 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::Args;
+use report::internal::offset_events::PartitionOffset;
 
 use super::{Format, InputArgs};
-use crate::report::offset_events::PartitionOffset;
 
 /// Arguments of `explain`.
 #[derive(Debug, Args)]

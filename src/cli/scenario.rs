@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use clap::{Arg, Args, Subcommand};
+use rig::internal::plan::patch::PlanPatch;
 
 use super::{Format, OutputArgs};
-use crate::plan::patch::PlanPatch;
 
 /// The options that the help of `scenario run` lists. The others usually belong in the file.
 const LISTED_OPTIONS: &str = "system backend system-config node-log kafka-home upgrade-to program \

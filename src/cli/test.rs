@@ -3,16 +3,16 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use rig::internal::plan::Plan;
+use rig::internal::plan::patch::PlanPatch;
+use rig::internal::plan::text::plan_text;
+use rig::internal::process::console::{print, print_notice};
+use rig::internal::process::exit::Failure;
+use rig::internal::scenario::scenario_file;
 
 use super::attach::AttachArgs;
 use super::hooks::HookArgs;
 use super::{Format, OutputArgs};
-use crate::plan::Plan;
-use crate::plan::patch::PlanPatch;
-use crate::plan::text::plan_text;
-use crate::process::console::{print, print_notice};
-use crate::process::exit::Failure;
-use crate::scenario::scenario_file;
 
 /// Arguments of `test`.
 #[derive(Debug, Args)]

@@ -6,18 +6,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
+use rig::internal::plan::Plan;
+use rig::internal::plan::durations::duration;
+use rig::internal::plan::flag::GivenFlag;
+use rig::internal::plan::patch::PlanPatch;
+use rig::internal::plan::patch::options::{AllowOptions, Config, ProbeOptions, ProducerOptions};
+use rig::internal::process::exit::Failure;
+use rig::internal::run::Attachment;
 use workloads::{Acks, ConsumerMode};
 
 use super::OutputArgs;
 use super::attach::AttachArgs;
 use super::size::size;
-use crate::plan::Plan;
-use crate::plan::durations::duration;
-use crate::plan::flag::GivenFlag;
-use crate::plan::patch::PlanPatch;
-use crate::plan::patch::options::{AllowOptions, Config, ProbeOptions, ProducerOptions};
-use crate::process::exit::Failure;
-use crate::run::Attachment;
 
 /// Arguments of `watch`.
 #[derive(Debug, Args)]

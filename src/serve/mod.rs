@@ -26,16 +26,15 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{Html, IntoResponse, Json, Response};
 use axum::routing::get;
 use history::History;
+use place::Place;
+use report::internal::page::page_of_run;
+use rig::internal::process::exit::Failure;
+use rig::internal::process::interrupt::Interrupts;
+use rig::internal::run::store::RunDir;
+use rows::{Filter, Rows};
 use tokio::net::TcpListener;
 use tokio::task::spawn_blocking;
 use tokio_util::io::ReaderStream;
-
-use crate::process::exit::Failure;
-use crate::process::interrupt::Interrupts;
-use crate::report::page::page_of_run;
-use crate::run::store::RunDir;
-use place::Place;
-use rows::{Filter, Rows};
 
 /// Content security policy that blocks external resources.
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:; form-action 'self'; frame-ancestors 'none'; base-uri 'none'";

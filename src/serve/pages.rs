@@ -3,12 +3,12 @@
 use std::fmt::Write as _;
 use std::path::Path;
 
+use campaign::internal::Outcome;
+use campaign::internal::comparison::{Comparison, Row};
 use maud::{DOCTYPE, Markup, html};
+use report::internal::table::{Table, Text};
 
 use super::rows::{CellInNight, Filter, Nights, RunRow, counts};
-use crate::campaign::Outcome;
-use crate::campaign::comparison::{Comparison, Row};
-use crate::report::table::{Table, Text};
 
 const STYLE: &str = include_str!("site.css");
 

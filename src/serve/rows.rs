@@ -6,14 +6,14 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use campaign::internal::Outcome;
+use campaign::internal::comparison::{Column, Comparison, compare, sample};
+use campaign::internal::night::{Entry, entries, subdirectories};
+use rig::internal::process::exit::Failure;
+use rig::internal::run::store::{self, RunDir};
 use serde::{Deserialize, Serialize};
 
 use super::place::{Place, place};
-use crate::campaign::Outcome;
-use crate::campaign::comparison::{Column, Comparison, compare, sample};
-use crate::campaign::night::{Entry, entries, subdirectories};
-use crate::process::exit::Failure;
-use crate::run::store::{self, RunDir};
 
 /// A run counts as in progress if its history was modified within this time.
 const FRESH: Duration = Duration::from_secs(15);
@@ -313,7 +313,13 @@ mod tests {
 
     #[test]
     fn failure_is_marked_new_unless_the_previous_nightly_failed() {
-        let entry = Entry::example;
+        let entry = |cell: &str, outcome: Outcome| -> Entry {
+            let stored = serde_json::json!({
+                "cell": cell, "seed": 7, "why": "failed-lately", "outcome": outcome, "anomalies": [],
+                "told": "", "command": "", "run": "runs/x", "took_ms": 1, "ended_ms": 0,
+            });
+            serde_json::from_value(stored).unwrap()
+        };
         let (failed, passed) = (Outcome::Failed, Outcome::Passed);
         let nights = [
             vec![entry("a", passed), entry("b", failed), entry("c", failed)],

@@ -14,12 +14,12 @@ use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _, text};
 use prometheus_client::metrics::MetricType::{self, Counter, Gauge};
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::registry::Registry;
+use rig::internal::process::exit::Failure;
 use tokio::net::TcpListener;
 use tracing::{info, warn};
 
 use super::monitor::Monitor;
 use super::status::{Partition, Status};
-use crate::process::exit::Failure;
 
 const DEFAULT_PORT: u16 = 9464;
 const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";

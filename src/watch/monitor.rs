@@ -7,11 +7,11 @@ use cluster::probe::View;
 use history::internal::{ObserverEvent, ObserverKind};
 use history::{COMMIT, COMMITTED, Draft, Function, Kind, Process, Record};
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
+use report::internal::plain_text::sanitized;
 use serde_json::json;
 use tracing::info;
 
 use super::status::{MAX_LISTED, Outage, Status};
-use crate::report::plain_text::sanitized;
 
 pub(super) struct Monitor {
     recorder: Arc<dyn Record>,

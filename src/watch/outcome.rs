@@ -7,6 +7,13 @@ use std::io::{self, BufReader};
 use anyhow::Context as _;
 use checkers::{CheckedWindow, Validity, Verdict, Windowing, check_in_windows};
 use chrono::SecondsFormat;
+use report::internal::explain::{Diagnosis, diagnose, diagnose_run};
+use report::internal::page::leave_page;
+use report::internal::plain_text::{sanitized, shell_path};
+use report::internal::terminal::{Shown, verdict_report};
+use rig::internal::process::exit::Failure;
+use rig::internal::run::judge::judge;
+use rig::internal::run::store::{RunDir, TestFile, near, write_json};
 use serde::Serialize;
 use tracing::info;
 
@@ -14,13 +21,6 @@ use super::page::Page;
 use super::session::Recorded;
 use super::status::Status;
 use super::text;
-use crate::process::exit::Failure;
-use crate::report::explain::{Diagnosis, diagnose, diagnose_run};
-use crate::report::page::leave_page;
-use crate::report::plain_text::{sanitized, shell_path};
-use crate::report::terminal::{Shown, verdict_report};
-use crate::run::judge::judge;
-use crate::run::store::{RunDir, TestFile, near, write_json};
 
 /// The subdirectory that holds the first of the worst windows as a run of its own.
 const EXCERPT: &str = "excerpt";

@@ -4,20 +4,18 @@ use checkers::Verdict;
 use chrono::{DateTime, Utc};
 use history::Key;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
+use report::internal::verdict_summary::summary_rows;
 
 use super::changes::{Change, names};
 use super::status::{MAX_LISTED, Status};
 use super::text::{by_index, clock, index, longest_outages, remarks, seconds, totals, uptime};
-use crate::report::verdict_summary::summary_rows;
 
-const STYLE: &str = concat!(
-    include_str!("../report/page/page.css"),
+const STYLE: &str =
     "a { color: var(--ok); } .list { white-space: nowrap; } .columns > * { max-width: 100%; }
      .wide { width: 100%; min-width: 240px; }
      .track { position: relative; height: 18px; background: var(--panel); }
      .track i { position: absolute; height: 100%; min-width: 2px; background: var(--bad); }
-     .track i.leader { background: var(--ink); }"
-);
+     .track i.leader { background: var(--ink); }";
 
 pub(super) struct Page<'a> {
     pub(super) title: &'a str,
@@ -40,7 +38,7 @@ impl Page<'_> {
                     meta http-equiv="Content-Security-Policy"
                         content="default-src 'none'; style-src 'unsafe-inline'";
                     title { (self.title) }
-                    style { (PreEscaped(STYLE)) }
+                    style { (PreEscaped(report::internal::page::STYLE)) (PreEscaped(STYLE)) }
                 }
                 body {
                     header {

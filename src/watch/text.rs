@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 use history::Key;
+use report::internal::plain_text::sanitized;
 
 use super::changes::names;
 use super::status::{Outage, Partition, Status};
-use crate::report::plain_text::sanitized;
 
 /// Maximum number of partitions in the live panel, which must fit on the screen.
 const PANEL_ROWS: usize = 16;

@@ -4,22 +4,22 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use rig::internal::plan::system::BackendKind;
+use rig::internal::process::output::OutputArgs;
 
 use super::{Measure, RecordSize, WarmUp};
-use crate::plan::system::BackendKind;
-use crate::process::output::OutputArgs;
 
 /// Arguments of `bench`.
 #[derive(Debug, Args)]
 #[command(after_help = "Each round starts a new cluster per system: three brokers that are \
                         controllers too, replication factor 3, min.insync.replicas 2. Close other \
                         programs, and build with --release.")]
-pub(crate) struct BenchArgs {
+pub struct BenchArgs {
     /// Comma-separated systems to benchmark.
     ///
     /// Each is NAME or NAME:VERSION. The first is compared with the others.
     #[arg(long, value_delimiter = ',', default_value = "highwater,kafka", value_name = "NAMES")]
-    pub(crate) systems: Vec<String>,
+    pub systems: Vec<String>,
     /// Number of trials per system.
     #[arg(long, default_value_t = 3, value_name = "N")]
     pub(crate) rounds: u32,
@@ -35,20 +35,20 @@ pub(crate) struct BenchArgs {
     /// Measurement time per phase.
     ///
     /// Applies to the produce, consume, fetch and latency phases.
-    #[arg(long, default_value = "5s", value_name = "TIME", value_parser = crate::plan::durations::duration)]
-    pub(crate) duration: Duration,
+    #[arg(long, default_value = "5s", value_name = "TIME", value_parser = rig::internal::plan::durations::duration)]
+    pub duration: Duration,
     /// Warm-up time before each phase.
     ///
     /// With auto, warm-up continues while throughput rises or the JVMs are compiling, for up to
     /// four minutes, and also covers the read phases.
     #[arg(long, default_value = "3s", value_name = "TIME|auto", value_parser = WarmUp::parse)]
-    pub(crate) warm_up: WarmUp,
+    pub warm_up: WarmUp,
     /// Run only these comma-separated measurements.
     #[arg(long, value_enum, value_delimiter = ',', value_name = "MEASURES")]
-    pub(crate) only: Vec<Measure>,
+    pub only: Vec<Measure>,
     /// Partitions per topic.
     #[arg(long, default_value_t = 6, value_name = "N")]
-    pub(crate) partitions: u32,
+    pub partitions: u32,
     /// Records per second (1 KiB each) in the latency phase.
     #[arg(long, default_value_t = 500, value_name = "N")]
     pub(crate) latency_rate: u32,
@@ -60,10 +60,10 @@ pub(crate) struct BenchArgs {
     pub(crate) kills: u32,
     /// Backend that runs the nodes.
     #[arg(long, value_enum, default_value_t)]
-    pub(crate) backend: BackendKind,
+    pub backend: BackendKind,
     /// Override a broker config on all systems (repeatable).
     #[arg(long, value_name = "KEY=VALUE")]
-    pub(crate) system_config: Vec<String>,
+    pub system_config: Vec<String>,
     /// Keep each system's default timeouts.
     ///
     /// Otherwise timeouts are shortened so that faults take effect quickly.
@@ -79,39 +79,39 @@ pub(crate) struct BenchArgs {
     /// The directory must contain libs/. Defaults to `KAFKA_HOME`, unless `kafka:VERSION` selects a
     /// different version.
     #[arg(long, value_name = "DIR")]
-    pub(crate) kafka_home: Option<PathBuf>,
+    pub kafka_home: Option<PathBuf>,
     /// Image for the docker backend, e.g. apache/kafka:4.1.1.
     #[arg(long, value_name = "IMAGE")]
     pub(crate) kafka_image: Option<String>,
     /// Timeout for cluster startup.
-    #[arg(long, default_value = "120s", value_name = "TIME", value_parser = crate::plan::durations::duration)]
+    #[arg(long, default_value = "120s", value_name = "TIME", value_parser = rig::internal::plan::durations::duration)]
     pub(crate) ready_limit: Duration,
     /// Seed for payloads and cluster IDs.
     ///
     /// Defaults to a random seed, which is recorded.
     #[arg(long, value_name = "N")]
-    pub(crate) seed: Option<u64>,
+    pub seed: Option<u64>,
     /// Store the results in DIR/bench/TIMESTAMP.
     #[arg(long, default_value = "results", value_name = "DIR")]
-    pub(crate) results: PathBuf,
+    pub results: PathBuf,
     /// Also write the JSON result to this file.
     #[arg(long, value_name = "FILE")]
-    pub(crate) out: Option<PathBuf>,
+    pub out: Option<PathBuf>,
     #[command(flatten)]
-    pub(crate) against: AgainstArgs,
+    pub against: AgainstArgs,
     #[command(flatten)]
-    pub(crate) output: OutputArgs,
+    pub output: OutputArgs,
 }
 
 /// Options for comparing a benchmark with a baseline.
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Comparison")]
-pub(crate) struct AgainstArgs {
+pub struct AgainstArgs {
     /// Compare each metric with an earlier benchmark.
     ///
     /// Takes its bench.json, or the directory that contains it.
     #[arg(long, value_name = "OLD")]
-    pub(crate) against: Option<PathBuf>,
+    pub against: Option<PathBuf>,
     /// Compare this stored result instead of measuring.
     ///
     /// The baseline is given with --against.
@@ -125,12 +125,12 @@ pub(crate) struct AgainstArgs {
             "kafka_image", "ready_limit", "seed", "results", "out",
         ]
     )]
-    pub(crate) compare: Option<PathBuf>,
+    pub compare: Option<PathBuf>,
     /// Exit with code 1 on a regression larger than this.
     ///
     /// Changes within measurement noise do not count.
     #[arg(long, value_name = "PERCENT", requires = "against", value_parser = percent)]
-    pub(crate) fail_if_worse: Option<f64>,
+    pub fail_if_worse: Option<f64>,
 }
 
 /// Parses `5` or `5%`.

@@ -2,17 +2,18 @@
 
 use std::path::Path;
 
+use rig::internal::process::exit::Failure;
+
 use super::plan::BenchPlan;
 use super::schedule::steps;
 use super::stored::StoredBench;
-use crate::process::exit::Failure;
 
 /// Reads the `bench.json` given by `--against` and checks that it overlaps with `plan`.
 ///
 /// # Errors
 /// Returns a bad-data error if the file is unreadable, and a usage error if it is a pipe or has no
 /// case in common with `plan`.
-pub(crate) fn baseline(path: &Path, plan: &BenchPlan) -> Result<StoredBench, Failure> {
+pub fn baseline(path: &Path, plan: &BenchPlan) -> Result<StoredBench, Failure> {
     if path.exists() && !path.is_file() && !path.is_dir() {
         return Err(Failure::usage(format!(
             "--against {}: a pipe can be read only once, and a measurement reads the file twice; save it to a file first",
@@ -47,9 +48,10 @@ fn shares_a_case(old: &StoredBench, plan: &BenchPlan) -> bool {
 mod tests {
     use std::fs;
 
+    use rig::internal::process::exit::Exit;
+
     use super::*;
-    use crate::bench::plan::tests::plan;
-    use crate::process::exit::Exit;
+    use crate::plan::tests::plan;
 
     #[test]
     fn baseline_without_planned_cases_is_rejected_and_error_lists_its_cases() {

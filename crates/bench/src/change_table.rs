@@ -14,7 +14,7 @@ const UNKNOWN: &str = "?";
 
 /// Formats the differing conditions, the change in each metric, and the results that only one side
 /// has.
-pub(crate) fn changes(comparison: &Comparison) -> String {
+pub fn changes(comparison: &Comparison) -> String {
     let mut text = format!("old  {}\n", origin(&comparison.old));
     let _ = writeln!(text, "new  {}", origin(&comparison.new));
     if !comparison.differences.is_empty() {
@@ -39,7 +39,7 @@ pub(crate) fn changes(comparison: &Comparison) -> String {
 }
 
 /// Formats the regressions found by `--fail-if-worse`.
-pub(crate) fn regressions<'a>(found: impl Iterator<Item = &'a Change>, percent: f64) -> String {
+pub fn regressions<'a>(found: impl Iterator<Item = &'a Change>, percent: f64) -> String {
     let names: Vec<String> = found
         .map(|it| format!("{} {} {} {}", it.system, it.measure.name(), it.case, it.metric))
         .collect();
@@ -180,8 +180,8 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::bench::compare::compare;
-    use crate::bench::compare::tests::bench;
+    use crate::compare::compare;
+    use crate::compare::tests::bench;
 
     #[test]
     fn report_lists_differing_conditions_first_and_fits_80_columns() {

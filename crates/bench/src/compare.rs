@@ -4,24 +4,24 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use report::internal::statistics::{Samples, Shift, Spread, spread, welch_test};
+use rig::internal::process::exit::Exit;
 use serde::Serialize;
 
 use super::conditions::{Difference, differences};
 use super::metric::{Better, METRICS, Measure, Metric};
 use super::stored::{StoredBench, StoredMeasurement};
-use crate::process::exit::Exit;
-use crate::statistics::{Samples, Shift, Spread, spread, welch_test};
 
 /// The result of comparing two benchmarks.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct Comparison {
+pub struct Comparison {
     /// The baseline.
-    pub(crate) old: Origin,
-    pub(crate) new: Origin,
+    pub old: Origin,
+    pub new: Origin,
     /// Differences in conditions, which make the changes less meaningful.
-    pub(crate) differences: Vec<Difference>,
+    pub differences: Vec<Difference>,
     /// Metrics present on both sides, in table order.
-    pub(crate) changes: Vec<Change>,
+    pub changes: Vec<Change>,
     /// Systems, cases or metrics with results only in the baseline.
     pub(crate) only_old: Vec<String>,
     /// Systems, cases or metrics with results only in the new benchmark.
@@ -35,11 +35,11 @@ pub(crate) struct Comparison {
 
 /// The source of one side of a comparison.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct Origin {
+pub struct Origin {
     /// The path of the stored benchmark, or `None` for the current run.
-    pub(crate) file: Option<PathBuf>,
+    pub file: Option<PathBuf>,
     /// UTC, RFC 3339.
-    pub(crate) started_at: String,
+    pub started_at: String,
     /// Number of rounds started.
     pub(crate) rounds: u32,
     /// One-minute load average before the first trial.
@@ -48,19 +48,19 @@ pub(crate) struct Origin {
 
 /// The change in one metric of one system.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct Change {
+pub struct Change {
     /// The system's label in both plans.
-    pub(crate) system: String,
-    pub(crate) measure: Measure,
-    pub(crate) case: String,
+    pub system: String,
+    pub measure: Measure,
+    pub case: String,
     /// Metric name, including the unit.
-    pub(crate) metric: &'static str,
+    pub metric: &'static str,
     /// Display label.
     #[serde(skip)]
-    pub(crate) label: &'static str,
+    pub label: &'static str,
     pub(crate) better: Better,
-    pub(crate) old: Spread,
-    pub(crate) new: Spread,
+    pub old: Spread,
+    pub new: Spread,
     /// Relative change of the median. `None` if the old median is zero.
     pub(crate) difference_percent: Option<f64>,
     pub(crate) finding: Finding,
@@ -84,9 +84,9 @@ pub(crate) enum Finding {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Failures {
     /// System, measure and case.
-    pub(crate) what: String,
-    pub(crate) old: usize,
-    pub(crate) new: usize,
+    pub what: String,
+    pub old: usize,
+    pub new: usize,
 }
 
 /// System, measure and case.
@@ -95,7 +95,7 @@ type Case<'a> = (&'a str, &'a str, &'a str);
 /// One benchmark's per-round values, by case and metric.
 struct Side<'a>(BTreeMap<Case<'a>, BTreeMap<&'a str, Vec<f64>>>);
 
-pub(crate) fn compare(old: &StoredBench, new: &StoredBench) -> Comparison {
+pub fn compare(old: &StoredBench, new: &StoredBench) -> Comparison {
     let (before, after) = (Side::of(old), Side::of(new));
     let cases = cases(new, old);
     let measured = cases.iter().flat_map(|case| {
@@ -245,7 +245,7 @@ impl Origin {
 
 impl Comparison {
     /// Returns the significant regressions larger than `percent`.
-    pub(crate) fn regressions(&self, percent: f64) -> impl Iterator<Item = &Change> {
+    pub fn regressions(&self, percent: f64) -> impl Iterator<Item = &Change> {
         self.changes.iter().filter(move |change| {
             change.finding == Finding::Worse
                 && change.difference_percent.is_none_or(|changed| changed.abs() > percent)
@@ -254,7 +254,7 @@ impl Comparison {
 
     /// Returns the exit status for `--fail-if-worse`. Without a regression larger than `percent`,
     /// the status is unknown if a new measurement failed or no metric has enough rounds.
-    pub(crate) fn exit(&self, percent: f64) -> Exit {
+    pub fn exit(&self, percent: f64) -> Exit {
         let is_judged = |change: &Change| change.finding != Finding::TooFewRounds;
         if self.regressions(percent).next().is_some() {
             Exit::Invalid
@@ -269,11 +269,11 @@ impl Comparison {
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use crate::bench::stored::StoredTurn;
+    use crate::stored::StoredTurn;
 
     /// Builds a benchmark from (system, measure, case, metric, per-round values). An empty metric
     /// name denotes a failed measurement.
-    pub(in crate::bench) fn bench(taken: &[(&str, &str, &str, &str, &[f64])]) -> StoredBench {
+    pub(crate) fn bench(taken: &[(&str, &str, &str, &str, &[f64])]) -> StoredBench {
         let turns = taken.iter().flat_map(|(system, measure, case, metric, values)| {
             (1..).zip(*values).map(move |(round, value)| StoredTurn {
                 round,

@@ -15,13 +15,13 @@ const SAME_MEMORY: f64 = 0.01;
 
 /// A condition that differs between two benchmarks, making them less comparable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct Difference {
+pub struct Difference {
     /// Dotted path in `bench.json`.
     pub(crate) condition: String,
     /// The old value, or empty if absent.
-    pub(crate) old: String,
+    pub old: String,
     /// The new value, or empty if absent.
-    pub(crate) new: String,
+    pub new: String,
 }
 
 impl Difference {
@@ -39,7 +39,7 @@ impl fmt::Display for Difference {
 }
 
 /// Returns the differences in versions, machine, plan, client config and shared systems.
-pub(crate) fn differences(old: &StoredBench, new: &StoredBench) -> Vec<Difference> {
+pub fn differences(old: &StoredBench, new: &StoredBench) -> Vec<Difference> {
     let mut found = Vec::new();
     for (name, old, new) in [
         ("versions", &old.versions, &new.versions),

@@ -7,6 +7,7 @@ use client::bench::{Beacon, BenchTopic};
 use cluster::probe::{self, View};
 use cluster::{Cluster, NodeName, NodeSpec};
 use history::Key;
+use report::internal::statistics::spread;
 use serde::Serialize;
 use serde_json::json;
 use tokio::time::sleep;
@@ -15,7 +16,6 @@ use tracing::info;
 use super::metric::{TIME_TO_LEADER_MS, TIME_TO_OK_MS};
 use super::record::Numbers;
 use super::schedule::{CONTROLLER, LEADER};
-use crate::statistics::spread;
 
 /// Time allowed for the partition to acknowledge a send.
 const OUTAGE_TIMEOUT: Duration = Duration::from_secs(60);

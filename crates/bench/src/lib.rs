@@ -43,15 +43,21 @@ mod table;
 mod turn;
 mod warm_up;
 
-pub(crate) use args::{AgainstArgs, BenchArgs};
-pub(crate) use baseline::baseline;
-pub(crate) use change_table::{changes, regressions};
-pub(crate) use compare::{Comparison, compare};
-pub(crate) use conditions::differences;
 pub(crate) use metric::Measure;
-pub(crate) use plan::{BenchPlan, RecordSize};
-pub(crate) use record::BenchFile;
-pub(crate) use rounds::{BenchDir, run};
-pub(crate) use stored::StoredBench;
-pub(crate) use table::report;
+pub(crate) use plan::RecordSize;
 pub(crate) use warm_up::WarmUp;
+
+/// Items that only Highwater's own crates use.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::args::{AgainstArgs, BenchArgs};
+    pub use crate::baseline::baseline;
+    pub use crate::change_table::{changes, regressions};
+    pub use crate::compare::{Comparison, compare};
+    pub use crate::conditions::differences;
+    pub use crate::plan::BenchPlan;
+    pub use crate::record::BenchFile;
+    pub use crate::rounds::{BenchDir, run};
+    pub use crate::stored::StoredBench;
+    pub use crate::table::report;
+}

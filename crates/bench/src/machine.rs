@@ -7,7 +7,7 @@ use serde::Serialize;
 
 /// The host and the driver's build profile.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct Machine {
+pub struct Machine {
     /// CPUs available to this process.
     pub(crate) cores: usize,
     /// Model name from `/proc/cpuinfo`.
@@ -15,7 +15,7 @@ pub(crate) struct Machine {
     /// Total memory.
     pub(crate) memory_mib: u64,
     /// Name, release and architecture.
-    pub(crate) kernel: String,
+    pub kernel: String,
     /// `release` or `debug`. An unoptimized driver can itself be the bottleneck.
     pub(crate) driver_build: &'static str,
 }

@@ -6,7 +6,7 @@ use serde::Serialize;
 /// A measurement that can be selected individually.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, ValueEnum)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Measure {
+pub enum Measure {
     /// Time from the first process start until a topic with a full ISR accepts an acks=all write.
     Start,
     /// Memory of the brokers, idle and after the produce phase.
@@ -27,7 +27,7 @@ pub(crate) enum Measure {
 
 impl Measure {
     /// All measurements, in the order that a trial runs them.
-    pub(crate) const ALL: [Self; 8] = [
+    pub const ALL: [Self; 8] = [
         Self::Start,
         Self::Memory,
         Self::Produce,
@@ -39,7 +39,7 @@ impl Measure {
     ];
 
     /// Returns the name used on the command line and in JSON.
-    pub(crate) const fn name(self) -> &'static str {
+    pub const fn name(self) -> &'static str {
         match self {
             Self::Start => "start",
             Self::Memory => "memory",
@@ -64,11 +64,11 @@ pub(crate) enum Better {
 /// A value by which systems are compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Metric {
-    pub(crate) measure: Measure,
+    pub measure: Measure,
     /// Key in the measurement's values, including the unit.
-    pub(crate) name: &'static str,
+    pub name: &'static str,
     /// Display label.
-    pub(crate) label: &'static str,
+    pub label: &'static str,
     pub(crate) better: Better,
 }
 

@@ -5,14 +5,14 @@ use std::fmt;
 use std::time::Duration;
 
 use history::Capability;
+use rig::internal::plan::patch::options::{ClusterOptions, Config};
+use rig::internal::plan::{ClusterPlan, fresh_seed};
+use rig::internal::process::exit::Failure;
 use serde::{Serialize, Serializer};
 
 use super::args::BenchArgs;
 use super::metric::Measure;
 use super::warm_up::WarmUp;
-use crate::plan::patch::options::{ClusterOptions, Config};
-use crate::plan::{ClusterPlan, fresh_seed};
-use crate::process::exit::Failure;
 
 /// Brokers per cluster. Each is also a controller.
 const BROKERS: u32 = 3;
@@ -67,22 +67,22 @@ impl Serialize for RecordSize {
 
 /// A system to benchmark.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct SystemPlan {
+pub struct SystemPlan {
     /// The name given on the command line.
-    pub(crate) label: String,
-    pub(crate) cluster: ClusterPlan,
+    pub label: String,
+    pub cluster: ClusterPlan,
 }
 
 /// The configuration of a benchmark run.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct BenchPlan {
+pub struct BenchPlan {
     /// Seed for payloads and cluster IDs.
-    pub(crate) seed: u64,
+    pub seed: u64,
     /// Systems to measure. The first is compared with each of the others.
-    pub(crate) systems: Vec<SystemPlan>,
+    pub systems: Vec<SystemPlan>,
     /// Trials per system.
     pub(crate) rounds: u32,
-    pub(crate) measures: BTreeSet<Measure>,
+    pub measures: BTreeSet<Measure>,
     /// Record sizes for the produce and consume phases, in the order given.
     pub(crate) sizes: Vec<RecordSize>,
     /// Measurement time of the produce and latency phases.
@@ -93,9 +93,9 @@ pub(crate) struct BenchPlan {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) warms_until_steady: bool,
     /// Partitions per topic.
-    pub(crate) partitions: u32,
-    pub(crate) replication_factor: i16,
-    pub(crate) topic_config: BTreeMap<String, String>,
+    pub partitions: u32,
+    pub replication_factor: i16,
+    pub topic_config: BTreeMap<String, String>,
     /// Records per second in the latency phase.
     pub(crate) latency_rate_per_s: u32,
     /// Record payload size in the latency phase.
@@ -126,7 +126,7 @@ impl BenchPlan {
     ///
     /// # Errors
     /// Returns a usage error that names the flag and its valid values.
-    pub(crate) fn from_args(args: &BenchArgs) -> Result<Self, Failure> {
+    pub fn from_args(args: &BenchArgs) -> Result<Self, Failure> {
         for (flag, value, least, most) in [
             ("--rounds", args.rounds, 1, 1000),
             ("--partitions", args.partitions, 1, 1000),
@@ -177,11 +177,11 @@ impl BenchPlan {
         })
     }
 
-    pub(crate) fn duration(&self) -> Duration {
+    pub fn duration(&self) -> Duration {
         Duration::from_millis(self.duration_ms)
     }
 
-    pub(crate) fn warm_up(&self) -> Duration {
+    pub fn warm_up(&self) -> Duration {
         Duration::from_millis(self.warm_up_ms)
     }
 }
@@ -228,17 +228,18 @@ fn millis(flag: &str, time: Duration, least_ms: u64) -> Result<u64, Failure> {
 #[cfg(test)]
 pub(super) mod tests {
     use clap::Parser;
+    use rig::internal::process::exit::Exit;
 
     use super::*;
-    use crate::cli::{Cli, Command};
-    use crate::process::exit::Exit;
 
-    pub(in crate::bench) fn plan(flags: &str) -> Result<BenchPlan, Failure> {
-        let words = ["highwater", "bench"].into_iter().chain(flags.split_whitespace());
-        let Command::Bench(args) = Cli::try_parse_from(words).unwrap().command else {
-            panic!("not a bench command")
-        };
-        BenchPlan::from_args(&args)
+    pub(crate) fn plan(flags: &str) -> Result<BenchPlan, Failure> {
+        #[derive(Parser)]
+        struct Command {
+            #[command(flatten)]
+            args: BenchArgs,
+        }
+        let words = ["bench"].into_iter().chain(flags.split_whitespace());
+        BenchPlan::from_args(&Command::try_parse_from(words).unwrap().args)
     }
 
     #[test]
@@ -259,11 +260,9 @@ pub(super) mod tests {
         let plan = plan("--systems kafka,kafka:4.1.1 --rounds 2 --only memory,produce").unwrap();
         let [one, other] = plan.systems.as_slice() else { panic!("two systems") };
         assert_eq!((one.label.as_str(), other.label.as_str()), ("kafka", "kafka:4.1.1"));
-        let same = ClusterPlan {
-            version: one.cluster.version.clone(),
-            kafka_home: one.cluster.kafka_home.clone(),
-            ..other.cluster.clone()
-        };
+        let mut same = other.cluster.clone();
+        same.version.clone_from(&one.cluster.version);
+        same.kafka_home.clone_from(&one.cluster.kafka_home);
         assert_eq!(one.cluster, same);
         assert_eq!((one.cluster.brokers, one.cluster.controllers), (3, 0));
         assert_eq!(plan.measures, [Measure::Memory, Measure::Produce].into());

@@ -12,33 +12,33 @@ use super::summary::Row;
 
 /// The contents of `bench.json`.
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct BenchFile {
-    pub(crate) plan: BenchPlan,
+pub struct BenchFile {
+    pub plan: BenchPlan,
     /// UTC, RFC 3339.
-    pub(crate) started_at: String,
+    pub started_at: String,
     /// UTC, RFC 3339. Updated after each trial.
     pub(crate) ended_at: String,
     /// Whether the run was interrupted, leaving trials missing.
-    pub(crate) interrupted: bool,
-    pub(crate) machine: Machine,
+    pub interrupted: bool,
+    pub machine: Machine,
     /// Versions of the driver, librdkafka and Java.
-    pub(crate) versions: BTreeMap<String, String>,
+    pub versions: BTreeMap<String, String>,
     /// librdkafka config, by load generator.
     pub(crate) client_settings: BTreeMap<String, BTreeMap<String, String>>,
     /// Version and config of each system's first cluster.
-    pub(crate) systems: BTreeMap<String, SystemFacts>,
+    pub systems: BTreeMap<String, SystemFacts>,
     /// All trials, in order.
     pub(crate) turns: Vec<TurnRecord>,
     /// Metrics aggregated over the trials.
-    pub(crate) summary: Vec<Row>,
+    pub summary: Vec<Row>,
 }
 
 /// The version and configuration with which a system ran.
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct SystemFacts {
-    pub(crate) version: String,
+pub struct SystemFacts {
+    pub version: String,
     /// All configs set by the rig, by node.
-    pub(crate) settings: Value,
+    pub settings: Value,
     /// Command line of the first node's process.
     pub(crate) command_line: Vec<String>,
 }
@@ -47,9 +47,9 @@ pub(crate) struct SystemFacts {
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct TurnRecord {
     /// One-based round number.
-    pub(crate) round: u32,
+    pub round: u32,
     /// The system's label in the plan.
-    pub(crate) system: String,
+    pub system: String,
     /// UTC, RFC 3339.
     pub(crate) began_at: String,
     /// One-minute load average before the trial.
@@ -62,9 +62,9 @@ pub(crate) struct TurnRecord {
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub(crate) struct Measurement {
-    pub(crate) measure: Measure,
+    pub measure: Measure,
     /// The variant measured, such as a record size, a rate or `idle`.
-    pub(crate) case: String,
+    pub case: String,
     #[serde(flatten)]
     pub(crate) taken: Taken,
 }
@@ -81,10 +81,10 @@ pub(crate) enum Taken {
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub(crate) struct Numbers {
     /// Values by metric name, which includes the unit.
-    pub(crate) values: BTreeMap<&'static str, f64>,
+    pub values: BTreeMap<&'static str, f64>,
     /// Supplementary data that is not compared.
     #[serde(skip_serializing_if = "Value::is_null")]
-    pub(crate) details: Value,
+    pub details: Value,
 }
 
 impl Numbers {

@@ -8,6 +8,10 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result};
 use chrono::Utc;
 use cluster::kafka::find_java;
+use rig::internal::process::exit::Failure;
+use rig::internal::process::interrupt::Interrupts;
+use rig::internal::run::Prepared;
+use rig::internal::run::store::{RunDir, now_text, write_json};
 use tracing::{info, warn};
 
 use super::machine::{Machine, load_1min};
@@ -16,15 +20,11 @@ use super::record::{BenchFile, Taken, TurnRecord};
 use super::schedule::turns;
 use super::summary::summarise;
 use super::turn::TurnOf;
-use crate::process::exit::Failure;
-use crate::process::interrupt::Interrupts;
-use crate::run::Prepared;
-use crate::run::store::{RunDir, now_text, write_json};
 
 /// A benchmark's output directory: `bench.json`, `driver.log`, and a directory of node logs per
 /// trial.
 #[derive(Clone, Debug)]
-pub(crate) struct BenchDir {
+pub struct BenchDir {
     path: PathBuf,
     stamp: String,
     /// Path for an additional copy of `bench.json`.
@@ -33,7 +33,7 @@ pub(crate) struct BenchDir {
 
 impl BenchDir {
     /// Creates `results/bench/<UTC timestamp>`.
-    pub(crate) fn create(results: &Path, out: Option<&Path>) -> Result<Self> {
+    pub fn create(results: &Path, out: Option<&Path>) -> Result<Self> {
         let stamp = Utc::now().format("%Y%m%dT%H%M%S%.3fZ").to_string();
         let path = results.join("bench").join(&stamp);
         let make = || -> io::Result<PathBuf> {
@@ -45,7 +45,7 @@ impl BenchDir {
         Ok(Self { path, stamp, out: out.map(Path::to_owned) })
     }
 
-    pub(crate) fn path(&self) -> &Path {
+    pub fn path(&self) -> &Path {
         &self.path
     }
 
@@ -67,7 +67,7 @@ impl BenchDir {
 ///
 /// # Errors
 /// Fails if the results cannot be written.
-pub(crate) async fn run(
+pub async fn run(
     mut file: BenchFile,
     prepared: &[Prepared],
     dir: &BenchDir,
@@ -119,7 +119,7 @@ pub(crate) async fn run(
 
 impl BenchFile {
     /// Creates the empty record of a benchmark that starts now.
-    pub(crate) fn begin(plan: &BenchPlan) -> Self {
+    pub fn begin(plan: &BenchPlan) -> Self {
         let mut versions = BTreeMap::from([
             ("highwater".to_owned(), env!("CARGO_PKG_VERSION").to_owned()),
             ("librdkafka".to_owned(), client::librdkafka_version()),
@@ -142,7 +142,7 @@ impl BenchFile {
     }
 
     /// Returns true if the run was not interrupted and every measurement succeeded.
-    pub(crate) fn is_complete(&self) -> bool {
+    pub fn is_complete(&self) -> bool {
         let measured = |record: &TurnRecord| {
             record.measurements.iter().all(|one| matches!(one.taken, Taken::Measured(_)))
         };
@@ -153,8 +153,8 @@ impl BenchFile {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bench::plan::tests::plan;
-    use crate::bench::summary::tests::turn;
+    use crate::plan::tests::plan;
+    use crate::summary::tests::turn;
 
     #[test]
     fn bench_is_incomplete_after_failure_or_interrupt() {

@@ -9,9 +9,9 @@ use super::plan::{BenchPlan, RecordSize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Turn {
     /// One-based round number.
-    pub(crate) round: u32,
+    pub round: u32,
     /// Index into the benchmark plan's list of systems.
-    pub(crate) system: usize,
+    pub system: usize,
 }
 
 /// Returns all trials in order. Every round covers all systems, so that drift in host performance
@@ -140,7 +140,7 @@ impl Work {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bench::plan::tests::plan;
+    use crate::plan::tests::plan;
 
     fn describe(flags: &str) -> Vec<String> {
         let plan = plan(&format!("--systems kafka {flags}")).unwrap();

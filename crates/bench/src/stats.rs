@@ -1,9 +1,9 @@
 //! Ratios of medians.
 
+use report::internal::statistics::Spread;
 use serde::Serialize;
 
 use super::metric::Better;
-use crate::statistics::Spread;
 
 /// Whether the system in a ratio's numerator did better or worse than the other system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -28,7 +28,7 @@ impl Direction {
 /// The ratio of two systems' medians.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub(crate) struct Ratio {
-    pub(crate) value: f64,
+    pub value: f64,
     pub(crate) direction: Direction,
     /// Whether the ranges overlap, in which case more rounds could reverse the result.
     pub(crate) spreads_overlap: bool,
@@ -52,8 +52,9 @@ pub(crate) fn ratio(one: &Spread, other: &Spread, better: Better) -> Option<Rati
 
 #[cfg(test)]
 mod tests {
+    use report::internal::statistics::spread;
+
     use super::*;
-    use crate::statistics::spread;
 
     fn of(values: &[f64]) -> Spread {
         spread(values).unwrap()

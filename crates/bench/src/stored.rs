@@ -4,35 +4,35 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use rig::internal::process::exit::Failure;
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::record::BenchFile;
-use crate::process::exit::Failure;
 
 /// The parts of a `bench.json` that comparisons use. Only `turns` is required and unknown fields
 /// are ignored, so that files from other versions can be read.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
-pub(crate) struct StoredBench {
+pub struct StoredBench {
     /// Source path, or `None` for the current run.
     #[serde(skip)]
-    pub(crate) file: Option<PathBuf>,
+    pub file: Option<PathBuf>,
     /// UTC, RFC 3339.
     #[serde(default)]
-    pub(crate) started_at: String,
+    pub started_at: String,
     #[serde(default)]
-    pub(crate) plan: Value,
+    pub plan: Value,
     #[serde(default)]
-    pub(crate) machine: Value,
+    pub machine: Value,
     /// Versions of the driver, librdkafka and Java.
     #[serde(default)]
-    pub(crate) versions: Value,
+    pub versions: Value,
     /// librdkafka config.
     #[serde(default)]
     pub(crate) client_settings: Value,
     /// Version and config of each system.
     #[serde(default)]
-    pub(crate) systems: BTreeMap<String, Value>,
+    pub systems: BTreeMap<String, Value>,
     /// All trials, in order.
     pub(crate) turns: Vec<StoredTurn>,
 }
@@ -41,9 +41,9 @@ pub(crate) struct StoredBench {
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 pub(crate) struct StoredTurn {
     /// One-based round number.
-    pub(crate) round: u32,
+    pub round: u32,
     /// The system's label in the plan.
-    pub(crate) system: String,
+    pub system: String,
     /// One-minute load average before the trial.
     #[serde(default)]
     pub(crate) load_1min_before: Option<f64>,
@@ -53,12 +53,12 @@ pub(crate) struct StoredTurn {
 
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 pub(crate) struct StoredMeasurement {
-    pub(crate) measure: String,
+    pub measure: String,
     /// The variant measured, such as a record size, a rate or `idle`.
-    pub(crate) case: String,
+    pub case: String,
     /// Values by metric name. Empty if the measurement failed. Non-finite values are `null`.
     #[serde(default)]
-    pub(crate) values: BTreeMap<String, Option<f64>>,
+    pub values: BTreeMap<String, Option<f64>>,
 }
 
 impl StoredBench {
@@ -66,7 +66,7 @@ impl StoredBench {
     ///
     /// # Errors
     /// Returns a bad-data error if the file is unreadable or is not a benchmark result.
-    pub(crate) fn read(path: &Path) -> Result<Self, Failure> {
+    pub fn read(path: &Path) -> Result<Self, Failure> {
         let wrong = |path: &Path, why: &dyn std::fmt::Display| {
             Failure::bad_data(format!("{}: {why}", path.display()))
         };
@@ -98,7 +98,7 @@ impl StoredBench {
     }
 
     /// Formats [`Self::measured`] for error messages.
-    pub(crate) fn contents(&self) -> String {
+    pub fn contents(&self) -> String {
         let measured = self.measured();
         let systems =
             measured.iter().map(|(system, cases)| format!("{system}: {}", cases.join(", ")));
@@ -109,7 +109,7 @@ impl StoredBench {
     ///
     /// # Errors
     /// Fails only if the written and stored formats are incompatible, which is a bug.
-    pub(crate) fn of(file: &BenchFile) -> Result<Self, Failure> {
+    pub fn of(file: &BenchFile) -> Result<Self, Failure> {
         serde_json::to_value(file).and_then(serde_json::from_value).map_err(|error| {
             Failure::internal(format!("cannot parse the benchmark results: {error}"))
         })
@@ -173,8 +173,9 @@ fn decode(bytes: &[u8]) -> Result<String, String> {
 
 #[cfg(test)]
 mod tests {
+    use rig::internal::process::exit::Exit;
+
     use super::*;
-    use crate::process::exit::Exit;
 
     const SMALL: &str = "{\r\n \"turns\": [{\"round\": 1, \"system\": \"a\", \"new\": \"é\", \
         \"measurements\": [{\"measure\": \"start\", \"case\": \"cold\", \"result\": \"measured\", \

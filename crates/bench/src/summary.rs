@@ -2,34 +2,34 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use report::internal::statistics::{Spread, spread};
 use serde::Serialize;
 
 use super::metric::{METRICS, Measure, Metric};
 use super::record::{Measurement, Taken, TurnRecord};
 use super::stats::{Direction, Ratio, ratio};
-use crate::statistics::{Spread, spread};
 
 /// One metric of one case, across all systems.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct Row {
-    pub(crate) measure: Measure,
-    pub(crate) case: String,
+pub struct Row {
+    pub measure: Measure,
+    pub case: String,
     /// Metric name, including the unit.
-    pub(crate) metric: &'static str,
+    pub metric: &'static str,
     /// Display label.
     #[serde(skip)]
-    pub(crate) label: &'static str,
+    pub label: &'static str,
     pub(crate) better: super::metric::Better,
     /// One cell per system, in plan order.
-    pub(crate) systems: Vec<Cell>,
+    pub systems: Vec<Cell>,
     /// Ratios of the first system to each of the others.
     pub(crate) ratios: Vec<NamedRatio>,
 }
 
 /// One system's results over all rounds.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct Cell {
-    pub(crate) system: String,
+pub struct Cell {
+    pub system: String,
     /// Spread over the successful rounds, or `None` if there were none.
     pub(crate) spread: Option<Spread>,
     pub(crate) failed_rounds: usize,
@@ -39,9 +39,9 @@ pub(crate) struct Cell {
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub(crate) struct NamedRatio {
     /// The system in the numerator.
-    pub(crate) of: String,
+    pub of: String,
     /// The system in the denominator.
-    pub(crate) to: String,
+    pub to: String,
     pub(crate) ratio: f64,
     /// Whether `of` is better or worse than `to`.
     pub(crate) direction: Direction,
@@ -152,16 +152,11 @@ pub(crate) fn failures(turns: &[TurnRecord]) -> Vec<String> {
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use crate::bench::metric::{ACK_P50_MS, ACK_P99_MS, ACK_P999_MS, MB_PER_S, RECORDS_PER_S};
-    use crate::bench::record::Numbers;
+    use crate::metric::{ACK_P50_MS, ACK_P99_MS, ACK_P999_MS, MB_PER_S, RECORDS_PER_S};
+    use crate::record::Numbers;
 
     /// Builds a trial with the given produce throughput, or a failed one for `None`.
-    pub(in crate::bench) fn turn(
-        round: u32,
-        system: &str,
-        case: &str,
-        mb_per_s: Option<f64>,
-    ) -> TurnRecord {
+    pub(crate) fn turn(round: u32, system: &str, case: &str, mb_per_s: Option<f64>) -> TurnRecord {
         let taken = mb_per_s.ok_or_else(|| "it died".to_owned()).map(|mb_per_s| {
             Numbers::new([
                 (MB_PER_S, mb_per_s),
@@ -185,7 +180,7 @@ pub(super) mod tests {
         }
     }
 
-    pub(in crate::bench) fn systems() -> Vec<String> {
+    pub(crate) fn systems() -> Vec<String> {
         ["a", "b"].map(str::to_owned).into()
     }
 

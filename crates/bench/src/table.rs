@@ -9,7 +9,7 @@ use super::summary::{Cell, Row, failures};
 const OVERLAP: &str = "~";
 
 /// Formats the setup, the results table and any failures.
-pub(crate) fn report(file: &BenchFile) -> String {
+pub fn report(file: &BenchFile) -> String {
     let plan = &file.plan;
     let systems: Vec<String> = plan
         .systems
@@ -144,8 +144,8 @@ pub(super) fn number(value: f64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bench::summary::summarise;
-    use crate::bench::summary::tests::{systems, turn};
+    use crate::summary::summarise;
+    use crate::summary::tests::{systems, turn};
 
     #[test]
     fn numbers_keep_three_digits() {

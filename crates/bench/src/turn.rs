@@ -10,6 +10,8 @@ use cluster::docker::Lifetime;
 use cluster::probe::{self, TopicSpec};
 use cluster::{Cluster, Status};
 use history::Key;
+use rig::internal::process::exit::Failure;
+use rig::internal::run::{BringUp, Prepared, bring_up};
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 use tokio::task::JoinSet;
@@ -26,8 +28,6 @@ use super::record::{Measurement, Numbers, SystemFacts, Taken};
 use super::schedule::{Moment, Step, TRANSACTIONAL_RECORD_BYTES, Work, steps};
 use super::warm_up::{LOOK, until_steady};
 use super::{memory, start};
-use crate::process::exit::Failure;
-use crate::run::{BringUp, Prepared, bring_up};
 
 /// Quiet period before a ready cluster counts as idle.
 const IDLE_AFTER: Duration = Duration::from_secs(3);

@@ -20,7 +20,7 @@ const AT_MOST: Duration = Duration::from_secs(240);
 
 /// The value of `--warm-up`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum WarmUp {
+pub enum WarmUp {
     /// A fixed duration.
     For(Duration),
     /// Until performance stops improving.
@@ -29,11 +29,11 @@ pub(crate) enum WarmUp {
 
 impl WarmUp {
     /// Parses a duration such as `3s`, or `auto`.
-    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, String> {
         if text.trim().eq_ignore_ascii_case("auto") {
             return Ok(Self::UntilSteady);
         }
-        crate::plan::durations::duration(text)
+        rig::internal::plan::durations::duration(text)
             .map(Self::For)
             .map_err(|error| format!("{error}; or auto"))
     }

@@ -4,15 +4,15 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use nix::sys::statvfs::statvfs;
+use rig::internal::run::store::near;
 use tokio::task::spawn_blocking;
 use tracing::warn;
 
 use super::artifacts::{artifact_bytes, compress, strip};
-use crate::run::store::near;
 
 /// The eviction order: the lowest priority first, and within a priority the oldest run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Priority {
+pub enum Priority {
     Low,
     Normal,
     High,
@@ -41,7 +41,7 @@ struct Kept {
 
 /// The kept runs of a campaign. An evicted run retains its plan, verdict and console output.
 #[derive(Debug)]
-pub(crate) struct Archive {
+pub struct Archive {
     quota_bytes: u64,
     /// The runs that have not been evicted, in eviction order.
     kept: Vec<Kept>,
@@ -49,12 +49,12 @@ pub(crate) struct Archive {
 }
 
 impl Archive {
-    pub(crate) const fn new(quota_bytes: u64) -> Self {
+    pub const fn new(quota_bytes: u64) -> Self {
         Self { quota_bytes, kept: Vec::new(), evicted: Vec::new() }
     }
 
     /// Compresses the run in `dir` and counts it against the quota.
-    pub(crate) async fn keep(&mut self, dir: &Path, priority: Priority) {
+    pub async fn keep(&mut self, dir: &Path, priority: Priority) {
         let owned = dir.to_owned();
         if let Ok(Err(error)) = spawn_blocking(move || compress(&owned)).await {
             warn!("failed to compress {}: {error}", dir.display());
@@ -63,7 +63,7 @@ impl Archive {
     }
 
     /// Counts the run in `dir` against the quota, and evicts runs until the quota is met.
-    pub(crate) fn track(&mut self, dir: &Path, priority: Priority) {
+    pub fn track(&mut self, dir: &Path, priority: Priority) {
         let bytes = artifact_bytes(dir);
         if bytes > 0 {
             let index = self.kept.partition_point(|run| run.priority <= priority);
@@ -93,7 +93,7 @@ impl Archive {
     }
 
     /// Returns the directories of the evicted runs, in eviction order.
-    pub(crate) fn into_evicted(self) -> Vec<PathBuf> {
+    pub fn into_evicted(self) -> Vec<PathBuf> {
         self.evicted
     }
 

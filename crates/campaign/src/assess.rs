@@ -5,14 +5,14 @@ use std::fs::File;
 use checkers::internal::diagnosis::violations;
 use checkers::{Class, Validity, Verdict};
 use history::History;
+use rig::internal::plan::ScenarioPlan;
+use rig::internal::process::exit::Failure;
+use rig::internal::run::store::RunDir;
+use rig::internal::scenario::{self, Expectation::Anomalies};
 use tracing::warn;
 
 use super::known::KnownIssues;
 use super::record::{Assessment, Finding, Release, Signature, findings_of};
-use crate::plan::ScenarioPlan;
-use crate::process::exit::Failure;
-use crate::run::store::RunDir;
-use crate::scenario::{self, Expectation::Anomalies};
 
 /// The combined result of a job's runs. A scenario with variants has several.
 #[derive(Debug, Default)]
@@ -120,19 +120,19 @@ mod tests {
     use std::collections::BTreeMap;
 
     use checkers::Anomaly;
+    use rig::internal::plan::Plan;
+    use rig::internal::run::store::TestFile;
+    use rig::internal::scenario::Expectation;
 
     use super::*;
-    use crate::campaign::known::tests::{ENTRY, known};
-    use crate::plan::Plan;
-    use crate::run::store::TestFile;
-    use crate::scenario::Expectation;
+    use crate::known::tests::{ENTRY, known};
 
     /// Assesses a run of the scenario `s` whose history is missing.
     fn assess_run(expected: Expectation, found: &[&str], known: &KnownIssues) -> Assessed {
         let dir = tempfile::tempdir().unwrap();
         let run = RunDir::open(dir.path().to_owned());
-        let scenario = Some(ScenarioPlan { name: "s".into(), steps: String::new(), expected });
-        let plan = Plan { scenario, ..Plan::default() };
+        let mut plan = Plan::default();
+        plan.scenario = Some(ScenarioPlan { name: "s".into(), steps: String::new(), expected });
         run.write_test(&TestFile::begin(plan, BTreeMap::new())).unwrap();
         let valid = if found.is_empty() { Validity::True } else { Validity::False };
         let anomaly = |name: &&str| ((*name).to_owned(), Anomaly { valid, ..Anomaly::default() });

@@ -5,18 +5,17 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use cluster::deadline::hard_limit;
-
-use crate::plan::Plan;
-use crate::plan::flag::GivenFlag;
-use crate::plan::patch::PlanPatch;
-use crate::plan::system::SystemKind;
+use rig::internal::plan::Plan;
+use rig::internal::plan::flag::GivenFlag;
+use rig::internal::plan::patch::PlanPatch;
+use rig::internal::plan::system::SystemKind;
 
 /// The time allowed for startup, final reads and checking on an idle host.
 const HANG_MARGIN: Duration = Duration::from_secs(180);
 
 /// The time after which a run is killed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Timeout {
+pub enum Timeout {
     /// Detects a hung run, given the longest time that the run needs on an idle host.
     Hang(Duration),
     /// Enforces a wall-clock budget that the user set.
@@ -30,7 +29,7 @@ impl Timeout {
     }
 
     /// Returns the hang timeout for a run of `plan`.
-    pub(crate) fn of_plan(plan: &Plan) -> Self {
+    pub fn of_plan(plan: &Plan) -> Self {
         Self::expecting(plan.duration_ms() + 2 * plan.recovery_limit_ms)
     }
 
@@ -46,29 +45,29 @@ impl Timeout {
 
 /// One invocation of this program in a child process.
 #[derive(Clone, Debug)]
-pub(crate) struct Job {
+pub struct Job {
     /// The arguments, without `--results` and `--plan`.
-    pub(crate) args: Vec<String>,
+    pub args: Vec<String>,
     /// The options of a `test` run. They are resolved when it starts, and passed as `--plan`.
-    pub(crate) patch: Option<Box<PlanPatch>>,
+    pub patch: Option<Box<PlanPatch>>,
     /// The child's results directory, which also holds its `output.log`.
-    pub(crate) dir: PathBuf,
-    pub(crate) timeout: Timeout,
+    pub dir: PathBuf,
+    pub timeout: Timeout,
     /// The number of concurrency slots that the run occupies.
     pub(crate) weight: usize,
     /// The name of the job's group. Once a rerun has confirmed a finding, other jobs of the group
     /// that report it are not rerun.
-    pub(crate) group: String,
+    pub group: String,
 }
 
 impl Job {
     /// Creates a job that occupies one slot, in the default group.
-    pub(crate) const fn new(args: Vec<String>, dir: PathBuf, timeout: Timeout) -> Self {
+    pub const fn new(args: Vec<String>, dir: PathBuf, timeout: Timeout) -> Self {
         Self { args, patch: None, dir, timeout, weight: 1, group: String::new() }
     }
 
     /// Creates a job that runs the plan of `patch` with `seed`.
-    pub(crate) fn test(patch: &PlanPatch, seed: u64, dir: PathBuf, timeout: Timeout) -> Self {
+    pub fn test(patch: &PlanPatch, seed: u64, dir: PathBuf, timeout: Timeout) -> Self {
         let mut patch = Box::new(patch.clone());
         patch.run.seed = Some(seed);
         Self { patch: Some(patch), ..Self::new(vec!["test".to_owned()], dir, timeout) }
@@ -90,18 +89,18 @@ pub(crate) fn command_line(args: &[String]) -> String {
 
 /// Returns the default flags of a campaign's short runs. The low recovery limit keeps one stuck
 /// cluster from using up the budget, and frequent probes catch short-lived states.
-pub(crate) fn run_flags(system: SystemKind) -> [GivenFlag; 3] {
+pub fn run_flags(system: SystemKind) -> [GivenFlag; 3] {
     let recovery_limit = system.tuning().recovery_limit;
     [("time-limit", "15s"), ("recovery-limit", recovery_limit), ("probe-interval", "200ms")]
         .map(|(name, value)| GivenFlag::new(name, value))
 }
 
 /// Returns the number of CPUs available to this process.
-pub(crate) fn cpus() -> usize {
+pub fn cpus() -> usize {
     std::thread::available_parallelism().map_or(1, NonZero::get)
 }
 
 /// Returns how many concurrent runs of `system` this host sustains when it is otherwise idle.
-pub(crate) fn default_jobs(system: SystemKind) -> usize {
+pub fn default_jobs(system: SystemKind) -> usize {
     (100 * cpus()).div_ceil(system.tuning().cpu_percent)
 }

@@ -20,31 +20,66 @@
 mod archive;
 mod artifacts;
 mod assess;
-pub(crate) mod comparison;
-pub(crate) mod hunt;
+mod comparison;
+mod hunt;
 mod job;
-pub(crate) mod known;
-pub(crate) mod night;
-pub(crate) mod notify;
+mod known;
+mod night;
+mod notify;
 mod plan_job;
 mod pressure;
 mod process;
-pub(crate) mod prove;
+mod prove;
 mod record;
-pub(crate) mod replay;
+mod replay;
 mod runner;
 mod scheduler;
 mod shard;
 mod throttle;
-pub(crate) mod track_record;
+mod track_record;
 
-pub(crate) use archive::{Archive, Priority};
-pub(crate) use artifacts::{copy_tree, strip};
-pub(crate) use job::{Job, Timeout, command_line, cpus, default_jobs, run_flags};
-pub(crate) use plan_job::{ListedFlags, plan_job, write_file};
-pub(crate) use process::{end_with_parent, is_one_of_many};
+use archive::{Archive, Priority};
+use artifacts::{copy_tree, strip};
+use job::{Job, Timeout, command_line, default_jobs, run_flags};
+use plan_job::{ListedFlags, plan_job};
 #[cfg(test)]
-pub(crate) use record::fixtures;
-pub(crate) use record::{Assessment, Finding, Outcome, Release, RunRecord, labels};
-pub(crate) use runner::{Runner, run_one};
-pub(crate) use shard::{Seeds, Shard};
+use record::fixtures;
+use record::{Assessment, Finding, Outcome, Release, RunRecord, labels};
+use runner::{Runner, run_one};
+use shard::{Seeds, Shard};
+
+/// Items that only Highwater's own crates use.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::archive::Archive;
+    pub use crate::job::{Job, Timeout, cpus, default_jobs, run_flags};
+    pub use crate::plan_job::{plan_job, write_file};
+    pub use crate::record::{Outcome, Release};
+    pub use crate::runner::{Runner, run_one};
+    pub use crate::shard::Shard;
+
+    pub mod comparison {
+        pub use crate::comparison::*;
+    }
+    pub mod hunt {
+        pub use crate::hunt::*;
+    }
+    pub mod known {
+        pub use crate::known::*;
+    }
+    pub mod night {
+        pub use crate::night::*;
+    }
+    pub mod notify {
+        pub use crate::notify::*;
+    }
+    pub mod prove {
+        pub use crate::prove::*;
+    }
+    pub mod replay {
+        pub use crate::replay::*;
+    }
+    pub mod track_record {
+        pub use crate::track_record::*;
+    }
+}

@@ -6,14 +6,14 @@ use std::time::Duration;
 use reqwest::header::RETRY_AFTER;
 use reqwest::redirect::Policy;
 use reqwest::{Client, StatusCode, Url};
+use rig::internal::process::exit::Failure;
 use serde_json::{Value, json};
 use tracing::{error, info};
 
 use super::known::{NewFinding, NewFindings};
-use crate::process::exit::Failure;
 
 /// The environment variable that holds the URL.
-pub(crate) const URL_VARIABLE: &str = "HIGHWATER_NOTIFY_URL";
+pub const URL_VARIABLE: &str = "HIGHWATER_NOTIFY_URL";
 const MAX_ATTEMPTS: u32 = 3;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const BACKOFF: Duration = Duration::from_secs(2);
@@ -24,12 +24,12 @@ const MAX_SLACK_LINE: usize = 700;
 
 /// The format of a notification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub(crate) enum Payload {
+pub enum Payload {
     Json,
     Slack,
 }
 
-pub(crate) struct Webhook {
+pub struct Webhook {
     url: Url,
     payload: Payload,
     timeout: Duration,
@@ -57,7 +57,7 @@ impl From<reqwest::Error> for PostError {
 
 impl Webhook {
     /// Validates `url`. The payload defaults to Slack's for Slack's own host.
-    pub(crate) fn new(url: &str, payload: Option<Payload>) -> Result<Self, Failure> {
+    pub fn new(url: &str, payload: Option<Payload>) -> Result<Self, Failure> {
         let url = Url::parse(url).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
         let url = url.ok_or_else(|| {
             Failure::usage(format!("--notify or {URL_VARIABLE} must be an http:// or https:// URL"))
@@ -69,7 +69,7 @@ impl Webhook {
 
     /// Posts `findings`, if there are any. A failure is only logged, so that the exit code still
     /// reports the findings.
-    pub(crate) async fn notify(&self, headline: &str, findings: &NewFindings) {
+    pub async fn notify(&self, headline: &str, findings: &NewFindings) {
         if findings.0.is_empty() {
             return;
         }
@@ -157,8 +157,8 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
-    use crate::campaign::fixtures::record;
-    use crate::campaign::known::Sighting;
+    use crate::fixtures::record;
+    use crate::known::Sighting;
 
     fn findings() -> NewFindings {
         let mut findings = NewFindings::default();

@@ -4,15 +4,15 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::Parser;
+use rig::internal::plan::Plan;
+use rig::internal::plan::patch::PlanPatch;
+use rig::internal::process::exit::Failure;
+use rig::internal::process::output::{Format, OutputArgs};
 
 use super::job::{Job, Timeout};
-use crate::plan::Plan;
-use crate::plan::patch::PlanPatch;
-use crate::process::exit::Failure;
-use crate::process::output::{Format, OutputArgs};
 
 /// Empties `dir`, stores `plan` in it, and returns the job that runs the plan.
-pub(crate) fn plan_job(plan: &Plan, dir: PathBuf) -> Result<Job, Failure> {
+pub fn plan_job(plan: &Plan, dir: PathBuf) -> Result<Job, Failure> {
     // Ignore the error: the directory exists only if an interrupted campaign left it behind.
     let _ = fs::remove_dir_all(&dir);
     let args = vec!["test".to_owned(), store_plan(plan, &dir)?];
@@ -31,7 +31,7 @@ pub(super) fn store_plan(plan: &Plan, dir: &Path) -> Result<String, Failure> {
 #[command(name = "highwater test", no_binary_name = true, disable_help_flag = true)]
 pub(crate) struct ListedFlags {
     #[command(flatten)]
-    pub(crate) patch: PlanPatch,
+    pub patch: PlanPatch,
     #[command(flatten)]
     output: OutputArgs,
 }
@@ -57,7 +57,7 @@ impl ListedFlags {
 }
 
 /// Writes a plan or scenario file, creating its parent directories.
-pub(crate) fn write_file(path: &Path, text: &str) -> Result<(), Failure> {
+pub fn write_file(path: &Path, text: &str) -> Result<(), Failure> {
     let written =
         path.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| fs::write(path, text));
     written

@@ -8,10 +8,13 @@ use std::process::{ExitStatus, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use cluster::namespaces::sandbox;
-use nix::sys::prctl;
 use nix::sys::signal::{Signal, kill};
-use nix::unistd::{Pid, getpid, getppid};
+use nix::unistd::Pid;
+use rig::internal::plan::patch::resolve;
+use rig::internal::process::exit::{Exit, Failure};
+use rig::internal::process::interrupt::Interrupts;
+use rig::internal::process::parent::PARENT;
+use rig::internal::run::store;
 use tokio::process::{Child, Command};
 use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
@@ -22,35 +25,8 @@ use super::known::KnownIssues;
 use super::notify::URL_VARIABLE;
 use super::plan_job::{store_plan, write_file};
 use super::record::{Assessment, Outcome, RunRecord};
-use crate::plan::patch::resolve;
-use crate::process::exit::{Exit, Failure};
-use crate::process::interrupt::Interrupts;
-use crate::run::store;
 
-/// The environment variable that passes the campaign's pid to its runs.
-const PARENT: &str = "HIGHWATER_PARENT";
 const OUTPUT_FILE: &str = "output.log";
-
-/// Arranges for a run to receive SIGTERM when its campaign exits or is killed, so that its
-/// cluster does not outlive the campaign. Call this at the start of `main`.
-pub(crate) fn end_with_parent() {
-    let Some(parent) = std::env::var(PARENT).ok().and_then(|pid| pid.parse().ok()) else { return };
-    // Skip the driver process inside the namespaces. It inherits the variable, but the campaign is
-    // not its parent.
-    if sandbox::is_inside() {
-        return;
-    }
-    let tied = prctl::set_pdeathsig(Signal::SIGTERM);
-    if tied.is_ok() && getppid() != Pid::from_raw(parent) {
-        // The parent exited before the parent-death signal was set up, so raise the signal here.
-        let _ = kill(getpid(), Signal::SIGTERM);
-    }
-}
-
-/// Returns true if a campaign started this process.
-pub(crate) fn is_one_of_many() -> bool {
-    std::env::var_os(PARENT).is_some()
-}
 
 /// Runs `job` until it exits, times out or is cancelled. With `known`, diagnoses its findings and
 /// sets the known ones aside.

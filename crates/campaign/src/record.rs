@@ -7,9 +7,8 @@ use std::time::Duration;
 
 use checkers::internal::diagnosis::history_lines::by_line;
 use checkers::{CheckReport, CheckStatus, Class, Validity, Verdict};
+use rig::internal::plan::ClusterPlan;
 use serde::{Deserialize, Serialize};
-
-use crate::plan::ClusterPlan;
 
 /// The subdirectory of a job's directory that holds its rerun.
 pub(super) const RERUN_DIR: &str = "rerun";
@@ -17,7 +16,7 @@ pub(super) const RERUN_DIR: &str = "rerun";
 /// How a run ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Outcome {
+pub enum Outcome {
     /// The run was valid, or the scenario gave its expected result.
     Passed,
     /// The run was invalid, but every finding is a known issue and no evidence is missing.
@@ -36,7 +35,7 @@ impl Outcome {
         matches!(self, Self::Passed | Self::Known | Self::Failed)
     }
 
-    pub(crate) const fn name(self) -> &'static str {
+    pub const fn name(self) -> &'static str {
         match self {
             Self::Passed => "passed",
             Self::Known => "known",
@@ -49,13 +48,13 @@ impl Outcome {
 
 /// One version of a system under test.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Release {
-    pub(crate) system: String,
-    pub(crate) version: String,
+pub struct Release {
+    pub system: String,
+    pub version: String,
 }
 
 impl Release {
-    pub(crate) fn of(cluster: &ClusterPlan) -> Self {
+    pub fn of(cluster: &ClusterPlan) -> Self {
         Self { system: cluster.system.portable_name(), version: cluster.version.clone() }
     }
 }
@@ -64,23 +63,23 @@ impl Release {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Signature {
     /// The diagnosed cause, or else the check id.
-    pub(crate) id: String,
+    pub id: String,
     #[serde(flatten)]
-    pub(crate) release: Release,
+    pub release: Release,
 }
 
 /// A violation, identified by its anomaly, the check that reported it and its signature.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Finding {
-    pub(crate) anomaly: String,
+    pub anomaly: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) check: Option<String>,
+    pub check: Option<String>,
     /// `None` if the finding was not diagnosed, or has neither a cause nor a check id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) signature: Option<Signature>,
     pub(crate) class: Class,
     /// The text of the first example.
-    pub(crate) example: String,
+    pub example: String,
     /// True if the evidence is in the rerun rather than in the original run.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) in_rerun: bool,
@@ -156,17 +155,17 @@ pub(crate) struct Assessment {
     pub(crate) classes: BTreeMap<Class, Validity>,
     /// The violations that make the run fail.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) findings: Vec<Finding>,
+    pub findings: Vec<Finding>,
     /// The violations that a second run did not reproduce. Safety violations need no confirmation
     /// and never appear here.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) unconfirmed: Vec<Finding>,
+    pub unconfirmed: Vec<Finding>,
     /// The violations that match a known issue. They do not affect `classes`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) known: Vec<Finding>,
+    pub known: Vec<Finding>,
     /// The inconclusive checks, by check id.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) inconclusive: BTreeMap<String, CheckReport>,
+    pub inconclusive: BTreeMap<String, CheckReport>,
     /// The reasons for an unknown result, by checker name. A run without a verdict has the key
     /// `timeout`, `unavailable` or `no-verdict`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -234,15 +233,15 @@ impl Assessment {
 
 /// The result of one job.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct RunRecord {
-    pub(crate) outcome: Outcome,
+pub struct RunRecord {
+    pub outcome: Outcome,
     pub(crate) assessment: Assessment,
     /// The last line that the run printed, or its error.
-    pub(crate) last_line: String,
+    pub last_line: String,
     /// True if a signal or a cancellation ended the run early.
-    pub(crate) interrupted: bool,
+    pub interrupted: bool,
     /// The job's directory.
-    pub(crate) dir: PathBuf,
+    pub dir: PathBuf,
     /// The wall time of the run, without its rerun.
     pub(crate) took: Duration,
 }

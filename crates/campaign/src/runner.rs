@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use rig::internal::process::exit::Failure;
+use rig::internal::process::interrupt::Interrupts;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tracing::info;
@@ -14,8 +16,6 @@ use super::process::execute;
 use super::record::RunRecord;
 use super::scheduler::{Scheduler, Task};
 use super::throttle::Throttle;
-use crate::process::exit::Failure;
-use crate::process::interrupt::Interrupts;
 
 /// The time for which CPU pressure is measured before the first run starts.
 const INITIAL_PRESSURE_WINDOW: Duration = Duration::from_millis(250);
@@ -26,7 +26,7 @@ const PRESSURE_WINDOW: Duration = Duration::from_secs(5);
 /// Executes jobs concurrently. Each job has a tag of type `T`, which is returned with its result.
 /// Dropping the runner kills the runs in progress.
 #[derive(Debug)]
-pub(crate) struct Runner<T> {
+pub struct Runner<T> {
     scheduler: Scheduler<T>,
     throttle: Throttle,
     running: JoinSet<(Task<T>, Result<RunRecord, Failure>)>,
@@ -43,7 +43,7 @@ pub(crate) struct Runner<T> {
 impl<T: Send + 'static> Runner<T> {
     /// Creates a runner with a fixed concurrency that reports results without confirming them by a
     /// rerun.
-    pub(crate) fn fixed(jobs: usize, interrupts: &Interrupts) -> Self {
+    pub fn fixed(jobs: usize, interrupts: &Interrupts) -> Self {
         Self {
             scheduler: Scheduler::new(false),
             throttle: Throttle::new(jobs),
@@ -81,7 +81,7 @@ impl<T: Send + 'static> Runner<T> {
     ///
     /// # Errors
     /// A run could not be started, or its verdict could not be read.
-    pub(crate) async fn next(
+    pub async fn next(
         &mut self,
         mut source: impl FnMut() -> Option<(T, Job)>,
     ) -> Result<Option<(T, RunRecord)>, Failure> {
@@ -118,7 +118,7 @@ impl<T: Send + 'static> Runner<T> {
     }
 
     /// Kills the runs in progress, waits for them to exit and discards their records.
-    pub(crate) async fn shutdown(mut self) {
+    pub async fn shutdown(mut self) {
         self.cancel();
         while self.running.join_next().await.is_some() {}
     }
@@ -153,7 +153,7 @@ impl<T: Send + 'static> Runner<T> {
 ///
 /// # Errors
 /// See [`Runner::next`].
-pub(crate) async fn run_one(job: &Job, interrupts: &Interrupts) -> Result<RunRecord, Failure> {
+pub async fn run_one(job: &Job, interrupts: &Interrupts) -> Result<RunRecord, Failure> {
     execute(job, None, interrupts, &CancellationToken::new()).await
 }
 

@@ -8,53 +8,53 @@ use serde::{Deserialize, Serialize};
 /// Part `index` of `count`, numbered from 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub(crate) struct Shard {
+pub struct Shard {
     index: u16,
     count: u16,
 }
 
 #[derive(Debug, thiserror::Error)]
 #[error("expected I/N with I from 1 to N, such as 1/3")]
-pub(crate) struct InvalidShard;
+pub struct InvalidShard;
 
 impl Shard {
     /// A campaign that is not split.
-    pub(crate) const WHOLE: Self = Self { index: 1, count: 1 };
+    pub const WHOLE: Self = Self { index: 1, count: 1 };
 
     /// Returns the zero-based position among the shards.
     pub(crate) fn position(self) -> usize {
         usize::from(self.index - 1)
     }
 
-    pub(crate) fn count(self) -> usize {
+    pub fn count(self) -> usize {
         usize::from(self.count)
     }
 
     /// Returns every shard of the same campaign.
-    pub(crate) fn all(self) -> impl Iterator<Item = Self> {
+    pub fn all(self) -> impl Iterator<Item = Self> {
         (1..=self.count).map(move |index| Self { index, ..self })
     }
 
     /// Returns this shard's share of the seeds that count up from `first`.
-    pub(crate) fn seeds(self, first: u64) -> Seeds {
+    pub fn seeds(self, first: u64) -> Seeds {
         Seeds { next: first.wrapping_add(u64::from(self.index - 1)), step: self.count.into() }
     }
 
     /// Returns a name for use in paths, such as `shard-1-of-3`.
-    pub(crate) fn slug(self) -> String {
+    pub fn slug(self) -> String {
         format!("shard-{}-of-{}", self.index, self.count)
     }
 }
 
 /// An endless sequence of seeds.
 #[derive(Clone, Debug)]
-pub(crate) struct Seeds {
+pub struct Seeds {
     next: u64,
     step: u64,
 }
 
 impl Seeds {
-    pub(crate) const fn take(&mut self) -> u64 {
+    pub const fn take(&mut self) -> u64 {
         let seed = self.next;
         self.next = seed.wrapping_add(self.step);
         seed

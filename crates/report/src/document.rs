@@ -16,8 +16,8 @@ enum Block {
     Table,
 }
 
-pub(crate) struct Document {
-    pub(crate) format: Format,
+pub struct Document {
+    pub format: Format,
     text: String,
     last: Option<Block>,
     /// The heading of the current section, until the section has content.
@@ -25,23 +25,23 @@ pub(crate) struct Document {
 }
 
 impl Document {
-    pub(crate) const fn new(format: Format) -> Self {
+    pub const fn new(format: Format) -> Self {
         Self { format, text: String::new(), last: None, pending_heading: None }
     }
 
-    pub(crate) fn finish(self) -> String {
+    pub fn finish(self) -> String {
         self.text
     }
 
     /// Adds the title of a Markdown page. A terminal has none.
-    pub(crate) fn title(&mut self, title: &str) {
+    pub fn title(&mut self, title: &str) {
         if self.format == Format::Markdown {
             self.push(Block::Heading, &format!("# {}", self.escaped(title)));
         }
     }
 
     /// Starts a section with a fixed name, which Markdown capitalizes.
-    pub(crate) fn section(&mut self, name: &str) {
+    pub fn section(&mut self, name: &str) {
         let mut name = name.to_owned();
         if let (Format::Markdown, Some(first)) = (self.format, name.get_mut(..1)) {
             first.make_ascii_uppercase();
@@ -49,38 +49,38 @@ impl Document {
         self.heading(&name);
     }
 
-    pub(crate) fn heading(&mut self, title: &str) {
+    pub fn heading(&mut self, title: &str) {
         let marker = self.either("", "## ");
         self.pending_heading = Some(format!("{marker}{}", self.escaped(title)));
     }
 
     /// Ends the section, and adds a line that is not part of it.
-    pub(crate) fn footer(&mut self, text: &str) {
+    pub fn footer(&mut self, text: &str) {
         self.pending_heading = None;
         self.last = self.last.and(Some(Block::Table));
         self.line(text);
     }
 
     /// Adds a line that is never wrapped, so that scripts can match it.
-    pub(crate) fn line(&mut self, text: impl Into<Text>) {
+    pub fn line(&mut self, text: impl Into<Text>) {
         self.push(Block::Line, &text.into().render(self.format));
     }
 
     /// Adds a sentence to a list.
-    pub(crate) fn bullet(&mut self, text: impl Into<Text>) {
+    pub fn bullet(&mut self, text: impl Into<Text>) {
         let text = text.into().render(self.format);
         let terminal = wrapped(&text, 4).replacen("    ", "  - ", 1);
         self.push(Block::List, self.either(&terminal, &format!("- {text}")));
     }
 
     /// Adds the title of a list item, to which [`Self::detail`] and the methods after it add.
-    pub(crate) fn item(&mut self, title: &str) {
+    pub fn item(&mut self, title: &str) {
         let markdown = format!("- **{}**", self.escaped(title.trim()));
         self.push(Block::List, self.either(&wrapped(title, 2), &markdown));
     }
 
     /// Adds text to the item. A terminal indents each of its later lines.
-    pub(crate) fn detail(&mut self, text: &str) {
+    pub fn detail(&mut self, text: &str) {
         for (index, line) in text.lines().enumerate() {
             let terminal = wrapped(line, if index == 0 { 4 } else { 6 });
             self.push(Block::List, self.either(&terminal, &format!("  - {}", self.escaped(line))));
@@ -88,14 +88,14 @@ impl Document {
     }
 
     /// Adds a command or path to the item. It is never wrapped, so that it can be copied.
-    pub(crate) fn field(&mut self, label: &str, value: &str) {
+    pub fn field(&mut self, label: &str, value: &str) {
         let value = Text::Code(value.to_owned()).render(self.format);
         let terminal = format!("    {label:<6} {value}");
         self.push(Block::List, self.either(&terminal, &format!("  - {label}: {value}")));
     }
 
     /// Adds lines of a TOML file to the item. TOML ignores their indentation.
-    pub(crate) fn toml(&mut self, toml: &str) {
+    pub fn toml(&mut self, toml: &str) {
         let mut lines: Vec<_> =
             toml.lines().map(|it| Text::from(it).render(Format::Terminal)).collect();
         if self.format == Format::Markdown {
@@ -107,7 +107,7 @@ impl Document {
     }
 
     /// Adds a table, unless it has no rows.
-    pub(crate) fn table(&mut self, table: &Table) {
+    pub fn table(&mut self, table: &Table) {
         if !table.is_empty() {
             self.push(Block::Table, &table.lines(self.format).join("\n"));
         }

@@ -15,68 +15,67 @@ const UNAVAILABLE_NS: u64 = 1_000_000_000;
 /// The metrics of one run. Times are in milliseconds.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Figures {
+pub struct Figures {
     /// The longest time without an acknowledged send.
-    pub(crate) longest_gap_ms: Option<f64>,
+    pub longest_gap_ms: Option<f64>,
     /// The longest time without an acknowledged send to a single partition.
-    pub(crate) longest_partition_gap_ms: Option<f64>,
+    pub longest_partition_gap_ms: Option<f64>,
     /// The total time for which a partition was unavailable, averaged over the partitions.
-    pub(crate) partition_downtime_ms: Option<f64>,
+    pub partition_downtime_ms: Option<f64>,
     /// Time from the last heal until all partitions had recovered.
-    pub(crate) recovery_ms: Option<f64>,
+    pub recovery_ms: Option<f64>,
     /// Latencies while no fault was active.
-    pub(crate) quiet: Latencies,
+    pub quiet: Latencies,
     /// Metrics by fault name.
-    pub(crate) faults: BTreeMap<String, UnderFault>,
+    pub faults: BTreeMap<String, UnderFault>,
     /// Number of ISR changes seen in leader probes.
-    pub(crate) isr_changes: u64,
+    pub isr_changes: u64,
     /// Number of leader epoch increments over all partitions.
-    pub(crate) elections: u64,
+    pub elections: u64,
     /// Number of times a group member had partitions assigned or revoked.
-    pub(crate) rebalances: u64,
+    pub rebalances: u64,
     /// Error counts by operation and code, such as `send timed-out`.
-    pub(crate) errors: BTreeMap<String, u64>,
+    pub errors: BTreeMap<String, u64>,
     /// The initial period that latencies and gaps exclude.
-    pub(crate) warm_up_ms: u64,
+    pub warm_up_ms: u64,
     /// The faults that the plan requested but that were never injected.
-    pub(crate) missed_faults: Vec<String>,
+    pub missed_faults: Vec<String>,
     /// The verdict's warnings, such as CPU contention.
-    pub(crate) warnings: Vec<String>,
+    pub warnings: Vec<String>,
 }
 
 /// Latencies of the sends that were scheduled within some period.
-#[expect(clippy::struct_field_names, reason = "stored field names include their unit")]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Latencies {
+pub struct Latencies {
     /// Median time from a send to its acknowledgement.
-    pub(crate) send_p50_ms: Option<f64>,
-    pub(crate) send_p99_ms: Option<f64>,
+    pub send_p50_ms: Option<f64>,
+    pub send_p99_ms: Option<f64>,
     /// Median time from a send to the first read of its record.
-    pub(crate) end_to_end_p50_ms: Option<f64>,
-    pub(crate) end_to_end_p99_ms: Option<f64>,
+    pub end_to_end_p50_ms: Option<f64>,
+    pub end_to_end_p99_ms: Option<f64>,
 }
 
 /// The impact of one kind of fault. Each duration is the worst over all injections.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct UnderFault {
+pub struct UnderFault {
     /// Number of injections.
-    pub(crate) times: u64,
+    pub times: u64,
     /// Longest gap between acknowledgements that started during the fault.
-    pub(crate) longest_gap_ms: Option<f64>,
+    pub longest_gap_ms: Option<f64>,
     /// Longest gap of a single partition that overlaps the fault, measured from the injection.
-    pub(crate) longest_partition_gap_ms: Option<f64>,
+    pub longest_partition_gap_ms: Option<f64>,
     /// Time from injection to the first acknowledgement of a send invoked after it.
-    pub(crate) first_ok_ms: Option<f64>,
+    pub first_ok_ms: Option<f64>,
     /// Time from the heal until every partition had a full ISR, unless another fault came first.
-    pub(crate) whole_isr_ms: Option<f64>,
+    pub whole_isr_ms: Option<f64>,
     /// Latencies while the fault was active.
-    pub(crate) latencies: Latencies,
+    pub latencies: Latencies,
 }
 
 /// Computes the metrics of a checked run.
-pub(crate) fn figures(history: &History, verdict: &Verdict, warm_up_ms: u64) -> Figures {
+pub fn figures(history: &History, verdict: &Verdict, warm_up_ms: u64) -> Figures {
     let start_ns = history.operations.iter().map(|op| op.wanted_ns).min().unwrap_or(0);
     let warm_ns = start_ns.saturating_add(warm_up_ms.saturating_mul(1_000_000));
     let partitions = partition_gaps(history, 0);

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use history::source::{SourceInfo, printable};
 
 /// Lists the rows used and skipped and the column mapping of each file, then the assumptions.
-pub(crate) fn inputs_report(info: &SourceInfo) -> String {
+pub fn inputs_report(info: &SourceInfo) -> String {
     let mut text = String::new();
     for file in &info.files {
         let skipped = file.skipped.values().map(|rows| rows.count).fold(0, u64::saturating_add);

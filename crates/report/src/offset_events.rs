@@ -11,20 +11,20 @@ use history::internal::fault::{FaultEvent, FaultPhase, FaultValue};
 use history::source::Origin;
 use history::{History, Key, KeyLog, Note, OpId, Outcome, Probe, Sent};
 
-use crate::report::plain_text::sanitized;
-use crate::report::timeline_event::OffsetEvent;
-use crate::report::transaction_events::{end_event, log_events};
+use crate::plain_text::sanitized;
+use crate::timeline_event::OffsetEvent;
+use crate::transaction_events::{end_event, log_events};
 
 /// An offset of a partition, written `orders-0@123`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct PartitionOffset {
-    pub(crate) partition: Key,
+pub struct PartitionOffset {
+    pub partition: Key,
     offset: i64,
 }
 
 impl PartitionOffset {
     /// Creates a reference to `offset` in `partition`, such as `orders-0`.
-    pub(crate) fn new(partition: &str, offset: i64) -> Self {
+    pub fn new(partition: &str, offset: i64) -> Self {
         Self { partition: partition.into(), offset }
     }
 }
@@ -57,7 +57,7 @@ pub(crate) fn has_partition(history: &History, name: &str) -> bool {
 /// watermark and the last stable offset crossing it in either direction, concurrent faults, and the
 /// final state of the log.
 /// Returns `None` if the partition is not in the history.
-pub(crate) fn events_at(history: &History, at: &PartitionOffset) -> Option<Vec<OffsetEvent>> {
+pub fn events_at(history: &History, at: &PartitionOffset) -> Option<Vec<OffsetEvent>> {
     let partition = Some(at.partition.as_str()).filter(|name| has_partition(history, name))?;
     let mut events = crossings(history, partition, at.offset);
     if let Some(log) = log(history, partition) {
@@ -207,7 +207,7 @@ fn crossings(history: &History, partition: &str, offset: i64) -> Vec<OffsetEvent
 }
 
 /// Formats the events as a table.
-pub(crate) fn offset_report(at: &PartitionOffset, events: &[OffsetEvent]) -> String {
+pub fn offset_report(at: &PartitionOffset, events: &[OffsetEvent]) -> String {
     let mut text =
         format!("Events for {}@{}, with their line numbers\n\n", at.partition, at.offset);
     for OffsetEvent { line, source, time_ns, actor, description } in events {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use checkers::UsedPermission;
 
-use crate::report::plain_text::sanitized;
+use crate::plain_text::sanitized;
 
 /// Maximum number of scopes named in one row.
 const MAX_SCOPES: usize = 3;

@@ -8,14 +8,14 @@ use maud::{Markup, html};
 use super::plain_text::sanitized;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Format {
+pub enum Format {
     Terminal,
     Markdown,
 }
 
 /// One line of text, and how to present it.
 #[derive(Clone, Debug)]
-pub(crate) enum Text {
+pub enum Text {
     Plain(String),
     /// A command or an identifier.
     Code(String),
@@ -32,7 +32,7 @@ impl<T: ToString> From<T> for Text {
 }
 
 impl Text {
-    pub(crate) fn render(&self, format: Format) -> String {
+    pub fn render(&self, format: Format) -> String {
         let (Self::Plain(text) | Self::Code(text) | Self::Prose(text) | Self::Link(text, _)) = self;
         match (format, self) {
             (Format::Terminal, _) => sanitized(text),
@@ -42,7 +42,7 @@ impl Text {
         }
     }
 
-    pub(crate) fn html(&self) -> Markup {
+    pub fn html(&self) -> Markup {
         html! { @match self {
             Self::Plain(text) => (text),
             Self::Code(text) => code { (text) },
@@ -97,7 +97,7 @@ enum Align {
 
 /// Columns and rows. Each row has one cell per column.
 #[derive(Debug, Default)]
-pub(crate) struct Table {
+pub struct Table {
     header: Vec<Text>,
     alignments: Vec<Align>,
     rows: Vec<Vec<Text>>,
@@ -105,12 +105,14 @@ pub(crate) struct Table {
 
 impl Table {
     /// Adds left-aligned columns.
-    pub(crate) fn columns(self, titles: impl IntoIterator<Item = impl Into<Text>>) -> Self {
+    #[must_use]
+    pub fn columns(self, titles: impl IntoIterator<Item = impl Into<Text>>) -> Self {
         self.with(titles, Align::Left)
     }
 
     /// Adds right-aligned columns.
-    pub(crate) fn numbers(self, titles: impl IntoIterator<Item = impl Into<Text>>) -> Self {
+    #[must_use]
+    pub fn numbers(self, titles: impl IntoIterator<Item = impl Into<Text>>) -> Self {
         self.with(titles, Align::Right)
     }
 
@@ -120,18 +122,18 @@ impl Table {
         self
     }
 
-    pub(crate) fn row(&mut self, cells: impl IntoIterator<Item = impl Into<Text>>) {
+    pub fn row(&mut self, cells: impl IntoIterator<Item = impl Into<Text>>) {
         let cells: Vec<Text> = cells.into_iter().map(Into::into).collect();
         debug_assert_eq!(cells.len(), self.header.len(), "{cells:?}");
         self.rows.push(cells);
     }
 
-    pub(crate) const fn is_empty(&self) -> bool {
+    pub const fn is_empty(&self) -> bool {
         self.rows.is_empty()
     }
 
     /// Returns the lines of the header and then one line per row.
-    pub(crate) fn lines(&self, format: Format) -> Vec<String> {
+    pub fn lines(&self, format: Format) -> Vec<String> {
         let render = |cell: &Text| cell.render(format);
         let rows = std::iter::once(&self.header).chain(&self.rows);
         let rows: Vec<Vec<String>> = rows.map(|row| row.iter().map(render).collect()).collect();
@@ -171,7 +173,7 @@ impl Table {
     }
 
     /// Returns a `table` element, in which right-aligned cells have the class `number`.
-    pub(crate) fn html(&self) -> Markup {
+    pub fn html(&self) -> Markup {
         let cells = |row: &[Text]| -> Vec<_> {
             let is_number = self.alignments.iter().map(|align| *align == Align::Right);
             row.iter().map(Text::html).zip(is_number).collect()

@@ -10,13 +10,13 @@ use checkers::{
     Verdict,
 };
 use nemesis::FaultKind;
+use rig::internal::plan::text::drawn_text;
+use rig::internal::run::store::{RunDir, TestFile, near};
 
-use crate::plan::text::drawn_text;
-use crate::report::explain::{Diagnosis, diagnose_run, diagnosis_report};
-use crate::report::fault_context::time_with_fault;
-use crate::report::plain_text::{sanitized, shell_path, wrapped};
-use crate::report::verdict_summary::summary_rows;
-use crate::run::store::{RunDir, TestFile, near};
+use crate::explain::{Diagnosis, diagnose_run, diagnosis_report};
+use crate::fault_context::time_with_fault;
+use crate::plain_text::{sanitized, shell_path, wrapped};
+use crate::verdict_summary::summary_rows;
 
 /// Width of the column for a fault's name and target.
 const FAULT_WIDTH: usize = 30;
@@ -28,7 +28,7 @@ const MAX_REASONS: usize = 8;
 
 /// Selects the examples to show for each anomaly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Shown<'a> {
+pub enum Shown<'a> {
     /// The first few, followed by this command or flag for showing the rest.
     FirstOf(&'a str),
     /// All stored examples.
@@ -36,7 +36,7 @@ pub(crate) enum Shown<'a> {
 }
 
 /// Formats the report of a stored run. Shows every example if `all` is set.
-pub(crate) fn run_report(run: &RunDir, test: &TestFile, verdict: &Verdict, all: bool) -> String {
+pub fn run_report(run: &RunDir, test: &TestFile, verdict: &Verdict, all: bool) -> String {
     let mut report = String::new();
     let plan = &test.plan;
     let cluster = &plan.cluster;
@@ -95,7 +95,7 @@ fn skipped_faults(faults: &BTreeMap<FaultKind, String>) -> String {
 }
 
 /// Formats a verdict without run metadata, as needed for a standalone history.
-pub(crate) fn verdict_report(verdict: &Verdict, diagnoses: &[Diagnosis], shown: Shown) -> String {
+pub fn verdict_report(verdict: &Verdict, diagnoses: &[Diagnosis], shown: Shown) -> String {
     let mut text = format!("\n{}\n", headline(verdict));
     let open = verdict.checkers.iter().filter(|(_, result)| result.valid != Validity::True);
     let (first, rest): (Vec<_>, Vec<_>) = open.partition(|(name, _)| *name == SHORTAGE);
@@ -142,7 +142,7 @@ pub(crate) fn verdict_report(verdict: &Verdict, diagnoses: &[Diagnosis], shown: 
 }
 
 /// Formats the headline with a colored verdict. Printing strips the color if it is unsupported.
-pub(crate) fn headline(verdict: &Verdict) -> String {
+pub fn headline(verdict: &Verdict) -> String {
     let (colour, label) = match verdict.valid {
         Validity::True => (32, "VALID"),
         Validity::False => (31, "INVALID"),
@@ -152,7 +152,7 @@ pub(crate) fn headline(verdict: &Verdict) -> String {
 }
 
 /// Formats the verdict's warnings, one paragraph each.
-pub(crate) fn warnings(verdict: &Verdict) -> String {
+pub fn warnings(verdict: &Verdict) -> String {
     let warnings = verdict.stats.warnings.iter();
     warnings.map(|warning| wrapped(&format!("warning: {}", by_line(warning)), 2) + "\n").collect()
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use checkers::internal::diagnosis::transaction_log::{logged_at, samples};
 use history::{At, History, LsoValue, TxnEnd, TxnInitValue};
 
-use crate::report::timeline_event::OffsetEvent;
+use crate::timeline_event::OffsetEvent;
 
 pub(crate) fn end_event(history: &History, end: &TxnEnd) -> OffsetEvent {
     let actor = format!("process {}", history.processes[history.op(end.op).process as usize]);

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use checkers::{ANOMALIES, CheckStatus, TransactionLedger, Validity, Verdict};
 
-use crate::report::permissions::permission_rows;
+use crate::permissions::permission_rows;
 
 /// Returns a label and a text for the ledger, for each anomaly class, and for the checks.
-pub(crate) fn summary_rows(verdict: &Verdict) -> Vec<(&'static str, String)> {
+pub fn summary_rows(verdict: &Verdict) -> Vec<(&'static str, String)> {
     let mut rows = Vec::new();
     rows.extend(verdict.client.clone().map(|client| ("client", client)));
     if let Some(ledger) = &verdict.ledger {

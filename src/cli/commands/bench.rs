@@ -2,19 +2,19 @@
 
 use std::path::Path;
 
-use serde::Serialize;
-use tracing::{info, warn};
-
-use crate::bench::{
+use bench::internal::{
     BenchDir, BenchFile, BenchPlan, Comparison, StoredBench, baseline, changes, compare,
     differences, regressions, report, run,
 };
+use rig::internal::process::console::{Console, print};
+use rig::internal::process::exit::{Exit, Failure};
+use rig::internal::process::interrupt::Interrupts;
+use rig::internal::run::store::can_store_in;
+use rig::internal::run::{Prepared, prepare};
+use serde::Serialize;
+use tracing::{info, warn};
+
 use crate::cli::{AgainstArgs, BenchArgs, Format};
-use crate::process::console::{Console, print};
-use crate::process::exit::{Exit, Failure};
-use crate::process::interrupt::Interrupts;
-use crate::run::store::can_store_in;
-use crate::run::{Prepared, prepare};
 
 /// Benchmarks the systems, or compares two stored results.
 ///

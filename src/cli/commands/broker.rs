@@ -4,13 +4,13 @@ use std::io::IsTerminal as _;
 
 use broker::config::{Config, ConfigError};
 use nix::sys::prctl::set_thp_disable;
+use rig::internal::process::exit::{Exit, Failure};
 use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
 use crate::cli::BrokerArgs;
-use crate::process::exit::{Exit, Failure};
 
 /// Runs the node until SIGTERM or SIGINT.
 ///

@@ -5,22 +5,22 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use campaign::internal::comparison::{
+    Column, Comparison, Sample, compare as side_by_side, directory_names, markdown, sample, text,
+};
+use campaign::internal::night::entries;
+use campaign::internal::{Job, Outcome, Timeout, run_one};
 use checkers::Validity;
+use rig::internal::plan::fresh_seed;
+use rig::internal::plan::patch::{PlanPatch, resolve};
+use rig::internal::process::console::{Console, print, print_notice};
+use rig::internal::process::exit::{Exit, Failure};
+use rig::internal::process::interrupt::Interrupts;
+use rig::internal::run::store::{self, RunDir, can_store_in, write_json};
 use tracing::info;
 
 use super::runtime;
-use crate::campaign::comparison::{
-    Column, Comparison, Sample, compare as side_by_side, directory_names, markdown, sample, text,
-};
-use crate::campaign::night::entries;
-use crate::campaign::{Job, Outcome, Timeout, run_one};
 use crate::cli::{CompareArgs, Format, given_flags};
-use crate::plan::fresh_seed;
-use crate::plan::patch::{PlanPatch, resolve};
-use crate::process::console::{Console, print, print_notice};
-use crate::process::exit::{Exit, Failure};
-use crate::process::interrupt::Interrupts;
-use crate::run::store::{self, RunDir, can_store_in, write_json};
 
 /// Default `--warm-up`, in which clients connect and a JVM compiles its request path.
 const WARM_UP: Duration = Duration::from_secs(20);

@@ -3,18 +3,18 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use campaign::internal::comparison::behavior::{Side, compare_stored, page, play_missing};
+use campaign::internal::comparison::directory_names;
+use campaign::internal::write_file;
+use rig::internal::plan::{ClusterPlan, Plan, fresh_seed};
+use rig::internal::process::console::Console;
+use rig::internal::process::exit::{Exit, Failure};
+use rig::internal::run::prepare;
+use rig::internal::run::store::{RunDir, can_store_in, near, write_json};
+use rig::internal::scenario::{Scenario, find};
 use tracing::info;
 
-use crate::campaign::comparison::behavior::{Side, compare_stored, page, play_missing};
-use crate::campaign::comparison::directory_names;
-use crate::campaign::write_file;
 use crate::cli::{CompareArgs, Format, given_flags};
-use crate::plan::{ClusterPlan, Plan, fresh_seed};
-use crate::process::console::Console;
-use crate::process::exit::{Exit, Failure};
-use crate::run::prepare;
-use crate::run::store::{RunDir, can_store_in, near, write_json};
-use crate::scenario::{Scenario, find};
 
 /// The flags that apply. A scenario defines its own cluster, workload and faults.
 const FLAGS: &str = "scenarios systems resume stored jobs markdown backend system-config \
@@ -67,7 +67,9 @@ fn validate(args: &CompareArgs) -> Result<(), Failure> {
         return Err(Failure::usage("--systems: a comparison needs at least two systems"));
     }
     if let Some(name) = &args.test.patch.run.name {
-        Plan { name: name.clone(), ..Plan::default() }.resolve()?;
+        let mut plan = Plan::default();
+        plan.name.clone_from(name);
+        plan.resolve()?;
     }
     can_store_in(&args.test.results)
 }

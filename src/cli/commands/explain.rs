@@ -1,13 +1,13 @@
 //! `highwater explain`: the cause and timeline of a finding, record or partition.
 
 use checkers::Validity;
+use report::internal::explain::{self, Context, diagnose, explanation_report, subjects};
+use report::internal::terminal::{headline, warnings};
+use rig::internal::process::console::print;
+use rig::internal::process::exit::{Exit, Failure};
 
 use super::stored::print_json;
 use crate::cli::{ExplainArgs, Format};
-use crate::process::console::print;
-use crate::process::exit::{Exit, Failure};
-use crate::report::explain::{self, Context, diagnose, explanation_report, subjects};
-use crate::report::terminal::{headline, warnings};
 
 const HINT: &str = "To see a timeline, add a partition (orders-0), an offset (orders-0@123) or a record id (orders-0:17).";
 

@@ -3,13 +3,13 @@
 use std::path::Path;
 
 use nemesis::hooks::{Journal, JournalError};
+use report::internal::plain_text::shell_path;
+use rig::internal::process::console::{print, print_notice};
+use rig::internal::process::exit::{Exit, Failure};
+use rig::internal::run::hooks::HookSource;
+use rig::internal::run::store::{self, RunDir, near};
 
 use crate::cli::hooks::HealArgs;
-use crate::process::console::{print, print_notice};
-use crate::process::exit::{Exit, Failure};
-use crate::report::plain_text::shell_path;
-use crate::run::hooks::HookSource;
-use crate::run::store::{self, RunDir, near};
 
 /// Heals the faults in the journals of the selected runs, newest first. Continues after a failure.
 pub(super) fn heal(args: &HealArgs) -> Result<Exit, Failure> {

@@ -7,15 +7,15 @@ use std::path::Path;
 
 use checkers::Validity;
 use import::to_jepsen;
+use report::internal::explain::{Diagnosed, diagnose};
+use report::internal::inputs::inputs_report;
+use report::internal::terminal::{Shown, verdict_report};
+use rig::internal::process::console::{print, print_notice};
+use rig::internal::process::exit::{Exit, Failure};
+use rig::internal::run::input::HistoryFiles;
 
 use super::stored::print_json;
 use crate::cli::{CheckArgs, ExportArgs, Format, ImportArgs};
-use crate::process::console::{print, print_notice};
-use crate::process::exit::{Exit, Failure};
-use crate::report::explain::{Diagnosed, diagnose};
-use crate::report::inputs::inputs_report;
-use crate::report::terminal::{Shown, verdict_report};
-use crate::run::input::HistoryFiles;
 
 /// Checks each history and returns the exit code of the worst verdict.
 pub(super) fn check(args: &CheckArgs) -> Result<Exit, Failure> {

@@ -2,19 +2,19 @@
 
 use std::time::Duration;
 
+use campaign::internal::hunt::{Hunt, hunt as search, text};
+use campaign::internal::known::{self, KnownIssues};
+use campaign::internal::{Release, Timeout, default_jobs, run_flags};
+use rig::internal::plan::patch::{PlanPatch, resolve};
+use rig::internal::plan::{ClusterPlan, fresh_seed};
+use rig::internal::process::console::Console;
+use rig::internal::process::exit::{Exit, Failure};
+use rig::internal::process::interrupt::Interrupts;
+use rig::internal::run::store::{RunDir, can_store_in, now_text, write_json};
 use tracing::info;
 
 use super::runtime;
-use crate::campaign::hunt::{Hunt, hunt as search, text};
-use crate::campaign::known::{self, KnownIssues};
-use crate::campaign::{Release, Timeout, default_jobs, run_flags};
 use crate::cli::{Format, GivenFlag, HuntArgs, given_flags};
-use crate::plan::patch::{PlanPatch, resolve};
-use crate::plan::{ClusterPlan, fresh_seed};
-use crate::process::console::Console;
-use crate::process::exit::{Exit, Failure};
-use crate::process::interrupt::Interrupts;
-use crate::run::store::{RunDir, can_store_in, now_text, write_json};
 
 /// Flags of a hunt that the command to repeat a run omits.
 const OWN: &[&str] = &[

@@ -1,9 +1,10 @@
 //! `highwater image build`.
 
+use rig::internal::plan::system::{KafkaHome, SystemChoice};
+use rig::internal::process::console::print;
+use rig::internal::process::exit::{Exit, Failure};
+
 use crate::cli::{ImageBuildArgs, ImageCommand};
-use crate::plan::system::{KafkaHome, SystemChoice};
-use crate::process::console::print;
-use crate::process::exit::{Exit, Failure};
 
 pub(super) fn dispatch(command: &ImageCommand) -> Result<Exit, Failure> {
     match command {

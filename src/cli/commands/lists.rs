@@ -3,13 +3,13 @@
 use std::fmt::Write as _;
 
 use nemesis::{FaultKind, PartitionKind, Target, Victims};
+use rig::internal::plan::preflight;
+use rig::internal::plan::system::{BackendKind, SystemKind, parse_system};
+use rig::internal::process::console::print;
+use rig::internal::process::exit::{Exit, Failure};
 use workloads::registry::{QUEUE, QUEUE_SUMMARY, REGISTRY};
 
 use crate::cli::NemesesArgs;
-use crate::plan::preflight;
-use crate::plan::system::{BackendKind, SystemKind, parse_system};
-use crate::process::console::print;
-use crate::process::exit::{Exit, Failure};
 
 /// Lists the faults and their availability on this host.
 pub(crate) fn nemeses(args: &NemesesArgs) -> Result<Exit, Failure> {

@@ -26,11 +26,11 @@ mod watch;
 use std::process::ExitStatus;
 
 use ::cluster::namespaces::sandbox;
+use rig::internal::plan::system::BackendKind;
+use rig::internal::process::console::print_notice;
+use rig::internal::process::exit::{Exit, Failure};
 
 use crate::cli::{Cli, Command};
-use crate::plan::system::BackendKind;
-use crate::process::console::print_notice;
-use crate::process::exit::{Exit, Failure};
 
 /// Runs the selected command. On error, the [`Failure`] carries the exit code.
 pub(crate) fn dispatch(cli: Cli) -> Result<Exit, Failure> {
@@ -96,7 +96,7 @@ where
             return sandbox::run_inside().map_err(Failure::from).and_then(exit_of);
         }
         BackendKind::Docker => {
-            crate::plan::preflight::docker()?;
+            rig::internal::plan::preflight::docker()?;
             ::cluster::internal::isolate_mounts()?;
         }
     }

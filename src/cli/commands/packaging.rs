@@ -5,10 +5,10 @@ use std::path::Path;
 
 use clap::{Command, CommandFactory as _};
 use clap_complete::Shell;
+use rig::internal::process::console::print;
+use rig::internal::process::exit::{Exit, Failure};
 
 use crate::cli::{Cli, help};
-use crate::process::console::print;
-use crate::process::exit::{Exit, Failure};
 
 /// Prints the completion script for `shell`.
 pub(super) fn completions(shell: Shell) -> Result<Exit, Failure> {

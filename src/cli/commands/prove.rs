@@ -3,17 +3,17 @@
 use std::fs;
 use std::path::Path;
 
+use campaign::internal::prove::{Case, Proof, Settings, catalog, page, prove as run_proof, text};
 use cluster::no_such;
+use rig::internal::plan::durations::millis;
+use rig::internal::plan::fresh_seed;
+use rig::internal::process::console::Console;
+use rig::internal::process::exit::{Exit, Failure};
+use rig::internal::process::interrupt::Interrupts;
+use rig::internal::run::store::{RunDir, can_store_in, write_json};
 use tracing::info;
 
-use crate::campaign::prove::{Case, Proof, Settings, catalog, page, prove as run_proof, text};
 use crate::cli::{Format, ProveArgs};
-use crate::plan::durations::millis;
-use crate::plan::fresh_seed;
-use crate::process::console::Console;
-use crate::process::exit::{Exit, Failure};
-use crate::process::interrupt::Interrupts;
-use crate::run::store::{RunDir, can_store_in, write_json};
 
 /// Enables each seeded bug and checks that the rig catches it.
 ///
@@ -27,9 +27,9 @@ pub(super) fn prove(args: &ProveArgs) -> Result<Exit, Failure> {
              seeded-bugs`",
         ));
     }
-    crate::plan::pairs("--system-config", &args.system_config)?;
+    rig::internal::plan::pairs("--system-config", &args.system_config)?;
     can_store_in(&args.results)?;
-    crate::plan::preflight::namespaces()?;
+    rig::internal::plan::preflight::namespaces()?;
     let dir = RunDir::create_beside(&args.results, "proof")?;
     let console = Console::begin(&args.output, Some(dir.path()))
         .map_err(|error| Failure::internal(format!("cannot write driver.log: {error}")))?;
@@ -51,7 +51,7 @@ pub(super) fn prove(args: &ProveArgs) -> Result<Exit, Failure> {
     };
     info!("seed {}; results are stored in {}", settings.seed, dir.path().display());
     let stored = dir.path().join("proof.json");
-    let summary = |line: &crate::campaign::prove::BugResult, proof: &Proof| {
+    let summary = |line: &campaign::internal::prove::BugResult, proof: &Proof| {
         let how = line.caught.as_ref().map(|catch| catch.anomalies.join(", "));
         let otherwise = if line.cut_short { "interrupted" } else { "not caught" };
         info!("{}: {}", line.bug, how.unwrap_or_else(|| otherwise.to_owned()));

@@ -3,11 +3,12 @@
 use std::fs;
 use std::path::PathBuf;
 
+use report::internal::page::{page_of_input, svg_chart};
+use rig::internal::process::console::print;
+use rig::internal::process::exit::{Exit, Failure};
+use rig::internal::run::input::Input;
+
 use crate::cli::ReportArgs;
-use crate::process::console::print;
-use crate::process::exit::{Exit, Failure};
-use crate::report::page::{page_of_input, svg_chart};
-use crate::run::input::Input;
 
 /// Writes the report and prints its path.
 ///

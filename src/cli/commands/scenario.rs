@@ -4,26 +4,26 @@ use std::fmt::Write as _;
 use std::fs;
 use std::path::PathBuf;
 
+use campaign::internal::{Runner, plan_job};
 use checkers::internal::diagnosis::history_lines::by_line;
-use serde::Serialize;
-use tracing::info;
-
-use crate::campaign::{self, Runner, plan_job};
-use crate::cli::{Format, ScenarioArgs, ScenarioCommand};
-use crate::plan::Plan;
-use crate::plan::system::SystemKind;
-use crate::process::console::{Console, print};
-use crate::process::exit::{Exit, Failure};
-use crate::process::interrupt::Interrupts;
-use crate::process::text_file::written_text;
-use crate::report::page::leave_page;
-use crate::report::terminal::run_report;
-use crate::run::store::{RunDir, TestFile, can_store_in, newest};
-use crate::run::{Ended, prepare, run_test};
-use crate::scenario::{
+use report::internal::page::leave_page;
+use report::internal::terminal::run_report;
+use rig::internal::plan::Plan;
+use rig::internal::plan::system::SystemKind;
+use rig::internal::process::console::{Console, print};
+use rig::internal::process::exit::{Exit, Failure};
+use rig::internal::process::interrupt::Interrupts;
+use rig::internal::process::text_file::written_text;
+use rig::internal::run::store::{RunDir, TestFile, can_store_in, newest};
+use rig::internal::run::{Ended, prepare, run_test};
+use rig::internal::scenario::{
     Expectation, Outcome, Scenario, compare, find, guide, ours, problems, source_of,
     system_problems,
 };
+use serde::Serialize;
+use tracing::info;
+
+use crate::cli::{Format, ScenarioArgs, ScenarioCommand};
 
 pub(super) fn dispatch(command: &ScenarioCommand) -> Result<Exit, Failure> {
     match command {
@@ -127,7 +127,7 @@ fn start(args: &ScenarioArgs) -> Result<Exit, Failure> {
     let mut needed: Vec<&Plan> = Vec::new();
     for (plan, _) in plans.iter().zip(&results).filter(|(_, result)| is_supported(result)) {
         if needed.iter().all(|known| software(known) != software(plan)) {
-            crate::run::client_driver::prepare(&plan.client)?;
+            rig::internal::run::client_driver::prepare(&plan.client)?;
             needed.push(plan);
         }
     }
@@ -262,7 +262,7 @@ impl Batch<'_> {
         let mut runner = Runner::fixed(self.args.jobs.into(), &self.interrupts);
         let mut unavailable = None;
         while let Some((index, record)) = runner.next(|| jobs.next()).await? {
-            if record.outcome == campaign::Outcome::Unavailable {
+            if record.outcome == campaign::internal::Outcome::Unavailable {
                 unavailable.get_or_insert_with(|| Failure::unavailable(record.last_line.clone()));
             }
             self.results[index].outcome = Outcome::Unknown(record.last_line);

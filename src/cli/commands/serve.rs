@@ -1,11 +1,12 @@
 //! `highwater serve`.
 
+use rig::internal::process::console::print_notice;
+use rig::internal::process::exit::{Exit, Failure};
+use rig::internal::process::interrupt::Interrupts;
+
 use super::runtime;
 use crate::cli::ServeArgs;
-use crate::process::console::print_notice;
-use crate::process::exit::{Exit, Failure};
-use crate::process::interrupt::Interrupts;
-use crate::report::serve::{exposes, serve as show};
+use crate::serve::{exposes, serve as show};
 
 /// Serves the results directory over HTTP until interrupted.
 ///

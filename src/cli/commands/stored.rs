@@ -4,17 +4,17 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 use checkers::Verdict;
+use report::internal::explain::{diagnose, diagnose_run};
+use report::internal::offset_events::{PartitionOffset, events_at, offset_report};
+use report::internal::terminal::{Shown, run_report, verdict_report};
+use rig::internal::process::console::print;
+use rig::internal::process::exit::{Exit, Failure};
+use rig::internal::run::input::Input;
+use rig::internal::run::store::{self, RunDir};
 use serde::Serialize;
 use serde_json::json;
 
 use crate::cli::{Format, RunsArgs, ShowArgs};
-use crate::process::console::print;
-use crate::process::exit::{Exit, Failure};
-use crate::report::explain::{diagnose, diagnose_run};
-use crate::report::offset_events::{PartitionOffset, events_at, offset_report};
-use crate::report::terminal::{Shown, run_report, verdict_report};
-use crate::run::input::Input;
-use crate::run::store::{self, RunDir};
 
 /// Lists stored runs.
 pub(super) fn runs(args: &RunsArgs) -> Result<Exit, Failure> {

@@ -5,23 +5,23 @@ use std::fs;
 use std::path::Path;
 
 use checkers::Validity;
+use report::internal::explain::{Diagnosed, diagnose_run};
+use report::internal::page::leave_page;
+use report::internal::terminal::run_report;
+use rig::internal::plan::Plan;
+use rig::internal::plan::patch::resolve;
+use rig::internal::process::console::Console;
+use rig::internal::process::exit::{Exit, Failure};
+use rig::internal::process::interrupt::Interrupts;
+use rig::internal::run::extensions::Extensions;
+use rig::internal::run::hooks::require_healed;
+use rig::internal::run::store::{self, RunDir, TestFile, can_store_in};
+use rig::internal::run::{Ended, Prepared, prepare, run_test};
 use serde_json::Value as Json;
 use tracing::{info, warn};
 
 use crate::cli::hooks::plan_faults;
 use crate::cli::{Format, GivenFlag, OutputArgs, TestArgs, given_flags};
-use crate::plan::Plan;
-use crate::plan::patch::resolve;
-use crate::process::console::Console;
-use crate::process::exit::{Exit, Failure};
-use crate::process::interrupt::Interrupts;
-use crate::report::explain::{Diagnosed, diagnose_run};
-use crate::report::page::leave_page;
-use crate::report::terminal::run_report;
-use crate::run::extensions::Extensions;
-use crate::run::hooks::require_healed;
-use crate::run::store::{self, RunDir, TestFile, can_store_in};
-use crate::run::{Ended, Prepared, prepare, run_test};
 
 /// Builds the plan, runs the test and returns the exit code for its verdict.
 pub(crate) fn test(args: &TestArgs) -> Result<Exit, Failure> {
@@ -60,7 +60,7 @@ pub(crate) struct RunOptions<'a> {
 /// Runs `plan`, stores the run and prints its report.
 pub(crate) fn run_plan(plan: Plan, options: &RunOptions<'_>) -> Result<Exit, Failure> {
     can_store_in(options.results)?;
-    crate::run::client_driver::prepare(&plan.client)?;
+    rig::internal::run::client_driver::prepare(&plan.client)?;
     if options.extensions.attachment.is_some() {
         super::raise_open_file_limit();
         return super::runtime()?.block_on(run(options, plan));

@@ -4,26 +4,26 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
 
+use campaign::internal::track_record::{Case, Row, page, play, text};
+use campaign::internal::write_file;
 use checkers::Validity;
 use cluster::no_such;
+use rig::internal::plan::fresh_seed;
+use rig::internal::process::console::Console;
+use rig::internal::process::exit::{Exit, Failure};
+use rig::internal::process::interrupt::Interrupts;
+use rig::internal::run::store::{RunDir, can_store_in, write_json};
+use rig::internal::scenario::{Scenario, find, track_record as built_in};
 use tracing::info;
 
-use crate::campaign::track_record::{Case, Row, page, play, text};
-use crate::campaign::write_file;
 use crate::cli::Format;
 use crate::cli::track_record::TrackRecordArgs;
-use crate::plan::fresh_seed;
-use crate::process::console::Console;
-use crate::process::exit::{Exit, Failure};
-use crate::process::interrupt::Interrupts;
-use crate::run::store::{RunDir, can_store_in, write_json};
-use crate::scenario::{Scenario, find, track_record as built_in};
 
 pub(super) fn track_record(args: &TrackRecordArgs) -> Result<Exit, Failure> {
     let cases = select(&args.bugs)?.iter().map(Case::new).collect::<Result<Vec<_>, _>>()?;
     args.page.as_deref().map(read_page).transpose()?;
     can_store_in(&args.results)?;
-    crate::plan::preflight::namespaces()?;
+    rig::internal::plan::preflight::namespaces()?;
     let dir = RunDir::create_beside(&args.results, "track-record")?;
     let console = Console::begin(&args.output, Some(dir.path()))
         .map_err(|error| Failure::internal(format!("cannot write driver.log: {error}")))?;

@@ -3,19 +3,19 @@
 use std::sync::Arc;
 
 use anyhow::Context as _;
+use rig::internal::plan::Plan;
+use rig::internal::plan::durations::millis;
+use rig::internal::process::console::Console;
+use rig::internal::process::exit::{Exit, Failure};
+use rig::internal::process::interrupt::Interrupts;
+use rig::internal::run::extensions::Extensions;
+use rig::internal::run::store::{RunDir, TestFile, can_store_in};
+use rig::internal::run::{Attachment, Prepared};
 use tracing::info;
 
 use super::test::versions;
 use crate::cli::watch::WatchArgs;
 use crate::cli::{Format, given_flags};
-use crate::plan::Plan;
-use crate::plan::durations::millis;
-use crate::process::console::Console;
-use crate::process::exit::{Exit, Failure};
-use crate::process::interrupt::Interrupts;
-use crate::run::extensions::Extensions;
-use crate::run::store::{RunDir, TestFile, can_store_in};
-use crate::run::{Attachment, Prepared};
 use crate::watch::{Session, bind_metrics, conclude};
 
 /// Watches a cluster until interrupted, and returns the exit code for the verdict.

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use report::internal::figures::{Figures, Latencies, UnderFault};
+
 use super::Sample;
-use crate::report::figures::{Figures, Latencies, UnderFault};
 
 const VALID_RUNS: &str = "valid runs, of 100";
 

@@ -9,70 +9,69 @@
 //! | `stored.rs` | loads a stored run as a sample | no |
 //! | `table.rs` | text and Markdown output | yes |
 
-pub(crate) mod behavior;
+pub mod behavior;
 mod metrics;
 mod stored;
 mod table;
 mod warnings;
 
-use serde::Serialize;
-
-use crate::report::figures::Figures;
-use crate::statistics::{
+use metrics::{Metric, Unit, metrics};
+use report::internal::figures::Figures;
+use report::internal::statistics::{
     Experiment, Interval, Samples, Shift, median_interval, permutation_test, wilson_interval,
 };
-use metrics::{Metric, Unit, metrics};
-pub(crate) use stored::sample;
-pub(crate) use table::{markdown, text};
+use serde::Serialize;
+pub use stored::sample;
+pub use table::{markdown, text};
 
 /// The result and metrics of one run.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct Sample {
-    pub(crate) seed: u64,
+pub struct Sample {
+    pub seed: u64,
     /// `valid`, `invalid`, `unknown`.
-    pub(crate) verdict: String,
+    pub verdict: String,
     /// Names of the anomalies that failed the run.
-    pub(crate) anomalies: Vec<String>,
-    pub(crate) figures: Figures,
+    pub anomalies: Vec<String>,
+    pub figures: Figures,
 }
 
 /// The runs of one system or one nightly.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct Column {
-    pub(crate) name: String,
-    pub(crate) samples: Vec<Sample>,
+pub struct Column {
+    pub name: String,
+    pub samples: Vec<Sample>,
 }
 
 /// The comparison table.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct Comparison {
-    pub(crate) columns: Vec<String>,
+pub struct Comparison {
+    pub columns: Vec<String>,
     /// Number of runs per column.
-    pub(crate) runs: Vec<usize>,
+    pub runs: Vec<usize>,
     /// Rows for verdicts, anomalies, error codes and elections.
-    pub(crate) behaviour: Vec<Row>,
+    pub behaviour: Vec<Row>,
     /// Rows for latencies and recovery times, in milliseconds.
-    pub(crate) speed: Vec<Row>,
+    pub speed: Vec<Row>,
     /// Conditions that make the rows less reliable.
-    pub(crate) warnings: Vec<String>,
+    pub warnings: Vec<String>,
 }
 
 /// One metric across all columns.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct Row {
-    pub(crate) name: String,
+pub struct Row {
+    pub name: String,
     /// One value per column, or `None` if the metric was not observed.
-    pub(crate) values: Vec<Option<Interval>>,
+    pub values: Vec<Option<Interval>>,
     /// Per column, relative to the first: significantly higher (1), lower (-1) or neither (0).
-    pub(crate) differences: Vec<i8>,
+    pub differences: Vec<i8>,
     /// Per column, the number of runs that measured the metric.
-    pub(crate) samples: Vec<usize>,
+    pub samples: Vec<usize>,
     /// Per column, true if there are too few runs to test it against the first.
     pub(crate) too_few_samples: Vec<bool>,
 }
 
 /// Compares each column with the first, using `shuffle_seed` for the permutation test.
-pub(crate) fn compare(columns: &[Column], shuffle_seed: u64) -> Comparison {
+pub fn compare(columns: &[Column], shuffle_seed: u64) -> Comparison {
     let metrics = metrics(&columns.iter().flat_map(|column| &column.samples).collect::<Vec<_>>());
     let experiment = |column: &Column| -> Experiment {
         let samples = metrics.iter().map(|metric| Samples {
@@ -100,7 +99,7 @@ pub(crate) fn compare(columns: &[Column], shuffle_seed: u64) -> Comparison {
 }
 
 /// Returns a distinct directory name for each system, which may be a path or be repeated.
-pub(crate) fn directory_names(systems: &[String]) -> Vec<String> {
+pub fn directory_names(systems: &[String]) -> Vec<String> {
     let mut names = Vec::new();
     for system in systems {
         let mut name = system.trim_start_matches(['.', '/']).replace([':', '/'], "-");
@@ -142,8 +141,9 @@ fn estimate(values: &[f64], unit: Unit) -> Option<Interval> {
 
 #[cfg(test)]
 mod tests {
+    use report::internal::figures::Latencies;
+
     use super::*;
-    use crate::report::figures::Latencies;
 
     fn column(name: &str, p99: &[f64], error: Option<&str>) -> Column {
         let samples = p99.iter().copied().zip(1..).map(|(p99, seed)| Sample {

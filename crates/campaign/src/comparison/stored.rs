@@ -4,14 +4,14 @@ use std::fs::File;
 
 use checkers::Verdict;
 use history::History;
+use report::internal::figures::figures;
+use rig::internal::process::exit::Failure;
+use rig::internal::run::store::RunDir;
 
 use super::Sample;
-use crate::process::exit::Failure;
-use crate::report::figures::figures;
-use crate::run::store::RunDir;
 
 /// Reads `run` and computes its metrics. Runs the checkers if it has no readable verdict.
-pub(crate) fn sample(run: &RunDir) -> Result<Sample, Failure> {
+pub fn sample(run: &RunDir) -> Result<Sample, Failure> {
     let wrong = |error: String| Failure::bad_data(format!("{}: {error}", run.path().display()));
     let test = run.read_test().map_err(|error| wrong(format!("{error:#}")))?;
     let file = File::open(run.history()).map_err(|error| wrong(error.to_string()))?;

@@ -1,14 +1,15 @@
 //! Formats a comparison as text or Markdown.
 
-use super::{Comparison, Row};
-use crate::report::document::Document;
-use crate::report::table::{Format, Table};
+use report::internal::document::Document;
+use report::internal::table::{Format, Table};
 
-pub(crate) fn text(comparison: &Comparison) -> String {
+use super::{Comparison, Row};
+
+pub fn text(comparison: &Comparison) -> String {
     render(comparison, Format::Terminal)
 }
 
-pub(crate) fn markdown(comparison: &Comparison) -> String {
+pub fn markdown(comparison: &Comparison) -> String {
     render(comparison, Format::Markdown)
 }
 

@@ -7,12 +7,12 @@ use std::path::PathBuf;
 
 use checkers::{Class, Validity};
 use cluster::Crashed;
+use report::internal::document::Document;
+use report::internal::table::Format;
 use serde::Serialize;
 
-use crate::campaign::known::{IssueStatus, NewFindings, list_statuses};
-use crate::campaign::{Outcome, RunRecord, Shard, labels};
-use crate::report::document::Document;
-use crate::report::table::Format;
+use crate::known::{IssueStatus, NewFindings, list_statuses};
+use crate::{Outcome, RunRecord, Shard, labels};
 
 /// The length at which the summary truncates a list. `hunt.json` is complete.
 const MAX_LISTED: usize = 8;
@@ -20,16 +20,16 @@ const MAX_LISTED: usize = 8;
 /// The identity of a run within its hunt.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Origin {
-    pub(crate) seed: u64,
+    pub seed: u64,
     /// The command that repeats the run.
-    pub(crate) command: String,
+    pub command: String,
     /// The time from the start of the hunt to the run's result.
     pub(crate) after_ms: u64,
 }
 
 /// Runs with the same findings, or with the same reason for an unknown result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct Group {
+pub struct Group {
     runs: u64,
     /// The seed of each run, which is also the name of its directory.
     seeds: Vec<u64>,
@@ -46,36 +46,36 @@ pub(crate) struct Group {
 
 /// The results of a hunt, as stored in `hunt.json`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub(crate) struct Findings {
+pub struct Findings {
     /// The seed of the first run. Later runs count up from it.
-    pub(crate) seed: u64,
+    pub seed: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) shard: Option<Shard>,
+    pub shard: Option<Shard>,
     /// The number of finished runs, without reruns: the sum of the next five fields.
-    pub(crate) runs: u64,
-    pub(crate) valid: u64,
+    pub runs: u64,
+    pub valid: u64,
     pub(crate) known_runs: u64,
     pub(crate) invalid_runs: u64,
     pub(crate) unconfirmed_runs: u64,
     pub(crate) unknown_runs: u64,
     pub(crate) took_ms: u64,
     /// Safety findings and confirmed findings, by the anomalies and checks that occurred together.
-    pub(crate) anomalies: BTreeMap<String, Group>,
+    pub anomalies: BTreeMap<String, Group>,
     /// The same findings, by signature.
     #[allow(clippy::struct_field_names, reason = "the field's name in hunt.json")]
-    pub(crate) new_findings: NewFindings,
-    pub(crate) known_issues: Vec<IssueStatus>,
+    pub new_findings: NewFindings,
+    pub known_issues: Vec<IssueStatus>,
     /// Findings that match a known issue, grouped like `anomalies`.
-    pub(crate) known: BTreeMap<String, Group>,
+    pub known: BTreeMap<String, Group>,
     /// Findings that no rerun reproduced, grouped in the same way.
-    pub(crate) unconfirmed: BTreeMap<String, Group>,
+    pub unconfirmed: BTreeMap<String, Group>,
     /// Unknown runs, by the checkers that could not decide and the inconclusive checks.
-    pub(crate) unknown: BTreeMap<String, Group>,
+    pub unknown: BTreeMap<String, Group>,
     /// The runs whose history, logs and data were deleted for lack of space.
-    pub(crate) evicted: Vec<PathBuf>,
+    pub evicted: Vec<PathBuf>,
     /// The reason why the hunt ended before its budget was spent.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) ended_early: Option<String>,
+    pub ended_early: Option<String>,
     /// The number of `crash-at` kills per file system call.
     pub(crate) crashes: BTreeMap<String, u64>,
     /// The file system calls at which `crash-at` could have killed a node.
@@ -125,7 +125,7 @@ impl Findings {
 
     /// Returns the hunt's verdict: invalid if any run was invalid, valid if at least one run was
     /// valid or known and none had an unconfirmed finding, and unknown otherwise.
-    pub(crate) const fn validity(&self) -> Validity {
+    pub const fn validity(&self) -> Validity {
         if self.invalid_runs > 0 {
             Validity::False
         } else if self.valid + self.known_runs > 0 && self.unconfirmed_runs == 0 {
@@ -136,7 +136,7 @@ impl Findings {
     }
 
     /// Formats the number of runs with each result.
-    pub(crate) fn counts(&self) -> String {
+    pub fn counts(&self) -> String {
         let known = if self.known_runs > 0 {
             format!("{} known, ", self.known_runs)
         } else {
@@ -150,7 +150,7 @@ impl Findings {
 }
 
 /// Formats the summary for a terminal.
-pub(crate) fn text(findings: &Findings) -> String {
+pub fn text(findings: &Findings) -> String {
     let Findings { runs, seed, evicted, .. } = findings;
     let seconds = findings.took_ms as f64 / 1000.0;
     let mut document = Document::new(Format::Terminal);
@@ -258,7 +258,7 @@ pub(crate) fn crashes(log: &str) -> Vec<Crashed> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::campaign::fixtures::{record, rerun};
+    use crate::fixtures::{record, rerun};
 
     fn unknown(checker: &str, reason: &str) -> RunRecord {
         let mut record = RunRecord { outcome: Outcome::Unknown, ..record(&[]) };

@@ -11,5 +11,5 @@ mod coverage;
 mod findings;
 mod search;
 
-pub(crate) use findings::text;
-pub(crate) use search::{Hunt, hunt};
+pub use findings::text;
+pub use search::{Hunt, hunt};

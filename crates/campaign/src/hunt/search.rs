@@ -6,20 +6,20 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use history::History;
+use rig::internal::plan::durations::as_millis;
+use rig::internal::plan::patch::PlanPatch;
+use rig::internal::process::exit::Failure;
+use rig::internal::process::interrupt::Interrupts;
+use rig::internal::run::store;
 use tokio::task::spawn_blocking;
 use tracing::info;
 
 use super::coverage::transitions;
 use super::findings::{Findings, Origin, crashes};
-use crate::campaign::known::{KnownIssues, Sighting, statuses};
-use crate::campaign::{
+use crate::known::{KnownIssues, Sighting, statuses};
+use crate::{
     Archive, Job, Outcome, Priority, Release, RunRecord, Runner, Shard, Timeout, command_line,
 };
-use crate::plan::durations::as_millis;
-use crate::plan::patch::PlanPatch;
-use crate::process::exit::Failure;
-use crate::process::interrupt::Interrupts;
-use crate::run::store;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(30);
 /// The minimum free disk space required to start a run.
@@ -27,31 +27,31 @@ const MIN_FREE_BYTES: u64 = 256 << 20;
 
 /// The parameters of a hunt.
 #[derive(Clone, Debug)]
-pub(crate) struct Hunt {
+pub struct Hunt {
     /// The seed of the first run.
-    pub(crate) seed: u64,
-    pub(crate) shard: Option<Shard>,
+    pub seed: u64,
+    pub shard: Option<Shard>,
     /// The value of `--system`.
-    pub(crate) system: String,
-    pub(crate) release: Release,
-    pub(crate) known: KnownIssues,
+    pub system: String,
+    pub release: Release,
+    pub known: KnownIssues,
     /// The time budget. Except for reruns, a run starts only if it is expected to end within it.
-    pub(crate) budget: Duration,
+    pub budget: Duration,
     /// The maximum number of concurrent runs.
-    pub(crate) jobs: usize,
+    pub jobs: usize,
     /// The number of distinct confirmed findings that ends the hunt.
-    pub(crate) stop_at: Option<usize>,
+    pub stop_at: Option<usize>,
     /// The duration of each run's workload.
-    pub(crate) time_limit: Duration,
-    pub(crate) timeout: Timeout,
+    pub time_limit: Duration,
+    pub timeout: Timeout,
     /// The options of each run.
-    pub(crate) patch: PlanPatch,
+    pub patch: PlanPatch,
     /// The arguments that repeat a run, without its seed.
-    pub(crate) args: Vec<String>,
+    pub args: Vec<String>,
     /// The hunt's directory.
-    pub(crate) results: PathBuf,
+    pub results: PathBuf,
     /// The disk quota for runs that were not valid.
-    pub(crate) keep_bytes: u64,
+    pub keep_bytes: u64,
 }
 
 impl Hunt {
@@ -64,7 +64,7 @@ impl Hunt {
 ///
 /// # Errors
 /// No cluster can be started, or the rig failed.
-pub(crate) async fn hunt(hunt: &Hunt, interrupts: &Interrupts) -> Result<Findings, Failure> {
+pub async fn hunt(hunt: &Hunt, interrupts: &Interrupts) -> Result<Findings, Failure> {
     let mut runner =
         Runner::adaptive(hunt.jobs, interrupts).await.with_known_issues(hunt.known.clone());
     let mut archive = Archive::new(hunt.keep_bytes);

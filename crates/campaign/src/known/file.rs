@@ -4,18 +4,18 @@ use std::path::Path;
 
 use checkers::{ANOMALIES, Class};
 use cluster::{nearest, no_such};
+use rig::internal::plan::system::SystemKind;
+use rig::internal::process::exit::Failure;
+use rig::internal::process::text_file::written_text;
+use rig::internal::process::toml_error;
 use serde::Deserialize;
 use toml::Spanned;
 
 use super::issue::Issue;
-use crate::campaign::record::Release;
-use crate::plan::system::SystemKind;
-use crate::plan::toml_error;
-use crate::process::exit::Failure;
-use crate::process::text_file::written_text;
+use crate::record::Release;
 
 /// The defects of Apache Kafka that `docs/findings.md` describes.
-pub(crate) const BUILT_IN: &str = include_str!("known-issues.toml");
+pub const BUILT_IN: &str = include_str!("known-issues.toml");
 /// The name that selects [`BUILT_IN`] in place of a path.
 const BUILT_IN_NAME: &str = "builtin";
 
@@ -28,7 +28,7 @@ struct File {
 
 /// Loads the distinct issues of `sources`, each a path or `builtin`. `tested` holds the campaign's
 /// systems, whose names are never taken for typos.
-pub(crate) fn load(sources: &[String], tested: &[Release]) -> Result<Vec<Issue>, Failure> {
+pub fn load(sources: &[String], tested: &[Release]) -> Result<Vec<Issue>, Failure> {
     let mut issues = Vec::new();
     for source in sources {
         let text = if source == BUILT_IN_NAME {

@@ -5,23 +5,23 @@ use semver::{Version, VersionReq};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::campaign::record::{Finding, Release};
+use crate::record::{Finding, Release};
 
 /// An `[[issue]]` table of a known-issues file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Issue {
-    pub(crate) system: String,
-    pub(crate) versions: Versions,
+pub struct Issue {
+    pub system: String,
+    pub versions: Versions,
     /// A cause id or a check id.
     pub(crate) signature: String,
     /// Restricts the issue to one anomaly. A check can report several.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) anomaly: Option<String>,
+    pub anomaly: Option<String>,
     /// The scenario that demonstrates the issue.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) scenario: Option<String>,
-    pub(crate) link: String,
+    pub scenario: Option<String>,
+    pub link: String,
     /// The last UTC day on which the issue matches, as `YYYY-MM-DD`.
     #[serde(default, deserialize_with = "date", skip_serializing_if = "Option::is_none")]
     pub(crate) expires: Option<String>,
@@ -42,7 +42,7 @@ impl Issue {
 
 /// The known issues of one campaign.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct KnownIssues {
+pub struct KnownIssues {
     pub(super) issues: Vec<Issue>,
     /// The UTC day on which the campaign started, so that no issue expires halfway through.
     today: String,
@@ -50,7 +50,7 @@ pub(crate) struct KnownIssues {
 
 impl KnownIssues {
     /// `started_at` is the campaign's start time in UTC, in RFC 3339 format.
-    pub(crate) fn new(issues: Vec<Issue>, started_at: &str) -> Self {
+    pub fn new(issues: Vec<Issue>, started_at: &str) -> Self {
         Self { issues, today: started_at.split('T').next().unwrap_or_default().to_owned() }
     }
 
@@ -86,11 +86,11 @@ fn date<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error>
 /// A range of versions, such as `4.4`, `>=3.9, <4.5` or `*`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub(crate) struct Versions(VersionReq);
+pub struct Versions(VersionReq);
 
 #[derive(Debug, thiserror::Error)]
 #[error("`{0}` is not a version range; write for example \"4.4.0\", \">=3.9, <4.5\" or \"*\"")]
-pub(crate) struct InvalidVersions(String);
+pub struct InvalidVersions(String);
 
 impl Versions {
     fn contains(&self, version: &str) -> bool {

@@ -14,7 +14,8 @@ mod status;
 #[cfg(test)]
 pub(crate) mod tests;
 
-pub(crate) use file::{BUILT_IN, load};
-pub(crate) use issue::{Issue, KnownIssues};
+pub use file::{BUILT_IN, load};
+pub(crate) use issue::Issue;
+pub use issue::KnownIssues;
 pub(crate) use new_finding::{NewFinding, NewFindings, Sighting};
 pub(crate) use status::{IssueStatus, list_statuses, statuses};

@@ -5,21 +5,21 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 use checkers::Class;
+use report::internal::document::Document;
+use report::internal::plain_text::{sanitized, shell_path};
 use serde::Serialize;
 
 use super::file::is_specific;
 use super::issue::numeric_version;
-use crate::campaign::record::Finding;
-use crate::report::document::Document;
-use crate::report::plain_text::{sanitized, shell_path};
+use crate::record::Finding;
 
 /// A failed run.
 #[derive(Clone, Copy)]
 pub(crate) struct Sighting<'a> {
     /// The value of `--system`.
-    pub(crate) system: &'a str,
-    pub(crate) command: &'a str,
-    pub(crate) dir: &'a Path,
+    pub system: &'a str,
+    pub command: &'a str,
+    pub dir: &'a Path,
 }
 
 /// The findings on one system that one known-issues entry would match. Findings without a
@@ -27,17 +27,17 @@ pub(crate) struct Sighting<'a> {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct NewFinding {
     /// The diagnosed cause, or else the anomaly and its check id.
-    pub(crate) name: String,
-    pub(crate) system: String,
+    pub name: String,
+    pub system: String,
     pub(crate) class: Class,
-    pub(crate) anomalies: BTreeSet<String>,
-    pub(crate) runs: usize,
+    pub anomalies: BTreeSet<String>,
+    pub runs: usize,
     /// An example from the first run.
-    pub(crate) example: String,
+    pub example: String,
     /// The command that repeats the first run.
-    pub(crate) command: String,
+    pub command: String,
     /// The directory of the first run.
-    pub(crate) run: PathBuf,
+    pub run: PathBuf,
     /// The TOML table that would make the finding known. `None` if it has no signature.
     pub(crate) known_issue_entry: Option<String>,
 }
@@ -66,7 +66,7 @@ impl NewFinding {
 
 /// The new findings of a campaign, most severe first.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub(crate) struct NewFindings(pub(crate) Vec<NewFinding>);
+pub struct NewFindings(pub(crate) Vec<NewFinding>);
 
 impl NewFindings {
     /// Adds the findings of one run.

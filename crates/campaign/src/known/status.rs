@@ -1,11 +1,11 @@
 //! Reports which known issues a campaign reproduced, so that obsolete entries can be removed.
 
+use report::internal::document::Document;
+use report::internal::table::Format;
 use serde::Serialize;
 
 use super::issue::{Issue, KnownIssues};
-use crate::campaign::record::{Assessment, Release};
-use crate::report::document::Document;
-use crate::report::table::Format;
+use crate::record::{Assessment, Release};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -17,19 +17,19 @@ enum Status {
 
 /// The result of a campaign for one known issue.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct IssueStatus {
+pub struct IssueStatus {
     #[serde(flatten)]
     pub(crate) issue: Issue,
     status: Status,
     /// The number of runs that matched.
-    pub(crate) runs: usize,
+    pub runs: usize,
     /// The age of the latest earlier night that matched. The previous night is 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     last_seen_nights_ago: Option<usize>,
 }
 
 impl IssueStatus {
-    pub(crate) fn describe(&self) -> String {
+    pub fn describe(&self) -> String {
         match (self.status, self.last_seen_nights_ago) {
             (Status::Expired, _) => {
                 format!("expired after {}", self.issue.expires.as_deref().unwrap_or_default())

@@ -4,8 +4,8 @@ use checkers::{Class, Validity};
 
 use super::file::parse;
 use super::*;
-use crate::campaign::fixtures::record;
-use crate::campaign::record::{Outcome, Release, RunRecord, Signature};
+use crate::fixtures::record;
+use crate::record::{Outcome, Release, RunRecord, Signature};
 
 pub(crate) const ENTRY: &str =
     "[[issue]]\nsystem = 'kafka'\nversions = '4.4'\nsignature = 'a.b'\nlink = 'BUG-1'\n";
@@ -138,17 +138,18 @@ fn issue_is_reported_as_not_reproduced_only_if_its_release_was_tested() {
 #[test]
 fn built_in_issues_cover_the_documented_defects() {
     let issues = parse(BUILT_IN, &[]).unwrap();
-    let rows = include_str!("../../../docs/findings.md").lines().filter(|it| it.starts_with("| ["));
+    let rows =
+        include_str!("../../../../docs/findings.md").lines().filter(|it| it.starts_with("| ["));
     let anchors: Vec<_> = rows.filter_map(|row| row.split(['(', ')']).nth(1)).collect();
     assert!(anchors.len() >= 9);
     for anchor in anchors {
         assert!(issues.iter().any(|issue| issue.link.ends_with(anchor)), "{anchor}");
     }
     for scenario in issues.iter().filter_map(|issue| issue.scenario.as_ref()) {
-        let source = crate::scenario::source_of(scenario).unwrap();
+        let source = rig::internal::scenario::source_of(scenario).unwrap();
         assert!(source.contains("kafka.anomalies"), "{scenario}");
     }
-    let causes = include_str!("../../../docs/explain.md");
+    let causes = include_str!("../../../../docs/explain.md");
     for Issue { signature, .. } in issues.iter().filter(|issue| issue.anomaly.is_none()) {
         assert!(causes.contains(&format!("`{signature}` *")), "{signature}");
     }

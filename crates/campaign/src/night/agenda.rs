@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::cell::{Cell, Kind};
 use super::entry::{Entry, Why};
-use crate::campaign::{Outcome, Seeds, labels};
+use crate::{Outcome, Seeds, labels};
 
 /// Maximum number of failed seeds that are rerun per cell.
 const FAILED_SEEDS: usize = 2;
@@ -13,18 +13,18 @@ const MAX_RETRIES: u8 = 2;
 
 /// A scheduled run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Planned {
+pub struct Planned {
     /// Index of the cell in the suite.
-    pub(crate) cell: usize,
-    pub(crate) seed: u64,
-    pub(crate) why: Why,
+    pub cell: usize,
+    pub seed: u64,
+    pub why: Why,
     /// Estimated duration, based on earlier runs.
-    pub(crate) expected_ms: u64,
+    pub expected_ms: u64,
 }
 
 /// The remaining work of a nightly.
 #[derive(Debug)]
-pub(crate) struct Agenda {
+pub struct Agenda {
     first: VecDeque<Planned>,
     /// Time allotted to each cell so far, or `None` if the cell does not take fresh seeds.
     spent_ms: Vec<Option<u64>>,
@@ -96,7 +96,7 @@ impl Agenda {
     }
 
     /// Returns the next run that is expected to finish within `left_ms`.
-    pub(crate) fn next(&mut self, left_ms: u64) -> Option<Planned> {
+    pub fn next(&mut self, left_ms: u64) -> Option<Planned> {
         let fits =
             |planned: &Planned| planned.expected_ms <= left_ms && !self.off.contains(&planned.cell);
         if let Some(place) = self.first.iter().position(fits) {
@@ -190,7 +190,7 @@ fn expected_ms(cell: &Cell, nights: &[Vec<Entry>]) -> u64 {
 mod tests {
     use super::super::suite::cells;
     use super::*;
-    use crate::campaign::Shard;
+    use crate::Shard;
 
     fn suite() -> Vec<Cell> {
         let text = "systems = [\"highwater\"]\nscenarios = [\"calm\"]\n[faults]\na = \"\"\nb = \"\"\nc = \"\"";

@@ -1,13 +1,13 @@
 //! A unit of a suite, and the assignment of cells to shards.
 
 use nemesis::Needs;
+use rig::internal::plan::ClusterPlan;
+use rig::internal::plan::client::ClientChoice;
+use rig::internal::plan::system::{BackendKind, SystemKind};
+use rig::internal::systems::SystemFlag;
 use serde::{Deserialize, Serialize};
 
-use crate::campaign::{ListedFlags, Release, Shard, Timeout, command_line};
-use crate::plan::ClusterPlan;
-use crate::plan::client::ClientChoice;
-use crate::plan::system::{BackendKind, SystemKind};
-use crate::systems::SystemFlag;
+use crate::{ListedFlags, Release, Shard, Timeout, command_line};
 
 /// The kind of run that a cell executes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,23 +32,23 @@ pub(super) enum Prerequisite {
 /// The part of a cell that summaries need. It is stored with the night, so that merging needs
 /// neither the suite's files nor its systems.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct CellInfo {
+pub struct CellInfo {
     /// Name in reports, such as `kafka groups power`.
-    pub(crate) name: String,
+    pub name: String,
     /// The value of `--system`.
-    pub(crate) system: String,
-    pub(crate) release: Release,
+    pub system: String,
+    pub release: Release,
     /// True if a night can pass without a verdict for this cell.
-    pub(crate) optional: bool,
+    pub optional: bool,
     /// The reason why the scenario does not support the system.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) unsupported: Option<String>,
+    pub unsupported: Option<String>,
 }
 
 /// A unit of the suite that gets its own result.
 #[derive(Clone, Debug)]
-pub(crate) struct Cell {
-    pub(crate) info: CellInfo,
+pub struct Cell {
+    pub info: CellInfo,
     pub(super) kind: Kind,
     /// The timeout of a run, if its plan is known in advance.
     pub(super) timeout: Option<Timeout>,
@@ -62,7 +62,7 @@ pub(crate) struct Cell {
 }
 
 impl Cell {
-    pub(crate) fn name(&self) -> &str {
+    pub fn name(&self) -> &str {
         &self.info.name
     }
 
@@ -101,7 +101,7 @@ impl Cell {
 
 /// Returns the cells of `shard`, in suite order. A shard that is dealt no matrix cell shares one
 /// with another shard, so that it can spend its budget on seeds.
-pub(crate) fn cells_of_shard(cells: &[Cell], shard: Shard) -> Vec<Cell> {
+pub fn cells_of_shard(cells: &[Cell], shard: Shard) -> Vec<Cell> {
     let is_matrix = |index: &usize| cells[*index].kind == Kind::Test;
     // Deal cells of similar cost in turn. In suite order, the systems of scenarios alternate.
     let mut order = (0..cells.len()).collect::<Vec<_>>();

@@ -5,11 +5,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
+use report::internal::figures::Figures;
+use rig::internal::run::store::{read_json, write_json};
 use serde::{Deserialize, Serialize};
 
-use crate::campaign::{Assessment, Outcome, Priority};
-use crate::report::figures::Figures;
-use crate::run::store::{read_json, write_json};
+use crate::{Assessment, Outcome, Priority};
 
 const FILE: &str = "entry.json";
 /// The key in [`Assessment::reasons`] of a cell that was not started.
@@ -18,7 +18,7 @@ pub(super) const SKIPPED: &str = "skipped";
 /// Why a run was chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum Why {
+pub enum Why {
     /// The cell failed with this seed in the last nightly that ran it.
     FailedLately,
     /// The cell was never run.
@@ -33,7 +33,7 @@ pub(crate) enum Why {
 
 impl Why {
     /// Returns the description shown in reports.
-    pub(crate) const fn words(self) -> &'static str {
+    pub const fn words(self) -> &'static str {
         match self {
             Self::FailedLately => "failed with this seed lately",
             Self::New => "new",
@@ -46,29 +46,29 @@ impl Why {
 
 /// The result of one run of a nightly.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Entry {
+pub struct Entry {
     /// Name of the suite cell.
-    pub(crate) cell: String,
-    pub(crate) seed: u64,
-    pub(crate) why: Why,
-    pub(crate) outcome: Outcome,
+    pub cell: String,
+    pub seed: u64,
+    pub why: Why,
+    pub outcome: Outcome,
     /// Names of the anomalies that failed the run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) anomalies: Vec<String>,
+    pub anomalies: Vec<String>,
     /// An example of the most severe finding, or the reason for an inconclusive result.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[serde(rename = "told")]
-    pub(crate) detail: String,
+    pub detail: String,
     /// The command that repeats the run.
-    pub(crate) command: String,
+    pub command: String,
     /// The run's directory, relative to the nightly's.
-    pub(crate) run: PathBuf,
+    pub run: PathBuf,
     pub(crate) took_ms: u64,
     /// Elapsed time of the nightly when the run ended.
-    pub(crate) ended_ms: u64,
+    pub ended_ms: u64,
     /// Metrics for comparison with other runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) figures: Option<Figures>,
+    pub figures: Option<Figures>,
     /// Classes, findings and checks. Empty in entries stored by earlier releases.
     #[serde(flatten)]
     pub(crate) assessment: Assessment,
@@ -82,7 +82,7 @@ impl Entry {
 
     /// Returns a sort key. The run with the lowest key determines the result of its cell. A passed
     /// run sorts before an inconclusive one, but after one with an unconfirmed finding.
-    pub(crate) fn precedence(&self) -> u8 {
+    pub fn precedence(&self) -> u8 {
         match self.outcome {
             Outcome::Failed => 0,
             Outcome::Unknown if self.is_unconfirmed() => 1,
@@ -103,7 +103,7 @@ impl Entry {
     }
 
     /// Returns true if the entry only records why its cell was not started.
-    pub(crate) fn is_skipped(&self) -> bool {
+    pub fn is_skipped(&self) -> bool {
         self.assessment.reasons.contains_key(SKIPPED)
     }
 
@@ -112,19 +112,19 @@ impl Entry {
     }
 
     /// Returns the directory that shows the most severe finding, relative to the night's.
-    pub(crate) fn evidence(&self) -> PathBuf {
+    pub fn evidence(&self) -> PathBuf {
         self.assessment.worst().map_or_else(|| self.run.clone(), |worst| worst.evidence(&self.run))
     }
 
     /// Writes `entry.json` into the run directory `folder`.
-    pub(crate) fn write(&self, folder: &Path) -> Result<()> {
+    pub fn write(&self, folder: &Path) -> Result<()> {
         write_json(&folder.join(FILE), self)
     }
 }
 
 /// Reads the entries of `night` in completion order. Interrupted runs have no entry and are
 /// skipped.
-pub(crate) fn entries(night: &Path) -> Vec<Entry> {
+pub fn entries(night: &Path) -> Vec<Entry> {
     let runs = fs::read_dir(night.join("runs")).into_iter().flatten().flatten();
     let mut entries: Vec<Entry> =
         runs.filter_map(|run| read_json(&run.path().join(FILE)).ok()).collect();
@@ -156,7 +156,7 @@ impl Entry {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::campaign::fixtures::rerun;
+    use crate::fixtures::rerun;
 
     /// An entry in the first storage format, which must stay readable for comparisons.
     const FORMAT_1: &str = r#"{

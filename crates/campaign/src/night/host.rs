@@ -2,18 +2,19 @@
 
 use std::collections::BTreeMap;
 
+use rig::internal::plan::system::BackendKind;
+use rig::internal::plan::{ClusterPlan, preflight};
+use rig::internal::process::exit::{Exit, Failure};
+use rig::internal::run::{client_driver, prepare};
+
 use super::cell::{Cell, Kind};
-use crate::plan::system::BackendKind;
-use crate::plan::{ClusterPlan, preflight};
-use crate::process::exit::{Exit, Failure};
-use crate::run::{client_driver, prepare};
 
 /// Returns the missing prerequisite and its remedy, by cell index. Downloads the systems that are
 /// not cached, and blocks the thread.
 ///
 /// # Errors
 /// A cell could not run on any host, for example because its Kafka version does not exist.
-pub(crate) fn blocked_cells(cells: &[Cell]) -> Result<BTreeMap<usize, String>, Failure> {
+pub fn blocked_cells(cells: &[Cell]) -> Result<BTreeMap<usize, String>, Failure> {
     if !cfg!(feature = "seeded-bugs") && cells.iter().any(|cell| cell.kind == Kind::Bug) {
         return Err(Failure::usage(
             "bugs: this build has no seeded bugs; rebuild with `cargo build --release --features \

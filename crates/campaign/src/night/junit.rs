@@ -10,7 +10,7 @@ use checkers::{Class, Validity};
 use super::entry::Entry;
 use super::summary::{CellLine, Summary};
 use super::untested::Untested;
-use crate::campaign::{Finding, Outcome};
+use crate::{Finding, Outcome};
 
 /// The number of problems that the body of one test case describes.
 const MAX_DETAILS: usize = 20;
@@ -61,7 +61,7 @@ impl Case {
 }
 
 /// Formats the whole document.
-pub(crate) fn junit(summary: &Summary<'_>) -> String {
+pub fn junit(summary: &Summary<'_>) -> String {
     let cases = all_cases(summary);
     let count = |element: Element| {
         let worst = cases.iter().filter_map(|case| case.problems.first());

@@ -5,36 +5,32 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
+use rig::internal::process::exit::Failure;
+use rig::internal::run::store::{near, read_json};
 
 use super::entry::{Entry, entries};
 use super::shards::{Attempt, ShardReport, select};
 use super::store::{MANIFEST_FILE, Manifest, SUMMARY_FILE, Store, subdirectories};
-use crate::campaign::{Shard, copy_tree};
-use crate::process::exit::Failure;
-use crate::run::store::{near, read_json};
+use crate::{Shard, copy_tree};
 
 /// The search depth, which suffices for `DIR/ARTIFACT/results/nightly-shard-I-of-N/TIMESTAMP`.
 const MAX_DEPTH: usize = 4;
 
 /// A merged night, which has no summary yet.
 #[derive(Debug)]
-pub(crate) struct Merged {
-    pub(crate) dir: PathBuf,
-    pub(crate) manifest: Manifest,
-    pub(crate) entries: Vec<Entry>,
-    pub(crate) shards: Vec<ShardReport>,
+pub struct Merged {
+    pub dir: PathBuf,
+    pub manifest: Manifest,
+    pub entries: Vec<Entry>,
+    pub shards: Vec<ShardReport>,
     /// The duration of the longest shard.
-    pub(crate) spent_ms: u64,
+    pub spent_ms: u64,
     /// The inputs that were not used, with the reasons.
-    pub(crate) ignored: Vec<String>,
+    pub ignored: Vec<String>,
 }
 
 /// Merges the newest sharded night under `sources`, or the newest with `seed`, into `store`.
-pub(crate) fn merge(
-    sources: &[PathBuf],
-    seed: Option<u64>,
-    store: &Store<'_>,
-) -> Result<Merged, Failure> {
+pub fn merge(sources: &[PathBuf], seed: Option<u64>, store: &Store<'_>) -> Result<Merged, Failure> {
     let mut ignored = Vec::new();
     let found = find_shards(sources, &mut ignored);
     let candidates = found.values().filter(|it| seed.is_none_or(|seed| seed == it.seed));
@@ -140,7 +136,7 @@ fn copy_run(attempt: &Attempt, entry: &Entry, night: &Path) -> anyhow::Result<()
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::campaign::Outcome::{self, Failed, Passed};
+    use crate::Outcome::{self, Failed, Passed};
 
     /// A shard's `night.json` in the first format.
     const MANIFEST: &str = r#"{

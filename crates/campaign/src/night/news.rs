@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use report::internal::figures::Figures;
+use report::internal::statistics::{Experiment, Samples, Shift, permutation_test, spread};
 use serde::Serialize;
 
 use super::entry::{Entry, Why};
-use crate::campaign::Outcome;
-use crate::report::figures::Figures;
-use crate::statistics::{Experiment, Samples, Shift, permutation_test, spread};
+use crate::Outcome;
 
 /// Minimum number of earlier nightlies with a metric before a regression is reported.
 const MIN_NIGHTS: usize = 3;
@@ -19,7 +19,7 @@ const MIN_MS: f64 = 50.0;
 /// Kinds of change, most important first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum Change {
+pub enum Change {
     /// A seed that passed earlier now fails, which suggests a change in the system or its configs.
     SeedFailsNow,
     /// The cell has an anomaly that it did not have before.
@@ -34,7 +34,7 @@ pub(crate) enum Change {
 
 impl Change {
     /// Returns the description shown in reports.
-    pub(crate) const fn words(self) -> &'static str {
+    pub const fn words(self) -> &'static str {
         match self {
             Self::SeedFailsNow => "fails with a seed that passed before",
             Self::NewFailure => "fails in a new way",
@@ -52,14 +52,14 @@ impl Change {
 
 /// One change since earlier nightlies.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct News<'a> {
-    pub(crate) change: Change,
+pub struct News<'a> {
+    pub change: Change,
     /// Description of the change.
     #[serde(rename = "told")]
-    pub(crate) detail: String,
+    pub detail: String,
     /// The run that shows the change.
     #[serde(flatten)]
-    pub(crate) entry: &'a Entry,
+    pub entry: &'a Entry,
 }
 
 /// Compares `tonight` with the earlier `nights`, which are ordered newest first.

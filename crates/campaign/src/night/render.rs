@@ -1,23 +1,24 @@
 //! Formats the summary of a night for a terminal, or as Markdown for a CI job page.
 
+use report::internal::document::Document;
+use report::internal::plain_text::shell_path;
+use report::internal::table::{Format, Table, Text};
+
 use super::news::News;
 use super::summary::Summary;
-use crate::campaign::Outcome;
-use crate::campaign::known::list_statuses;
-use crate::report::document::Document;
-use crate::report::plain_text::shell_path;
-use crate::report::table::{Format, Table, Text};
+use crate::Outcome;
+use crate::known::list_statuses;
 
-pub(crate) fn text(summary: &Summary<'_>) -> String {
+pub fn text(summary: &Summary<'_>) -> String {
     render(summary, Format::Terminal)
 }
 
-pub(crate) fn markdown(summary: &Summary<'_>) -> String {
+pub fn markdown(summary: &Summary<'_>) -> String {
     render(summary, Format::Markdown)
 }
 
 /// Formats the results so far of a night in progress.
-pub(crate) fn progress(summary: &Summary<'_>) -> String {
+pub fn progress(summary: &Summary<'_>) -> String {
     let mut document = Document::new(Format::Terminal);
     document.line(summary.headline());
     document.table(&cells(summary, Format::Terminal));

@@ -6,6 +6,12 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
+use report::internal::figures::Figures;
+use rig::internal::plan::durations::as_millis;
+use rig::internal::plan::system::SystemKind;
+use rig::internal::process::exit::Failure;
+use rig::internal::process::interrupt::Interrupts;
+use rig::internal::run::store;
 use tokio::task::spawn_blocking;
 use tracing::info;
 
@@ -13,39 +19,33 @@ use super::agenda::{Agenda, Planned};
 use super::cell::{Cell, Kind};
 use super::entry::{Entry, SKIPPED, Why};
 use super::store::{Manifest, subdirectories};
-use crate::campaign::comparison::sample;
-use crate::campaign::{
+use crate::comparison::sample;
+use crate::{
     Archive, Assessment, Job, Outcome, RunRecord, Runner, Shard, Timeout, command_line,
     default_jobs, labels, strip,
 };
-use crate::plan::durations::as_millis;
-use crate::plan::system::SystemKind;
-use crate::process::exit::Failure;
-use crate::process::interrupt::Interrupts;
-use crate::report::figures::Figures;
-use crate::run::store;
 
 /// The minimum free disk space required to start a run. A run can use several hundred MB.
 const MIN_FREE_BYTES: u64 = 2 << 30;
 
 /// The parameters of a new or resumed nightly.
 #[derive(Debug)]
-pub(crate) struct Night {
-    pub(crate) manifest: Manifest,
+pub struct Night {
+    pub manifest: Manifest,
     /// The cells of this shard.
-    pub(crate) cells: Vec<Cell>,
+    pub cells: Vec<Cell>,
     /// The reason why this host cannot run a cell, by index.
-    pub(crate) blocked: BTreeMap<usize, String>,
+    pub blocked: BTreeMap<usize, String>,
     /// The entries of earlier nightlies, newest first.
-    pub(crate) nights: Vec<Vec<Entry>>,
+    pub nights: Vec<Vec<Entry>>,
     /// The runs that finished before a resume, in completion order.
-    pub(crate) done: Vec<Entry>,
+    pub done: Vec<Entry>,
     /// Maximum number of concurrent runs of the in-repo broker.
-    pub(crate) jobs: usize,
+    pub jobs: usize,
 }
 
 impl Night {
-    pub(crate) fn agenda(&self) -> Agenda {
+    pub fn agenda(&self) -> Agenda {
         let seeds = self.manifest.shard.unwrap_or(Shard::WHOLE).seeds(self.manifest.seed);
         let mut agenda = Agenda::new(&self.cells, &self.nights, &self.done, seeds);
         agenda.leave_out(self.blocked.keys().copied());
@@ -53,7 +53,7 @@ impl Night {
     }
 
     /// Returns the budget that remains at the start or resume.
-    pub(crate) fn left_ms(&self) -> u64 {
+    pub fn left_ms(&self) -> u64 {
         self.manifest.budget_ms.saturating_sub(self.resumed_at_ms())
     }
 
@@ -64,24 +64,24 @@ impl Night {
 
 /// The result of a nightly.
 #[derive(Debug)]
-pub(crate) struct Over {
+pub struct Over {
     /// The finished runs, in completion order.
-    pub(crate) done: Vec<Entry>,
+    pub done: Vec<Entry>,
     /// Time budget used, including the time before a resume.
-    pub(crate) spent_ms: u64,
+    pub spent_ms: u64,
     /// The reason why the nightly ended before its budget was spent.
-    pub(crate) ended_early: Option<String>,
+    pub ended_early: Option<String>,
     /// The runs whose history, logs and data were deleted for lack of space.
-    pub(crate) evicted: Vec<PathBuf>,
+    pub evicted: Vec<PathBuf>,
     /// True if a signal stopped the nightly, which can then be resumed.
-    pub(crate) interrupted: bool,
+    pub interrupted: bool,
 }
 
 /// Runs the rest of `night` in `night_dir`. After each run, calls `on_entry` with all results.
 ///
 /// # Errors
 /// The rig itself failed.
-pub(crate) async fn run(
+pub async fn run(
     night: &Night,
     night_dir: &Path,
     mut archive: Archive,

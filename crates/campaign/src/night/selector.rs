@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use cluster::no_such;
+use rig::internal::plan::system::parse_system;
+use rig::internal::process::exit::Failure;
 use serde::Deserialize;
 
 use super::cell::{Cell, Kind, Prerequisite};
-use crate::plan::system::parse_system;
-use crate::process::exit::Failure;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Axis {

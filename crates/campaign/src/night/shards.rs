@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 use super::entry::Entry;
-use crate::campaign::{Outcome, Shard};
+use crate::{Outcome, Shard};
 
 /// One stored execution of a shard. A retry on another disk is another attempt.
 #[derive(Clone, Debug)]
@@ -49,7 +49,7 @@ impl Attempt {
 
 /// The contribution of one shard to a merged night.
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct ShardReport {
+pub struct ShardReport {
     pub(super) shard: Shard,
     state: State,
     attempts: usize,

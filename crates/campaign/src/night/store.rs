@@ -5,41 +5,41 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use nix::fcntl::{Flock, FlockArg};
+use rig::internal::process::exit::Failure;
+use rig::internal::run::store::{RunDir, read_json, write_json};
 use serde::{Deserialize, Serialize};
 
 use super::cell::CellInfo;
 use super::entry::{Entry, entries};
-use crate::campaign::known::{Issue, KnownIssues};
-use crate::campaign::{Archive, Outcome, Shard};
-use crate::process::exit::Failure;
-use crate::run::store::{RunDir, read_json, write_json};
+use crate::known::{Issue, KnownIssues};
+use crate::{Archive, Outcome, Shard};
 
 pub(super) const MANIFEST_FILE: &str = "night.json";
 /// The file that marks a night as finished.
-pub(crate) const SUMMARY_FILE: &str = "summary.json";
+pub const SUMMARY_FILE: &str = "summary.json";
 /// Number of earlier nightlies that the current one is compared with.
 const NIGHTS_BEFORE: usize = 14;
 
 /// The start parameters of a nightly, stored as `night.json`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Manifest {
+pub struct Manifest {
     /// Start time in UTC.
-    pub(crate) begun_at: String,
+    pub begun_at: String,
     /// TOML source of the suite.
-    pub(crate) suite: String,
-    pub(crate) system_config: Vec<String>,
-    pub(crate) seed: u64,
-    pub(crate) budget_ms: u64,
+    pub suite: String,
+    pub system_config: Vec<String>,
+    pub seed: u64,
+    pub budget_ms: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) shard: Option<Shard>,
+    pub shard: Option<Shard>,
     /// True if `nightly merge` wrote the night.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) merged: bool,
+    pub merged: bool,
     #[serde(default)]
-    pub(crate) known_issues: Vec<Issue>,
+    pub known_issues: Vec<Issue>,
     /// The cells of all shards. Empty in nights of earlier releases.
     #[serde(default)]
-    pub(crate) cells: Vec<CellInfo>,
+    pub cells: Vec<CellInfo>,
 }
 
 impl Manifest {
@@ -47,11 +47,11 @@ impl Manifest {
         read_json(&night.join(MANIFEST_FILE))
     }
 
-    pub(crate) fn write(&self, night: &Path) -> Result<()> {
+    pub fn write(&self, night: &Path) -> Result<()> {
         write_json(&night.join(MANIFEST_FILE), self)
     }
 
-    pub(crate) fn known(&self) -> KnownIssues {
+    pub fn known(&self) -> KnownIssues {
         KnownIssues::new(self.known_issues.clone(), &self.begun_at)
     }
 
@@ -72,13 +72,13 @@ impl Manifest {
 
 /// The nights of one shard, or the complete nights. Each has its own lock and disk quota, so that
 /// shards can share a volume.
-pub(crate) struct Store<'a> {
+pub struct Store<'a> {
     results: &'a Path,
     shard: Option<Shard>,
 }
 
 impl<'a> Store<'a> {
-    pub(crate) const fn new(results: &'a Path, shard: Option<Shard>) -> Self {
+    pub const fn new(results: &'a Path, shard: Option<Shard>) -> Self {
         Self { results, shard }
     }
 
@@ -87,7 +87,7 @@ impl<'a> Store<'a> {
     }
 
     /// Locks the store. Concurrent nightlies would distort each other's results.
-    pub(crate) fn lock(&self) -> Result<Flock<File>, Failure> {
+    pub fn lock(&self) -> Result<Flock<File>, Failure> {
         let dir = self.results.join(self.name());
         let file = fs::create_dir_all(&dir)
             .and_then(|()| File::create(dir.join("lock")))
@@ -98,7 +98,7 @@ impl<'a> Store<'a> {
         })
     }
 
-    pub(crate) fn create_night(&self) -> Result<PathBuf, Failure> {
+    pub fn create_night(&self) -> Result<PathBuf, Failure> {
         Ok(RunDir::create_beside(self.results, &self.name())?.path().to_owned())
     }
 
@@ -110,11 +110,7 @@ impl<'a> Store<'a> {
 
     /// Returns the newest night if it is unfinished and has the parameters of `new`. Its seed must
     /// match only if `seed` is given.
-    pub(crate) fn unfinished(
-        &self,
-        new: &Manifest,
-        seed: Option<u64>,
-    ) -> Option<(PathBuf, Manifest)> {
+    pub fn unfinished(&self, new: &Manifest, seed: Option<u64>) -> Option<(PathBuf, Manifest)> {
         let (dir, last) = self.nights().next()?;
         let seed = seed.unwrap_or(last.seed);
         let resumed = Manifest { begun_at: last.begun_at.clone(), seed, ..new.clone() };
@@ -127,7 +123,7 @@ impl<'a> Store<'a> {
 
     /// Returns the entries of the nights other than `current`, newest first. A shard sees the
     /// complete nights, and those of its own that have not been merged into one.
-    pub(crate) fn history(&self, current: Option<&Path>) -> Vec<Vec<Entry>> {
+    pub fn history(&self, current: Option<&Path>) -> Vec<Vec<Entry>> {
         let complete = Self::new(self.results, None).nights();
         let mut nights: Vec<_> = complete.take(NIGHTS_BEFORE + 1).collect();
         if self.shard.is_some() {
@@ -141,7 +137,7 @@ impl<'a> Store<'a> {
     }
 
     /// Returns the archive of the stored runs that did not pass, evicting those over the quota.
-    pub(crate) fn archive(&self, quota_bytes: u64) -> Archive {
+    pub fn archive(&self, quota_bytes: u64) -> Archive {
         let mut archive = Archive::new(quota_bytes);
         for night in subdirectories(&self.results.join(self.name())) {
             for entry in entries(&night).iter().filter(|entry| entry.outcome != Outcome::Passed) {
@@ -153,7 +149,7 @@ impl<'a> Store<'a> {
 }
 
 /// Returns the sorted subdirectories of `dir`, without symbolic links such as `latest`.
-pub(crate) fn subdirectories(dir: &Path) -> Vec<PathBuf> {
+pub fn subdirectories(dir: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     let dirs = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
     let mut dirs: Vec<PathBuf> = dirs.map(|entry| entry.path()).collect();

@@ -5,23 +5,24 @@ use std::path::Path;
 
 use cluster::no_such;
 use cluster::security::hide_secret;
+use rig::internal::plan::client::ClientChoice;
+use rig::internal::plan::flag::GivenFlag;
+use rig::internal::plan::patch::options::Config;
+use rig::internal::plan::patch::{PlanPatch, resolve};
+use rig::internal::plan::system::parse_system;
+use rig::internal::plan::{ClusterPlan, Plan};
+use rig::internal::process::exit::Failure;
+use rig::internal::process::toml_error;
+use rig::internal::scenario::{self, Expectation, Scenario};
 use serde::Deserialize;
 
 use super::cell::{Cell, CellInfo, Kind};
 use super::selector::{Axis, Labelled, Selector};
-use crate::campaign::prove::catalog;
-use crate::campaign::{ListedFlags, Release, Timeout, run_flags};
-use crate::plan::client::ClientChoice;
-use crate::plan::flag::GivenFlag;
-use crate::plan::patch::options::Config;
-use crate::plan::patch::{PlanPatch, resolve};
-use crate::plan::system::parse_system;
-use crate::plan::{ClusterPlan, Plan, toml_error};
-use crate::process::exit::Failure;
-use crate::scenario::{self, Expectation, Scenario};
+use crate::prove::catalog;
+use crate::{ListedFlags, Release, Timeout, run_flags};
 
 /// The default suite, which is also the commented template for `nightly init`.
-pub(crate) const BUILT_IN: &str = include_str!("suite.toml");
+pub const BUILT_IN: &str = include_str!("suite.toml");
 /// Name of a matrix entry that is omitted from cell names.
 const UNNAMED: &str = "default";
 /// Flags that the night sets itself, or with which a run would not test its cell.
@@ -87,10 +88,10 @@ struct File {
 }
 
 #[derive(Debug)]
-pub(crate) struct Suite {
-    pub(crate) cells: Vec<Cell>,
+pub struct Suite {
+    pub cells: Vec<Cell>,
     /// The known-issues files to load.
-    pub(crate) known_issues: Vec<String>,
+    pub known_issues: Vec<String>,
 }
 
 impl Suite {
@@ -99,7 +100,7 @@ impl Suite {
     /// # Errors
     /// Returns a bad-data failure for a malformed or empty suite, and a usage failure for invalid
     /// flags.
-    pub(crate) fn parse(text: &str, system_config: &[String]) -> Result<Self, Failure> {
+    pub fn parse(text: &str, system_config: &[String]) -> Result<Self, Failure> {
         let file: File = toml::from_str(text).map_err(|error| {
             let (line, what) = toml_error::describe(text, &error);
             Failure::bad_data(line.map_or(what.clone(), |line| format!("line {line}: {what}")))

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use checkers::{Class, Validity};
+use report::internal::plain_text::shell_path;
 use serde::Serialize;
 
 use super::cell::CellInfo;
@@ -11,31 +12,30 @@ use super::entry::Entry;
 use super::news::{News, news};
 use super::shards::ShardReport;
 use super::untested::{Untested, untested, verdict};
-use crate::campaign::known::{IssueStatus, KnownIssues, NewFindings, Sighting, statuses};
-use crate::campaign::{Assessment, Finding, Outcome, Shard, labels};
-use crate::report::plain_text::shell_path;
+use crate::known::{IssueStatus, KnownIssues, NewFindings, Sighting, statuses};
+use crate::{Assessment, Finding, Outcome, Shard, labels};
 
 /// The results of a nightly, as stored in `summary.json`.
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct Summary<'a> {
+pub struct Summary<'a> {
     /// The result that determines the exit code.
-    pub(crate) outcome: Outcome,
+    pub outcome: Outcome,
     /// Start time in UTC.
-    pub(crate) begun_at: String,
-    pub(crate) host: String,
+    pub begun_at: String,
+    pub host: String,
     /// The nightly's directory, as shown in suggested commands.
     #[serde(skip)]
-    pub(crate) dir: PathBuf,
+    pub dir: PathBuf,
     /// Seed of the first run.
-    pub(crate) seed: u64,
-    pub(crate) budget_ms: u64,
+    pub seed: u64,
+    pub budget_ms: u64,
     /// Elapsed time, excluding the time between an interruption and its resume.
-    pub(crate) spent_ms: u64,
+    pub spent_ms: u64,
     /// The reason why the nightly ended before its budget was spent.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) ended_early: Option<String>,
+    pub ended_early: Option<String>,
     #[serde(skip)]
-    pub(crate) interrupted: bool,
+    pub interrupted: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     shard: Option<Shard>,
     /// The shards of a merged night.
@@ -47,71 +47,71 @@ pub(crate) struct Summary<'a> {
     /// The number of `entry.json` files, by which a merge detects an incomplete copy.
     entries: usize,
     /// The findings that match no known issue.
-    pub(crate) new_findings: NewFindings,
+    pub new_findings: NewFindings,
     pub(super) known_issues: Vec<IssueStatus>,
     pub(super) untested: Vec<Untested<'a>>,
     /// The result per class, over all runs.
     pub(crate) classes: BTreeMap<Class, Validity>,
     /// The runs with a finding that no rerun reproduced.
-    pub(crate) unconfirmed: Vec<&'a Entry>,
+    pub unconfirmed: Vec<&'a Entry>,
     /// The runs whose history, logs and data were deleted for lack of space.
-    pub(crate) evicted: Vec<PathBuf>,
+    pub evicted: Vec<PathBuf>,
     /// Changes since earlier nightlies.
-    pub(crate) new: Vec<News<'a>>,
+    pub new: Vec<News<'a>>,
     /// Number of earlier nightlies that were compared.
     pub(crate) nights_before: usize,
     /// Results per cell, in suite order, without the cells that were not run.
-    pub(crate) cells: Vec<CellLine<'a>>,
+    pub cells: Vec<CellLine<'a>>,
 }
 
 /// The aggregated result of one cell.
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct CellLine<'a> {
-    pub(crate) name: &'a str,
+pub struct CellLine<'a> {
+    pub name: &'a str,
     /// The value of `--system`.
-    pub(crate) system: String,
+    pub system: String,
     /// The outcome of the `worst` run.
-    pub(crate) outcome: Outcome,
+    pub outcome: Outcome,
     /// Number of passed runs.
-    pub(crate) passed: usize,
+    pub passed: usize,
     /// Number of runs whose findings are all known.
-    pub(crate) known: usize,
+    pub known: usize,
     /// Number of failed runs.
-    pub(crate) failed: usize,
+    pub failed: usize,
     /// Number of inconclusive runs.
-    pub(crate) unknown: usize,
+    pub unknown: usize,
     /// The number of unknown runs that have an unconfirmed finding.
-    pub(crate) unconfirmed: usize,
+    pub unconfirmed: usize,
     /// The result per class, over the cell's runs.
     pub(crate) classes: BTreeMap<Class, Validity>,
     #[serde(skip)]
-    pub(crate) runs: Vec<&'a Entry>,
+    pub runs: Vec<&'a Entry>,
     /// Total duration of the runs.
     pub(crate) took_ms: u64,
     /// The run that determines the cell's result. See [`Entry::precedence`].
-    pub(crate) worst: &'a Entry,
+    pub worst: &'a Entry,
 }
 
 /// The metadata of a nightly, copied into its [`Summary`].
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Frame {
-    pub(crate) dir: PathBuf,
-    pub(crate) begun_at: String,
-    pub(crate) host: String,
-    pub(crate) seed: u64,
-    pub(crate) budget_ms: u64,
-    pub(crate) spent_ms: u64,
-    pub(crate) ended_early: Option<String>,
-    pub(crate) evicted: Vec<PathBuf>,
-    pub(crate) interrupted: bool,
-    pub(crate) shard: Option<Shard>,
-    pub(crate) shards: Vec<ShardReport>,
-    pub(crate) ignored: Vec<String>,
-    pub(crate) known: KnownIssues,
+pub struct Frame {
+    pub dir: PathBuf,
+    pub begun_at: String,
+    pub host: String,
+    pub seed: u64,
+    pub budget_ms: u64,
+    pub spent_ms: u64,
+    pub ended_early: Option<String>,
+    pub evicted: Vec<PathBuf>,
+    pub interrupted: bool,
+    pub shard: Option<Shard>,
+    pub shards: Vec<ShardReport>,
+    pub ignored: Vec<String>,
+    pub known: KnownIssues,
 }
 
 /// Summarizes `tonight` and compares it with the earlier `nights`, which are ordered newest first.
-pub(crate) fn summary<'a>(
+pub fn summary<'a>(
     cells: &'a [CellInfo],
     tonight: &'a [Entry],
     nights: &[Vec<Entry>],
@@ -293,7 +293,7 @@ impl Summary<'_> {
         notes
     }
 
-    pub(crate) fn headline(&self) -> String {
+    pub fn headline(&self) -> String {
         let runs: usize = self.cells.iter().map(CellLine::started).sum();
         let failed = self.cells.iter().filter(|line| line.outcome == Outcome::Failed).count();
         let new = self.new_findings.0.len();

@@ -1,8 +1,8 @@
 use super::cell::CellInfo;
 use super::*;
-use crate::campaign::fixtures::{record, rerun};
-use crate::campaign::known::tests::{ENTRY, known, triaged};
-use crate::campaign::{Outcome, RunRecord, Shard};
+use crate::fixtures::{record, rerun};
+use crate::known::tests::{ENTRY, known, triaged};
+use crate::{Outcome, RunRecord, Shard};
 
 fn cells(text: &str) -> Vec<CellInfo> {
     suite::cells(text, &[]).unwrap().into_iter().map(|cell| cell.info).collect()

@@ -3,14 +3,14 @@
 use std::path::PathBuf;
 
 use checkers::is_gray_box;
+use rig::internal::plan::flag::GivenFlag;
+use rig::internal::plan::patch::PlanPatch;
+use rig::internal::process::exit::Failure;
+use rig::internal::process::interrupt::Interrupts;
 use serde::{Deserialize, Serialize};
 
 use super::case::Case;
-use crate::campaign::{Job, ListedFlags, Outcome, RunRecord, Timeout};
-use crate::plan::flag::GivenFlag;
-use crate::plan::patch::PlanPatch;
-use crate::process::exit::Failure;
-use crate::process::interrupt::Interrupts;
+use crate::{Job, ListedFlags, Outcome, RunRecord, Timeout};
 
 /// The test to run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -110,7 +110,7 @@ fn slug(course: &TestKind) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::campaign::fixtures::record;
+    use crate::fixtures::record;
 
     #[test]
     fn gray_box_anomalies_sort_last_and_can_be_excluded() {

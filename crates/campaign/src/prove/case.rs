@@ -11,17 +11,17 @@ const SWARM_FLAGS: &str =
 
 /// A bug's [`Definition`] with the defaults of `prove` applied.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Case {
+pub struct Case {
     /// The name used in `seeded.bugs`.
-    pub(crate) bug: &'static str,
+    pub bug: &'static str,
     /// The violated replication rule, or `general`.
     pub(crate) rule: &'static str,
     /// The bug's description.
     pub(crate) mistake: &'static str,
     /// Scenarios written to expose the bug, most effective first.
-    pub(crate) scenarios: &'static [String],
+    pub scenarios: &'static [String],
     /// Flags of `highwater test` for the random schedules that follow.
-    pub(crate) random: &'static str,
+    pub random: &'static str,
     /// The reason why the bug has no externally visible effect, if it has none.
     pub(crate) unobservable: Option<&'static str>,
 }

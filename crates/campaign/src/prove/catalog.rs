@@ -11,7 +11,7 @@ static DEFINITIONS: LazyLock<Vec<Definition>> =
     LazyLock::new(|| seeded_bugs::catalog().expect("the embedded catalog is valid"));
 
 /// Returns one case per seeded bug.
-pub(crate) fn catalog() -> impl Iterator<Item = Case> {
+pub fn catalog() -> impl Iterator<Item = Case> {
     DEFINITIONS.iter().map(Case::from)
 }
 
@@ -23,7 +23,7 @@ mod tests {
 
     #[test]
     fn every_scenario_exists() {
-        let scenarios = crate::scenario::ours().unwrap();
+        let scenarios = rig::internal::scenario::ours().unwrap();
         let names: BTreeSet<&str> = scenarios.iter().map(|one| one.name.as_str()).collect();
         for case in catalog() {
             for name in case.scenarios {

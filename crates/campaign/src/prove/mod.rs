@@ -17,8 +17,8 @@ mod page;
 mod table;
 mod trial;
 
-pub(crate) use case::Case;
-pub(crate) use catalog::catalog;
-pub(crate) use page::page;
-pub(crate) use table::{BugResult, Proof, text};
-pub(crate) use trial::{Settings, prove};
+pub use case::Case;
+pub use catalog::catalog;
+pub use page::page;
+pub use table::{BugResult, Proof, text};
+pub use trial::{Settings, prove};

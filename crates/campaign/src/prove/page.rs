@@ -1,13 +1,14 @@
 //! The Markdown report, with one section for scenarios and one for random runs.
 
+use report::internal::document::Document;
+use report::internal::table::{Format, Text};
+
 use super::table::{Proof, list_results};
-use crate::report::document::Document;
-use crate::report::table::{Format, Text};
 
 const TITLE: &str = "# Proof\n";
 
 /// Returns `before` with the section for this proof's mode replaced or appended.
-pub(crate) fn page(before: &str, proof: &Proof) -> String {
+pub fn page(before: &str, proof: &Proof) -> String {
     let section = section(proof);
     let heading = section.lines().next().unwrap_or_default();
     let mut sections: Vec<String> = Vec::new();

@@ -3,26 +3,26 @@
 use std::path::PathBuf;
 
 use checkers::Validity;
+use report::internal::document::Document;
+use report::internal::table::{Format, Table, Text};
 use serde::{Deserialize, Serialize};
 
 use super::attempt::TestKind;
 use super::case::Case;
 use super::trial::Settings;
-use crate::report::document::Document;
-use crate::report::table::{Format, Table, Text};
 
 /// Options and results, as stored in `proof.json`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Proof {
-    pub(crate) settings: Settings,
+pub struct Proof {
+    pub settings: Settings,
     /// The result for each bug.
-    pub(crate) lines: Vec<BugResult>,
+    pub lines: Vec<BugResult>,
 }
 
 /// The result for one bug.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct BugResult {
-    pub(crate) bug: String,
+pub struct BugResult {
+    pub bug: String,
     /// The replication rule that the bug violates.
     pub(crate) rule: String,
     /// The bug's description.
@@ -32,47 +32,47 @@ pub(crate) struct BugResult {
     /// Every run with the bug.
     pub(crate) tries: Vec<Attempt>,
     /// How the bug was detected, or `None` if it was not.
-    pub(crate) caught: Option<Detection>,
+    pub caught: Option<Detection>,
     /// The control run, which repeats the detecting run with the bug disabled.
-    pub(crate) control: Option<Control>,
+    pub control: Option<Control>,
     /// True if this bug's runs were interrupted.
-    pub(crate) cut_short: bool,
+    pub cut_short: bool,
 }
 
 /// A run with the bug.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Attempt {
     pub(crate) course: TestKind,
-    pub(crate) seed: u64,
+    pub seed: u64,
     pub(crate) took_ms: u64,
     /// Summary of the findings.
-    pub(crate) found: String,
+    pub found: String,
     /// The run's directory.
-    pub(crate) run: PathBuf,
+    pub run: PathBuf,
 }
 
 /// How a bug was caught.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Detection {
+pub struct Detection {
     /// The anomalies found, client-visible ones first.
-    pub(crate) anomalies: Vec<String>,
+    pub anomalies: Vec<String>,
     /// True if the anomalies were visible only to the observer, and not to clients.
     pub(crate) gray_box: bool,
     /// Time to detection, across all attempts.
     pub(crate) after_ms: u64,
     /// Seed of the run that detected the bug.
-    pub(crate) seed: u64,
+    pub seed: u64,
 }
 
 /// The result of a control run, in which the bug is disabled.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Control {
+pub struct Control {
     /// True if the run passed.
-    pub(crate) clean: bool,
+    pub clean: bool,
     /// Summary of the findings.
-    pub(crate) found: String,
+    pub found: String,
     /// The run's directory.
-    pub(crate) run: PathBuf,
+    pub run: PathBuf,
 }
 
 impl BugResult {
@@ -105,7 +105,7 @@ impl BugResult {
 impl Proof {
     /// Returns `True` if all bugs are proven, `Unknown` if the rest were interrupted, and `False`
     /// otherwise.
-    pub(crate) fn validity(&self) -> Validity {
+    pub fn validity(&self) -> Validity {
         let all = |is: fn(&BugResult) -> bool| self.lines.iter().all(is);
         if all(BugResult::is_proven) {
             Validity::True
@@ -189,7 +189,7 @@ pub(super) fn list_results(document: &mut Document, proof: &Proof) {
 }
 
 /// Formats the results for the terminal.
-pub(crate) fn text(proof: &Proof) -> String {
+pub fn text(proof: &Proof) -> String {
     let mut document = Document::new(Format::Terminal);
     list_results(&mut document, proof);
     document.footer(&proof.summary());

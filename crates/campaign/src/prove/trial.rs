@@ -6,6 +6,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use checkers::is_gray_box;
+use rig::internal::plan::durations::as_millis;
+use rig::internal::plan::system::SystemKind;
+use rig::internal::process::exit::Failure;
+use rig::internal::process::interrupt::Interrupts;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
@@ -14,34 +18,30 @@ use tracing::info;
 use super::attempt::{Context, TestKind, anomalies, describe, job};
 use super::case::Case;
 use super::table::{Attempt, BugResult, Control, Detection, Proof};
-use crate::campaign::{Outcome, Runner, Timeout, run_flags, run_one};
-use crate::plan::durations::as_millis;
-use crate::plan::system::SystemKind;
-use crate::process::exit::Failure;
-use crate::process::interrupt::Interrupts;
+use crate::{Outcome, Runner, Timeout, run_flags, run_one};
 
 /// Timeout for a control run, to which the budget does not apply.
 const CONTROL_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Options of `highwater prove`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Settings {
+pub struct Settings {
     /// The names of the bugs to test, in order.
-    pub(crate) bugs: Vec<String>,
-    pub(crate) seed: u64,
+    pub bugs: Vec<String>,
+    pub seed: u64,
     /// Time limit for catching each bug.
-    pub(crate) budget_ms: u64,
+    pub budget_ms: u64,
     /// Number of concurrent bugs or, with `random`, concurrent runs per bug.
-    pub(crate) jobs: usize,
+    pub jobs: usize,
     /// Whether to ignore anomalies that are visible to the observer but not to clients.
-    pub(crate) black_box_only: bool,
+    pub black_box_only: bool,
     /// Skip scenarios and use randomized runs, as `hunt` does.
-    pub(crate) random: bool,
+    pub random: bool,
     /// Broker config overrides, as `KEY=VALUE`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) system_config: Vec<String>,
+    pub system_config: Vec<String>,
     /// Where runs are stored.
-    pub(crate) results: PathBuf,
+    pub results: PathBuf,
 }
 
 /// Tests each bug and returns the results in the order of `cases`, reusing settled results from
@@ -49,7 +49,7 @@ pub(crate) struct Settings {
 /// interrupt.
 ///
 /// Fails only if the rig itself fails.
-pub(crate) async fn prove(
+pub async fn prove(
     cases: &[Case],
     settings: &Settings,
     done: &[BugResult],

@@ -4,57 +4,57 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use checkers::Validity;
+use report::internal::explain::diagnose_run;
+use rig::internal::plan::Plan;
+use rig::internal::process::exit::Failure;
+use rig::internal::process::interrupt::Interrupts;
+use rig::internal::run::store;
 use serde::{Deserialize, Serialize};
 use tracing::info;
 
 use super::target::Target;
-use crate::campaign::{Outcome, RunRecord, Runner, labels, plan_job};
-use crate::plan::Plan;
-use crate::process::exit::Failure;
-use crate::process::interrupt::Interrupts;
-use crate::report::explain::diagnose_run;
-use crate::run::store;
+use crate::{Outcome, RunRecord, Runner, labels, plan_job};
 
 /// Reproduction counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Tally {
+pub struct Tally {
     #[serde(rename = "back")]
-    pub(crate) reproduced: u32,
+    pub reproduced: u32,
     /// Attempts that reproduced the anomaly or had a conclusive verdict.
     #[serde(rename = "judged")]
-    pub(crate) conclusive: u32,
-    pub(crate) inconclusive: u32,
+    pub conclusive: u32,
+    pub inconclusive: u32,
 }
 
 impl Tally {
     /// Returns the 95% confidence interval of the reproduction rate (Wilson 1927).
-    pub(crate) fn interval(self) -> (f64, f64) {
+    pub fn interval(self) -> (f64, f64) {
         let n = f64::from(self.conclusive);
         if self.conclusive == 0 {
             return (0.0, 1.0);
         }
-        crate::statistics::wilson_interval(f64::from(self.reproduced) / n, n)
+        report::internal::statistics::wilson_interval(f64::from(self.reproduced) / n, n)
     }
 }
 
 /// The results of a series of attempts.
 #[derive(Debug, Default)]
-pub(crate) struct Results {
-    pub(crate) tally: Tally,
+pub struct Results {
+    pub tally: Tally,
     /// The number of reproductions by cause id.
-    pub(crate) causes: BTreeMap<String, u32>,
+    pub causes: BTreeMap<String, u32>,
     /// The number of attempts that had findings but did not reproduce the target, keyed by those
     /// findings.
-    pub(crate) other_findings: BTreeMap<String, u32>,
+    pub other_findings: BTreeMap<String, u32>,
 }
 
 /// Runs plans and compares their results with a target.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Attempts<'a> {
-    pub(crate) target: &'a Target,
+pub struct Attempts<'a> {
+    pub target: &'a Target,
     /// Number of concurrent attempts.
-    pub(crate) jobs: usize,
-    pub(crate) interrupts: &'a Interrupts,
+    pub jobs: usize,
+    pub interrupts: &'a Interrupts,
 }
 
 impl Attempts<'_> {
@@ -62,7 +62,7 @@ impl Attempts<'_> {
     ///
     /// # Errors
     /// Fails if the cluster is unavailable or a run cannot be executed.
-    pub(crate) async fn run(
+    pub async fn run(
         &self,
         plans: impl Iterator<Item = Plan>,
         dir: &Path,

@@ -1,13 +1,12 @@
 //! Converts a run's plan to a scenario.
 
 use nemesis::internal::{self, Action, numbered_steps};
+use rig::internal::plan::{Expectation, Plan, ScenarioPlan, system::SystemKind};
+use rig::internal::scenario::{LoadShape, Scenario};
 use workloads::Acks;
 
-use crate::plan::{Expectation, Plan, ScenarioPlan, system::SystemKind};
-use crate::scenario::{LoadShape, Scenario};
-
 /// Builds a scenario from `steps` and the options of `plan`, for any host and seed.
-pub(crate) fn to_scenario(plan: &Plan, steps: &str) -> Scenario {
+pub fn to_scenario(plan: &Plan, steps: &str) -> Scenario {
     let mut plan = plan.clone().portable();
     plan.queue.producer = plan.queue.producer.settled();
     let (name, has_load) = ("replay".to_owned(), steps.contains("load on"));
@@ -29,7 +28,7 @@ pub(crate) fn to_scenario(plan: &Plan, steps: &str) -> Scenario {
 
 /// Makes all send steps use `acks`. Changed steps become `attempt` steps, which may fail, because a
 /// write that succeeded with `acks=1` can legitimately time out with `acks=all`.
-pub(crate) fn with_acks(steps: &str, acks: Acks) -> String {
+pub fn with_acks(steps: &str, acks: Acks) -> String {
     let acks = match acks {
         Acks::None => internal::Acks::None,
         Acks::Leader => internal::Acks::Leader,
@@ -51,17 +50,19 @@ pub(crate) fn with_acks(steps: &str, acks: Acks) -> String {
 
 #[cfg(test)]
 mod tests {
+    use rig::internal::plan::patch::resolve;
+
+    use super::super::fixtures::patch;
     use super::*;
-    use crate::plan::patch::tests::{patch, plan};
 
     #[test]
     fn scenario_keeps_every_option_of_the_run() {
         let steps = "let L = leader of orders-0\nload on\nkill L\n";
-        let plan = plan(
+        let plan = resolve(&[&patch(
             "--seed 1 --name a --brokers 4 --acks 1 --retries 3 --consumer-config fetch.min.bytes=1 \
              --system kafka --stock-timeouts --workload queue,log --pipelined-producers 2 \
              --vary-records 99 --compression zstd --crash-every 1s --final-restart --allow liveness",
-        )
+        )])
         .unwrap();
         let text = to_scenario(&plan, steps).to_toml().unwrap();
         let read = Scenario::parse("replay", &text).unwrap().plan(&patch("--seed 1 --name a"));

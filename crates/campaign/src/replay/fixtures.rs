@@ -1,9 +1,10 @@
 //! Builders for the histories of unit tests.
 
+use clap::{Args, Command, FromArgMatches};
 use history::History;
+use rig::internal::plan::patch::PlanPatch;
+use rig::internal::scenario::Scenario;
 use serde_json::{Value, json};
-
-use crate::scenario::Scenario;
 
 fn event(time_ms: u64, process: &str, function: &str, value: &Value) -> Value {
     json!({ "time": time_ms * 1_000_000, "process": process, "type": "info", "f": function, "value": value })
@@ -48,4 +49,10 @@ pub(super) fn history(events: impl IntoIterator<Item = Value>) -> History {
 
 pub(super) fn scenario(steps: &str) -> Scenario {
     Scenario { steps: steps.to_owned(), ..Scenario::default() }
+}
+
+/// Parses flags of `test`.
+pub(super) fn patch(flags: &str) -> PlanPatch {
+    let command = PlanPatch::augment_args(Command::new("test").no_binary_name(true));
+    PlanPatch::from_arg_matches(&command.get_matches_from(flags.split_whitespace())).unwrap()
 }

@@ -4,13 +4,13 @@
 
 use history::History;
 use history::broker::BrokerChange;
+use rig::internal::plan::Plan;
 
 use super::outages::outage_steps;
-use crate::plan::Plan;
 
 /// A sequence of faults that may have caused the incident.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Hypothesis {
+pub enum Hypothesis {
     IsolatedLeader,
     /// An out-of-sync replica is elected after the step `stop` takes the leader down.
     UncleanElection {
@@ -22,7 +22,7 @@ pub(crate) enum Hypothesis {
 
 impl Hypothesis {
     /// Returns the hypothesis for the diagnosed `cause` in `partition`, if there is one.
-    pub(crate) fn new(history: &History, partition: &str, cause: &str) -> Option<Self> {
+    pub fn new(history: &History, partition: &str, cause: &str) -> Option<Self> {
         let has_crash =
             history.broker_events.iter().any(|at| at.value.change == BrokerChange::UncleanStart);
         let outages = outage_steps(history, partition);
@@ -41,7 +41,7 @@ impl Hypothesis {
         }
     }
 
-    pub(crate) const fn description(&self) -> &'static str {
+    pub const fn description(&self) -> &'static str {
         match self {
             Self::IsolatedLeader => "an isolated leader acknowledges writes and is then replaced",
             Self::UncleanElection { .. } => {
@@ -52,7 +52,7 @@ impl Hypothesis {
     }
 
     /// Adapts the cluster and topics of `plan` to the steps.
-    pub(crate) fn prepare(&self, plan: &mut Plan, partition: &str) {
+    pub fn prepare(&self, plan: &mut Plan, partition: &str) {
         // Use a dedicated controller, so that taking replicas down does not break the controller
         // quorum.
         plan.cluster.controllers = 1;
@@ -67,7 +67,7 @@ impl Hypothesis {
     }
 
     /// Returns the steps for a prepared plan.
-    pub(crate) fn steps(&self, plan: &Plan, partition: &str) -> String {
+    pub fn steps(&self, plan: &Plan, partition: &str) -> String {
         let acks = plan.queue.producer.clone().settled().acks.as_str();
         let write = format!("attempt 20 to {partition} acks={acks} within 3s");
         match self {
@@ -119,7 +119,8 @@ mod tests {
         for cause in ["acks-1.isolated-leader", "unclean-election"] {
             for replication_factor in 2..=5 {
                 let hypothesis = Hypothesis::new(&History::default(), "a-b-7", cause).unwrap();
-                let mut plan = Plan { replication_factor, ..Plan::default() };
+                let mut plan = Plan::default();
+                plan.replication_factor = replication_factor;
                 hypothesis.prepare(&mut plan, "a-b-7");
                 let steps = hypothesis.steps(&plan, "a-b-0");
                 assert_eq!(to_scenario(&plan, &steps).validate(), Ok(()), "{steps}");

@@ -5,14 +5,14 @@ use std::fmt::Display;
 
 use history::broker::BrokerChange;
 use history::{Change, History};
+use rig::internal::plan::Plan;
+use rig::internal::plan::system::SystemKind;
 use serde::Serialize;
 use serde_json::json;
 use workloads::{ConsumerMode, QueuePlan};
 
 use super::faults::{Aliases, fault_nodes, timeline, workload_start_ns};
 use super::outages::replicas;
-use crate::plan::Plan;
-use crate::plan::system::SystemKind;
 
 const MIN_ISR: &str = "min.insync.replicas";
 const UNCLEAN: &str = "unclean.leader.election.enable";
@@ -25,21 +25,21 @@ const MAX_FAULT_FREE_MS: u64 = 60_000;
 
 /// One part of an inferred plan.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct Parameter {
+pub struct Parameter {
     /// The flag of `highwater test` that overrides this value.
-    pub(crate) flag: &'static str,
-    pub(crate) value: String,
+    pub flag: &'static str,
+    pub value: String,
     /// The source of the value, or `None` if it is assumed.
-    pub(crate) evidence: Option<&'static str>,
+    pub evidence: Option<&'static str>,
 }
 
 /// An inferred plan and the origin of its parts.
 #[derive(Debug)]
-pub(crate) struct Inference {
-    pub(crate) plan: Plan,
-    pub(crate) parameters: Vec<Parameter>,
+pub struct Inference {
+    pub plan: Plan,
+    pub parameters: Vec<Parameter>,
     /// The names of the faults that no step can repeat.
-    pub(crate) unsupported: BTreeSet<String>,
+    pub unsupported: BTreeSet<String>,
 }
 
 /// A candidate value and the name of its source. The value is `None` if the source lacks it.
@@ -47,7 +47,7 @@ type Evidence<T> = (Option<T>, &'static str);
 
 /// Infers the plan of `history`. `cause` is the id of its diagnosis, and `defaults` supplies what
 /// the history does not show.
-pub(crate) fn infer(history: &History, cause: &str, defaults: Plan) -> Inference {
+pub fn infer(history: &History, cause: &str, defaults: Plan) -> Inference {
     let mut inference =
         Inference { plan: defaults, parameters: Vec::new(), unsupported: BTreeSet::new() };
     inference.system(history);

@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 use history::internal::fault::FaultPhase;
 use history::{History, Probe};
 use nemesis::internal::{Action, Program, Step};
+use rig::internal::plan::Plan;
 
 use super::faults::{Aliases, timeline, workload_start_ns};
-use crate::plan::Plan;
 
 const AWAIT_TIMEOUT: &str = "within 10s";
 /// Granularity of `sleep` steps. Shorter pauses are omitted.
@@ -16,10 +16,10 @@ const MIN_WAIT_MS: u64 = 100;
 
 /// The result of converting a run's faults.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Recorded {
-    pub(crate) steps: Vec<String>,
+pub struct Recorded {
+    pub steps: Vec<String>,
     /// The names of the faults that no step can repeat.
-    pub(crate) unsupported: BTreeSet<String>,
+    pub unsupported: BTreeSet<String>,
 }
 
 /// A partition's leader and ISR, as reported by the leader.
@@ -31,7 +31,7 @@ struct State {
 
 /// Returns the steps of a run that had steps, and otherwise derives them from its fault events,
 /// relative to `partition`.
-pub(crate) fn recorded_steps(plan: &Plan, history: &History, partition: &str) -> Recorded {
+pub fn recorded_steps(plan: &Plan, history: &History, partition: &str) -> Recorded {
     let executed = history.faults().steps.iter().map(|event| &event.value);
     let program = plan.program().ok().filter(|_| plan.scenario.is_some() || plan.has_incidents());
     let steps: Vec<String> = if let Some(Program { mut steps }) = program {
@@ -130,13 +130,13 @@ mod tests {
 
     use cluster::{NodeName, Role};
     use history::Key;
+    use nemesis::internal::parse_steps;
     use nemesis::{Leadership, PartitionKind, Situation};
     use rand::SeedableRng as _;
     use rand_chacha::ChaCha8Rng;
 
     use super::super::fixtures::{fault, history, probe, send};
     use super::*;
-    use nemesis::internal::parse_steps;
 
     fn steps(events: &[serde_json::Value]) -> Recorded {
         recorded_steps(&Plan::default(), &history(events.to_vec()), "t-0")

@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 
 use nemesis::{FaultStep, HealStep, HealTarget};
-
-use crate::scenario::{LoadShape, Scenario};
+use rig::internal::scenario::{LoadShape, Scenario};
 
 /// The options that select the software and the host of every candidate.
 pub(super) const HOST_OPTIONS: [&str; 10] = [
@@ -49,7 +48,7 @@ fn heals(line: &str, fault: &FaultStep) -> bool {
 }
 
 /// Returns true if a step injects a fault or reassigns a partition.
-pub(crate) fn is_fault(line: &str) -> bool {
+pub fn is_fault(line: &str) -> bool {
     fault(line).is_some() || plain(line).starts_with("reassign ")
 }
 
@@ -214,7 +213,7 @@ mod tests {
 
     #[test]
     fn options_are_removed_one_by_one_except_the_system() {
-        let options = crate::plan::patch::tests::patch("--system kafka --acks 1 --final-restart");
+        let options = super::super::fixtures::patch("--system kafka --acks 1 --final-restart");
         let found = reductions(&Scenario { options, ..scenario(STEPS) });
         let left =
             found.iter().map(|(_, one)| one.options.entries().keys().cloned().collect::<Vec<_>>());

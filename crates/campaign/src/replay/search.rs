@@ -5,28 +5,28 @@
 
 use std::collections::BTreeSet;
 
+use rig::internal::process::exit::Failure;
+use rig::internal::scenario::Scenario;
 use tracing::info;
 
 use super::attempts::Tally;
 use super::reduce::reductions;
-use crate::process::exit::Failure;
-use crate::scenario::Scenario;
 
 /// The fraction of the initial reproduction rate that a reduction must keep.
 const RETAINED_RATE: f64 = 0.9;
 
 /// The attempt counts and the minimum reproduction rate for accepting a candidate.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Criteria {
-    pub(crate) screening_attempts: u32,
-    pub(crate) confirming_attempts: u32,
-    pub(crate) min_rate: f64,
+pub struct Criteria {
+    pub screening_attempts: u32,
+    pub confirming_attempts: u32,
+    pub min_rate: f64,
 }
 
 /// A series of attempts with one candidate. It may end as soon as too few attempts remain to reach
 /// `required` reproductions.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Trial {
+pub struct Trial {
     pub(super) purpose: Purpose,
     pub(super) attempts: u32,
     pub(super) required: u32,
@@ -58,10 +58,14 @@ impl Trial {
 }
 
 /// Runs the candidates of a search.
-pub(crate) trait Trials {
+pub trait Trials {
     /// Runs the attempts of `trial` on `scenario`. Returns `None` if the user interrupted the
     /// search.
-    async fn run(&mut self, scenario: &Scenario, trial: Trial) -> Result<Option<Tally>, Failure>;
+    fn run(
+        &mut self,
+        scenario: &Scenario,
+        trial: Trial,
+    ) -> impl Future<Output = Result<Option<Tally>, Failure>>;
 
     /// Returns true if there is no time for another reduction.
     fn is_over_budget(&self) -> bool;
@@ -69,14 +73,14 @@ pub(crate) trait Trials {
 
 /// The result of a search.
 #[derive(Debug)]
-pub(crate) struct Minimized {
-    pub(crate) scenario: Scenario,
+pub struct Minimized {
+    pub scenario: Scenario,
     /// `None` if the search was interrupted before the scenario was confirmed.
-    pub(crate) confirmation: Option<Tally>,
+    pub confirmation: Option<Tally>,
 }
 
 /// Minimizes the first of `starts` that reproduces the incident. Returns `None` if none does.
-pub(crate) async fn minimize(
+pub async fn minimize(
     starts: Vec<Scenario>,
     criteria: Criteria,
     trials: &mut impl Trials,

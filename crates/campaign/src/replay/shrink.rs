@@ -5,16 +5,16 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use rig::internal::plan::Plan;
+use rig::internal::plan::patch::PlanPatch;
+use rig::internal::process::exit::Failure;
+use rig::internal::run::store::{read_json, write_json};
+use rig::internal::scenario::Scenario;
 use serde::{Deserialize, Serialize};
 
 use super::attempts::{Attempts, Tally};
 use super::reduce::HOST_OPTIONS;
 use super::search::{Trial, Trials};
-use crate::plan::Plan;
-use crate::plan::patch::PlanPatch;
-use crate::process::exit::Failure;
-use crate::run::store::{read_json, write_json};
-use crate::scenario::Scenario;
 
 const STATE_FILE: &str = "shrink.json";
 
@@ -30,7 +30,7 @@ struct State {
 }
 
 /// Runs each candidate as `scenario run` would, so that the result holds for the written file.
-pub(crate) struct ClusterTrials<'a> {
+pub struct ClusterTrials<'a> {
     attempts: Attempts<'a>,
     /// The options that `scenario run` would get as flags.
     flags: PlanPatch,
@@ -42,7 +42,7 @@ pub(crate) struct ClusterTrials<'a> {
 
 impl<'a> ClusterTrials<'a> {
     /// Starts or resumes the search in `dir`, on the system, backend and client of `plan`.
-    pub(crate) fn new(attempts: Attempts<'a>, plan: &Plan, dir: PathBuf, budget: Duration) -> Self {
+    pub fn new(attempts: Attempts<'a>, plan: &Plan, dir: PathBuf, budget: Duration) -> Self {
         let flags = PlanPatch::of(plan).filtered(|name, _| HOST_OPTIONS.contains(&name));
         let state = read_json(&dir.join(STATE_FILE)).unwrap_or_default();
         Self { attempts, flags, dir, state, started: Instant::now(), budget }
@@ -50,12 +50,12 @@ impl<'a> ClusterTrials<'a> {
 
     /// Returns the smallest scenario so far, if the search was started by an earlier release that
     /// stored it.
-    pub(crate) fn resumed(&self) -> Option<Scenario> {
+    pub fn resumed(&self) -> Option<Scenario> {
         Scenario::parse("replay", self.state.best.as_ref()?).ok()
     }
 
     /// Discards the stored results, so that the next search makes new attempts.
-    pub(crate) fn reset(&self) -> Result<(), Failure> {
+    pub fn reset(&self) -> Result<(), Failure> {
         Ok(write_json(&self.dir.join(STATE_FILE), &State::default())?)
     }
 }
@@ -73,10 +73,8 @@ impl Trials for ClusterTrials<'_> {
         let plan = scenario.plan(&self.flags)?;
         // Vary the seed between attempts. A scenario file stores no seed, so it must reproduce the
         // anomaly with any seed.
-        let plans = (0..trial.attempts).map(|attempt| Plan {
-            seed: plan.seed ^ ((number << 16) + u64::from(attempt)),
-            ..plan.clone()
-        });
+        let plans = (0..trial.attempts)
+            .map(|attempt| plan.with_seed(plan.seed ^ ((number << 16) + u64::from(attempt))));
         let tally = self.attempts.run(plans, &dir, |tally| trial.is_decided(tally)).await?.tally;
         if !trial.accepts(tally) && tally.inconclusive == 0 {
             // Ignore errors: leftover files only use disk space.

@@ -3,26 +3,26 @@
 use std::fmt;
 
 use checkers::Verdict;
-
-use crate::report::explain::{Basis, Diagnosis};
+use report::internal::explain::{Basis, Diagnosis};
 
 /// The result that counts as a reproduction.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Target {
+pub struct Target {
     /// The run must have one of these anomalies.
-    pub(crate) anomalies: Vec<String>,
+    pub anomalies: Vec<String>,
     /// The cause id that the run's first diagnosis of those anomalies must have, if any.
-    pub(crate) cause: Option<String>,
+    pub cause: Option<String>,
 }
 
 impl Target {
     /// Returns the first diagnosis that accounts for one of the anomalies.
-    pub(crate) fn diagnosis<'a>(&self, diagnoses: &'a [Diagnosis]) -> Option<&'a Diagnosis> {
+    pub fn diagnosis<'a>(&self, diagnoses: &'a [Diagnosis]) -> Option<&'a Diagnosis> {
         diagnoses.iter().find(|diagnosis| self.anomalies.contains(&diagnosis.anomaly))
     }
 
     /// Narrows the target to the anomaly of `diagnosis`, and to its cause if that is known.
-    pub(crate) fn narrowed(&self, diagnosis: Option<&Diagnosis>) -> Self {
+    #[must_use]
+    pub fn narrowed(&self, diagnosis: Option<&Diagnosis>) -> Self {
         let anomaly = diagnosis.map(|diagnosis| &diagnosis.anomaly).or(self.anomalies.first());
         // Do not require an `.unexplained` cause to match. A rerun records more evidence than an
         // imported history, so it may find the actual cause.

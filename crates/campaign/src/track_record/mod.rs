@@ -7,20 +7,21 @@ use std::time::Duration;
 
 use tracing::info;
 
-pub(crate) use self::table::{Row, page, text};
+pub use self::table::{Row, page, text};
+use rig::internal::plan::Plan;
+use rig::internal::plan::client::{ClientChoice, JavaVersion};
+use rig::internal::plan::patch::PlanPatch;
+use rig::internal::process::exit::Failure;
+use rig::internal::process::interrupt::Interrupts;
+use rig::internal::scenario::{Bug, Expectation, Scenario};
+
 use super::{Runner, plan_job};
-use crate::plan::Plan;
-use crate::plan::client::{ClientChoice, JavaVersion};
-use crate::plan::patch::PlanPatch;
-use crate::process::exit::Failure;
-use crate::process::interrupt::Interrupts;
-use crate::scenario::{Bug, Expectation, Scenario};
 
 /// Half the default, because a run on an affected release often waits for all of it.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(30);
 
 /// A bug's scenario, planned for both releases.
-pub(crate) struct Case {
+pub struct Case {
     row: Row,
     affected: Plan,
     fixed: Plan,
@@ -28,7 +29,7 @@ pub(crate) struct Case {
 
 impl Case {
     /// Plans `scenario`, which must have a `[bug]` table.
-    pub(crate) fn new(scenario: &Scenario) -> Result<Self, Failure> {
+    pub fn new(scenario: &Scenario) -> Result<Self, Failure> {
         let invalid =
             |reason: String| Failure::bad_data(format!("scenario {}: {reason}", scenario.name));
         let bug =
@@ -62,7 +63,7 @@ fn plan(scenario: &Scenario, bug: &Bug, version: &str) -> Result<Plan, Failure> 
 
 /// Plays `case` once per seed on each release, one run at a time, and stores the runs in `dir`.
 /// Returns `None` if it was interrupted.
-pub(crate) async fn play(
+pub async fn play(
     case: Case,
     seeds: impl Iterator<Item = u64>,
     dir: &Path,
@@ -75,7 +76,7 @@ pub(crate) async fn play(
             let release = if is_affected { &row.affected } else { &row.fixed };
             let name = format!("{} on {} with seed {seed}", row.bug, release.version);
             let dir = dir.join(format!("{}-{}-{seed}", plan.name, release.version));
-            jobs.push(((is_affected, name), plan_job(&Plan { seed, ..plan.clone() }, dir)?));
+            jobs.push(((is_affected, name), plan_job(&plan.with_seed(seed), dir)?));
         }
     }
     let (mut runner, mut jobs) = (Runner::fixed(1, interrupts), jobs.into_iter());
@@ -88,14 +89,15 @@ pub(crate) async fn play(
 
 #[cfg(test)]
 mod tests {
+    use rig::internal::scenario::track_record;
+
     use super::*;
-    use crate::scenario::track_record;
 
     #[test]
     fn every_built_in_bug_can_be_planned_and_is_in_the_documented_table() {
         let scenarios = track_record().unwrap();
         assert!(!scenarios.is_empty());
-        let page = include_str!("../../../docs/track-record.md");
+        let page = include_str!("../../../../docs/track-record.md");
         for scenario in scenarios {
             let Case { row, .. } = Case::new(&scenario).unwrap();
             assert!(page.contains(&format!("| {} |", row.bug)), "{}", row.bug);

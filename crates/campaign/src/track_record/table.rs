@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use checkers::Validity;
+use report::internal::document::Document;
+use report::internal::table::{Format, Table, Text};
+use rig::internal::scenario::{Bug, Scenario};
 use serde::Serialize;
 
-use crate::campaign::{Outcome, RunRecord};
-use crate::report::document::Document;
-use crate::report::table::{Format, Table, Text};
-use crate::scenario::{Bug, Scenario};
+use crate::{Outcome, RunRecord};
 
 const COLUMNS: [&str; 8] = [
     "bug",
@@ -24,7 +24,7 @@ const COLUMNS: [&str; 8] = [
 
 /// The results for one bug.
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct Row {
+pub struct Row {
     pub(super) bug: String,
     title: String,
     anomaly: String,
@@ -75,7 +75,7 @@ impl Row {
     }
 
     /// Returns valid if the bug was reproduced and the fixed release was only ever valid.
-    pub(crate) fn validity(&self) -> Validity {
+    pub fn validity(&self) -> Validity {
         let Self { affected, fixed, .. } = self;
         let is_missed = affected.as_expected == 0;
         if (is_missed && affected.unknown == 0)
@@ -122,7 +122,7 @@ impl Tally {
 }
 
 /// Formats the results for a terminal.
-pub(crate) fn text(rows: &[Row]) -> String {
+pub fn text(rows: &[Row]) -> String {
     let mut document = Document::new(Format::Terminal);
     for Row { bug, anomaly, affected, fixed, .. } in rows {
         let (with_bug, with_fix) = (&affected.version, &fixed.version);
@@ -139,7 +139,7 @@ pub(crate) fn text(rows: &[Row]) -> String {
 }
 
 /// Returns `before` with `row` in its table. Keeps the other rows and all other text.
-pub(crate) fn page(before: &str, row: &Row) -> String {
+pub fn page(before: &str, row: &Row) -> String {
     let before = before.replace("\r\n", "\n");
     let with_gap = format!("{before}{}", if before.is_empty() { "" } else { "\n" });
     let (header, new) = row.markdown();
@@ -159,7 +159,7 @@ pub(crate) fn page(before: &str, row: &Row) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::campaign::fixtures::record;
+    use crate::fixtures::record;
 
     fn row(name: &str, affected: &[&str], fixed: Outcome) -> Row {
         let (affected_version, anomaly) = ("1".to_owned(), "lost-write".to_owned());

@@ -17,29 +17,30 @@ mod timeline;
 use std::fs::File;
 
 use checkers::internal::diagnosis::record_fate;
+pub use checkers::internal::diagnosis::{Basis, Diagnosis, diagnose};
 use checkers::{Validity, Verdict};
 use history::History;
+use rig::internal::run::store::RunDir;
 use serde::Serialize;
-use tracing::warn;
-
-use crate::run::store::RunDir;
-pub(crate) use checkers::internal::diagnosis::{Basis, Diagnosis, diagnose};
-pub(crate) use subject::{Subject, subjects};
-pub(crate) use text::{diagnosis_report, explanation_report};
-pub(crate) use timeline::Context;
+pub(crate) use subject::Subject;
+pub use subject::subjects;
+pub(crate) use text::diagnosis_report;
+pub use text::explanation_report;
+pub use timeline::Context;
 use timeline::{Entry, timeline};
+use tracing::warn;
 
 /// A verdict with its diagnoses, as `--format json` prints it.
 #[derive(Serialize)]
-pub(crate) struct Diagnosed<'a> {
+pub struct Diagnosed<'a> {
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
-    pub(crate) diagnoses: &'a [Diagnosis],
+    pub diagnoses: &'a [Diagnosis],
     #[serde(flatten)]
-    pub(crate) verdict: &'a Verdict,
+    pub verdict: &'a Verdict,
 }
 
 /// Diagnoses a stored run. Reads its history only if the verdict is invalid.
-pub(crate) fn diagnose_run(run: &RunDir, verdict: &Verdict) -> Vec<Diagnosis> {
+pub fn diagnose_run(run: &RunDir, verdict: &Verdict) -> Vec<Diagnosis> {
     if verdict.valid != Validity::False {
         return Vec::new();
     }
@@ -54,27 +55,27 @@ pub(crate) fn diagnose_run(run: &RunDir, verdict: &Verdict) -> Vec<Diagnosis> {
 
 /// A root cause and its evidence.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct Cause {
-    pub(crate) sentence: String,
+pub struct Cause {
+    pub sentence: String,
     /// Supporting history line numbers, starting at 1.
-    pub(crate) lines: Vec<u64>,
+    pub lines: Vec<u64>,
 }
 
 /// The explanation of one subject.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct Explanation {
+pub struct Explanation {
     #[serde(flatten)]
-    pub(crate) subject: Subject,
+    pub subject: Subject,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) cause: Option<Cause>,
+    pub cause: Option<Cause>,
     /// The reason why the root cause is unknown.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) missing: Option<String>,
+    pub missing: Option<String>,
     #[serde(rename = "moments")]
-    pub(crate) timeline: Vec<Entry>,
+    pub timeline: Vec<Entry>,
 }
 
-pub(crate) fn explain(context: &Context, subject: Subject) -> Explanation {
+pub fn explain(context: &Context, subject: Subject) -> Explanation {
     let cause_of = |diagnosis: &Diagnosis| Cause {
         sentence: diagnosis.summary.trim_end_matches('.').to_owned(),
         lines: diagnosis.events.iter().map(|index| index + 1).collect(),

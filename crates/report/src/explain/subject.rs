@@ -9,38 +9,38 @@ use checkers::{Example, Verdict};
 use history::{History, Sent};
 use serde::Serialize;
 
-use crate::report::offset_events::{has_partition, log};
+use crate::offset_events::{has_partition, log};
 
 /// The maximum number of partitions whose timelines are shown without being selected.
 const MAX_PARTITIONS: usize = 5;
 
 /// A record of a partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct Record {
+pub struct Record {
     #[serde(rename = "key")]
-    pub(crate) partition: String,
-    pub(crate) offset: i64,
-    pub(crate) value: Option<i64>,
+    pub partition: String,
+    pub offset: i64,
+    pub value: Option<i64>,
     /// The value as it appears in the user's files.
-    pub(crate) id: Option<String>,
+    pub id: Option<String>,
 }
 
 /// A finding, record or partition to explain.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub(crate) struct Subject {
+pub struct Subject {
     /// The findings about the subject. The timeline covers the first.
-    pub(crate) diagnoses: Vec<Diagnosis>,
+    pub diagnoses: Vec<Diagnosis>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) anomaly: Option<String>,
+    pub anomaly: Option<String>,
     /// Text of the anomaly example.
-    pub(crate) text: String,
+    pub text: String,
     #[serde(rename = "key", skip_serializing_if = "Option::is_none")]
-    pub(crate) partition: Option<String>,
+    pub partition: Option<String>,
     /// History indices of the example's events.
     #[serde(skip)]
     pub(crate) cited: Vec<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) record: Option<Record>,
+    pub record: Option<Record>,
 }
 
 /// Resolves an anomaly name, cause id, partition, `PARTITION@OFFSET`, `PARTITION:ID` or record id.
@@ -48,7 +48,7 @@ pub(crate) struct Subject {
 ///
 /// # Errors
 /// Fails if `selector` matches nothing in the history.
-pub(crate) fn subjects(
+pub fn subjects(
     history: &History,
     verdict: &Verdict,
     diagnoses: &[Diagnosis],

@@ -8,7 +8,7 @@ use checkers::internal::diagnosis::{Basis, Diagnosis};
 use chrono::DateTime;
 
 use super::Explanation;
-use crate::report::plain_text::{sanitized, wrapped};
+use crate::plain_text::{sanitized, wrapped};
 
 /// The number of further ranges listed for one cause, unless all are requested.
 const MAX_RANGES: usize = 8;
@@ -48,7 +48,7 @@ pub(crate) fn diagnosis_report(diagnoses: &[Diagnosis], all: bool) -> String {
 
 /// Formats explanations, omitting anomalies that follow from an earlier one. Anomalies of the same
 /// record share a timeline. Times are in UTC if `started_ns` is given, and otherwise relative.
-pub(crate) fn explanation_report(explanations: &[Explanation], started_ns: Option<i64>) -> String {
+pub fn explanation_report(explanations: &[Explanation], started_ns: Option<i64>) -> String {
     let mut text = String::new();
     for (position, explanation) in explanations.iter().enumerate() {
         let Explanation { subject, cause, missing, .. } = explanation;

@@ -9,17 +9,17 @@ use checkers::internal::diagnosis::{events_of, probes_of};
 use checkers::{FaultWindow, Verdict, times_of};
 use history::History;
 use history::source::Origin;
+use rig::internal::run::input::Input;
+use rig::internal::run::store::RunDir;
 use serde::Serialize;
 
 use super::subject::Subject;
 use super::{broker_events, node_logs};
-use crate::report::offset_events::{
+use crate::offset_events::{
     PartitionOffset, events_at, fault_event, log, sample_event, send_events,
 };
-use crate::report::timeline_event::OffsetEvent;
-use crate::report::transaction_events::cited_events;
-use crate::run::input::Input;
-use crate::run::store::RunDir;
+use crate::timeline_event::OffsetEvent;
+use crate::transaction_events::cited_events;
 
 /// Maximum gap between two faults of the same timeline.
 const GAP_NS: u64 = 5_000_000_000;
@@ -29,17 +29,17 @@ const AFTER_NS: u64 = 1_000_000_000;
 const LOG_MARGIN_NS: u64 = 60_000_000_000;
 
 /// A history, and the files and clock that its timelines refer to.
-pub(crate) struct Context<'a> {
-    pub(crate) history: &'a History,
-    pub(crate) verdict: &'a Verdict,
+pub struct Context<'a> {
+    pub history: &'a History,
+    pub verdict: &'a Verdict,
     pub(crate) history_file: &'a str,
-    pub(crate) run_dir: Option<&'a Path>,
+    pub run_dir: Option<&'a Path>,
     /// The Unix time of the history's start. Node logs are omitted without it.
-    pub(crate) started_ns: Option<i64>,
+    pub started_ns: Option<i64>,
 }
 
 impl<'a> Context<'a> {
-    pub(crate) fn of(input: &'a Input) -> Self {
+    pub fn of(input: &'a Input) -> Self {
         let run_dir = input.run_dir.as_ref().map(RunDir::path);
         let name = input.path.file_name().and_then(|name| name.to_str());
         Self {
@@ -54,10 +54,10 @@ impl<'a> Context<'a> {
 
 /// One line of a timeline.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct Entry {
+pub struct Entry {
     /// Nanoseconds since the start of the history. Meaningless unless `timed`.
-    pub(crate) time_ns: i64,
-    pub(crate) timed: bool,
+    pub time_ns: i64,
+    pub timed: bool,
     /// File and line, such as `history.jsonl:12`.
     #[serde(rename = "place")]
     pub(crate) location: String,
@@ -65,7 +65,7 @@ pub(crate) struct Entry {
     #[serde(rename = "who")]
     pub(crate) actor: String,
     #[serde(rename = "what")]
-    pub(crate) description: String,
+    pub description: String,
     /// True if the finding cites this event as evidence.
     pub(crate) cited: bool,
 }

@@ -63,7 +63,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::report::fixture::Fixture;
+    use crate::fixture::Fixture;
 
     #[test]
     fn downsampling_keeps_regressions_and_markers_follow_the_high_watermark() {

@@ -26,19 +26,19 @@ use checkers::internal::diagnosis::anomaly_order::rank;
 use checkers::internal::diagnosis::history_lines::{by_line, source_of};
 use checkers::{CheckReport, Example, SHORTAGE, Validity, times_of};
 use cluster::internal::Syntax;
-use serde::Serialize;
-
-use crate::report::explain::{Context, Diagnosis, Explanation, diagnose, explain, subjects};
-use crate::report::fault_context::time_with_fault;
-use crate::report::verdict_summary::summary_rows;
 use lanes::{Lanes, lanes};
 use partitions::{Partition, partitions};
 use rates::{Rates, rates, rounded};
-pub(crate) use stored::{leave_page, page_of_input, page_of_run};
-pub(crate) use svg::svg_chart;
+use serde::Serialize;
+
+use crate::explain::{Context, Diagnosis, Explanation, diagnose, explain, subjects};
+use crate::fault_context::time_with_fault;
+use crate::verdict_summary::summary_rows;
+pub use stored::{leave_page, page_of_input, page_of_run};
+pub use svg::svg_chart;
 
 const TEMPLATE: &str = include_str!("page.html");
-const STYLE: &str = include_str!("page.css");
+pub const STYLE: &str = include_str!("page.css");
 const SCRIPT: &str = include_str!("page.js");
 const PLOTS: &str = include_str!("uplot/uPlot.iife.min.js");
 const PLOTS_STYLE: &str = include_str!("uplot/uPlot.min.css");

@@ -280,7 +280,7 @@ mod tests {
     #[test]
     fn chart_has_gap_while_sampled_node_is_down() {
         for (killed, gaps, spans) in [("n1", vec![2], 2), ("n2", vec![], 1)] {
-            let mut fixture = crate::report::fixture::Fixture::default();
+            let mut fixture = crate::fixture::Fixture::default();
             fixture.leader(1, 0, 5, &[1]).leader(1, 0, 6, &[1]).fault("kill", killed).heal();
             let history = fixture.leader(1, 0, 7, &[1]).leader(1, 0, 8, &[1]).history();
             let partition = &partitions(&history, &BTreeSet::new())[0];

@@ -4,20 +4,20 @@ use std::fs::{self, File};
 
 use checkers::{Validity, Verdict};
 use history::History;
+use rig::internal::process::exit::Failure;
+use rig::internal::process::parent::is_one_of_many;
+use rig::internal::run::input::Input;
+use rig::internal::run::store::{RunDir, TestFile, near};
 use tracing::warn;
 use workloads::Acks;
 
 use super::{Header, page};
-use crate::campaign::is_one_of_many;
-use crate::process::exit::Failure;
-use crate::report::explain::Context;
-use crate::report::plain_text::shell_path;
-use crate::run::input::Input;
-use crate::run::store::{RunDir, TestFile, near};
+use crate::explain::Context;
+use crate::plain_text::shell_path;
 
 /// Renders the report of `run`. Set `in_progress` for a run in progress, to make the page refresh
 /// itself.
-pub(crate) fn page_of_run(
+pub fn page_of_run(
     run: &RunDir,
     history: &History,
     verdict: &Verdict,
@@ -43,7 +43,7 @@ pub(crate) fn page_of_run(
 }
 
 /// Renders the report of any input.
-pub(crate) fn page_of_input(input: &Input) -> Result<String, Failure> {
+pub fn page_of_input(input: &Input) -> Result<String, Failure> {
     if let Some(run) = &input.run_dir {
         return page_of_run(run, &input.history, &input.verdict, false);
     }
@@ -56,7 +56,7 @@ pub(crate) fn page_of_input(input: &Input) -> Result<String, Failure> {
 }
 
 /// Writes `report.html` into the run directory, except for the valid runs of a campaign.
-pub(crate) fn leave_page(run: &RunDir, verdict: &Verdict) {
+pub fn leave_page(run: &RunDir, verdict: &Verdict) {
     if verdict.valid == Validity::True && is_one_of_many() {
         return;
     }

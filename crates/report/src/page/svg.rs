@@ -5,7 +5,7 @@ use history::History;
 use maud::html;
 
 use super::rates::rates;
-use crate::report::plain_text::sanitized;
+use crate::plain_text::sanitized;
 
 /// The edges of the plot area in an image of 900 by 300 pixels.
 const LEFT: f64 = 74.0;
@@ -16,7 +16,7 @@ const MAX_TICK_INTERVALS: f64 = 10.0;
 
 /// Plots successful operations per second, with a band for each fault and a line at the first
 /// example of each violation.
-pub(crate) fn svg_chart(history: &History, verdict: &Verdict) -> String {
+pub fn svg_chart(history: &History, verdict: &Verdict) -> String {
     let rates = rates(history);
     let first = rates.ok.iter().position(|ok| *ok > 0.0).and_then(|bucket| rates.t.get(bucket));
     let start = (first.copied().unwrap_or(0.0) - 1.0).max(0.0);

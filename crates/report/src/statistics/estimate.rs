@@ -7,16 +7,16 @@ use super::ALPHA;
 
 /// The median and range of a sample.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
-pub(crate) struct Spread {
-    pub(crate) median: f64,
-    pub(crate) min: f64,
-    pub(crate) max: f64,
+pub struct Spread {
+    pub median: f64,
+    pub min: f64,
+    pub max: f64,
     /// Number of values.
-    pub(crate) values: usize,
+    pub values: usize,
 }
 
 /// Summarizes the finite `values`. Returns `None` if there are none.
-pub(crate) fn spread(values: &[f64]) -> Option<Spread> {
+pub fn spread(values: &[f64]) -> Option<Spread> {
     let mut sorted: Vec<f64> = values.iter().copied().filter(|value| value.is_finite()).collect();
     sorted.sort_by(f64::total_cmp);
     let (min, max) = (*sorted.first()?, *sorted.last()?);
@@ -32,15 +32,15 @@ pub(crate) fn spread(values: &[f64]) -> Option<Spread> {
 
 /// An estimate and its confidence interval.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
-pub(crate) struct Interval {
-    pub(crate) median: f64,
-    pub(crate) low: f64,
-    pub(crate) high: f64,
+pub struct Interval {
+    pub median: f64,
+    pub low: f64,
+    pub high: f64,
 }
 
 /// Returns the median and its distribution-free confidence interval. Up to eight values that is
 /// their range, which covers less than 95% for fewer than six.
-pub(crate) fn median_interval(values: &[f64]) -> Option<Interval> {
+pub fn median_interval(values: &[f64]) -> Option<Interval> {
     let median = spread(values)?.median;
     let mut sorted = values.to_vec();
     sorted.sort_by(f64::total_cmp);
@@ -51,7 +51,7 @@ pub(crate) fn median_interval(values: &[f64]) -> Option<Interval> {
 }
 
 /// Returns the confidence interval of a `rate` observed in `n` trials (Wilson 1927).
-pub(crate) fn wilson_interval(rate: f64, n: f64) -> (f64, f64) {
+pub fn wilson_interval(rate: f64, n: f64) -> (f64, f64) {
     const Z: f64 = 1.96;
     let middle = rate + Z * Z / (2.0 * n);
     let half = Z * (rate * (1.0 - rate) / n + Z * Z / (4.0 * n * n)).sqrt();

@@ -15,23 +15,23 @@ mod permutation;
 mod tests;
 mod welch;
 
-pub(crate) use estimate::{Interval, Spread, median_interval, spread, wilson_interval};
-pub(crate) use permutation::{Experiment, permutation_test};
-pub(crate) use welch::welch_test;
+pub use estimate::{Interval, Spread, median_interval, spread, wilson_interval};
+pub use permutation::{Experiment, permutation_test};
+pub use welch::welch_test;
 
 /// The family-wise error rate.
 const ALPHA: f64 = 0.05;
 
 /// The observations of one metric on both sides of a comparison.
 #[derive(Clone, Debug)]
-pub(crate) struct Samples<T> {
-    pub(crate) baseline: Vec<T>,
-    pub(crate) candidate: Vec<T>,
+pub struct Samples<T> {
+    pub baseline: Vec<T>,
+    pub candidate: Vec<T>,
 }
 
 /// The result of testing a candidate against its baseline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Shift {
+pub enum Shift {
     Higher,
     Lower,
     NotSignificant,

@@ -19,10 +19,10 @@ const TOLERANCE: f64 = 1e-6;
 
 /// The metrics of one set of runs. Every metric has one entry per run, in the same order, which is
 /// `None` if the run did not measure it.
-pub(crate) type Experiment = Vec<Samples<Option<f64>>>;
+pub type Experiment = Vec<Samples<Option<f64>>>;
 
 /// Tests every metric of every experiment. The result has the shape of `experiments`.
-pub(crate) fn permutation_test(experiments: &[Experiment], seed: u64) -> Vec<Vec<Shift>> {
+pub fn permutation_test(experiments: &[Experiment], seed: u64) -> Vec<Vec<Shift>> {
     test_with_shuffles(experiments, SHUFFLES, &mut stream(seed, "permutation test"))
 }
 

@@ -8,7 +8,7 @@ use statrs::distribution::{ContinuousCDF as _, StudentsT};
 use super::{ALPHA, Samples, Shift, mean, separation_probability};
 
 /// Tests each metric, and returns the results in the same order.
-pub(crate) fn welch_test(metrics: &[Samples<f64>]) -> Vec<Shift> {
+pub fn welch_test(metrics: &[Samples<f64>]) -> Vec<Shift> {
     let mut shifts = vec![Shift::TooFewSamples; metrics.len()];
     let tests = metrics.iter().enumerate();
     let mut tests: Vec<_> = tests.filter_map(|(index, it)| Some((index, test(it)?))).collect();

@@ -13,7 +13,7 @@ const MIN_JAVA_CLIENT: [u32; 3] = [2, 5, 0];
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum ClientChoice {
+pub enum ClientChoice {
     #[default]
     Librdkafka,
     Java(JavaVersion),
@@ -24,10 +24,10 @@ pub(crate) enum ClientChoice {
 /// A kafka-clients version that is safe to use in a path and in a POM.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String")]
-pub(crate) struct JavaVersion(pub(crate) String);
+pub struct JavaVersion(pub String);
 
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum InvalidClient {
+pub enum InvalidClient {
     #[error("{0}")]
     Unknown(String),
     #[error("to run a program, write exec:COMMAND")]
@@ -89,7 +89,7 @@ impl fmt::Display for ClientChoice {
 }
 
 impl ClientChoice {
-    pub(crate) const fn is_built_in(&self) -> bool {
+    pub const fn is_built_in(&self) -> bool {
         matches!(self, Self::Librdkafka)
     }
 

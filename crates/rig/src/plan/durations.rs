@@ -5,13 +5,13 @@ use std::time::Duration;
 use crate::process::exit::Failure;
 
 /// Parses a duration such as `60s`, `5min` or `1h 30min`.
-pub(crate) fn duration(text: &str) -> Result<Duration, String> {
+pub fn duration(text: &str) -> Result<Duration, String> {
     humantime::parse_duration(text.trim())
         .map_err(|_| "write a number with its unit, such as 60s, 5min or 500ms".to_owned())
 }
 
 /// Converts the value of `flag` to milliseconds, rejecting values outside 1 ms to 31 days.
-pub(crate) fn millis(flag: &str, duration: Duration) -> Result<u64, Failure> {
+pub fn millis(flag: &str, duration: Duration) -> Result<u64, Failure> {
     match millis_or_zero(flag, duration)? {
         0 => Err(Failure::usage(format!("{flag}: must be at least 1ms"))),
         ms => Ok(ms),
@@ -35,6 +35,6 @@ pub(crate) fn small_millis(flag: &str, duration: Duration) -> Result<u32, Failur
 }
 
 /// Converts a measured duration to whole milliseconds.
-pub(crate) fn as_millis(duration: Duration) -> u64 {
+pub fn as_millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

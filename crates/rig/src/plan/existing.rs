@@ -8,13 +8,13 @@ use serde::{Deserialize, Serialize};
 /// A description for reports. Connections are made only from `--bootstrap-server`, never from this,
 /// so a stored plan cannot reach the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ExistingPlan {
-    pub(crate) bootstrap: String,
+pub struct ExistingPlan {
+    pub bootstrap: String,
     pub(crate) cluster_id: Option<String>,
     /// The run used `--existing-topics`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) named_topics: bool,
-    pub(crate) security_protocol: String,
+    pub security_protocol: String,
     /// The advertised address of each broker.
-    pub(crate) brokers: BTreeMap<NodeName, String>,
+    pub brokers: BTreeMap<NodeName, String>,
 }

@@ -43,7 +43,8 @@ const MAX_BYTES_PER_FETCH: u64 = 50_000;
 
 impl Plan {
     /// Generates the timed fault schedule.
-    pub(crate) fn schedule(&self) -> Vec<nemesis::Step> {
+    #[doc(hidden)]
+    pub fn schedule(&self) -> Vec<nemesis::Step> {
         let nodes = self.cluster.roles().len();
         let mut rng = stream(self.seed, "nemesis");
         let mut steps = nemesis::schedule(&self.nemesis, nodes, self.time_limit_ms, &mut rng);
@@ -58,7 +59,8 @@ impl Plan {
     ///
     /// # Errors
     /// Fails if the plan has a scenario with invalid steps.
-    pub(crate) fn program(&self) -> Result<Program, Failure> {
+    #[doc(hidden)]
+    pub fn program(&self) -> Result<Program, Failure> {
         match &self.scenario {
             Some(scenario) => scenario.steps.parse().map_err(Failure::bad_data),
             None if self.has_incidents() => Ok(self.incident_program()),
@@ -67,14 +69,16 @@ impl Plan {
     }
 
     /// Returns the steps of a run whose faults are driven by cluster state instead of time.
-    pub(crate) fn steps(&self) -> Option<String> {
+    #[doc(hidden)]
+    pub fn steps(&self) -> Option<String> {
         match &self.scenario {
             Some(scenario) => Some(scenario.steps.clone()),
             None => self.has_incidents().then(|| self.incident_program().to_string()),
         }
     }
 
-    pub(crate) fn has_incidents(&self) -> bool {
+    #[doc(hidden)]
+    pub fn has_incidents(&self) -> bool {
         self.nemesis.rhythm == Rhythm::Incidents && !self.nemesis.faults.is_empty()
     }
 

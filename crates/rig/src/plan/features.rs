@@ -23,7 +23,7 @@ const RACK_AWARE_SELECTOR: &str = "org.apache.kafka.common.replica.RackAwareRepl
 /// Features that take several configs each.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Features {
+pub struct Features {
     /// Give each broker its own rack unless there are zones, and spread the consumers over the racks.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) follower_reads: bool,
@@ -31,10 +31,10 @@ pub(crate) struct Features {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) log_dirs: Option<u32>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) tiered_storage: bool,
+    pub tiered_storage: bool,
     /// The number of zones. A node's zone, and a broker's rack, is its ID modulo this number.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) zones: Option<u32>,
+    pub zones: Option<u32>,
 }
 
 impl Features {
@@ -55,11 +55,11 @@ impl Features {
 
 /// The release that the nodes move to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct UpgradePlan {
-    pub(crate) version: String,
+pub struct UpgradePlan {
+    pub version: String,
     /// An unpacked Kafka distribution, or an executable with the in-repo broker.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) path: Option<PathBuf>,
+    pub path: Option<PathBuf>,
     /// Return to the initial release instead of finalizing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) rolls_back: bool,
@@ -67,7 +67,7 @@ pub(crate) struct UpgradePlan {
 
 impl UpgradePlan {
     /// Parses the value of `--upgrade-to` for `cluster`.
-    pub(crate) fn parse(text: &str, cluster: &ClusterPlan) -> Result<Self, Failure> {
+    pub fn parse(text: &str, cluster: &ClusterPlan) -> Result<Self, Failure> {
         let invalid = |reason: String| Failure::usage(format!("--upgrade-to {text}: {reason}"));
         cluster.system.check_flag(SystemFlag::UpgradeTo)?;
         if Version::parse(text).is_ok() {
@@ -116,7 +116,8 @@ pub(crate) fn executable(flag: &str, path: &Path) -> Result<PathBuf, Failure> {
 
 impl ClusterPlan {
     /// Returns true if this release of the system declares `capability`.
-    pub(crate) fn supports(&self, capability: Capability) -> bool {
+    #[doc(hidden)]
+    pub fn supports(&self, capability: Capability) -> bool {
         self.system.definition().capabilities_of(&self.version).contains(&capability)
     }
 
@@ -253,7 +254,7 @@ mod tests {
     fn stored_features_remain_readable() {
         let flags = "--system kafka:3.9.1 --follower-reads --log-dirs 2 --upgrade-to kafka:4.4.0 \
                      --rollback --nemesis kill --nemesis-trigger election --pause-writes --seed 1";
-        let text = include_str!("../../tests/stored/plan-6fddd58c.json");
+        let text = include_str!("../../../../tests/stored/plan-6fddd58c.json");
         let stored: Plan = serde_json::from_str(text).unwrap();
         let planned = plan(flags).unwrap();
         assert_eq!(stored.cluster.features, planned.cluster.features);

@@ -4,10 +4,10 @@ use serde::{Deserialize, Serialize};
 
 /// The optional steps selected by the flags of `highwater test`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct LastSteps {
+pub struct LastSteps {
     /// Kill and restart all nodes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) final_restart: bool,
+    pub final_restart: bool,
     /// Run a preferred leader election.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) final_election: bool,

@@ -2,20 +2,20 @@
 
 /// An explicitly set flag and its values.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct GivenFlag {
+pub struct GivenFlag {
     /// Long name, without the leading dashes.
-    pub(crate) name: String,
+    pub name: String,
     /// One value per occurrence. Empty if the flag takes no value.
-    pub(crate) values: Vec<String>,
+    pub values: Vec<String>,
 }
 
 impl GivenFlag {
-    pub(crate) fn new(name: &str, value: &str) -> Self {
+    pub fn new(name: &str, value: &str) -> Self {
         Self { name: name.to_owned(), values: vec![value.to_owned()] }
     }
 
     /// Formats the flag as command-line arguments.
-    pub(crate) fn words(&self) -> Vec<String> {
+    pub fn words(&self) -> Vec<String> {
         if self.values.is_empty() {
             return vec![format!("--{}", self.name)];
         }

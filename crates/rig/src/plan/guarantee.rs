@@ -10,7 +10,7 @@ const UNCLEAN: &str = "unclean.leader.election.enable";
 
 /// Returns the initial guarantee, or `None` if the producers do not use `acks=all` or an existing
 /// cluster does not reveal its configs.
-pub(crate) fn promise(plan: &Plan, cluster: &Cluster) -> Option<PromiseValue> {
+pub fn promise(plan: &Plan, cluster: &Cluster) -> Option<PromiseValue> {
     let is_unknown = cluster.is_external() && !plan.topic_config.contains_key(MIN_ISR);
     if is_unknown || !plan.queue.producer.waits_for_all() {
         return None;

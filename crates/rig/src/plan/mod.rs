@@ -1,26 +1,25 @@
 //! The plan of a run: one serializable value, stored before the run starts.
 
 mod backend;
-pub(crate) mod client;
+pub mod client;
 pub(crate) mod config_validation;
-pub(crate) mod durations;
+pub mod durations;
 pub(crate) mod existing;
 pub(crate) mod fault_schedule;
 pub(crate) mod features;
 pub(crate) mod final_steps;
-pub(crate) mod flag;
+pub mod flag;
 mod groups;
-pub(crate) mod guarantee;
-pub(crate) mod patch;
+pub mod guarantee;
+pub mod patch;
 mod portable;
-pub(crate) mod preflight;
-pub(crate) mod probing;
-pub(crate) mod run_config;
+pub mod preflight;
+pub mod probing;
+pub mod run_config;
 pub(crate) mod slo;
 pub(crate) mod swarm;
-pub(crate) mod system;
-pub(crate) mod text;
-pub(crate) mod toml_error;
+pub mod system;
+pub mod text;
 pub(crate) mod transactions;
 mod validate;
 
@@ -63,7 +62,8 @@ pub struct ClusterPlan {
     pub stock_jvm: bool,
     /// Assign replicas round-robin, so that the nodes have the same roles in every run.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) fixed_placement: bool,
+    #[doc(hidden)]
+    pub fixed_placement: bool,
     /// Path of an unpacked Kafka distribution.
     pub kafka_home: Option<PathBuf>,
     /// Kafka container image for the Docker backend.
@@ -76,21 +76,27 @@ pub struct ClusterPlan {
     /// Node capabilities that the planned faults require. Serialized as `fittings` for
     /// compatibility with stored runs.
     #[serde(default, rename = "fittings")]
-    pub(crate) node_needs: BTreeSet<Needs>,
+    #[doc(hidden)]
+    pub node_needs: BTreeSet<Needs>,
     /// Proxy the client connections, so that faults can intercept their messages.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) client_proxies: bool,
+    #[doc(hidden)]
+    pub client_proxies: bool,
     /// Set if the run used `--bootstrap-server`. The other fields then describe the cluster that a
     /// replay starts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) existing: Option<ExistingPlan>,
+    #[doc(hidden)]
+    pub existing: Option<ExistingPlan>,
     #[serde(flatten)]
-    pub(crate) features: Features,
+    #[doc(hidden)]
+    pub features: Features,
     /// The executable with the in-repo broker, or `None` for this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) program: Option<PathBuf>,
+    #[doc(hidden)]
+    pub program: Option<PathBuf>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) upgrade: Option<UpgradePlan>,
+    #[doc(hidden)]
+    pub upgrade: Option<UpgradePlan>,
 }
 
 /// The complete description of a run.
@@ -107,7 +113,8 @@ pub struct Plan {
     /// Client and load parameters.
     pub queue: QueuePlan,
     #[serde(default, skip_serializing_if = "ClientChoice::is_built_in")]
-    pub(crate) client: ClientChoice,
+    #[doc(hidden)]
+    pub client: ClientChoice,
     /// Vary the records' keys, headers and value sizes, up to this size.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) vary_records: Option<u32>,
@@ -126,18 +133,22 @@ pub struct Plan {
     pub time_limit_ms: u64,
     /// Duration of the workload before the time limit and the fault schedule start.
     #[serde(default)]
-    pub(crate) warm_up_ms: u64,
+    #[doc(hidden)]
+    pub warm_up_ms: u64,
     /// Replica probe interval and jitter.
     #[serde(flatten)]
-    pub(crate) probing: Probing,
+    #[doc(hidden)]
+    pub probing: Probing,
     /// Record each broker's partition states while the steps of a scenario run.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) record_states: bool,
+    #[doc(hidden)]
+    pub record_states: bool,
     /// Timeout for recovery after all faults are healed.
     pub recovery_limit_ms: u64,
     /// Optional steps between the last fault and the final read.
     #[serde(flatten)]
-    pub(crate) last_steps: LastSteps,
+    #[doc(hidden)]
+    pub last_steps: LastSteps,
     /// Performance objectives.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub slos: Vec<SloLimit>,
@@ -148,26 +159,28 @@ pub struct Plan {
     pub keep_data: bool,
     /// The options that `--swarm` chose, in command-line syntax.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) drawn: Vec<String>,
+    #[doc(hidden)]
+    pub drawn: Vec<String>,
     /// The scenario that replaces the generated workload and fault schedule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) scenario: Option<ScenarioPlan>,
+    #[doc(hidden)]
+    pub scenario: Option<ScenarioPlan>,
 }
 
 /// The scenario of a run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct ScenarioPlan {
+pub struct ScenarioPlan {
     /// Scenario name, including the variant.
-    pub(crate) name: String,
+    pub name: String,
     /// Source text of the steps.
-    pub(crate) steps: String,
-    pub(crate) expected: Expectation,
+    pub steps: String,
+    pub expected: Expectation,
 }
 
 /// A scenario's expected result on one system.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub(crate) enum Expectation {
+pub enum Expectation {
     /// A valid verdict.
     Valid,
     /// An invalid verdict that includes all of these anomalies.
@@ -182,7 +195,8 @@ impl ClusterPlan {
     }
 
     /// Names the system and version, or the existing cluster, for reports.
-    pub(crate) fn label(&self) -> String {
+    #[doc(hidden)]
+    pub fn label(&self) -> String {
         match (&self.existing, &self.upgrade) {
             (Some(existing), _) => format!("cluster at {}", existing.bootstrap),
             (None, Some(upgrade)) => {
@@ -193,7 +207,8 @@ impl ClusterPlan {
     }
 
     /// Returns the name and role of each node: brokers first, then dedicated controllers.
-    pub(crate) fn roles(&self) -> Vec<(NodeName, Role)> {
+    #[doc(hidden)]
+    pub fn roles(&self) -> Vec<(NodeName, Role)> {
         if let Some(existing) = &self.existing {
             return existing.brokers.keys().map(|name| (*name, Role::Broker)).collect();
         }
@@ -216,7 +231,8 @@ impl ClusterPlan {
     }
 
     /// Sets a broker config, unless the user has set it or the nodes would not receive it.
-    pub(crate) fn add_default_config(&mut self, name: &str, value: &str) {
+    #[doc(hidden)]
+    pub fn add_default_config(&mut self, name: &str, value: &str) {
         if self.system.definition().receives_config(name) {
             self.system_config.entry(name.to_owned()).or_insert_with(|| value.to_owned());
         }
@@ -292,8 +308,15 @@ impl Default for Plan {
 }
 
 impl Plan {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_seed(&self, seed: u64) -> Self {
+        Self { seed, ..self.clone() }
+    }
+
     /// Returns the workloads that run beside `queue`, including those selected by an alias.
-    pub(crate) fn workloads(&self) -> Vec<&'static dyn Workload> {
+    #[doc(hidden)]
+    pub fn workloads(&self) -> Vec<&'static dyn Workload> {
         let mut names: Vec<&str> = self.workload.split(',').collect();
         if self.queue.extra_topics {
             names.extend(registry::EXTRA_TOPICS);
@@ -303,12 +326,14 @@ impl Plan {
     }
 
     /// Returns the duration of the workload, including the warm-up.
-    pub(crate) const fn duration_ms(&self) -> u64 {
+    #[doc(hidden)]
+    pub const fn duration_ms(&self) -> u64 {
         self.time_limit_ms.saturating_add(self.warm_up_ms)
     }
 
     /// Returns the topics of the `queue` workload.
-    pub(crate) fn topics(&self) -> Vec<TopicSpec> {
+    #[doc(hidden)]
+    pub fn topics(&self) -> Vec<TopicSpec> {
         let spec = |name: &String| TopicSpec {
             name: name.clone(),
             partitions: i32::try_from(self.queue.partitions_per_topic).unwrap_or(i32::MAX),
@@ -319,14 +344,16 @@ impl Plan {
     }
 
     /// Adds the broker configs that `workloads` need, keeping the user's overrides.
-    pub(crate) fn add_broker_configs(&mut self, workloads: &[&dyn Workload]) {
+    #[doc(hidden)]
+    pub fn add_broker_configs(&mut self, workloads: &[&dyn Workload]) {
         for &(name, value) in workloads.iter().flat_map(|workload| workload.broker_configs()) {
             self.cluster.add_default_config(name, value);
         }
     }
 
     /// Fills in the fields that derive from others, and validates the plan.
-    pub(crate) fn resolve(mut self) -> Result<Self, Failure> {
+    #[doc(hidden)]
+    pub fn resolve(mut self) -> Result<Self, Failure> {
         self.queue.time_limit_ms = self.duration_ms();
         self.add_workload_topics();
         self.validate()?;
@@ -341,7 +368,7 @@ impl Plan {
 }
 
 /// Generates a random seed. Callers print and record it so that the run can be repeated.
-pub(crate) fn fresh_seed() -> u64 {
+pub fn fresh_seed() -> u64 {
     use std::hash::{BuildHasher, RandomState};
     // The standard library seeds this from the operating system. Kept below 2^53 so that any
     // JSON reader shows it exactly.
@@ -374,10 +401,7 @@ pub(crate) fn all_faults(cluster: &ClusterPlan) -> (Vec<FaultKind>, BTreeMap<Fau
 }
 
 /// Parses `key=value` arguments and rejects duplicate keys.
-pub(crate) fn pairs(
-    flag: &str,
-    texts: &[impl AsRef<str>],
-) -> Result<BTreeMap<String, String>, Failure> {
+pub fn pairs(flag: &str, texts: &[impl AsRef<str>]) -> Result<BTreeMap<String, String>, Failure> {
     let mut map = BTreeMap::new();
     for text in texts.iter().map(AsRef::as_ref) {
         let (key, value) =

@@ -23,7 +23,9 @@ fn is_portable(config: &str) -> bool {
 
 impl Plan {
     /// Returns the plan without credentials and host-specific settings.
-    pub(crate) fn portable(mut self) -> Self {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn portable(mut self) -> Self {
         let original = self.cluster;
         self.cluster = ClusterPlan {
             system: original.system.portable(),

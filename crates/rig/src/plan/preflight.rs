@@ -8,7 +8,7 @@ use crate::plan::system::{BackendKind, SystemKind};
 use crate::process::exit::Failure;
 
 /// Checks that the namespaces backend is available.
-pub(crate) fn namespaces() -> Result<(), Failure> {
+pub fn namespaces() -> Result<(), Failure> {
     if sandbox::is_inside() {
         return Ok(());
     }
@@ -17,7 +17,7 @@ pub(crate) fn namespaces() -> Result<(), Failure> {
 
 /// Checks that this host can provide `needs` for nodes of `system`, which run `kafka_image` if it is
 /// given. Assumes that `backend` is available.
-pub(crate) fn fault_prerequisite(
+pub fn fault_prerequisite(
     needs: Needs,
     system: SystemKind,
     backend: BackendKind,
@@ -39,7 +39,7 @@ pub(crate) fn fault_prerequisite(
 }
 
 /// Checks that the Docker backend is available.
-pub(crate) fn docker() -> Result<(), Failure> {
+pub fn docker() -> Result<(), Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()

@@ -25,7 +25,8 @@ pub(crate) const fn default_jitter_percent() -> u8 {
 
 impl Probing {
     /// Returns a jittered interval, given a random `chance` between 0 and 1.
-    pub(crate) fn next(&self, chance: f64) -> Duration {
+    #[doc(hidden)]
+    pub fn next(&self, chance: f64) -> Duration {
         let jitter = f64::from(self.jitter_percent) / 100.0;
         Duration::from_millis(self.interval_ms).mul_f64(1.0 - jitter + 2.0 * jitter * chance)
     }

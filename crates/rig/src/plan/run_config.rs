@@ -26,7 +26,7 @@ const AGE_CONFIGS: [(&str, u64); 4] = [
 ];
 const SIZE_CONFIGS: [(&str, u64); 2] = [("retention.bytes", 1), ("log.retention.bytes", 1)];
 
-pub(crate) fn run_config(plan: &Plan) -> RunConfigValue {
+pub fn run_config(plan: &Plan) -> RunConfigValue {
     let producer = plan.queue.producer.clone().settled();
     let config = |name: &str| {
         plan.topic_config.get(name).or(plan.cluster.system_config.get(name)).map(String::as_str)
@@ -112,7 +112,7 @@ pub(crate) fn retention_change(partition: &Key, name: &str, value: &str) -> Opti
 }
 
 /// Returns the limits that a topic's or broker's configs set.
-pub(crate) fn retention<'a>(
+pub fn retention<'a>(
     config: impl Fn(&str) -> Option<&'a str>,
     default_ms: Option<u64>,
 ) -> Retention {

@@ -32,7 +32,7 @@ impl fmt::Display for BackendKind {
 }
 
 /// Parses `highwater`, `kafka`, `kafka:4.1.1` or `./DIR` into a system and its version.
-pub(crate) fn parse_system(text: &str) -> Result<(SystemKind, String), Failure> {
+pub fn parse_system(text: &str) -> Result<(SystemKind, String), Failure> {
     if text.contains('/') || matches!(text, "." | ".." | "system.toml") {
         let system = SystemKind::from_directory(text)?;
         return Ok((system, system.definition().default_version().to_owned()));
@@ -67,7 +67,7 @@ pub(crate) fn parse_system(text: &str) -> Result<(SystemKind, String), Failure> 
 
 /// An unpacked Kafka distribution that a command may use instead of the Maven cache.
 #[derive(Clone, Debug)]
-pub(crate) enum KafkaHome {
+pub enum KafkaHome {
     /// From `--kafka-home`. A conflict with `kafka:VERSION` is an error.
     Explicit(PathBuf),
     /// From `KAFKA_HOME` or a stored run. `kafka:VERSION` takes precedence.
@@ -76,7 +76,7 @@ pub(crate) enum KafkaHome {
 
 impl KafkaHome {
     /// Returns `--kafka-home` if it was given, and `KAFKA_HOME` otherwise.
-    pub(crate) fn from_flag_or_env(flag: Option<&Path>) -> Option<Self> {
+    pub fn from_flag_or_env(flag: Option<&Path>) -> Option<Self> {
         flag.map(|home| Self::Explicit(home.to_owned())).or_else(|| {
             let home = std::env::var_os("KAFKA_HOME").filter(|home| !home.is_empty())?;
             Some(Self::Inherited(home.into()))
@@ -86,11 +86,11 @@ impl KafkaHome {
 
 /// The system and version that a command will run.
 #[derive(Debug)]
-pub(crate) struct SystemChoice {
-    pub(crate) system: SystemKind,
-    pub(crate) version: String,
+pub struct SystemChoice {
+    pub system: SystemKind,
+    pub version: String,
     /// The unpacked distribution to run, or `None` for the Maven cache.
-    pub(crate) kafka_home: Option<PathBuf>,
+    pub kafka_home: Option<PathBuf>,
 }
 
 impl SystemChoice {
@@ -98,7 +98,7 @@ impl SystemChoice {
     ///
     /// # Errors
     /// A usage failure if `text` is invalid or conflicts with `--kafka-home`.
-    pub(crate) fn resolve(text: &str, home: Option<KafkaHome>) -> Result<Self, Failure> {
+    pub fn resolve(text: &str, home: Option<KafkaHome>) -> Result<Self, Failure> {
         let (system, version) = parse_system(text)?;
         let Some(home) = home.filter(|_| system.accepts(SystemFlag::KafkaHome)) else {
             return Ok(Self { system, version, kafka_home: None });
@@ -124,7 +124,7 @@ impl SystemChoice {
     }
 
     /// Like [`Self::resolve`], but ignores `home` for containers, which run the jars of an image.
-    pub(crate) fn for_backend(
+    pub fn for_backend(
         text: &str,
         home: Option<KafkaHome>,
         backend: BackendKind,
@@ -134,7 +134,7 @@ impl SystemChoice {
 }
 
 /// Formats a `--system` value. This is the inverse of [`parse_system`].
-pub(crate) fn system_text(system: SystemKind, version: &str) -> String {
+pub fn system_text(system: SystemKind, version: &str) -> String {
     if let SystemKind::Directory(dir) = system
         && let Some(path) = dir.absolute_path()
     {

@@ -7,7 +7,7 @@ use nemesis::{Step, StepAction};
 use crate::plan::Plan;
 
 /// Formats the seed, the randomized options and the fault schedule.
-pub(crate) fn plan_text(plan: &Plan) -> String {
+pub fn plan_text(plan: &Plan) -> String {
     let mut text = format!(
         "{}, {} brokers, {:.0} operations per second for {:.0} s, seed {}\n",
         plan.cluster.label(),
@@ -44,7 +44,7 @@ pub(crate) fn plan_text(plan: &Plan) -> String {
 }
 
 /// Formats the randomized options, one per line. Returns an empty string if there are none.
-pub(crate) fn drawn_text(drawn: &[String]) -> String {
+pub fn drawn_text(drawn: &[String]) -> String {
     let mut text = String::new();
     if !drawn.is_empty() {
         text.push_str("\n  drawn from the seed\n");

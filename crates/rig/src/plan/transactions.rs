@@ -21,7 +21,7 @@ pub(crate) struct TransactionTimeouts {
     /// An upper bound of the producers' `transaction.timeout.ms`.
     pub(crate) transaction_ms: u64,
     /// The time in which a recovered cluster must have ended the transaction.
-    pub(crate) resolution: Duration,
+    pub resolution: Duration,
 }
 
 impl Plan {

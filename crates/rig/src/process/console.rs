@@ -36,7 +36,7 @@ const MAX_LAGGING_SHOWN: usize = 3;
 
 /// Handle to the log output and the progress panel.
 #[derive(Clone, Debug)]
-pub(crate) struct Console {
+pub struct Console {
     panel: Option<MultiProgress>,
     quiet: bool,
     log: DriverLog,
@@ -69,20 +69,20 @@ impl MakeWriter<'_> for DriverLog {
 
 /// The live state that the progress panel displays.
 #[derive(Clone, Debug)]
-pub(crate) struct Watched {
+pub struct Watched {
     /// Operation counters.
-    pub(crate) live: Arc<LiveStats>,
-    pub(crate) faults: Arc<ActiveFaults>,
+    pub live: Arc<LiveStats>,
+    pub faults: Arc<ActiveFaults>,
     /// Name of the current phase.
-    pub(crate) phase: watch::Receiver<&'static str>,
+    pub phase: watch::Receiver<&'static str>,
     /// Planned duration of the workload, if known.
-    pub(crate) limit: Option<Duration>,
+    pub limit: Option<Duration>,
 }
 
 impl Console {
     /// Starts logging to standard error and, if `run_dir` is given, to its `driver.log`.
     /// [`Console::log_into`] changes the file later.
-    pub(crate) fn begin(output: &OutputArgs, run_dir: Option<&Path>) -> io::Result<Self> {
+    pub fn begin(output: &OutputArgs, run_dir: Option<&Path>) -> io::Result<Self> {
         let on_terminal = io::stderr().is_terminal();
         let panel = (on_terminal && !output.quiet && output.format == Format::Human)
             .then(|| MultiProgress::with_draw_target(ProgressDrawTarget::stderr_with_hz(10)));
@@ -115,19 +115,19 @@ impl Console {
     }
 
     /// Redirects the file log to `driver.log` in `dir`.
-    pub(crate) fn log_into(&self, dir: &Path) -> io::Result<()> {
+    pub fn log_into(&self, dir: &Path) -> io::Result<()> {
         let file = OpenOptions::new().create(true).append(true).open(dir.join("driver.log"))?;
         *self.log.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(file);
         Ok(())
     }
 
     /// Returns true if [`Console::show`] has a terminal to draw on.
-    pub(crate) fn has_panel(&self) -> bool {
+    pub fn has_panel(&self) -> bool {
         self.panel.as_ref().is_some_and(|panel| !panel.is_hidden())
     }
 
     /// Shows progress until dropped.
-    pub(crate) fn watch(&self, watched: Watched) -> Progress {
+    pub fn watch(&self, watched: Watched) -> Progress {
         let panel = self.panel.clone();
         let quiet = self.quiet;
         let task = tokio::spawn(async move {
@@ -141,7 +141,7 @@ impl Console {
     }
 
     /// Shows the latest `text` below the log until dropped. Does nothing without a terminal.
-    pub(crate) fn show(&self, mut text: watch::Receiver<String>) -> Progress {
+    pub fn show(&self, mut text: watch::Receiver<String>) -> Progress {
         let panel = self.panel.clone();
         let task = tokio::spawn(async move {
             let Some(panel) = panel else { return };
@@ -158,7 +158,7 @@ impl Console {
     }
 
     /// Prints a result on standard output while the panel is suspended.
-    pub(crate) fn print(&self, text: &str) -> Result<(), Failure> {
+    pub fn print(&self, text: &str) -> Result<(), Failure> {
         match &self.panel {
             Some(panel) => panel.suspend(|| print(text)),
             None => print(text),
@@ -175,7 +175,7 @@ fn has_colours(stream: &io::Stderr) -> bool {
 ///
 /// # Errors
 /// Fails on write errors such as a full disk. A broken pipe is ignored.
-pub(crate) fn print(text: &str) -> Result<(), Failure> {
+pub fn print(text: &str) -> Result<(), Failure> {
     // Strip ANSI colors if the output does not support them.
     let mut output = AutoStream::auto(io::stdout()).lock();
     match writeln!(output, "{}", text.trim_end()).and_then(|()| output.flush()) {
@@ -187,13 +187,13 @@ pub(crate) fn print(text: &str) -> Result<(), Failure> {
 }
 
 /// Prints a status message on standard error. Works before logging is initialized.
-pub(crate) fn print_notice(text: &str) {
+pub fn print_notice(text: &str) {
     let _ = writeln!(io::stderr().lock(), "highwater: {text}");
 }
 
 /// Guard that stops the progress display when dropped.
 #[derive(Debug)]
-pub(crate) struct Progress {
+pub struct Progress {
     task: tokio::task::JoinHandle<()>,
     panel: Option<MultiProgress>,
 }

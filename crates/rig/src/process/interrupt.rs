@@ -8,7 +8,7 @@ use crate::process::exit::Failure;
 
 /// Watches for SIGINT, SIGTERM and SIGHUP.
 #[derive(Clone, Debug)]
-pub(crate) struct Interrupts {
+pub struct Interrupts {
     /// Set by the first signal: heal all faults, do the final read and run the checkers.
     stop: watch::Receiver<bool>,
     /// Set by the second signal: exit immediately and keep the history.
@@ -17,7 +17,7 @@ pub(crate) struct Interrupts {
 
 impl Interrupts {
     /// Installs the signal handlers. Must be called inside a tokio runtime.
-    pub(crate) fn watch() -> Result<Self, Failure> {
+    pub fn watch() -> Result<Self, Failure> {
         let listen = |kind| {
             signal(kind).map_err(|error| {
                 Failure::internal(format!("cannot install signal handlers: {error}"))
@@ -59,17 +59,17 @@ impl Interrupts {
     }
 
     /// Returns true once the first signal has arrived.
-    pub(crate) fn is_stopped(&self) -> bool {
+    pub fn is_stopped(&self) -> bool {
         *self.stop.borrow()
     }
 
     /// Waits for the first signal.
-    pub(crate) async fn stopped(&self) {
+    pub async fn stopped(&self) {
         until_true(self.stop.clone()).await;
     }
 
     /// Waits for the second signal.
-    pub(crate) async fn aborted(&self) {
+    pub async fn aborted(&self) {
         until_true(self.abort.clone()).await;
     }
 }

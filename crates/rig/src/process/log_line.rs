@@ -11,7 +11,7 @@ use tracing_subscriber::registry::LookupSpan;
 /// Formatter for lines such as `  14.5 s  kill n3 (leader of orders-0)`.
 pub(crate) struct LogLine {
     /// Origin of the elapsed time.
-    pub(crate) begun: Instant,
+    pub begun: Instant,
 }
 
 impl<S, N> FormatEvent<S, N> for LogLine

@@ -3,12 +3,12 @@
 use std::path::Path;
 
 /// Replaces control characters, which a terminal would interpret.
-pub(crate) fn sanitized(text: &str) -> String {
+pub fn sanitized(text: &str) -> String {
     text.replace(['\n', '\t'], " ").replace(char::is_control, "\u{fffd}")
 }
 
 /// Quotes `path` for a POSIX shell if necessary.
-pub(crate) fn shell_path(path: &Path) -> String {
+pub fn shell_path(path: &Path) -> String {
     let text = sanitized(&path.to_string_lossy());
     if text.chars().all(|c| c.is_alphanumeric() || "/._-+:=@,".contains(c)) {
         text

@@ -9,7 +9,7 @@ use super::exit::Failure;
 ///
 /// # Errors
 /// Returns a bad-data error if the file cannot be read.
-pub(crate) fn written_text(path: &Path) -> Result<String, Failure> {
+pub fn written_text(path: &Path) -> Result<String, Failure> {
     let bytes = fs::read(path)
         .map_err(|error| Failure::bad_data(format!("{}: {error}", path.display())))?;
     Ok(import::decode(&bytes).replace("\r\n", "\n"))

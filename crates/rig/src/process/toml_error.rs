@@ -5,7 +5,7 @@ use toml::de::Error;
 
 /// Returns the error's one-based line number, if known, and its message. For an unknown key, the
 /// message suggests only the closest valid key.
-pub(crate) fn describe(text: &str, error: &Error) -> (Option<usize>, String) {
+pub fn describe(text: &str, error: &Error) -> (Option<usize>, String) {
     let line = error
         .span()
         .and_then(|span| text.get(..span.start))

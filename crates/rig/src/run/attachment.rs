@@ -29,14 +29,14 @@ const REPLICA_PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) type Assignment = BTreeMap<Key, Vec<i32>>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum TopicSource {
+pub enum TopicSource {
     Created,
     /// The user's topics, which are never altered or deleted.
     Named,
 }
 
 #[derive(Debug)]
-pub(crate) struct Attachment {
+pub struct Attachment {
     nodes: Vec<NodeSpec>,
     /// The start of the name of everything that this run creates.
     prefix: String,
@@ -55,7 +55,7 @@ struct State {
 
 impl Attachment {
     /// Discovers the cluster and describes it in `plan`. Sends only read-only requests.
-    pub(crate) async fn connect(
+    pub async fn connect(
         bootstrap: &str,
         prefix: String,
         source: TopicSource,
@@ -88,13 +88,14 @@ impl Attachment {
         Ok(this)
     }
 
-    pub(crate) fn keeping_topics(self, keeps_topics: bool) -> Self {
+    #[must_use]
+    pub fn keeping_topics(self, keeps_topics: bool) -> Self {
         Self { keeps_topics, ..self }
     }
 
     /// Creates the topics unless the user named them, waits until they are ready, and stores their
     /// effective configs in `plan`. Call [`Self::clean_up`] even if this fails or is cancelled.
-    pub(crate) async fn create_topics(&self, plan: &mut Plan) -> Result<(), Failure> {
+    pub async fn create_topics(&self, plan: &mut Plan) -> Result<(), Failure> {
         let (nodes, timeout) = (&self.nodes, Duration::from_millis(plan.cluster.ready_limit_ms));
         info!("connected to {} brokers; this run's prefix is {}", nodes.len(), self.prefix);
         if self.source == TopicSource::Created {
@@ -160,7 +161,7 @@ impl Attachment {
     }
 
     /// Returns the cluster, with node directories under `dir`.
-    pub(crate) fn cluster(&self, plan: &Plan, dir: &Path) -> Cluster {
+    pub fn cluster(&self, plan: &Plan, dir: &Path) -> Cluster {
         let in_dir =
             |node: &NodeSpec| NodeSpec { dir: dir.join(node.name.to_string()), ..node.clone() };
         let nodes = self.nodes.iter().map(in_dir).collect();
@@ -173,7 +174,7 @@ impl Attachment {
     }
 
     /// Deletes the run's groups and the topics that it created. Warns about any that may remain.
-    pub(crate) async fn clean_up(&self) {
+    pub async fn clean_up(&self) {
         let Self { nodes, prefix, .. } = self;
         if self.keeps_topics {
             info!("keeping the topics and groups that start with {prefix}");

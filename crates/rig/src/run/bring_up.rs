@@ -24,13 +24,13 @@ use crate::systems::{Installation, Setup};
 /// The software that a cluster runs. It must be resolved before entering the sandbox, which has no
 /// network for downloads.
 #[derive(Clone, Debug)]
-pub(crate) struct Prepared {
-    pub(crate) installation: Arc<dyn Installation>,
+pub struct Prepared {
+    pub installation: Arc<dyn Installation>,
     /// The release to upgrade to.
-    pub(crate) upgrade: Option<Arc<dyn Installation>>,
+    pub upgrade: Option<Arc<dyn Installation>>,
     /// The container image, if the backend is Docker.
-    pub(crate) image: Option<ImageChoice>,
-    pub(crate) extensions: Extensions,
+    pub image: Option<ImageChoice>,
+    pub extensions: Extensions,
 }
 
 /// Checks the host's prerequisites and downloads the system if necessary. Blocks the thread. The
@@ -38,7 +38,7 @@ pub(crate) struct Prepared {
 ///
 /// # Errors
 /// Fails if the version does not exist, or with a hint on what to install.
-pub(crate) fn prepare(plan: &ClusterPlan) -> Result<Prepared, Failure> {
+pub fn prepare(plan: &ClusterPlan) -> Result<Prepared, Failure> {
     if plan.existing.is_some() {
         return Err(Failure::usage(
             "this plan is from a run on an existing cluster. Use --bootstrap-server to test that \
@@ -68,16 +68,16 @@ pub(crate) fn prepare(plan: &ClusterPlan) -> Result<Prepared, Failure> {
 }
 
 /// Parameters of [`bring_up`].
-pub(crate) struct BringUp<'a> {
-    pub(crate) plan: &'a ClusterPlan,
+pub struct BringUp<'a> {
+    pub plan: &'a ClusterPlan,
     /// Seed for the cluster ID.
-    pub(crate) seed: u64,
+    pub seed: u64,
     /// Absolute path of the directory that holds the node directories.
-    pub(crate) dir: &'a Path,
+    pub dir: &'a Path,
     /// Topics to create.
-    pub(crate) topics: &'a [TopicSpec],
+    pub topics: &'a [TopicSpec],
     /// Whether containers outlive the driver.
-    pub(crate) lifetime: Lifetime,
+    pub lifetime: Lifetime,
 }
 
 /// Starts a cluster and waits until its topics have full ISRs. Also returns the startup time.
@@ -87,7 +87,7 @@ pub(crate) struct BringUp<'a> {
 /// # Errors
 /// If the cluster does not become ready, the error gives the unmet condition and the log tail of
 /// the responsible node.
-pub(crate) async fn bring_up(
+pub async fn bring_up(
     params: &BringUp<'_>,
     prepared: Prepared,
     on_created: impl FnOnce(&Arc<Cluster>) -> Result<(), Failure>,
@@ -233,7 +233,7 @@ fn partitions_of(topics: &[TopicSpec]) -> Vec<Key> {
 }
 
 /// Derives the ID for container and network names from the run directory.
-pub(crate) fn run_id(dir: &Path) -> String {
+pub fn run_id(dir: &Path) -> String {
     let text = dir.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
     text.chars().filter(char::is_ascii_alphanumeric).collect()
 }

@@ -16,13 +16,13 @@ use crate::process::exit::Failure;
 
 macro_rules! java_sources {
     ($($name:literal),*) => {
-        &[$(($name, include_str!(concat!("../../drivers/java/", $name)))),*]
+        &[$(($name, include_str!(concat!("../../java/", $name)))),*]
     };
 }
 
 const JAVA_DRIVER: JavaProgram = JavaProgram {
     name: "kafka-clients",
-    pom: include_str!("../../drivers/java/pom.xml"),
+    pom: include_str!("../../java/pom.xml"),
     sources: java_sources![
         "Client.java",
         "ConsumerClient.java",
@@ -51,7 +51,7 @@ const JAVA_ARGUMENTS: &[&str] = &[
 ///
 /// The Java driver is downloaded and compiled on first use, so call this once before entering the
 /// sandbox, which has no network.
-pub(crate) fn prepare(client: &ClientChoice) -> Result<Option<Command>, Failure> {
+pub fn prepare(client: &ClientChoice) -> Result<Option<Command>, Failure> {
     match client {
         ClientChoice::Librdkafka => Ok(None),
         ClientChoice::Java(JavaVersion(version)) => {

@@ -10,11 +10,11 @@ use super::attachment::Attachment;
 use super::hooks::HookSource;
 
 #[derive(Clone, Default)]
-pub(crate) struct Extensions {
-    pub(crate) workloads: Vec<&'static dyn Workload>,
-    pub(crate) checkers: Vec<&'static dyn CustomChecker>,
-    pub(crate) attachment: Option<Arc<Attachment>>,
-    pub(crate) hooks: Option<HookSource>,
+pub struct Extensions {
+    pub workloads: Vec<&'static dyn Workload>,
+    pub checkers: Vec<&'static dyn CustomChecker>,
+    pub attachment: Option<Arc<Attachment>>,
+    pub hooks: Option<HookSource>,
 }
 
 impl fmt::Debug for Extensions {

@@ -7,23 +7,23 @@ use std::path::{Path, PathBuf};
 use nemesis::hooks::{HookFile, Hooks, Journal, JournalError};
 use tracing::{info, warn};
 
-use crate::plan::toml_error::describe;
 use crate::process::exit::Failure;
 use crate::process::quoting::{sanitized, shell_path};
 use crate::process::text_file::written_text;
+use crate::process::toml_error::describe;
 use crate::run::store::{RunDir, near};
 
 /// A parsed hooks file.
 #[derive(Clone)]
-pub(crate) struct HookSource {
-    pub(crate) file: HookFile,
+pub struct HookSource {
+    pub file: HookFile,
     /// Absolute, so that `heal` works from any directory.
     path: PathBuf,
     shows_output: bool,
 }
 
 impl HookSource {
-    pub(crate) fn read(path: &Path, shows_output: bool) -> Result<Self, Failure> {
+    pub fn read(path: &Path, shows_output: bool) -> Result<Self, Failure> {
         let text = written_text(path)?;
         let file = toml::from_str(&text).map_err(|error| {
             let (line, message) = describe(&text, &error);
@@ -37,7 +37,7 @@ impl HookSource {
     }
 
     /// Starts a new journal in `run`.
-    pub(crate) fn begin(&self, run: &RunDir) -> Result<Hooks, Failure> {
+    pub fn begin(&self, run: &RunDir) -> Result<Hooks, Failure> {
         let journal = Journal::create(run.path(), &self.path);
         let journal = journal.map_err(|error| {
             Failure::internal(format!("cannot create the fault journal: {error}"))
@@ -56,7 +56,7 @@ impl HookSource {
         healing.await;
     }
 
-    pub(crate) fn resume(&self, journal: Journal) -> Hooks {
+    pub fn resume(&self, journal: Journal) -> Hooks {
         Hooks::new(self.file.clone(), &self.path, journal).show_output(self.shows_output)
     }
 }
@@ -74,7 +74,7 @@ fn without_value(message: &str) -> String {
 }
 
 /// Fails if `run` has ended and its journal is unreadable or has faults that were not healed.
-pub(crate) fn require_healed(run: &RunDir) -> Result<(), Failure> {
+pub fn require_healed(run: &RunDir) -> Result<(), Failure> {
     let faults: Vec<String> = match Journal::open(run.path()) {
         Ok(journal) => journal.unhealed().iter().map(ToString::to_string).collect(),
         Err(JournalError::Locked) => Vec::new(),

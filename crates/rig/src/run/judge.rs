@@ -12,7 +12,7 @@ use crate::process::exit::Failure;
 ///
 /// # Errors
 /// Returns a bad-data failure with the file name and, for a parse error, the line number.
-pub(crate) fn judge(path: &Path, custom: &[&dyn CustomChecker]) -> Result<Verdict, Failure> {
+pub fn judge(path: &Path, custom: &[&dyn CustomChecker]) -> Result<Verdict, Failure> {
     let bad_data = |reason: String| Failure::bad_data(format!("{}: {reason}", path.display()));
     let file = File::open(path).map_err(|error| bad_data(error.to_string()))?;
     let history = History::read(file).map_err(|error| bad_data(error.to_string()))?;

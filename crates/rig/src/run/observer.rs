@@ -47,7 +47,7 @@ pub(crate) async fn watch_cpu_contention(recorder: Arc<dyn Record>) {
 }
 
 /// Records the intervals in which the run was starved of CPU, until it is dropped.
-pub(crate) async fn watch_starvation(recorder: Arc<dyn Record>) {
+pub async fn watch_starvation(recorder: Arc<dyn Record>) {
     const MIN_LOST_MS: u64 = 50;
     let stopwatch = Stopwatch::start();
     loop {
@@ -64,7 +64,7 @@ pub(crate) async fn watch_starvation(recorder: Arc<dyn Record>) {
 
 /// The interface used to probe a node.
 #[derive(Clone)]
-pub(crate) enum ProbeMethod {
+pub enum ProbeMethod {
     /// The status endpoint, which has the full state of every replica.
     StatusEndpoint,
     /// The Kafka protocol.
@@ -75,7 +75,7 @@ pub(crate) enum ProbeMethod {
 
 impl ProbeMethod {
     /// Returns the most detailed interface among `capabilities`.
-    pub(crate) fn of(capabilities: &[Capability]) -> Self {
+    pub fn of(capabilities: &[Capability]) -> Self {
         if capabilities.contains(&Capability::ReplicaStatusEndpoint) {
             Self::StatusEndpoint
         } else if capabilities.contains(&Capability::ReplicaProbes) {
@@ -99,7 +99,7 @@ impl ProbeMethod {
 }
 
 /// The prober of one node.
-pub(crate) struct Observer {
+pub struct Observer {
     node: NodeSpec,
     probing: Probing,
     method: ProbeMethod,
@@ -113,7 +113,7 @@ pub(crate) struct Observer {
 
 impl Observer {
     /// Creates an observer of the partitions `keys` on `node`. `seed` determines the probe jitter.
-    pub(crate) fn new(
+    pub fn new(
         node: NodeSpec,
         probing: Probing,
         method: ProbeMethod,
@@ -190,7 +190,7 @@ impl Observer {
     }
 
     /// Probes the node and records the results until dropped.
-    pub(crate) async fn observe(mut self, recorder: Arc<dyn Record>) {
+    pub async fn observe(mut self, recorder: Arc<dyn Record>) {
         loop {
             sleep(self.probing.next(self.rng.random())).await;
             let asked_ns = recorder.now_ns();

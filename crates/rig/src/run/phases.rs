@@ -74,7 +74,7 @@ const FINAL_READ_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The way in which a run ended.
 #[derive(Debug)]
-pub(crate) enum Ended {
+pub enum Ended {
     /// The run produced a verdict.
     Judged(Box<Verdict>),
     /// The user aborted the run. The history is kept.
@@ -86,7 +86,7 @@ pub(crate) enum Ended {
 /// # Errors
 /// Fails if the cluster cannot be started or the rig fails. Misbehavior of the cluster is reported
 /// in the verdict instead.
-pub(crate) async fn run_test(
+pub async fn run_test(
     plan: &Plan,
     prepared: Prepared,
     run_dir: &RunDir,

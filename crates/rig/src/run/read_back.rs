@@ -25,18 +25,18 @@ const BLOCKED_READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The last phase of the queue workload, on a healed cluster.
 #[derive(Clone, Copy)]
-pub(crate) struct ReadBack<'a> {
-    pub(crate) clients: &'a QueueClients,
-    pub(crate) cluster: &'a Cluster,
-    pub(crate) recorder: &'a dyn Record,
-    pub(crate) write_timeout: Duration,
-    pub(crate) read_timeout: Duration,
+pub struct ReadBack<'a> {
+    pub clients: &'a QueueClients,
+    pub cluster: &'a Cluster,
+    pub recorder: &'a dyn Record,
+    pub write_timeout: Duration,
+    pub read_timeout: Duration,
     /// The groups for which scenario steps commit offsets.
-    pub(crate) scripted_groups: &'a [String],
+    pub scripted_groups: &'a [String],
 }
 
 impl ReadBack<'_> {
-    pub(crate) async fn run(self) -> Result<(), Failure> {
+    pub async fn run(self) -> Result<(), Failure> {
         self.run_with(&Stop::new()).await
     }
 
@@ -59,7 +59,7 @@ impl ReadBack<'_> {
     }
 
     /// Like [`Self::run`], but `stop_writes` ends the closing writes early.
-    pub(crate) async fn run_with(self, stop_writes: &Stop) -> Result<(), Failure> {
+    pub async fn run_with(self, stop_writes: &Stop) -> Result<(), Failure> {
         let (clients, keys, stop) = (self.clients, self.cluster.keys(), Stop::new());
         clients.settle(self.write_timeout).await;
         let closing = clients.closing_writes(keys, self.write_timeout, stop_writes).await?;

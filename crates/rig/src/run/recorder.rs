@@ -19,7 +19,7 @@ const WRITE_INTERVAL: Duration = Duration::from_millis(50);
 const MAX_QUEUED_BYTES: usize = 32 << 20;
 
 /// Writes events to `history.jsonl`, and nemesis events also as text to `nemesis.log`.
-pub(crate) struct Recorder {
+pub struct Recorder {
     begun: Instant,
     queue: Arc<Queue>,
     writer: Mutex<Option<JoinHandle<()>>>,
@@ -67,7 +67,7 @@ impl Queue {
 
 impl Recorder {
     /// Creates the files in `run_dir` and starts the run's clock.
-    pub(crate) fn create(run_dir: &Path) -> io::Result<Self> {
+    pub fn create(run_dir: &Path) -> io::Result<Self> {
         let history = File::create_new(run_dir.join("history.jsonl"))?;
         let nemesis = File::create_new(run_dir.join("nemesis.log"))?;
         let state = State { next_index: 0, events: Vec::new(), queued_bytes: 0, open: true };
@@ -98,7 +98,7 @@ impl Recorder {
     }
 
     /// Waits for a write error and returns it.
-    pub(crate) async fn failed(&self) -> &str {
+    pub async fn failed(&self) -> &str {
         loop {
             if let Some(trouble) = self.trouble() {
                 return trouble;
@@ -108,7 +108,7 @@ impl Recorder {
     }
 
     /// Flushes and syncs the pending events. Later events are dropped.
-    pub(crate) fn close(&self) -> Result<(), String> {
+    pub fn close(&self) -> Result<(), String> {
         self.queue.close();
         let writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(writer) = writer {

@@ -9,7 +9,7 @@ use crate::plan::Plan;
 use crate::plan::run_config::{compacted_topics, record_setup};
 
 /// Configures `clients` before their first send. Finish the returned verifier after the last read.
-pub(crate) fn start_verifying(plan: &Plan, clients: &QueueClients) -> Arc<RecordVerifier> {
+pub fn start_verifying(plan: &Plan, clients: &QueueClients) -> Arc<RecordVerifier> {
     if !compacted_topics(plan).is_empty() {
         clients.enable_record_keys();
     }

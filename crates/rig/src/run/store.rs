@@ -29,16 +29,16 @@ use crate::process::exit::Failure;
 
 /// The contents of `test.json`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct TestFile {
-    pub(crate) plan: Plan,
+pub struct TestFile {
+    pub plan: Plan,
     /// Start time in UTC, in RFC 3339 format.
-    pub(crate) started_at: String,
+    pub started_at: String,
     /// Software versions by component name.
     #[serde(default)]
-    pub(crate) versions: BTreeMap<String, String>,
+    pub versions: BTreeMap<String, String>,
     /// The configs that the rig set, by node and name.
     #[serde(default)]
-    pub(crate) settings: serde_json::Value,
+    pub settings: serde_json::Value,
     /// The effective configs that the nodes reported after startup, including defaults.
     #[serde(default)]
     pub(crate) effective_settings: serde_json::Value,
@@ -49,7 +49,7 @@ pub(crate) struct TestFile {
 
 impl TestFile {
     /// Creates the metadata of a run that starts now.
-    pub(crate) fn begin(plan: Plan, versions: BTreeMap<String, String>) -> Self {
+    pub fn begin(plan: Plan, versions: BTreeMap<String, String>) -> Self {
         Self {
             plan,
             started_at: now_text(),
@@ -66,13 +66,13 @@ pub(crate) type FileCallsSeen = BTreeMap<NodeName, Vec<CallSeen>>;
 
 /// The directory of one run.
 #[derive(Clone, Debug)]
-pub(crate) struct RunDir(PathBuf);
+pub struct RunDir(PathBuf);
 
 /// Creates `results` if necessary, and returns a usage failure unless it is writable.
 ///
 /// Call this before checking host prerequisites, so that a bad flag gives the same error on every
 /// host.
-pub(crate) fn can_store_in(results: &Path) -> Result<(), Failure> {
+pub fn can_store_in(results: &Path) -> Result<(), Failure> {
     let writable =
         || access(results, AccessFlags::W_OK | AccessFlags::X_OK).map_err(io::Error::from);
     fs::create_dir_all(results).and_then(|()| writable()).map_err(|error| {
@@ -97,7 +97,7 @@ fn create_timestamped(parent: &Path, mut time: DateTime<Utc>) -> io::Result<Path
 
 impl RunDir {
     /// Creates a run directory and points both `NAME/latest` and the top-level `latest` at it.
-    pub(crate) fn create(results: &Path, name: &str) -> Result<Self, Failure> {
+    pub fn create(results: &Path, name: &str) -> Result<Self, Failure> {
         let dir = Self::create_beside(results, name)?;
         let stamp = dir.0.file_name().unwrap_or_default();
         // The symlink is optional, so tolerate file systems that do not support it.
@@ -107,7 +107,7 @@ impl RunDir {
 
     /// Creates the directory of a campaign and points only `NAME/latest` at it. The top-level
     /// `latest` keeps pointing at the most recent single run.
-    pub(crate) fn create_beside(results: &Path, name: &str) -> Result<Self, Failure> {
+    pub fn create_beside(results: &Path, name: &str) -> Result<Self, Failure> {
         let parent = results.join(name);
         let dir = create_timestamped(&parent, Utc::now()).map_err(|error| {
             let parent = parent.display();
@@ -121,7 +121,7 @@ impl RunDir {
 
     /// Deletes a run that was rejected before it started, and points the `latest` links at the
     /// newest remaining runs.
-    pub(crate) fn discard(&self, results: &Path) {
+    pub fn discard(&self, results: &Path) {
         let _ = fs::remove_dir_all(&self.0);
         let Some(name) = self.0.parent().and_then(Path::file_name) else { return };
         let parent = results.join(name);
@@ -141,28 +141,28 @@ impl RunDir {
     }
 
     /// Wraps an existing run directory.
-    pub(crate) fn open(dir: PathBuf) -> Self {
+    pub fn open(dir: PathBuf) -> Self {
         Self(dir)
     }
 
-    pub(crate) fn path(&self) -> &Path {
+    pub fn path(&self) -> &Path {
         &self.0
     }
 
     /// Returns the path of the history, or of its compressed form if only that exists.
-    pub(crate) fn history(&self) -> PathBuf {
+    pub fn history(&self) -> PathBuf {
         let plain = self.0.join("history.jsonl");
         let packed = self.0.join("history.jsonl.zst");
         if !plain.exists() && packed.exists() { packed } else { plain }
     }
 
     /// Writes `test.json`.
-    pub(crate) fn write_test(&self, test: &TestFile) -> Result<()> {
+    pub fn write_test(&self, test: &TestFile) -> Result<()> {
         write_json(&self.0.join("test.json"), test)
     }
 
     /// Reads `test.json`.
-    pub(crate) fn read_test(&self) -> Result<TestFile> {
+    pub fn read_test(&self) -> Result<TestFile> {
         read_json(&self.0.join("test.json"))
     }
 
@@ -172,30 +172,30 @@ impl RunDir {
     }
 
     /// Reads `file-calls.json`. Returns an empty map if no calls were traced.
-    pub(crate) fn read_file_calls(&self) -> FileCallsSeen {
+    pub fn read_file_calls(&self) -> FileCallsSeen {
         read_json(&self.0.join("file-calls.json")).unwrap_or_default()
     }
 
     /// Writes `verdict.json`.
-    pub(crate) fn write_verdict(&self, verdict: &Verdict) -> Result<()> {
+    pub fn write_verdict(&self, verdict: &Verdict) -> Result<()> {
         write_json(&self.0.join("verdict.json"), verdict)
     }
 
     /// Reads `verdict.json`. Returns `None` if the run has no verdict.
-    pub(crate) fn read_verdict(&self) -> Result<Option<Verdict>> {
+    pub fn read_verdict(&self) -> Result<Option<Verdict>> {
         let path = self.0.join("verdict.json");
         if path.exists() { read_json(&path).map(Some) } else { Ok(None) }
     }
 
     /// Removes the copy of this program that the nodes ran. It is needed only while they can
     /// restart; `test.json` records its version.
-    pub(crate) fn remove_program(&self) {
+    pub fn remove_program(&self) {
         let _ = fs::remove_dir_all(self.0.join("program"));
     }
 
     /// Removes the nodes' data, temporary files and executable. For a valid run, the history is
     /// sufficient.
-    pub(crate) fn remove_data(&self) {
+    pub fn remove_data(&self) {
         self.remove_program();
         for node in subdirectories(&self.0).unwrap_or_default() {
             // Ignore errors: leftover files only use disk space.
@@ -208,7 +208,7 @@ impl RunDir {
 }
 
 /// Lists the runs under `results`, oldest first.
-pub(crate) fn list(results: &Path) -> Result<Vec<RunDir>> {
+pub fn list(results: &Path) -> Result<Vec<RunDir>> {
     let mut runs = Vec::new();
     for name in subdirectories(results)? {
         runs.extend(
@@ -220,13 +220,13 @@ pub(crate) fn list(results: &Path) -> Result<Vec<RunDir>> {
 }
 
 /// Returns the newest run under `results`. Unlike [`find`], ignores the working directory.
-pub(crate) fn newest(results: &Path) -> Option<RunDir> {
+pub fn newest(results: &Path) -> Option<RunDir> {
     list(results).ok()?.pop()
 }
 
 /// Resolves `text` to a run. Accepts a run directory, a directory that contains `latest`,
 /// `NAME/TIMESTAMP`, `NAME` for its latest run, or `latest`.
-pub(crate) fn find(results: &Path, text: &str) -> Result<RunDir> {
+pub fn find(results: &Path, text: &str) -> Result<RunDir> {
     let (here, stored) = (PathBuf::from(text), results.join(text));
     let candidates = [here.clone(), stored.clone(), stored.join("latest"), here.join("latest")];
     candidates.into_iter().find(|dir| dir.join("test.json").exists()).map(RunDir).with_context(
@@ -246,14 +246,14 @@ pub(crate) fn find(results: &Path, text: &str) -> Result<RunDir> {
 }
 
 /// Makes `path` relative to the working directory for display, if it is inside it.
-pub(crate) fn near(path: &Path) -> PathBuf {
+pub fn near(path: &Path) -> PathBuf {
     let here = std::env::current_dir().ok().and_then(|here| here.canonicalize().ok());
     let below = here.and_then(|here| path.strip_prefix(here).ok().map(Path::to_owned));
     below.unwrap_or_else(|| path.to_owned())
 }
 
 /// Returns the current UTC time in RFC 3339 format.
-pub(crate) fn now_text() -> String {
+pub fn now_text() -> String {
     Utc::now().to_rfc3339_opts(SecondsFormat::Millis, true)
 }
 
@@ -280,7 +280,7 @@ fn point_latest(link: &Path, target: &Path) -> io::Result<()> {
 }
 
 /// Writes a JSON file atomically.
-pub(crate) fn write_json(path: &Path, value: &impl Serialize) -> Result<()> {
+pub fn write_json(path: &Path, value: &impl Serialize) -> Result<()> {
     let fresh = path.with_extension("json.new");
     let write = || -> Result<()> {
         let mut text = serde_json::to_vec_pretty(value)?;
@@ -294,7 +294,7 @@ pub(crate) fn write_json(path: &Path, value: &impl Serialize) -> Result<()> {
 }
 
 /// Reads and deserializes a JSON file.
-pub(crate) fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T> {
+pub fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T> {
     let text =
         fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
     serde_json::from_str(&text).with_context(|| format!("{} is broken", path.display()))

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use workloads::ConsumerMode;
 
 use super::validate;
-pub(crate) use crate::plan::Expectation;
+pub use crate::plan::Expectation;
 use crate::plan::features::Features;
 use crate::plan::patch::PlanPatch;
 use crate::plan::system::SystemKind;
@@ -20,87 +20,87 @@ const TRACK_RECORD: &str = "track-record";
 /// A named incident.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub(crate) struct Scenario {
+pub struct Scenario {
     /// The file's name without `.toml`.
     #[serde(skip)]
-    pub(crate) name: String,
+    pub name: String,
     /// One-line summary.
-    pub(crate) title: String,
+    pub title: String,
     /// References that describe the incident, such as KIPs or KAFKA issues.
     #[serde(default)]
-    pub(crate) source: Vec<String>,
+    pub source: Vec<String>,
     /// Replication rules exercised, such as `R24`.
     #[serde(default)]
-    pub(crate) rules: Vec<String>,
+    pub rules: Vec<String>,
     /// Description of the incident and the expected behavior.
     #[serde(alias = "description")]
-    pub(crate) about: String,
+    pub about: String,
     /// The steps; see `scenarios/README.md`. Empty if `options` selects the faults.
     #[serde(default)]
-    pub(crate) steps: String,
+    pub steps: String,
     #[serde(default)]
-    pub(crate) cluster: ClusterShape,
+    pub cluster: ClusterShape,
     #[serde(default)]
-    pub(crate) topic: TopicShape,
+    pub topic: TopicShape,
     /// The background workload that `load on` starts.
     #[serde(default)]
-    pub(crate) load: LoadShape,
+    pub load: LoadShape,
     /// librdkafka config for all producers.
     #[serde(default)]
-    pub(crate) producer: BTreeMap<String, String>,
+    pub producer: BTreeMap<String, String>,
     /// librdkafka config for all consumers.
     #[serde(default)]
-    pub(crate) consumer: BTreeMap<String, String>,
+    pub consumer: BTreeMap<String, String>,
     /// The options of `highwater test` that the other tables do not set.
     #[serde(default, skip_serializing_if = "PlanPatch::is_empty")]
-    pub(crate) options: PlanPatch,
+    pub options: PlanPatch,
     /// The scenario depends on the behavior of the Java client.
     #[serde(default)]
-    pub(crate) needs_java_client: bool,
+    pub needs_java_client: bool,
     /// Expected verdict, by system.
     #[serde(default)]
-    pub(crate) expect: BTreeMap<String, Expectation>,
+    pub expect: BTreeMap<String, Expectation>,
     /// Variations of the scenario with different configs.
     #[serde(default)]
-    pub(crate) variant: Vec<Variant>,
+    pub variant: Vec<Variant>,
     /// The fixed Kafka bug that the scenario reproduces, for `track-record`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) bug: Option<Bug>,
+    pub bug: Option<Bug>,
 }
 
 /// A Kafka bug that was fixed between two releases.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub(crate) struct Bug {
-    pub(crate) affected: String,
-    pub(crate) fixed: String,
+pub struct Bug {
+    pub affected: String,
+    pub fixed: String,
     /// The anomaly that counts as a reproduction.
-    pub(crate) anomaly: String,
+    pub anomaly: String,
     /// The release that the cluster starts on, if steps upgrade it to one of the other two.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) upgrade_from: Option<String>,
+    pub upgrade_from: Option<String>,
 }
 
 /// The cluster's size and config.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
-pub(crate) struct ClusterShape {
-    pub(crate) brokers: u32,
+pub struct ClusterShape {
+    pub brokers: u32,
     /// Number of dedicated controllers. With zero, brokers also act as controllers.
-    pub(crate) controllers: u32,
+    pub controllers: u32,
     /// The number of the first node in the steps, for a system whose IDs do not start at 1.
     pub(crate) first_id: u32,
     /// Config for every node.
     #[serde(alias = "config")]
-    pub(crate) settings: BTreeMap<String, String>,
+    pub settings: BTreeMap<String, String>,
     /// Per-system overrides of `settings`.
     #[serde(alias = "system-config")]
     pub(crate) settings_of: BTreeMap<String, BTreeMap<String, String>>,
     pub(crate) follower_reads: bool,
     /// Log directories per broker.
     pub(crate) log_dirs: u32,
-    pub(crate) tiered_storage: bool,
-    pub(crate) zones: u32,
+    pub tiered_storage: bool,
+    pub zones: u32,
 }
 
 impl ClusterShape {
@@ -133,15 +133,15 @@ impl Default for ClusterShape {
 /// The scenario's topics. The default is a single topic named `t`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
-pub(crate) struct TopicShape {
-    pub(crate) names: Vec<String>,
+pub struct TopicShape {
+    pub names: Vec<String>,
     /// Partitions per topic.
-    pub(crate) partitions: u32,
+    pub partitions: u32,
     /// Defaults to 3, or to the number of brokers if that is lower.
-    pub(crate) replication_factor: Option<u32>,
+    pub replication_factor: Option<u32>,
     /// Config for every topic.
     #[serde(alias = "config")]
-    pub(crate) settings: BTreeMap<String, String>,
+    pub settings: BTreeMap<String, String>,
 }
 
 impl Default for TopicShape {
@@ -158,19 +158,19 @@ impl Default for TopicShape {
 /// The background workload.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
-pub(crate) struct LoadShape {
+pub struct LoadShape {
     /// Operations per second.
-    pub(crate) rate: f64,
+    pub rate: f64,
     /// Fraction of operations that are polls.
-    pub(crate) poll_share: f64,
-    pub(crate) producers: u32,
-    pub(crate) consumers: u32,
+    pub poll_share: f64,
+    pub producers: u32,
+    pub consumers: u32,
     /// Partition assignment mode: assign, subscribe or mixed.
     pub(crate) consumer_mode: ConsumerMode,
     /// Whether subscribed consumers set `group.instance.id`.
     pub(crate) static_members: bool,
     /// Transactional workloads, which need exactly one `load on`.
-    pub(crate) workloads: Vec<String>,
+    pub workloads: Vec<String>,
 }
 
 impl Default for LoadShape {
@@ -190,12 +190,12 @@ impl Default for LoadShape {
 /// Config overrides for a scenario, and the verdicts expected with them.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub(crate) struct Variant {
+pub struct Variant {
     /// Suffix of the full name, such as `elr-off` in `last-replica-standing/elr-off`.
-    pub(crate) name: String,
+    pub name: String,
     /// Overrides of the node config.
     #[serde(default, alias = "config")]
-    pub(crate) settings: BTreeMap<String, String>,
+    pub settings: BTreeMap<String, String>,
     /// Overrides of the per-system node config.
     #[serde(default, alias = "system-config")]
     pub(crate) settings_of: BTreeMap<String, BTreeMap<String, String>>,
@@ -203,15 +203,15 @@ pub(crate) struct Variant {
     #[serde(default, alias = "topic-config")]
     pub(crate) topic_settings: BTreeMap<String, String>,
     #[serde(default)]
-    pub(crate) needs_java_client: bool,
+    pub needs_java_client: bool,
     /// Overrides of the expected verdict, by system.
     #[serde(default)]
-    pub(crate) expect: BTreeMap<String, Expectation>,
+    pub expect: BTreeMap<String, Expectation>,
 }
 
 impl Scenario {
     /// Parses and validates a scenario.
-    pub(crate) fn parse(name: &str, text: &str) -> Result<Self, String> {
+    pub fn parse(name: &str, text: &str) -> Result<Self, String> {
         let mut scenario: Self = toml::from_str(text).map_err(|error| error.to_string())?;
         name.clone_into(&mut scenario.name);
         scenario.validate()?;
@@ -219,7 +219,7 @@ impl Scenario {
     }
 
     /// Checks everything that does not depend on the system under test.
-    pub(crate) fn validate(&self) -> Result<(), String> {
+    pub fn validate(&self) -> Result<(), String> {
         if let Some(name) = self.options.entries().keys().find(|name| Self::defines(name)) {
             return Err(format!(
                 "`options.{name}` conflicts with the tables [cluster], [topic], [load], [producer] \
@@ -244,19 +244,19 @@ impl Scenario {
     }
 
     /// Returns true if the faults come from `[options]` instead of steps.
-    pub(crate) fn is_generated(&self) -> bool {
+    pub fn is_generated(&self) -> bool {
         let nemesis = &self.options.nemesis;
         self.steps.trim().is_empty()
             && (nemesis.nemesis.is_some() || nemesis.nemesis_script.is_some())
     }
 
-    pub(crate) fn parsed_steps(&self) -> Result<Vec<Step>, String> {
+    pub fn parsed_steps(&self) -> Result<Vec<Step>, String> {
         if self.is_generated() { Ok(Vec::new()) } else { parse_steps(&self.steps) }
     }
 
     /// Expands each variant into its own named scenario. Without variants, returns the scenario
     /// itself.
-    pub(crate) fn variants(&self) -> Vec<Self> {
+    pub fn variants(&self) -> Vec<Self> {
         if self.variant.is_empty() {
             return vec![self.clone()];
         }
@@ -279,13 +279,13 @@ impl Scenario {
     }
 
     /// Returns the expected result on `system`, which defaults to a valid verdict.
-    pub(crate) fn expected(&self, system: SystemKind) -> Expectation {
+    pub fn expected(&self, system: SystemKind) -> Expectation {
         self.expect.get(&system.portable_name()).cloned().unwrap_or(Expectation::Valid)
     }
 }
 
 /// Returns the guide to writing scenarios.
-pub(crate) fn guide() -> &'static str {
+pub fn guide() -> &'static str {
     BUILT_IN.get_file("README.md").and_then(include_dir::File::contents_utf8).unwrap_or_default()
 }
 
@@ -293,12 +293,12 @@ pub(crate) fn guide() -> &'static str {
 ///
 /// # Errors
 /// Fails if an embedded file is invalid, which the unit tests rule out.
-pub(crate) fn ours() -> Result<Vec<Scenario>, Failure> {
+pub fn ours() -> Result<Vec<Scenario>, Failure> {
     parse_files(&BUILT_IN)
 }
 
 /// Returns the scenarios of fixed Kafka bugs, which need old releases and are not part of `all`.
-pub(crate) fn track_record() -> Result<Vec<Scenario>, Failure> {
+pub fn track_record() -> Result<Vec<Scenario>, Failure> {
     BUILT_IN.get_dir(TRACK_RECORD).map_or(Ok(Vec::new()), parse_files)
 }
 
@@ -320,7 +320,7 @@ fn parse_files(dir: &Dir<'_>) -> Result<Vec<Scenario>, Failure> {
 }
 
 /// Returns the TOML source of a built-in scenario.
-pub(crate) fn source_of(name: &str) -> Option<&'static str> {
+pub fn source_of(name: &str) -> Option<&'static str> {
     let stem = name.split('/').next().unwrap_or_default();
     let paths = [format!("{stem}.toml"), format!("{TRACK_RECORD}/{stem}.toml")];
     paths.iter().find_map(|path| BUILT_IN.get_file(path)?.contents_utf8())

@@ -12,7 +12,7 @@ use crate::process::exit::Failure;
 
 impl Scenario {
     /// Returns the scenario that runs `plan`, with only the options that differ from the defaults.
-    pub(crate) fn of(plan: &Plan) -> Self {
+    pub fn of(plan: &Plan) -> Self {
         let (cluster, queue, steps) = (&plan.cluster, &plan.queue, plan.scenario.as_ref());
         let implied = PlanPatch::of(&Plan::default()).then(&defaults()).entries();
         let options = PlanPatch::of(plan).filtered(|name, value| match name {
@@ -73,7 +73,7 @@ impl Scenario {
 /// # Errors
 /// Names a field of the plan that the file would lose, which only a program or an edited plan can
 /// set.
-pub(crate) fn scenario_file(plan: &Plan) -> Result<String, Failure> {
+pub fn scenario_file(plan: &Plan) -> Result<String, Failure> {
     let stored = json!(plan);
     let plan: Plan = serde_json::from_value(stored.clone()).map_err(anyhow::Error::from)?;
     let mut scenario = Scenario::of(&plan);

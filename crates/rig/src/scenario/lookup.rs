@@ -13,7 +13,7 @@ use crate::process::text_file::written_text;
 ///
 /// # Errors
 /// Fails if a name is unknown or a file is invalid. File errors include line numbers.
-pub(crate) fn find(arguments: &[String]) -> Result<Vec<Scenario>, Failure> {
+pub fn find(arguments: &[String]) -> Result<Vec<Scenario>, Failure> {
     let ours = ours()?;
     let mut found = Vec::new();
     for text in arguments {

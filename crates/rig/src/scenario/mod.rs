@@ -27,16 +27,14 @@ mod plan;
 mod play;
 mod poll;
 mod problems;
-pub(crate) mod states;
+pub mod states;
 mod support;
 mod validate;
 mod write;
 
-pub(crate) use file::{
-    Bug, Expectation, LoadShape, Scenario, guide, ours, source_of, track_record,
-};
-pub(crate) use from_plan::scenario_file;
-pub(crate) use lookup::find;
-pub(crate) use outcome::{Outcome, compare};
+pub use file::{Bug, Expectation, LoadShape, Scenario, guide, ours, source_of, track_record};
+pub use from_plan::scenario_file;
+pub use lookup::find;
+pub use outcome::{Outcome, compare};
 pub(crate) use play::Player;
-pub(crate) use problems::{problems, system_problems};
+pub use problems::{problems, system_problems};

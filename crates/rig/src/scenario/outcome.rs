@@ -8,7 +8,7 @@ use super::file::Expectation;
 /// The result of running a scenario.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum Outcome {
+pub enum Outcome {
     AsExpected,
     /// The verdict differs from the expectation, as described.
     Otherwise(String),
@@ -18,7 +18,7 @@ pub(crate) enum Outcome {
     Unsupported(String),
 }
 
-pub(crate) fn compare(expected: &Expectation, verdict: &Verdict) -> Outcome {
+pub fn compare(expected: &Expectation, verdict: &Verdict) -> Outcome {
     let found: Vec<&str> = verdict.broken().collect();
     match (expected, verdict.valid) {
         (Expectation::Unsupported(reason), _) => Outcome::Unsupported(reason.clone()),

@@ -54,7 +54,7 @@ fn programs(patch: &PlanPatch) -> impl Iterator<Item = &'static str> {
 impl Scenario {
     /// Returns the declared expectation for `cluster`, unless it or `client` lacks something that
     /// the scenario uses.
-    pub(crate) fn expectation(&self, cluster: &ClusterPlan, client: &ClientChoice) -> Expectation {
+    pub fn expectation(&self, cluster: &ClusterPlan, client: &ClientChoice) -> Expectation {
         unsupported(self, cluster)
             .or_else(|| self.lacks_client(client).then(|| "it needs --client java".to_owned()))
             .map_or_else(|| self.expected(cluster.system), Expectation::Unsupported)
@@ -65,7 +65,8 @@ impl Scenario {
     }
 
     /// Returns the scenario without the options that name a program to execute.
-    pub(crate) fn without_programs(mut self) -> Self {
+    #[must_use]
+    pub fn without_programs(mut self) -> Self {
         let names: Vec<&str> = programs(&self.options).collect();
         self.options = self.options.filtered(|name, _| !names.contains(&name));
         self
@@ -76,7 +77,7 @@ impl Scenario {
     /// # Errors
     /// Returns a usage error for invalid flags, and a bad-data error if the scenario is invalid
     /// for the system.
-    pub(crate) fn plan(&self, flags: &PlanPatch) -> Result<Plan, Failure> {
+    pub fn plan(&self, flags: &PlanPatch) -> Result<Plan, Failure> {
         self.check_flags(flags)?;
         let given = self.options.clone().then(flags);
         let is_from_file = !self.options.is_empty();
@@ -178,7 +179,8 @@ impl Scenario {
 
 impl Plan {
     /// Replaces the fault schedule and the time limit with the steps of `scenario`.
-    pub(crate) fn with_scenario(mut self, scenario: ScenarioPlan) -> Result<Self, Failure> {
+    #[doc(hidden)]
+    pub fn with_scenario(mut self, scenario: ScenarioPlan) -> Result<Self, Failure> {
         let steps = parse_steps(&scenario.steps).map_err(Failure::bad_data)?;
         let last_time = steps.iter().filter_map(Step::time).max().unwrap_or_default();
         let fixed = steps.iter().map(Step::fixed_duration).chain([last_time]);

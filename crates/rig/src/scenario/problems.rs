@@ -9,28 +9,28 @@ use nemesis::internal::{Step, numbered_steps};
 use super::file::{Expectation, Scenario};
 use super::validate;
 use crate::plan::system::{SystemKind, parse_system};
-use crate::plan::toml_error;
 use crate::process::exit::Failure;
+use crate::process::toml_error;
 
 /// An error in a scenario file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Problem {
+pub struct Problem {
     /// One-based line number, if known.
-    pub(crate) line: Option<usize>,
+    pub line: Option<usize>,
     /// The error message.
-    pub(crate) what: String,
+    pub what: String,
 }
 
 impl Problem {
     /// Formats the error as `FILE:LINE: message`.
-    pub(crate) fn in_file(&self, file: &Path) -> String {
+    pub fn in_file(&self, file: &Path) -> String {
         let line = self.line.map_or_else(String::new, |line| format!(":{line}"));
         format!("{}{line}: {}", file.display(), self.what)
     }
 }
 
 /// Returns the errors in the scenario source `text`, sorted by line.
-pub(crate) fn problems(text: &str) -> Vec<Problem> {
+pub fn problems(text: &str) -> Vec<Problem> {
     let scenario: Scenario = match toml::from_str(text) {
         Ok(scenario) => scenario,
         Err(error) => {
@@ -62,7 +62,7 @@ pub(crate) fn problems(text: &str) -> Vec<Problem> {
 
 /// Returns each system that the scenario is meant for, with the reasons why it would reject a
 /// variant that is not marked as unsupported there. Executes nothing that the scenario names.
-pub(crate) fn system_problems(
+pub fn system_problems(
     scenario: &Scenario,
 ) -> Result<Vec<(SystemKind, BTreeSet<String>)>, Failure> {
     let own = scenario.options.cluster.system.clone();

@@ -19,37 +19,37 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 /// Event name (`f`) of a [`BrokerState`].
-pub(crate) const BROKER_STATE: &str = "broker-state";
+pub const BROKER_STATE: &str = "broker-state";
 /// Interval between samples while no step ends.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// One broker's responses to Metadata and `ListOffsets`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct BrokerState {
-    pub(crate) node: NodeName,
+pub struct BrokerState {
+    pub node: NodeName,
     /// Time of the first request, in nanoseconds since the start of the run.
-    pub(crate) requested_ns: u64,
+    pub requested_ns: u64,
     /// The brokers that the node lists as alive.
-    pub(crate) brokers: BTreeSet<NodeName>,
+    pub brokers: BTreeSet<NodeName>,
     /// `None` if the broker did not respond.
-    pub(crate) partitions: Option<BTreeMap<String, PartitionState>>,
+    pub partitions: Option<BTreeMap<String, PartitionState>>,
 }
 
 /// A partition as one broker reports it. Only the leader is queried for offsets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct PartitionState {
-    pub(crate) leader: Option<NodeName>,
-    pub(crate) leader_epoch: i32,
-    pub(crate) isr: BTreeSet<NodeName>,
-    pub(crate) replicas: Vec<NodeName>,
+pub struct PartitionState {
+    pub leader: Option<NodeName>,
+    pub leader_epoch: i32,
+    pub isr: BTreeSet<NodeName>,
+    pub replicas: Vec<NodeName>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) high_watermark: Option<i64>,
+    pub high_watermark: Option<i64>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) log_end: Option<i64>,
+    pub log_end: Option<i64>,
     /// The error that `ListOffsets` returned in place of the high watermark.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) error: Option<String>,
+    pub error: Option<String>,
 }
 
 /// Adds one task per broker that samples it periodically and whenever `step_ends` changes.

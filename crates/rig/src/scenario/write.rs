@@ -9,7 +9,7 @@ const REQUIRED: [&str; 3] = ["title", "about", "steps"];
 
 impl Scenario {
     /// Returns the scenario file, without the keys that have their default values.
-    pub(crate) fn to_toml(&self) -> Result<String, Failure> {
+    pub fn to_toml(&self) -> Result<String, Failure> {
         let to_table = |scenario: &Self| {
             Table::try_from(scenario).map_err(|error| {
                 Failure::internal(format!("failed to serialize the scenario: {error}"))

@@ -18,7 +18,7 @@ use crate::plan::system::BackendKind;
 use crate::process::exit::Failure;
 
 /// A system's properties that are known before it is installed.
-pub(crate) trait Definition: Sync {
+pub trait Definition: Sync {
     /// Returns the version that `--system NAME` selects.
     fn default_version(&self) -> &'static str;
 
@@ -99,7 +99,7 @@ pub(crate) trait Definition: Sync {
 
 /// The clusters that a system can form.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Topology {
+pub struct Topology {
     /// The ID of the first node. The others follow consecutively.
     pub(crate) first_id: u32,
     pub(crate) max_brokers: u32,
@@ -113,7 +113,7 @@ impl Topology {
 }
 
 /// A system's software, ready to run.
-pub(crate) trait Installation: Debug + Send + Sync {
+pub trait Installation: Debug + Send + Sync {
     /// Configures the software for one cluster.
     fn configure(&self, setup: Setup<'_>) -> Result<Box<dyn System>, Failure>;
 
@@ -129,18 +129,18 @@ pub(crate) trait Installation: Debug + Send + Sync {
 }
 
 /// Parameters of [`Installation::configure`].
-pub(crate) struct Setup<'a> {
-    pub(crate) plan: &'a ClusterPlan,
-    pub(crate) options: SystemOptions,
+pub struct Setup<'a> {
+    pub plan: &'a ClusterPlan,
+    pub options: SystemOptions,
     /// The directory that holds the node directories.
-    pub(crate) dir: &'a Path,
+    pub dir: &'a Path,
     /// Seed for the cluster ID.
-    pub(crate) seed: u64,
+    pub seed: u64,
 }
 
 /// A command-line option that only some systems accept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum SystemFlag {
+pub enum SystemFlag {
     Version,
     KafkaHome,
     KafkaImage,
@@ -153,7 +153,7 @@ pub(crate) enum SystemFlag {
 }
 
 impl SystemFlag {
-    pub(crate) const fn name(self) -> &'static str {
+    pub const fn name(self) -> &'static str {
         match self {
             Self::Version => "NAME:VERSION",
             Self::KafkaHome => "--kafka-home",

@@ -8,7 +8,7 @@ use thiserror::Error;
 
 /// A config that the system would reject or silently ignore.
 #[derive(Debug, Error)]
-pub(crate) enum ConfigError {
+pub enum ConfigError {
     #[error("unknown {scope} config `{name}`; did you mean `{suggestion}`?")]
     Misspelled { scope: &'static str, name: String, suggestion: &'static str },
     #[error("{name} is `{value}`; it must be {expected}")]

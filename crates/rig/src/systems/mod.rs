@@ -15,7 +15,8 @@ use std::fmt;
 use history::Capability;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-pub(crate) use self::definition::{Definition, Installation, Setup, SystemFlag};
+pub use self::definition::SystemFlag;
+pub(crate) use self::definition::{Definition, Installation, Setup};
 pub use self::directory::SystemDir;
 pub(crate) use self::tuning::Tuning;
 use crate::process::exit::Failure;
@@ -33,7 +34,7 @@ macro_rules! systems {
 
         impl SystemKind {
             /// The built-in systems.
-            pub(crate) const ALL: [Self; [$($name),*].len()] = [$(Self::$variant),*];
+            pub const ALL: [Self; [$($name),*].len()] = [$(Self::$variant),*];
 
             /// Returns the name used on the command line and in stored runs.
             pub const fn name(self) -> &'static str {
@@ -43,7 +44,7 @@ macro_rules! systems {
                 }
             }
 
-            pub(crate) fn definition(self) -> &'static dyn Definition {
+            pub fn definition(self) -> &'static dyn Definition {
                 match self {
                     $(Self::$variant => &$definition,)*
                     Self::Directory(dir) => dir,
@@ -76,7 +77,8 @@ impl SystemKind {
     }
 
     /// Returns the name in histories and scenario files, which is `./NAME` for a directory.
-    pub(crate) fn portable_name(self) -> String {
+    #[doc(hidden)]
+    pub fn portable_name(self) -> String {
         match self {
             Self::Directory(_) => format!("./{self}"),
             _ => self.to_string(),
@@ -84,18 +86,22 @@ impl SystemKind {
     }
 
     /// Removes the location of a system's directory, without which it cannot be run.
-    pub(crate) fn portable(self) -> Self {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn portable(self) -> Self {
         match self {
             Self::Directory(_) => Self::Directory(SystemDir::stored(&self.portable_name())),
             _ => self,
         }
     }
 
-    pub(crate) fn tuning(self) -> Tuning {
+    #[doc(hidden)]
+    pub fn tuning(self) -> Tuning {
         self.definition().tuning()
     }
 
-    pub(crate) fn accepts(self, flag: SystemFlag) -> bool {
+    #[doc(hidden)]
+    pub fn accepts(self, flag: SystemFlag) -> bool {
         self.definition().flags().contains(&flag)
     }
 

@@ -2,13 +2,13 @@
 
 /// The cost of running a system, and the configs that `--swarm` may choose for it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Tuning {
+pub struct Tuning {
     /// `--recovery-limit` of a campaign's short runs.
-    pub(crate) recovery_limit: &'static str,
+    pub recovery_limit: &'static str,
     /// Estimated duration of a campaign's short run, used until one has been measured.
-    pub(crate) typical_run_ms: u64,
+    pub typical_run_ms: u64,
     /// CPU to reserve for one run, as a percentage of one core.
-    pub(crate) cpu_percent: usize,
+    pub cpu_percent: usize,
     /// True if nodes never pause long enough to miss a session timeout of one second.
     pub(crate) tolerates_short_timeouts: bool,
     /// True if pipelined producers can continue after all nodes restart at once.

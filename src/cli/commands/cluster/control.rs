@@ -12,13 +12,13 @@ use std::time::{Duration, Instant};
 use cluster::Cluster;
 use history::{Draft, Record};
 use nemesis::{ActiveFaults, FaultStep, HealStep, Names, NemesisRunner, Outcome, Status, spaced};
+use rig::internal::process::console::print;
+use rig::internal::process::exit::{Exit, Failure};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixListener;
 use tokio::time::timeout;
 
 use super::state::socket;
-use crate::process::console::print;
-use crate::process::exit::{Exit, Failure};
 
 /// Timeout for one step. A graceful node shutdown can take a minute.
 const STEP_TIMEOUT: Duration = Duration::from_secs(180);

@@ -6,11 +6,11 @@ use std::process::Command;
 
 use cluster::NodeName;
 use cluster::namespaces::{sandbox, visit};
+use rig::internal::plan::system::BackendKind;
+use rig::internal::process::exit::{Exit, Failure};
 
 use super::state::{ClusterState, NodeState};
 use crate::cli::ClusterExecArgs;
-use crate::plan::system::BackendKind;
-use crate::process::exit::{Exit, Failure};
 
 /// Runs a command inside the running cluster and exits with its exit code.
 ///

@@ -10,17 +10,17 @@ use cluster::docker::Lifetime;
 use cluster::namespaces::sandbox;
 use cluster::probe::TopicSpec;
 use nemesis::Needs;
+use rig::internal::plan::ClusterPlan;
+use rig::internal::plan::system::BackendKind;
+use rig::internal::process::console::Console;
+use rig::internal::process::exit::{Exit, Failure};
+use rig::internal::process::interrupt::Interrupts;
+use rig::internal::run::{BringUp, bring_up, prepare, run_id};
 use tracing::info;
 
 use super::control;
 use super::state::{ClusterState, Holder, NodeState};
 use crate::cli::ClusterUpArgs;
-use crate::plan::ClusterPlan;
-use crate::plan::system::BackendKind;
-use crate::process::console::Console;
-use crate::process::exit::{Exit, Failure};
-use crate::process::interrupt::Interrupts;
-use crate::run::{BringUp, bring_up, prepare, run_id};
 
 /// Starts a cluster in namespaces and keeps it running until a signal arrives.
 pub(super) fn hold(args: &ClusterUpArgs) -> Result<Exit, Failure> {

@@ -16,11 +16,11 @@ use std::time::{Duration, Instant};
 use cluster::docker::{Engine, Sweep, remove_leftovers};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use rig::internal::process::console::{print, print_notice};
+use rig::internal::process::exit::{Exit, Failure};
 
 use self::state::ClusterState;
 use crate::cli::ClusterCommand;
-use crate::process::console::{print, print_notice};
-use crate::process::exit::{Exit, Failure};
 
 /// Time allowed after SIGTERM for the holder to stop its cluster.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(60);

@@ -7,9 +7,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use cluster::{NodeSpec, start_ticks};
+use rig::internal::plan::system::BackendKind;
 use serde::{Deserialize, Serialize};
-
-use crate::plan::system::BackendKind;
 
 /// The stored description of a running cluster.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -4,14 +4,14 @@ use std::fmt::Write as _;
 
 use cluster::NodeSpec;
 use cluster::probe::cluster_view;
+use rig::internal::plan::system::BackendKind;
+use rig::internal::process::console::print;
+use rig::internal::process::exit::{Exit, Failure};
 use tokio::runtime::Builder;
 
 use super::control;
 use super::exec::enter_sandbox;
 use super::state::ClusterState;
-use crate::plan::system::BackendKind;
-use crate::process::console::print;
-use crate::process::exit::{Exit, Failure};
 
 /// Prints the running cluster's state as its brokers report it.
 pub(super) fn status() -> Result<Exit, Failure> {

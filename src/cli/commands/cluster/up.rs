@@ -6,15 +6,15 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use chrono::Utc;
+use rig::internal::plan::system::BackendKind;
+use rig::internal::process::console::{print, print_notice};
+use rig::internal::process::exit::{Exit, Failure};
+use rig::internal::process::interrupt::Interrupts;
+use rig::internal::run::prepare;
 
 use super::hold;
 use super::state::{ClusterState, Holder};
 use crate::cli::ClusterUpArgs;
-use crate::plan::system::BackendKind;
-use crate::process::console::{print, print_notice};
-use crate::process::exit::{Exit, Failure};
-use crate::process::interrupt::Interrupts;
-use crate::run::prepare;
 
 /// Startup time allowed for the holder in addition to `--ready-limit`.
 const HOLDER_SLACK: Duration = Duration::from_secs(60);
@@ -32,7 +32,7 @@ pub(super) fn up(args: &ClusterUpArgs) -> Result<Exit, Failure> {
     }
     let plan = hold::manual_plan(args)?;
     if plan.backend == BackendKind::Docker {
-        crate::plan::preflight::docker()?;
+        rig::internal::plan::preflight::docker()?;
     }
     prepare(&plan)?;
     let dir = fresh_dir(&args.dir)?;

@@ -2,14 +2,14 @@
 
 use std::fmt::Write as _;
 
+use campaign::internal::night::Night;
+use report::internal::plain_text::{sanitized, wrapped};
+use rig::internal::process::console::print;
+use rig::internal::process::exit::Failure;
 use serde::Serialize;
 
-use crate::campaign::night::Night;
 use crate::cli::Format;
 use crate::cli::commands::stored::print_json;
-use crate::process::console::print;
-use crate::process::exit::Failure;
-use crate::report::plain_text::{sanitized, wrapped};
 
 #[derive(Default, Serialize)]
 struct Preview<'a> {

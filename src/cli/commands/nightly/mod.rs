@@ -7,26 +7,26 @@ use std::fs::File;
 use std::io::Write as _;
 use std::path::Path;
 
+use campaign::internal::night::{
+    self, BUILT_IN, Cell, Frame, Manifest, Night, Store, Suite, blocked_cells, cells_of_shard,
+    entries, progress, summary,
+};
+use campaign::internal::{Archive, Outcome, Shard, default_jobs, known};
 use chrono::{Datelike as _, Utc};
+use rig::internal::plan::durations::millis;
+use rig::internal::plan::fresh_seed;
+use rig::internal::plan::system::SystemKind;
+use rig::internal::process::console::print;
+use rig::internal::process::exit::{Exit, Failure};
+use rig::internal::process::interrupt::Interrupts;
+use rig::internal::process::text_file::written_text;
+use rig::internal::run::store::{can_store_in, near, now_text};
 use tokio::sync::watch;
 use tracing::info;
 
 use self::output::{Output, frame};
 use super::runtime;
-use crate::campaign::night::{
-    self, BUILT_IN, Cell, Frame, Manifest, Night, Store, Suite, blocked_cells, cells_of_shard,
-    entries, progress, summary,
-};
-use crate::campaign::{Archive, Outcome, Shard, default_jobs, known};
 use crate::cli::{MergeArgs, NightlyArgs, NightlyCommand};
-use crate::plan::durations::millis;
-use crate::plan::fresh_seed;
-use crate::plan::system::SystemKind;
-use crate::process::console::print;
-use crate::process::exit::{Exit, Failure};
-use crate::process::interrupt::Interrupts;
-use crate::process::text_file::written_text;
-use crate::run::store::{can_store_in, near, now_text};
 
 pub(super) fn nightly(args: &NightlyArgs) -> Result<Exit, Failure> {
     match &args.command {

@@ -3,15 +3,16 @@
 use std::fs;
 use std::path::Path;
 
-use crate::campaign::Outcome;
-use crate::campaign::night::{Frame, Manifest, SUMMARY_FILE, Summary, junit, markdown, text};
-use crate::campaign::notify::Webhook;
+use campaign::internal::Outcome;
+use campaign::internal::night::{Frame, Manifest, SUMMARY_FILE, Summary, junit, markdown, text};
+use campaign::internal::notify::Webhook;
+use rig::internal::process::console::Console;
+use rig::internal::process::exit::{Exit, Failure};
+use rig::internal::run::store::{near, write_json};
+
 use crate::cli::commands::runtime;
 use crate::cli::commands::stored::print_json;
 use crate::cli::{Format, OutputArgs};
-use crate::process::console::Console;
-use crate::process::exit::{Exit, Failure};
-use crate::run::store::{near, write_json};
 
 pub(super) struct Output {
     pub(super) console: Console,

@@ -2,21 +2,21 @@
 
 use std::collections::BTreeSet;
 
-use checkers::ANOMALIES;
-use cluster::no_such;
-
-use crate::campaign::replay::{
+use campaign::internal::replay::{
     Hypothesis, Parameter, Target, infer, recorded_steps, to_scenario, with_acks,
 };
-use crate::campaign::{cpus, default_jobs};
+use campaign::internal::{cpus, default_jobs};
+use checkers::ANOMALIES;
+use cluster::no_such;
+use report::internal::explain::{Diagnosis, diagnose};
+use rig::internal::plan::client::ClientChoice;
+use rig::internal::plan::system::{KafkaHome, SystemChoice, SystemKind, parse_system, system_text};
+use rig::internal::plan::{Plan, ScenarioPlan};
+use rig::internal::process::exit::Failure;
+use rig::internal::run::input::Input;
+use rig::internal::scenario::{Expectation, Scenario};
+
 use crate::cli::{By, GivenFlag, IncidentArgs, given_flags};
-use crate::plan::client::ClientChoice;
-use crate::plan::system::{KafkaHome, SystemChoice, SystemKind, parse_system, system_text};
-use crate::plan::{Plan, ScenarioPlan};
-use crate::process::exit::Failure;
-use crate::report::explain::{Diagnosis, diagnose};
-use crate::run::input::Input;
-use crate::scenario::{Expectation, Scenario};
 
 /// The flags that apply only to a timed fault schedule.
 const SCHEDULE_FLAGS: [&str; 7] = [

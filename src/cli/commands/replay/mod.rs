@@ -5,23 +5,23 @@ mod incident;
 use std::fmt::Write as _;
 use std::path::Path;
 
+use campaign::internal::replay::{
+    Attempts, ClusterTrials, Criteria, Minimized, Parameter, Tally, Target, Trials as _, is_fault,
+    minimize,
+};
+use campaign::internal::write_file;
+use rig::internal::process::console::{Console, print, print_notice};
+use rig::internal::process::exit::{Exit, Failure};
+use rig::internal::process::interrupt::Interrupts;
+use rig::internal::run::store::{RunDir, can_store_in};
+use rig::internal::scenario::Expectation;
 use serde_json::json;
 use tracing::info;
 
 use self::incident::{Incident, Replay};
 use super::runtime;
 use super::stored::print_json;
-use crate::campaign::replay::{
-    Attempts, ClusterTrials, Criteria, Minimized, Parameter, Tally, Target, Trials as _, is_fault,
-    minimize,
-};
-use crate::campaign::write_file;
 use crate::cli::{By, Format, ReplayArgs, ShrinkArgs};
-use crate::process::console::{Console, print, print_notice};
-use crate::process::exit::{Exit, Failure};
-use crate::process::interrupt::Interrupts;
-use crate::run::store::{RunDir, can_store_in};
-use crate::scenario::Expectation;
 
 /// Reruns an incident and reports how often its anomalies reproduce.
 pub(super) fn replay(args: &ReplayArgs) -> Result<Exit, Failure> {

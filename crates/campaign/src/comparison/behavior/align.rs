@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use nemesis::internal::{Action, Step};
+use rig::internal::scenario::states::PartitionState;
 use serde::{Deserialize, Serialize};
 
 use super::lag::{Point, Window};
 use super::roles::Roles;
 use super::timeline::{TIMED_OUT, Timeline};
-use crate::scenario::states::PartitionState;
 
 /// Timeout below which a send may time out only because the system is slow.
 const SHORT_TIMEOUT: Duration = Duration::from_secs(5);

@@ -21,5 +21,5 @@ mod runs;
 mod tests;
 mod timeline;
 
-pub(crate) use page::page;
-pub(crate) use runs::{Side, compare_stored, play_missing};
+pub use page::page;
+pub use runs::{Side, compare_stored, play_missing};

@@ -1,14 +1,14 @@
 //! Renders both timelines of each scenario as one self-contained HTML page.
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
+use report::internal::table::Text;
 
 use super::align::{AlignedStep, Field, Status};
 use super::report::{Compared, Outcome, Report};
-use crate::report::table::Text;
 
 const COLUMNS: [Field; 4] = [Field::Leader, Field::Isr, Field::HighWatermark, Field::Result];
 
-pub(crate) fn page(report: &Report) -> String {
+pub fn page(report: &Report) -> String {
     let page = html! {
         (DOCTYPE)
         html lang="en" {

@@ -3,15 +3,15 @@
 use std::fmt::Write as _;
 use std::path::PathBuf;
 
+use report::internal::document::Document;
+use report::internal::table::{Format, Text};
+use rig::internal::process::exit::Exit;
 use serde::Serialize;
 
 use super::align::{AlignedStep, Cell, Status};
-use crate::process::exit::Exit;
-use crate::report::document::Document;
-use crate::report::table::{Format, Text};
 
 #[derive(Debug, Serialize)]
-pub(crate) struct Report {
+pub struct Report {
     /// One entry per scenario and system after the first, ordered by outcome.
     pub(super) scenarios: Vec<Compared>,
 }
@@ -120,7 +120,7 @@ impl Compared {
 }
 
 impl Report {
-    pub(crate) fn exit(&self) -> Exit {
+    pub fn exit(&self) -> Exit {
         let has = |outcome| self.scenarios.iter().any(|it| it.outcome == outcome);
         if has(Outcome::Different) {
             Exit::Invalid
@@ -146,11 +146,11 @@ impl Report {
         )
     }
 
-    pub(crate) fn text(&self) -> String {
+    pub fn text(&self) -> String {
         self.render(Format::Terminal)
     }
 
-    pub(crate) fn markdown(&self) -> String {
+    pub fn markdown(&self) -> String {
         self.render(Format::Markdown)
     }
 

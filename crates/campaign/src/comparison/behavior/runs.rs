@@ -8,25 +8,25 @@ use checkers::Validity;
 use checkers::internal::diagnosis::history_lines::by_line;
 use history::Event;
 use nemesis::internal::{Step, parse_steps};
+use rig::internal::plan::Plan;
+use rig::internal::process::exit::Failure;
+use rig::internal::process::interrupt::Interrupts;
+use rig::internal::run::store::{self, RunDir};
+use rig::internal::scenario::Expectation;
 use tracing::info;
 
 use super::align::align;
 use super::deliberate::Deliberate;
 use super::report::{Compared, Difference, Outcome, Report};
 use super::timeline::Timeline;
-use crate::campaign::{self, Runner, plan_job};
-use crate::plan::Plan;
-use crate::process::exit::Failure;
-use crate::process::interrupt::Interrupts;
-use crate::run::store::{self, RunDir};
-use crate::scenario::Expectation;
+use crate::{Runner, plan_job};
 
 /// One system's part of a comparison.
-pub(crate) struct Side {
-    pub(crate) name: String,
-    pub(crate) dir: PathBuf,
+pub struct Side {
+    pub name: String,
+    pub dir: PathBuf,
     /// One plan per scenario, in the same order on every side.
-    pub(crate) plans: Vec<Plan>,
+    pub plans: Vec<Plan>,
 }
 
 impl Side {
@@ -56,7 +56,7 @@ fn unsupported(plan: &Plan) -> Option<&str> {
 
 /// Plays each scenario that has no conclusive stored run. Returns the error of the first run whose
 /// cluster could not be started.
-pub(crate) async fn play_missing(sides: &[Side], jobs: usize) -> Result<Option<Failure>, Failure> {
+pub async fn play_missing(sides: &[Side], jobs: usize) -> Result<Option<Failure>, Failure> {
     let mut missing = Vec::new();
     for (index, baseline) in sides[0].plans.iter().enumerate() {
         let mut plans: Vec<_> = sides.iter().map(|side| (side, &side.plans[index])).collect();
@@ -76,7 +76,7 @@ pub(crate) async fn play_missing(sides: &[Side], jobs: usize) -> Result<Option<F
         let (side, plan) = missing[index];
         finished += 1;
         let run = format!("{} on {}", plan.name, side.name);
-        if record.outcome == campaign::Outcome::Unavailable {
+        if record.outcome == crate::Outcome::Unavailable {
             let message = format!("{run}: {}", record.last_line);
             info!("{finished}/{}: {message}", missing.len());
             unavailable.get_or_insert(Failure::unavailable(message));
@@ -91,7 +91,7 @@ pub(crate) async fn play_missing(sides: &[Side], jobs: usize) -> Result<Option<F
 }
 
 /// Compares each side's stored runs with those of the first.
-pub(crate) fn compare_stored(sides: &[Side]) -> Result<Report, Failure> {
+pub fn compare_stored(sides: &[Side]) -> Result<Report, Failure> {
     let deliberate =
         Deliberate::built_in().map_err(|error| Failure::internal(error.to_string()))?;
     let mut scenarios = Vec::new();

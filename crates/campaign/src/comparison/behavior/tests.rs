@@ -1,13 +1,13 @@
 use history::Event;
 use nemesis::internal::parse_steps;
+use rig::internal::process::exit::Exit;
+use rig::internal::scenario::find;
 use serde_json::json;
 
 use super::align::{Cell, Field, Status, align};
 use super::deliberate::Deliberate;
 use super::report::{Compared, Difference, Outcome, Report};
 use super::timeline::Timeline;
-use crate::process::exit::Exit;
-use crate::scenario::find;
 
 const STEPS: &str = "let L = leader of t-0
 let F,G = followers of t-0

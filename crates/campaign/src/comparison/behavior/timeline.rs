@@ -5,10 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use cluster::NodeName;
 use history::{Event, Value};
 use nemesis::internal::{Action, Step};
+use rig::internal::scenario::states::{BROKER_STATE, BrokerState, PartitionState};
 use serde::Deserialize;
 use serde_json::Value as Json;
-
-use crate::scenario::states::{BROKER_STATE, BrokerState, PartitionState};
 
 /// The result of a step whose sends neither all succeeded nor returned a broker error.
 pub(super) const TIMED_OUT: &str = "timed out";

@@ -1,5 +1,4 @@
 use super::*;
-use crate::cli::{Cli, Command};
 
 fn names(text: &str) -> Vec<String> {
     cells(text, &[]).unwrap().into_iter().map(|cell| cell.info.name).collect()
@@ -51,8 +50,7 @@ fn exclusion_removes_scenarios_only_by_name_or_prerequisite() {
 #[test]
 fn bug_cell_passes_system_config_to_prove() {
     let cells = cells("systems=[]\nbugs=['r19-no-min-isr']", &["a=b".to_owned()]).unwrap();
-    let cli = <Cli as clap::Parser>::parse_from(cells[0].command(7).split(' '));
-    assert!(matches!(cli.command, Command::Prove(args) if args.system_config == ["a=b"]));
+    assert!(cells[0].command(7).contains(" --system-config=a=b"), "{}", cells[0].command(7));
 }
 
 #[test]

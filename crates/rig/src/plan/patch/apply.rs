@@ -50,7 +50,7 @@ fn extend(
 
 impl PlanPatch {
     /// Applies the patch to the default plan, without validating the result.
-    pub(crate) fn draft(&self) -> Result<Plan, Failure> {
+    pub fn draft(&self) -> Result<Plan, Failure> {
         let mut plan = self.apply(Plan::default())?;
         let queue = &mut plan.queue;
         // librdkafka sends one partition per request. With many partitions most batches hold one
@@ -62,7 +62,7 @@ impl PlanPatch {
     }
 
     /// Applies the patch to `plan`, without validating the result.
-    pub(crate) fn apply(&self, mut plan: Plan) -> Result<Plan, Failure> {
+    pub fn apply(&self, mut plan: Plan) -> Result<Plan, Failure> {
         self.cluster.apply(&mut plan.cluster)?;
         self.workload.apply(&mut plan)?;
         self.producer.apply(&mut plan.queue.producer)?;
@@ -91,7 +91,8 @@ impl PlanPatch {
 
 impl ClusterPlan {
     /// Builds and validates the plan of a cluster without a workload.
-    pub(crate) fn from_args(options: &ClusterOptions) -> Result<Self, Failure> {
+    #[doc(hidden)]
+    pub fn from_args(options: &ClusterOptions) -> Result<Self, Failure> {
         let mut cluster = Self::default();
         options.apply(&mut cluster)?;
         cluster.validate().map(|()| cluster)
@@ -99,7 +100,7 @@ impl ClusterPlan {
 }
 
 impl ClusterOptions {
-    pub(crate) fn apply(&self, plan: &mut ClusterPlan) -> Result<(), Failure> {
+    pub fn apply(&self, plan: &mut ClusterPlan) -> Result<(), Failure> {
         set(&mut plan.backend, self.backend.as_ref());
         if self.system.is_some() || self.kafka_home.is_some() {
             let name = self.system.as_deref().unwrap_or(plan.system.name());
@@ -244,7 +245,7 @@ impl NemesisOptions {
     }
 
     /// Returns true for `--nemesis all`.
-    pub(crate) fn selects_all(&self) -> bool {
+    pub fn selects_all(&self) -> bool {
         self.nemesis.iter().flatten().any(|name| name.trim() == "all")
     }
 }

@@ -20,7 +20,7 @@ use crate::plan::{ClusterPlan, Plan};
 
 impl PlanPatch {
     /// Returns the value of every option in `plan`.
-    pub(crate) fn of(plan: &Plan) -> Self {
+    pub fn of(plan: &Plan) -> Self {
         let (queue, consumer) = (&plan.queue, &plan.queue.consumer);
         Self {
             cluster: cluster(&plan.cluster),

@@ -18,7 +18,7 @@
 
 mod apply;
 mod describe;
-pub(crate) mod options;
+pub mod options;
 #[cfg(test)]
 pub(crate) mod tests;
 mod value;
@@ -36,7 +36,7 @@ use self::options::{
     WorkloadOptions,
 };
 use self::value::Slot;
-pub(crate) use self::value::texts;
+pub use self::value::texts;
 use super::flag::GivenFlag;
 use super::swarm::{Environment, draw};
 use super::{ClusterPlan, Plan, all_faults, fresh_seed};
@@ -55,27 +55,27 @@ pub(crate) const WITHOUT_FAULTS: &str = "without faults";
 
 /// The options that one source sets.
 #[derive(Clone, Debug, Default, PartialEq, Args)]
-pub(crate) struct PlanPatch {
+pub struct PlanPatch {
     #[command(flatten)]
-    pub(crate) cluster: ClusterOptions,
+    pub cluster: ClusterOptions,
     #[command(flatten)]
-    pub(crate) workload: WorkloadOptions,
+    pub workload: WorkloadOptions,
     #[command(flatten)]
-    pub(crate) producer: ProducerOptions,
+    pub producer: ProducerOptions,
     #[command(flatten)]
-    pub(crate) consumer: ConsumerOptions,
+    pub consumer: ConsumerOptions,
     #[command(flatten)]
-    pub(crate) nemesis: NemesisOptions,
+    pub nemesis: NemesisOptions,
     #[command(flatten)]
-    pub(crate) verdict: AllowOptions,
+    pub verdict: AllowOptions,
     #[command(flatten)]
-    pub(crate) run: RunOptions,
+    pub run: RunOptions,
     #[command(flatten)]
-    pub(crate) probing: options::ProbeOptions,
+    pub probing: options::ProbeOptions,
 }
 
 /// Builds and validates the plan that `patches` describe. Later patches take precedence.
-pub(crate) fn resolve(patches: &[&PlanPatch]) -> Result<Plan, Failure> {
+pub fn resolve(patches: &[&PlanPatch]) -> Result<Plan, Failure> {
     let mut patch = patches.iter().fold(PlanPatch::default(), |all, patch| all.then(patch));
     if patch.run.swarm == Some(true) {
         patch = patch.randomized()?.then(&patch);
@@ -94,7 +94,7 @@ pub(crate) fn is_replaced_by_steps(name: &str) -> bool {
 
 impl PlanPatch {
     /// Builds a patch from options in the syntax of their flags.
-    pub(crate) fn from_flags(flags: &[GivenFlag]) -> Result<Self, Failure> {
+    pub fn from_flags(flags: &[GivenFlag]) -> Result<Self, Failure> {
         let mut patch = Self::default();
         for GivenFlag { name, values } in flags {
             for value in values {
@@ -111,7 +111,7 @@ impl PlanPatch {
 
     /// Returns this patch overridden by `later`. Configs are overridden one by one.
     #[must_use]
-    pub(crate) fn then(mut self, later: &Self) -> Self {
+    pub fn then(mut self, later: &Self) -> Self {
         if later.nemesis.nemesis.is_some() || later.nemesis.nemesis_script.is_some() {
             (self.nemesis.nemesis, self.nemesis.nemesis_script) = (None, None);
             self.nemesis.left_out = None;
@@ -127,19 +127,19 @@ impl PlanPatch {
         self
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 
     /// Returns the options that are set, by name.
-    pub(crate) fn entries(&self) -> Table {
+    pub fn entries(&self) -> Table {
         let mut copy = self.clone();
         copy.slots().filter_map(|(name, slot)| Some((name, slot.get()?))).collect()
     }
 
     /// Returns the patch with only the options that `keep` accepts.
     #[must_use]
-    pub(crate) fn filtered(mut self, keep: impl Fn(&str, &Value) -> bool) -> Self {
+    pub fn filtered(mut self, keep: impl Fn(&str, &Value) -> bool) -> Self {
         for (name, slot) in self.slots() {
             if slot.get().is_some_and(|value| !keep(&name, &value)) {
                 slot.clear();
@@ -149,7 +149,7 @@ impl PlanPatch {
     }
 
     /// Returns the first of the options set here that has no effect on `plan`, with the reason.
-    pub(crate) fn unused_by(&self, plan: &Plan) -> Option<(String, &'static str)> {
+    pub fn unused_by(&self, plan: &Plan) -> Option<(String, &'static str)> {
         let (has_script, entries) = (!plan.nemesis.script.is_empty(), self.entries());
         let lacks_faults = !has_script && plan.nemesis.faults.is_empty();
         entries.into_iter().find_map(|(name, value)| {

@@ -14,7 +14,7 @@ use tracing_subscriber::filter::Targets;
 use workloads::internal::Codec;
 use workloads::{Acks, ConsumerMode};
 
-pub(crate) use super::value::Config;
+pub use super::value::Config;
 use super::value::{Slot, acks, merge, named, options};
 use crate::plan::client::ClientChoice;
 use crate::plan::durations::duration;

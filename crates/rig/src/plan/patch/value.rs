@@ -26,8 +26,8 @@ macro_rules! options {
     ($(#[$meta:meta])* struct $group:ident { $($(#[$of_field:meta])* $field:ident: $kind:ty,)* }) => {
         #[derive(Clone, Debug, Default, PartialEq, clap::Args)]
         $(#[$meta])*
-        pub(crate) struct $group {
-            $($(#[$of_field])* pub(crate) $field: Option<$kind>,)*
+        pub struct $group {
+            $($(#[$of_field])* pub $field: Option<$kind>,)*
         }
 
         impl $group {
@@ -85,7 +85,7 @@ pub(super) fn merge<T: OptionValue>(option: &mut Option<T>, later: Option<&T>) {
 }
 
 /// Returns the items of a list, or a single value, as a flag takes them.
-pub(crate) fn texts(value: &Value) -> Vec<String> {
+pub fn texts(value: &Value) -> Vec<String> {
     match value {
         Value::Array(items) => items.iter().flat_map(texts).collect(),
         Value::String(text) => vec![text.clone()],
@@ -166,10 +166,10 @@ impl<T: OptionValue> OptionValue for Vec<T> {
 /// A config as `KEY=VALUE`. It is checked when it is applied, because a flag's parse error would
 /// print a secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Config(pub(crate) String);
+pub struct Config(pub String);
 
 impl Config {
-    pub(crate) fn list(configs: &BTreeMap<String, String>) -> Vec<Self> {
+    pub fn list(configs: &BTreeMap<String, String>) -> Vec<Self> {
         configs.iter().map(|(name, value)| Self(format!("{name}={value}"))).collect()
     }
 

@@ -29,12 +29,12 @@ use crate::systems::Tuning;
 /// The inputs to randomization other than the seed.
 #[derive(Clone, Debug)]
 pub(crate) struct Environment {
-    pub(crate) system: SystemKind,
-    pub(crate) version: String,
+    pub system: SystemKind,
+    pub version: String,
     /// The broker count, if set explicitly.
-    pub(crate) brokers: Option<u32>,
+    pub brokers: Option<u32>,
     /// Faults available on this host.
-    pub(crate) faults: Vec<FaultKind>,
+    pub faults: Vec<FaultKind>,
 }
 
 /// A flag or config name and its candidate values.

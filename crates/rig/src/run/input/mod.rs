@@ -15,28 +15,28 @@ use super::store::RunDir;
 use crate::process::exit::Failure;
 
 /// A history with its verdict.
-pub(crate) struct Input {
+pub struct Input {
     /// The input as the user named it.
-    pub(crate) name: String,
+    pub name: String,
     /// The history file, or the first imported file.
-    pub(crate) path: PathBuf,
-    pub(crate) history: History,
+    pub path: PathBuf,
+    pub history: History,
     /// The run's stored verdict if there is one, and otherwise a verdict computed from the history.
-    pub(crate) verdict: Verdict,
+    pub verdict: Verdict,
     /// Present if the input is a stored run.
-    pub(crate) run_dir: Option<RunDir>,
+    pub run_dir: Option<RunDir>,
 }
 
 impl Input {
     /// Returns the Unix time, in nanoseconds, at which the history starts.
-    pub(crate) fn started_ns(&self) -> Option<i64> {
+    pub fn started_ns(&self) -> Option<i64> {
         let of_run = || import::time_of(&self.run_dir.as_ref()?.read_test().ok()?.started_at).ok();
         self.history.source.info.started_ns.or_else(of_run)
     }
 }
 
 /// Reads one history from `paths`.
-pub(crate) fn load(paths: &[PathBuf], results: &Path, options: &Options) -> Result<Input, Failure> {
+pub fn load(paths: &[PathBuf], results: &Path, options: &Options) -> Result<Input, Failure> {
     let files = HistoryFiles::one(paths, results, options)?;
     let history = files.read()?;
     let run_dir = files.run_dir.clone();
@@ -47,8 +47,8 @@ pub(crate) fn load(paths: &[PathBuf], results: &Path, options: &Options) -> Resu
 }
 
 /// The files that make up one history.
-pub(crate) struct HistoryFiles {
-    pub(crate) name: String,
+pub struct HistoryFiles {
+    pub name: String,
     /// The input files. There is always at least one.
     files: Vec<InputFile>,
     is_native: bool,
@@ -59,11 +59,7 @@ pub(crate) struct HistoryFiles {
 impl HistoryFiles {
     /// Resolves `paths` to histories. Each run or Highwater history file is a separate history, and
     /// all other files are merged into one.
-    pub(crate) fn all(
-        paths: &[PathBuf],
-        results: &Path,
-        options: &Options,
-    ) -> Result<Vec<Self>, Failure> {
+    pub fn all(paths: &[PathBuf], results: &Path, options: &Options) -> Result<Vec<Self>, Failure> {
         let mut histories: Vec<Self> = Vec::new();
         for path in paths {
             let (files, run_dir) = files::resolve(path, results)?;
@@ -90,11 +86,7 @@ impl HistoryFiles {
     }
 
     /// Like [`HistoryFiles::all`], for commands that take a single history.
-    pub(crate) fn one(
-        paths: &[PathBuf],
-        results: &Path,
-        options: &Options,
-    ) -> Result<Self, Failure> {
+    pub fn one(paths: &[PathBuf], results: &Path, options: &Options) -> Result<Self, Failure> {
         let latest = ["latest".into()];
         let all = Self::all(if paths.is_empty() { &latest } else { paths }, results, options)?;
         <[Self; 1]>::try_from(all).map(|[only]| only).map_err(|_| {
@@ -102,7 +94,7 @@ impl HistoryFiles {
         })
     }
 
-    pub(crate) fn read(&self) -> Result<History, Failure> {
+    pub fn read(&self) -> Result<History, Failure> {
         let mut history = if self.is_native {
             self.read_native(|file| History::read(file))?
         } else {
@@ -114,14 +106,14 @@ impl HistoryFiles {
         Ok(history)
     }
 
-    pub(crate) fn events(&self) -> Result<Vec<Event>, Failure> {
+    pub fn events(&self) -> Result<Vec<Event>, Failure> {
         if self.is_native {
             return self.read_native(|file| Event::read_all(file));
         }
         Ok(self.convert()?.events().collect())
     }
 
-    pub(crate) fn convert(&self) -> Result<Conversion, Failure> {
+    pub fn convert(&self) -> Result<Conversion, Failure> {
         if self.is_native {
             return Err(bad_data(&self.name, "this is already a Highwater history"));
         }

@@ -194,7 +194,7 @@ fn consumer_may_rewind_but_not_skip_around_an_aborted_transaction() {
 
 #[test]
 fn stored_import_still_cites_the_original_file() {
-    let history = include_str!("../../../tests/stored/imported-1.jsonl");
+    let history = include_str!("../../../../../tests/stored/imported-1.jsonl");
     let verdict = check_files(&[history], &Options::default());
     let example = &verdict.anomalies["lost-write"].examples[0];
     assert_eq!((&*example.ids[0], &*example.sources[0]), ("b", "orders.csv:3"));

@@ -14,7 +14,7 @@ use serde::{Deserialize, Deserializer, de};
 use thiserror::Error;
 
 use super::template::{CONFIG_PREFIX, Template};
-use crate::plan::toml_error;
+use crate::process::toml_error;
 
 pub(super) const FILE: &str = "system.toml";
 /// A node's address is derived from its ID, and a subnet has room for 244.

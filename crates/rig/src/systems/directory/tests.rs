@@ -74,7 +74,7 @@ fn plan_of_a_history_cannot_run_the_system() {
 
 #[test]
 fn kfake_example_limits_the_cluster() {
-    let example = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/systems/kfake/system.toml");
+    let example = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/systems/kfake/system.toml");
     let system = parse_system(example).unwrap().0;
     let plan = ClusterPlan { system, brokers: 1, ..ClusterPlan::default() };
     assert!(plan.validate().is_ok());
