@@ -317,7 +317,10 @@ fn targets(level: LevelFilter) -> Targets {
         "client",
         "cluster",
         "nemesis",
-        "scenario",
+        "rig",
+        "report",
+        "campaign",
+        "bench",
         "workloads",
         "librdkafka",
     ];
