@@ -38,7 +38,7 @@ pub fn reassign(
     // An ongoing reassignment may already have brought the new replicas into the ISR. Complete now,
     // since no further AlterPartition would arrive.
     let additions_in_sync = adding.iter().all(|id| state.isr.contains(id));
-    if additions_in_sync && target.iter().any(|id| state.isr.contains(id)) {
+    if additions_in_sync && target_suffices(target, &state.isr, adding.len() < removing.len()) {
         return Ok(settle(cluster, id, state, target));
     }
     let all =
@@ -94,7 +94,7 @@ fn settle(
 }
 
 /// Returns the final assignment if `isr` completes the reassignment, that is, contains all adding
-/// replicas and at least one target replica.
+/// replicas and enough target replicas.
 pub fn completed(state: &PartitionState, isr: &[NodeId]) -> Option<Vec<NodeId>> {
     let additions_in_sync = state.adding.iter().all(|id| isr.contains(id));
     if !state.is_reassigning() || !additions_in_sync {
@@ -102,7 +102,17 @@ pub fn completed(state: &PartitionState, isr: &[NodeId]) -> Option<Vec<NodeId>> 
     }
     let stay: Vec<NodeId> =
         state.replicas.iter().copied().filter(|id| !state.removing.contains(id)).collect();
-    stay.iter().any(|id| isr.contains(id)).then_some(stay)
+    target_suffices(&stay, isr, state.adding.len() < state.removing.len()).then_some(stay)
+}
+
+/// Returns true if enough of `target` is in `isr` to remove the other replicas.
+///
+/// A lower replication factor needs all of `target`, or it could remove the only healthy replicas
+/// (KAFKA-15665). Otherwise an added replica replaces each removed one, so the ISR cannot shrink and
+/// an offline replica that stays must not block the reassignment (KAFKA-19975).
+fn target_suffices(target: &[NodeId], isr: &[NodeId], lowers_replication_factor: bool) -> bool {
+    let in_sync = target.iter().filter(|id| isr.contains(id)).count();
+    in_sync > 0 && (in_sync == target.len() || !lowers_replication_factor)
 }
 
 #[cfg(test)]
@@ -242,6 +252,31 @@ mod tests {
         let state = cluster.partition("t", 0);
         assert_eq!((state.replicas.clone(), state.leader), (ids(&[2]), Some(NodeId(2))));
         assert!(!state.is_reassigning());
+    }
+
+    /// KAFKA-15665, both on request and on an ISR change.
+    #[test]
+    fn lower_replication_factor_waits_for_all_target_replicas() {
+        for (target, isr) in [(&[1, 3] as &[i32], &[1, 2] as &[i32]), (&[3, 4], &[1, 2, 4])] {
+            let mut cluster = Cluster::of(4).with_topic("t", &[&[1, 2, 3]]);
+            cluster.shrink("t", 0, &[1, 2]);
+            begin(&mut cluster, target);
+            assert!(cluster.partition("t", 0).is_reassigning());
+            propose_isr(&mut cluster, isr);
+            assert!(cluster.partition("t", 0).isr.contains(&NodeId(2)));
+            propose_isr(&mut cluster, &[isr, &[3]].concat());
+            assert_eq!(cluster.partition("t", 0).replicas, ids(target));
+        }
+    }
+
+    /// KAFKA-19975.
+    #[test]
+    fn replacement_does_not_wait_for_a_replica_that_stays() {
+        let mut cluster = Cluster::of(4).with_topic("t", &[&[1, 2, 3]]);
+        cluster.shrink("t", 0, &[1, 2]);
+        begin(&mut cluster, &[1, 3, 4]);
+        propose_isr(&mut cluster, &[1, 2, 4]);
+        assert_eq!(cluster.partition("t", 0).replicas, ids(&[1, 3, 4]));
     }
 
     /// KIP-455: the leader epoch bump notifies removed replicas even if the leader is unchanged.
