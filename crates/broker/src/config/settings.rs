@@ -140,7 +140,7 @@ settings! {
         controlled_shutdown: Duration = "controlled.shutdown.timeout.ms", millis(30_000, 1);
         /// time without a request after which a connection is closed
         connection_idle: Duration = "connections.max.idle.ms", millis(600_000, 1);
-        /// time without write progress after which a connection is closed
+        /// time without progress inside a request or response after which a connection is closed
         connection_write: Duration = "connection.write.timeout.ms", millis(30_000, 1);
         /// time without a write after which an idempotent producer's state expires
         producer_id_expiration: Duration = "producer.id.expiration.ms", millis(86_400_000, 1);
@@ -154,9 +154,9 @@ settings! {
     Limits {
         /// maximum size of a request
         request_bytes: u32 = "socket.request.max.bytes", number(100 * MIB, 1024);
-        /// memory limit for buffered requests, across all connections
+        /// memory limit for all clients' buffered requests; other nodes have a second such limit
         all_requests_bytes: usize = "queued.max.request.bytes", number(256 * MIB as usize, MIB as usize);
-        /// memory limit for records in unsent responses, across all connections
+        /// memory limit for records in unsent responses to all clients; other nodes have a second such limit
         all_responses_bytes: usize = "response.memory.bytes", number(256 * MIB as usize, MIB as usize);
         /// maximum number of client connections across all listeners; other nodes are exempt
         connections: usize = "max.connections", number(10_000, 1);

@@ -109,6 +109,11 @@ pub trait OffsetsTopic: Send + Sync + 'static {
         Err(StoreError(ResponseError::UnsupportedForMessageFormat))
     }
 
+    /// Returns the leader epoch in which the record at `offset` was appended, if that is known.
+    fn leader_epoch_of(&self, _partition: i32, _offset: Offset) -> Option<LeaderEpoch> {
+        None
+    }
+
     /// Returns the high watermark. Fails unless this node leads in `leader_epoch`.
     fn committed(&self, partition: i32, leader_epoch: LeaderEpoch) -> Result<Offset, StoreError>;
 

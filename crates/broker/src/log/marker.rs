@@ -36,9 +36,10 @@ impl Outcome {
 pub struct Marker {
     pub producer: ProducerEpoch,
     pub outcome: Outcome,
-    /// Leader epoch of the coordinator's `__transaction_state` partition.
+    /// Leader epoch of the decision's record in `__transaction_state`. A later coordinator resends
+    /// the marker with the same epoch.
     pub coordinator_epoch: i32,
-    /// Position of the decision in that partition, which identifies a resent marker. It follows
+    /// The offset after that record. With the epoch, it identifies a resent marker. It follows
     /// Kafka's fields in the record value. `None` for a marker from an admin client.
     pub decided_at: Option<Offset>,
 }

@@ -280,16 +280,21 @@ impl ProducerStates {
         }
     }
 
-    /// T11: returns true if the log already has this marker. Appending a delayed copy, even
-    /// from a later coordinator, would end the producer's next transaction. Fails if a newer coordinator has written a marker.
+    /// T11: returns true if the log already has this decision or a later one. Appending a delayed
+    /// copy would end the producer's next transaction.
+    ///
+    /// Decisions are ordered by leader epoch first, because `__transaction_state` reuses offsets
+    /// after it loses a tail. If either marker does not name its decision, this only fails for a
+    /// stale coordinator epoch.
     pub fn has_marker(&self, marker: &Marker) -> Result<bool, TransactionError> {
         let producer = self.producers.get(&marker.producer.id);
         let Some(last) = producer.and_then(|it| it.last_marker) else { return Ok(false) };
         let (current, found) = (last.coordinator_epoch, marker.coordinator_epoch);
-        if found < current {
-            return Err(TransactionError::StaleCoordinator { current, found });
+        match marker.decided_at.zip(last.decided_at) {
+            Some((offset, last_offset)) => Ok((found, offset) <= (current, last_offset)),
+            None if found < current => Err(TransactionError::StaleCoordinator { current, found }),
+            None => Ok(false),
         }
-        Ok(marker.decided_at.is_some() && marker.decided_at <= last.decided_at)
     }
 
     /// Removes all producer state.

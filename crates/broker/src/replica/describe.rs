@@ -2,6 +2,7 @@
 
 use replication::leader_epoch_cache::EpochStart;
 use replication::metadata::Image;
+use replication::partition::FollowerSnapshot;
 use replication::types::{NodeId, Offset, TopicId};
 use serde::Serialize;
 
@@ -60,6 +61,12 @@ impl Partition {
             .filter(|state| state.partition_epoch.0 == description.partition_epoch)
             .map(|state| state.elr.clone());
         description
+    }
+
+    /// Returns the leader and its in-sync followers, or `None` unless this replica leads.
+    pub(crate) fn in_sync_replicas(&self) -> Option<(NodeId, Vec<FollowerSnapshot>)> {
+        let Role::Leader(leader) = &self.lock().role else { return None };
+        Some((self.me, leader.followers().filter(|it| leader.isr().contains(&it.id)).collect()))
     }
 
     /// Describes the replica's local state.

@@ -106,6 +106,10 @@ impl OffsetsTopic for ReplicatedOffsets {
             .map_err(|rejected| StoreError(rejected.error))
     }
 
+    fn leader_epoch_of(&self, partition: i32, offset: Offset) -> Option<LeaderEpoch> {
+        self.replica(partition).ok()?.lock().store.epochs().epoch_of(offset)
+    }
+
     fn committed(&self, partition: i32, leader_epoch: LeaderEpoch) -> Result<Offset, StoreError> {
         let progress = self.replica(partition)?.progress();
         if progress.closed || !progress.leads || progress.leader_epoch != leader_epoch {

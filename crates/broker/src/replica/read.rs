@@ -171,6 +171,15 @@ impl Partition {
         if leader_only && !leads {
             return Err(ResponseError::NotLeaderOrFollower);
         }
+        if let (Requester::Follower(follower), Role::Leader(leader)) = (request.asker, &state.role)
+            && !leader.followers().any(|known| known.id == follower.from)
+        {
+            // With the current epoch, this may be a new replica that got the metadata first.
+            return Err(match request.current_leader_epoch {
+                Some(_) => ResponseError::UnknownLeaderEpoch,
+                None => ResponseError::NotLeaderOrFollower,
+            });
+        }
         Ok(())
     }
 

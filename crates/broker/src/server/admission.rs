@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tracing::warn;
 
 use crate::net::connection::CLIENT_ID;
@@ -27,6 +27,8 @@ const MAX_CONCURRENT_REJECTIONS: usize = 64;
 const MAX_FRAME_BYTES: u32 = 4096;
 /// Size of the frame length, API key, version, correlation ID and client ID length.
 const BEFORE_CLIENT_ID: usize = 14;
+/// Delay before peeking again at an incomplete header. A peek cannot wait for further bytes.
+const PEEK_BACKOFF: Duration = Duration::from_millis(20);
 
 /// A client connection slot. `None` for other nodes.
 pub(super) type Slot = Option<OwnedSemaphorePermit>;
@@ -57,9 +59,10 @@ impl Admission {
     ) -> Option<Slot> {
         let is_node = match listener_kind {
             ListenerKind::Clients => false,
-            // Check who is connecting, because clients may also use the inter-broker listener.
-            ListenerKind::Brokers => timeout(TIMEOUT, is_from_node(stream)).await == Ok(true),
-            ListenerKind::Controllers => true,
+            // Check who is connecting, because clients may also use these listeners.
+            ListenerKind::Brokers | ListenerKind::Controllers => {
+                timeout(TIMEOUT, is_from_node(stream)).await == Ok(true)
+            }
         };
         if is_node {
             return Some(None);
@@ -82,10 +85,25 @@ impl Admission {
 /// Peeks at the first request and returns true if it comes from another node.
 async fn is_from_node(stream: &TcpStream) -> bool {
     let mut begin = [0; BEFORE_CLIENT_ID + CLIENT_ID.len()];
-    let Ok(read) = stream.peek(&mut begin).await else { return false };
-    let begin = &begin[..read];
-    begin.get(4..6) == Some(&QUORUM_KEY.to_be_bytes())
-        || begin.get(BEFORE_CLIENT_ID..) == Some(CLIENT_ID.as_bytes())
+    loop {
+        let Ok(read @ 1..) = stream.peek(&mut begin).await else { return false };
+        match is_node_header(&begin[..read]) {
+            Some(is_node) => return is_node,
+            None => sleep(PEEK_BACKOFF).await,
+        }
+    }
+}
+
+/// Classifies the first bytes of a connection. Returns `None` if they are too few.
+fn is_node_header(begin: &[u8]) -> Option<bool> {
+    if begin.get(4..6)? == QUORUM_KEY.to_be_bytes() {
+        return Some(true);
+    }
+    let length = begin.get(BEFORE_CLIENT_ID - 2..)?.first_chunk()?;
+    if usize::from(u16::from_be_bytes(*length)) != CLIENT_ID.len() {
+        return Some(false);
+    }
+    Some(begin.get(BEFORE_CLIENT_ID..BEFORE_CLIENT_ID + CLIENT_ID.len())? == CLIENT_ID.as_bytes())
 }
 
 /// Responds to the client's initial `ApiVersions` request with an error.
@@ -116,6 +134,19 @@ mod tests {
             places.push(admission.admit(&mut stream, ListenerKind::Clients).await);
         }
         [places[0].is_some(), places[1].is_some()]
+    }
+
+    #[test]
+    fn peer_is_classified_once_its_header_is_conclusive() {
+        let request = |id: &str| {
+            let length = u8::try_from(id.len()).unwrap();
+            [&[0, 0, 0, 99, 0, 1, 0, 12, 0, 0, 0, 1, 0, length], id.as_bytes()].concat()
+        };
+        let node = request(CLIENT_ID);
+        assert!((0..node.len()).all(|length| is_node_header(&node[..length]).is_none()));
+        assert_eq!(is_node_header(&node), Some(true));
+        assert_eq!(is_node_header(&request("highwater")), Some(false));
+        assert_eq!(is_node_header(&[0, 0, 0, 99, 0x70, 0]), Some(true));
     }
 
     #[tokio::test]

@@ -1,4 +1,7 @@
-//! Memory budgets shared by all connections.
+//! Memory budgets shared by connections.
+//!
+//! A request's share grows as its bytes arrive. Partial requests could then hold the whole budget
+//! and wait for each other, so one share at a time may overdraw it.
 
 use std::sync::Arc;
 
@@ -8,19 +11,32 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 #[derive(Clone, Debug)]
 pub struct Budget {
     kilobytes: Arc<Semaphore>,
+    /// One permit, for the share that may grow beyond the budget.
+    overdraft: Arc<Semaphore>,
     all: u32,
 }
 
 /// A reservation from a [`Budget`], released on drop.
 #[derive(Debug)]
 pub struct Share {
-    _permit: Option<OwnedSemaphorePermit>,
+    permit: Option<OwnedSemaphorePermit>,
+    overdraft: Option<OwnedSemaphorePermit>,
     bytes: usize,
 }
 
 impl Share {
+    pub(super) const EMPTY: Self = Self { permit: None, overdraft: None, bytes: 0 };
+
     pub const fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    /// Releases all but `bytes`.
+    pub(super) fn shrink_to(&mut self, bytes: usize) {
+        self.bytes = self.bytes.min(bytes);
+        if let Some(permit) = &mut self.permit {
+            drop(permit.split(permit.num_permits().saturating_sub(bytes.div_ceil(UNIT))));
+        }
     }
 }
 
@@ -31,7 +47,8 @@ impl Budget {
     /// Creates a budget of `bytes`.
     pub fn new(bytes: usize) -> Self {
         let all = u32::try_from(bytes / UNIT).unwrap_or(u32::MAX >> 3).clamp(1, u32::MAX >> 3);
-        Self { kilobytes: Arc::new(Semaphore::new(all as usize)), all }
+        let [kilobytes, overdraft] = [all as usize, 1].map(Semaphore::new).map(Arc::new);
+        Self { kilobytes, overdraft, all }
     }
 
     /// Waits to reserve `bytes`, capped at the whole budget.
@@ -39,7 +56,24 @@ impl Budget {
         let requested = self.units(bytes);
         // Acquiring fails only if the semaphore is closed, which never happens.
         let permit = Arc::clone(&self.kilobytes).acquire_many_owned(requested).await.ok();
-        Share { _permit: permit, bytes }
+        Share { permit, overdraft: None, bytes }
+    }
+
+    /// Waits until `share` covers `bytes`, from the budget or as the overdraft.
+    pub(super) async fn grow(&self, share: &mut Share, bytes: usize) {
+        let held = share.permit.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
+        let missing = bytes.saturating_sub(held * UNIT);
+        if missing > 0 && share.overdraft.is_none() {
+            tokio::select! {
+                biased;
+                more = self.take(missing) => match (&mut share.permit, more.permit) {
+                    (Some(permit), Some(more)) => permit.merge(more),
+                    (permit, more) => *permit = more,
+                },
+                permit = Arc::clone(&self.overdraft).acquire_owned() => share.overdraft = permit.ok(),
+            }
+        }
+        share.bytes = share.bytes.max(bytes);
     }
 
     /// Reserves `bytes` without waiting, halving the amount down to `least` until it fits.
@@ -48,7 +82,7 @@ impl Budget {
         loop {
             let units = self.units(requested);
             if let Ok(permit) = Arc::clone(&self.kilobytes).try_acquire_many_owned(units) {
-                return Some(Share { _permit: Some(permit), bytes: requested });
+                return Some(Share { permit: Some(permit), overdraft: None, bytes: requested });
             }
             if requested <= least {
                 return None;
@@ -75,6 +109,22 @@ mod tests {
         assert!(budget.take_now(UNIT, UNIT).is_none());
         drop(six);
         assert_eq!(budget.take_now(6 * UNIT, UNIT).unwrap().bytes(), 6 * UNIT);
+    }
+
+    #[test]
+    fn only_one_growing_share_at_a_time_overdraws_the_budget() {
+        use futures_util::FutureExt as _;
+
+        let budget = Budget::new(8 * UNIT);
+        let grows = |share: &mut Share, units| budget.grow(share, units * UNIT).now_or_never();
+        let (mut first, mut second) = (Share::EMPTY, Share::EMPTY);
+        assert!(grows(&mut first, 4).and(grows(&mut second, 4)).is_some());
+        assert!(grows(&mut first, 5).and(grows(&mut first, 50)).is_some());
+        assert!(grows(&mut second, 5).is_none());
+        drop(first);
+        assert!(grows(&mut second, 5).is_some());
+        second.shrink_to(UNIT);
+        assert_eq!(budget.take_now(7 * UNIT, 7 * UNIT).map(|rest| rest.bytes()), Some(7 * UNIT));
     }
 
     #[tokio::test]

@@ -1,18 +1,25 @@
 //! Serves one connection, processing requests and sending responses in order.
 //!
 //! Requests are pipelined: a Produce request appends while earlier ones still await replication.
-//! Both the number of pending requests and the resources that a stalled reader can hold are
-//! bounded.
+//! The number of pending requests is bounded, and every wait that holds the connection's slot or
+//! memory has a deadline:
+//!
+//! | wait | limit |
+//! |---|---|
+//! | for the next request, a whole body, memory or room in the queue | `connections.max.idle.ms` |
+//! | for more bytes of a body, or for the peer to read a response | `connection.write.timeout.ms` |
+//! | for the last responses after the peer has closed its side | the lower of the two |
 
+use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use replication::types::NodeId;
-use tokio::io::BufReader;
+use tokio::io::{BufReader, Interest};
 use tokio::net::TcpStream;
-use tokio::net::tcp::OwnedWriteHalf;
+use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 use tracing::{debug, warn};
@@ -23,10 +30,13 @@ use crate::server::limits::ConnectionLimits;
 use crate::server::request::{Handling, Origin, Pending, Reply};
 use crate::server::sender::{SendError, Sender};
 use crate::server::services::NodeServices;
-use crate::wire::frame::{FrameError, read_body, read_length};
+use crate::wire::frame::{FrameError, read_length, read_more};
 
 /// Maximum number of pending requests per connection.
 const MAX_IN_FLIGHT: usize = 16;
+/// Bytes of each request that need no reservation, so that heartbeats, fetches and Metadata requests
+/// do not wait for memory. In total they equal the connection's read buffer.
+const UNRESERVED_BYTES: usize = 4 * 1024;
 
 /// A pending request and its memory reservation.
 struct InFlight {
@@ -50,7 +60,7 @@ pub(super) async fn run(
     let (in_flight, responses) = mpsc::channel(MAX_IN_FLIGHT);
     let peer = origin.peer;
     let write_timeout = limits.write;
-    let writer = tokio::spawn(write_responses(write, responses, write_timeout, peer));
+    let mut writer = tokio::spawn(write_responses(write, responses, write_timeout, peer));
     let reading = read_requests(
         BufReader::with_capacity(64 * 1024, read),
         &origin,
@@ -67,17 +77,16 @@ pub(super) async fn run(
     if broker >= 0 {
         services.lost(NodeId(broker)).await;
     }
+    origin.is_closed.send_replace(true);
+    if matches!(end, Ok(()) | Err(End::InvalidRequest(_))) {
+        // Finish responding to the requests already read.
+        drop(timeout(limits.write.min(limits.idle), &mut writer).await);
+    }
+    writer.abort();
     match end {
-        // Finish responding to the requests already read. Ignore the join result, because the
-        // writer task does not panic.
-        Ok(()) => drop(writer.await),
-        Err(End::Idle) => {
-            debug!(%peer, "closing idle connection");
-            writer.abort();
-        }
-        Err(End::Closed) => writer.abort(),
+        Ok(()) | Err(End::Closed) => {}
+        Err(End::Idle) => debug!(%peer, "closing idle connection"),
         Err(End::InvalidRequest(reason)) => {
-            drop(writer.await);
             warn!(%peer, listener = origin.listener, reason, "connection closed");
         }
     }
@@ -97,28 +106,60 @@ enum End {
 }
 
 async fn read_requests(
-    mut read: BufReader<tokio::net::tcp::OwnedReadHalf>,
+    mut read: BufReader<OwnedReadHalf>,
     origin: &Origin,
     limits: &ConnectionLimits,
     services: &Arc<NodeServices>,
     in_flight: mpsc::Sender<InFlight>,
 ) -> Result<(), End> {
     loop {
-        let length = timeout(limits.idle, read_length(&mut read, limits.max_request_bytes)).await;
+        let length = tokio::select! {
+            biased;
+            length = timeout(limits.idle, read_length(&mut read, limits.max_request_bytes)) => length,
+            () = in_flight.closed() => return Err(End::Closed),
+        };
         let Some(length) = length.map_err(|_| End::Idle)?.map_err(|error| end(&error))? else {
             return Ok(());
         };
-        let share = limits.requests.take(length as usize).await;
-        let body = timeout(limits.idle, read_body(&mut read, length)).await;
-        let frame: Bytes = body.map_err(|_| End::Idle)?.map_err(|error| end(&error))?;
+        let body = timeout(limits.idle, read_reserving(&mut read, length, origin, limits)).await;
+        let (frame, share) = body.map_err(|_| End::Idle)??;
         let pending = match dispatch::begin(frame, origin, services).map_err(End::InvalidRequest)? {
             Handling::Started(pending) => pending,
             Handling::Starting(starting) => starting.await,
         };
-        if in_flight.send(InFlight { pending, _share: share }).await.is_err() {
-            return Err(End::Closed);
+        let queued = timeout(limits.idle, in_flight.send(InFlight { pending, _share: share }));
+        tokio::select! {
+            biased;
+            queued = queued => queued.map_err(|_| End::Idle)?.map_err(|_| End::Closed)?,
+            never = report_close(read.get_ref(), origin) => match never {},
         }
     }
+}
+
+/// Reads a frame's body, and reserves memory only for the bytes that have arrived.
+async fn read_reserving(
+    read: &mut BufReader<OwnedReadHalf>,
+    length: u32,
+    origin: &Origin,
+    limits: &ConnectionLimits,
+) -> Result<(Bytes, Share), End> {
+    let (mut body, mut share) = (BytesMut::new(), Share::EMPTY);
+    while body.len() < length as usize {
+        let more = timeout(limits.write, read_more(read, &mut body, length)).await;
+        more.map_err(|_| End::Idle)?.map_err(|error| end(&error))?;
+        origin.requests.grow(&mut share, body.len().saturating_sub(UNRESERVED_BYTES)).await;
+    }
+    Ok((body.freeze(), share))
+}
+
+/// Marks `origin` closed when the peer closes its side, even if unread requests precede the end of
+/// the stream.
+async fn report_close(read: &OwnedReadHalf, origin: &Origin) -> Infallible {
+    // Unlike `READABLE`, this interest ignores unread data, but it also reports the hang-up.
+    if read.ready(Interest::PRIORITY).await.is_ok_and(|ready| ready.is_read_closed()) {
+        origin.is_closed.send_replace(true);
+    }
+    std::future::pending().await
 }
 
 fn end(error: &FrameError) -> End {

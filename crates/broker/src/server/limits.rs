@@ -9,8 +9,11 @@ use crate::server::budget::Budget;
 #[derive(Debug)]
 pub struct ConnectionLimits {
     pub(super) admission: Admission,
-    /// Memory budget for buffered requests.
+    /// Memory budget for the buffered requests of clients.
     pub(super) requests: Budget,
+    /// Other nodes have their own budgets, so that clients cannot stall replication or heartbeats.
+    pub(super) node_requests: Budget,
+    pub(super) node_responses: Budget,
     /// `socket.request.max.bytes`.
     pub(super) max_request_bytes: u32,
     /// `connections.max.idle.ms`.
@@ -25,6 +28,8 @@ impl ConnectionLimits {
         Self {
             admission: Admission::new(clients),
             requests: Budget::new(config.limits.all_requests_bytes),
+            node_requests: Budget::new(config.limits.all_requests_bytes),
+            node_responses: Budget::new(config.limits.all_responses_bytes),
             max_request_bytes: config.limits.request_bytes,
             idle: config.times.connection_idle,
             write: config.times.connection_write,

@@ -44,18 +44,26 @@ pub(crate) async fn accept(
                 continue;
             }
         };
-        let origin = Origin {
-            peer,
-            listener: name.clone(),
-            listener_kind,
-            heartbeats_of: Arc::new(AtomicI32::new(-1)),
-            fetch_session: Arc::default(),
-        };
         let (limits, services, stop) = (Arc::clone(&limits), Arc::clone(&services), stop.clone());
+        let name = name.clone();
         tokio::spawn(async move {
             let mut stream = stream;
             let Some(slot) = limits.admission.admit(&mut stream, listener_kind).await else {
                 return;
+            };
+            let (requests, responses) = match slot {
+                Some(_) => (limits.requests.clone(), services.responses.clone()),
+                None => (limits.node_requests.clone(), limits.node_responses.clone()),
+            };
+            let origin = Origin {
+                peer,
+                listener: name,
+                listener_kind,
+                heartbeats_of: Arc::new(AtomicI32::new(-1)),
+                fetch_session: Arc::default(),
+                requests,
+                responses,
+                is_closed: watch::Sender::new(false),
             };
             connection::run(stream, origin, limits, services, stop).await;
             drop(slot);

@@ -1,15 +1,16 @@
 //! Connections, request dispatch and API handlers.
 //!
-//! Each connection has a reader task and a writer task. The reader reserves memory for a frame,
-//! checks its header and lengths, and calls the API's handler. The handler does the work that
+//! Each connection has a reader task and a writer task. The reader reserves memory as a frame
+//! arrives, checks its header and lengths, and calls the API's handler. That does the work that
 //! depends on request order, such as a Produce request's append, and returns a future for the
 //! response. The reader queues that future and continues. The writer awaits the futures in turn.
 //!
 //! # Invariants
 //!
 //! - A connection's responses are sent, and its Produce requests append, in request order.
-//! - Memory for requests and for fetched records is reserved from node-wide budgets, and each
-//!   connection's queue is bounded. An exhausted budget delays requests and shortens fetches.
+//! - Memory for requests and for fetched records is reserved from budgets, and each connection's
+//!   queue is bounded. An exhausted budget delays large requests and shortens fetches.
+//! - Clients share no budget or connection slot with other nodes, and hold none without a deadline.
 //! - An invalid frame closes only its own connection, after the earlier responses are sent.
 //! - All listeners share one `NodeServices`. Handlers reach the node only through it.
 //!

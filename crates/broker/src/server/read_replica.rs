@@ -11,7 +11,7 @@ use crate::replica::Partition;
 #[derive(Clone, Copy, Debug)]
 enum Candidate {
     Leader,
-    Follower { id: NodeId, log_end: Offset },
+    Follower { id: NodeId, log_start: Offset, log_end: Offset },
 }
 
 /// Returns the follower to which the leader directs a consumer in `rack`, or `None` if this replica
@@ -22,44 +22,51 @@ pub(super) fn preferred_follower(
     rack: &str,
     fetch_offset: Offset,
 ) -> Option<NodeId> {
-    if !replica.progress().leads {
-        return None;
-    }
-    let state = replica.describe();
-    let is_in_rack = |id: &&NodeId| {
-        image.broker(**id).is_some_and(|it| it.is_active() && it.rack.as_deref() == Some(rack))
+    let (leader, followers) = replica.in_sync_replicas()?;
+    let is_in_rack = |id: NodeId| {
+        image.broker(id).is_some_and(|it| it.is_active() && it.rack.as_deref() == Some(rack))
     };
-    let candidates = state.isr.iter().filter(is_in_rack).filter_map(|id| {
-        if state.leader == Some(*id) {
-            return Some(Candidate::Leader);
-        }
-        let log_end = state.followers.iter().find(|follower| follower.id == *id)?.log_end?;
-        Some(Candidate::Follower { id: *id, log_end })
+    let followers = followers.iter().filter(|it| is_in_rack(it.id)).filter_map(|it| {
+        Some(Candidate::Follower { id: it.id, log_start: it.log_start, log_end: it.log_end? })
     });
-    select(&candidates.collect::<Vec<_>>(), fetch_offset)
+    let leader = is_in_rack(leader).then_some(Candidate::Leader);
+    select(&followers.chain(leader).collect::<Vec<_>>(), fetch_offset)
 }
 
-/// Prefers the leader, and otherwise the longest log that reaches `fetch_offset`.
+/// Prefers the leader, and otherwise the longest log that contains `fetch_offset`. Each replica
+/// applies retention on its own, so a follower may have deleted records that the leader still has.
 fn select(candidates: &[Candidate], fetch_offset: Offset) -> Option<NodeId> {
-    let followers = candidates.iter().map(|candidate| match *candidate {
-        Candidate::Leader => None,
-        Candidate::Follower { id, log_end } => Some((log_end, Reverse(id))),
-    });
-    let (log_end, Reverse(id)) = followers.collect::<Option<Vec<_>>>()?.into_iter().max()?;
-    (log_end >= fetch_offset).then_some(id)
+    let mut longest = None;
+    for candidate in candidates {
+        let Candidate::Follower { id, log_start, log_end } = *candidate else { return None };
+        if (log_start..=log_end).contains(&fetch_offset) {
+            longest = longest.max(Some((log_end, Reverse(id))));
+        }
+    }
+    longest.map(|(_, Reverse(id))| id)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn follower(id: i32, start: i64, end: i64) -> Candidate {
+        Candidate::Follower { id: NodeId(id), log_start: Offset(start), log_end: Offset(end) }
+    }
+
+    #[test]
+    fn follower_that_has_deleted_the_offset_is_not_selected() {
+        let followers = [follower(2, 3, 8), follower(3, 5, 9)];
+        let selected = [2, 3, 5].map(|offset| select(&followers, Offset(offset)));
+        assert_eq!(selected, [None, Some(NodeId(2)), Some(NodeId(3))]);
+    }
+
     #[test]
     fn follower_is_selected_only_if_it_has_the_offset_and_the_leader_is_in_another_rack() {
-        let follower = |id, end| Candidate::Follower { id: NodeId(id), log_end: Offset(end) };
-        let followers = [follower(2, 8), follower(3, 9), follower(4, 9)];
+        let followers = [follower(2, 0, 8), follower(3, 0, 9), follower(4, 0, 9)];
         assert_eq!(select(&followers, Offset(9)), Some(NodeId(3)));
         assert_eq!(select(&followers, Offset(10)), None);
-        assert_eq!(select(&[follower(2, 8), Candidate::Leader], Offset(0)), None);
+        assert_eq!(select(&[follower(2, 0, 8), Candidate::Leader], Offset(0)), None);
         assert_eq!(select(&[], Offset(0)), None);
     }
 }

@@ -8,10 +8,10 @@ use std::sync::atomic::AtomicI32;
 
 use bytes::Bytes;
 use kafka_protocol::protocol::{Encodable, HeaderVersion, Request};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, watch};
 
 use crate::log::LogSlice;
-use crate::server::budget::Share;
+use crate::server::budget::{Budget, Share};
 use crate::server::fetch_session::FetchSession;
 use crate::server::listener_kind::ListenerKind;
 use crate::wire::frame::encode_response;
@@ -28,6 +28,19 @@ pub(super) struct Origin {
     pub heartbeats_of: Arc<AtomicI32>,
     /// The connection's fetch session. Never contended, because fetches run one at a time.
     pub fetch_session: Arc<Mutex<Option<FetchSession>>>,
+    /// The memory budgets of all clients or of all nodes.
+    pub requests: Budget,
+    pub responses: Budget,
+    /// True once the peer has closed its side of the connection.
+    pub is_closed: watch::Sender<bool>,
+}
+
+impl Origin {
+    /// Waits until the peer can send no further request. It may still read the responses.
+    pub(super) async fn closed(&self) {
+        // Waiting cannot fail while `self` holds a sender.
+        let _ = self.is_closed.subscribe().wait_for(|is_closed| *is_closed).await;
+    }
 }
 
 /// The outcome of handling a request.

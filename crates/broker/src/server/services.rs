@@ -80,7 +80,7 @@ pub(crate) struct NodeServices {
     pub(crate) coordinator: Arc<Coordinator>,
     pub(crate) transactions: Arc<TransactionServices>,
     pub(crate) producer_ids: Arc<ProducerIds>,
-    /// Memory budget for unsent responses.
+    /// Memory budget for unsent responses to clients.
     pub(crate) responses: Budget,
     pub(crate) metrics: Arc<Metrics>,
 }

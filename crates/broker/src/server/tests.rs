@@ -1,5 +1,7 @@
 //! Requests against a single-node cluster that runs on the test's own runtime.
 
+mod resources;
+
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 
@@ -34,6 +36,8 @@ pub(crate) struct TestNode {
     pub(crate) client: Connection,
     pub(crate) config: Config,
     client_port: u16,
+    /// The client, inter-broker and controller listeners.
+    addresses: [String; 3],
     _disk: TempDir,
 }
 
@@ -55,12 +59,17 @@ pub(crate) async fn retry<T>(action: &str, mut attempt: impl AsyncFnMut() -> Opt
 
 impl TestNode {
     pub(crate) async fn start() -> Self {
+        Self::with(&[]).await
+    }
+
+    async fn with(extra: &[(&str, &str)]) -> Self {
         static NEXT_PORT: AtomicU16 = AtomicU16::new(19_092);
         let client_port = NEXT_PORT.fetch_add(3, Ordering::Relaxed);
         // A loopback address per process keeps concurrent test runs apart.
         let pid = std::process::id();
         let host = format!("127.{}.{}.250", pid / 250 % 250 + 1, pid % 250);
-        let [client, broker, controller] = [0, 1, 2].map(|n| format!("{host}:{}", client_port + n));
+        let addresses = [0, 1, 2].map(|n| format!("{host}:{}", client_port + n));
+        let [client, broker, controller] = addresses.clone();
         let disk = tempfile::tempdir().unwrap();
         let settings = [
             ("node.id", "1".to_owned()),
@@ -73,9 +82,10 @@ impl TestNode {
             ("transaction.state.log.num.partitions", "1".to_owned()),
             ("transaction.state.log.replication.factor", "1".to_owned()),
         ];
-        let config =
-            Config::from_settings(settings.map(|(name, value)| (name.to_owned(), value)).into())
-                .unwrap();
+        let extra = extra.iter().map(|(name, value)| (*name, (*value).to_owned()));
+        let settings = settings.into_iter().chain(extra);
+        let settings = settings.map(|(name, value)| (name.to_owned(), value));
+        let config = Config::from_settings(settings.collect()).unwrap();
         let node = crate::node::run(config.clone(), Box::pin(std::future::pending()));
         tokio::spawn(async { node.await.unwrap() });
         let topic = CreatableTopic::default()
@@ -89,7 +99,7 @@ impl TestNode {
             [0, ResponseError::TopicAlreadyExists.code()].contains(&code).then_some(client)
         })
         .await;
-        Self { client, config, client_port, _disk: disk }
+        Self { client, config, client_port, addresses, _disk: disk }
     }
 
     /// Appends one batch of `count` records and returns its size.
@@ -143,6 +153,30 @@ async fn sendfile_records_follow_the_requested_partition_order() {
     let mut node = TestNode::start().await;
     let size = node.produce(1, 1).await;
     assert_eq!(node.fetch(&[1, 0]).await, [size, 0]);
+}
+
+#[tokio::test]
+async fn r7_fetch_of_unknown_replica_is_rejected() {
+    let mut node = TestNode::start().await;
+    node.produce(0, 1).await;
+    for (epoch, error) in
+        [(-1, ResponseError::NotLeaderOrFollower), (0, ResponseError::UnknownLeaderEpoch)]
+    {
+        let mut request = fetch_request(0).with_replica_id(99.into());
+        request.topics[0].partitions[0].current_leader_epoch = epoch;
+        let response = node.client.call(12, &request, TIMEOUT).await.unwrap();
+        let partition = &response.responses[0].partitions[0];
+        assert_eq!(partition.error_code, error.code());
+        assert_eq!(partition.records, Some(Bytes::new()));
+    }
+}
+
+/// Requests all records of partition 0 from `offset`.
+fn fetch_request(offset: i64) -> FetchRequest {
+    let partition =
+        FetchPartition::default().with_fetch_offset(offset).with_partition_max_bytes(i32::MAX);
+    let topic = FetchTopic::default().with_topic(topic()).with_partitions(vec![partition]);
+    FetchRequest::default().with_topics(vec![topic])
 }
 
 #[tokio::test]

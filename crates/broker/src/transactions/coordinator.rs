@@ -338,7 +338,10 @@ impl TransactionCoordinator {
         (transaction, end): (Transaction, Offset),
         outcome: Outcome,
     ) {
-        let (producer, coordinator_epoch) = (transaction.producer, term.epoch.0);
+        // T11: every coordinator sends the same marker for a decision, so partitions recognize it.
+        let decided_in = self.store.leader_epoch_of(term.partition, Offset(end.0 - 1));
+        let (producer, coordinator_epoch) =
+            (transaction.producer, decided_in.unwrap_or(term.epoch).0);
         let marker = Marker { producer, outcome, coordinator_epoch, decided_at: Some(end) };
         let mut remaining = transaction.partitions.clone();
         while self.is_current(term) {

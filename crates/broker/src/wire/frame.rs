@@ -45,16 +45,25 @@ pub async fn read_body<R: AsyncRead + Unpin>(
     read: &mut R,
     length: u32,
 ) -> Result<Bytes, FrameError> {
-    let length = length as usize;
-    let mut body = BytesMut::with_capacity(length.min(STEP));
-    while body.len() < length {
-        body.reserve((length - body.len()).min(STEP));
-        let mut part = (&mut *read).take((length - body.len()) as u64);
-        if part.read_buf(&mut body).await? == 0 {
-            return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
-        }
+    let mut body = BytesMut::new();
+    while body.len() < length as usize {
+        read_more(read, &mut body, length).await?;
     }
     Ok(body.freeze())
+}
+
+/// Appends at least one byte to an incomplete `body` of `length` bytes.
+pub(crate) async fn read_more<R: AsyncRead + Unpin>(
+    read: &mut R,
+    body: &mut BytesMut,
+    length: u32,
+) -> Result<(), FrameError> {
+    let most = (length as usize - body.len()).min(STEP);
+    body.reserve(most);
+    match read.take(most as u64).read_buf(body).await? {
+        0 => Err(io::Error::from(io::ErrorKind::UnexpectedEof).into()),
+        _ => Ok(()),
+    }
 }
 
 /// Reads the next frame. Returns `None` at end of stream.

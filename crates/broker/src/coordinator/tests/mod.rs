@@ -30,6 +30,8 @@ use super::*;
 #[derive(Default)]
 pub(crate) struct Memory {
     records: Mutex<Vec<(Bytes, Option<Bytes>)>>,
+    /// Each leader epoch and its start offset.
+    epochs: Mutex<Vec<(LeaderEpoch, Offset)>>,
     refuses: AtomicBool,
     /// Number of times topic `t` was recreated.
     recreated: AtomicU64,
@@ -55,7 +57,9 @@ impl Memory {
     pub(crate) fn elect(&self, end: Offset) -> LeaderEpoch {
         self.records.lock().unwrap().truncate(usize::try_from(end.0).unwrap());
         self.progress.send_modify(|(epoch, _)| *epoch = LeaderEpoch(epoch.0 + 1));
-        self.progress.borrow().0
+        let epoch = self.progress.borrow().0;
+        self.epochs.lock().unwrap().push((epoch, end));
+        epoch
     }
 }
 
@@ -88,6 +92,10 @@ impl OffsetsTopic for Memory {
             self.commit_all();
         }
         Ok(self.end())
+    }
+
+    fn leader_epoch_of(&self, _partition: i32, offset: Offset) -> Option<LeaderEpoch> {
+        self.epochs.lock().unwrap().iter().rfind(|(_, start)| *start <= offset).map(|it| it.0)
     }
 
     fn committed(&self, _partition: i32, epoch: LeaderEpoch) -> Result<Offset, StoreError> {

@@ -91,14 +91,26 @@ fn t11_stale_or_resent_marker_does_not_end_the_next_transaction() {
     leader.partition.lead(assignment(2, &[1])).unwrap();
     let send = |marker| leader.partition.append_marker(marker, None).err().map(|it| it.error);
     assert_eq!(send(first), None);
-    assert_eq!(send(Marker { coordinator_epoch: 6, ..first }), None);
-    let fenced = send(Marker { coordinator_epoch: 4, ..first });
+    assert_eq!(send(Marker { coordinator_epoch: 4, decided_at: Some(Offset(12)), ..first }), None);
+    let fenced = send(Marker { coordinator_epoch: 4, ..marker(A, Commit) });
     assert_eq!(fenced, Some(ResponseError::TransactionCoordinatorFenced));
     assert_eq!(leader.partition.last_stable_offset(), Ok(Offset(2)));
     let bumped = ProducerEpoch { epoch: 1, ..A };
     assert_eq!(send(Marker { decided_at: Some(Offset(11)), ..marker(bumped, Abort) }), None);
     assert_eq!(leader.partition.last_stable_offset(), Ok(Offset(4)));
     assert_eq!(send(marker(A, Commit)), Some(ResponseError::InvalidProducerEpoch));
+}
+
+#[test]
+fn t11_decision_of_a_later_epoch_is_appended_although_its_offset_repeats() {
+    let leader = sole_leader();
+    write(&leader, A, 0, 1);
+    let lost = Marker { decided_at: Some(Offset(10)), ..marker(A, Commit) };
+    leader.partition.append_marker(lost, None).unwrap();
+    write(&leader, A, 1, 1);
+    let next = Marker { coordinator_epoch: 6, outcome: Abort, ..lost };
+    leader.partition.append_marker(next, None).unwrap();
+    assert_eq!(read_committed(&leader), (vec![0, 1, 2, 3], vec![2]));
 }
 
 #[test]

@@ -20,7 +20,7 @@ use crate::log::LogSlice;
 use crate::replica::{
     FetchedByFollower, Found, FoundTransactions, Isolation, Partition, ReadRequest, Requester,
 };
-use crate::server::budget::Share;
+use crate::server::budget::{Budget, Share};
 use crate::server::fetch_session::FetchSession;
 use crate::server::read_replica::preferred_follower;
 use crate::server::request::{Handling, IncomingRequest, Part, Reply, decode, encode};
@@ -119,22 +119,32 @@ async fn respond(
         let session = session.as_ref().filter(|_| FetchSession::is_used_by(&request));
         enable_follower_reads(&mut targets, &request, session, services);
     }
-    let statuses = targets.iter().map(|target| match target.inspect() {
+    let statuses = targets.iter_mut().map(|target| match target.inspect() {
         Some(found) if found.diverging.is_none() && target.redirect.is_none() => {
             FetchStatus::CanWait
         }
         _ => FetchStatus::Settled,
     });
     if !is_settled(statuses) {
-        await_bytes(&targets, least as u64, until).await;
+        tokio::select! {
+            biased;
+            () = await_bytes(&targets, least as u64, until) => {}
+            () = incoming.origin.closed() => {}
+        }
     }
     for target in &mut targets {
         target.read.records_progress = false;
     }
     let readable = readable(&targets).min(most as u64);
-    let share = share(services, usize::try_from(readable).unwrap_or(most)).await;
+    let mut share =
+        share(&incoming.origin.responses, usize::try_from(readable).unwrap_or(most)).await;
     let most = share.as_ref().map_or(0, Share::bytes).min(most);
     let (mut response, mut slices) = read_all(&request, &targets, most, incoming, services);
+    if let Some(share) = &mut share {
+        // Records that are sent with sendfile take no memory while the client reads them.
+        let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
+        share.shrink_to(partitions.filter_map(|it| it.records.as_ref()).map(Bytes::len).sum());
+    }
     if let Some(open) = session.as_mut().filter(|_| FetchSession::is_used_by(&request)) {
         omit_unchanged(open, &mut response, &mut slices);
         match open.id_if_open() {
@@ -221,11 +231,11 @@ fn size(bytes: i32) -> usize {
     usize::try_from(bytes).unwrap_or(0)
 }
 
-async fn share(services: &NodeServices, bytes: usize) -> Option<Share> {
+async fn share(budget: &Budget, bytes: usize) -> Option<Share> {
     let least = MIN_RESERVATION_BYTES.min(bytes);
-    match services.responses.take_now(bytes, least) {
+    match budget.take_now(bytes, least) {
         Some(share) => Some(share),
-        None => timeout(MEMORY_WAIT, services.responses.take(least)).await.ok(),
+        None => timeout(MEMORY_WAIT, budget.take(least)).await.ok(),
     }
 }
 
@@ -312,10 +322,11 @@ fn read_request(
 }
 
 impl FetchTarget {
-    /// Checks the partition without reading records. Returns `None` on error.
-    fn inspect(&self) -> Option<Found> {
-        let replica = self.replica.as_ref().ok()?;
-        replica.read(&ReadRequest { max_bytes: 0, ..self.read }).ok()
+    /// Checks the partition without reading records. An error becomes the partition's response,
+    /// because later reads do not check the follower's broker epoch again (R7).
+    fn inspect(&mut self) -> Option<Found> {
+        let found = self.replica.as_ref().ok()?.read(&ReadRequest { max_bytes: 0, ..self.read });
+        found.map_err(|error| self.replica = Err(error)).ok()
     }
 
     fn has_new_high_watermark(&self) -> bool {
@@ -536,6 +547,16 @@ mod tests {
             redirect: None,
             known_high_watermark: None,
         }
+    }
+
+    #[test]
+    fn r7_rejection_of_a_stale_broker_epoch_is_the_response() {
+        let leader = leader_with(1);
+        let stale = Some((NodeId(2), BrokerEpoch(1)));
+        let read = read_request(&FetchPartition::default(), stale, FIRST_WITH_FOLLOWER_FETCH);
+        let mut target = FetchTarget { read, ..consumer_fetch(&leader.partition) };
+        assert!(target.inspect().is_none());
+        assert_eq!(target.replica.err(), Some(ResponseError::NotLeaderOrFollower));
     }
 
     #[tokio::test(start_paused = true)]

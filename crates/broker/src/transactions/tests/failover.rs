@@ -17,14 +17,15 @@ use crate::producers::ids::tests::TwoEach;
 use crate::transactions::coordinator::{MarkerSink, TransactionCoordinator};
 use crate::transactions::state::{Partitions, Protocol, State};
 
-/// Records markers. Each attempt reaches only one partition.
+/// Records the partition, outcome and epoch of markers. Each attempt reaches only one partition.
 #[derive(Default)]
-struct Written(Mutex<Vec<(i32, Outcome)>>);
+struct Written(Mutex<Vec<(i32, Outcome, i32)>>);
 
 #[async_trait]
 impl MarkerSink for Written {
     async fn write(&self, marker: Marker, mut partitions: Partitions) -> Partitions {
-        let reached = partitions.pop_first().map(|(_, index)| (index, marker.outcome));
+        let Marker { outcome, coordinator_epoch, .. } = marker;
+        let reached = partitions.pop_first().map(|(_, index)| (index, outcome, coordinator_epoch));
         self.0.lock().unwrap().extend(reached);
         partitions
     }
@@ -62,7 +63,8 @@ async fn t9_decision_takes_effect_only_once_committed_and_is_completed_by_the_ne
         let markers = markers.0.lock().unwrap();
         if is_replicated {
             assert_eq!(state, State::Complete(Outcome::Commit));
-            assert_eq!(*markers, [(0, Outcome::Commit), (1, Outcome::Commit)]);
+            // T11: the markers have the epoch of the coordinator that decided.
+            assert_eq!(*markers, [(0, Outcome::Commit, 1), (1, Outcome::Commit, 1)]);
         } else {
             assert_eq!((state, markers.len()), (State::Ongoing, 0));
         }
