@@ -26,6 +26,8 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tracing::{info, warn};
+use workloads::internal::ClientSet;
+use workloads::registry::with_queue;
 use workloads::{QueueClients, Stop};
 
 use super::monitor::Monitor;
@@ -102,7 +104,8 @@ impl Session<'_> {
         let clients = QueueClients::new(plan.queue.clone(), &servers, monitor.clone())?;
         let verifier = start_verifying(plan, &clients);
         let mut retention = config.retention;
-        self.run_workload(monitor, &clients, &mut retention, stop).await?;
+        let workloads = ClientSet::new(with_queue(&[]));
+        self.run_workload(monitor, &clients, &workloads, &mut retention, stop).await?;
         let status = monitor.snapshot();
         let tail_index = note(ObserverEvent::WorkloadStopped(json!({})));
         self.read_back(monitor, &clients, status.total(|it| it.sends.ok)).await?;
@@ -120,6 +123,7 @@ impl Session<'_> {
         &self,
         monitor: &Arc<Monitor>,
         clients: &QueueClients,
+        workloads: &ClientSet,
         retention: &mut Retention,
         stop: &Stop,
     ) -> Result<(), Failure> {
@@ -140,8 +144,9 @@ impl Session<'_> {
                 self.shorten_retention(retention).await;
             }
         };
+        let context = clients.context();
         tokio::select! {
-            summary = clients.run(self.plan.seed, stop) => drop(summary?),
+            summary = workloads.run(&context, self.plan.seed, stop) => drop(summary?),
             ((), ()) = futures_util::future::join(interruption, configs) => {}
         }
         tasks.shutdown().await;
@@ -212,7 +217,7 @@ impl Session<'_> {
             stop.stop();
         });
         let read_back = ReadBack {
-            scripted_groups: &[],
+            other_groups: &[],
             clients,
             cluster: &self.cluster,
             recorder: monitor,

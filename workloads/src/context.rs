@@ -1,7 +1,7 @@
 //! State shared by all clients of a run.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering};
 
 use history::conformance::AttemptValue;
 use history::internal::{ConsumerGroupValue, ObserverEvent};
@@ -11,10 +11,11 @@ use crate::driver::api::{ConsumerSpec, Driver, ProducerSpec};
 use crate::driver::librdkafka::Librdkafka;
 use crate::journal::{Journal, ProducerInstance};
 use crate::partitions::PartitionTable;
+use crate::queue::workload::QueueSummary;
 use crate::records::verifier::RecordVerifier;
 use crate::records::writer::{RecordWriter, Sizing, Variety};
 use crate::thread::ClientError;
-use crate::values::FIRST_TRANSACTIONAL_VALUE;
+use crate::values::{FIRST_TRANSACTIONAL_VALUE, NextValues};
 use crate::{ProducerPlan, QueuePlan};
 
 /// Context shared by all clients of a run.
@@ -33,9 +34,13 @@ pub struct Context {
     pub(crate) closing: BackgroundClose,
     /// While set, producers skip their scheduled sends.
     pub(crate) writes_paused: Arc<AtomicBool>,
+    pub(crate) values: Arc<NextValues>,
     pub(crate) next_transactional_value: Arc<AtomicI64>,
     /// An error of a workload's thread, which fails the run.
     pub(crate) failure: Arc<tokio::sync::Mutex<Option<ClientError>>>,
+    /// How often the `queue` workload has started, and how it last ended.
+    pub(crate) queue_runs: Arc<AtomicU32>,
+    pub(crate) summary: Arc<tokio::sync::Mutex<QueueSummary>>,
 }
 
 impl Context {

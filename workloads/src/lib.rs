@@ -1,12 +1,13 @@
 //! Workloads: clients that exercise a cluster and record their operations in a history.
 //!
-//! [`QueueClients`] runs the base workload, `queue`, and hosts any number of others. Each of those
-//! implements [`Workload`] and is listed in [`registry`].
+//! Each implements [`Workload`] and is listed in [`registry`]. [`QueueClients`] holds what their
+//! clients share, and reads the `queue` topics back.
 #![forbid(unsafe_code)]
 
 mod admin;
 #[doc(hidden)]
 pub mod background_close;
+mod client_set;
 mod codec;
 mod compat;
 mod conformance;
@@ -48,11 +49,12 @@ pub use log::topics::{
     keeps_deletions,
 };
 pub use plan::{Acks, ConsumerMode, ConsumerPlan, Isolation, PlanError, ProducerPlan, QueuePlan};
-pub use queue::clients::{QueueClients, QueueSummary};
+pub use queue::clients::QueueClients;
 pub use queue::closing::{ClosingWrite, ClosingWrites};
 pub use queue::committed::SilentGroups;
 pub use queue::final_reads::UnreadKeys;
 pub use queue::scripted::{ScriptedClient, Sent};
+pub use queue::workload::QueueSummary;
 pub use queue::{ConsumerAction, ConsumerSchedule, PlannedSend, PlannedStep, SendSchedule};
 pub use records::writer::RecordKey;
 pub use restart::snapshot::{Since, Snapshot};
@@ -64,6 +66,8 @@ pub use workload::{Clients, ClusterControl, Recovered, Setup, Workload};
 /// Items that only Highwater's own crates use.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::admin::scram_users::ScriptedUsers;
+    pub use crate::client_set::ClientSet;
     pub use crate::codec::Codec;
     pub use crate::compat::{set_codec, take_codec};
     pub use crate::records::stamp::MAX_STAMP_BYTES;

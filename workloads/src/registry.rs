@@ -1,5 +1,6 @@
 //! The workloads that `--workload` selects.
 
+use crate::queue::workload::Queue;
 use crate::workload::Workload;
 
 /// The base workload. It is part of every run, because the ledger needs its acknowledged writes.
@@ -23,6 +24,12 @@ pub const EXTRA_TOPICS: [&str; 4] = ["log", "groups", "admin", "conformance"];
 
 /// The workloads that use transactions.
 pub const TRANSACTIONAL: [&str; 2] = ["txn", "eos"];
+
+/// Returns the `queue` workload, followed by `others`.
+#[doc(hidden)]
+pub fn with_queue(others: &[&'static dyn Workload]) -> Vec<&'static dyn Workload> {
+    [&[&Queue as &dyn Workload], others].concat()
+}
 
 /// Returns each registered workload in `names` once, in registry order.
 pub fn select(names: &[&str]) -> Vec<&'static dyn Workload> {

@@ -1,4 +1,4 @@
-//! The interface between a run and the workloads that it adds to the queue clients.
+//! The interface between a run and its workloads.
 
 use std::time::Duration;
 
@@ -45,6 +45,11 @@ pub trait Workload: Sync {
         Vec::new()
     }
 
+    /// Returns true if each `load on` of a scenario starts new clients, and not only the first.
+    fn repeats(&self) -> bool {
+        false
+    }
+
     /// Creates the clients without connecting. All their randomness must derive from `seed`.
     fn clients(&self, context: &Context, seed: u64) -> Box<dyn Clients>;
 }
@@ -70,6 +75,9 @@ pub trait Clients: Send {
 
     /// Restarts nodes while all other clients are idle, and leaves the cluster recovered.
     async fn restart(&mut self, _control: &mut dyn ClusterControl) {}
+
+    /// Resolves the pending writes to the `queue` partitions, before any closing write.
+    async fn settle(&mut self, _timeout: Duration) {}
 
     /// Writes once more to the `queue` partitions of the recovered cluster, after open transactions
     /// have ended and before the final reads. Called only in runs with transactions.

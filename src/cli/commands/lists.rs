@@ -7,7 +7,7 @@ use rig::internal::plan::preflight;
 use rig::internal::plan::system::{BackendKind, SystemKind, parse_system};
 use rig::internal::process::console::print;
 use rig::internal::process::exit::{Exit, Failure};
-use workloads::registry::{QUEUE, QUEUE_SUMMARY, REGISTRY};
+use workloads::registry::{REGISTRY, with_queue};
 
 use crate::cli::NemesesArgs;
 
@@ -60,8 +60,8 @@ fn availability(can: Result<(), Failure>) -> Result<(), String> {
 
 /// Lists the workloads and their availability on this host.
 pub(crate) fn workloads() -> Result<Exit, Failure> {
-    let mut text = format!("{QUEUE:<12} {QUEUE_SUMMARY}\n");
-    for workload in REGISTRY {
+    let mut text = String::new();
+    for workload in with_queue(REGISTRY) {
         let _ = writeln!(text, "{:<12} {}", workload.name(), workload.summary());
     }
     text.push_str(&here(&availability(preflight::namespaces())));

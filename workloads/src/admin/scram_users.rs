@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use history::observation::{Check, Metadata, Observed};
 use kafka_protocol::messages::AlterUserScramCredentialsRequest;
@@ -20,13 +21,15 @@ use crate::protocol::barrier::Barrier;
 use crate::protocol::client::new_router;
 use crate::protocol::metadata_query::Query;
 use crate::protocol::observe::{CheckLog, omitted, write_outcome};
-use crate::rng::Stream;
+use crate::rng::{Stream, stream};
+use crate::workload::{Clients, Recovered};
 
 pub(crate) const SHA_256: i8 = 1;
 pub(crate) const SHA_512: i8 = 2;
 /// The minimum SCRAM iteration count that Kafka accepts.
 pub(crate) const MIN_ITERATIONS: i32 = 4096;
 const SALT: &[u8] = b"highwater-highwater-highwater-32";
+const RETRY_BACKOFF: Duration = Duration::from_millis(200);
 
 /// A client that alters SCRAM users which no other client changes. Credentials are distinguished by
 /// their iteration counts.
@@ -72,6 +75,37 @@ impl ScramUsers {
             let log = CheckLog::new(&self.journal, Check::Credential, user);
             self.barrier.read_back(&log, Query::Credential, &mut wait).await;
         }
+    }
+}
+
+/// The users that scenario steps alter.
+pub struct ScriptedUsers(pub(crate) ScramUsers);
+
+impl ScriptedUsers {
+    pub fn new(context: &Context) -> Self {
+        Self(ScramUsers::new(context, stream(0, "users")))
+    }
+
+    /// Creates or deletes a user.
+    ///
+    /// # Errors
+    /// Returns the last error if no attempt succeeds within `limit`.
+    pub async fn set(&mut self, user: &str, exists: bool, limit: Duration) -> Result<(), String> {
+        let started = Instant::now();
+        while let Err(error) = self.0.set(user, exists.then_some(MIN_ITERATIONS)).await {
+            if started.elapsed() >= limit {
+                return Err(error.to_string());
+            }
+            tokio::time::sleep(RETRY_BACKOFF).await;
+        }
+        Ok(())
+    }
+}
+
+#[async_trait(?Send)]
+impl Clients for ScriptedUsers {
+    async fn finish(&mut self, recovered: Recovered) {
+        self.0.finish(recovered.timeout).await;
     }
 }
 

@@ -1,7 +1,7 @@
 //! Closing writes: one acknowledged record per partition at the end of a run.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, mpsc};
+use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use cluster::deadline::Deadline;
@@ -57,9 +57,8 @@ impl QueueClients {
         stop: &Stop,
     ) -> Result<ClosingWrites, ClientError> {
         let context = self.context().with_own_client();
-        let values = Arc::clone(&self.values);
         let (keys, stop) = (keys.to_vec(), stop.clone());
-        on_thread("closing-writes", move || write(&context, &values, &keys, limit, &stop))?
+        on_thread("closing-writes", move || write(&context, &keys, limit, &stop))?
             .joined()
             .await?
             .map_err(|reason| ClientError::Settings { client: "producer", reason: reason.into() })
@@ -108,7 +107,6 @@ struct Closer<'a> {
 
 fn write(
     context: &Context,
-    values: &NextValues,
     keys: &[Key],
     limit: Duration,
     stop: &Stop,
@@ -118,7 +116,7 @@ fn write(
     let (report, reports) = mpsc::channel();
     let mut closer = Closer {
         context,
-        values,
+        values: &context.values,
         config: context.producer_spec(plan, "highwater-closing"),
         report,
         pending: BTreeMap::new(),

@@ -45,10 +45,7 @@ impl QueueClients {
         let plan = &context.plan;
         let of_queue = (0..plan.consumers).map(|number| plan.consumer.group_of(number));
         let of_queue = of_queue.filter(|_| context.journal.has_commits());
-        let groups = of_queue
-            .chain(self.workloads.iter().flat_map(|it| it.groups()))
-            .chain(others)
-            .collect();
+        let groups = of_queue.chain(self.hosted.groups()).chain(others).collect();
         let stop = stop.clone();
         on_thread("committed", move || fetch_all(&context, groups, &Deadline::after(limit), &stop))?
             .joined()

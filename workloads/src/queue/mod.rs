@@ -12,5 +12,6 @@ pub(crate) mod producer;
 pub(crate) mod schedule;
 pub(crate) mod scripted;
 pub(crate) mod sender;
+pub(crate) mod workload;
 
 pub use schedule::*;

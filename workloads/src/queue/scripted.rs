@@ -16,7 +16,6 @@ use crate::driver::api::{OpenSend, Queued};
 use crate::records::writer::{RecordKey, Sizing};
 use crate::stop::Stop;
 use crate::thread::{ClientError, on_thread};
-use crate::values::NextValues;
 use crate::{Acks, ProducerPlan};
 
 /// First value of scripted sends. Far above the values that a workload sends to the same partition.
@@ -41,7 +40,6 @@ pub struct Sent {
 /// metadata carries over between sends.
 pub struct ScriptedClient {
     context: Context,
-    values: Arc<NextValues>,
     producers: Vec<(Acks, ScriptedProducer)>,
     record_key: Option<RecordKey>,
 }
@@ -54,12 +52,7 @@ struct ScriptedProducer {
 impl QueueClients {
     /// Returns a handle for scripted sends. Dropping it records its in-flight sends as `info`.
     pub fn by_hand(&self) -> ScriptedClient {
-        ScriptedClient {
-            context: self.context(),
-            values: Arc::clone(&self.values),
-            producers: Vec::new(),
-            record_key: None,
-        }
+        ScriptedClient { context: self.context(), producers: Vec::new(), record_key: None }
     }
 
     /// Reads partition `key` from the beginning to its current end.
@@ -136,8 +129,8 @@ impl ScriptedClient {
             Some(place) => self.producers.swap_remove(place).1,
             None => self.start(acks)?,
         };
-        self.values.used(key, FIRST_VALUE - 1);
-        let values: Vec<i64> = (0..count).map(|_| self.values.fresh(key)).collect();
+        self.context.values.used(key, FIRST_VALUE - 1);
+        let values: Vec<i64> = (0..count).map(|_| self.context.values.fresh(key)).collect();
         if acks != Acks::All
             && let (Some(first), Some(last)) = (values.first(), values.last())
             && let Some(target) = self.context.partitions.get(key)

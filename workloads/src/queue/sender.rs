@@ -38,7 +38,7 @@ pub(crate) struct Sender {
 
 impl Sender {
     /// Starts the plan's producers. Fails if the driver rejects the config.
-    pub(crate) fn start(context: &Context, values: &Arc<NextValues>) -> Result<Self, DriverError> {
+    pub(crate) fn start(context: &Context) -> Result<Self, DriverError> {
         let plan = &context.plan;
         let mut overdue_after = Duration::from_millis(plan.producer.delivery_timeout_ms.into());
         if !plan.producer.is_idempotent() {
@@ -48,7 +48,7 @@ impl Sender {
         let mut sender = Self {
             context: context.clone(),
             in_flight: Arc::new(InFlight::new(plan.max_outstanding as usize)),
-            values: Arc::clone(values),
+            values: Arc::clone(&context.values),
             slots: Vec::new(),
             overdue_after,
             pace: Pace::new(plan.send_rate_per_s()),

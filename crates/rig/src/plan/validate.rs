@@ -8,7 +8,7 @@ use history::Capability;
 use nemesis::internal::NodeTarget;
 use nemesis::{FaultKind, Known, Rhythm, Selector, Step, StepAction, Target};
 use workloads::QueuePlan;
-use workloads::registry::{QUEUE, REGISTRY};
+use workloads::registry::{REGISTRY, with_queue};
 
 use super::config_validation::{check_system_settings, check_topic_settings};
 use super::system::BackendKind;
@@ -63,8 +63,7 @@ impl ClusterPlan {
 impl Plan {
     pub(super) fn validate(&self) -> Result<(), Failure> {
         self.cluster.validate()?;
-        let known: Vec<&str> =
-            [QUEUE].into_iter().chain(REGISTRY.iter().map(|workload| workload.name())).collect();
+        let known: Vec<&str> = with_queue(REGISTRY).iter().map(|it| it.name()).collect();
         if let Some(name) = self.workload.split(',').find(|name| !known.contains(name)) {
             return Err(Failure::usage(no_such("workload", name, known)));
         }

@@ -5,7 +5,7 @@
 //!    the clients' [progress](super::progress).
 //! 3. Heal all faults and wait for recovery. Complete the upgrade.
 //! 4. Apply `--final-restart` and `--final-election`, and wait for recovery after each.
-//! 5. Finish the workloads other than `queue`, then let them restart nodes.
+//! 5. Let the workloads finish, restart nodes and resolve their pending writes.
 //! 6. Wait for open transactions to end, and send the closing transactions and writes.
 //! 7. Do the final reads.
 //! 8. Stop the nodes and read their disks.
@@ -33,7 +33,8 @@ use serde_json::json;
 use tokio::sync::{OnceCell, watch};
 use tokio::task::JoinSet;
 use tracing::{info, warn};
-use workloads::internal::RecordVerifier;
+use workloads::internal::{ClientSet, RecordVerifier};
+use workloads::registry::with_queue;
 use workloads::{ClientDriver, ClusterControl as _, QueueClients, QueuePlan, Setup, Workload};
 
 use super::attachment::Attachment;
@@ -98,7 +99,7 @@ pub async fn run_test(
         .map_err(|error| Failure::internal(format!("{}: {error}", run_dir.path().display())))?;
     let extensions = prepared.extensions.clone();
     let run = Run {
-        workloads: [plan.workloads(), extensions.workloads].concat(),
+        workloads: with_queue(&[plan.workloads(), extensions.workloads].concat()),
         plan,
         stored: run_dir,
         recorder: Arc::new(recorder),
@@ -177,7 +178,7 @@ impl Run<'_> {
             clients.set_client_driver(Arc::clone(driver));
             clients.warm_up().await?;
         }
-        let clients = Arc::new(clients.with_workloads(self.workloads.clone()));
+        let workloads = Arc::new(ClientSet::new(self.workloads.clone()));
         let faults = Arc::new(ActiveFaults::default());
         let (phase, watched_phase) = watch::channel("running");
         let time_limit = Duration::from_millis(self.plan.duration_ms());
@@ -195,7 +196,7 @@ impl Run<'_> {
         let mut watching = self.observe(&cluster, &verifier);
         watching.spawn(Arc::clone(&node_logs).follow());
         let await_progress = |due| progress.schedule_start(due).boxed_local();
-        let load = (&clients, Duration::from_millis(self.queue_plan().time_limit_ms));
+        let load = (&clients, &workloads, Duration::from_millis(self.queue_plan().time_limit_ms));
         let player = Player::new(self.plan, &cluster, load, recorder, promise, &await_progress);
         if self.plan.record_states {
             player.record_states(&mut watching);
@@ -217,7 +218,7 @@ impl Run<'_> {
         };
         self.recover_after_faults(&mut recovery, upgrade).await;
         phase.send_replace("reading back");
-        let result = self.read_back(&clients, &mut recovery).await;
+        let result = self.read_back(&clients, &workloads, &mut recovery).await;
         client_driver::finish(driver).await?;
         drop(watching);
         node_logs.poll();
@@ -447,6 +448,7 @@ impl Run<'_> {
     async fn read_back(
         &self,
         clients: &QueueClients,
+        workloads: &ClientSet,
         recovery: &mut Recovery<'_>,
     ) -> Result<(), Failure> {
         // A short `--recovery-limit` also shortens the remaining timeouts.
@@ -457,27 +459,30 @@ impl Run<'_> {
         // retention check until 30 s after startup.
         let expires = self.plan.cluster.system.supports(Capability::ImmediateRetention);
         let expiry_limit = expires.then_some(RETENTION_TIMEOUT);
-        let finishing = Box::pin(clients.finish_extra(closing_limit, expiry_limit));
+        let finishing = Box::pin(workloads.finish(closing_limit, expiry_limit));
+        let groups: Vec<_> = workloads.groups().chain(self.plan.scripted_groups()).collect();
         let reading = ReadBack {
             clients,
             cluster: recovery.cluster,
             recorder: &*self.recorder,
             write_timeout: closing_limit,
             read_timeout: reads_limit,
-            scripted_groups: &self.plan.scripted_groups(),
+            other_groups: &groups,
         };
         let reading = async {
             match self.plan.transaction_timeouts() {
-                Some(timeouts) => reading.run_after_transactions(timeouts).await,
+                Some(timeouts) => reading.run_after_transactions(workloads, timeouts).await,
                 None => reading.run().await,
             }
         };
-        if clients.restarts_nodes().await && !self.interrupts.is_stopped() {
+        if workloads.restarts_nodes().await && !self.interrupts.is_stopped() {
             finishing.await;
             // The final read must follow the last fault, which is this restart.
-            clients.restart(recovery).await;
-            return tokio::join!(Box::pin(clients.reread_extra(closing_limit)), reading).1;
+            workloads.restart(recovery).await;
+            workloads.settle(closing_limit).await;
+            return tokio::join!(Box::pin(workloads.read_back(closing_limit)), reading).1;
         }
+        workloads.settle(closing_limit).await;
         tokio::join!(finishing, reading).1
     }
 

@@ -10,6 +10,7 @@ use cluster::probe::{epoch_bumps, log_bounds};
 use history::internal::ObserverEvent;
 use history::{Capability, Key, LogBoundsValue, Record};
 use tracing::{info, warn};
+use workloads::internal::ClientSet;
 use workloads::{QueueClients, Stop};
 
 use super::transactions;
@@ -23,7 +24,7 @@ const BOUNDS_BACKOFF: Duration = Duration::from_millis(200);
 /// Time without a new record after which a read gives up, if a transaction is known to block it.
 const BLOCKED_READ_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The last phase of the queue workload, on a healed cluster.
+/// The last phase of a run, on a healed cluster without pending writes.
 #[derive(Clone, Copy)]
 pub struct ReadBack<'a> {
     pub clients: &'a QueueClients,
@@ -31,8 +32,8 @@ pub struct ReadBack<'a> {
     pub recorder: &'a dyn Record,
     pub write_timeout: Duration,
     pub read_timeout: Duration,
-    /// The groups for which scenario steps commit offsets.
-    pub scripted_groups: &'a [String],
+    /// The groups that commit offsets, besides those of the `queue` workload.
+    pub other_groups: &'a [String],
 }
 
 impl ReadBack<'_> {
@@ -44,6 +45,7 @@ impl ReadBack<'_> {
     /// commits the closing transactions. Finally records the transaction markers.
     pub(crate) async fn run_after_transactions(
         mut self,
+        workloads: &ClientSet,
         timeouts: TransactionTimeouts,
     ) -> Result<(), Failure> {
         let TransactionTimeouts { transaction_ms, resolution } = timeouts;
@@ -52,7 +54,7 @@ impl ReadBack<'_> {
         {
             self.read_timeout = self.read_timeout.min(BLOCKED_READ_TIMEOUT);
         }
-        self.clients.closing_transactions(self.write_timeout).await;
+        workloads.write_closing(self.write_timeout).await;
         self.run().await?;
         transactions::record_logs(self.cluster, self.recorder, &self.query_bounds().await).await;
         Ok(())
@@ -61,7 +63,6 @@ impl ReadBack<'_> {
     /// Like [`Self::run`], but `stop_writes` ends the closing writes early.
     pub async fn run_with(self, stop_writes: &Stop) -> Result<(), Failure> {
         let (clients, keys, stop) = (self.clients, self.cluster.keys(), Stop::new());
-        clients.settle(self.write_timeout).await;
         let closing = clients.closing_writes(keys, self.write_timeout, stop_writes).await?;
         for (key, result) in &closing {
             if let Err(reason) = result {
@@ -84,9 +85,8 @@ impl ReadBack<'_> {
             }
         }
         self.record(&bounds);
-        for (group, reason) in &clients
-            .committed_with(self.scripted_groups.to_vec(), self.write_timeout, &stop)
-            .await?
+        for (group, reason) in
+            &clients.committed_with(self.other_groups.to_vec(), self.write_timeout, &stop).await?
         {
             warn!("cannot fetch the committed offsets of group {group}: {reason}");
         }

@@ -18,6 +18,7 @@ use tokio::sync::{Mutex, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
 use tracing::{info, warn};
+use workloads::internal::{ClientSet, ScriptedUsers};
 use workloads::{
     ClientError, QueueClients, QueueSummary, ScriptedClient, ScriptedTransactions, Sent, Stop,
     async_trait,
@@ -39,7 +40,8 @@ type ProgressWait<'a> = &'a dyn Fn(Duration) -> LocalBoxFuture<'a, Instant>;
 /// The clients' side of a program.
 pub(crate) struct Player<'a> {
     cluster: &'a Cluster,
-    clients: &'a Arc<QueueClients>,
+    clients: &'a QueueClients,
+    workloads: &'a Arc<ClientSet>,
     recorder: Arc<dyn Record>,
     /// Current durability guarantee of acknowledged writes. `initial_promise` is the initial one.
     promise: RefCell<Option<PromiseValue>>,
@@ -56,6 +58,7 @@ pub(crate) struct Player<'a> {
     /// Producers for `send` steps. Replaced when a topic is deleted.
     producer: Mutex<ScriptedClient>,
     transactions: ScriptedTransactions,
+    users: Mutex<ScriptedUsers>,
     load: Mutex<Option<Load>>,
     /// The time after which the load ends by itself.
     load_limit: Duration,
@@ -83,7 +86,7 @@ impl<'a> Player<'a> {
     pub(crate) fn new(
         plan: &Plan,
         cluster: &'a Cluster,
-        (clients, load_limit): (&'a Arc<QueueClients>, Duration),
+        (clients, workloads, load_limit): (&'a QueueClients, &'a Arc<ClientSet>, Duration),
         recorder: Arc<dyn Record>,
         promise: Option<PromiseValue>,
         progress: ProgressWait<'a>,
@@ -91,6 +94,7 @@ impl<'a> Player<'a> {
         Self {
             cluster,
             clients,
+            workloads,
             recorder,
             initial_promise: promise.clone(),
             promise: RefCell::new(promise),
@@ -101,6 +105,7 @@ impl<'a> Player<'a> {
             seed: plan.seed,
             producer: Mutex::new(clients.by_hand()),
             transactions: ScriptedTransactions::new(clients),
+            users: Mutex::new(ScriptedUsers::new(&clients.context())),
             load: Mutex::default(),
             load_limit,
             load_ended: watch::Sender::new(false),
@@ -119,7 +124,8 @@ impl<'a> Player<'a> {
         let _ = self.load_ended.subscribe().wait_for(|has_ended| *has_ended).await;
     }
 
-    /// Stops the load, and recreates the topics that the program left deleted.
+    /// Stops the load, recreates the topics that the program left deleted, and hands its users to
+    /// the later phases.
     ///
     /// # Errors
     /// Fails if a load had a fatal error.
@@ -129,6 +135,7 @@ impl<'a> Player<'a> {
         self.clients.hold_writes(false);
         self.failure.take().map_or(Ok(()), Err)?;
         self.recreate_deleted_topics(runner).await;
+        self.workloads.add(Box::new(self.users.into_inner())).await;
         Ok(())
     }
 
@@ -161,9 +168,10 @@ impl<'a> Player<'a> {
         }
         let (stop, ended) = (Stop::new(), self.load_ended.clone());
         let work = tokio::spawn({
-            let (clients, stop, seed) = (Arc::clone(self.clients), stop.clone(), self.seed);
+            let (workloads, context) = (Arc::clone(self.workloads), self.clients.context());
+            let (stop, seed) = (stop.clone(), self.seed);
             async move {
-                let summary = clients.run(seed, &stop).await;
+                let summary = workloads.run(&context, seed, &stop).await;
                 ended.send_replace(true);
                 summary
             }

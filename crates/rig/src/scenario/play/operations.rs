@@ -188,6 +188,6 @@ impl Player<'_> {
 
     /// Creates or deletes a SCRAM user. The result is verified on every broker after recovery.
     pub(super) async fn set_user(&self, name: &str, exists: bool) -> Result<(), StepError> {
-        self.clients.set_user(name, exists, OPERATION_TIMEOUT).await.map_err(StepError)
+        self.users.lock().await.set(name, exists, OPERATION_TIMEOUT).await.map_err(StepError)
     }
 }
