@@ -10,7 +10,7 @@ use history::conformance::{AttemptValue, Disturbance, Observation, Outcome};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResult;
 use kafka_protocol::messages::metadata_response::MetadataResponsePartition;
-use kafka_protocol::messages::{ApiKey, DescribeConfigsRequest};
+use kafka_protocol::messages::{ApiKey, DescribeConfigsRequest, MetadataResponse};
 use rand::RngExt as _;
 use wire::requests::LATEST;
 use wire::versions::Versions;
@@ -290,6 +290,14 @@ impl Attempt {
         &self,
         check: &'static str,
     ) -> Result<BTreeMap<i32, String>, Abort> {
+        Ok(broker_addresses(&self.broker_metadata(check).await?))
+    }
+
+    /// Returns a Metadata response that lists at least as many brokers as the suite knows.
+    pub(crate) async fn broker_metadata(
+        &self,
+        check: &'static str,
+    ) -> Result<MetadataResponse, Abort> {
         let request = requests::metadata(&[]);
         let broker = self.any_broker();
         let unfenced = async || {
@@ -300,8 +308,7 @@ impl Attempt {
             }
             Ok(seen)
         };
-        let seen = Box::pin(retry(unfenced)).await?;
-        Ok(broker_addresses(&seen))
+        Box::pin(retry(unfenced)).await
     }
 
     /// Creates a topic, and waits until every broker knows its leaders.

@@ -1,5 +1,6 @@
 //! Checks that topics created while a broker is down get working leaders and full ISRs.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -29,12 +30,14 @@ pub(crate) async fn create_topics_without_broker(
 async fn create_topics(attempt: &mut Attempt) -> Result<(), Abort> {
     // The controller assigns partitions to a dead broker until it is fenced.
     let (check, survivors) = ("broker-fenced", attempt.addresses.len());
-    let listed = async |attempt: &Attempt| Ok(attempt.brokers(check).await?.len());
+    let racks = RefCell::new(Racks::new());
+    let listed = async |attempt: &Attempt| {
+        let brokers = attempt.broker_metadata(check).await?.brokers;
+        racks.replace(brokers.iter().map(|it| (it.node_id.0, it.rack.is_some())).collect());
+        Ok(brokers.len())
+    };
     attempt.await_state(check, &attempt.any_broker(), &survivors, listed).await?;
-    let metadata = requests::metadata(&[]);
-    let brokers = attempt.send(check, &attempt.any_broker(), versions::METADATA, &metadata).await?;
-    let racks: Racks =
-        brokers.brokers.iter().map(|broker| (broker.node_id.0, broker.rack.is_some())).collect();
+    let racks = racks.into_inner();
     for (check, replicas) in [("create-unreplicated-topic", 1), ("create-replicated-topic", 2)] {
         let topic = format!("{}-{replicas}", attempt.name);
         let broker = attempt.any_broker();
