@@ -23,10 +23,11 @@ use tokio::task::spawn_blocking;
 use crate::backend_error::BackendError;
 use crate::deadline::Deadline;
 use crate::file_calls::{AtCall, AwaitedCalls, CallMet, FileCallWatcher};
+use crate::highwater::ADMIN_PORT;
 use crate::netlink::{self, Direction};
 use crate::netns::NetworkNamespace;
 use crate::network::{Endpoint, Impairer, Impairment};
-use crate::node::NodeName;
+use crate::node::{NodeName, OBSERVER_PORT};
 use crate::packets::Packets;
 
 /// Name of a node's only non-loopback interface.
@@ -95,7 +96,9 @@ impl LocalNodes {
         kbit_per_s: Option<u32>,
     ) -> Result<(), BackendError> {
         self.in_network(node, "limit the bandwidth", move || match kbit_per_s {
-            Some(rate) => netlink::limit_rate(NODE_LINK, rate),
+            // A probe's response can fill a slow link for seconds. The observer would then cause
+            // ISR changes that the limit alone does not.
+            Some(rate) => netlink::limit_rate(NODE_LINK, rate, &[OBSERVER_PORT, ADMIN_PORT]),
             None => netlink::lift_limit(NODE_LINK),
         })
         .await

@@ -4,9 +4,9 @@
 mod filters;
 mod links;
 mod message;
+mod rate_limit;
 mod socket;
 
 pub(crate) use filters::{Direction, drop_packets, queue_packets, redirect, remove_queueing};
-pub(crate) use links::{
-    add_address, add_bridge, add_pair, lift_limit, limit_rate, remove_link, set_link_up,
-};
+pub(crate) use links::{add_address, add_bridge, add_pair, remove_link, set_link_up};
+pub(crate) use rate_limit::{lift_limit, limit_rate};

@@ -1,12 +1,13 @@
 //! Backend contract tests for link impairments.
 
 use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
 
 use cluster::NodeName;
 use cluster::network::{Cut, Endpoint, Impairment};
-use cluster::node::CLIENT_PORT;
+use cluster::node::{CLIENT_PORT, OBSERVER_PORT};
 
-use super::links::{Lan, connect, exchange, node};
+use super::links::{Lan, TIMEOUT, connect, exchange, node};
 
 /// Checks that each kind of impairment has the configured effect until it is removed.
 pub(crate) async fn impairments_have_the_configured_effect(lan: &Lan) {
@@ -63,6 +64,25 @@ pub(crate) async fn rate_limit_survives_node_restart(lan: &Lan) {
     lan.restart(0, "echo").await;
     // The kernel rejects the removal if the limit is gone.
     lan.network.unlimit(node(1)).await.expect("remove the limit");
+}
+
+/// Checks that a changed limit applies to responses to clients, but not to responses to probes.
+pub(crate) async fn rate_limit_does_not_apply_to_probes(lan: &Lan) {
+    lan.start(0, "echo").await;
+    for kbit_per_s in [5_000, 50] {
+        lan.network.limit(node(1), kbit_per_s).await.expect("limit the rate");
+    }
+    // The limit delays this response by more than two seconds.
+    let line = "x".repeat(16 * 1024);
+    let is_fast = async |port| {
+        let (stream, sent_at) = (connect(&lan.nodes[0].endpoint(port)).await, Instant::now());
+        exchange(&stream, &line).await && sent_at.elapsed() < Duration::from_secs(1)
+    };
+    let started_at = Instant::now();
+    while !is_fast(OBSERVER_PORT).await {
+        assert!(started_at.elapsed() < TIMEOUT, "the probe is limited");
+    }
+    assert!(!is_fast(CLIENT_PORT).await, "the client is not limited");
 }
 
 /// Checks that a second fault on the link does not make healing the first one fail.

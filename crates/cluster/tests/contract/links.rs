@@ -11,7 +11,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use cluster::network::{Cut, Endpoint, LinkReport, Network, Passes, Plane};
-use cluster::node::{BROKER_PORT, CLIENT_PORT};
+use cluster::node::{BROKER_PORT, CLIENT_PORT, OBSERVER_PORT};
 use cluster::{Backend, Launch, NodeName, NodeSpec, Role, Signal};
 
 /// If this variable is set, the test binary acts as a node.
@@ -26,7 +26,8 @@ pub(crate) fn play_role() {
     let mut words = role.split(' ');
     match (words.next(), words.next()) {
         (Some("echo"), None) => {
-            let threads = [CLIENT_PORT, BROKER_PORT].map(|port| thread::spawn(move || echo(port)));
+            let threads = [CLIENT_PORT, BROKER_PORT, OBSERVER_PORT]
+                .map(|port| thread::spawn(move || echo(port)));
             for thread in threads {
                 thread.join().expect("join the echo thread");
             }

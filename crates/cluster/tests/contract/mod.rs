@@ -10,7 +10,7 @@ pub(crate) use processes::Case;
 
 /// Returns all test cases with their names. The backend must intercept file system calls.
 pub(crate) fn cases() -> Vec<(&'static str, Case)> {
-    let faults: [(&str, Case); 10] = [
+    let faults: [(&str, Case); 11] = [
         ("links_are_blocked_per_direction_and_fault", |lan| {
             Box::pin(links::links_are_blocked_per_direction_and_fault(lan))
         }),
@@ -40,6 +40,9 @@ pub(crate) fn cases() -> Vec<(&'static str, Case)> {
         }),
         ("rate_limit_survives_node_restart", |lan| {
             Box::pin(impairments::rate_limit_survives_node_restart(lan))
+        }),
+        ("rate_limit_does_not_apply_to_probes", |lan| {
+            Box::pin(impairments::rate_limit_does_not_apply_to_probes(lan))
         }),
     ];
     processes::cases().into_iter().chain(faults).collect()
