@@ -192,9 +192,6 @@ fn sources_have_no_new_import_cycles() {
     assert!(known.is_subset(&cycles), "remove resolved cycles from KNOWN_CYCLES");
 }
 
-/// The pairs of modules in `src/` that still import each other. Never add one.
-const KNOWN_MODULE_PAIRS: &[&str] = &["plan systems"];
-
 /// Modules that import each other cannot become separate crates.
 #[test]
 fn modules_of_the_program_do_not_import_each_other() {
@@ -226,10 +223,7 @@ fn modules_of_the_program_do_not_import_each_other() {
     }
     let mutual = imports.iter().filter(|(a, b)| a < b && imports.contains(&(b.clone(), a.clone())));
     let pairs: Vec<String> = mutual.map(|(a, b)| format!("{a} {b}")).collect();
-    assert_eq!(
-        pairs, KNOWN_MODULE_PAIRS,
-        "remove new pairs from the code, and old ones from the list"
-    );
+    assert!(pairs.is_empty(), "modules that import each other: {pairs:?}");
 }
 
 /// Returns the transitive imports of `file`.

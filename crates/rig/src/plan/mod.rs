@@ -24,7 +24,8 @@ pub(crate) mod transactions;
 mod validate;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use cluster::probe::{Placement, TopicSpec};
 use cluster::security::hide_secret;
@@ -41,6 +42,7 @@ use crate::plan::final_steps::LastSteps;
 use crate::plan::probing::{Probing, default_jitter_percent};
 use crate::plan::system::{BackendKind, SystemKind};
 use crate::process::exit::Failure;
+use crate::systems::{Installation, Setup, Software};
 
 /// The system under test, its topology and its backend.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -228,6 +230,29 @@ impl ClusterPlan {
             stock_jvm: self.stock_jvm,
             own_clocks: self.node_needs.contains(&Needs::Clocks),
         }
+    }
+
+    fn software(&self) -> Software<'_> {
+        Software {
+            version: &self.version,
+            backend: self.backend,
+            program: self.program.as_deref(),
+            kafka_home: self.kafka_home.as_deref(),
+            kafka_image: self.kafka_image.as_deref(),
+            tiered_storage: self.features.tiered_storage,
+            node_log: self.node_log.as_deref(),
+        }
+    }
+
+    /// Locates the system's software, and downloads it if necessary. Blocks the thread.
+    pub(crate) fn install(&self) -> Result<Arc<dyn Installation>, Failure> {
+        self.system.definition().install(self.software())
+    }
+
+    /// Returns the setup of a cluster whose node directories are in `dir`.
+    pub(crate) fn setup<'a>(&'a self, dir: &'a Path, seed: u64) -> Setup<'a> {
+        let (software, options) = (self.software(), self.system_options());
+        Setup { software, brokers: self.brokers, options, dir, seed }
     }
 
     /// Sets a broker config, unless the user has set it or the nodes would not receive it.

@@ -1,35 +1,13 @@
 //! Selects the system under test and the backend that runs its nodes.
 
-use std::fmt;
 use std::path::{Path, PathBuf};
 
 use cluster::kafka::Distribution;
 use cluster::no_such;
-use serde::{Deserialize, Serialize};
 
 use crate::process::exit::Failure;
-pub use crate::systems::SystemKind;
+pub use crate::systems::{BackendKind, SystemKind};
 use crate::systems::{SystemDir, SystemFlag};
-
-/// The backend that runs the nodes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum BackendKind {
-    /// Processes in Linux namespaces; needs neither a daemon nor root.
-    #[default]
-    Namespaces,
-    /// Docker containers.
-    Docker,
-}
-
-impl fmt::Display for BackendKind {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.pad(match self {
-            Self::Namespaces => "namespaces",
-            Self::Docker => "docker",
-        })
-    }
-}
 
 /// Parses `highwater`, `kafka`, `kafka:4.1.1` or `./DIR` into a system and its version.
 pub fn parse_system(text: &str) -> Result<(SystemKind, String), Failure> {

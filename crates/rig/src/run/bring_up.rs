@@ -19,7 +19,7 @@ use crate::plan::ClusterPlan;
 use crate::plan::preflight;
 use crate::plan::system::BackendKind;
 use crate::process::exit::Failure;
-use crate::systems::{Installation, Setup};
+use crate::systems::Installation;
 
 /// The software that a cluster runs. It must be resolved before entering the sandbox, which has no
 /// network for downloads.
@@ -57,13 +57,12 @@ pub fn prepare(plan: &ClusterPlan) -> Result<Prepared, Failure> {
             plan.kafka_image.as_deref(),
         )?;
     }
-    let installation = plan.system.definition().install(plan)?;
+    let installation = plan.install()?;
     let image = installation.image().filter(|_| !in_namespaces);
     if !in_namespaces && image.is_none() {
         return Err(Failure::usage(format!("{} needs --backend namespaces", plan.system)));
     }
-    let upgrade =
-        plan.upgraded().map(|plan| plan.system.definition().install(&plan)).transpose()?;
+    let upgrade = plan.upgraded().map(|plan| plan.install()).transpose()?;
     Ok(Prepared { installation, upgrade, image, extensions: Extensions::default() })
 }
 
@@ -138,8 +137,7 @@ async fn create(
     backend: Arc<dyn Backend>,
 ) -> Result<Cluster, Failure> {
     let BringUp { plan, seed, dir, topics, .. } = *params;
-    let options = plan.system_options();
-    let system = prepared.installation.configure(Setup { plan, options, dir, seed })?;
+    let system = prepared.installation.configure(plan.setup(dir, seed))?;
     let definition = plan.system.definition();
     // The two capability lists must agree: planning uses the definition's, and the checkers use the
     // system's.
@@ -152,8 +150,7 @@ async fn create(
         checked.map_err(|error| Failure::usage(format!("{node}: {error}")))?;
     }
     if let Some((target, plan)) = prepared.upgrade.zip(plan.upgraded().as_ref()) {
-        let options = plan.system_options();
-        cluster.set_upgrade_target(target.configure(Setup { plan, options, dir, seed })?);
+        cluster.set_upgrade_target(target.configure(plan.setup(dir, seed))?);
     }
     let slowed = plan.node_needs.contains(&Needs::SlowDisks);
     if slowed || plan.node_needs.contains(&Needs::Disks) {

@@ -79,7 +79,8 @@ pub fn system_problems(
                 Err(failure) => Some(failure.message),
                 Ok(_) if matches!(variant.expected(system), Expectation::Unsupported(_)) => None,
                 Ok(plan) => {
-                    system.definition().check_plan(&plan.cluster).err().map(|it| it.to_string())
+                    let (roles, options) = (plan.cluster.roles(), plan.cluster.system_options());
+                    system.definition().check_nodes(&roles, options).err().map(|it| it.to_string())
                 }
             }
         };

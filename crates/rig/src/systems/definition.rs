@@ -6,15 +6,14 @@ use std::path::Path;
 use std::sync::Arc;
 
 use cluster::docker::{ImageChoice, ImageInfo};
-use cluster::{System, SystemOptions};
+use cluster::{NodeName, Role, System, SystemOptions};
 use history::Capability;
 use nemesis::Needs;
 use tokio::runtime::Runtime;
 
 use super::kafka_configs::{self, ConfigError};
+use super::software::{BackendKind, Software};
 use super::tuning::Tuning;
-use crate::plan::ClusterPlan;
-use crate::plan::system::BackendKind;
 use crate::process::exit::Failure;
 
 /// A system's properties that are known before it is installed.
@@ -32,7 +31,7 @@ pub trait Definition: Sync {
 
     /// Locates the software, and downloads it if necessary. Blocks the thread. Called again inside
     /// the sandbox, which has no network, so downloads must be cached.
-    fn install(&self, plan: &ClusterPlan) -> Result<Arc<dyn Installation>, Failure>;
+    fn install(&self, software: Software<'_>) -> Result<Arc<dyn Installation>, Failure>;
 
     /// Returns the system-specific flags that apply.
     fn flags(&self) -> &'static [SystemFlag] {
@@ -67,8 +66,12 @@ pub trait Definition: Sync {
         Ok(())
     }
 
-    /// Validates the node configs that `plan` would produce, without installing the system.
-    fn check_plan(&self, _plan: &ClusterPlan) -> Result<(), ConfigError> {
+    /// Validates the configs that these nodes would have, without installing the system.
+    fn check_nodes(
+        &self,
+        _roles: &[(NodeName, Role)],
+        _options: SystemOptions,
+    ) -> Result<(), ConfigError> {
         Ok(())
     }
 
@@ -130,7 +133,8 @@ pub trait Installation: Debug + Send + Sync {
 
 /// Parameters of [`Installation::configure`].
 pub struct Setup<'a> {
-    pub plan: &'a ClusterPlan,
+    pub(crate) software: Software<'a>,
+    pub(crate) brokers: u32,
     pub options: SystemOptions,
     /// The directory that holds the node directories.
     pub dir: &'a Path,

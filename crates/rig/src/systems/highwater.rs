@@ -10,16 +10,15 @@ use broker::config::Config;
 use broker::topic_settings::{SETTINGS, find};
 use cluster::docker::{Engine, ImageChoice, ImageInfo, build_broker_images};
 use cluster::highwater::{Highwater, Program};
-use cluster::{BackendError, NodeSpec, System, no_such};
+use cluster::{BackendError, NodeName, NodeSpec, Role, System, SystemOptions, no_such};
 use history::Capability;
 use nemesis::Needs;
 use tokio::runtime::Runtime;
 
 use super::definition::{Definition, Installation, Setup, SystemFlag};
 use super::kafka_configs::ConfigError;
+use super::software::{BackendKind, Software};
 use super::tuning::Tuning;
-use crate::plan::ClusterPlan;
-use crate::plan::system::BackendKind;
 use crate::process::console::print_notice;
 use crate::process::exit::Failure;
 
@@ -34,8 +33,13 @@ impl Definition for InRepoBroker {
         Highwater::CAPABILITIES
     }
 
-    fn install(&self, plan: &ClusterPlan) -> Result<Arc<dyn Installation>, Failure> {
-        Ok(Arc::new(plan.program.clone().map(Executable).map_or_else(Executable::current, Ok)?))
+    fn install(&self, software: Software<'_>) -> Result<Arc<dyn Installation>, Failure> {
+        Ok(Arc::new(
+            software
+                .program
+                .map(|path| Executable(path.to_owned()))
+                .map_or_else(Executable::current, Ok)?,
+        ))
     }
 
     fn flags(&self) -> &'static [SystemFlag] {
@@ -71,12 +75,16 @@ impl Definition for InRepoBroker {
         config.and_then(|config| config.check(value)).map_err(ConfigError::Rejected)
     }
 
-    fn check_plan(&self, plan: &ClusterPlan) -> Result<(), ConfigError> {
-        let system = Highwater::new(Program::InImage, &plan.version, plan.system_options(), 0);
+    fn check_nodes(
+        &self,
+        roles: &[(NodeName, Role)],
+        options: SystemOptions,
+    ) -> Result<(), ConfigError> {
+        let system = Highwater::new(Program::InImage, self.default_version(), options, 0);
         // The backend assigns the real addresses and directories.
-        let nodes: Vec<_> = plan
-            .roles()
-            .into_iter()
+        let nodes: Vec<_> = roles
+            .iter()
+            .copied()
             .zip(1..)
             .map(|((name, role), host)| NodeSpec {
                 name,
@@ -145,13 +153,13 @@ impl Executable {
 
 impl Installation for Executable {
     fn configure(&self, setup: Setup<'_>) -> Result<Box<dyn System>, Failure> {
-        let Setup { plan, options, dir, seed } = setup;
-        let program = match plan.backend {
-            BackendKind::Docker if plan.program.is_none() => Program::InImage,
-            _ => Program::OnHost(self.pin_in(dir, plan.program.is_some())?),
+        let Setup { software, options, dir, seed, .. } = setup;
+        let program = match software.backend {
+            BackendKind::Docker if software.program.is_none() => Program::InImage,
+            _ => Program::OnHost(self.pin_in(dir, software.program.is_some())?),
         };
-        let broker = Highwater::new(program, &plan.version, options, seed);
-        Ok(Box::new(broker.logging(plan.node_log.clone())))
+        let broker = Highwater::new(program, software.version, options, seed);
+        Ok(Box::new(broker.logging(software.node_log.map(str::to_owned))))
     }
 
     fn image(&self) -> Option<ImageChoice> {

@@ -17,9 +17,8 @@ use tracing::info;
 
 use super::definition::{Definition, Installation, Setup, SystemFlag};
 use super::kafka_configs::{self, ConfigError};
+use super::software::{BackendKind, Software};
 use super::tuning::Tuning;
-use crate::plan::ClusterPlan;
-use crate::plan::system::BackendKind;
 use crate::process::console::print_notice;
 use crate::process::exit::Failure;
 
@@ -38,13 +37,13 @@ impl Definition for ApacheKafka {
         Kafka::capabilities_of(version)
     }
 
-    fn install(&self, plan: &ClusterPlan) -> Result<Arc<dyn Installation>, Failure> {
-        if plan.backend == BackendKind::Docker {
-            let image = match &plan.kafka_image {
-                Some(image) => ImageChoice::Named(image.clone()),
-                None => ImageChoice::Kafka(plan.version.clone()),
+    fn install(&self, software: Software<'_>) -> Result<Arc<dyn Installation>, Failure> {
+        if software.backend == BackendKind::Docker {
+            let image = match software.kafka_image {
+                Some(image) => ImageChoice::Named(image.to_owned()),
+                None => ImageChoice::Kafka(software.version.to_owned()),
             };
-            let distribution = Distribution::in_image(&plan.version);
+            let distribution = Distribution::in_image(software.version);
             return Ok(Arc::new(Installed {
                 distribution,
                 image: Some(image),
@@ -54,10 +53,10 @@ impl Definition for ApacheKafka {
         // Logging is not initialized outside the sandbox.
         let is_logged = tracing::dispatcher::has_been_set();
         let mut log = |text: &str| if is_logged { info!("{text}") } else { print_notice(text) };
-        match Distribution::resolve(&plan.version, plan.kafka_home.as_deref(), &mut log) {
+        match Distribution::resolve(software.version, software.kafka_home, &mut log) {
             Ok(distribution) => {
                 let plugin = || TieredStorage::resolve(&distribution.version, &mut log);
-                let tiered_storage = plan.features.tiered_storage.then(plugin).transpose();
+                let tiered_storage = software.tiered_storage.then(plugin).transpose();
                 let tiered_storage = tiered_storage.map_err(|reason| {
                     Failure::unavailable(format!("--tiered-storage: {reason}"))
                 })?;
@@ -129,8 +128,7 @@ impl Installation for Installed {
     fn configure(&self, mut setup: Setup<'_>) -> Result<Box<dyn System>, Failure> {
         if let Some(plugin) = &self.tiered_storage {
             // The run removes it like a node's data directory.
-            let mut configs =
-                plugin.broker_configs(&setup.dir.join("remote/data"), setup.plan.brokers);
+            let mut configs = plugin.broker_configs(&setup.dir.join("remote/data"), setup.brokers);
             configs.append(&mut setup.options.overrides);
             setup.options.overrides = configs;
         }

@@ -8,6 +8,7 @@ mod directory;
 mod highwater;
 mod kafka;
 pub(crate) mod kafka_configs;
+mod software;
 mod tuning;
 
 use std::fmt;
@@ -18,6 +19,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 pub use self::definition::SystemFlag;
 pub(crate) use self::definition::{Definition, Installation, Setup};
 pub use self::directory::SystemDir;
+pub use self::software::BackendKind;
+pub(crate) use self::software::Software;
 pub(crate) use self::tuning::Tuning;
 use crate::process::exit::Failure;
 

@@ -21,9 +21,8 @@ use self::manifest::{FILE, Manifest, ManifestError, unused_config};
 use self::nodes::Located;
 use super::definition::{Definition, Installation, Topology};
 use super::kafka_configs::ConfigError;
-use crate::plan::ClusterPlan;
-use crate::plan::system::BackendKind;
 use crate::process::exit::Failure;
+use crate::systems::software::{BackendKind, Software};
 
 /// The directory of a system. Only an absolute path is ever read: a history stores `./NAME`, which
 /// identifies the system in reports and cannot be run.
@@ -133,12 +132,12 @@ impl Definition for SystemDir {
         })
     }
 
-    fn install(&self, plan: &ClusterPlan) -> Result<Arc<dyn Installation>, Failure> {
+    fn install(&self, software: Software<'_>) -> Result<Arc<dyn Installation>, Failure> {
         let (name, manifest) = (self.name, self.manifest()?);
         let lacks = |key, backend| {
             Failure::usage(format!("{}/{FILE} has no `{key}`; use --backend {backend}", self.path))
         };
-        let program = match plan.backend {
+        let program = match software.backend {
             BackendKind::Namespaces => {
                 self.locate(manifest.program.as_ref().ok_or_else(|| lacks("program", "docker"))?)?
             }

@@ -6,7 +6,6 @@ use tempfile::TempDir;
 use super::manifest::{FILE, Manifest, PLACEHOLDERS};
 use crate::plan::system::{parse_system, system_text};
 use crate::plan::{ClusterPlan, Plan};
-use crate::systems::definition::Setup;
 
 fn directory(manifest: &str) -> TempDir {
     let dir = tempfile::tempdir().unwrap();
@@ -48,8 +47,7 @@ fn every_placeholder_is_rendered_and_overrides_take_precedence() {
         .unwrap();
     let mut plan = cluster(&dir);
     plan.system_config.insert("a.b".into(), "{{id}}".into());
-    let setup = Setup { plan: &plan, options: plan.system_options(), dir: dir.path(), seed: 0 };
-    let system = plan.system.definition().install(&plan).unwrap().configure(setup).unwrap();
+    let system = plan.install().unwrap().configure(plan.setup(dir.path(), 0)).unwrap();
     let (name, address) = (NodeName::new(2), [10, 0, 0, 12].into());
     let nodes = [NodeSpec { name, role: Role::Combined, address, dir: dir.path().join("n2") }];
     let command = system.launch(&nodes[0], &nodes).argv;
@@ -65,10 +63,10 @@ fn plan_of_a_history_cannot_run_the_system() {
     let dir = directory("");
     let plan = Plan { cluster: cluster(&dir), ..Plan::default() };
     let stored: Plan = serde_json::from_value(serde_json::json!(plan)).unwrap();
-    assert!(stored.cluster.system.definition().install(&stored.cluster).is_ok());
+    assert!(stored.cluster.install().is_ok());
     let shared = stored.portable().cluster;
     assert_eq!(shared.system.name(), plan.cluster.system.name());
-    assert!(shared.system.definition().install(&shared).is_err());
+    assert!(shared.install().is_err());
     assert!(!system_text(shared.system, "").contains('/'));
 }
 
