@@ -12,9 +12,9 @@ use super::size::size;
 /// Arguments of `hunt`.
 #[derive(Debug, Args)]
 pub(crate) struct HuntArgs {
-    /// Time budget.
+    /// Time limit of the hunt.
     ///
-    /// Reruns that confirm a finding can exceed it.
+    /// Runs and reruns that have not ended by then are stopped and discarded.
     #[arg(long, default_value = "10m", value_name = "TIME", value_parser = rig::internal::plan::durations::duration, help_heading = "Hunt")]
     pub(crate) budget: Duration,
     /// Maximum number of concurrent runs.

@@ -1,33 +1,70 @@
 //! Tests `highwater hunt`, which executes many short runs with randomized configs.
 
 use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
 
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use serde_json::Value;
 
-use crate::driver::{highwater, output_text};
+use crate::driver::{PROGRAM, RUN_TIMEOUT, eventually, highwater, output_text, processes_naming};
 use crate::evidence::TestDir;
+
+/// Returns the names of the directories in the latest hunt.
+fn run_dirs(results: &TestDir) -> Vec<String> {
+    let entries = std::fs::read_dir(results.path().join("hunt/latest")).into_iter().flatten();
+    let dirs = entries.flatten().filter(|entry| entry.path().is_dir());
+    dirs.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect()
+}
 
 /// All runs of a short hunt are valid, and their directories are removed.
 pub(crate) fn correct_broker_has_no_findings() {
     let results = TestDir::new();
-    let place = results.path().to_string_lossy();
     // Without a warm-up, a producer may get its producer ID only after the last fault of such a
     // short run, which makes the verdict unknown.
-    let flags = ["--budget=30s", "--jobs=2", "--seed=1", "--time-limit=4s", "--warm-up=2s"];
-    let hunt = [&["hunt", "--results", &place, "--format", "json"], &flags[..]].concat();
-    let hunted = highwater(&hunt);
+    let flags = "hunt --format=json --budget=1h --jobs=2 --seed=1 --time-limit=4s --warm-up=2s";
+    let hunt = Command::new(PROGRAM)
+        .args(flags.split(' '))
+        .arg("--results")
+        .arg(results.path())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null())
+        .spawn()
+        .expect("the process starts");
+    // The fourth run starts only after two have ended.
+    let begun = Instant::now();
+    let is_fourth = |name: &String| name.parse::<u64>().is_ok_and(|seed| seed >= 4);
+    while !run_dirs(&results).iter().any(is_fourth) && begun.elapsed() < RUN_TIMEOUT {
+        std::thread::sleep(Duration::from_millis(50));
+    }
+    for signal in [Signal::SIGTERM, Signal::SIGINT] {
+        kill(Pid::from_raw(hunt.id().cast_signed()), signal).expect("it has not been reaped");
+    }
+    let hunted = hunt.wait_with_output().expect("it ends");
     assert_eq!(hunted.status.code(), Some(0), "{}", output_text(&hunted));
     let found: Value = serde_json::from_slice(&hunted.stdout).expect("JSON");
     assert!(found["valid"].as_u64() >= Some(2), "{found}");
     assert_eq!(found["valid"], found["runs"], "{found}");
-    let kept = std::fs::read_dir(results.path().join("hunt/latest")).expect("the hunt's folder");
-    let kept = kept.flatten().filter(|entry| entry.path().is_dir());
-    assert_eq!(kept.count(), 0, "runs without a finding are kept");
+    assert_eq!(run_dirs(&results), [""; 0], "runs without a finding are kept");
 }
 
-/// Hunts one seed with a latency limit that no cluster can meet, and returns `hunt.json`.
+/// The workload alone takes the whole budget, so the run cannot finish.
+pub(crate) fn budget_stops_a_run_and_leaves_nothing_behind() {
+    let results = TestDir::new();
+    let place = results.path().to_string_lossy();
+    let flags = "hunt --format=json --budget=4s --time-limit=4s --jobs=1 --seed=1 --results";
+    let hunted = highwater(&flags.split(' ').chain([&*place]).collect::<Vec<_>>());
+    assert_eq!(hunted.status.code(), Some(2), "{}", output_text(&hunted));
+    let found: Value = serde_json::from_slice(&hunted.stdout).expect("JSON");
+    assert_eq!([&found["runs"], &found["stopped_runs"]], [0, 1], "{found}");
+    assert_eq!(run_dirs(&results), [""; 0]);
+    eventually("its processes to be gone", || processes_naming(&place).is_empty());
+}
+
+/// Hunts until a latency limit that no cluster can meet is reported, and returns `hunt.json`.
 fn hunt_with_impossible_slo(results: &TestDir, flags: &[&str], exit_code: i32) -> Value {
-    let command = "hunt --format=json --seed=1 --jobs=1 --budget=4s --time-limit=4s \
+    let command = "hunt --format=json --seed=1 --jobs=1 --budget=20m --stop-at=1 --time-limit=4s \
                    --nemesis=none --slo=recovery<0ms";
     let results = results.path().to_string_lossy();
     let command: Vec<&str> = command.split(' ').chain(["--results", &results]).collect();

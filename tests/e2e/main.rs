@@ -229,6 +229,11 @@ fn others() -> Vec<Trial> {
             bench::an_interrupt_leaves_nothing_behind,
         ),
         trial(
+            "hunt::budget_stops_a_run_and_leaves_nothing_behind",
+            &here,
+            hunt::budget_stops_a_run_and_leaves_nothing_behind,
+        ),
+        trial(
             "hunt::recurring_finding_is_confirmed_and_kept_compressed",
             &[Namespaces, Alone],
             hunt::recurring_finding_is_confirmed_and_kept_compressed,

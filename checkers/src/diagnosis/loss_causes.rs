@@ -8,6 +8,7 @@ use super::case::{Acks, Case};
 use super::client::early_ack;
 use super::faults::{STOPPING, reassignments, steps};
 use super::finding::{Basis, Conclusion, node_list};
+use super::logged_causes::undated_segment;
 use super::probes::recreated_name;
 use super::transactions::hidden_records;
 
@@ -43,6 +44,9 @@ fn log_start_advanced(loss_case: &Case) -> Option<Conclusion> {
     });
     let mut starts = sampled.chain(bounds.map(|it| (it.index, it.value.log_start))).chain(logged);
     let (index, start) = starts.find(|(_, start)| *start > last)?;
+    if let Some(conclusion) = undated_segment(loss_case, last) {
+        return Some(conclusion.citing([index]));
+    }
     let text = format!("The log start offset advanced to {start}, past {}.", loss_case.records());
     let had_retention = recreated_name(history, loss.partition).is_some()
         && steps(history, "configure ").any(|step| {

@@ -7,6 +7,7 @@
 //! | evidence about one loss | `case.rs`, `failover.rs`, `probes.rs`, `broker_logs.rs`, `faults.rs` |
 //! | causes of a loss | `loss_causes.rs`, `acks_one.rs` |
 //! | causes of other anomalies | `patterns.rs`, `divergence.rs`, `transactions.rs` |
+//! | causes that the nodes' logs show | `logged_causes.rs` |
 //! | ids for known issues | `signatures.rs` |
 
 mod acks_one;
@@ -22,6 +23,7 @@ mod finding;
 #[allow(dead_code, reason = "the tests of the reports use it too")]
 mod fixture;
 pub mod history_lines;
+mod logged_causes;
 mod loss_causes;
 mod losses;
 mod patterns;
@@ -67,6 +69,7 @@ const CONSEQUENCES: &[&str] = &[
     "nonmonotonic-poll",
     "nonmonotonic-send",
     "poll-skip",
+    "producer-reorder",
     "read-uncommitted-hw",
     "realtime-order",
 ];
@@ -145,6 +148,10 @@ fn explains(diagnosis: &Diagnosis, anomaly: &str, example: &Example) -> bool {
         "truncation-below-hw" => {
             involved.zip(diagnosis.offsets).is_some_and(|((target, _), (_, last))| *target <= last)
         }
+        // A consumer that has read the last lost record is positioned just past it.
+        "false-out-of-range" => involved
+            .zip(diagnosis.offsets)
+            .is_some_and(|((position, _), (first, last))| (first..=last + 1).contains(&position)),
         _ => overlaps && CONSEQUENCES.contains(&anomaly),
     }
 }

@@ -23,7 +23,7 @@ pub(super) struct Symptom<'a> {
     pub(super) example: &'a Example,
 }
 
-fn inferred(cause: &'static str, text: &str) -> Conclusion {
+pub(super) fn inferred(cause: &'static str, text: &str) -> Conclusion {
     Conclusion::new(cause, Basis::Inferred, format!("Likely cause: {text}."))
 }
 
@@ -78,9 +78,11 @@ impl Symptom<'_> {
         match anomaly {
             "contradictory-reassignment" => Some(never_completes()),
             "lookup-at-deleted" => Some(empty_lookup()),
-            "wrong-lookup" => {
-                self.lookup_after_deletion().or_else(|| self.lookup_after_power_loss())
-            }
+            "wrong-lookup" => self
+                .lookup_after_deletion()
+                .or_else(|| self.lookup_after_power_loss())
+                .or_else(|| self.lookup_after_truncation()),
+            "truncation-below-hw" => self.adopted_high_watermark(),
             "wrong-topic" => self.replicas_of_replaced_request(),
             "wrong-user" => self.lost_user(),
             "stuck-replica" => self
@@ -104,7 +106,7 @@ impl Symptom<'_> {
         }
     }
 
-    fn follows(&self, index: u64) -> bool {
+    pub(super) fn follows(&self, index: u64) -> bool {
         self.example.ops.last().is_some_and(|last| index < *last)
     }
 
@@ -116,7 +118,7 @@ impl Symptom<'_> {
         Some(conclusion.citing([restart.injected().index]))
     }
 
-    fn wait(&self) -> Option<&WaitValue> {
+    pub(super) fn wait(&self) -> Option<&WaitValue> {
         let wait =
             self.history.waits.iter().rfind(|wait| self.example.ops.contains(&wait.index))?;
         Some(&wait.value)

@@ -14,7 +14,7 @@ use crate::diagnosis::history_lines::by_line;
 pub struct Violation {
     pub anomaly: String,
     pub check: Option<String>,
-    /// The diagnosed cause, or else the check id. `None` if there is neither.
+    /// The diagnosed cause, or else the caller's id, or else the check id.
     pub signature: Option<String>,
     /// A description of the first occurrence.
     pub example: String,
@@ -22,11 +22,21 @@ pub struct Violation {
 
 /// Returns the distinct violations in `history`, losses first. Checks the history again, because
 /// a second cause could hide among the occurrences that a stored verdict has no room for.
-pub fn violations(history: &History) -> Vec<Violation> {
-    of_verdict(history, &crate::judge_exhaustively(history))
+///
+/// `identify` can supply an id, from evidence outside the history, for an occurrence of an anomaly
+/// that has no diagnosed cause.
+pub fn violations(
+    history: &History,
+    identify: impl Fn(&str, &Example) -> Option<String>,
+) -> Vec<Violation> {
+    of_verdict(history, &crate::judge_exhaustively(history), identify)
 }
 
-pub(super) fn of_verdict(history: &History, verdict: &Verdict) -> Vec<Violation> {
+pub(super) fn of_verdict(
+    history: &History,
+    verdict: &Verdict,
+    identify: impl Fn(&str, &Example) -> Option<String>,
+) -> Vec<Violation> {
     let faults = faults(history);
     let losses = diagnose_losses(history, verdict, &faults);
     let cause = |loss: &Diagnosis| (loss.basis != Basis::Unknown).then(|| loss.cause.clone());
@@ -49,7 +59,8 @@ pub(super) fn of_verdict(history: &History, verdict: &Verdict) -> Vec<Violation>
         }
         let conclusion = Symptom { history, faults: &faults, example }.conclude(anomaly);
         let conclusion = conclusion.filter(|it| it.basis != Basis::Unknown);
-        conclusion.map(|it| it.cause.to_owned()).or_else(|| example.check.clone())
+        let cause = conclusion.map(|it| it.cause.to_owned());
+        cause.or_else(|| identify(anomaly, example)).or_else(|| example.check.clone())
     };
     for anomaly in verdict.broken() {
         let examples = &verdict.anomalies[anomaly].examples;

@@ -287,7 +287,10 @@ fn logged_election_explains_only_the_next_truncation() {
 }
 
 fn signatures_of(fixture: &Fixture) -> BTreeSet<Option<String>> {
-    violations(&fixture.history()).into_iter().map(|violation| violation.signature).collect()
+    violations(&fixture.history(), |_, _| None)
+        .into_iter()
+        .map(|violation| violation.signature)
+        .collect()
 }
 
 #[test]
@@ -327,7 +330,7 @@ fn occurrences_beyond_the_limit_have_no_signature() {
     let anomaly = Anomaly { valid: Validity::False, examples, ..Anomaly::default() };
     let verdict =
         Verdict { anomalies: [("stuck-hw".into(), anomaly)].into(), ..Verdict::default() };
-    let found = signatures::of_verdict(&History::default(), &verdict);
+    let found = signatures::of_verdict(&History::default(), &verdict, |_, _| None);
     assert_eq!(
         found.iter().map(|it| it.signature.as_deref()).collect::<Vec<_>>(),
         [Some("a.b"), None]
@@ -399,8 +402,90 @@ fn truncation_below_the_high_watermark_shares_the_cause_of_the_loss_that_it_made
         fixture.commit(&[1, 2]).fail_over();
         let event = json!({ "node": "n1", "event": "truncation-below-high-watermark", "line": 7 });
         fixture.observe("node-log", event).with("partition", json!("t-0"));
-        let found = violations(&fixture.with("offset", json!(offset)).history());
+        let found = violations(&fixture.with("offset", json!(offset)).history(), |_, _| None);
         let truncation = found.iter().find(|it| it.anomaly == "truncation-below-hw").unwrap();
         assert_eq!(truncation.signature.is_some(), is_explained);
+    }
+}
+
+impl Fixture {
+    fn log(&mut self, node: &str, event: &str, offset: i64) -> &mut Self {
+        let message = json!({ "node": node, "event": event, "line": 7, "partition": "t-0" });
+        self.observe("node-log", message).with("offset", json!(offset))
+    }
+}
+
+#[test]
+fn early_retention_needs_an_undated_segment_and_its_trigger_on_the_same_node() {
+    for (faults, node, base, cause) in [
+        (["power-off"].as_slice(), "n1", 0, "retention.time-index-lost"),
+        (&["stop", "disk-error"], "n1", 0, "retention.index-not-closed"),
+        (&["power-off"], "n2", 0, "log.start-offset-advanced"),
+        (&["power-off"], "n1", 3, "log.start-offset-advanced"),
+        (&["kill", "disk-error"], "n1", 0, "log.start-offset-advanced"),
+        (&["stop"], "n1", 0, "log.start-offset-advanced"),
+    ] {
+        let mut fixture = start("all", false);
+        fixture.commit(&[1, 2]);
+        for fault in faults {
+            fixture.fault(fault, "n1");
+        }
+        fixture.heal().log(node, "undated-segment-deletion", base);
+        fixture.send(3, 13).leader(1, 0, 4, &[1, 2]).with("log_start", json!(3));
+        let history = fixture.history();
+        let loss = Loss { partition: "t-0", offsets: Some((0, 2)), ..Loss::default() };
+        let found = of_loss(&Case::new(&history, &super::faults(&history), &loss));
+        assert_eq!(found.cause, cause, "{faults:?} {node} {base}");
+    }
+}
+
+#[test]
+fn lookup_after_truncation_must_be_empty_and_follow_a_clean_restart_of_that_node() {
+    let record = json!([{ "offset": 8, "value": 1, "time_ms": 70 }]);
+    for (fault, node, records, cause) in [
+        ("stop", "n1", json!([]), "list-offsets.timestamp-lost-in-truncation"),
+        ("kill", "n1", json!([]), "wrong-lookup.unexplained"),
+        ("stop", "n2", json!([]), "wrong-lookup.unexplained"),
+        ("stop", "n1", record, "wrong-lookup.unexplained"),
+    ] {
+        let read = json!({
+            "did": "read", "partition": "t-0", "asked_ns": 0, "from": { "time": 60 },
+            "log_start": 0, "high_watermark": 9, "records": records,
+        });
+        let mut fixture = Fixture::default();
+        fixture.fault(fault, "n1").heal().log(node, "truncation", 3).observe("extra", read);
+        assert_eq!(fixture.cause_of("wrong-lookup"), cause, "{fault} {node} {records}");
+    }
+}
+
+#[test]
+fn high_watermark_is_adopted_only_if_the_replica_had_not_committed_the_records() {
+    for (high_watermark, role, cause) in [
+        (1, "following", "follower.hw-adopted-before-truncation"),
+        (3, "following", "truncation-below-hw.unexplained"),
+        (1, "election", "truncation-below-hw.unexplained"),
+    ] {
+        let mut fixture = start("all", false);
+        fixture.write(&[1, 2]).with("high_watermark", json!(high_watermark));
+        fixture.log("n1", role, 0).log("n1", "truncation", 1);
+        fixture.log("n1", "high-watermark-decrease", 1);
+        assert_eq!(fixture.cause_of("truncation-below-hw"), cause, "{high_watermark} {role}");
+    }
+}
+
+#[test]
+fn loss_explains_reordering_and_lost_positions_only_at_its_own_offsets() {
+    let loss = start("all", false).commit(&[1, 2]).fail_over();
+    assert_eq!(loss.offsets, Some((1, 2)));
+    for (anomaly, offsets, is_explained) in [
+        ("producer-reorder", vec![2, 1], true),
+        ("producer-reorder", vec![8, 7], false),
+        ("false-out-of-range", vec![3], true),
+        ("false-out-of-range", vec![4], false),
+        ("corrupt-record", vec![1], false),
+        ("foreign-record", vec![1], false),
+    ] {
+        let example = Example { key: Some("t-0".into()), offsets, ..Example::default() };
+        assert_eq!(explains(&loss, anomaly, &example), is_explained, "{anomaly} {example:?}");
     }
 }

@@ -8,7 +8,7 @@ use history::{History, OpId, Outcome};
 use super::case::Case;
 use super::faults::Fault;
 use super::finding::{Basis, Conclusion};
-use super::patterns::Symptom;
+use super::patterns::{Symptom, inferred};
 use crate::diagnosis::transaction_log::{Logged, is_transaction, logged_at, samples};
 
 /// A record of a transaction, as the final log holds it.
@@ -108,10 +108,6 @@ fn delayed_end_txn(history: &History, faults: &[&Fault], write: &Write) -> Optio
                 because both have the same producer epoch (transaction version 1).";
     let conclusion = write.conclude("transaction.delayed-end-txn", Basis::Inferred, text);
     Some(conclusion.citing([earlier.index.into()]))
-}
-
-fn inferred(cause: &'static str, text: &str) -> Conclusion {
-    Conclusion::new(cause, Basis::Inferred, format!("Likely cause: {text}."))
 }
 
 impl Symptom<'_> {

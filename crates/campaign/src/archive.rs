@@ -1,7 +1,9 @@
 //! Keeps the runs that did not pass, compressed and within a disk quota.
 
 use std::fmt;
+use std::io;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use nix::sys::statvfs::statvfs;
 use rig::internal::run::store::near;
@@ -46,17 +48,26 @@ pub struct Archive {
     /// The runs that have not been evicted, in eviction order.
     kept: Vec<Kept>,
     evicted: Vec<PathBuf>,
+    /// The time after which nothing is compressed.
+    deadline: Option<Instant>,
 }
 
 impl Archive {
     pub const fn new(quota_bytes: u64) -> Self {
-        Self { quota_bytes, kept: Vec::new(), evicted: Vec::new() }
+        Self { quota_bytes, kept: Vec::new(), evicted: Vec::new(), deadline: None }
+    }
+
+    /// Leaves runs uncompressed once `budget` has passed.
+    pub(crate) fn with_budget(self, budget: Duration) -> Self {
+        Self { deadline: Instant::now().checked_add(budget), ..self }
     }
 
     /// Compresses the run in `dir` and counts it against the quota.
     pub async fn keep(&mut self, dir: &Path, priority: Priority) {
-        let owned = dir.to_owned();
-        if let Ok(Err(error)) = spawn_blocking(move || compress(&owned)).await {
+        let (owned, deadline) = (dir.to_owned(), self.deadline);
+        if let Ok(Err(error)) = spawn_blocking(move || compress(&owned, deadline)).await
+            && error.kind() != io::ErrorKind::TimedOut
+        {
             warn!("failed to compress {}: {error}", dir.display());
         }
         self.track(dir, priority);
@@ -124,6 +135,15 @@ mod tests {
         assert_eq!(archive.into_evicted(), [runs[2].clone(), runs[1].clone()]);
         assert!(runs.iter().all(|run| run.join("verdict.json").exists()));
         assert_eq!(runs.map(|run| run.join("history.jsonl").exists()), [true, false, false, true]);
+    }
+
+    #[tokio::test]
+    async fn run_is_kept_uncompressed_after_the_budget() {
+        let root = tempfile::tempdir().unwrap();
+        let run = stored_run(root.path(), "a");
+        Archive::new(u64::MAX).with_budget(Duration::ZERO).keep(&run, Priority::High).await;
+        assert!(run.join("history.jsonl").exists() && run.join("n1/data").exists());
+        assert!(!run.join("history.jsonl.zst.new").exists());
     }
 
     #[test]

@@ -1,9 +1,10 @@
 //! Copies or compresses a job's directory, or strips it down to its verdict.
 
 use std::fs::{self, DirEntry, File};
-use std::io;
+use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt as _, symlink};
 use std::path::Path;
+use std::time::Instant;
 
 /// The files that [`strip`] keeps, because resuming and comparing nightlies needs them.
 const SUMMARY_FILES: [&str; 4] = ["entry.json", "test.json", "verdict.json", "output.log"];
@@ -61,18 +62,18 @@ pub(super) fn artifact_bytes(dir: &Path) -> u64 {
 /// uncompressed, because `explain` cites them by file and line.
 ///
 /// # Errors
-/// A file could not be compressed. It is left unchanged.
-pub(super) fn compress(dir: &Path) -> io::Result<()> {
+/// A file could not be compressed before `deadline`. It is left unchanged.
+pub(super) fn compress(dir: &Path, deadline: Option<Instant>) -> io::Result<()> {
     let mut subdirs = entries(dir).filter(is_dir).map(|entry| entry.path());
     if !dir.join("test.json").exists() {
-        return subdirs.try_for_each(|subdir| compress(&subdir));
+        return subdirs.try_for_each(|subdir| compress(&subdir, deadline));
     }
-    compress_file(dir, "history.jsonl")?;
+    compress_file(dir, "history.jsonl", deadline)?;
     for node in subdirs {
         let image = node.join("data.img");
         if image.is_file() {
             // Archive the sparse disk image with tar, which skips its gigabytes of holes.
-            write_compressed(&node.join("data.img.tar.zst"), |output| {
+            write_compressed(&node.join("data.img.tar.zst"), deadline, |output| {
                 let mut archive = tar::Builder::new(output);
                 archive.append_path_with_name(&image, "data.img")?;
                 archive.finish()
@@ -81,7 +82,7 @@ pub(super) fn compress(dir: &Path) -> io::Result<()> {
         }
         let data = node.join("data");
         if data.is_dir() {
-            write_compressed(&node.join("data.tar.zst"), |output| {
+            write_compressed(&node.join("data.tar.zst"), deadline, |output| {
                 let mut archive = tar::Builder::new(output);
                 archive.follow_symlinks(false);
                 archive.append_dir_all("data", &data)?;
@@ -94,12 +95,12 @@ pub(super) fn compress(dir: &Path) -> io::Result<()> {
 }
 
 /// Replaces the file `name`, if it exists, with `name.zst`.
-fn compress_file(dir: &Path, name: &str) -> io::Result<()> {
+fn compress_file(dir: &Path, name: &str, deadline: Option<Instant>) -> io::Result<()> {
     let path = dir.join(name);
     if !path.is_file() {
         return Ok(());
     }
-    write_compressed(&dir.join(format!("{name}.zst")), |output| {
+    write_compressed(&dir.join(format!("{name}.zst")), deadline, |output| {
         io::copy(&mut File::open(&path)?, output).map(drop)
     })?;
     fs::remove_file(path)
@@ -108,12 +109,13 @@ fn compress_file(dir: &Path, name: &str) -> io::Result<()> {
 /// Creates the zstd file `path` atomically.
 fn write_compressed(
     path: &Path,
-    write: impl FnOnce(&mut zstd::Encoder<'static, File>) -> io::Result<()>,
+    deadline: Option<Instant>,
+    write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
 ) -> io::Result<()> {
     let temporary = path.with_extension("zst.new");
     let result = File::create(&temporary).and_then(|file| {
         let mut encoder = zstd::Encoder::new(file, ZSTD_LEVEL)?;
-        write(&mut encoder)?;
+        write(&mut Until { output: &mut encoder, deadline })?;
         encoder.finish()?;
         fs::rename(&temporary, path)
     });
@@ -121,6 +123,25 @@ fn write_compressed(
         let _ = fs::remove_file(&temporary);
     }
     result
+}
+
+/// A writer that fails after a deadline.
+struct Until<W> {
+    output: W,
+    deadline: Option<Instant>,
+}
+
+impl<W: Write> Write for Until<W> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if self.deadline.is_some_and(|deadline| Instant::now() >= deadline) {
+            return Err(io::ErrorKind::TimedOut.into());
+        }
+        self.output.write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.output.flush()
+    }
 }
 
 fn entries(dir: &Path) -> impl Iterator<Item = DirEntry> {
@@ -160,7 +181,7 @@ pub(super) mod tests {
     fn run_and_rerun_are_compressed_without_loss() {
         let root = tempfile::tempdir().unwrap();
         let runs = ["queue/1", "rerun/queue/2"].map(|name| stored_run(root.path(), name));
-        compress(root.path()).unwrap();
+        compress(root.path(), None).unwrap();
         for run in runs {
             assert_eq!(decompress(&run.join("history.jsonl.zst")), b"history.jsonl");
             assert!(!run.join("history.jsonl").exists() && !run.join("n1/data").exists());
@@ -177,7 +198,7 @@ pub(super) mod tests {
         let run = stored_run(root.path(), "a");
         File::create(run.join("n1/data.img")).unwrap().set_len(8 << 20).unwrap();
         assert!(artifact_bytes(&run) < 1 << 20);
-        compress(&run).unwrap();
+        compress(&run, None).unwrap();
         assert!(!run.join("n1/data.img").exists());
         let archive = decompress(&run.join("n1/data.img.tar.zst"));
         assert!(archive.len() < 1 << 20, "the holes were stored");

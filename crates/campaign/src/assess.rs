@@ -11,6 +11,7 @@ use rig::internal::run::store::RunDir;
 use rig::internal::scenario::{self, Expectation::Anomalies};
 use tracing::warn;
 
+use super::crash::Crashes;
 use super::known::KnownIssues;
 use super::record::{Assessment, Finding, Release, Signature, findings_of};
 
@@ -38,9 +39,14 @@ pub(super) fn assess(runs: &[RunDir], known: Option<&KnownIssues>) -> Result<Ass
             continue;
         };
         let plan = run.read_test().ok().map(|test| test.plan);
-        let findings = || match plan.as_ref().filter(|_| known.is_some()) {
-            Some(plan) if verdict.valid == Validity::False => {
-                signed_findings(run, &verdict, &Release::of(&plan.cluster))
+        let findings = || match plan.as_ref().zip(known) {
+            Some((plan, known)) if verdict.valid == Validity::False => {
+                let release = Release::of(&plan.cluster);
+                let mut findings = signed_findings(run, &verdict, &release);
+                for finding in &mut findings {
+                    finding.similar = known.similar(finding, &release);
+                }
+                findings
             }
             _ => findings_of(&verdict),
         };
@@ -90,7 +96,10 @@ fn signed_findings(run: &RunDir, verdict: &Verdict, release: &Release) -> Vec<Fi
     let path = run.history();
     let history = File::open(&path).map_err(Into::into).and_then(History::read);
     let violations = match history {
-        Ok(history) => violations(&history),
+        Ok(history) => {
+            let crashes = Crashes::new(&history, run.path());
+            violations(&history, |anomaly, example| crashes.identify(anomaly, example))
+        }
         Err(error) => {
             warn!("cannot read {} to diagnose the run: {error}", path.display());
             Vec::new()
@@ -105,6 +114,7 @@ fn signed_findings(run: &RunDir, verdict: &Verdict, release: &Release) -> Vec<Fi
             signature: violation.signature.map(|id| Signature { id, release: release.clone() }),
             example: violation.example,
             in_rerun: false,
+            similar: Vec::new(),
         }
     });
     let mut findings: Vec<Finding> = signed.collect();

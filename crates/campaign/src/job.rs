@@ -55,8 +55,8 @@ pub struct Job {
     pub timeout: Timeout,
     /// The number of concurrency slots that the run occupies.
     pub(crate) weight: usize,
-    /// The name of the job's group. Once a rerun has confirmed a finding, other jobs of the group
-    /// that report it are not rerun.
+    /// The name of the job's group. Findings without a cause confirm each other only within a
+    /// group.
     pub group: String,
 }
 

@@ -5,6 +5,7 @@
 //! |---|---|---|
 //! | `job.rs` | the description of one run, and defaults per system | yes |
 //! | `record.rs` | the result of one run, and how a rerun confirms it | yes |
+//! | `confirmation.rs` | which findings other runs have confirmed | yes |
 //! | `scheduler.rs` | which run starts next | yes |
 //! | `throttle.rs` | the concurrency limit for a given CPU pressure | yes |
 //! | `shard.rs` | splits seeds between machines | yes |
@@ -12,6 +13,7 @@
 //! | `plan_job.rs` | stores a plan for a child process | no |
 //! | `process.rs` | executes one run in a child process | no |
 //! | `assess.rs` | reads and diagnoses the results of a job | no |
+//! | `crash.rs` | identifies a crash by its stack trace | no |
 //! | `notify.rs` | posts new findings to a webhook | no |
 //! | `runner.rs` | executes runs concurrently | no |
 //! | `artifacts.rs` | compresses or strips a run directory | no |
@@ -21,6 +23,8 @@ mod archive;
 mod artifacts;
 mod assess;
 mod comparison;
+mod confirmation;
+mod crash;
 mod hunt;
 mod job;
 mod known;

@@ -17,7 +17,6 @@ use rig::internal::process::parent::PARENT;
 use rig::internal::run::store;
 use tokio::process::{Child, Command};
 use tokio::task::spawn_blocking;
-use tokio_util::sync::CancellationToken;
 
 use super::assess::assess;
 use super::job::Job;
@@ -27,8 +26,11 @@ use super::plan_job::{store_plan, write_file};
 use super::record::{Assessment, Outcome, RunRecord};
 
 const OUTPUT_FILE: &str = "output.log";
+/// The time in which an aborted run must remove its cluster before it is killed.
+const ABORT_TIMEOUT: Duration = Duration::from_secs(5);
+const ABORT_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Runs `job` until it exits, times out or is cancelled. With `known`, diagnoses its findings and
+/// Runs `job` until it exits, times out or `stop` resolves. With `known`, diagnoses its findings and
 /// sets the known ones aside.
 ///
 /// # Errors
@@ -37,7 +39,7 @@ pub(super) async fn execute(
     job: &Job,
     known: Option<Arc<KnownIssues>>,
     interrupts: &Interrupts,
-    cancel: &CancellationToken,
+    stop: impl Future<Output = ()>,
 ) -> Result<RunRecord, Failure> {
     let started = Instant::now();
     let failed = |error: io::Error| {
@@ -59,11 +61,15 @@ pub(super) async fn execute(
         }
     }
     let mut child = spawn(&args, &job.dir).map_err(failed)?;
-    let pid = child.id();
+    let pid = child.id().and_then(|pid| i32::try_from(pid).ok()).map(Pid::from_raw);
+    let mut was_aborted = false;
     let status = tokio::select! {
         biased;
         status = child.wait() => Some(status.map_err(failed)?),
-        () = cancel.cancelled() => None,
+        () = stop => {
+            was_aborted = true;
+            abort(&mut child, pid).await
+        }
         () = tokio::time::sleep(job.timeout.wall_time()) => None,
         never = forward_signals(interrupts, pid) => match never {},
     };
@@ -72,7 +78,7 @@ pub(super) async fn execute(
     }
     let output = fs::read(job.dir.join(OUTPUT_FILE)).unwrap_or_default();
     let output = String::from_utf8_lossy(&output);
-    let (took, interrupted) = (started.elapsed(), interrupts.is_stopped() || cancel.is_cancelled());
+    let (took, interrupted) = (started.elapsed(), was_aborted || interrupts.is_stopped());
     let runs: Vec<_> = store::list(&job.dir)?.into_iter().skip(earlier_runs).collect();
     let issues = known.clone();
     let assessed = spawn_blocking(move || assess(&runs, issues.as_deref()))
@@ -87,6 +93,9 @@ pub(super) async fn execute(
         took,
     };
     let mut record = with_status(record, status);
+    if interrupted && !record.outcome.is_judged() {
+        record.outcome = Outcome::Unknown;
+    }
     let may_be_known = record.has_findings() || assessed.not_reproduced;
     if let Some(known) = known.filter(|_| may_be_known && !assessed.missed_expectation) {
         if assessed.lacks_verdict {
@@ -146,16 +155,38 @@ fn spawn(args: &[String], dir: &Path) -> io::Result<Child> {
         .spawn()
 }
 
-/// Forwards the first signal (stop early) and the second (abort) to the child.
-async fn forward_signals(interrupts: &Interrupts, pid: Option<u32>) -> Infallible {
-    let pid = pid.and_then(|pid| i32::try_from(pid).ok()).map(Pid::from_raw);
+/// The signals that stop a run early and then abort it. They differ, because two equal signals in
+/// quick succession can arrive as one.
+const SIGNALS: [Signal; 2] = [Signal::SIGTERM, Signal::SIGINT];
+
+fn send(pid: Option<Pid>, signal: Signal) {
     // This fails only if the child has just exited.
-    let terminate = || pid.map(|pid| kill(pid, Signal::SIGTERM));
+    let _ = pid.map(|pid| kill(pid, signal));
+}
+
+/// Forwards the first signal (stop early) and the second (abort) to the child.
+async fn forward_signals(interrupts: &Interrupts, pid: Option<Pid>) -> Infallible {
     interrupts.stopped().await;
-    let _ = terminate();
+    send(pid, SIGNALS[0]);
     interrupts.aborted().await;
-    let _ = terminate();
+    send(pid, SIGNALS[1]);
     std::future::pending().await
+}
+
+/// Makes the child remove its cluster and exit, since a killed one would leave its containers
+/// behind. Returns `None` if it is still running after [`ABORT_TIMEOUT`].
+async fn abort(child: &mut Child, pid: Option<Pid>) -> Option<ExitStatus> {
+    let deadline = Instant::now() + ABORT_TIMEOUT;
+    // Repeat the signals, because PID 1 of a sandbox ignores them until it has installed handlers.
+    while Instant::now() < deadline {
+        for signal in SIGNALS {
+            send(pid, signal);
+        }
+        if let Ok(status) = tokio::time::timeout(ABORT_INTERVAL, child.wait()).await {
+            return status.ok();
+        }
+    }
+    None
 }
 
 /// Sets the outcome from the child's exit status, which is `None` if the runner killed it.

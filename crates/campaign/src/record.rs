@@ -10,6 +10,8 @@ use checkers::{CheckReport, CheckStatus, Class, Validity, Verdict};
 use rig::internal::plan::ClusterPlan;
 use serde::{Deserialize, Serialize};
 
+use super::crash::is_crash_id;
+
 /// The subdirectory of a job's directory that holds its rerun.
 pub(super) const RERUN_DIR: &str = "rerun";
 
@@ -46,23 +48,33 @@ impl Outcome {
     }
 }
 
-/// One version of a system under test.
+/// The version of a system under test, or both versions of an upgrade.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Release {
     pub system: String,
     pub version: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) upgraded_to: Option<String>,
 }
 
 impl Release {
     pub fn of(cluster: &ClusterPlan) -> Self {
-        Self { system: cluster.system.portable_name(), version: cluster.version.clone() }
+        Self {
+            system: cluster.system.portable_name(),
+            version: cluster.version.clone(),
+            upgraded_to: cluster.upgrade.as_ref().map(|upgrade| upgrade.version.clone()),
+        }
+    }
+
+    pub(crate) fn versions(&self) -> impl Iterator<Item = &str> {
+        std::iter::once(self.version.as_str()).chain(self.upgraded_to.as_deref())
     }
 }
 
 /// The properties of a finding that a known issue must match.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Signature {
-    /// The diagnosed cause, or else the check id.
+    /// The diagnosed cause, or else the id of a crash, or else the check id.
     pub id: String,
     #[serde(flatten)]
     pub release: Release,
@@ -83,18 +95,21 @@ pub(crate) struct Finding {
     /// True if the evidence is in the rerun rather than in the original run.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) in_rerun: bool,
+    /// Descriptions of the known issues that resemble the finding, but do not match it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) similar: Vec<String>,
 }
 
 impl Finding {
-    /// Returns the finding's identity: `anomaly` or `anomaly (check)`.
+    /// Returns the finding's identity: `anomaly`, `anomaly (check)` or `anomaly (crash id)`.
     pub(crate) fn label(&self) -> String {
-        match &self.check {
+        match self.cause().filter(|id| is_crash_id(id)).or(self.check.as_deref()) {
             Some(check) => format!("{} ({check})", self.anomaly),
             None => self.anomaly.clone(),
         }
     }
 
-    /// Returns the id of the diagnosed cause.
+    /// Returns the id of the diagnosed cause or of the crash.
     pub(crate) fn cause(&self) -> Option<&str> {
         let id = self.signature.as_ref()?.id.as_str();
         (self.check.as_deref() != Some(id)).then_some(id)
@@ -112,7 +127,7 @@ impl Finding {
     }
 
     fn is_in(&self, findings: &[Self]) -> bool {
-        findings.iter().any(|other| other.anomaly == self.anomaly && other.check == self.check)
+        findings.iter().any(|other| other.label() == self.label())
     }
 }
 
@@ -135,6 +150,7 @@ pub(super) fn findings_of(verdict: &Verdict) -> Vec<Finding> {
             class: anomaly.class.unwrap_or_else(|| Class::of(name)),
             example,
             in_rerun: false,
+            similar: Vec::new(),
         }));
     }
     findings
@@ -238,7 +254,7 @@ pub struct RunRecord {
     pub(crate) assessment: Assessment,
     /// The last line that the run printed, or its error.
     pub last_line: String,
-    /// True if a signal or a cancellation ended the run early.
+    /// True if a signal, a cancellation or the end of the budget ended the run early.
     pub interrupted: bool,
     /// The job's directory.
     pub dir: PathBuf,
@@ -250,6 +266,12 @@ impl RunRecord {
     /// Returns true if the run found a violation, confirmed or not.
     pub(crate) fn has_findings(&self) -> bool {
         !self.assessment.findings.is_empty() || !self.assessment.unconfirmed.is_empty()
+    }
+
+    /// Returns true if the run was ended before it had a result, so that it says nothing about the
+    /// cluster.
+    pub(crate) fn is_stopped(&self) -> bool {
+        self.interrupted && self.outcome == Outcome::Unknown && !self.has_findings()
     }
 
     /// Sets aside the findings that `is_known` accepts. If no others remain, the outcome becomes
@@ -276,8 +298,7 @@ impl RunRecord {
         }
     }
 
-    /// Updates the record with the result of its rerun. `rerun` is `None` if the campaign ended
-    /// before the rerun.
+    /// Updates the record with the result of its rerun. `rerun` is `None` if it had none.
     ///
     /// A finding of either run is confirmed if `is_trusted` accepts it or if both runs have it. All
     /// others become unconfirmed, so the result is never [`Outcome::Passed`].
@@ -318,6 +339,7 @@ impl fmt::Display for RunRecord {
             Outcome::Known => write!(f, "known: {}", labels(known)),
             Outcome::Failed if findings.is_empty() => f.write_str(&self.last_line),
             Outcome::Failed => f.write_str(&labels(findings)),
+            _ if self.is_stopped() => f.write_str("stopped"),
             _ if unconfirmed.is_empty() => write!(f, "unknown: {}", self.assessment.reason()),
             _ => write!(f, "unconfirmed: {}", labels(unconfirmed)),
         }
@@ -353,6 +375,19 @@ pub(crate) mod fixtures {
             dir: "run".into(),
             took: Duration::ZERO,
         }
+    }
+
+    /// Builds the record of a run on Kafka 4.4.0 whose violations all have the signature `id`.
+    pub(crate) fn caused_by(id: &str, violations: &[&str]) -> RunRecord {
+        let mut record = record(violations);
+        for finding in &mut record.assessment.findings {
+            finding.signature = Some(Signature { id: id.into(), release: kafka("4.4.0") });
+        }
+        record
+    }
+
+    pub(crate) fn kafka(version: &str) -> Release {
+        Release { system: "kafka".into(), version: version.into(), upgraded_to: None }
     }
 
     /// Builds the record of a run that found `first`, and whose rerun found `second`.

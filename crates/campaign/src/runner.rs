@@ -1,5 +1,7 @@
 //! Executes jobs concurrently and yields their results.
 
+use std::fs;
+use std::future::pending;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -22,6 +24,8 @@ const INITIAL_PRESSURE_WINDOW: Duration = Duration::from_millis(250);
 /// The duration of each later pressure measurement. It is long enough that the CPU burst of a
 /// cluster's startup does not lower the concurrency limit.
 const PRESSURE_WINDOW: Duration = Duration::from_secs(5);
+/// The last tenth of a budget, up to this long, is reserved for stopping and archiving runs.
+const MAX_RESERVE: Duration = Duration::from_secs(10);
 
 /// Executes jobs concurrently. Each job has a tag of type `T`, which is returned with its result.
 /// Dropping the runner kills the runs in progress.
@@ -34,7 +38,7 @@ pub struct Runner<T> {
     pressure: JoinSet<Option<f64>>,
     /// `None` if findings are not diagnosed.
     known: Option<Arc<KnownIssues>>,
-    /// The time from which no run starts.
+    /// The time at which the runs in progress are stopped.
     deadline: Option<Instant>,
     interrupts: Interrupts,
     cancel: CancellationToken,
@@ -71,9 +75,10 @@ impl<T: Send + 'static> Runner<T> {
         Self { known: Some(Arc::new(known)), ..self }
     }
 
-    /// Starts no run after `budget`, not even a rerun or a job that is waiting for a slot.
+    /// Ends all runs and reruns within `budget` from now. See [`RunRecord::is_stopped`].
     pub(crate) fn with_budget(self, budget: Duration) -> Self {
-        Self { deadline: Instant::now().checked_add(budget), ..self }
+        let usable = budget.saturating_sub(MAX_RESERVE.min(budget / 10));
+        Self { deadline: Instant::now().checked_add(usable), ..self }
     }
 
     /// Returns the next result, or `None` if nothing is running and `source` has no job.
@@ -112,12 +117,12 @@ impl<T: Send + 'static> Runner<T> {
         }
     }
 
-    /// Kills the runs in progress. [`Runner::next`] still returns their records.
+    /// Stops the runs in progress. [`Runner::next`] still returns their records.
     pub(crate) fn cancel(&self) {
         self.cancel.cancel();
     }
 
-    /// Kills the runs in progress, waits for them to exit and discards their records.
+    /// Stops the runs in progress, waits for them to exit and discards their records.
     pub async fn shutdown(mut self) {
         self.cancel();
         while self.running.join_next().await.is_some() {}
@@ -129,9 +134,22 @@ impl<T: Send + 'static> Runner<T> {
             info!("rerunning {name} alone to confirm {original}");
         }
         let (interrupts, cancel) = (self.interrupts.clone(), self.cancel.clone());
-        let known = self.known.clone();
+        let (known, deadline) = (self.known.clone(), self.deadline);
+        // The task watches the deadline itself, because the caller may be busy with another result.
+        let stop = async move {
+            let budget_spent = async {
+                match deadline {
+                    Some(deadline) => tokio::time::sleep_until(deadline.into()).await,
+                    None => pending().await,
+                }
+            };
+            cancel.run_until_cancelled(budget_spent).await;
+        };
         self.running.spawn(async move {
-            let record = execute(&task.job, known, &interrupts, &cancel).await;
+            let record = execute(&task.job, known, &interrupts, stop).await;
+            if task.original.is_some() && record.as_ref().is_ok_and(RunRecord::is_stopped) {
+                let _ = fs::remove_dir_all(&task.job.dir);
+            }
             (task, record)
         });
     }
@@ -154,7 +172,7 @@ impl<T: Send + 'static> Runner<T> {
 /// # Errors
 /// See [`Runner::next`].
 pub async fn run_one(job: &Job, interrupts: &Interrupts) -> Result<RunRecord, Failure> {
-    execute(job, None, interrupts, &CancellationToken::new()).await
+    execute(job, None, interrupts, pending()).await
 }
 
 #[cfg(test)]

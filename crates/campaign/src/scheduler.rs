@@ -1,8 +1,9 @@
 //! Decides which run starts next. New jobs run concurrently up to a limit, and a rerun runs with no
 //! other job in progress.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
+use super::confirmation::{Confirmations, Tick};
 use super::job::Job;
 use super::record::{Finding, RERUN_DIR, RunRecord};
 
@@ -13,6 +14,7 @@ pub(super) struct Task<T> {
     pub(super) job: Job,
     /// The result of the original run, if this task is a rerun.
     pub(super) original: Option<RunRecord>,
+    started: Tick,
 }
 
 /// The scheduling state of a campaign.
@@ -25,21 +27,21 @@ pub(super) struct Scheduler<T> {
     /// A job that was taken from the source and is waiting for enough free slots.
     waiting: Option<(T, Job)>,
     reruns: VecDeque<Task<T>>,
-    /// The group and label of each confirmed finding. These are not rerun again: reruns execute
-    /// alone, so a frequent bug would serialize the whole campaign.
-    confirmed: BTreeSet<(String, String)>,
+    /// Confirmed findings are not rerun again: reruns execute alone, so a frequent bug would
+    /// serialize the whole campaign.
+    confirmations: Confirmations,
     finished: VecDeque<(T, RunRecord)>,
 }
 
 impl<T> Scheduler<T> {
-    pub(super) const fn new(confirms: bool) -> Self {
+    pub(super) fn new(confirms: bool) -> Self {
         Self {
             confirms,
             slots_in_use: 0,
             rerun_in_progress: false,
             waiting: None,
             reruns: VecDeque::new(),
-            confirmed: BTreeSet::new(),
+            confirmations: Confirmations::default(),
             finished: VecDeque::new(),
         }
     }
@@ -58,13 +60,14 @@ impl<T> Scheduler<T> {
             return None;
         }
         let is_idle = self.slots_in_use == 0;
+        let started = self.confirmations.now();
         let task = if self.reruns.is_empty() {
             self.waiting = self.waiting.take().or_else(source);
             let free = limit - self.slots_in_use;
             let (tag, job) = self.waiting.take_if(|(_, job)| is_idle || job.weight <= free)?;
-            Task { tag, job, original: None }
+            Task { tag, job, original: None, started }
         } else if is_idle {
-            self.reruns.pop_front()?
+            Task { started, ..self.reruns.pop_front()? }
         } else {
             return None;
         };
@@ -77,27 +80,29 @@ impl<T> Scheduler<T> {
     pub(super) fn complete(&mut self, mut task: Task<T>, record: RunRecord) {
         self.slots_in_use -= task.job.weight;
         self.rerun_in_progress = false;
+        self.confirmations.observe(&task.job.group, task.started, &record.assessment.findings);
         if task.original.is_some() {
-            self.finish_rerun(task, Some(record));
-            for task in std::mem::take(&mut self.reruns) {
-                if task.original.as_ref().is_some_and(|run| self.needs_rerun(&task.job, run)) {
-                    self.reruns.push_back(task);
-                } else {
-                    self.finish_rerun(task, None);
-                }
-            }
-        } else if self.needs_rerun(&task.job, &record) {
+            self.finish(task, Some(record));
+        } else if self.confirms && !record.assessment.findings.is_empty() {
             task.job.dir.push(RERUN_DIR);
             self.reruns.push_back(Task { original: Some(record), ..task });
         } else {
             self.finished.push_back((task.tag, record));
+        }
+        // This run may have confirmed the findings of those that wait for a rerun.
+        for task in std::mem::take(&mut self.reruns) {
+            if self.needs_rerun(&task) {
+                self.reruns.push_back(task);
+            } else {
+                self.finish(task, None);
+            }
         }
     }
 
     /// Finishes the runs that wait for a rerun, with their findings unconfirmed.
     pub(super) fn skip_reruns(&mut self) {
         while let Some(task) = self.reruns.pop_front() {
-            self.finish_rerun(task, None);
+            self.finish(task, None);
         }
     }
 
@@ -106,22 +111,17 @@ impl<T> Scheduler<T> {
         self.finished.pop_front()
     }
 
-    fn finish_rerun(&mut self, task: Task<T>, rerun: Option<RunRecord>) {
-        let Task { tag, job, original: Some(mut record) } = task else { return };
-        record.confirm(rerun, |finding| self.is_trusted(&job, finding));
-        let findings = record.assessment.findings.iter();
-        let recurred = findings.filter(|finding| !finding.is_conclusive());
-        self.confirmed.extend(recurred.map(|finding| (job.group.clone(), finding.label())));
+    fn finish(&mut self, task: Task<T>, rerun: Option<RunRecord>) {
+        let Task { tag, job, original: Some(mut record), .. } = task else { return };
+        record.confirm(rerun, |finding| self.confirmations.is_trusted(&job.group, finding));
         self.finished.push_back((tag, record));
     }
 
-    fn needs_rerun(&self, job: &Job, record: &RunRecord) -> bool {
-        let mut findings = record.assessment.findings.iter();
-        self.confirms && findings.any(|finding| !self.is_trusted(job, finding))
-    }
-
-    fn is_trusted(&self, job: &Job, finding: &Finding) -> bool {
-        finding.is_conclusive() || self.confirmed.contains(&(job.group.clone(), finding.label()))
+    /// A run with a conclusive finding has failed whatever a rerun would show.
+    fn needs_rerun(&self, task: &Task<T>) -> bool {
+        let mut findings = task.original.iter().flat_map(|record| &record.assessment.findings);
+        !findings.clone().any(Finding::is_conclusive)
+            && findings.any(|finding| !self.confirmations.is_trusted(&task.job.group, finding))
     }
 }
 
@@ -131,7 +131,7 @@ mod tests {
     use std::time::Duration;
 
     use super::super::job::Timeout;
-    use super::super::record::fixtures::record;
+    use super::super::record::fixtures::{caused_by, record};
     use super::*;
 
     fn job() -> Job {
@@ -169,22 +169,51 @@ mod tests {
     }
 
     #[test]
-    fn safety_finding_is_reported_without_rerun_and_despite_a_valid_rerun() {
-        let scheduler = &mut Scheduler::new(true);
-        run(scheduler, &["lost-write"]);
-        assert_eq!(results(scheduler), ["lost-write"]);
-        run(scheduler, &["lost-write", "stuck-hw"]);
-        run(scheduler, &[]);
-        assert_eq!(results(scheduler), ["lost-write"]);
+    fn run_with_a_safety_finding_or_a_crash_is_not_rerun() {
+        for conclusive in ["lost-write", "node-crash"] {
+            let scheduler = &mut Scheduler::new(true);
+            run(scheduler, &[conclusive, "stuck-hw"]);
+            let ((), record) = scheduler.pop_finished().unwrap();
+            assert_eq!(record.to_string(), conclusive);
+            assert_eq!(record.assessment.unconfirmed[0].anomaly, "stuck-hw");
+            assert!(scheduler.admit(3, || None).is_none());
+        }
     }
 
     #[test]
-    fn node_crash_is_reported_without_rerun() {
+    fn later_seed_confirms_a_finding_that_its_rerun_did_not() {
         let scheduler = &mut Scheduler::new(true);
-        run(scheduler, &["node-crash"]);
-        run(scheduler, &["node-crash", "stuck-replica"]);
+        run(scheduler, &["stuck-hw"]);
         run(scheduler, &[]);
-        assert_eq!(results(scheduler), ["node-crash", "node-crash"]);
+        run(scheduler, &["stuck-hw"]);
+        assert_eq!(results(scheduler), ["unconfirmed: stuck-hw", "stuck-hw"]);
+    }
+
+    #[test]
+    fn concurrent_runs_confirm_each_other_only_by_a_shared_cause() {
+        let hw = || caused_by("a.b", &["stuck-hw"]);
+        for (first, second, reported) in [
+            (hw(), caused_by("a.b", &["stuck-replica"]), vec!["stuck-hw", "stuck-replica"]),
+            (hw(), caused_by("c.d", &["stuck-hw"]), vec![]),
+            (record(&["stuck-hw"]), record(&["stuck-hw"]), vec![]),
+        ] {
+            let scheduler = &mut Scheduler::new(true);
+            let tasks = [job(), job()].map(|job| admit(scheduler, job).unwrap());
+            for (task, record) in tasks.into_iter().zip([first, second]) {
+                scheduler.complete(task, record);
+            }
+            assert_eq!(results(scheduler), reported);
+        }
+    }
+
+    #[test]
+    fn confirmed_cause_is_not_rerun_under_another_anomaly_or_in_another_group() {
+        let scheduler = &mut Scheduler::new(true);
+        for (group, anomaly) in [("a", "lost-write"), ("b", "stuck-hw")] {
+            let task = admit(scheduler, Job { group: group.into(), ..job() }).unwrap();
+            scheduler.complete(task, caused_by("a.b", &[anomaly]));
+            assert_eq!(results(scheduler), [anomaly]);
+        }
     }
 
     #[test]

@@ -70,6 +70,11 @@ pub fn kafka_events() -> Vec<LogPattern> {
             "Truncating {partition} to offset {offset} below high watermark",
             NodeEvent::TruncationBelowHighWatermark,
         ),
+        (
+            "Log partition={partition}, {}Deleting segment LogSegment(baseOffset={offset}, \
+             {}largestRecordTimestamp=0) due to {}retention time",
+            NodeEvent::UndatedSegmentDeletion,
+        ),
         ("]: Error due to", NodeEvent::ThreadDeath),
         ("Uncaught exception in thread", NodeEvent::ThreadDeath),
         ("Encountered fatal fault", NodeEvent::FatalFault),

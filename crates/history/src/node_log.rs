@@ -28,6 +28,8 @@ pub enum NodeEvent {
     HighWatermarkDecrease,
     /// The replica removed records below its high watermark.
     TruncationBelowHighWatermark,
+    /// Retention deleted the segment at `offset`, because its largest timestamp was 0.
+    UndatedSegmentDeletion,
     /// A background thread, such as a replica fetcher or the log cleaner, ended with an error.
     ThreadDeath,
     /// The node stopped because of an unrecoverable error.

@@ -42,6 +42,9 @@ pub struct Group {
     run: PathBuf,
     #[serde(flatten)]
     first: Origin,
+    /// The number of these runs that have only unconfirmed findings.
+    #[serde(skip)]
+    undecided: u64,
 }
 
 /// The results of a hunt, as stored in `hunt.json`.
@@ -58,6 +61,8 @@ pub struct Findings {
     pub(crate) invalid_runs: u64,
     pub(crate) unconfirmed_runs: u64,
     pub(crate) unknown_runs: u64,
+    /// The runs that the budget, `--stop-at` or a signal ended before they had a result.
+    pub(crate) stopped_runs: u64,
     pub(crate) took_ms: u64,
     /// Safety findings and confirmed findings, by the anomalies and checks that occurred together.
     pub anomalies: BTreeMap<String, Group>,
@@ -87,14 +92,20 @@ pub struct Findings {
 impl Findings {
     /// Counts a run. Returns true if it is the first of a group.
     pub(crate) fn add(&mut self, record: &RunRecord, origin: &Origin) -> bool {
+        if record.is_stopped() {
+            self.stopped_runs += 1;
+            return false;
+        }
         let assessment = &record.assessment;
         let mut is_new = false;
         let mut join = |groups: &mut BTreeMap<String, Group>, key, class, example, run| {
             let first = origin.clone();
-            let empty = Group { runs: 0, seeds: Vec::new(), class, example, run, first };
+            let empty =
+                Group { runs: 0, seeds: Vec::new(), class, example, run, first, undecided: 0 };
             let group = groups.entry(key).or_insert(empty);
             is_new |= group.runs == 0;
             group.runs += 1;
+            group.undecided += u64::from(record.outcome == Outcome::Unknown);
             group.seeds.push(origin.seed);
         };
         for (groups, findings) in [
@@ -120,7 +131,19 @@ impl Findings {
                 join(&mut self.unknown, key, None, assessment.reason(), record.dir.clone());
             }
         }
+        self.merge_confirmed();
         is_new
+    }
+
+    /// Moves the runs whose findings another seed has since confirmed to that seed's group.
+    fn merge_confirmed(&mut self) {
+        for (key, group) in &mut self.anomalies {
+            let Some(earlier) = self.unconfirmed.remove(key) else { continue };
+            group.runs += earlier.runs;
+            group.seeds.extend(earlier.seeds);
+            self.unconfirmed_runs -= earlier.undecided;
+            self.invalid_runs += earlier.undecided;
+        }
     }
 
     /// Returns the hunt's verdict: invalid if any run was invalid, valid if at least one run was
@@ -142,8 +165,12 @@ impl Findings {
         } else {
             String::new()
         };
+        let stopped = match self.stopped_runs {
+            0 => String::new(),
+            runs => format!("; {runs} more stopped before the end"),
+        };
         format!(
-            "{} valid, {known}{} invalid, {} unconfirmed, {} unknown",
+            "{} valid, {known}{} invalid, {} unconfirmed, {} unknown{stopped}",
             self.valid, self.invalid_runs, self.unconfirmed_runs, self.unknown_runs
         )
     }
@@ -170,7 +197,11 @@ pub fn text(findings: &Findings) -> String {
     }
     for (title, groups, max) in [
         ("INVALID", &findings.anomalies, usize::MAX),
-        ("UNCONFIRMED: seen once, not reproduced by a rerun", &findings.unconfirmed, usize::MAX),
+        (
+            "UNCONFIRMED: not reproduced by a rerun or a later seed",
+            &findings.unconfirmed,
+            usize::MAX,
+        ),
         ("UNKNOWN: most frequent reasons first", &findings.unknown, MAX_LISTED),
         ("KNOWN", &findings.known, MAX_LISTED),
     ] {
@@ -198,7 +229,7 @@ pub fn text(findings: &Findings) -> String {
 }
 
 fn list_group(document: &mut Document, name: &str, group: &Group, evicted: &[PathBuf]) {
-    let Group { runs, seeds, class, example, run, first } = group;
+    let Group { runs, seeds, class, example, run, first, .. } = group;
     let class = class.map(|class| format!(" [{class}]")).unwrap_or_default();
     let note = if evicted.iter().any(|dir| run.starts_with(dir)) { " (evicted)" } else { "" };
     document.item(&format!("{name} x {runs}{class}"));
@@ -258,7 +289,7 @@ pub(crate) fn crashes(log: &str) -> Vec<Crashed> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixtures::{record, rerun};
+    use crate::fixtures::{caused_by, record, rerun};
 
     fn unknown(checker: &str, reason: &str) -> RunRecord {
         let mut record = RunRecord { outcome: Outcome::Unknown, ..record(&[]) };
@@ -295,7 +326,7 @@ INVALID
     run    hunt/1
     rerun  test 1
 
-UNCONFIRMED: seen once, not reproduced by a rerun
+UNCONFIRMED: not reproduced by a rerun or a later seed
   stuck-hw x 1 [liveness]
     example of stuck-hw (line 2)
     run    hunt/2
@@ -325,6 +356,29 @@ evicted for lack of space (see --keep): seeds 3
         let found = findings([record(&["wrong-answer/a"]), record(&["wrong-answer/b"]), reworded]);
         assert_eq!(found.anomalies["wrong-answer (a)"].seeds, [0, 2]);
         assert_eq!(found.anomalies["wrong-answer (b)"].seeds, [1]);
+    }
+
+    #[test]
+    fn crashes_are_grouped_by_their_stack_trace() {
+        let crash = |id| caused_by(id, &["node-crash/recovery.after-heal"]);
+        let found = findings(["crash:A:X.y", "crash:B:X.y", "crash:A:X.y"].map(crash));
+        assert_eq!(found.anomalies["node-crash (crash:A:X.y)"].seeds, [0, 2]);
+        assert_eq!(found.anomalies["node-crash (crash:B:X.y)"].seeds, [1]);
+    }
+
+    #[test]
+    fn unconfirmed_run_joins_the_group_of_the_seed_that_confirms_it() {
+        let found = findings([rerun(&["stuck-hw"], &[]), record(&["stuck-hw"])]);
+        assert_eq!(found.counts(), "0 valid, 2 invalid, 0 unconfirmed, 0 unknown");
+        assert_eq!(found.anomalies["stuck-hw"].seeds, [1, 0]);
+        assert!(found.unconfirmed.is_empty());
+    }
+
+    #[test]
+    fn stopped_run_is_neither_a_finding_nor_an_unknown_run() {
+        let found = findings([record(&[]), RunRecord { interrupted: true, ..unknown("a", "b") }]);
+        assert_eq!((found.runs, found.validity()), (1, Validity::True));
+        assert!(found.counts().ends_with("0 unknown; 1 more stopped before the end"));
     }
 
     #[test]

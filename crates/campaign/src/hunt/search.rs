@@ -35,7 +35,7 @@ pub struct Hunt {
     pub system: String,
     pub release: Release,
     pub known: KnownIssues,
-    /// The time budget. Except for reruns, a run starts only if it is expected to end within it.
+    /// The time limit. Except for the first, a run starts only if it is expected to end within it.
     pub budget: Duration,
     /// The maximum number of concurrent runs.
     pub jobs: usize,
@@ -65,9 +65,11 @@ impl Hunt {
 /// # Errors
 /// No cluster can be started, or the rig failed.
 pub async fn hunt(hunt: &Hunt, interrupts: &Interrupts) -> Result<Findings, Failure> {
-    let mut runner =
-        Runner::adaptive(hunt.jobs, interrupts).await.with_known_issues(hunt.known.clone());
-    let mut archive = Archive::new(hunt.keep_bytes);
+    let mut runner = Runner::adaptive(hunt.jobs, interrupts)
+        .await
+        .with_known_issues(hunt.known.clone())
+        .with_budget(hunt.budget);
+    let mut archive = Archive::new(hunt.keep_bytes).with_budget(hunt.budget);
     let mut findings = Findings { seed: hunt.seed, shard: hunt.shard, ..Findings::default() };
     let mut seeds = hunt.shard.unwrap_or(Shard::WHOLE).seeds(hunt.seed);
     let mut is_first = true;
@@ -95,9 +97,9 @@ pub async fn hunt(hunt: &Hunt, interrupts: &Interrupts) -> Result<Findings, Fail
             runner.shutdown().await;
             return Err(Failure::unavailable(record.last_line));
         }
-        let dir = record.dir.clone();
+        let dir = (!record.is_stopped()).then(|| record.dir.clone());
         let reached =
-            spawn_blocking(move || reached_by(&dir)).await.ok().flatten().unwrap_or_default();
+            spawn_blocking(move || reached_by(&dir?)).await.ok().flatten().unwrap_or_default();
         for transition in reached {
             *findings.transitions.entry(transition).or_default() += 1;
         }
@@ -136,9 +138,8 @@ async fn store_result(
     findings: &mut Findings,
     archive: &mut Archive,
 ) {
-    // Discard an interrupted run that is inconclusive and has no findings, because it gives no
-    // information about the cluster.
-    if record.interrupted && record.outcome == Outcome::Unknown && !record.has_findings() {
+    if record.is_stopped() {
+        findings.add(record, origin);
         let _ = fs::remove_dir_all(&record.dir);
         return;
     }

@@ -1,5 +1,6 @@
 //! Loads and validates known-issues files.
 
+use std::fmt::Write as _;
 use std::path::Path;
 
 use checkers::{ANOMALIES, Class};
@@ -8,15 +9,16 @@ use rig::internal::plan::system::SystemKind;
 use rig::internal::process::exit::Failure;
 use rig::internal::process::text_file::written_text;
 use rig::internal::process::toml_error;
+use rig::internal::scenario::{Bug, track_record};
 use serde::Deserialize;
 use toml::Spanned;
 
-use super::issue::Issue;
+use super::issue::{Issue, numeric_version};
 use crate::record::Release;
 
-/// The defects of Apache Kafka that `docs/findings.md` describes.
-pub const BUILT_IN: &str = include_str!("known-issues.toml");
-/// The name that selects [`BUILT_IN`] in place of a path.
+/// The defects of Apache Kafka that have a signature.
+const WITH_SIGNATURES: &str = include_str!("known-issues.toml");
+/// The name that selects [`built_in`] in place of a path.
 const BUILT_IN_NAME: &str = "builtin";
 
 #[derive(Deserialize)]
@@ -26,13 +28,39 @@ struct File {
     issue: Vec<Spanned<Issue>>,
 }
 
+/// Returns the built-in file: the defects with a signature, and then the other fixed bugs that have
+/// a scenario.
+pub fn built_in() -> Result<String, Failure> {
+    let mut text = WITH_SIGNATURES.to_owned();
+    text.push_str(
+        "\n# Fixed bugs without a signature. They are only named next to a new finding.\n",
+    );
+    for scenario in track_record()? {
+        let Some((id, Bug { affected, fixed, anomaly, .. })) =
+            scenario.source.first().zip(scenario.bug.as_ref())
+        else {
+            continue;
+        };
+        let link = format!("https://issues.apache.org/jira/browse/{id}");
+        if !WITH_SIGNATURES.contains(&link) {
+            text.push_str("\n[[issue]]\nsystem = \"kafka\"\n");
+            let keys = ["versions", "fixed", "title", "anomaly", "link"];
+            for (key, value) in keys.iter().zip([affected, fixed, &scenario.title, anomaly, &link])
+            {
+                let _ = writeln!(text, "{key} = {}", toml::Value::from(value.as_str()));
+            }
+        }
+    }
+    Ok(text)
+}
+
 /// Loads the distinct issues of `sources`, each a path or `builtin`. `tested` holds the campaign's
 /// systems, whose names are never taken for typos.
 pub fn load(sources: &[String], tested: &[Release]) -> Result<Vec<Issue>, Failure> {
     let mut issues = Vec::new();
     for source in sources {
         let text = if source == BUILT_IN_NAME {
-            BUILT_IN.to_owned()
+            built_in()?
         } else {
             written_text(Path::new(source)).map_err(|error| {
                 Failure::bad_data(format!(
@@ -66,7 +94,7 @@ pub(super) fn parse(text: &str, tested: &[Release]) -> Result<Vec<Issue>, Failur
 }
 
 fn problem(issue: &Issue, tested: &[Release]) -> Option<String> {
-    let Issue { system, signature, anomaly, link, .. } = issue;
+    let Issue { system, signature, anomaly, link, fixed, .. } = issue;
     if system.contains(':') {
         return Some(format!("system `{system}`: give the version in `versions`"));
     }
@@ -77,7 +105,13 @@ fn problem(issue: &Issue, tested: &[Release]) -> Option<String> {
     if !is_defined && nearest(system, &systems).is_some() {
         return Some(no_such("system", system, systems));
     }
-    if !is_specific(signature) {
+    if let Some(fixed) = fixed.as_ref().filter(|text| numeric_version(text).is_none()) {
+        return Some(format!("`fixed` must be one version, such as \"4.0.1\", got `{fixed}`"));
+    }
+    if signature.is_empty() && (fixed.is_none() || anomaly.is_none()) {
+        return Some("an issue needs a `signature`, or else `fixed` and `anomaly`".to_owned());
+    }
+    if !signature.is_empty() && !is_specific(signature) {
         return Some(format!(
             "signature `{signature}` does not identify one defect; use the cause id or check id \
              that is printed with the finding"

@@ -5,6 +5,7 @@ use semver::{Version, VersionReq};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
+use crate::crash::is_crash_id;
 use crate::record::{Finding, Release};
 
 /// An `[[issue]]` table of a known-issues file.
@@ -13,7 +14,13 @@ use crate::record::{Finding, Release};
 pub struct Issue {
     pub system: String,
     pub versions: Versions,
-    /// A cause id or a check id.
+    /// The first release with the fix.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) fixed: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) title: Option<String>,
+    /// A cause id, crash id or check id. If it is empty, the issue never matches.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) signature: String,
     /// Restricts the issue to one anomaly. A check can report several.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -29,14 +36,44 @@ pub struct Issue {
 
 impl Issue {
     pub(super) fn applies_to(&self, release: &Release) -> bool {
-        self.system == release.system && self.versions.contains(&release.version)
+        self.system == release.system && release.versions().any(|it| self.versions.contains(it))
     }
 
     /// Returns true if the issue describes `finding`, whether or not it has expired.
     pub(super) fn describes(&self, finding: &Finding) -> bool {
-        let signature = finding.signature.as_ref();
-        signature.is_some_and(|it| it.id == self.signature && self.applies_to(&it.release))
-            && self.anomaly.as_ref().is_none_or(|anomaly| *anomaly == finding.anomaly)
+        self.has_signature_of(finding)
+            && self.has_anomaly_of(finding)
+            && finding.signature.as_ref().is_some_and(|it| self.applies_to(&it.release))
+    }
+
+    /// A crash has no diagnosed cause, so its check id identifies it too.
+    fn has_signature_of(&self, finding: &Finding) -> bool {
+        finding.signature.as_ref().is_some_and(|it| {
+            it.id == self.signature
+                || (is_crash_id(&it.id) && finding.check.as_ref() == Some(&self.signature))
+        })
+    }
+
+    fn has_anomaly_of(&self, finding: &Finding) -> bool {
+        self.anomaly.as_ref().is_none_or(|anomaly| *anomaly == finding.anomaly)
+    }
+
+    /// Returns true if `finding` could be this issue, although the entry does not establish that.
+    fn resembles(&self, finding: &Finding, release: &Release) -> bool {
+        let fixed = self.fixed.as_deref().and_then(numeric_version);
+        let tested = numeric_version(&release.version);
+        self.system == release.system
+            && fixed.zip(tested).is_none_or(|(fixed, tested)| tested < fixed)
+            && (self.signature.is_empty() || self.has_signature_of(finding))
+            && self.has_anomaly_of(finding)
+            && !self.describes(finding)
+    }
+
+    fn summary(&self) -> String {
+        let title = self.title.as_ref().map(|title| format!("{title}: ")).unwrap_or_default();
+        let versions = String::from(self.versions.clone());
+        let fixed = self.fixed.as_ref().map(|it| format!("; fixed in {it}")).unwrap_or_default();
+        format!("{title}{} (seen in {}{fixed})", self.link, versions.trim_start_matches('='))
     }
 }
 
@@ -56,6 +93,18 @@ impl KnownIssues {
 
     pub(crate) fn matches(&self, finding: &Finding) -> bool {
         self.issues.iter().any(|issue| issue.describes(finding) && !self.has_expired(issue))
+    }
+
+    /// Describes the issues with the signature of `finding` in other versions, or else the fixed
+    /// bugs without a signature that had its anomaly. Omits those that `release` has fixed.
+    pub(crate) fn similar(&self, finding: &Finding, release: &Release) -> Vec<String> {
+        if self.matches(finding) {
+            return Vec::new();
+        }
+        let similar = self.issues.iter().filter(|issue| issue.resembles(finding, release));
+        let (weak, strong): (Vec<_>, Vec<_>) = similar.partition(|it| it.signature.is_empty());
+        let issues = if strong.is_empty() { weak } else { strong };
+        issues.into_iter().map(Issue::summary).collect()
     }
 
     /// Returns true if `scenario` demonstrates an issue in any version of the system. Other

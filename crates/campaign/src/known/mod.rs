@@ -14,7 +14,7 @@ mod status;
 #[cfg(test)]
 pub(crate) mod tests;
 
-pub use file::{BUILT_IN, load};
+pub use file::{built_in, load};
 pub(crate) use issue::Issue;
 pub use issue::KnownIssues;
 pub(crate) use new_finding::{NewFinding, NewFindings, Sighting};

@@ -40,6 +40,9 @@ pub(crate) struct NewFinding {
     pub run: PathBuf,
     /// The TOML table that would make the finding known. `None` if it has no signature.
     pub(crate) known_issue_entry: Option<String>,
+    /// Descriptions of the known issues that it resembles.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) similar: BTreeSet<String>,
 }
 
 impl NewFinding {
@@ -52,8 +55,11 @@ impl NewFinding {
         format!("highwater explain {}", shell_path(&self.run))
     }
 
-    /// Adds the ready-made entry to the finding's item in `document`.
+    /// Adds the similar issues and the ready-made entry to the finding's item in `document`.
     pub(crate) fn suggest_entry(&self, document: &mut Document) {
+        for issue in &self.similar {
+            document.detail(&format!("It may be: {issue}"));
+        }
         if let Some(entry) = &self.known_issue_entry {
             document.detail("To accept it, add this to a --known-issues file:");
             document.toml(entry);
@@ -87,12 +93,14 @@ impl NewFindings {
                     command: run.command.to_owned(),
                     known_issue_entry: entry(finding, &evidence),
                     run: evidence,
+                    similar: BTreeSet::new(),
                 });
                 self.0.len() - 1
             });
             let group = &mut self.0[index];
             group.runs += usize::from(counted.insert(index));
             group.class = group.class.min(finding.class);
+            group.similar.extend(finding.similar.iter().cloned());
             group.anomalies.insert(finding.anomaly.clone());
         }
         self.0.sort_by_key(|group| (group.class, !group.anomalies.contains("lost-write")));

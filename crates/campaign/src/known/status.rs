@@ -64,7 +64,8 @@ pub(crate) fn statuses(
         let last_seen_nights_ago = last_seen.map(|position| position + 1);
         Some(IssueStatus { issue: issue.clone(), status, runs, last_seen_nights_ago })
     };
-    let mut statuses: Vec<_> = known.issues.iter().filter_map(status_of).collect();
+    let matchable = known.issues.iter().filter(|issue| !issue.signature.is_empty());
+    let mut statuses: Vec<_> = matchable.filter_map(status_of).collect();
     statuses.sort_by_key(|it| it.status);
     statuses
 }
@@ -73,8 +74,9 @@ pub(crate) fn statuses(
 pub(crate) fn list_statuses(document: &mut Document, statuses: &[IssueStatus]) {
     document.section("known issues");
     for status in statuses {
-        let Issue { system, signature, link, .. } = &status.issue;
-        document.item(&format!("{system} {signature}: {}", status.describe()));
+        let Issue { system, signature, link, fixed, .. } = &status.issue;
+        let fixed = fixed.as_ref().map(|it| format!("; fixed in {it}")).unwrap_or_default();
+        document.item(&format!("{system} {signature}: {}{fixed}", status.describe()));
         if status.status != Status::NotReproduced || document.format == Format::Markdown {
             document.detail(link);
         }

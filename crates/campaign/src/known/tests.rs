@@ -4,7 +4,7 @@ use checkers::{Class, Validity};
 
 use super::file::parse;
 use super::*;
-use crate::fixtures::record;
+use crate::fixtures::{caused_by, kafka, record};
 use crate::record::{Outcome, Release, RunRecord, Signature};
 
 pub(crate) const ENTRY: &str =
@@ -12,10 +12,6 @@ pub(crate) const ENTRY: &str =
 
 pub(crate) fn known(text: &str) -> KnownIssues {
     KnownIssues::new(parse(text, &[]).unwrap(), "2026-06-15T23:59:00Z")
-}
-
-fn kafka(version: &str) -> Release {
-    Release { system: "kafka".into(), version: version.into() }
 }
 
 /// Builds a run on Kafka 4.4.0 from (violation, signature) pairs, and applies `issues`.
@@ -111,6 +107,8 @@ fn invalid_entry_is_rejected_with_its_line() {
         ("kafka", "kafka:4.4.0", "in `versions`"),
         ("4.4", "3.9.1-4.4.0", "line 8: `3.9.1-4.4.0` is not a version range"),
         ("4.4", "3.9, 4.4", "not a version range"),
+        ("signature = 'a.b'", "fixed = '4.5'", "needs a `signature`"),
+        ("link", "fixed = '>4.4'\nlink", "`fixed` must be one version"),
         ("BUG-1", " ", "`link` is empty"),
         ("link", "expiry = 2026-01-01\nlink", "did you mean `expires`"),
         ("link", "expires = '01/02/2026'\nlink", "YYYY-MM-DD"),
@@ -137,7 +135,7 @@ fn issue_is_reported_as_not_reproduced_only_if_its_release_was_tested() {
 
 #[test]
 fn built_in_issues_cover_the_documented_defects() {
-    let issues = parse(BUILT_IN, &[]).unwrap();
+    let issues = parse(&built_in().unwrap(), &[]).unwrap();
     let rows =
         include_str!("../../../../docs/findings.md").lines().filter(|it| it.starts_with("| ["));
     let anchors: Vec<_> = rows.filter_map(|row| row.split(['(', ')']).nth(1)).collect();
@@ -149,8 +147,57 @@ fn built_in_issues_cover_the_documented_defects() {
         let source = rig::internal::scenario::source_of(scenario).unwrap();
         assert!(source.contains("kafka.anomalies"), "{scenario}");
     }
+    let has_cause = |it: &&Issue| it.anomaly.is_none() && !crate::crash::is_crash_id(&it.signature);
     let causes = include_str!("../../../../docs/explain.md");
-    for Issue { signature, .. } in issues.iter().filter(|issue| issue.anomaly.is_none()) {
+    for Issue { signature, .. } in issues.iter().filter(has_cause) {
         assert!(causes.contains(&format!("`{signature}` *")), "{signature}");
+    }
+}
+
+#[test]
+fn upgrade_matches_the_issues_of_both_releases() {
+    for (from, to, matches) in
+        [("4.4.0", "4.5.0", true), ("3.9.1", "4.4.0", true), ("3.9.1", "4.5.0", false)]
+    {
+        let mut finding = caused_by("a.b", &["lost-write"]).assessment.findings.remove(0);
+        let release = Release { upgraded_to: Some(to.into()), ..kafka(from) };
+        finding.signature = Some(Signature { id: "a.b".into(), release });
+        assert_eq!(known(ENTRY).matches(&finding), matches, "{from} {to}");
+    }
+}
+
+#[test]
+fn crash_matches_its_own_id_or_its_check_id() {
+    for (signature, matches) in [("crash:A:X.y", true), ("c.d", true), ("crash:A:X.z", false)] {
+        let run =
+            triaged(&[("node-crash/c.d", Some("crash:A:X.y"))], &ENTRY.replace("a.b", signature));
+        assert_eq!(run.outcome == Outcome::Known, matches, "{signature}");
+    }
+}
+
+#[test]
+fn issue_that_does_not_match_is_named_unless_the_tested_release_has_its_fix() {
+    let unsigned = ENTRY.replace("signature = 'a.b'", "anomaly = 'lost-write'\nfixed = '4.5'");
+    let finding = caused_by("a.b", &["lost-write"]).assessment.findings.remove(0);
+    for (text, expected) in [
+        (ENTRY.replace("4.4", "4.5"), "BUG-1 (seen in 4.5)"),
+        (unsigned.clone(), "BUG-1 (seen in 4.4; fixed in 4.5)"),
+        (unsigned.replace("4.5", "4.4"), ""),
+        (unsigned.replace("lost-write", "duplicate"), ""),
+        (ENTRY.replace("a.b", "c.d"), ""),
+    ] {
+        assert!(!known(&text).matches(&finding), "{text}");
+        assert_eq!(known(&text).similar(&finding, &kafka("4.4.0")).concat(), expected, "{text}");
+    }
+}
+
+#[test]
+fn every_track_record_bug_is_built_in_with_its_fixed_version() {
+    let issues = parse(&built_in().unwrap(), &[]).unwrap();
+    for scenario in rig::internal::scenario::track_record().unwrap() {
+        let (id, bug) = (&scenario.source[0], scenario.bug.unwrap());
+        let issue = issues.iter().find(|issue| issue.link.ends_with(id)).unwrap();
+        assert_eq!(issue.fixed, Some(bug.fixed), "{id}");
+        assert!(issue.applies_to(&kafka(&bug.affected)), "{id}");
     }
 }

@@ -84,7 +84,7 @@ pub struct Over {
 pub async fn run(
     night: &Night,
     night_dir: &Path,
-    mut archive: Archive,
+    archive: Archive,
     interrupts: &Interrupts,
     mut on_entry: impl FnMut(&[Entry]),
 ) -> Result<Over, Failure> {
@@ -98,10 +98,12 @@ pub async fn run(
     for (cell, reason) in &night.blocked {
         done.push(skip(&night.cells[*cell], reason, night_dir)?);
     }
+    let budget = Duration::from_millis(night.left_ms());
+    let mut archive = archive.with_budget(budget);
     let mut runner = Runner::adaptive(night.jobs, interrupts)
         .await
         .with_known_issues(night.manifest.known())
-        .with_budget(Duration::from_millis(night.left_ms()));
+        .with_budget(budget);
     let mut agenda = night.agenda();
     let before_ms = night.resumed_at_ms();
     let started = Instant::now();
@@ -118,6 +120,8 @@ pub async fn run(
         let Some((planned, record)) = runner.next(source).await? else { break };
         // An interrupted run is repeated when the night resumes, unless that would lose a finding.
         if record.interrupted && !record.has_findings() {
+            info!("{}, seed {}: stopped", night.cells[planned.cell].name(), planned.seed);
+            let _ = fs::remove_dir_all(&record.dir);
             continue;
         }
         let (cell, dir) = (&night.cells[planned.cell], record.dir.clone());

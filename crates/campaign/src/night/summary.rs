@@ -186,6 +186,7 @@ fn new_findings(cells: &[CellInfo], tonight: &[Entry], dir: &Path) -> NewFinding
                 class: Class::Conformance,
                 example: entry.detail.clone(),
                 in_rerun: false,
+                similar: Vec::new(),
             };
             found.add(&[finding], run);
         }

@@ -31,7 +31,7 @@ use crate::cli::{MergeArgs, NightlyArgs, NightlyCommand};
 pub(super) fn nightly(args: &NightlyArgs) -> Result<Exit, Failure> {
     match &args.command {
         Some(NightlyCommand::Init { file }) => init(file),
-        Some(NightlyCommand::KnownIssues) => print(known::BUILT_IN).map(|()| Exit::Valid),
+        Some(NightlyCommand::KnownIssues) => print(&known::built_in()?).map(|()| Exit::Valid),
         Some(NightlyCommand::Merge(args)) => merge(args),
         None => start(args),
     }

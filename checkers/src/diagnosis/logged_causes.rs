@@ -1,0 +1,120 @@
+//! Recognizes the defects whose evidence includes a message in a node's log.
+//!
+//! Each rule requires the message and, on the same node and before it, the defect's trigger.
+
+use history::wait::Response;
+use history::{At, Effect, ExtraValue, History, NodeEvent, NodeLogValue, ReadFrom};
+
+use super::case::Case;
+use super::faults::{Fault, STOPPING};
+use super::finding::{Basis, Conclusion};
+use super::patterns::{Symptom, inferred};
+use super::probes::probes_of;
+
+type Message = At<NodeLogValue>;
+
+const CLEAN_STOP: &[Effect] = &[Effect::Shutdown, Effect::RollingRestart];
+
+/// Returns the messages about `partition`. A history calls a recreated topic `NAME.INCARNATION`,
+/// whereas the nodes log only its name.
+fn messages<'a>(
+    history: &'a History,
+    partition: &'a str,
+) -> impl DoubleEndedIterator<Item = &'a Message> + Clone {
+    let plain = partition.rsplit_once('-').and_then(|(topic, index)| {
+        let (name, incarnation) = topic.rsplit_once('.')?;
+        incarnation.parse::<u32>().is_ok().then(|| format!("{name}-{index}"))
+    });
+    history.node_logs.iter().filter(move |message| {
+        let logged = message.value.partition.as_deref();
+        logged.is_some_and(|it| it == partition || Some(it) == plain.as_deref())
+    })
+}
+
+/// Returns the last fault with one of `effects` on the node of `message` that precedes it.
+fn last_fault<'a>(
+    faults: &[&'a Fault],
+    effects: &[Effect],
+    message: &Message,
+) -> Option<&'a Fault> {
+    faults.iter().copied().rfind(|fault| {
+        fault.has_any(effects)
+            && fault.affects(Some(&message.value.node))
+            && fault.injected().index < message.index
+    })
+}
+
+/// Explains why retention deleted the lost records, which end at offset `last`.
+pub(super) fn undated_segment(case: &Case, last: i64) -> Option<Conclusion> {
+    let mut deletions = messages(case.history, case.loss.partition).filter(|message| {
+        message.value.event == NodeEvent::UndatedSegmentDeletion
+            && message.value.offset.is_some_and(|base| base <= last)
+    });
+    deletions.find_map(|deletion| {
+        let fault = |effects| last_fault(case.faults, effects, deletion);
+        let failed_close = || {
+            let (error, stop) = fault(&[Effect::DiskError]).zip(fault(CLEAN_STOP))?;
+            error.overlaps(stop.requested.time_ns, stop.end().time_ns).then_some(error)
+        };
+        let (cause, trigger, fault) = match fault(&[Effect::UnsyncedDataLoss]) {
+            Some(fault) => ("retention.time-index-lost", "a power loss", fault),
+            None => ("retention.index-not-closed", "an I/O error during shutdown", failed_close()?),
+        };
+        let text = format!(
+            "After {trigger}, {} loaded a segment with a largest timestamp of 0, and retention \
+             deleted {}.",
+            deletion.value.node,
+            case.records()
+        );
+        let events = [fault.injected().index, deletion.index];
+        Some(Conclusion::new(cause, Basis::Observed, text).citing(events))
+    })
+}
+
+impl Symptom<'_> {
+    /// Matches only a timestamp lookup that found nothing.
+    pub(super) fn lookup_after_truncation(&self) -> Option<Conclusion> {
+        let Self { history, faults, example } = *self;
+        let read = history.extra.iter().rfind(|it| example.ops.last() == Some(&it.index));
+        let is_empty = match read.map(|event| &event.value) {
+            Some(ExtraValue::Read { from: ReadFrom::Time(_), records, .. }) => records.is_empty(),
+            Some(_) => false,
+            None => matches!(self.wait()?.observed.response, Some(Response::Offset(..0))),
+        };
+        let mut truncations = messages(history, example.key.as_deref()?).filter(|message| {
+            is_empty && message.value.event == NodeEvent::Truncation && self.follows(message.index)
+        });
+        truncations.find_map(|truncation| {
+            let stop =
+                last_fault(faults, STOPPING, truncation).filter(|it| it.has_any(CLEAN_STOP))?;
+            let text = "a truncation after a clean restart erased a segment's largest timestamp";
+            let cause = inferred("list-offsets.timestamp-lost-in-truncation", text);
+            Some(cause.citing([stop.injected().index, truncation.index]))
+        })
+    }
+
+    /// Matches only if no sample shows the truncated records as committed before the replica began
+    /// to follow, so that it must have taken its high watermark from the new leader.
+    pub(super) fn adopted_high_watermark(&self) -> Option<Conclusion> {
+        let Self { history, example, .. } = *self;
+        let partition = example.key.as_deref()?;
+        let mut earlier = messages(history, partition).rev();
+        let NodeLogValue { node, offset, .. } =
+            &earlier.find(|it| example.ops.contains(&it.index))?.value;
+        let mut own = earlier.filter(|it| it.value.node == *node).skip_while(|it| {
+            matches!(
+                it.value.event,
+                NodeEvent::TruncationBelowHighWatermark | NodeEvent::Truncation
+            ) && it.value.offset == *offset
+        });
+        let following = own.next().filter(|it| it.value.event == NodeEvent::Following)?;
+        let (id, probes) = (history.probed.find(node)?, probes_of(history, partition));
+        let sampled = probes.iter().filter(|it| it.node == id && it.index < following.index);
+        let high_watermark = sampled.map(|probe| probe.state.high_watermark).max()?;
+        let text = "the follower adopted the leader's high watermark before it truncated its \
+                    divergent records";
+        (high_watermark <= (*offset)?)
+            .then(|| inferred("follower.hw-adopted-before-truncation", text))
+            .map(|cause| cause.citing([following.index]))
+    }
+}
