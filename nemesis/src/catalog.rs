@@ -37,6 +37,9 @@ pub(crate) static CATALOG: &[&FaultSpec] = &[
     &f::upgrade::FAULT,
     &f::upgrade::FINALIZE,
     &f::add_partitions::FAULT,
+    &f::failpoint::HOLD,
+    &f::failpoint::HALT,
+    &f::failpoint::THROW,
 ];
 
 /// Returns the user-facing name of the fault that histories and plans call `name`.
@@ -76,6 +79,12 @@ impl FaultKind {
     /// Returns true if the fault needs proxies between clients and brokers.
     pub fn intercepts_clients(self) -> bool {
         self.spec().name == f::intercept_clients::FAULT.name
+    }
+
+    /// Returns true if the fault acts at a method, for which the nodes must load an agent.
+    #[doc(hidden)]
+    pub fn is_failpoint(self) -> bool {
+        self.spec().steps.iter().any(|form| form.pattern.contains(" of METHOD"))
     }
 
     pub fn has_effect(self, effect: history::Effect) -> bool {

@@ -19,6 +19,7 @@ mod engine;
 mod every_version;
 mod evidence;
 mod existing_cluster;
+mod failpoints;
 mod gateway;
 mod histories;
 mod hooks;
@@ -71,6 +72,7 @@ fn main() {
     .flatten()
     .chain(client_drivers::trials())
     .chain(existing_cluster::trials())
+    .chain(failpoints::trials())
     .chain(kafka_home::trials())
     .chain(ledger::trials())
     .chain(records::trials())

@@ -67,6 +67,13 @@ impl Grant<'_> {
             Effect::LogDirFailure => {
                 permissions.push(on_nodes(Act::Exit).until(self.after_end(EXIT_GRACE_NS)));
             }
+            Effect::IoException => {
+                let Some(scope) = self.nodes_except(|node| self.was_never_reached(node)) else {
+                    return;
+                };
+                // The heal restarts the node, but its last log lines may be read later.
+                permissions.push(self.permit(Act::Exit, scope).until(self.after_end(SETTLE_NS)));
+            }
             Effect::UnsyncedDataLoss => {
                 permissions.extend([Act::LoseCommitted, Act::Exit].map(on_nodes));
                 permissions.push(self.when_running(on_nodes(Act::ShortenReplica)));
@@ -91,6 +98,7 @@ impl Grant<'_> {
                 permissions.push(self.permit(Act::ShortenReplica, self.partition()));
             }
             Effect::Pause
+            | Effect::ThreadPause
             | Effect::NetworkPartition
             | Effect::DegradedNetwork
             | Effect::InterceptedRequests
@@ -146,6 +154,12 @@ impl Grant<'_> {
     fn was_only_delayed(&self, node: &str) -> bool {
         let evidence = self.fault.injection.as_ref().and_then(|report| report.evidence.get(node));
         evidence.is_some_and(|evidence| evidence.get("late_ms").is_some())
+    }
+
+    /// Returns true if a heal found that no thread of `node` had reached the fault's failpoint.
+    fn was_never_reached(&self, node: &str) -> bool {
+        let mut evidence = self.fault.heals.iter().filter_map(|heal| heal.evidence.get(node));
+        evidence.any(|evidence| evidence["reached"] == 0)
     }
 
     /// Postpones `permission` to the earliest time at which the fault's nodes may run again. Until

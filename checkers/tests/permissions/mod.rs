@@ -190,6 +190,25 @@ fn node_may_exit_only_soon_after_its_own_disk_failed() {
 }
 
 #[test]
+fn node_may_exit_after_a_failpoint_only_if_it_threw_an_exception() {
+    let exit_after = |effect: &str, reached: u64| {
+        let script = native(json!({}));
+        let heal = json!({
+            "id": script.0.len(), "phase": "done", "outcome": "healed", "of": "failpoint",
+            "evidence": { "n1": { "reached": reached } },
+        });
+        let fields = json!({ "nodes": ["n1"], "effects": [effect] });
+        let mut script = script.inject("failpoint", "installed", &fields);
+        script.0.pop();
+        script.event("nemesis", "info", "undo", heal).exited(1).finish()
+    };
+    let by_exception = waived("the failpoint fault: node-crash x 1");
+    assert_eq!(waivers(&exit_after("io-exception", 1)), by_exception);
+    assert_eq!(exit_after("io-exception", 0).valid, False);
+    assert_eq!(exit_after("thread-pause", 1).valid, False);
+}
+
+#[test]
 fn fault_that_finds_its_node_dead_reveals_a_crash() {
     let kill = |code| {
         let fields = json!({ "nodes": ["n1"], "evidence": { "n1": { "code": code } } });

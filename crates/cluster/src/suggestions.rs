@@ -25,6 +25,18 @@ pub fn nearest<'a>(text: &str, names: &[&'a str]) -> Option<&'a str> {
     best.filter(|(score, _)| *score >= NEAR).map(|(_, name)| name)
 }
 
+/// Returns the `count` names with the smallest edit distance to `text`, relative to their length.
+pub(crate) fn most_similar<'a>(
+    text: &str,
+    names: impl Iterator<Item = &'a str>,
+    count: usize,
+) -> Vec<&'a str> {
+    let mut scored: Vec<_> =
+        names.map(|name| (strsim::normalized_damerau_levenshtein(text, name), name)).collect();
+    scored.sort_by(|one, other| other.0.total_cmp(&one.0));
+    scored.into_iter().take(count).map(|(_, name)| name).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -51,6 +51,10 @@ pub enum Effect {
     BrokerConfigChange,
     /// Changes the release that `nodes` run, or the cluster's `metadata.version`.
     ReleaseChange,
+    /// Suspends some threads of `nodes`, while their other threads keep running.
+    ThreadPause,
+    /// Makes a method of `nodes` throw an `IOException`, without damaging their data.
+    IoException,
 }
 
 /// (fault name, heal name, effects) for events that list no effects: those of imported histories

@@ -39,6 +39,8 @@ pub enum Capability {
     TieredStorage,
     /// A broker keeps running if one of its log directories fails (KIP-858).
     MultipleLogDirs,
+    /// Nodes can load an agent that injects faults at the entry or exit of their methods.
+    Failpoints,
     /// A capability recorded by a later release.
     #[serde(other)]
     Unknown,

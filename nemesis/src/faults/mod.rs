@@ -11,6 +11,7 @@ pub(crate) mod corrupt;
 pub(crate) mod crash_at;
 pub(crate) mod disk_error;
 pub(crate) mod disk_full;
+pub(crate) mod failpoint;
 pub(crate) mod impair;
 pub(crate) mod intercept;
 pub(crate) mod intercept_clients;

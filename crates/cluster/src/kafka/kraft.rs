@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use history::{Capability, LogPattern};
 
 use crate::backend::BackendError;
+use crate::kafka::agent::FailpointAgent;
 use crate::kafka::config::settings;
 use crate::kafka::distribution::Distribution;
 use crate::kafka::jvm::{HEAP, JVM, LOG_CONFIG, LOG4J1_CONFIG, STOCK};
@@ -34,6 +35,7 @@ pub struct Kafka {
     cluster_id: String,
     /// Path of libfaketime, if per-node clocks are enabled.
     faketime: Option<PathBuf>,
+    agent: Option<FailpointAgent>,
 }
 
 impl Kafka {
@@ -42,6 +44,7 @@ impl Kafka {
         Capability::ReplicaProbes,
         Capability::KafkaDiskFormat,
         Capability::Transactions,
+        Capability::Failpoints,
         Capability::DynamicBrokerConfigs,
         Capability::TieredStorage,
         Capability::MultipleLogDirs,
@@ -72,7 +75,14 @@ impl Kafka {
         let find =
             || if distribution.is_in_image() { Ok(debian_faketime()) } else { find_faketime() };
         let faketime = options.own_clocks.then(find).transpose()?;
-        Ok(Self { distribution, options, cluster_id: cluster_id(seed), faketime })
+        Ok(Self { distribution, options, cluster_id: cluster_id(seed), faketime, agent: None })
+    }
+
+    /// Makes the nodes load `agent`, if there is one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_agent(self, agent: Option<FailpointAgent>) -> Self {
+        Self { agent, ..self }
     }
 
     fn log_config_file(node: &NodeSpec) -> PathBuf {
@@ -130,6 +140,13 @@ impl System for Kafka {
                 reason,
             })
         };
+        if let Some(agent) = &self.agent {
+            agent.install(node).map_err(|reason| SystemError::Write {
+                node: node.name,
+                path: node.failpoints_dir(),
+                reason,
+            })?;
+        }
         write(Self::log_config_file(node), LOG_CONFIG)?;
         write(Self::log4j1_config_file(node), LOG4J1_CONFIG)
     }
@@ -168,7 +185,9 @@ impl System for Kafka {
         let config = config_file(node).display().to_string();
         let quick = [JVM.as_slice(), &HEAP].concat();
         let flags = if self.options.stock_jvm { &STOCK } else { quick.as_slice() };
-        let launch = self.java(node, flags, "kafka.Kafka", &[&config]);
+        let agent = self.agent.as_ref().map(|_| FailpointAgent::jvm_flag(node));
+        let flags: Vec<&str> = flags.iter().copied().chain(agent.as_deref()).collect();
+        let launch = self.java(node, &flags, "kafka.Kafka", &[&config]);
         match &self.faketime {
             Some(library) if self.distribution.is_in_image() => {
                 with_faketime(launch, node, library)

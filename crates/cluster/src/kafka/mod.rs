@@ -1,5 +1,6 @@
 //! Unmodified Apache Kafka in KRaft mode as a system under test.
 
+mod agent;
 mod archive;
 mod bounded;
 mod cache;
@@ -7,6 +8,7 @@ mod config;
 mod defaults;
 mod distribution;
 mod error;
+mod failpoints;
 mod java;
 mod jvm;
 mod kraft;
@@ -24,6 +26,13 @@ pub use tiered::{TIERED_TOPIC_CONFIGS, TieredStorage};
 #[doc(hidden)]
 #[allow(deprecated, reason = "kept for compatibility")]
 pub use crate::compat::{can_have_clocks, java_for};
+
+/// Items that only Highwater's own crates use.
+#[doc(hidden)]
+pub mod internal {
+    pub use super::agent::FailpointAgent;
+    pub use super::failpoints::{Edge, Failpoint, FailpointAction, FailpointJournal, MethodName};
+}
 
 /// The newest version that is known to run on Java 17.
 pub const DEFAULT_VERSION: &str = "4.4.0";

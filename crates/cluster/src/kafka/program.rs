@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 use std::{fs, io};
@@ -10,7 +10,7 @@ use std::{fs, io};
 use super::bounded;
 use super::cache::{self, Missing, Project};
 use super::error::DistributionError;
-use super::java::find_java;
+use super::java::{MIN_JAVA, find_java};
 
 const COMPILE_TIMEOUT: Duration = Duration::from_secs(300);
 
@@ -43,6 +43,25 @@ pub enum ProgramError {
     Cache(#[from] io::Error),
 }
 
+/// A program in the cache.
+pub(super) struct Compiled {
+    pub(super) java: PathBuf,
+    pub(super) classes: PathBuf,
+    /// Its dependencies.
+    pub(super) jars: Vec<PathBuf>,
+}
+
+impl Compiled {
+    fn classpath(&self) -> OsString {
+        let mut classpath = OsString::from(&self.classes);
+        for jar in &self.jars {
+            classpath.push(":");
+            classpath.push(jar);
+        }
+        classpath
+    }
+}
+
 impl JavaProgram {
     /// Returns a `java` command with the class path set. Blocks to download and compile whatever is
     /// not cached, and reports those steps to `progress`.
@@ -51,6 +70,17 @@ impl JavaProgram {
         kafka_version: &str,
         progress: &mut dyn FnMut(&str),
     ) -> Result<Command, ProgramError> {
+        let compiled = self.compiled(kafka_version, progress)?;
+        let mut command = Command::new(&compiled.java);
+        command.arg("-cp").arg(compiled.classpath());
+        Ok(command)
+    }
+
+    pub(super) fn compiled(
+        &self,
+        kafka_version: &str,
+        progress: &mut dyn FnMut(&str),
+    ) -> Result<Compiled, ProgramError> {
         let (java, java_version) = find_java()?;
         let cache = cache::dir().map_err(io::Error::other)?;
         let prefix = format!("{}-{}", self.name, fingerprint(self.pom));
@@ -64,30 +94,28 @@ impl JavaProgram {
             })?;
         let classes =
             libs.with_file_name(format!("classes-{}", fingerprint((self.sources, java_version))));
-        let mut classpath = OsString::from(&classes);
-        for jar in fs::read_dir(&libs)? {
-            classpath.push(":");
-            classpath.push(jar?.path());
-        }
-        if !classes.is_dir() {
+        let jars = fs::read_dir(&libs)?.map(|jar| Ok(jar?.path())).collect::<io::Result<_>>()?;
+        let compiled = Compiled { java, classes, jars };
+        if !compiled.classes.is_dir() {
             let _lock = cache::lock(&cache, progress).map_err(io::Error::other)?;
-            if !classes.is_dir() {
+            if !compiled.classes.is_dir() {
                 progress(&format!("compiling against {} {kafka_version}", self.name));
                 let scratch = cache::scratch_dir(&cache)?;
-                self.compile(&java, &classpath, scratch.path())?;
+                self.compile(&compiled.java, &compiled.classpath(), scratch.path())?;
                 // Rename atomically, so that an interrupted compilation is never used.
-                fs::rename(scratch.path().join("classes"), &classes)?;
+                fs::rename(scratch.path().join("classes"), &compiled.classes)?;
             }
         }
-        let mut command = Command::new(java);
-        command.arg("-cp").arg(classpath);
-        Ok(command)
+        Ok(compiled)
     }
 
     fn compile(&self, java: &Path, classpath: &OsString, dir: &Path) -> Result<(), ProgramError> {
         // Run the compiler module, because Debian's JRE includes it but has no `javac`.
         let mut javac = Command::new(java);
         javac.args(["-XX:TieredStopAtLevel=1", "-m", "jdk.compiler/com.sun.tools.javac.Main"]);
+        // A container may run the classes on an older Java than the host's.
+        let release = MIN_JAVA.to_string();
+        javac.args(["-source", &release, "-target", &release]);
         javac.args(["-proc:none", "-cp"]).arg(classpath).arg("-d").arg(dir.join("classes"));
         for (name, text) in self.sources {
             fs::write(dir.join(name), text)?;

@@ -208,6 +208,9 @@ impl ClusterPlan {
         if self.existing.is_some() {
             return None;
         }
+        if fault.is_failpoint() && !self.supports(Capability::Failpoints) {
+            return Some("the capability failpoints");
+        }
         fault.spec().effects.iter().find_map(|effect| match effect {
             Effect::DiskLoss if self.controllers == 0 => Some("dedicated --controllers"),
             Effect::LogDirFailure if self.features.log_dirs.is_none() => {

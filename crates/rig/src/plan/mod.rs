@@ -84,6 +84,9 @@ pub struct ClusterPlan {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[doc(hidden)]
     pub client_proxies: bool,
+    /// Load the agent that implements failpoints into every node.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) failpoints: bool,
     /// Set if the run used `--bootstrap-server`. The other fields then describe the cluster that a
     /// replay starts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -240,6 +243,7 @@ impl ClusterPlan {
             kafka_home: self.kafka_home.as_deref(),
             kafka_image: self.kafka_image.as_deref(),
             tiered_storage: self.features.tiered_storage,
+            failpoints: self.failpoints,
             node_log: self.node_log.as_deref(),
         }
     }
@@ -283,6 +287,7 @@ impl Default for ClusterPlan {
             ready_limit_ms: 120_000,
             node_needs: BTreeSet::new(),
             client_proxies: false,
+            failpoints: false,
             existing: None,
             features: Features::default(),
             program: None,
@@ -386,6 +391,8 @@ impl Plan {
         self.add_group_protocol_configs();
         self.add_feature_configs();
         self.cluster.node_needs.extend(self.nemesis.needs().map(|(_, needs)| needs));
+        self.cluster.failpoints |=
+            FaultKind::all().any(|fault| fault.is_failpoint() && self.nemesis.uses(fault));
         self.cluster.client_proxies |=
             self.nemesis.needs().any(|(fault, _)| fault.intercepts_clients());
         Ok(self)

@@ -38,6 +38,7 @@ impl Plan {
             fixed_placement: original.fixed_placement,
             node_needs: original.node_needs,
             client_proxies: original.client_proxies,
+            failpoints: original.failpoints,
             features: original.features,
             upgrade: original.upgrade.map(|upgrade| UpgradePlan { path: None, ..upgrade }),
             backend: BackendKind::default(),

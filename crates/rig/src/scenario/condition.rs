@@ -207,7 +207,7 @@ fn found(condition: &Condition, sample: &Sample) -> String {
             });
             parts.collect::<Vec<_>>().join("; ")
         }
-        Condition::Intercepted(label) => format!("the rule `{label}` intercepted no message"),
+        Condition::Intercepted(label) => format!("the rule `{label}` intercepted nothing"),
         Condition::Finds(..) => match &sample.looked_up {
             Some(Ok(-1)) => "ListOffsets found no record".to_owned(),
             Some(Ok(offset)) => format!("ListOffsets returned {offset}"),

@@ -191,6 +191,8 @@ impl Plan {
         self.warm_up_ms = 0;
         self.queue.time_limit_ms = self.time_limit_ms;
         self.cluster.node_needs = steps.iter().flat_map(Step::needs).collect();
+        self.cluster.failpoints =
+            steps.iter().filter_map(Step::fault).any(nemesis::FaultKind::is_failpoint);
         self.cluster.client_proxies =
             steps.iter().filter_map(Step::fault).any(nemesis::FaultKind::intercepts_clients);
         self.nemesis = Self::default().nemesis;

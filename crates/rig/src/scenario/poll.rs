@@ -63,8 +63,10 @@ impl Poller<'_> {
             let mut seen = Sample::default();
             match (condition, subject) {
                 (_, Subject::Messages(id)) => {
-                    seen.stopped =
-                        self.cluster.intercepted(*id).map_err(StepError::because)?.stopped;
+                    seen.stopped = match self.cluster.failpoint_reached(*id) {
+                        Some(calls) => calls,
+                        None => self.cluster.intercepted(*id).map_err(StepError::because)?.stopped,
+                    };
                 }
                 (Condition::Reached(_, key, ..), _) => seen.marks = self.marks(&nodes, key).await,
                 (Condition::Finds(key, age, _), _) => {

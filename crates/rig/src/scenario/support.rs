@@ -66,6 +66,9 @@ fn capability(step: &Step) -> Option<Capability> {
     if matches!(step.action, Action::Transaction(..)) {
         return Some(Capability::Transactions);
     }
+    if step.fault()?.is_failpoint() {
+        return Some(Capability::Failpoints);
+    }
     step.fault()?.spec().effects.iter().find_map(|effect| match effect {
         Effect::ReplicaCorruption => Some(Capability::KafkaDiskFormat),
         Effect::ForgedFetches => Some(Capability::ReplicaProbes),

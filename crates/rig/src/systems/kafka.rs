@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use cluster::docker::{Engine, ImageChoice, ImageInfo, build_images};
+use cluster::kafka::internal::FailpointAgent;
 use cluster::kafka::{
     DEFAULT_VERSION, Distribution, DistributionError, Kafka, TieredStorage, check_clock_support,
     find_java,
@@ -38,6 +39,11 @@ impl Definition for ApacheKafka {
     }
 
     fn install(&self, software: Software<'_>) -> Result<Arc<dyn Installation>, Failure> {
+        // Logging is not initialized outside the sandbox.
+        let is_logged = tracing::dispatcher::has_been_set();
+        let mut log = |text: &str| if is_logged { info!("{text}") } else { print_notice(text) };
+        let agent = software.failpoints.then(|| FailpointAgent::resolve(&mut log)).transpose();
+        let agent = agent.map_err(|error| Failure::unavailable(format!("failpoints: {error}")))?;
         if software.backend == BackendKind::Docker {
             let image = match software.kafka_image {
                 Some(image) => ImageChoice::Named(image.to_owned()),
@@ -48,11 +54,9 @@ impl Definition for ApacheKafka {
                 distribution,
                 image: Some(image),
                 tiered_storage: None,
+                agent,
             }));
         }
-        // Logging is not initialized outside the sandbox.
-        let is_logged = tracing::dispatcher::has_been_set();
-        let mut log = |text: &str| if is_logged { info!("{text}") } else { print_notice(text) };
         match Distribution::resolve(software.version, software.kafka_home, &mut log) {
             Ok(distribution) => {
                 let plugin = || TieredStorage::resolve(&distribution.version, &mut log);
@@ -60,7 +64,7 @@ impl Definition for ApacheKafka {
                 let tiered_storage = tiered_storage.map_err(|reason| {
                     Failure::unavailable(format!("--tiered-storage: {reason}"))
                 })?;
-                Ok(Arc::new(Installed { distribution, image: None, tiered_storage }))
+                Ok(Arc::new(Installed { distribution, image: None, tiered_storage, agent }))
             }
             Err(error @ DistributionError::NoRelease { .. }) => {
                 Err(Failure::usage(format!("--system: {error}")))
@@ -122,6 +126,7 @@ struct Installed {
     distribution: Distribution,
     image: Option<ImageChoice>,
     tiered_storage: Option<TieredStorage>,
+    agent: Option<FailpointAgent>,
 }
 
 impl Installation for Installed {
@@ -132,7 +137,8 @@ impl Installation for Installed {
             configs.append(&mut setup.options.overrides);
             setup.options.overrides = configs;
         }
-        Ok(Box::new(Kafka::new(self.distribution.clone(), setup.options, setup.seed)?))
+        let kafka = Kafka::new(self.distribution.clone(), setup.options, setup.seed)?;
+        Ok(Box::new(kafka.with_agent(self.agent.clone())))
     }
 
     fn image(&self) -> Option<ImageChoice> {

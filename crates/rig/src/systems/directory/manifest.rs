@@ -231,8 +231,12 @@ fn configs<'de, D: Deserializer<'de>>(input: D) -> Result<BTreeMap<String, Templ
 /// Rejects unknown names, which `Capability` itself accepts for histories of later releases.
 fn capabilities<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<Capability>, D::Error> {
     let parse = |name: String| match serde_json::from_value(name.as_str().into()) {
+        Ok(Capability::Failpoints) => {
+            Err(de::Error::custom("only --system kafka has the capability `failpoints`"))
+        }
         Ok(Capability::Unknown) | Err(_) => {
             let known = Highwater::CAPABILITIES.iter().chain(Kafka::CAPABILITIES);
+            let known = known.filter(|capability| **capability != Capability::Failpoints);
             let known: BTreeSet<String> = known.map(ToString::to_string).collect();
             Err(de::Error::custom(no_such("capability", &name, known.iter().map(String::as_str))))
         }
