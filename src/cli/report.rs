@@ -77,6 +77,17 @@ pub(crate) struct ReportArgs {
     /// Write an SVG chart instead of the HTML report.
     #[arg(long, value_name = "FILE")]
     pub(crate) svg: Option<PathBuf>,
+    /// Write a bug report for the system's maintainers to this new directory.
+    ///
+    /// It has a summary, a scenario and log excerpts, without secrets or paths of this host.
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["output", "svg"])]
+    pub(crate) bundle: Option<PathBuf>,
+    /// Bundle this scenario, such as the result of `shrink`, instead of the run's own.
+    #[arg(long, value_name = "FILE", requires = "bundle")]
+    pub(crate) scenario: Option<PathBuf>,
+    /// Number of runs that measure how often the bundled scenario reproduces the finding.
+    #[arg(long, default_value_t = 3, value_name = "N", requires = "bundle")]
+    pub(crate) attempts: u16,
 }
 
 /// Arguments of `serve`.

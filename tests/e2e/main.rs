@@ -262,6 +262,11 @@ fn others() -> Vec<Trial> {
         ),
         trial("pages::only_the_store_is_served", &[], pages::only_the_store_is_served),
         trial(
+            "replay::bundle_command_reproduces_its_finding_in_a_fresh_directory",
+            &[Namespaces, Alone],
+            replay::bundle_command_reproduces_its_finding_in_a_fresh_directory,
+        ),
+        trial(
             "replay::logged_loss_reproduces_until_acks_is_all",
             &here,
             replay::logged_loss_reproduces_until_acks_is_all,

@@ -2,10 +2,11 @@
 //! file includes its run's plan.
 
 use std::fs;
+use std::process::Command;
 
 use serde_json::Value;
 
-use crate::driver::{highwater, output_text};
+use crate::driver::{PROGRAM, highwater, output_text};
 use crate::evidence::TestDir;
 
 const INCIDENT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/examples/incidents/acks1");
@@ -27,4 +28,25 @@ pub(crate) fn logged_loss_reproduces_until_acks_is_all() {
     let fixed = replay(&[&history, "--acks=all"], 0);
     assert_eq!(fixed["parameters"], serde_json::json!([]), "the plan was inferred");
     assert_eq!(fixed["other_findings"], serde_json::json!({}));
+}
+
+pub(crate) fn bundle_command_reproduces_its_finding_in_a_fresh_directory() {
+    let dir = TestDir::new();
+    let run = |place: &str, command: &str| {
+        let place = dir.path().join(place);
+        let output = Command::new(PROGRAM).current_dir(place).args(command.split(' ')).output();
+        let output = output.expect("the process starts");
+        assert_eq!(output.status.code(), Some(0), "{command}: {}", output_text(&output));
+        output_text(&output)
+    };
+    run(".", "scenario run unclean-election-on");
+    run(".", "report latest --bundle bundle --attempts 0");
+    let read = |name| fs::read_to_string(dir.path().join("bundle").join(name)).expect(name);
+    let summary = read("README.md");
+    for text in [&summary, &read("scenario.toml"), &read("logs/n1.log")] {
+        assert!(!text.contains(&*dir.path().to_string_lossy()), "{text}");
+    }
+    let command = summary.lines().find_map(|line| line.strip_prefix("`highwater "));
+    let output = run("bundle", command.expect("a command").trim_end_matches('`'));
+    assert!(output.contains("as expected (lost-write)"), "{output}");
 }

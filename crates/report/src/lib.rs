@@ -1,5 +1,6 @@
 //! Presents verdicts and histories: terminal reports, explanations and HTML pages.
 
+mod bundle;
 mod document;
 mod explain;
 mod fault_context;
@@ -25,6 +26,9 @@ mod verdict_summary;
 /// Items that only Highwater's own crates use.
 #[doc(hidden)]
 pub mod internal {
+    pub mod bundle {
+        pub use crate::bundle::*;
+    }
     pub mod document {
         pub use crate::document::*;
     }

@@ -2,6 +2,7 @@
 
 mod bench;
 mod broker;
+mod bundle;
 mod cluster;
 mod compare;
 mod compare_scenarios;

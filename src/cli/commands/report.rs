@@ -1,4 +1,4 @@
-//! `highwater report`: renders a history as HTML or SVG.
+//! `highwater report`: renders a history as HTML or SVG, or bundles its finding.
 
 use std::fs;
 use std::path::PathBuf;
@@ -17,6 +17,9 @@ use crate::cli::ReportArgs;
 /// cannot be written.
 pub(super) fn report(args: &ReportArgs) -> Result<Exit, Failure> {
     let input = args.input.load(&args.results)?;
+    if let Some(dir) = &args.bundle {
+        return super::bundle::write(args, &input, dir);
+    }
     let (path, contents) = match &args.svg {
         Some(path) => (path.clone(), svg_chart(&input.history, &input.verdict)),
         None => (

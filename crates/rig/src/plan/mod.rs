@@ -39,6 +39,7 @@ use crate::plan::client::ClientChoice;
 use crate::plan::existing::ExistingPlan;
 use crate::plan::features::{Features, UpgradePlan};
 use crate::plan::final_steps::LastSteps;
+pub use crate::plan::portable::is_portable_config;
 use crate::plan::probing::{Probing, default_jitter_percent};
 use crate::plan::system::{BackendKind, SystemKind};
 use crate::process::exit::Failure;

@@ -4,6 +4,8 @@
 //! history must not control which programs, files or hosts a replay uses. The same filter is
 //! applied when writing and when reading.
 
+use cluster::security::is_secret;
+
 use super::client::ClientChoice;
 use super::features::UpgradePlan;
 use super::system::BackendKind;
@@ -19,6 +21,13 @@ fn is_portable(config: &str) -> bool {
     let is_local = |part| LOCAL_WORDS.split(' ').any(|word| word == part);
     config.rsplit('.').next() == Some("ms")
         || !(config.ends_with("key") || config.split(['.', '_', '-']).any(is_local))
+}
+
+/// Returns false if the config may hold a credential or belongs to one host.
+pub fn is_portable_config(name: &str, value: &str) -> bool {
+    let is_timeout = name.to_ascii_lowercase().ends_with(".ms");
+    // A line break could inject another entry into a properties file.
+    is_portable(name) && (is_timeout || !is_secret(name)) && !value.contains(['\n', '\r', '/'])
 }
 
 impl Plan {
@@ -53,9 +62,7 @@ impl Plan {
             &mut self.queue.producer.extra,
             &mut self.queue.consumer.extra,
         ] {
-            // Also drop values with a line break, which could inject another entry into a
-            // properties file.
-            configs.retain(|name, value| is_portable(name) && !value.contains(['\n', '\r']));
+            configs.retain(|name, value| is_portable_config(name, value));
         }
         self
     }

@@ -41,7 +41,7 @@ pub struct TestFile {
     pub settings: serde_json::Value,
     /// The effective configs that the nodes reported after startup, including defaults.
     #[serde(default)]
-    pub(crate) effective_settings: serde_json::Value,
+    pub effective_settings: serde_json::Value,
     /// Cluster startup time.
     #[serde(default)]
     pub(crate) ready_ms: Option<u64>,

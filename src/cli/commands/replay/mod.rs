@@ -217,7 +217,7 @@ fn scenario_text(incident: &Incident<'_>, replay: &Replay) -> Result<Option<Stri
     scenario.to_toml().map(Some)
 }
 
-fn rate_text(target: &Target, tally: Tally) -> String {
+pub(super) fn rate_text(target: &Target, tally: Tally) -> String {
     let (low, high) = tally.interval();
     let Tally { reproduced, conclusive, inconclusive } = tally;
     let mut text = format!(

@@ -1,0 +1,86 @@
+//! `highwater report --bundle`.
+
+use std::fs;
+use std::path::Path;
+
+use campaign::internal::replay::{Attempts, Tally, Target};
+use campaign::internal::write_file;
+use report::internal::bundle::Bundle;
+use rig::internal::plan::Plan;
+use rig::internal::plan::patch::PlanPatch;
+use rig::internal::plan::system::system_text;
+use rig::internal::process::console::{print, print_notice};
+use rig::internal::process::exit::{Exit, Failure};
+use rig::internal::process::interrupt::Interrupts;
+use rig::internal::process::text_file::written_text;
+use rig::internal::run::input::Input;
+use rig::internal::run::store::{RunDir, can_store_in};
+use rig::internal::scenario::Scenario;
+
+use super::replay::rate_text;
+use super::runtime;
+use crate::cli::ReportArgs;
+
+/// Writes the bundle of `input` to `dir`, and prints the path of its summary.
+pub(super) fn write(args: &ReportArgs, input: &Input, dir: &Path) -> Result<Exit, Failure> {
+    let unusable = |reason: String| Failure::usage(format!("--bundle {}: {reason}", dir.display()));
+    // Files that are already there would be published with the bundle.
+    if fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_some()) {
+        return Err(unusable("the directory is not empty".to_owned()));
+    }
+    let mut bundle = Bundle::new(input)?;
+    if let Some(file) = &args.scenario {
+        let plan = plan_of(&written_text(file)?, &bundle).map_err(|failure| Failure {
+            message: format!("{}: {failure}", file.display()),
+            ..failure
+        })?;
+        bundle.set_reproducer(plan);
+    }
+    fs::create_dir_all(dir).map_err(|error| unusable(error.to_string()))?;
+    let rate = if args.attempts == 0 || bundle.needs_program() {
+        "The reproduction rate was not measured.".to_owned()
+    } else {
+        measure(args, &bundle)?
+    };
+    for (name, text) in bundle.files(&rate)? {
+        write_file(&dir.join(name), &text)?;
+    }
+    print_notice(&rate);
+    print(&dir.join("README.md").display().to_string())?;
+    Ok(Exit::Valid)
+}
+
+/// Plans the scenario file `text` for the system of the bundled run.
+fn plan_of(text: &str, bundle: &Bundle<'_>) -> Result<Plan, Failure> {
+    let cluster = &bundle.plan().cluster;
+    let mut flags = PlanPatch::default();
+    flags.cluster.system = Some(system_text(cluster.system, &cluster.version));
+    Scenario::parse("scenario", text).map_err(Failure::bad_data)?.plan(&flags)
+}
+
+/// Runs the scenario as it will be published, since a config that it omits may matter.
+fn measure(args: &ReportArgs, bundle: &Bundle<'_>) -> Result<String, Failure> {
+    let plan = plan_of(&bundle.scenario()?, bundle)?;
+    let target = &Target { anomalies: Vec::new(), cause: None }.narrowed(Some(bundle.diagnosis()));
+    can_store_in(&args.results)?;
+    let dir = RunDir::create_beside(&args.results, "bundle")?;
+    print_notice(&format!(
+        "running the scenario {} times in {}; --attempts 0 skips this",
+        args.attempts,
+        dir.path().display()
+    ));
+    let results = runtime()?.block_on(async {
+        let attempts = Attempts { target, jobs: 1, interrupts: &Interrupts::watch()? };
+        attempts.run(std::iter::repeat_n(plan, args.attempts.into()), dir.path(), |_| false).await
+    });
+    match results.map(|results| results.tally) {
+        Ok(Tally { conclusive: 0, .. }) => {
+            Ok("The reproduction rate is unknown: no attempt had a verdict.".to_owned())
+        }
+        Ok(tally) => Ok(rate_text(target, tally)),
+        Err(failure) if failure.exit == Exit::Unavailable => {
+            Ok(format!("The reproduction rate was not measured: {failure}"))
+        }
+        Err(failure) => Err(failure),
+    }
+}
