@@ -45,13 +45,13 @@ fn last_fault<'a>(
 }
 
 /// Explains why retention deleted the lost records, which end at offset `last`.
-pub(super) fn undated_segment(case: &Case, last: i64) -> Option<Conclusion> {
-    let mut deletions = messages(case.history, case.loss.partition).filter(|message| {
+pub(super) fn undated_segment(loss_case: &Case, last: i64) -> Option<Conclusion> {
+    let mut deletions = messages(loss_case.history, loss_case.loss.partition).filter(|message| {
         message.value.event == NodeEvent::UndatedSegmentDeletion
             && message.value.offset.is_some_and(|base| base <= last)
     });
     deletions.find_map(|deletion| {
-        let fault = |effects| last_fault(case.faults, effects, deletion);
+        let fault = |effects| last_fault(loss_case.faults, effects, deletion);
         let failed_close = || {
             let (error, stop) = fault(&[Effect::DiskError]).zip(fault(CLEAN_STOP))?;
             error.overlaps(stop.requested.time_ns, stop.end().time_ns).then_some(error)
@@ -64,7 +64,7 @@ pub(super) fn undated_segment(case: &Case, last: i64) -> Option<Conclusion> {
             "After {trigger}, {} loaded a segment with a largest timestamp of 0, and retention \
              deleted {}.",
             deletion.value.node,
-            case.records()
+            loss_case.records()
         );
         let events = [fault.injected().index, deletion.index];
         Some(Conclusion::new(cause, Basis::Observed, text).citing(events))

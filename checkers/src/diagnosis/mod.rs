@@ -151,7 +151,7 @@ fn explains(diagnosis: &Diagnosis, anomaly: &str, example: &Example) -> bool {
         // A consumer that has read the last lost record is positioned just past it.
         "false-out-of-range" => involved
             .zip(diagnosis.offsets)
-            .is_some_and(|((position, _), (first, last))| (first..=last + 1).contains(&position)),
+            .is_some_and(|((position, _), (first, last))| (first..=last + 1).contains(position)),
         _ => overlaps && CONSEQUENCES.contains(&anomaly),
     }
 }
