@@ -64,14 +64,38 @@ impl FaultStep {
     ///
     /// # Panics
     /// Panics if no fault declares `verb`, which is a constant of the caller.
-    pub(crate) fn new(verb: &'static str, who: Vec<Vec<Selector>>, words: &[(&str, &str)]) -> Self {
+    #[doc(hidden)]
+    pub fn new(verb: &'static str, who: Vec<Vec<Selector>>, words: &[(&str, &str)]) -> Self {
+        let step = Self::build(verb, who, words);
+        step.unwrap_or_else(|| unreachable!("no fault declares the step `{verb}`"))
+    }
+
+    /// Like [`Self::new`], for values from a stored history. Returns `None` unless they form a step
+    /// that the parser accepts.
+    #[doc(hidden)]
+    pub fn checked(verb: &str, who: Vec<Vec<Selector>>, words: &[(&str, &str)]) -> Option<Self> {
+        let text = Self::build(verb, who, words)?.text;
+        Self::try_from(text)
+            .ok()
+            .filter(|it| !it.text.contains(|c: char| c.is_control() || c == '#'))
+    }
+
+    fn build(verb: &str, who: Vec<Vec<Selector>>, words: &[(&str, &str)]) -> Option<Self> {
         let names_clients = who.iter().flatten().any(|it| *it == Selector::Clients);
         let names_side = words.iter().any(|(placeholder, _)| *placeholder == "SIDE");
-        let Some((fault, form)) = find_form(verb, names_clients, names_side) else {
-            unreachable!("no fault declares the step `{verb}`")
-        };
+        let (fault, form) = find_form(verb, names_clients, names_side)?;
         let args = Arguments::new(who, words);
-        Self { fault, form, text: fault.spec().steps[form].text(&args), args }
+        Some(Self { fault, form, text: fault.spec().steps[form].text(&args), args })
+    }
+
+    /// Replaces each selector with the result of `replace`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn map_selectors(mut self, replace: impl Fn(&Selector) -> Selector) -> Self {
+        for selector in self.args.who.iter_mut().flatten() {
+            *selector = replace(selector);
+        }
+        Self { text: self.fault.spec().steps[self.form].text(&self.args), ..self }
     }
 
     /// Returns the step that heals this one's fault, if there is one.

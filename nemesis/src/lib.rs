@@ -59,7 +59,9 @@ pub use target::TargetError;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::catalog::display_name;
-    pub use crate::generators::incidents::{INCIDENT_SHAPES, IncidentConfig, incidents};
+    pub use crate::generators::incidents::{
+        INCIDENT_FAULTS, INCIDENT_SHAPES, IncidentConfig, incidents,
+    };
     pub use crate::generators::timed::{pause_track, timed_track, under_load};
     pub use crate::generators::upgrade::upgrade_track;
     pub use crate::program::condition::{Condition, OffsetKind};

@@ -6,7 +6,7 @@ use clap::Args;
 use rig::internal::plan::Plan;
 use rig::internal::plan::patch::PlanPatch;
 use rig::internal::plan::text::plan_text;
-use rig::internal::process::console::{print, print_notice};
+use rig::internal::process::console::print;
 use rig::internal::process::exit::Failure;
 use rig::internal::scenario::scenario_file;
 
@@ -50,14 +50,6 @@ impl TestArgs {
             return Err(Failure::usage("--plan is a single run; use it with `highwater test`"));
         }
         Ok(self.patch.clone().filtered(|name, _| name != "name"))
-    }
-
-    /// Warns of a flag that has no effect on `plan`. Earlier releases accepted such flags, so they
-    /// cannot be rejected.
-    pub(crate) fn warn_of_unused(&self, plan: &Plan) {
-        if let Some((name, reason)) = self.patch.unused_by(plan) {
-            print_notice(&format!("--{name} has no effect {reason}"));
-        }
     }
 
     /// Prints `plan` and returns true if a flag asks for that instead of a run.

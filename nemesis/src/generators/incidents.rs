@@ -35,7 +35,7 @@ use crate::partition::PartitionKind::{
 use crate::program::condition::Condition::{
     self, Commits, Intercepted, IsrHas, IsrLacks, LeaderIsNot,
 };
-use crate::program::step::{Action, Step};
+use crate::program::step::{Action, Start, Step};
 use crate::selector::Selector::{self, Controllers};
 
 /// The properties of a run that determine which incidents can be generated.
@@ -75,6 +75,11 @@ pub struct IncidentConfig {
     pub targets: Vec<Key>,
     /// Pause writes from the first fault of every second incident until shortly after its heals.
     pub pauses_writes: bool,
+    /// The time at which the first incident starts.
+    pub warm_up: Duration,
+    /// The time from one incident's earliest start to that of the next. With `None`, each starts
+    /// when the previous one ends.
+    pub interval: Option<Duration>,
 }
 
 impl IncidentConfig {
@@ -102,6 +107,9 @@ impl IncidentConfig {
     }
 }
 
+/// The faults that incidents can inject.
+pub const INCIDENT_FAULTS: [&str; 9] =
+    ["kill", "stop", "pause", "power-off", "partition", "slow", "impair", "intercept", "reassign"];
 /// Names of a partition's followers.
 const FOLLOWERS: [&str; 4] = ["F", "G", "H", "I"];
 /// Names of successive leaders.
@@ -117,6 +125,10 @@ const MAX_LAG_MS: u64 = 2_000;
 pub fn incidents(config: &IncidentConfig, count: u64, rng: &mut ChaCha8Rng) -> Vec<Step> {
     let mut steps = Vec::new();
     let mut config = config.clone();
+    let mut due = config.warm_up;
+    if !due.is_zero() {
+        steps.push(Action::Wait(due).into());
+    }
     for number in 1..=count {
         let keys = config.keys.clone();
         let targets = if config.allows_any_node() { &keys } else { &config.targets };
@@ -127,7 +139,7 @@ pub fn incidents(config: &IncidentConfig, count: u64, rng: &mut ChaCha8Rng) -> V
             let topics: BTreeSet<&str> =
                 keys.iter().filter_map(|partition| Some(partition.split()?.0)).collect();
             let raises = topics.into_iter().map(|topic| set_min_isr(topic, config.min_isr));
-            steps.extend(raises.map(|action| Step { may_fail: true, ..action.into() }));
+            steps.extend(raises.map(Action::may_fail));
         }
         let config = &config;
         let followers = usize::try_from(config.replicas.saturating_sub(1)).unwrap_or(0);
@@ -138,6 +150,10 @@ pub fn incidents(config: &IncidentConfig, count: u64, rng: &mut ChaCha8Rng) -> V
         let mut incident = incident.generate();
         if config.pauses_writes && number % 2 == 0 {
             pause_writes(&mut incident);
+        }
+        if let Some(interval) = config.interval {
+            incident[0].start = Start::At(due, None);
+            due = due.saturating_add(interval);
         }
         steps.append(&mut incident);
     }
@@ -235,7 +251,7 @@ impl Incident<'_> {
     }
 
     fn attempt(&mut self, action: Action) {
-        self.steps.push(Step { may_fail: true, ..action.into() });
+        self.steps.push(action.may_fail());
     }
 
     fn then(&mut self, action: Action) {
@@ -587,6 +603,8 @@ mod tests {
             shapes: Vec::new(),
             targets: Vec::new(),
             pauses_writes: false,
+            warm_up: Duration::ZERO,
+            interval: None,
         }
     }
 
@@ -601,6 +619,16 @@ mod tests {
             assert!(steps.len() >= 10);
             assert_eq!(text(&config, 5, seed).parse(), Ok(Program { steps }));
         }
+    }
+
+    #[test]
+    fn incidents_inject_exactly_the_listed_faults() {
+        let steps = incidents(&config(3), 2_000, &mut ChaCha8Rng::seed_from_u64(1));
+        let names = steps.iter().filter_map(|step| match step.action {
+            Action::Reassign(..) => Some("reassign"),
+            _ => Some(step.fault()?.spec().name),
+        });
+        assert_eq!(names.collect::<BTreeSet<_>>(), INCIDENT_FAULTS.into());
     }
 
     #[test]

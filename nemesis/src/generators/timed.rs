@@ -36,9 +36,11 @@ pub fn timed_track(
 /// shortly after its heal is due. A fault that is due during a pause does not extend it.
 pub fn pause_track(faults: &[Step]) -> Vec<Step> {
     let (mut steps, mut waiting) = (Vec::new(), BTreeSet::new());
-    let mut paused_until = None;
+    let (mut paused_until, mut is_second) = (None, true);
     for step in faults {
-        if let Some(id) = step.id.filter(|id| id % 2 == 0 && step.time() > paused_until) {
+        // A script's IDs also count its heals, so their parity does not identify the second fault.
+        is_second ^= step.id.is_some();
+        if let Some(id) = step.id.filter(|_| is_second && step.time() > paused_until) {
             waiting.insert(id);
         } else if let (Action::Heal(id), Some(time)) = (&step.action, step.time())
             && waiting.contains(id)
@@ -90,6 +92,14 @@ mod tests {
             Program { steps }.to_string(),
             "with 2: writes off\nat 4500ms: writes on\nwith 6: writes off\nat 9500ms: writes on"
         );
+    }
+
+    #[test]
+    fn second_fault_pauses_writes_in_a_script_that_alternates_faults_and_heals() {
+        let script =
+            parse_script("1s kill n1 as a; 2s heal a; 3s kill n2 as b; 4s heal b").unwrap();
+        let steps = pause_track(&timed_track(&script, None, false));
+        assert_eq!(Program { steps }.to_string(), "with 3: writes off\nat 5500ms: writes on");
     }
 
     #[test]

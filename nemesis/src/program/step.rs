@@ -37,6 +37,11 @@ impl Program {
         }
     }
 
+    /// Returns true if a step starts the background workload.
+    pub fn has_load(&self) -> bool {
+        self.steps.iter().any(|step| step.action == Action::Load(true))
+    }
+
     /// Splits the steps into consecutive stages, each a set of concurrent tracks.
     pub(super) fn stages(&self) -> Vec<Vec<Track<'_>>> {
         let (mut stages, mut tracks, mut track) = (Vec::new(), Vec::new(), Vec::new());
@@ -70,6 +75,13 @@ pub struct Step {
     pub follows: bool,
     /// `as N` suffix: the ID of the injected fault, by which other steps refer to it.
     pub id: Option<u64>,
+}
+
+impl Action {
+    /// Returns the step `try ACTION`.
+    pub fn may_fail(self) -> Step {
+        Step { may_fail: true, ..self.into() }
+    }
 }
 
 impl From<Action> for Step {

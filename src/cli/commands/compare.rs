@@ -118,7 +118,7 @@ fn run_and_compare(args: &CompareArgs, seed: u64) -> Result<Exit, Failure> {
     let plans = args.systems.iter().map(|system| resolve(&[&patch(system)]));
     let plans = plans.collect::<Result<Vec<_>, _>>()?;
     let plan = plans.first().ok_or_else(|| Failure::usage("--systems: name at least one"))?;
-    args.test.warn_of_unused(plan);
+    args.test.patch.warn_of_unused(plan);
     can_store_in(&args.test.results)?;
     let dir = RunDir::create_beside(
         &args.test.results,

@@ -56,7 +56,7 @@ pub(super) fn hunt(args: &HuntArgs) -> Result<Exit, Failure> {
     patch.run.swarm = Some(true);
     // Reject invalid flags before starting any run.
     let run_plan = resolve(&[&patch])?;
-    args.test.warn_of_unused(&run_plan);
+    args.test.patch.warn_of_unused(&run_plan);
     if args.test.preview(&run_plan)? {
         return Ok(Exit::Valid);
     }

@@ -43,7 +43,7 @@ pub(crate) fn test(args: &TestArgs) -> Result<Exit, Failure> {
         Some(path) => stored_plan(path, &given_flags(std::env::args_os()))?,
         None => resolve(&[&args.patch])?,
     };
-    args.warn_of_unused(&plan);
+    args.patch.warn_of_unused(&plan);
     if args.preview(&plan)? {
         return Ok(Exit::Valid);
     }

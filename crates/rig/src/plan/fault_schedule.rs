@@ -101,9 +101,6 @@ impl Plan {
         let count = 1 + self.time_limit_ms / MIN_INCIDENT_MS;
         let mut steps =
             incidents(&self.incident_config(), count, &mut stream(self.seed, "incidents"));
-        if self.warm_up_ms > 0 {
-            steps.insert(0, Action::Wait(Duration::from_millis(self.warm_up_ms)).into());
-        }
         steps.push(Action::End.into());
         let start = [Action::Load(true), Action::AwaitProgress(Duration::ZERO)];
         let mut program = Program { steps: start.map(Step::from).into() };
@@ -187,6 +184,8 @@ impl Plan {
             shapes: self.nemesis.partitions.clone(),
             targets: self.targeted_partitions(),
             pauses_writes: self.pause_writes,
+            warm_up: Duration::from_millis(self.warm_up_ms),
+            interval: self.incident_interval_ms.map(Duration::from_millis),
         }
     }
 
@@ -236,6 +235,7 @@ mod tests {
     fn incidents_use_or_reject_each_fault_option() {
         for (flags, expected) in [
             ("--stock-timeouts", "reaches end within 48s"),
+            ("--nemesis-interval 7s --warm-up 1s", "at 15s: try let L"),
             ("--pause-writes", "heal\nsleep 1500ms"),
         ] {
             assert!(incident_steps(flags).unwrap().contains(expected), "{flags}");
@@ -251,6 +251,12 @@ mod tests {
         for flags in ["--target n2", "--target leader:orders-0", "--partition halves"] {
             assert!(incident_steps(flags).unwrap_err().starts_with(flags), "{flags}");
         }
+    }
+
+    #[test]
+    fn incidents_are_paced_only_by_a_given_interval() {
+        assert!(!incident_steps("--swarm").unwrap().contains(": try let L"));
+        assert!(!incident_steps("--time-limit 3s").unwrap().contains(": try let L"));
     }
 
     #[test]

@@ -135,6 +135,10 @@ pub struct Plan {
     /// Pause the workload's writes across every second scheduled fault.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) pause_writes: bool,
+    /// The time between the earliest starts of two incidents. Incidents do not use the interval in
+    /// `nemesis`, because by default each starts when the previous one ends.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) incident_interval_ms: Option<u64>,
     /// Duration of the workload and faults.
     pub time_limit_ms: u64,
     /// Duration of the workload before the time limit and the fault schedule start.
@@ -323,6 +327,7 @@ impl Default for Plan {
             },
             triggers: Vec::new(),
             pause_writes: false,
+            incident_interval_ms: None,
             time_limit_ms: 60_000,
             warm_up_ms: 0,
             probing: Probing { interval_ms: 1_000, jitter_percent: default_jitter_percent() },

@@ -155,7 +155,7 @@ impl Plan {
             return Err(Failure::usage("the target txn-coordinator needs --workload txn or eos"));
         }
         let no_fault_fits = nemesis.interval_ms.saturating_mul(7) / 10 > *time_limit_ms;
-        if !nemesis.faults.is_empty() && no_fault_fits {
+        if !nemesis.faults.is_empty() && !self.has_incidents() && no_fault_fits {
             return Err(Failure::usage(format!(
                 "no fault fits into --time-limit {time_limit_ms} ms with --nemesis-interval {} ms; \
                  shorten the interval, or use --nemesis none",

@@ -19,6 +19,7 @@ impl Scenario {
             _ if Self::defines(name) || (steps.is_some() && is_replaced_by_steps(name)) => false,
             // Without these, the file would need steps and would name the run after itself.
             "nemesis" | "name" => true,
+            "nemesis-interval" if plan.incident_interval_ms.is_some() => true,
             _ => implied.get(name) != Some(value),
         });
         let mut producer = queue.producer.clone();
@@ -74,7 +75,11 @@ impl Scenario {
 /// Names a field of the plan that the file would lose, which only a program or an edited plan can
 /// set.
 pub fn scenario_file(plan: &Plan) -> Result<String, Failure> {
-    let stored = json!(plan);
+    let mut stored = json!(plan);
+    if plan.has_incidents() {
+        // Earlier releases stored an interval that incidents did not use.
+        stored["nemesis"]["interval_ms"] = json!(Plan::default().nemesis.interval_ms);
+    }
     let plan: Plan = serde_json::from_value(stored.clone()).map_err(anyhow::Error::from)?;
     let mut scenario = Scenario::of(&plan);
     scenario.title = format!("{} on {}, seed {}", plan.name, plan.cluster.label(), plan.seed);
@@ -133,6 +138,7 @@ mod tests {
              --producer-config acks=0 --slo=gap~<~1s --allow liveness --probe-interval 0s \
              --probe-jitter 9 --partition halves --ready-limit 9s --recovery-limit 8s \
              --replication-factor 2 --poll-share 0.3 --consumers 1 --partitions 400",
+            "--nemesis-rhythm incidents --nemesis-interval 10s",
             "--compression gzip --producer-config compression.type=zstd",
         ] {
             assert_round_trip(&plan(flags).unwrap(), "any");

@@ -22,6 +22,8 @@ mod condition;
 mod file;
 mod from_plan;
 mod lookup;
+#[cfg(test)]
+mod option_tests;
 mod outcome;
 mod plan;
 mod play;
@@ -36,5 +38,7 @@ pub use file::{Bug, Expectation, LoadShape, Scenario, guide, ours, source_of, tr
 pub use from_plan::scenario_file;
 pub use lookup::find;
 pub use outcome::{Outcome, compare};
+pub use plan::{PlannedScenario, plan_all};
 pub(crate) use play::Player;
 pub use problems::{problems, system_problems};
+pub use validate::{partitions_of, selectors_of};

@@ -8,13 +8,14 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use nemesis::internal::{Step, parse_steps};
+use serde::{Deserialize, Serialize};
 use workloads::ProducerPlan;
 
 use super::file::Scenario;
 use super::support::unsupported;
 use crate::plan::client::ClientChoice;
+use crate::plan::patch::PlanPatch;
 use crate::plan::patch::options::Config;
-use crate::plan::patch::{PlanPatch, WITHOUT_FAULTS};
 use crate::plan::system::SystemKind;
 use crate::plan::{ClusterPlan, Expectation, Plan, ScenarioPlan};
 use crate::process::exit::Failure;
@@ -49,6 +50,34 @@ fn programs(patch: &PlanPatch) -> impl Iterator<Item = &'static str> {
         ("client", matches!(patch.workload.client, Some(ClientChoice::Exec(_)))),
     ];
     named.into_iter().filter_map(|(name, is_named)| is_named.then_some(name))
+}
+
+/// A scenario's run on one system.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct PlannedScenario {
+    pub name: String,
+    pub expected: Expectation,
+    pub plan: Plan,
+}
+
+/// Plans each of `scenarios` with `flags`.
+pub fn plan_all(
+    scenarios: &[Scenario],
+    flags: &PlanPatch,
+) -> Result<Vec<PlannedScenario>, Failure> {
+    let planned = scenarios.iter().map(|scenario| {
+        let name = scenario.name.clone();
+        let plan = scenario.plan(flags).map_err(|failure| Failure {
+            message: format!("scenario {name}: {failure}"),
+            ..failure
+        })?;
+        Ok(PlannedScenario {
+            name,
+            expected: scenario.expectation(&plan.cluster, &plan.client),
+            plan,
+        })
+    });
+    planned.collect()
 }
 
 impl Scenario {
@@ -99,8 +128,8 @@ impl Scenario {
             let (name, steps) = (self.name.clone(), self.steps.clone());
             plan = plan.with_scenario(ScenarioPlan { name, steps, expected })?;
         }
-        // `test` accepts options for faults in a run without any, and every run must be printable.
-        if let Some((name, reason)) = given.unused_by(&plan).filter(|it| it.1 != WITHOUT_FAULTS) {
+        if let Some(unused) = given.unused_by(&plan).find(|it| it.is_conflict) {
+            let (name, reason) = (unused.name, unused.reason);
             return Err(if self.options.entries().contains_key(&name) {
                 Failure::bad_data(format!("`options.{name}` has no effect {reason}"))
             } else {
@@ -197,6 +226,7 @@ impl Plan {
             steps.iter().filter_map(Step::fault).any(nemesis::FaultKind::intercepts_clients);
         self.nemesis = Self::default().nemesis;
         self.nemesis.faults.clear();
+        self.incident_interval_ms = None;
         self.triggers.clear();
         self.pause_writes = false;
         if let Some(upgrade) = &mut self.cluster.upgrade {

@@ -1,10 +1,11 @@
 //! Decides whether a system has the nodes, configs and capabilities that a scenario uses.
 
 use history::{Capability, Effect};
+use nemesis::Selector;
 use nemesis::internal::{Action, Condition, Step, parse_steps};
 
 use super::file::Scenario;
-use super::validate::names_node_by_id;
+use super::validate::selectors_of;
 use crate::plan::ClusterPlan;
 
 /// Returns the reason why the system of `cluster` cannot run `scenario` on any host.
@@ -34,7 +35,8 @@ pub(super) fn unsupported(scenario: &Scenario, cluster: &ClusterPlan) -> Option<
     }
     let first_id = scenario.cluster.first_id;
     parse_steps(&scenario.steps).ok()?.iter().find_map(|step| {
-        if first_id != definition.topology().first_id && names_node_by_id(step) {
+        let names_id = selectors_of(step).any(|selector| matches!(selector, Selector::Node(_)));
+        if first_id != definition.topology().first_id && names_id {
             return Some(format!("`{step}` needs node IDs that start at {first_id}"));
         }
         let changes_release = step.fault().is_some_and(|it| it.has_effect(Effect::ReleaseChange));

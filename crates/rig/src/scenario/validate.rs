@@ -365,8 +365,18 @@ impl<'a> References<'a> {
     }
 }
 
-pub(super) fn names_node_by_id(step: &Step) -> bool {
-    references_of(step).flat_map(|it| it.who).any(|who| matches!(who, Selector::Node(_)))
+/// Returns the selectors that `step` resolves.
+pub fn selectors_of(step: &Step) -> impl Iterator<Item = Selector> {
+    references_of(step).flat_map(|it| it.who)
+}
+
+/// Returns the partitions that `step` names, also in its selectors.
+pub fn partitions_of(step: &Step) -> impl Iterator<Item = Key> {
+    let selected = selectors_of(step).filter_map(|selector| match selector {
+        Selector::Leader(key) | Selector::Followers(key) | Selector::Outsiders(key) => Some(key),
+        _ => None,
+    });
+    references_of(step).filter_map(|it| it.key.cloned()).chain(selected)
 }
 
 fn references_of(step: &Step) -> impl Iterator<Item = References<'_>> {

@@ -232,7 +232,14 @@ impl NemesisOptions {
         if let Some(shapes) = &self.partition {
             nemesis.partitions = parse_all(shapes)?;
         }
-        set_ms(&mut nemesis.interval_ms, "--nemesis-interval", self.nemesis_interval, millis)?;
+        let interval_ms =
+            self.nemesis_interval.map(|it| millis("--nemesis-interval", it)).transpose()?;
+        plan.incident_interval_ms = if nemesis.rhythm == Rhythm::Incidents {
+            interval_ms.or(plan.incident_interval_ms)
+        } else {
+            set(&mut nemesis.interval_ms, interval_ms.as_ref());
+            None
+        };
         set_ms(&mut plan.recovery_limit_ms, "--recovery-limit", self.recovery_limit, millis)?;
         set(&mut plan.triggers, self.nemesis_trigger.as_ref());
         set(&mut plan.pause_writes, self.pause_writes.as_ref());

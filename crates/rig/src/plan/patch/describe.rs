@@ -6,7 +6,7 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use nemesis::{Inject, Step, StepAction};
+use nemesis::{Inject, Rhythm, Step, StepAction};
 use workloads::ProducerPlan;
 use workloads::internal::{Codec, take_codec};
 
@@ -119,9 +119,13 @@ fn nemesis(plan: &Plan) -> NemesisOptions {
     let (nemesis, has_script) = (&plan.nemesis, !plan.nemesis.script.is_empty());
     let faults = if nemesis.faults.is_empty() { names(&["none"]) } else { names(&nemesis.faults) };
     let left_out = nemesis.left_out.iter().map(|(fault, why)| Config(format!("{fault}={why}")));
+    let interval_ms = match nemesis.rhythm {
+        Rhythm::Incidents => plan.incident_interval_ms,
+        Rhythm::Steady | Rhythm::Bursts => Some(nemesis.interval_ms),
+    };
     NemesisOptions {
         nemesis: (!has_script).then_some(faults),
-        nemesis_interval: Some(Duration::from_millis(nemesis.interval_ms)),
+        nemesis_interval: interval_ms.map(Duration::from_millis),
         nemesis_rhythm: Some(nemesis.rhythm),
         nemesis_trigger: Some(plan.triggers.clone()),
         pause_writes: Some(plan.pause_writes),

@@ -21,12 +21,14 @@ mod describe;
 pub mod options;
 #[cfg(test)]
 pub(crate) mod tests;
+mod unused;
 mod value;
 
 use std::fmt;
 
 use clap::Args;
 use cluster::no_such;
+use nemesis::Rhythm;
 use serde::de::{self, DeserializeSeed, MapAccess};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use toml::{Table, Value};
@@ -35,23 +37,14 @@ use self::options::{
     AllowOptions, ClusterOptions, ConsumerOptions, NemesisOptions, ProducerOptions, RunOptions,
     WorkloadOptions,
 };
+pub use self::unused::LOAD_OPTIONS;
+pub(crate) use self::unused::is_replaced_by_steps;
 use self::value::Slot;
 pub use self::value::texts;
 use super::flag::GivenFlag;
 use super::swarm::{Environment, draw};
 use super::{ClusterPlan, Plan, all_faults, fresh_seed};
 use crate::process::exit::Failure;
-
-/// The options that shape a rotation of faults.
-const ROTATION_OPTIONS: [&str; 5] =
-    ["nemesis", "nemesis-interval", "nemesis-rhythm", "target", "partition"];
-/// The options that need faults, whether from a rotation or from a script.
-const FAULT_OPTIONS: [&str; 3] = ["nemesis-script", "nemesis-trigger", "pause-writes"];
-/// The other options that a scenario's steps replace.
-const TIMING_OPTIONS: [&str; 3] = ["time-limit", "warm-up", "rollback"];
-
-/// The reason why an option for faults is unused in a run that has none.
-pub(crate) const WITHOUT_FAULTS: &str = "without faults";
 
 /// The options that one source sets.
 #[derive(Clone, Debug, Default, PartialEq, Args)]
@@ -85,11 +78,6 @@ pub fn resolve(patches: &[&PlanPatch]) -> Result<Plan, Failure> {
         plan.name = format!("{}-{}", plan.cluster.system, plan.workload.replace(',', "-"));
     }
     plan.resolve()
-}
-
-/// Returns true for an option that a scenario's steps replace.
-pub(crate) fn is_replaced_by_steps(name: &str) -> bool {
-    ROTATION_OPTIONS.iter().chain(&FAULT_OPTIONS).chain(&TIMING_OPTIONS).any(|it| *it == name)
 }
 
 impl PlanPatch {
@@ -148,27 +136,6 @@ impl PlanPatch {
         self
     }
 
-    /// Returns the first of the options set here that has no effect on `plan`, with the reason.
-    pub fn unused_by(&self, plan: &Plan) -> Option<(String, &'static str)> {
-        let (has_script, entries) = (!plan.nemesis.script.is_empty(), self.entries());
-        let lacks_faults = !has_script && plan.nemesis.faults.is_empty();
-        entries.into_iter().find_map(|(name, value)| {
-            let shapes_rotation = ROTATION_OPTIONS.contains(&name.as_str());
-            let reason = match name.as_str() {
-                _ if value == Value::Boolean(false) => return None,
-                name if plan.scenario.is_some() && is_replaced_by_steps(name) => "with steps",
-                "rollback" if plan.cluster.upgrade.is_none() => "without --upgrade-to",
-                _ if shapes_rotation && has_script => "with --nemesis-script",
-                "nemesis" => return None,
-                name if lacks_faults && (shapes_rotation || FAULT_OPTIONS.contains(&name)) => {
-                    WITHOUT_FAULTS
-                }
-                _ => return None,
-            };
-            Some((name, reason))
-        })
-    }
-
     fn slots(&mut self) -> impl Iterator<Item = (String, &mut dyn Slot)> {
         let groups = [
             self.cluster.slots(),
@@ -212,7 +179,11 @@ impl PlanPatch {
         };
         let given = self.entries().into_iter();
         let given = given.map(|(name, value)| GivenFlag { name, values: texts(&value) });
-        let drawn = draw(seed, &environment, &given.collect::<Vec<_>>());
+        let mut drawn = draw(seed, &environment, &given.collect::<Vec<_>>());
+        if Self::from_flags(&drawn)?.then(self).nemesis.nemesis_rhythm == Some(Rhythm::Incidents) {
+            // An interval would only leave room for fewer incidents.
+            drawn.retain(|flag| flag.name != "nemesis-interval");
+        }
         let mut patch = Self::from_flags(&drawn)?;
         patch.run.seed = Some(seed);
         patch.run.drawn = Some(drawn.iter().flat_map(GivenFlag::words).collect());

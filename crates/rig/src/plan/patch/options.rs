@@ -280,6 +280,9 @@ options! {
         #[arg(long, value_delimiter = ',', value_name = "FAULTS")]
         nemesis: Vec<String>,
         /// Time between the starts of two faults.
+        ///
+        /// With incidents, the time between two incidents. Without this flag, each incident starts
+        /// when the previous one ends.
         #[arg(long, value_name = "TIME", value_parser = duration)]
         nemesis_interval: Duration,
         /// Fault timing pattern.

@@ -120,7 +120,7 @@ fn each_flag_has_the_name_of_its_key() {
 
 #[test]
 fn option_for_faults_is_unused_without_them() {
-    let unused = |flags| patch(flags).unused_by(&plan(flags).unwrap()).map(|(name, _)| name);
+    let unused = |flags| patch(flags).unused_by(&plan(flags).unwrap()).next().map(|it| it.name);
     assert_eq!(unused("--nemesis none --target n1").as_deref(), Some("target"));
     assert_eq!(unused("--nemesis none --pause-writes false"), None);
     assert_eq!(unused("--nemesis kill --target n1"), None);

@@ -1,0 +1,103 @@
+//! Finds the options that have no effect on a plan.
+//!
+//! `test` only warns of them, because earlier releases accepted them. A scenario rejects those that
+//! conflict with its source of faults. It must accept the others, since any run can be printed as a
+//! scenario.
+
+use nemesis::internal::INCIDENT_FAULTS;
+use toml::Value;
+
+use super::PlanPatch;
+use crate::plan::Plan;
+use crate::process::console::print_notice;
+
+/// The options that shape a rotation of faults.
+const ROTATION_OPTIONS: [&str; 5] =
+    ["nemesis", "nemesis-interval", "nemesis-rhythm", "target", "partition"];
+/// The options that need faults, whether from a rotation or from a script.
+const FAULT_OPTIONS: [&str; 3] = ["nemesis-script", "nemesis-trigger", "pause-writes"];
+/// The other options that a scenario's steps replace.
+const TIMING_OPTIONS: [&str; 3] = ["time-limit", "warm-up", "rollback"];
+/// The options that only the background workload uses. Each send step has its own `acks`.
+pub const LOAD_OPTIONS: [&str; 8] = [
+    "acks",
+    "workload",
+    "extra-topics",
+    "compare-after-restart",
+    "pipelined-producers",
+    "commits",
+    "reassign-every",
+    "crash-every",
+];
+
+/// Returns true for an option that a scenario's steps replace.
+pub(crate) fn is_replaced_by_steps(name: &str) -> bool {
+    ROTATION_OPTIONS.iter().chain(&FAULT_OPTIONS).chain(&TIMING_OPTIONS).any(|it| *it == name)
+}
+
+/// An option without effect.
+#[derive(Debug)]
+pub(crate) struct Unused {
+    pub(crate) name: String,
+    /// The words that follow "has no effect".
+    pub(crate) reason: String,
+    pub(crate) is_conflict: bool,
+}
+
+impl PlanPatch {
+    /// Prints a notice for each flag that has no effect on `plan`.
+    pub fn warn_of_unused(&self, plan: &Plan) {
+        for Unused { name, reason, .. } in self.unused_by(plan) {
+            print_notice(&format!("--{name} has no effect {reason}"));
+        }
+    }
+
+    pub(crate) fn unused_by(&self, plan: &Plan) -> impl Iterator<Item = Unused> {
+        let set = self.entries().into_iter().filter(|(_, value)| *value != Value::Boolean(false));
+        set.filter_map(|(name, _)| {
+            let conflict = conflict(&name, plan).map(str::to_owned);
+            let is_conflict = conflict.is_some();
+            let reason = conflict.or_else(|| self.missing_use(&name, plan))?;
+            Some(Unused { name, reason, is_conflict })
+        })
+    }
+
+    /// Returns why the program of `plan` has no use for the option `name`.
+    fn missing_use(&self, name: &str, plan: &Plan) -> Option<String> {
+        let lacks_faults = plan.nemesis.script.is_empty() && plan.nemesis.faults.is_empty();
+        let mut without = plan.clone();
+        match name {
+            "nemesis" => {
+                let named = plan.nemesis.faults.iter().filter(|_| !self.nemesis.selects_all());
+                let unused = named.filter(|it| !INCIDENT_FAULTS.contains(&it.spec().name));
+                let unused = unused.map(ToString::to_string).collect::<Vec<_>>().join(", ");
+                return (plan.has_incidents() && !unused.is_empty())
+                    .then(|| format!("for {unused}, which incidents never inject"));
+            }
+            _ if lacks_faults
+                && (ROTATION_OPTIONS.contains(&name) || FAULT_OPTIONS.contains(&name)) =>
+            {
+                return Some("without faults".to_owned());
+            }
+            _ if LOAD_OPTIONS.contains(&name) && !plan.program().ok()?.has_load() => {
+                return Some("without a `load on` step".to_owned());
+            }
+            "nemesis-trigger" => without.triggers.clear(),
+            "pause-writes" => without.pause_writes = false,
+            "target" => without.nemesis.targets.clear(),
+            _ => return None,
+        }
+        (without.program().ok()? == plan.program().ok()?).then(|| "on these faults".to_owned())
+    }
+}
+
+fn conflict(name: &str, plan: &Plan) -> Option<&'static str> {
+    match name {
+        _ if plan.scenario.is_some() && is_replaced_by_steps(name) => Some("with steps"),
+        "rollback" if plan.cluster.upgrade.is_none() => Some("without --upgrade-to"),
+        _ if ROTATION_OPTIONS.contains(&name) && !plan.nemesis.script.is_empty() => {
+            Some("with --nemesis-script")
+        }
+        _ => None,
+    }
+}
