@@ -1,51 +1,48 @@
 //! Converts a run's plan to a scenario.
 
-use nemesis::internal::{self, Action, numbered_steps};
+use nemesis::internal::{Acks, Action, Program};
+use rig::internal::plan::patch::LOAD_OPTIONS;
 use rig::internal::plan::{Expectation, Plan, ScenarioPlan, system::SystemKind};
 use rig::internal::scenario::{LoadShape, Scenario};
-use workloads::Acks;
 
-/// Builds a scenario from `steps` and the options of `plan`, for any host and seed.
-pub fn to_scenario(plan: &Plan, steps: &str) -> Scenario {
+/// Builds a scenario from `program` and the options of `plan`, for any host and seed.
+pub fn to_scenario(plan: &Plan, program: &Program) -> Scenario {
     let mut plan = plan.clone().portable();
     plan.queue.producer = plan.queue.producer.settled();
-    let (name, has_load) = ("replay".to_owned(), steps.contains("load on"));
-    plan.scenario =
-        Some(ScenarioPlan { name, steps: steps.to_owned(), expected: Expectation::Valid });
+    let (name, steps) = ("replay".to_owned(), program.to_string());
+    plan.scenario = Some(ScenarioPlan { name, steps, expected: Expectation::Valid });
     let mut scenario = Scenario::of(&plan).without_programs();
     scenario.options = scenario.options.filtered(|name, _| match name {
         "seed" | "name" | "drawn" | "keep-data" => false,
         "system" => !matches!(plan.cluster.system, SystemKind::Directory(_)),
-        // Only the load uses these. Each send step specifies its own `acks`.
-        "acks" | "workload" | "extra-topics" | "pipelined-producers" => has_load,
-        _ => true,
+        name => program.has_load() || !LOAD_OPTIONS.contains(&name),
     });
-    if !has_load {
+    if !program.has_load() {
         scenario.load = LoadShape::default();
     }
     scenario
 }
 
-/// Makes all send steps use `acks`. Changed steps become `attempt` steps, which may fail, because a
+/// Returns the effective `acks` of the producers of `plan`.
+pub(super) fn step_acks(plan: &Plan) -> Acks {
+    match plan.queue.producer.clone().settled().acks {
+        workloads::Acks::None => Acks::None,
+        workloads::Acks::Leader => Acks::Leader,
+        workloads::Acks::All => Acks::All,
+    }
+}
+
+/// Makes all send steps use the `acks` of `plan`. Changed steps become `attempt` steps, because a
 /// write that succeeded with `acks=1` can legitimately time out with `acks=all`.
-pub fn with_acks(steps: &str, acks: Acks) -> String {
-    let acks = match acks {
-        Acks::None => internal::Acks::None,
-        Acks::Leader => internal::Acks::Leader,
-        Acks::All => internal::Acks::All,
-    };
-    let rewrite = |line: &str| {
-        let mut step = numbered_steps(line).next()?.2.ok()?;
-        match &mut step.action {
-            Action::Send { acks: current, must, .. } if *current != acks => {
-                (*current, *must) = (acks, false);
-            }
-            _ => return None,
+pub fn override_acks(program: &mut Program, plan: &Plan) {
+    let planned = step_acks(plan);
+    for step in &mut program.steps {
+        if let Action::Send { acks, must, .. } = &mut step.action
+            && *acks != planned
+        {
+            (*acks, *must) = (planned, false);
         }
-        Some(step.to_string())
-    };
-    let lines = steps.lines().map(|line| rewrite(line).unwrap_or_else(|| line.to_owned()));
-    lines.collect::<Vec<_>>().join("\n")
+    }
 }
 
 #[cfg(test)]
@@ -57,7 +54,7 @@ mod tests {
 
     #[test]
     fn scenario_keeps_every_option_of_the_run() {
-        let steps = "let L = leader of orders-0\nload on\nkill L\n";
+        let steps = &"let L = leader of orders-0\nload on\nkill L".parse().unwrap();
         let plan = resolve(&[&patch(
             "--seed 1 --name a --brokers 4 --acks 1 --retries 3 --consumer-config fetch.min.bytes=1 \
              --system kafka --stock-timeouts --workload queue,log --pipelined-producers 2 \
@@ -72,9 +69,9 @@ mod tests {
 
     #[test]
     fn acks_override_rewrites_only_sends_with_other_acks() {
-        assert_eq!(
-            with_acks("send 1 to t-0\ntry send 2 to t-0 acks = 1 within 3s\nkill n1", Acks::All),
-            "send 1 to t-0\ntry attempt 2 to t-0 within 3s\nkill n1"
-        );
+        let steps = "send 1 to t-0\ntry send 2 to t-0 acks = 1 within 3s\nkill n1";
+        let mut program = steps.parse().unwrap();
+        override_acks(&mut program, &Plan::default());
+        assert_eq!(program.to_string(), "send 1 to t-0\ntry attempt 2 to t-0 within 3s\nkill n1");
     }
 }

@@ -11,7 +11,8 @@ use serde::Serialize;
 use serde_json::json;
 use workloads::{ConsumerMode, QueuePlan};
 
-use super::faults::{Aliases, fault_nodes, timeline, workload_start_ns};
+use super::aliases::Aliases;
+use super::faults::{fault_nodes, timeline, workload_start_ns};
 use super::outages::replicas;
 
 const MIN_ISR: &str = "min.insync.replicas";

@@ -3,6 +3,7 @@
 //! | file | purpose | pure |
 //! |---|---|---|
 //! | `infer.rs` | infers a plan from a history that has none | yes |
+//! | `aliases.rs` | names replicas by role | yes |
 //! | `faults.rs` | converts fault events to timed steps | yes |
 //! | `recorded.rs` | adds roles and state conditions to those steps | yes |
 //! | `hypothesis.rs` | derives steps from the diagnosis | yes |
@@ -14,6 +15,7 @@
 //! | `attempts.rs` | repeats a run and counts reproductions | no |
 //! | `shrink.rs` | runs the search's candidates and stores the results | no |
 
+mod aliases;
 mod attempts;
 mod convert;
 mod faults;
@@ -29,7 +31,7 @@ mod shrink;
 mod target;
 
 pub use attempts::{Attempts, Tally};
-pub use convert::{to_scenario, with_acks};
+pub use convert::{override_acks, to_scenario};
 pub use hypothesis::Hypothesis;
 pub use infer::{Parameter, infer};
 pub use recorded::recorded_steps;

@@ -1,14 +1,18 @@
 //! Converts the shutdowns, restarts and fencings in broker logs to scenario steps.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use history::broker::{BrokerChange, BrokerEvent};
-use history::{At, History};
+use history::{At, History, Key};
+use nemesis::FaultStep;
+use nemesis::internal::{Action, Program};
 
-use super::faults::{Aliases, workload_start_ns};
+use super::aliases::Aliases;
+use super::faults::workload_start_ns;
 
 /// Longer gaps are shortened to this, which still exceeds the rig's session and lag timeouts.
-const MAX_GAP_MS: u64 = 10_000;
+const MAX_GAP: Duration = Duration::from_secs(10);
 
 /// Returns the brokers that `event` shows to be replicas of its partition.
 pub(super) fn replicas(event: &BrokerEvent) -> Vec<String> {
@@ -33,11 +37,12 @@ fn subject(event: &BrokerEvent) -> String {
 
 /// Returns the steps that repeat the outages of the replicas of `partition` under load, or `None`
 /// if the logs show none after the clients started.
-pub(super) fn outage_steps(history: &History, partition: &str) -> Option<Vec<String>> {
+pub(super) fn outage_steps(history: &History, partition: &Key) -> Option<Program> {
     let events = &history.broker_events;
     let mut previous_ns = workload_start_ns(history);
     let (before, during) = events.split_at(events.partition_point(|at| at.time_ns < previous_ns));
-    let is_relevant = |at: &&At<BrokerEvent>| at.value.partition.as_deref() == Some(partition);
+    let is_relevant =
+        |at: &&At<BrokerEvent>| at.value.partition.as_deref() == Some(partition.as_str());
     let is_election = |at: &&At<BrokerEvent>| {
         is_relevant(at) && matches!(at.value.change, BrokerChange::Leader { .. })
     };
@@ -47,26 +52,35 @@ pub(super) fn outage_steps(history: &History, partition: &str) -> Option<Vec<Str
     let leader = before.iter().rfind(is_election).into_iter().chain(during);
     let leader = leader.map(|at| subject(&at.value)).find(|node| nodes.contains(node))?;
     let aliases = Aliases::new(&leader, nodes.iter().map(String::as_str));
+    // The verb of the step that took each node down.
     let mut down: BTreeMap<String, &str> = BTreeMap::new();
     let mut steps = Vec::new();
     for (index, at) in during.iter().enumerate() {
         let node = subject(&at.value);
-        let verbs: &[&str] = match (&at.value.change, down.get(&node).copied()) {
+        let (injected, healed) = match (&at.value.change, down.get(&node).copied()) {
             _ if !nodes.contains(&node) => continue,
-            (BrokerChange::ShuttingDown, None) => &["stop"],
-            (BrokerChange::Fenced { .. }, None) if survives(&node, &during[index..]) => &["pause"],
-            (BrokerChange::Fenced { .. }, None) => &["kill"],
-            (BrokerChange::Unfenced { .. }, Some("pause")) => &["resume"],
-            (BrokerChange::Started, Some(_)) => &["start"],
-            (BrokerChange::Started, None) => &["kill", "start"],
+            (BrokerChange::ShuttingDown, None) => (Some("stop"), None),
+            (BrokerChange::Fenced { .. }, None) if survives(&node, &during[index..]) => {
+                (Some("pause"), None)
+            }
+            (BrokerChange::Fenced { .. }, None) => (Some("kill"), None),
+            (BrokerChange::Unfenced { .. }, Some("pause")) => (None, Some("pause")),
+            (BrokerChange::Started, Some(_)) => (None, Some("kill")),
+            (BrokerChange::Started, None) => (Some("kill"), Some("kill")),
             _ => continue,
         };
-        let gap_ms = at.time_ns.saturating_sub(previous_ns) / 1_000_000;
-        steps.push(format!("sleep {}ms", gap_ms.min(MAX_GAP_MS)));
-        steps.extend(verbs.iter().map(|verb| format!("{verb} {}", aliases.of(&node))));
+        let selector = aliases.of(&node)?;
+        let fault = |verb| FaultStep::new(verb, vec![vec![selector.clone()]], &[]);
+        let gap = Duration::from_millis(at.time_ns.saturating_sub(previous_ns) / 1_000_000);
+        let actions = [
+            Some(Action::Wait(gap.min(MAX_GAP))),
+            injected.map(fault).map(Action::FaultStep),
+            healed.and_then(|verb| fault(verb).heal()).map(Action::HealStep),
+        ];
+        steps.extend(actions.into_iter().flatten().map(Into::into));
         previous_ns = at.time_ns;
-        match verbs {
-            [verb @ ("stop" | "pause" | "kill")] => down.insert(node, verb),
+        match (injected, healed) {
+            (Some(verb), None) => down.insert(node, verb),
             _ => down.remove(&node),
         };
     }
@@ -98,11 +112,12 @@ mod tests {
             logged(900_000, "n102", r#""kind":"started""#),
             logged(901_000, "n9", r#""kind":"unfenced","broker":102"#),
         ];
-        assert_eq!(outage_steps(&history(events[..3].to_vec()), "t-0"), None);
+        let partition = &Key::new("t", 0);
+        assert_eq!(outage_steps(&history(events[..3].to_vec()), partition), None);
         assert_eq!(
-            outage_steps(&history(events), "t-0").unwrap().join("; "),
-            "load on; let A = leader of t-0; let B = followers of t-0; sleep 1000ms; pause B; \
-             sleep 1000ms; kill A; sleep 1000ms; resume B; sleep 10000ms; start A; sleep 2s"
+            outage_steps(&history(events), partition).unwrap().to_string().replace('\n', "; "),
+            "load on; let A = leader of t-0; let B = followers of t-0; sleep 1s; pause B; \
+             sleep 1s; kill A; sleep 1s; resume B; sleep 10s; start A; sleep 2s"
         );
     }
 }

@@ -2,22 +2,24 @@
 //! the partition state in which the original fault was injected.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use history::internal::fault::FaultPhase;
-use history::{History, Probe};
-use nemesis::internal::{Action, Program, Step};
+use history::{History, Key, Probe};
+use nemesis::internal::{Action, Condition, Program, Step};
 use rig::internal::plan::Plan;
 
-use super::faults::{Aliases, timeline, workload_start_ns};
+use super::aliases::Aliases;
+use super::faults::{timeline, workload_start_ns};
 
-const AWAIT_TIMEOUT: &str = "within 10s";
+const AWAIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Granularity of `sleep` steps. Shorter pauses are omitted.
 const MIN_WAIT_MS: u64 = 100;
 
 /// The result of converting a run's faults.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Recorded {
-    pub steps: Vec<String>,
+    pub program: Program,
     /// The names of the faults that no step can repeat.
     pub unsupported: BTreeSet<String>,
 }
@@ -31,10 +33,11 @@ struct State {
 
 /// Returns the steps of a run that had steps, and otherwise derives them from its fault events,
 /// relative to `partition`.
-pub fn recorded_steps(plan: &Plan, history: &History, partition: &str) -> Recorded {
+pub fn recorded_steps(plan: &Plan, history: &History, partition: &Key) -> Recorded {
     let executed = history.faults().steps.iter().map(|event| &event.value);
     let program = plan.program().ok().filter(|_| plan.scenario.is_some() || plan.has_incidents());
-    let steps: Vec<String> = if let Some(Program { mut steps }) = program {
+    let mut unsupported = BTreeSet::new();
+    let steps = if let Some(Program { mut steps }) = program {
         if let Some(last) = executed.max_by_key(|step| step.number) {
             // Search from the step's number on, because older releases numbered incidents lower.
             let first = last.number.and_then(|it| usize::try_from(it).ok()).unwrap_or(usize::MAX);
@@ -47,19 +50,20 @@ pub fn recorded_steps(plan: &Plan, history: &History, partition: &str) -> Record
             plan.scenario.is_some()
                 || !matches!(step.action, Action::Track | Action::End | Action::AwaitProgress(_))
         });
-        steps.iter().map(Step::to_string).collect()
+        steps
     } else {
         let started = executed.filter(|step| step.phase == Some(FaultPhase::Started));
-        started.map(|step| step.step.clone()).collect()
+        let parse = |text: &String| text.parse().map_err(|_| unsupported.insert(text.clone())).ok();
+        started.map(|step| &step.step).filter_map(parse).collect()
     };
     if steps.is_empty() {
         return from_faults(history, partition, plan.replication_factor);
     }
-    Recorded { steps, unsupported: BTreeSet::new() }
+    Recorded { program: Program { steps }, unsupported }
 }
 
-fn from_faults(history: &History, partition: &str, replicas: u32) -> Recorded {
-    let id = history.probed.find(partition);
+fn from_faults(history: &History, partition: &Key, replicas: u32) -> Recorded {
+    let id = history.probed.find(partition.as_str());
     let leaders: Vec<&Probe> =
         history.probes.iter().filter(|probe| Some(probe.key) == id && probe.leads).collect();
     let isr = |probe: &Probe| -> Vec<String> {
@@ -72,29 +76,30 @@ fn from_faults(history: &History, partition: &str, replicas: u32) -> Recorded {
         Aliases::new(history.probed.get(first.node), initial.iter().map(String::as_str))
     });
     let state_of = |probe: &Probe| State {
-        leader: aliases.of(history.probed.get(probe.node)),
-        isr: isr(probe).iter().map(|node| aliases.of(node)).collect(),
+        leader: history.probed.get(probe.node).to_owned(),
+        isr: isr(probe).into_iter().collect(),
     };
     let timeline = timeline(history, &aliases);
     let mut steps = Vec::new();
     let mut state = leaders.first().map(|probe| state_of(probe)).unwrap_or_default();
     let mut previous_ns = workload_start_ns(history);
-    for (time_ns, step) in timeline.steps {
+    for (time_ns, action) in timeline.steps {
         if let Some(probe) = latest_change(&leaders, time_ns)
             && state_of(probe) != state
         {
-            steps.extend(conditions(partition, &state, &state_of(probe)));
+            let changes = changes(partition, &aliases, &state, &state_of(probe)).into_iter();
+            steps.extend(changes.map(|it| Action::Await(it, AWAIT_TIMEOUT).may_fail()));
             previous_ns = previous_ns.max(probe.answered_ns);
             state = state_of(probe);
         }
         let wait_ms = time_ns.saturating_sub(previous_ns) / 1_000_000 / MIN_WAIT_MS * MIN_WAIT_MS;
         if wait_ms > 0 {
-            steps.push(format!("sleep {wait_ms}ms"));
+            steps.push(Action::Wait(Duration::from_millis(wait_ms)).into());
         }
-        steps.push(format!("try {step}"));
+        steps.push(action.may_fail());
         previous_ns = time_ns;
     }
-    Recorded { steps: aliases.under_load(partition, steps), unsupported: timeline.unsupported }
+    Recorded { program: aliases.under_load(partition, steps), unsupported: timeline.unsupported }
 }
 
 /// Returns the first sample of the leader and ISR that were current at `time_ns`.
@@ -105,23 +110,18 @@ fn latest_change<'a>(leaders: &[&'a Probe], time_ns: u64) -> Option<&'a Probe> {
     epoch.rev().take_while(|probe| probe.state.isr == newest.state.isr).last()
 }
 
-fn conditions(partition: &str, before: &State, now: &State) -> Vec<String> {
-    let list = |names: Vec<&String>| names.into_iter().cloned().collect::<Vec<_>>().join(",");
-    let mut steps = Vec::new();
-    if now.leader != before.leader {
-        steps.push(format!("try await leader of {partition} is {} {AWAIT_TIMEOUT}", now.leader));
-    }
-    let (removed, added) = (
-        list(before.isr.difference(&now.isr).collect()),
-        list(now.isr.difference(&before.isr).collect()),
-    );
-    if !removed.is_empty() {
-        steps.push(format!("try await isr of {partition} lacks {removed} {AWAIT_TIMEOUT}"));
-    }
-    if !added.is_empty() {
-        steps.push(format!("try await isr of {partition} has {added} {AWAIT_TIMEOUT}"));
-    }
-    steps
+/// Returns the conditions that hold `now` and did not `before`.
+fn changes(partition: &Key, aliases: &Aliases, before: &State, now: &State) -> Vec<Condition> {
+    let leader = Vec::from_iter(Some(&now.leader).filter(|leader| **leader != before.leader));
+    let changes = [
+        (Condition::LeaderIs as fn(_, _) -> _, aliases.all(leader)),
+        (Condition::IsrLacks, aliases.all(before.isr.difference(&now.isr))),
+        (Condition::IsrHas, aliases.all(now.isr.difference(&before.isr))),
+    ];
+    let known = changes.into_iter().filter_map(|(condition, nodes)| {
+        Some(condition(partition.clone(), nodes.filter(|nodes| !nodes.is_empty())?))
+    });
+    known.collect()
 }
 
 #[cfg(test)]
@@ -129,8 +129,6 @@ mod tests {
     use std::collections::BTreeMap;
 
     use cluster::{NodeName, Role};
-    use history::Key;
-    use nemesis::internal::parse_steps;
     use nemesis::{Leadership, PartitionKind, Situation};
     use rand::SeedableRng as _;
     use rand_chacha::ChaCha8Rng;
@@ -139,7 +137,35 @@ mod tests {
     use super::*;
 
     fn steps(events: &[serde_json::Value]) -> Recorded {
-        recorded_steps(&Plan::default(), &history(events.to_vec()), "t-0")
+        recorded_steps(&Plan::default(), &history(events.to_vec()), &Key::new("t", 0))
+    }
+
+    fn lines(recorded: &Recorded) -> Vec<String> {
+        recorded.program.steps.iter().map(Step::to_string).collect()
+    }
+
+    #[test]
+    fn fault_parameters_are_kept_and_invalid_ones_make_the_fault_unsupported() {
+        let rule = "hold requests Produce from clients to n2,n4 first 1";
+        let recorded = steps(&[
+            probe(10, 2, true, &[1, 2, 3]),
+            fault(20, "impair", r#""id":1,"phase":"asked","links":["n2->n1"],"by":"delay=5ms""#),
+            fault(30, "repair", r#""id":1,"phase":"asked","of":"impair""#),
+            fault(40, "intercept-clients", &format!(r#""id":2,"messages":"{rule}""#)),
+            fault(50, "slow", r#""id":3,"nodes":["n3"],"kbit_per_s":20"#),
+            fault(60, "kill", r#""id":4,"nodes":["n1\nkill all"]"#),
+            fault(70, "pause", r#""id":5,"nodes":[]"#),
+        ]);
+        assert_eq!(
+            lines(&recorded)[3..7],
+            [
+                "try impair-one-way A from B by delay=5ms",
+                "try repair A from B by delay=5ms",
+                "try hold requests Produce from clients to A,n4 first 1",
+                "try throttle C to 20kbit",
+            ]
+        );
+        assert_eq!(Vec::from_iter(recorded.unsupported), ["kill", "pause"]);
     }
 
     #[test]
@@ -150,7 +176,7 @@ mod tests {
             fault(21_000, "kill", r#""id":1,"phase":"done","outcome":"skipped""#),
             fault(22_000, "clock", r#""id":2,"nodes":["n1"],"offset_ms":4000"#),
         ]);
-        assert_eq!(recorded.steps[1..3], ["sleep 2000ms", "try set-clock n1 by +4000ms"]);
+        assert_eq!(lines(&recorded)[1..3], ["sleep 2s", "try set-clock n1 by +4000ms"]);
     }
 
     #[test]
@@ -171,16 +197,16 @@ mod tests {
             fault(3100, "clock", r#""id":3,"phase":"asked","nodes":["n1"]"#),
         ]);
         assert_eq!(
-            recorded.steps,
+            lines(&recorded),
             [
                 "load on",
                 "let A = leader of t-0",
                 "let B,C = followers of t-0",
-                "sleep 1000ms",
+                "sleep 1s",
                 "try kill C",
                 "try await isr of t-0 lacks C within 10s",
                 "sleep 500ms",
-                "try block B from A",
+                "try block A from B",
                 "try block-one-way A from clients",
                 "sleep 500ms",
                 "try start C",
@@ -219,9 +245,9 @@ mod tests {
                 ),
                 fault(3000, "heal", r#""id":1,"phase":"asked","of":"partition""#),
             ]);
-            let text = recorded.steps.join("\n");
+            let text = recorded.program.to_string();
             assert!(text.contains("try block") && text.contains("try unblock"), "{shape}: {text}");
-            parse_steps(&text).unwrap_or_else(|why| panic!("{shape}: {why}\n{text}"));
+            assert_eq!(text.parse(), Ok(recorded.program), "{shape}");
         }
     }
 }

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use nemesis::{FaultStep, HealStep, HealTarget};
-use rig::internal::scenario::{LoadShape, Scenario};
+use history::Key;
+use nemesis::internal::{Action, Program, Step};
+use nemesis::{HealTarget, Selector};
+use rig::internal::scenario::{LoadShape, Scenario, partitions_of, selectors_of};
 
 /// The options that select the software and the host of every candidate.
 pub(super) const HOST_OPTIONS: [&str; 10] = [
@@ -26,99 +28,86 @@ fn is_reducible(option: &str) -> bool {
     !HOST_OPTIONS.contains(&option) && !CHECKING_OPTIONS.contains(&option)
 }
 
-/// Strips the `then` and `try` prefixes from a step.
-fn plain(line: &str) -> &str {
-    let line = line.trim();
-    let line = line.strip_prefix("then ").unwrap_or(line);
-    line.strip_prefix("try ").unwrap_or(line)
-}
-
-/// Returns the fault that a step injects, if any.
-fn fault(line: &str) -> Option<FaultStep> {
-    plain(line).to_owned().try_into().ok()
-}
-
-/// Returns true if the step on `line` heals exactly `fault`.
-fn heals(line: &str, fault: &FaultStep) -> bool {
-    HealStep::try_from(plain(line).to_owned()).is_ok_and(|heal| match &heal.what {
-        HealTarget::Label(label) => label == fault.label(),
-        HealTarget::Nodes(_) => fault.heal().as_ref() == Some(&heal),
-        HealTarget::All(_) => false,
-    })
+/// Returns true if `heal` heals exactly the fault of `step`.
+fn heals(heal: &Action, step: &Step) -> bool {
+    match (heal, &step.action) {
+        (Action::Heal(id), _) => step.id == Some(*id),
+        (Action::HealStep(heal), Action::FaultStep(fault)) => match &heal.what {
+            HealTarget::Label(label) => label == fault.label(),
+            HealTarget::Nodes(_) => fault.heal().as_ref() == Some(heal),
+            HealTarget::All(_) => false,
+        },
+        _ => false,
+    }
 }
 
 /// Returns true if a step injects a fault or reassigns a partition.
-pub fn is_fault(line: &str) -> bool {
-    fault(line).is_some() || plain(line).starts_with("reassign ")
+pub fn is_fault(step: &Step) -> bool {
+    step.fault().is_some() || matches!(step.action, Action::Reassign(..))
+}
+
+/// Returns the names that a `let` step binds, or `None` for any other step.
+fn bound_names(step: &Step) -> Option<&[String]> {
+    match &step.action {
+        Action::Let(names, _) => Some(names),
+        Action::LetCoordinator(name, ..) => Some(std::slice::from_ref(name)),
+        _ => None,
+    }
 }
 
 /// Groups step indices into units of removal. A fault and its heal form one unit.
-fn units(lines: &[&str]) -> Vec<Vec<usize>> {
+fn units(steps: &[Step]) -> Vec<Vec<usize>> {
     let mut taken = BTreeSet::new();
     let mut units = Vec::new();
-    for (index, line) in lines.iter().enumerate() {
+    for (index, step) in steps.iter().enumerate() {
         // Skip `let` bindings, which are removed once they are unused, and `load on`, without which
         // no anomaly can occur.
-        if taken.contains(&index) || plain(line).starts_with("let ") || plain(line) == "load on" {
+        if taken.contains(&index)
+            || bound_names(step).is_some()
+            || step.action == Action::Load(true)
+        {
             continue;
         }
-        let mut unit = vec![index];
-        if let Some(fault) = fault(line) {
-            let healing = (index + 1..lines.len())
-                .find(|later| !taken.contains(later) && heals(lines[*later], &fault));
-            unit.extend(healing);
-        }
-        taken.extend(unit.iter().copied());
-        units.push(unit);
+        let later = step.fault().map_or(0..0, |_| index + 1..steps.len());
+        let heal =
+            later.into_iter().find(|it| !taken.contains(it) && heals(&steps[*it].action, step));
+        taken.extend(heal);
+        units.push([index].into_iter().chain(heal).collect());
     }
     units
 }
 
-/// Removes the steps at the indices in `removed`, and any `let` bindings that become unused.
-fn without(lines: &[&str], removed: &BTreeSet<usize>) -> String {
-    let mut kept: Vec<&str> = lines
-        .iter()
-        .enumerate()
-        .filter(|(index, _)| !removed.contains(index))
-        .map(|(_, line)| *line)
-        .collect();
-    while let Some(unused) = (0..kept.len()).rev().find(|index| {
-        let Some((names, _)) =
-            plain(kept[*index]).strip_prefix("let ").and_then(|rest| rest.split_once('='))
-        else {
-            return false;
-        };
-        let used = |name: &str| {
-            kept[index + 1..].iter().any(|later| {
-                later.split(|one: char| !one.is_alphanumeric()).any(|word| word == name)
-            })
-        };
-        !names.split(',').any(|name| used(name.trim()))
-    }) {
-        kept.remove(unused);
+/// Removes the steps at the indices in `removed`, and the `let` bindings that no later step uses.
+fn without(steps: &[Step], removed: &BTreeSet<usize>) -> Program {
+    let (mut kept, mut used) = (Vec::new(), BTreeSet::new());
+    for (_, step) in steps.iter().enumerate().rev().filter(|(index, _)| !removed.contains(index)) {
+        if bound_names(step).is_none_or(|names| names.iter().any(|name| used.contains(name))) {
+            used.extend(selectors_of(step).filter_map(|selector| match selector {
+                Selector::Named(name) => Some(name),
+                _ => None,
+            }));
+            kept.push(step.clone());
+        }
     }
-    kept.join("\n")
+    kept.reverse();
+    Program { steps: kept }
 }
 
 /// Returns reduced candidates, largest step removals first, each with a description of what was
 /// removed.
 pub(crate) fn reductions(scenario: &Scenario) -> Vec<(String, Scenario)> {
-    let lines: Vec<&str> = scenario.steps.lines().filter(|line| !line.trim().is_empty()).collect();
-    let units = units(&lines);
+    let program = Program { steps: scenario.parsed_steps().unwrap_or_default() };
+    let units = units(&program.steps);
     let mut found: Vec<(String, Scenario)> = Vec::new();
     let mut size = units.len() / 2;
     while size > 0 {
         for part in units.chunks(size) {
             let removed: BTreeSet<usize> = part.iter().flatten().copied().collect();
-            let steps = without(&lines, &removed);
-            if steps.lines().any(|line| !plain(line).starts_with("let ")) {
-                let description = if size == 1 {
-                    format!("`{}`", plain(lines[part[0][0]]))
-                } else {
-                    format!("{} steps from `{}`", removed.len(), plain(lines[part[0][0]]))
-                };
-                found.push((description, Scenario { steps, ..scenario.clone() }));
-            }
+            let count =
+                if size == 1 { String::new() } else { format!("{} steps from ", removed.len()) };
+            let steps = without(&program.steps, &removed).to_string();
+            let description = format!("{count}`{}`", program.steps[part[0][0]].action);
+            found.push((description, Scenario { steps, ..scenario.clone() }));
         }
         size /= 2;
     }
@@ -135,18 +124,14 @@ pub(crate) fn reductions(scenario: &Scenario) -> Vec<(String, Scenario)> {
         one.load.consumers = one.load.consumers.min(defaults.consumers);
     });
     add("partitions that the steps do not name".into(), &|one| {
-        let named = |key: &str| one.steps.contains(key);
-        let topics: Vec<String> =
-            one.topic.names.iter().filter(|name| named(&format!("{name}-"))).cloned().collect();
-        let highest = (0..one.topic.partitions)
-            .rev()
-            .find(|number| topics.iter().any(|name| named(&format!("{name}-{number}"))));
-        if let Some(highest) = highest {
-            one.topic.names = topics;
-            one.topic.partitions = highest + 1;
+        let keys: Vec<_> = program.steps.iter().flat_map(partitions_of).collect();
+        let named = || keys.iter().filter_map(Key::split);
+        if let Some(highest) = named().filter_map(|(_, number)| u32::try_from(number).ok()).max() {
+            one.topic.names.retain(|name| named().any(|(topic, _)| topic == name));
+            one.topic.partitions = one.topic.partitions.min(highest + 1);
         }
     });
-    if scenario.steps.contains("load on") {
+    if program.has_load() {
         add("90% of the load".into(), &|one| {
             one.load.rate = (one.load.rate / 10.0).max(20.0).min(one.load.rate);
         });
@@ -194,10 +179,30 @@ mod tests {
 
     #[test]
     fn heal_steps_and_unused_bindings_are_removed_with_their_fault() {
-        let lines: Vec<&str> = STEPS.lines().collect();
-        assert_eq!(units(&lines), [vec![3], vec![4, 7], vec![5], vec![6, 8], vec![9], vec![10]]);
-        let left = without(&lines, &BTreeSet::from([4, 5, 6, 7, 8]));
-        assert_eq!(left, "let A = leader of t-0\nload on\nwait 1000ms\ntry kill A\nwait 500ms");
+        let Program { steps } = STEPS.parse().unwrap();
+        assert_eq!(units(&steps), [vec![3], vec![4, 7], vec![5], vec![6, 8], vec![9], vec![10]]);
+        let left = without(&steps, &BTreeSet::from([4, 5, 6, 7, 8]));
+        assert_eq!(
+            left.to_string(),
+            "let A = leader of t-0\nload on\nsleep 1s\ntry kill A\nsleep 500ms"
+        );
+    }
+
+    #[test]
+    fn timed_fault_is_removed_with_its_heal() {
+        let text =
+            "at 1s: inject kill leader as 1\nat 2s: pause n1\nat 3s: heal 1\nat 4s: resume n1";
+        let Program { steps } = text.parse().unwrap();
+        assert_eq!(units(&steps), [[0, 2], [1, 3]]);
+    }
+
+    #[test]
+    fn partitions_above_the_highest_named_one_are_removed() {
+        let mut original = scenario("load on\nkill leader of b-1\nread b-0");
+        (original.topic.names, original.topic.partitions) = (vec!["ab".into(), "b".into()], 12);
+        let found = reductions(&original).into_iter().find(|(_, it)| it.topic != original.topic);
+        let topic = found.unwrap().1.topic;
+        assert_eq!((topic.names, topic.partitions), (vec!["b".to_owned()], 2));
     }
 
     #[test]

@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 
 use campaign::internal::replay::{
-    Hypothesis, Parameter, Target, infer, recorded_steps, to_scenario, with_acks,
+    Hypothesis, Parameter, Target, infer, override_acks, recorded_steps, to_scenario,
 };
 use campaign::internal::{cpus, default_jobs};
 use checkers::ANOMALIES;
 use cluster::no_such;
+use history::Key;
+use nemesis::internal::Program;
 use report::internal::explain::{Diagnosis, diagnose};
 use rig::internal::plan::client::ClientChoice;
 use rig::internal::plan::system::{KafkaHome, SystemChoice, SystemKind, parse_system, system_text};
@@ -189,12 +191,12 @@ impl<'a> Incident<'a> {
 
     fn by_condition(&self) -> Result<Replay, Failure> {
         let plan = self.overridden(self.original.clone())?;
-        let recorded = recorded_steps(&self.original, &self.input.history, &self.partition(&plan));
-        let mut steps = recorded.steps.join("\n");
+        let mut recorded =
+            recorded_steps(&self.original, &self.input.history, &self.partition(&plan));
         if self.is_given("acks") || self.overrides_config("producer-config", "acks") {
-            steps = with_acks(&steps, plan.queue.producer.clone().settled().acks);
+            override_acks(&mut recorded.program, &plan);
         }
-        let replay = self.with_steps(plan, steps, "Recorded faults".to_owned())?;
+        let replay = self.with_program(plan, &recorded.program, "Recorded faults".to_owned())?;
         Ok(Replay { unsupported: recorded.unsupported, ..replay })
     }
 
@@ -210,29 +212,34 @@ impl<'a> Incident<'a> {
         plan.nemesis.faults.clear();
         hypothesis.prepare(&mut plan, &self.partition(&self.original));
         let plan = self.overridden(plan)?;
-        let steps = hypothesis.steps(&plan, &self.partition(&plan));
+        let program = hypothesis.program(&plan, &self.partition(&plan));
         let mut unused = vec!["controllers", "time-limit", "nemesis", "nemesis-script"];
         if !matches!(hypothesis, Hypothesis::Outages(_)) {
             unused.extend(["brokers", "topics", "partitions"]);
             unused.extend(["rate", "producers", "consumers", "consumer-mode"]);
         }
         let description = hypothesis.description();
-        let replay = self.with_steps(plan, steps, format!("Hypothesis: {description}"))?;
+        let replay = self.with_program(plan, &program, format!("Hypothesis: {description}"))?;
         let parameters = self.parameters_except(&unused);
         Ok(Replay { hypothesis: Some(description), parameters, ..replay })
     }
 
-    fn with_steps(&self, plan: Plan, steps: String, title: String) -> Result<Replay, Failure> {
+    fn with_program(
+        &self,
+        plan: Plan,
+        program: &Program,
+        title: String,
+    ) -> Result<Replay, Failure> {
         let about = self.diagnosis.as_ref().map_or_else(String::new, |diagnosis| {
             format!("Original incident: {}", diagnosis.summary)
         });
-        let scenario = Scenario { title, about, ..to_scenario(&plan, &steps) };
+        let scenario = Scenario { title, about, ..to_scenario(&plan, program) };
         scenario.validate().map_err(|error| {
             Failure::usage(format!(
                 "the steps do not fit the plan: {error}; try `replay --by time`"
             ))
         })?;
-        let name = scenario.name.clone();
+        let (name, steps) = (scenario.name.clone(), scenario.steps.clone());
         Ok(Replay {
             plan: plan.with_scenario(ScenarioPlan { name, steps, expected: Expectation::Valid })?,
             scenario: Some(scenario),
@@ -278,15 +285,16 @@ impl<'a> Incident<'a> {
     }
 
     /// Returns the partition with the anomaly if `plan` has it, and otherwise its first one.
-    fn partition(&self, plan: &Plan) -> String {
-        let partitions: Vec<String> = plan.queue.keys().iter().map(ToString::to_string).collect();
+    fn partition(&self, plan: &Plan) -> Key {
+        let partitions = plan.queue.keys();
         let diagnosed = self.diagnosis.iter().filter_map(|diagnosis| diagnosis.partition.as_ref());
         let anomalies = self.target.anomalies.iter();
         let examples = anomalies.filter_map(|name| {
             self.input.verdict.anomalies.get(name)?.examples.first()?.key.as_ref()
         });
-        let found = diagnosed.chain(examples).find(|name| partitions.contains(name));
-        found.or(partitions.first()).cloned().unwrap_or_default()
+        let named = diagnosed.chain(examples).map(|name| Key::from(name.as_str()));
+        let found = named.chain(partitions.first().cloned()).find(|key| partitions.contains(key));
+        found.unwrap_or_else(|| Key::from(""))
     }
 
     fn is_given(&self, name: &str) -> bool {

@@ -123,8 +123,8 @@ pub(super) fn shrink(args: &ShrinkArgs) -> Result<Exit, Failure> {
     })?;
     let (mut file, mut tally) = (None, None);
     let report = if let Some(Minimized { mut scenario, confirmation }) = found {
-        let faults = scenario.steps.lines().filter(|line| is_fault(line));
-        let faults: Vec<&str> = faults.map(|line| line.trim_start_matches("try ")).collect();
+        let faults = scenario.parsed_steps().into_iter().flatten().filter(is_fault);
+        let faults: Vec<String> = faults.map(|step| step.action.to_string()).collect();
         scenario.title = match faults.as_slice() {
             _ if scenario.title.starts_with("Hypothesis") => scenario.title.clone(),
             [] => format!("{target} without any fault"),
