@@ -55,8 +55,11 @@ pub(crate) enum ScenarioCommand {
 #[command(mut_args(hide_unless_listed))]
 pub(crate) struct ScenarioArgs {
     /// Scenarios to run: all, NAME, NAME/VARIANT or a .toml file.
-    #[arg(required = true, value_name = "NAME")]
+    #[arg(required_unless_present = "plan", value_name = "NAME")]
     pub(crate) names: Vec<String>,
+    /// The plans that a campaign passes to its child process.
+    #[arg(long, value_name = "FILE", conflicts_with = "names")]
+    pub(crate) plan: Option<PathBuf>,
     /// Number of scenarios to run concurrently.
     #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) jobs: u16,

@@ -9,6 +9,7 @@ use rig::internal::plan::Plan;
 use rig::internal::plan::flag::GivenFlag;
 use rig::internal::plan::patch::PlanPatch;
 use rig::internal::plan::system::SystemKind;
+use rig::internal::scenario::Scenario;
 
 /// The time allowed for startup, final reads and checking on an idle host.
 const HANG_MARGIN: Duration = Duration::from_secs(180);
@@ -48,8 +49,10 @@ impl Timeout {
 pub struct Job {
     /// The arguments, without `--results` and `--plan`.
     pub args: Vec<String>,
-    /// The options of a `test` run. They are resolved when it starts, and passed as `--plan`.
-    pub patch: Option<Box<PlanPatch>>,
+    /// The options of the run. They are resolved when it starts, and passed as `--plan`.
+    pub(crate) patch: Option<Box<PlanPatch>>,
+    /// The scenarios that `patch` applies to. Empty for a `test` run.
+    pub(crate) scenarios: Vec<Scenario>,
     /// The child's results directory, which also holds its `output.log`.
     pub dir: PathBuf,
     pub timeout: Timeout,
@@ -63,7 +66,15 @@ pub struct Job {
 impl Job {
     /// Creates a job that occupies one slot, in the default group.
     pub const fn new(args: Vec<String>, dir: PathBuf, timeout: Timeout) -> Self {
-        Self { args, patch: None, dir, timeout, weight: 1, group: String::new() }
+        Self {
+            args,
+            patch: None,
+            scenarios: Vec::new(),
+            dir,
+            timeout,
+            weight: 1,
+            group: String::new(),
+        }
     }
 
     /// Creates a job that runs the plan of `patch` with `seed`.

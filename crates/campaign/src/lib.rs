@@ -16,6 +16,7 @@
 //! | `crash.rs` | identifies a crash by its stack trace | no |
 //! | `notify.rs` | posts new findings to a webhook | no |
 //! | `runner.rs` | executes runs concurrently | no |
+//! | `repeat.rs` | runs jobs and counts their results | no |
 //! | `artifacts.rs` | compresses or strips a run directory | no |
 //! | `archive.rs` | keeps failed runs within a disk quota | no |
 
@@ -35,6 +36,7 @@ mod pressure;
 mod process;
 mod prove;
 mod record;
+mod repeat;
 mod replay;
 mod runner;
 mod scheduler;
@@ -45,10 +47,11 @@ mod track_record;
 use archive::{Archive, Priority};
 use artifacts::{copy_tree, strip};
 use job::{Job, Timeout, command_line, default_jobs, run_flags};
-use plan_job::{ListedFlags, plan_job};
+use plan_job::{JobTemplate, plan_job};
 #[cfg(test)]
 use record::fixtures;
 use record::{Assessment, Finding, Outcome, Release, RunRecord, labels};
+use repeat::repeat;
 use runner::{Runner, run_one};
 use shard::{Seeds, Shard};
 
@@ -59,6 +62,7 @@ pub mod internal {
     pub use crate::job::{Job, Timeout, cpus, default_jobs, run_flags};
     pub use crate::plan_job::{plan_job, write_file};
     pub use crate::record::{Outcome, Release};
+    pub use crate::repeat::repeat;
     pub use crate::runner::{Runner, run_one};
     pub use crate::shard::Shard;
 

@@ -5,9 +5,11 @@ use std::path::{Path, PathBuf};
 
 use clap::Parser;
 use rig::internal::plan::Plan;
-use rig::internal::plan::patch::PlanPatch;
+use rig::internal::plan::patch::{PlanPatch, resolve};
 use rig::internal::process::exit::Failure;
 use rig::internal::process::output::{Format, OutputArgs};
+use rig::internal::scenario::{Scenario, plan_all};
+use serde_json::{Value as Json, json};
 
 use super::job::{Job, Timeout};
 
@@ -15,36 +17,58 @@ use super::job::{Job, Timeout};
 pub fn plan_job(plan: &Plan, dir: PathBuf) -> Result<Job, Failure> {
     // Ignore the error: the directory exists only if an interrupted campaign left it behind.
     let _ = fs::remove_dir_all(&dir);
-    let args = vec!["test".to_owned(), store_plan(plan, &dir)?];
+    let args = vec!["test".to_owned(), store_plan(&json!(plan), &dir)?];
     Ok(Job::new(args, dir, Timeout::of_plan(plan)))
 }
 
+/// Returns the plans of `scenarios` with `patch`, or without any, the plan of `patch`.
+pub(super) fn resolve_plans(patch: &PlanPatch, scenarios: &[Scenario]) -> Result<Json, Failure> {
+    Ok(if scenarios.is_empty() {
+        json!(resolve(&[patch])?)
+    } else {
+        json!(plan_all(scenarios, patch)?)
+    })
+}
+
 /// Stores `plan` in `dir`, and returns the flag that runs it.
-pub(super) fn store_plan(plan: &Plan, dir: &Path) -> Result<String, Failure> {
+pub(super) fn store_plan(plan: &Json, dir: &Path) -> Result<String, Failure> {
     let file = dir.join("plan.json");
-    write_file(&file, &serde_json::json!(plan).to_string())?;
+    write_file(&file, &plan.to_string())?;
     Ok(format!("--plan={}", file.display()))
 }
 
-/// The flags of `highwater test` that a suite or a seeded bug lists.
-#[derive(Clone, Debug, Parser)]
+/// The runs of a suite's cell or of a seeded bug, which differ only in their seeds.
+#[derive(Clone, Debug, Default, Parser)]
 #[command(name = "highwater test", no_binary_name = true, disable_help_flag = true)]
-pub(crate) struct ListedFlags {
+pub(crate) struct JobTemplate {
     #[command(flatten)]
     pub patch: PlanPatch,
     #[command(flatten)]
     output: OutputArgs,
+    /// The scenarios that `patch` applies to. Empty for random schedules.
+    #[arg(skip)]
+    scenarios: Vec<Scenario>,
 }
 
-impl ListedFlags {
+impl JobTemplate {
+    pub(crate) fn of_scenarios(scenarios: Vec<Scenario>, patch: PlanPatch) -> Self {
+        Self { patch, scenarios, ..Self::default() }
+    }
+
+    /// Parses the flags of `highwater test` that a file lists.
     pub(crate) fn read(words: &[impl AsRef<str>]) -> Result<Self, Failure> {
         Self::try_parse_from(words.iter().map(AsRef::as_ref))
             .map_err(|error| Failure::usage(error.to_string().trim()))
     }
 
-    /// Returns the job that runs these flags with `seed`.
+    /// Returns the job for `seed`.
     pub(crate) fn job(&self, seed: u64, dir: PathBuf, timeout: Timeout) -> Job {
         let mut job = Job::test(&self.patch, seed, dir, timeout);
+        if !self.scenarios.is_empty() {
+            // Only this command compares a verdict with the expected one.
+            job.args = vec!["scenario".to_owned(), "run".to_owned()];
+            job.scenarios.clone_from(&self.scenarios);
+        }
         let OutputArgs { quiet, verbose, format } = self.output;
         let flags = [
             ("--quiet", usize::from(quiet)),

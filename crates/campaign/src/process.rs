@@ -10,7 +10,6 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use rig::internal::plan::patch::resolve;
 use rig::internal::process::exit::{Exit, Failure};
 use rig::internal::process::interrupt::Interrupts;
 use rig::internal::process::parent::PARENT;
@@ -22,7 +21,7 @@ use super::assess::assess;
 use super::job::Job;
 use super::known::KnownIssues;
 use super::notify::URL_VARIABLE;
-use super::plan_job::{store_plan, write_file};
+use super::plan_job::{resolve_plans, store_plan, write_file};
 use super::record::{Assessment, Outcome, RunRecord};
 
 const OUTPUT_FILE: &str = "output.log";
@@ -50,7 +49,8 @@ pub(super) async fn execute(
     let mut args = job.args.clone();
     if let Some(patch) = job.patch.clone() {
         // Resolving checks which faults this host supports, which can block.
-        let resolved = spawn_blocking(move || resolve(&[&patch])).await;
+        let scenarios = job.scenarios.clone();
+        let resolved = spawn_blocking(move || resolve_plans(&patch, &scenarios)).await;
         match resolved.map_err(|error| Failure::internal(error.to_string()))? {
             Ok(plan) => args.push(store_plan(&plan, &job.dir)?),
             Err(failure) => {

@@ -2,9 +2,10 @@
 
 use std::fmt::Write as _;
 use std::fs;
+use std::ops::ControlFlow::Continue;
 use std::path::PathBuf;
 
-use campaign::internal::{Runner, plan_job};
+use campaign::internal::{plan_job, repeat};
 use checkers::internal::diagnosis::history_lines::by_line;
 use report::internal::page::leave_page;
 use report::internal::terminal::run_report;
@@ -14,11 +15,11 @@ use rig::internal::process::console::{Console, print};
 use rig::internal::process::exit::{Exit, Failure};
 use rig::internal::process::interrupt::Interrupts;
 use rig::internal::process::text_file::written_text;
-use rig::internal::run::store::{RunDir, TestFile, can_store_in, newest};
+use rig::internal::run::store::{RunDir, TestFile, can_store_in, newest, read_json};
 use rig::internal::run::{Ended, prepare, run_test};
 use rig::internal::scenario::{
-    Expectation, Outcome, Scenario, compare, find, guide, ours, problems, source_of,
-    system_problems,
+    Expectation, Outcome, PlannedScenario, Scenario, compare, find, guide, ours, plan_all,
+    problems, source_of, system_problems,
 };
 use serde::Serialize;
 use tracing::info;
@@ -105,19 +106,18 @@ fn describe(expected: &Expectation) -> String {
 }
 
 fn start(args: &ScenarioArgs) -> Result<Exit, Failure> {
+    let planned: Vec<PlannedScenario> = match &args.plan {
+        Some(path) if args.patch.is_empty() => read_json(path)?,
+        Some(_) => return Err(Failure::usage("--plan cannot be combined with options of a run")),
+        None => plan_all(&find(&args.names)?, &args.patch)?,
+    };
+    if let [only] = planned.as_slice() {
+        args.patch.warn_of_unused(&only.plan);
+    }
     let (mut plans, mut results) = (Vec::new(), Vec::new());
-    for scenario in find(&args.names)? {
-        let plan = scenario.plan(&args.patch).map_err(|failure| Failure {
-            message: format!("scenario {}: {failure}", scenario.name),
-            ..failure
-        })?;
-        results.push(ScenarioResult {
-            system: plan.cluster.system,
-            expected: scenario.expectation(&plan.cluster, &plan.client),
-            scenario: scenario.name,
-            outcome: Outcome::Unknown("interrupted".to_owned()),
-            run: None,
-        });
+    for PlannedScenario { name, expected, plan } in planned {
+        let (system, outcome) = (plan.cluster.system, Outcome::Unknown("interrupted".to_owned()));
+        results.push(ScenarioResult { scenario: name, system, expected, outcome, run: None });
         plans.push(plan);
     }
     can_store_in(&args.results)?;
@@ -253,29 +253,27 @@ impl Batch<'_> {
     /// Runs scenarios in child processes, and moves each run to where [`Self::play`] stores it.
     /// Returns the error of the first scenario whose cluster could not be started.
     async fn play_concurrently(&mut self, indices: Vec<usize>) -> Result<Option<Failure>, Failure> {
-        let store = &self.args.results;
+        let (store, plans, interrupts) = (&self.args.results, self.plans, self.interrupts.clone());
         let staging = store.join(format!(".scenarios-{}", std::process::id()));
         let jobs = indices.into_iter().map(|index| {
-            plan_job(&self.plans[index], staging.join(index.to_string())).map(|job| (index, job))
+            plan_job(&plans[index], staging.join(index.to_string())).map(|job| (index, job))
         });
-        let mut jobs = jobs.collect::<Result<Vec<_>, _>>()?.into_iter();
-        let mut runner = Runner::fixed(self.args.jobs.into(), &self.interrupts);
         let mut unavailable = None;
-        while let Some((index, record)) = runner.next(|| jobs.next()).await? {
+        repeat(jobs, self.args.jobs.into(), &interrupts, |index, record| {
             if record.outcome == campaign::internal::Outcome::Unavailable {
                 unavailable.get_or_insert_with(|| Failure::unavailable(record.last_line.clone()));
             }
             self.results[index].outcome = Outcome::Unknown(record.last_line);
             let Some(staged) = newest(&record.dir) else {
-                self.report(index, None)?;
-                continue;
+                return self.report(index, None).map(Continue);
             };
             let run_dir = RunDir::create(store, &self.plans[index].name)?;
             fs::rename(staged.path(), run_dir.path()).map_err(|error| {
                 Failure::internal(format!("failed to move {}: {error}", staged.path().display()))
             })?;
-            self.report(index, Some(&run_dir))?;
-        }
+            self.report(index, Some(&run_dir)).map(Continue)
+        })
+        .await?;
         // Ignore errors: leftover files only use disk space.
         let _ = fs::remove_dir_all(staging);
         Ok(unavailable)

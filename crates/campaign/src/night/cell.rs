@@ -7,7 +7,7 @@ use rig::internal::plan::system::{BackendKind, SystemKind};
 use rig::internal::systems::SystemFlag;
 use serde::{Deserialize, Serialize};
 
-use crate::{ListedFlags, Release, Shard, Timeout, command_line};
+use crate::{JobTemplate, Release, Shard, Timeout, command_line};
 
 /// The kind of run that a cell executes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,9 +55,9 @@ pub struct Cell {
     /// The cluster, with the prerequisites that every run of the cell has.
     pub(super) cluster: ClusterPlan,
     pub(super) client: ClientChoice,
-    /// The options of a [`Kind::Test`] cell.
-    pub(super) flags: Option<ListedFlags>,
-    /// The arguments that repeat a run, without the seed.
+    /// The options of the runs. `None` for a [`Kind::Bug`] cell, which starts a campaign.
+    pub(super) flags: Option<JobTemplate>,
+    /// The arguments with which a user repeats a run, without the seed.
     pub(super) words: Vec<String>,
 }
 

@@ -19,7 +19,7 @@ use serde::Deserialize;
 use super::cell::{Cell, CellInfo, Kind};
 use super::selector::{Axis, Labelled, Selector};
 use crate::prove::catalog;
-use crate::{ListedFlags, Release, Timeout, run_flags};
+use crate::{JobTemplate, Release, Timeout, run_flags};
 
 /// The default suite, which is also the commented template for `nightly init`.
 pub const BUILT_IN: &str = include_str!("suite.toml");
@@ -111,6 +111,9 @@ impl Suite {
         }
         for other in &mut others {
             other.cell.words.extend(config_flags(system_config));
+            if let Some(template) = &mut other.cell.flags {
+                template.patch.cluster.system_config = Some(configs(system_config));
+            }
         }
         file.validate_selectors(&others)?;
         let mut cells: Vec<Cell> = Vec::new();
@@ -215,6 +218,10 @@ fn matrix_cells(file: &File, system_config: &[String]) -> Result<Vec<Labelled>, 
     Ok(cells)
 }
 
+fn configs(system_config: &[String]) -> Vec<Config> {
+    system_config.iter().cloned().map(Config).collect()
+}
+
 fn config_flags(system_config: &[String]) -> impl Iterator<Item = String> {
     system_config.iter().map(|config| format!("--system-config={config}"))
 }
@@ -226,15 +233,15 @@ fn plan(
     defaults: &[GivenFlag],
     flags: &[String],
     system_config: &[String],
-) -> Result<(ListedFlags, Plan), Failure> {
+) -> Result<(JobTemplate, Plan), Failure> {
     let mut names = flags.iter().filter_map(|word| word.strip_prefix("--")?.split('=').next());
     if let Some(flag) = names.find(|name| RESERVED_FLAGS.contains(name)) {
         return Err(Failure::usage(format!("--{flag} cannot be used in a suite")));
     }
-    let mut listed = ListedFlags::read(flags)?;
+    let mut listed = JobTemplate::read(flags)?;
     let PlanPatch { producer, consumer, .. } = &listed.patch;
-    let configs = producer.producer_config.iter().chain(&consumer.consumer_config).flatten();
-    if let Some(secret) = configs.map(Config::as_ref).find(|it| hide_secret(it) != *it) {
+    let of_clients = producer.producer_config.iter().chain(&consumer.consumer_config).flatten();
+    if let Some(secret) = of_clients.map(Config::as_ref).find(|it| hide_secret(it) != *it) {
         let config = hide_secret(secret);
         return Err(Failure::usage(format!(
             "remove the credential {config}; suites are stored with results"
@@ -242,7 +249,7 @@ fn plan(
     }
     let mut of_night = PlanPatch::default();
     of_night.cluster.system = Some(system.to_owned());
-    of_night.cluster.system_config = Some(system_config.iter().cloned().map(Config).collect());
+    of_night.cluster.system_config = Some(configs(system_config));
     listed.patch = PlanPatch::from_flags(defaults)?.then(&listed.patch).then(&of_night);
     let mut plan = resolve(&[&listed.patch])?;
     // `--swarm` and `--nemesis all` choose among the faults that the host supports.
@@ -306,7 +313,7 @@ fn scenario_cell(
         timeout: None,
         cluster,
         client: client.clone(),
-        flags: None,
+        flags: Some(JobTemplate::of_scenarios(variants.to_vec(), flags)),
         words,
     })
 }

@@ -1,16 +1,21 @@
 //! A single run, either with a seeded bug enabled or without it as a control.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use checkers::is_gray_box;
-use rig::internal::plan::flag::GivenFlag;
 use rig::internal::plan::patch::PlanPatch;
+use rig::internal::plan::patch::options::Config;
 use rig::internal::process::exit::Failure;
 use rig::internal::process::interrupt::Interrupts;
+use rig::internal::scenario::find;
 use serde::{Deserialize, Serialize};
 
 use super::case::Case;
-use crate::{Job, ListedFlags, Outcome, RunRecord, Timeout};
+use crate::{Job, JobTemplate, Outcome, RunRecord, Timeout};
+
+const PROBE_INTERVAL: Duration = Duration::from_millis(100);
+const RECOVERY_LIMIT: Duration = Duration::from_secs(10);
 
 /// The test to run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,6 +32,24 @@ impl TestKind {
         match self {
             Self::Scenario(name) => name,
             Self::Random(_) => "random schedule",
+        }
+    }
+
+    /// Returns the runs of this test, with the defaults of a proof.
+    pub(super) fn template(&self) -> Result<JobTemplate, Failure> {
+        let mut patch = PlanPatch::default();
+        patch.probing.probe_interval = Some(PROBE_INTERVAL);
+        patch.nemesis.recovery_limit = Some(RECOVERY_LIMIT);
+        match self {
+            Self::Scenario(name) => {
+                Ok(JobTemplate::of_scenarios(find(std::slice::from_ref(name))?, patch))
+            }
+            Self::Random(flags) => {
+                let mut template =
+                    JobTemplate::read(&flags.split_whitespace().collect::<Vec<_>>())?;
+                template.patch = patch.then(&template.patch);
+                Ok(template)
+            }
         }
     }
 }
@@ -54,29 +77,11 @@ pub(super) fn job(
 ) -> Result<Job, Failure> {
     let kind = if bug.is_some() { "bug" } else { "control" };
     let run = context.results.join(format!("{}-{kind}-{seed}-{}", case.bug, slug(course)));
-    let defaults = [("probe-interval", "100ms"), ("recovery-limit", "10s")];
-    let defaults = defaults.map(|(name, value)| GivenFlag::new(name, value));
     let configs = context.system_config.iter().cloned();
-    let configs = GivenFlag {
-        name: "system-config".to_owned(),
-        values: configs.chain(bug.map(|bug| format!("seeded.bugs={bug}"))).collect(),
-    };
-    match course {
-        // Only this command runs all variants of a scenario and checks their expected results.
-        TestKind::Scenario(name) => {
-            let mut words = ["scenario", "run", name].map(str::to_owned).to_vec();
-            let overrides = configs.values.iter().map(|it| format!("--system-config={it}"));
-            words.extend(overrides.chain(defaults.iter().flat_map(GivenFlag::words)));
-            words.push(format!("--seed={seed}"));
-            Ok(Job::new(words, run, timeout))
-        }
-        TestKind::Random(flags) => {
-            let mut listed = ListedFlags::read(&flags.split_whitespace().collect::<Vec<_>>())?;
-            let patch = PlanPatch::from_flags(&defaults)?.then(&listed.patch);
-            listed.patch = patch.then(&PlanPatch::from_flags(&[configs])?);
-            Ok(listed.job(seed, run, timeout))
-        }
-    }
+    let configs = configs.chain(bug.map(|bug| format!("seeded.bugs={bug}"))).map(Config);
+    let mut template = course.template()?;
+    template.patch.cluster.system_config.get_or_insert_default().extend(configs);
+    Ok(template.job(seed, run, timeout))
 }
 
 /// Describes a run's result for the proof's table.

@@ -9,6 +9,10 @@ const FAULT_FLAGS: &str = "--nemesis kill,pause,partition --nemesis-interval 4s 
 const SWARM_FLAGS: &str =
     "--swarm --extra-topics=true --time-limit 15s --recovery-limit 10s --probe-interval 200ms";
 
+/// Flags of `prove --random`, which ignores what is known about a bug and runs as `hunt` does.
+pub(super) const HUNT_FLAGS: &str =
+    "--swarm --time-limit=15s --recovery-limit=10s --probe-interval=200ms";
+
 /// A bug's [`Definition`] with the defaults of `prove` applied.
 #[derive(Clone, Copy, Debug)]
 pub struct Case {

@@ -19,17 +19,33 @@ pub fn catalog() -> impl Iterator<Item = Case> {
 mod tests {
     use std::collections::BTreeSet;
 
+    use rig::internal::plan::patch::PlanPatch;
+    use rig::internal::plan::system::SystemKind;
+    use rig::internal::scenario::{Scenario, ours};
+
+    use super::super::attempt::TestKind;
+    use super::super::case::HUNT_FLAGS;
     use super::*;
+    use crate::{JobTemplate, run_flags};
 
     #[test]
-    fn every_scenario_exists() {
-        let scenarios = rig::internal::scenario::ours().unwrap();
-        let names: BTreeSet<&str> = scenarios.iter().map(|one| one.name.as_str()).collect();
-        for case in catalog() {
-            for name in case.scenarios {
-                let stem = name.split('/').next().unwrap();
-                assert!(names.contains(stem), "{}: unknown scenario {name}", case.bug);
-            }
+    fn every_scenario_exists_and_all_flags_are_valid() {
+        let scenarios = ours().unwrap();
+        let variants: Vec<_> = scenarios.iter().flat_map(Scenario::variants).collect();
+        let names: BTreeSet<_> = scenarios.iter().chain(&variants).map(|it| &it.name).collect();
+        for name in catalog().flat_map(|case| case.scenarios) {
+            assert!(names.contains(name), "unknown scenario {name}");
         }
+        for flags in catalog().map(|case| case.random).collect::<BTreeSet<_>>() {
+            TestKind::Random(flags.to_owned()).template().unwrap();
+        }
+    }
+
+    #[test]
+    fn random_mode_has_the_defaults_of_a_hunt() {
+        let mut hunt = PlanPatch::from_flags(&run_flags(SystemKind::Highwater)).unwrap();
+        hunt.run.swarm = Some(true);
+        let words: Vec<&str> = HUNT_FLAGS.split(' ').collect();
+        assert_eq!(JobTemplate::read(&words).unwrap().patch, hunt);
     }
 }

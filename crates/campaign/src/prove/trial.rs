@@ -1,13 +1,13 @@
 //! Schedules the attempts and the control run for each bug.
 
 use std::collections::BTreeMap;
+use std::ops::ControlFlow::{Break, Continue};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use checkers::is_gray_box;
 use rig::internal::plan::durations::as_millis;
-use rig::internal::plan::system::SystemKind;
 use rig::internal::process::exit::Failure;
 use rig::internal::process::interrupt::Interrupts;
 use serde::{Deserialize, Serialize};
@@ -16,9 +16,9 @@ use tokio::task::JoinSet;
 use tracing::info;
 
 use super::attempt::{Context, TestKind, anomalies, describe, job};
-use super::case::Case;
+use super::case::{Case, HUNT_FLAGS};
 use super::table::{Attempt, BugResult, Control, Detection, Proof};
-use crate::{Outcome, Runner, Timeout, run_flags, run_one};
+use crate::{Outcome, Timeout, repeat, run_one};
 
 /// Timeout for a control run, to which the budget does not apply.
 const CONTROL_TIMEOUT: Duration = Duration::from_secs(180);
@@ -110,49 +110,42 @@ async fn trial(
     let budget = Duration::from_millis(settings.budget_ms);
     // Random mode runs attempts concurrently. Scenarios run in order, most effective first.
     let (scenarios, random, concurrency) = if settings.random {
-        let flags = run_flags(SystemKind::Highwater).map(|flag| flag.words().concat());
-        (&[][..], format!("--swarm {}", flags.join(" ")), settings.jobs.max(1))
+        (&[][..], HUNT_FLAGS.to_owned(), settings.jobs.max(1))
     } else {
         (case.scenarios, case.random.to_owned(), 1)
     };
     let written = scenarios.iter().cloned().map(TestKind::Scenario);
-    let mut courses =
-        (first_seed..).zip(written.chain(std::iter::repeat(TestKind::Random(random))));
-    let mut runner = Runner::fixed(concurrency, &context.interrupts);
-    let mut invalid = None;
-    let mut source = || {
-        let left = budget.checked_sub(started.elapsed())?;
-        let (seed, course) = courses.next()?;
-        let job = job(context, case, Some(case.bug), &course, seed, Timeout::Budget(left));
-        Some(((seed, course), job.map_err(|failure| invalid = Some(failure)).ok()?))
-    };
-    while let Some(((seed, course), record)) = runner.next(&mut source).await? {
+    let courses = (first_seed..).zip(written.chain(std::iter::repeat(TestKind::Random(random))));
+    let jobs = courses.map_while(|(seed, course)| {
+        let timeout = Timeout::Budget(budget.checked_sub(started.elapsed())?);
+        Some(
+            job(context, case, Some(case.bug), &course, seed, timeout)
+                .map(|it| ((seed, course), it)),
+        )
+    });
+    repeat(jobs, concurrency, &context.interrupts, |(seed, course), record| {
         let found = describe(&record, context.black_box_only);
         let anomalies = anomalies(&record, context.black_box_only);
         info!("{}: {} with seed {seed}: {found}", case.bug, course.words());
         let took_ms = as_millis(record.took);
-        line.tries.push(Attempt { course: course.clone(), seed, took_ms, found, run: record.dir });
-        if !anomalies.is_empty() {
-            runner.shutdown().await;
-            let gray_box = anomalies.iter().all(|name| is_gray_box(name));
-            line.caught = Some(Detection {
-                anomalies,
-                gray_box,
-                after_ms: as_millis(started.elapsed()),
-                seed,
-            });
-            // In random mode, release the permit so that the next bug starts during the control
-            // run.
-            let _permit = permit.filter(|_| !settings.random);
-            if !context.interrupts.is_stopped() {
-                line.control = control(context, case, &course, seed).await?;
-            }
-            line.cut_short = line.control.is_none();
-            return Ok(line);
+        line.tries.push(Attempt { course, seed, took_ms, found, run: record.dir });
+        if anomalies.is_empty() {
+            return Ok(Continue(()));
         }
+        let gray_box = anomalies.iter().all(|name| is_gray_box(name));
+        let after_ms = as_millis(started.elapsed());
+        line.caught = Some(Detection { anomalies, gray_box, after_ms, seed });
+        Ok(Break(()))
+    })
+    .await?;
+    // In random mode, release the permit so that the next bug starts during the control run.
+    let _permit = permit.filter(|_| !settings.random);
+    let catching = line.tries.last().filter(|_| line.caught.is_some());
+    if let Some(attempt) = catching.filter(|_| !context.interrupts.is_stopped()) {
+        line.control = control(context, case, &attempt.course, attempt.seed).await?;
     }
-    line.cut_short = context.interrupts.is_stopped();
-    invalid.map_or(Ok(line), Err)
+    line.cut_short = line.control.is_none() && context.interrupts.is_stopped();
+    Ok(line)
 }
 
 /// Repeats a run without the bug. Returns `None` if it was interrupted without finding anomalies.

@@ -1,6 +1,7 @@
 //! Repeats a run and counts how often an anomaly reproduces.
 
 use std::collections::BTreeMap;
+use std::ops::ControlFlow::{Break, Continue};
 use std::path::Path;
 
 use checkers::Validity;
@@ -13,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use tracing::info;
 
 use super::target::Target;
-use crate::{Outcome, RunRecord, Runner, labels, plan_job};
+use crate::{Outcome, RunRecord, labels, plan_job, repeat};
 
 /// Reproduction counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -71,20 +72,16 @@ impl Attempts<'_> {
         let jobs = plans.zip(1_u32..).map(|(plan, number)| {
             plan_job(&plan, dir.join(number.to_string())).map(|job| (number, job))
         });
-        let mut jobs = jobs.collect::<Result<Vec<_>, _>>()?.into_iter();
         let mut results = Results::default();
-        let mut runner = Runner::fixed(self.jobs, self.interrupts);
-        while !is_decided(results.tally)
-            && let Some((number, record)) = runner.next(|| jobs.next()).await?
-        {
+        repeat(jobs, self.jobs, self.interrupts, |number, record| {
             if record.outcome == Outcome::Unavailable {
-                runner.shutdown().await;
                 return Err(Failure::unavailable(record.last_line));
             }
             let cause = self.count(&record, &mut results).map(|cause| format!("; cause: {cause}"));
             info!("attempt {number}: {record}{}", cause.unwrap_or_default());
-        }
-        runner.shutdown().await;
+            Ok(if is_decided(results.tally) { Break(()) } else { Continue(()) })
+        })
+        .await?;
         Ok(results)
     }
 

@@ -2,6 +2,7 @@
 
 mod table;
 
+use std::ops::ControlFlow::Continue;
 use std::path::Path;
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use rig::internal::process::exit::Failure;
 use rig::internal::process::interrupt::Interrupts;
 use rig::internal::scenario::{Bug, Expectation, Scenario};
 
-use super::{Runner, plan_job};
+use super::{plan_job, repeat};
 
 /// Half the default, because a run on an affected release often waits for all of it.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(30);
@@ -70,20 +71,20 @@ pub async fn play(
     interrupts: &Interrupts,
 ) -> Result<Option<Row>, Failure> {
     let Case { mut row, affected, fixed } = case;
-    let mut jobs = Vec::new();
-    for seed in seeds {
-        for (plan, is_affected) in [(&affected, true), (&fixed, false)] {
-            let release = if is_affected { &row.affected } else { &row.fixed };
-            let name = format!("{} on {} with seed {seed}", row.bug, release.version);
-            let dir = dir.join(format!("{}-{}-{seed}", plan.name, release.version));
-            jobs.push(((is_affected, name), plan_job(&plan.with_seed(seed), dir)?));
-        }
-    }
-    let (mut runner, mut jobs) = (Runner::fixed(1, interrupts), jobs.into_iter());
-    while let Some(((is_affected, name), record)) = runner.next(|| jobs.next()).await? {
-        info!("{name}: {record} ({} s)", record.took.as_secs());
+    let releases =
+        [(true, affected, row.affected.version.clone()), (false, fixed, row.fixed.version.clone())];
+    let runs = seeds.flat_map(|seed| releases.iter().map(move |release| (seed, release)));
+    let jobs = runs.map(|(seed, (is_affected, plan, version))| {
+        let dir = dir.join(format!("{}-{version}-{seed}", plan.name));
+        let tag = (*is_affected, format!("{version} with seed {seed}"));
+        Ok((tag, plan_job(&plan.with_seed(seed), dir)?))
+    });
+    repeat(jobs, 1, interrupts, |(is_affected, name), record| {
+        info!("{} on {name}: {record} ({} s)", row.bug, record.took.as_secs());
         row.add(is_affected, &record);
-    }
+        Ok(Continue(()))
+    })
+    .await?;
     Ok((!interrupts.is_stopped()).then_some(row))
 }
 

@@ -1,6 +1,7 @@
 //! Plays the scenarios of a comparison, and compares the stored runs.
 
 use std::fs::File;
+use std::ops::ControlFlow::Continue;
 use std::path::PathBuf;
 
 use anyhow::{Context as _, ensure};
@@ -19,7 +20,7 @@ use super::align::align;
 use super::deliberate::Deliberate;
 use super::report::{Compared, Difference, Outcome, Report};
 use super::timeline::Timeline;
-use crate::{Runner, plan_job};
+use crate::{plan_job, repeat};
 
 /// One system's part of a comparison.
 pub struct Side {
@@ -65,14 +66,13 @@ pub async fn play_missing(sides: &[Side], jobs: usize) -> Result<Option<Failure>
             missing.extend(plans.into_iter().filter(|(side, plan)| side.needs_run(plan)));
         }
     }
-    let mut runner = Runner::fixed(jobs, &Interrupts::watch()?);
-    let (mut finished, mut failure, mut unavailable) = (0, None, None);
+    let (mut finished, mut unavailable) = (0, None);
     // Create jobs lazily, because each one deletes the run that it replaces.
-    let mut pending = missing.iter().enumerate().map_while(|(index, (side, plan))| {
-        let job = plan_job(plan, side.dir.join(&plan.name));
-        Some((index, job.map_err(|error| failure = Some(error)).ok()?))
-    });
-    while let Some((index, record)) = runner.next(|| pending.next()).await? {
+    let pending = missing
+        .iter()
+        .enumerate()
+        .map(|(index, (side, plan))| Ok((index, plan_job(plan, side.dir.join(&plan.name))?)));
+    repeat(pending, jobs, &Interrupts::watch()?, |index, record| {
         let (side, plan) = missing[index];
         finished += 1;
         let run = format!("{} on {}", plan.name, side.name);
@@ -86,8 +86,10 @@ pub async fn play_missing(sides: &[Side], jobs: usize) -> Result<Option<Failure>
         if let Some(run) = side.stored(plan).filter(|_| !plan.keep_data && !record.has_findings()) {
             run.remove_data();
         }
-    }
-    failure.map_or(Ok(unavailable), Err)
+        Ok(Continue(()))
+    })
+    .await?;
+    Ok(unavailable)
 }
 
 /// Compares each side's stored runs with those of the first.

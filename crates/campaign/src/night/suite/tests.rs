@@ -90,9 +90,20 @@ fn cell_runs_the_plan_of_the_command_that_it_reports() {
     let text = "systems=['kafka']\nflags='--swarm --time-limit 9s --topic-config flush.ms=7 -v'";
     let cell = cells(text, &["num.io.threads=3".to_owned()]).unwrap().remove(0);
     let job = cell.flags.as_ref().unwrap().job(7, "run".into(), Timeout::expecting(0));
-    let reported = ListedFlags::read(&cell.words(7)[1..]).unwrap().patch;
+    let reported = JobTemplate::read(&cell.words(7)[1..]).unwrap().patch;
     assert_eq!(resolve(&[&job.patch.unwrap()]).unwrap(), resolve(&[&reported]).unwrap());
     assert_eq!(job.args, ["test", "--verbose"]);
+}
+
+#[test]
+fn scenario_cell_passes_its_options_only_in_the_plan() {
+    let text = "systems=['highwater']\nscenarios=['calm']";
+    let cell = cells(text, &["num.io.threads=3".to_owned()]).unwrap().pop().unwrap();
+    let job = cell.flags.unwrap().job(7, "run".into(), Timeout::expecting(0));
+    let plans = crate::plan_job::resolve_plans(&job.patch.unwrap(), &job.scenarios).unwrap();
+    assert_eq!(job.args, ["scenario", "run"]);
+    assert_eq!((&plans[0]["name"], &plans[0]["plan"]["seed"]), (&"calm".into(), &7.into()));
+    assert_eq!(plans[0]["plan"]["cluster"]["system_config"]["num.io.threads"], "3");
 }
 
 #[test]
