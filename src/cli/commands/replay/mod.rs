@@ -165,7 +165,8 @@ fn preview(incident: &Incident<'_>, replay: &Replay) -> Result<bool, Failure> {
     if !flags.output.quiet {
         print_notice(&origin_text(incident, replay));
     }
-    flags.patch.warn_of_unused(&replay.plan);
+    // Here `--acks` also applies to send steps.
+    flags.patch.clone().filtered(|name, _| name != "acks").warn_of_unused(&replay.plan);
     match scenario_text(incident, replay)? {
         Some(text) if flags.print_scenario => print(&text).map(|()| true),
         _ => flags.preview(&replay.plan),
