@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use tokio::sync::Mutex;
 
 use crate::context::Context;
-use crate::queue::workload::QueueSummary;
+use crate::queue::summary::QueueSummary;
 use crate::stop::Stop;
 use crate::thread::{ClientError, on_thread};
 use crate::workload::{Clients, ClusterControl, Recovered, Workload};

@@ -11,7 +11,7 @@ use crate::driver::api::{ConsumerSpec, Driver, ProducerSpec};
 use crate::driver::librdkafka::Librdkafka;
 use crate::journal::{Journal, ProducerInstance};
 use crate::partitions::PartitionTable;
-use crate::queue::workload::QueueSummary;
+use crate::queue::summary::QueueSummary;
 use crate::records::verifier::RecordVerifier;
 use crate::records::writer::{RecordWriter, Sizing, Variety};
 use crate::thread::ClientError;

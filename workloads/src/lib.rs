@@ -54,7 +54,7 @@ pub use queue::closing::{ClosingWrite, ClosingWrites};
 pub use queue::committed::SilentGroups;
 pub use queue::final_reads::UnreadKeys;
 pub use queue::scripted::{ScriptedClient, Sent};
-pub use queue::workload::QueueSummary;
+pub use queue::summary::QueueSummary;
 pub use queue::{ConsumerAction, ConsumerSchedule, PlannedSend, PlannedStep, SendSchedule};
 pub use records::writer::RecordKey;
 pub use restart::snapshot::{Since, Snapshot};

@@ -1,12 +1,8 @@
 //! The workloads that `--workload` selects.
 
 use crate::queue::workload::Queue;
+pub use crate::queue::workload::{QUEUE, QUEUE_SUMMARY};
 use crate::workload::Workload;
-
-/// The base workload. It is part of every run, because the ledger needs its acknowledged writes.
-pub const QUEUE: &str = "queue";
-pub const QUEUE_SUMMARY: &str =
-    "Producers send unique values while assigned and subscribed consumers read them. Always runs.";
 
 /// The workloads that a run can add to [`QUEUE`].
 pub static REGISTRY: &[&dyn Workload] = &[

@@ -12,6 +12,7 @@ pub(crate) mod producer;
 pub(crate) mod schedule;
 pub(crate) mod scripted;
 pub(crate) mod sender;
+pub(crate) mod summary;
 pub(crate) mod workload;
 
 pub use schedule::*;

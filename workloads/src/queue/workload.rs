@@ -9,8 +9,8 @@ use futures_util::future::{BoxFuture, join_all};
 use super::consumer::Consumer;
 use super::pipelined::PipelinedProducer;
 use super::sender::Sender;
+use super::summary::QueueSummary;
 use crate::context::Context;
-use crate::registry::{QUEUE, QUEUE_SUMMARY};
 use crate::stop::Stop;
 use crate::thread::{ClientError, on_thread};
 use crate::workload::{Clients, Workload};
@@ -20,14 +20,10 @@ use crate::{ConsumerSchedule, PlannedSend, SendSchedule};
 /// committed offsets can take.
 const CONSUMER_STOP_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Operations that had not completed when the workload ended.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct QueueSummary {
-    /// Sends still in flight at the drain timeout, recorded as `info`.
-    pub given_up_sends: usize,
-    /// Consumers stuck in their last operation, which has no completion in the history.
-    pub lost_consumers: usize,
-}
+/// The base workload. It is part of every run, because the ledger needs its acknowledged writes.
+pub const QUEUE: &str = "queue";
+pub const QUEUE_SUMMARY: &str =
+    "Producers send unique values while assigned and subscribed consumers read them. Always runs.";
 
 pub(crate) struct Queue;
 
