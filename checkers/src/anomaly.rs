@@ -108,6 +108,7 @@ anomalies! {
         Unavailable = "unavailable",
     }
     Conformance {
+        EarlyReassignment = "early-reassignment",
         IsrThrash = "isr-thrash",
         LeftoverSettings = "leftover-settings",
         LookupAtDeleted = "lookup-at-deleted",

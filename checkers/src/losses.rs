@@ -10,23 +10,36 @@ use history::{History, NameId, Probe};
 
 use crate::permissions::{Act, Permission, Permissions, Subject};
 
-/// The first permission to shorten a replica, indexed by partition id in [`History::probed`].
+/// The permissions to shorten a replica, each with its end, earliest first. Indexed by partition id
+/// in [`History::probed`].
 #[derive(Debug)]
-pub(crate) struct Losses(Vec<Option<Arc<Permission>>>);
+pub(crate) struct Losses(Vec<Vec<(Arc<Permission>, u64)>>);
 
 impl Losses {
     pub(crate) fn new(history: &History, permissions: &Permissions<'_>) -> Self {
-        let first = |name| permissions.all(Act::ShortenReplica, Subject::Partition(name)).next();
-        Self(history.probed.iter().map(|name| first(name).cloned()).collect())
+        let of_partition = |name| {
+            let subject = Subject::Partition(name);
+            let all = permissions.all(Act::ShortenReplica, subject);
+            all.map(|it| (Arc::clone(it), permissions.end_ns(it, subject))).collect()
+        };
+        Self(history.probed.iter().map(of_partition).collect())
+    }
+
+    /// Returns the stretch of time without such a permission that contains the whole interval. It
+    /// is identified by the number of earlier permissions.
+    pub(crate) fn intact_period(&self, key: NameId, (from_ns, to_ns): (u64, u64)) -> Option<usize> {
+        let all = self.0.get(key as usize)?;
+        let started = all.partition_point(|(permission, _)| permission.from_ns <= to_ns);
+        all[..started].iter().all(|(_, end_ns)| *end_ns < from_ns).then_some(started)
     }
 
     /// Returns the permission under which a disk may lack committed records of the partition. It
     /// never starts if the disk's node stays down.
     pub(crate) fn on_disk(&self, key: NameId) -> Option<&Arc<Permission>> {
-        self.0.get(key as usize)?.as_ref()
+        self.0.get(key as usize)?.first().map(|(permission, _)| permission)
     }
 
-    /// Returns the permission because of which `probe` cannot be compared with earlier ones.
+    /// Returns the permission because of which `probe` cannot be compared with all earlier ones.
     pub(crate) fn before(&self, probe: &Probe) -> Option<&Arc<Permission>> {
         self.on_disk(probe.key).filter(|permission| permission.from_ns <= probe.answered_ns)
     }

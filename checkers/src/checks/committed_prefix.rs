@@ -33,8 +33,11 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
         if let Some(loss) = loss(earlier, probe, compares_epochs) {
             let earlier = std::mem::replace(earlier, probe);
             let subject = Subject::Partition(key);
-            let permission = orders.permissions.at(Act::LoseCommitted, subject, probe.answered_ns);
-            if let Some(permission) = permission.or_else(|| orders.losses.before(probe)) {
+            let permitted =
+                |act| orders.permissions.find(act, subject, earlier.asked_ns..=probe.answered_ns);
+            if let Some(permission) =
+                [Act::LoseCommitted, Act::ShortenReplica].into_iter().find_map(permitted)
+            {
                 findings.waive(permission, AnomalyKind::HwRegression);
                 continue;
             }

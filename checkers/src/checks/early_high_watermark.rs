@@ -96,7 +96,7 @@ fn under_replicated(
     history: &History,
     probes: &[&Probe],
     configs: &MinIsr,
-    log_ends: &LogEnds,
+    log_ends: &LogEnds<'_>,
     findings: &mut Findings,
 ) {
     let replicas = configs.replicas();
@@ -104,7 +104,8 @@ fn under_replicated(
     for probe in probes.iter().filter(|probe| probe.leads) {
         let (high_watermark, min_isr) =
             (probe.state.high_watermark, configs.min_before(probe.index));
-        let lacking: Vec<_> = log_ends.lacking(high_watermark - 1, probe.answered_ns).collect();
+        let lacking: Vec<_> =
+            log_ends.lacking(high_watermark - 1, (probe.asked_ns, probe.answered_ns)).collect();
         if lacking.len() + min_isr <= replicas || !reported.insert(probe.state.leader_epoch) {
             continue;
         }
@@ -127,7 +128,7 @@ fn under_replicated(
 fn past_new_members(
     history: &History,
     probes: &[&Probe],
-    log_ends: &LogEnds,
+    log_ends: &LogEnds<'_>,
     findings: &mut Findings,
 ) {
     // For each leader epoch, the first probe with the highest partition epoch so far.
@@ -141,7 +142,9 @@ fn past_new_members(
                 && newer.state.partition_epoch > probe.state.partition_epoch
         }) {
             let high_watermark = probe.state.high_watermark;
-            for (node, end) in log_ends.lacking(high_watermark - 1, probe.answered_ns) {
+            for (node, end) in
+                log_ends.lacking(high_watermark - 1, (probe.asked_ns, probe.answered_ns))
+            {
                 let Some(id) = probes.iter().find(|one| one.node == node).map(|one| one.id) else {
                     continue;
                 };

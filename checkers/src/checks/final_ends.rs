@@ -1,7 +1,8 @@
 //! Checks that the state at the end of a run includes every committed record, even where the final
 //! reads, and hence the ledger, show nothing wrong:
 //!
-//! - the high watermark that a leader returns around the final reads (`hw-regression`);
+//! - the high watermark that a leader returns after each recovery and around the final reads
+//!   (`hw-regression`);
 //! - the end of each log on disk (`hw-regression`), and its start (`wrong-deletion`);
 //! - that every member of the final ISR has a log on disk (otherwise the verdict is unknown).
 
@@ -48,13 +49,21 @@ fn check_leader(order: &PartitionOrder<'_>, findings: &mut Findings) {
         let earlier = order.passes().iter().filter(|pass| pass.completed_ns < value.requested_ns);
         let Some(pass) = earlier.max_by_key(|pass| pass.bound) else { continue };
         let offset = order.offset(pass.bound);
-        // `lost_write` and `inconsistent_offsets` report a record that is no longer in the log.
-        let is_in_log =
-            value.log_end.is_none_or(|end| offset < end) && !order.has_conflict_at(offset);
-        if offset < value.high_watermark || !is_in_log {
+        // `lost_write` and `inconsistent_offsets` report a record that is no longer in the log, but
+        // not one that a retry wrote again.
+        let is_rewritten = || {
+            let mut later = order.passes().iter().filter(|it| it.completed_ns > bounds.time_ns);
+            later.any(|later| later.batch_of(order, pass.bound_value).is_some())
+        };
+        if offset < value.high_watermark
+            || order.has_conflict_at(offset)
+            || (value.log_end.is_some_and(|end| end <= offset) && !is_rewritten())
+        {
             continue;
         }
-        if let Some(permission) = order.permissions.at(Act::LoseCommitted, subject, bounds.time_ns)
+        let since = order.writer_op(pass.bound_value).map_or(0, |send| send.invoked_ns);
+        if let Some(permission) =
+            order.permissions.find(Act::LoseCommitted, subject, since..=bounds.time_ns)
         {
             return findings.waive(permission, AnomalyKind::HwRegression);
         }
@@ -90,7 +99,7 @@ fn check_log_ends(orders: &Orders<'_>, history: &History, findings: &mut Finding
         if may_rewrite(history, key) {
             continue;
         }
-        if let Some(permission) = loss(&orders.permissions, disk) {
+        if let Some(permission) = loss(&orders.permissions, disk, probe.asked_ns) {
             findings.waive(permission, AnomalyKind::HwRegression);
             continue;
         }
@@ -123,7 +132,7 @@ fn check_log_starts(order: &PartitionOrder<'_>, findings: &mut Findings) {
         let Some(offset) = records.find(is_required).map(|it| order.offset(it.rank)) else {
             continue;
         };
-        if let Some(permission) = loss(&order.permissions, disk) {
+        if let Some(permission) = loss(&order.permissions, disk, 0) {
             findings.waive(permission, AnomalyKind::WrongDeletion);
             continue;
         }
@@ -138,11 +147,16 @@ fn check_log_starts(order: &PartitionOrder<'_>, findings: &mut Findings) {
     }
 }
 
-/// Returns a permission under which `disk` may lack committed records.
-fn loss<'a>(permissions: &'a Permissions<'_>, disk: &'a OnDisk) -> Option<&'a Arc<Permission>> {
+/// Returns a permission under which `disk` may lack records that it had at `since_ns`.
+fn loss<'a>(
+    permissions: &'a Permissions<'_>,
+    disk: &'a OnDisk,
+    since_ns: u64,
+) -> Option<&'a Arc<Permission>> {
+    let subject = Subject::Partition(&disk.value.key);
     let acts = [Act::LoseCommitted, Act::ShortenReplica].into_iter();
-    let mut losses = acts.flat_map(|act| permissions.all(act, Subject::Partition(&disk.value.key)));
-    losses.find(|permission| permission.evidence < Some(disk.index))
+    let mut losses = acts.flat_map(|act| permissions.all(act, subject));
+    losses.find(|it| it.evidence < Some(disk.index) && since_ns <= permissions.end_ns(it, subject))
 }
 
 /// Checks that a log was found for each ISR member of the partitions whose disks were read.

@@ -14,6 +14,7 @@ mod committed_prefix;
 mod conformance;
 mod coverage;
 mod cycles;
+mod deposed_leader;
 mod disks;
 mod duplicate;
 mod early_high_watermark;
@@ -24,6 +25,7 @@ mod extra_ledger;
 mod extra_topics;
 mod extra_unacknowledged;
 mod fenced_commit;
+mod fetch_sessions;
 mod final_ends;
 mod final_offsets;
 mod inconsistent_offsets;
@@ -40,8 +42,10 @@ mod precommitted_read;
 mod producer_order;
 mod raw_fetch;
 mod read_origin;
+mod read_replicas;
 mod readable_offsets;
 mod realtime_order;
+mod reassignments;
 mod record_integrity;
 mod recovery;
 mod replica_state;
@@ -133,6 +137,10 @@ const CHECKERS: &[&Checker] = &[
     &leader_epoch_caches::CHECKER,
     &raw_fetch::CHECKER,
     &served_batches::CHECKER,
+    &fetch_sessions::CHECKER,
+    &read_replicas::CHECKER,
+    &deposed_leader::CHECKER,
+    &reassignments::CHECKER,
     &node_logs::CHECKER,
     &node_exits::CHECKER,
     &tiered_storage::CHECKER,

@@ -14,6 +14,8 @@ use crate::permissions::{Act, Subject};
 use crate::verdict::Example;
 
 const CHECK: &str = "logs.scanned";
+/// The time by which the rig has read a message, even on a busy host.
+const MAX_READ_DELAY_NS: u64 = 10_000_000_000;
 
 pub(super) const CHECKER: Checker = gray_box(
     "node-logs",
@@ -50,7 +52,9 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
             }
             NodeEvent::HighWatermarkDecrease | NodeEvent::TruncationBelowHighWatermark => {
                 let subject = partition.as_deref().map_or(Subject::Cluster, Subject::Partition);
-                (AnomalyKind::TruncationBelowHw, permitted(Act::LoseCommitted, subject))
+                let written = logged.time_ns.saturating_sub(MAX_READ_DELAY_NS)..=logged.time_ns;
+                let permission = orders.permissions.find(Act::LoseCommitted, subject, written);
+                (AnomalyKind::TruncationBelowHw, permission)
             }
             NodeEvent::ThreadDeath => {
                 (AnomalyKind::DeadThread, permitted(Act::Exit, Subject::Node(node)))

@@ -108,13 +108,24 @@ fn add_transactional_commits<'a>(
     history: &'a History,
     commits: &mut BTreeMap<(&'a str, &'a str), Vec<Commit>>,
 ) {
+    let mut last_of_transaction = BTreeMap::new();
     for (op, event) in &history.transactions.offsets {
         let Some(end) = history.transactions.end(*op).filter(|end| end.commit) else { continue };
         // From the commit request on, a stable fetch either waits for the offsets or returns them.
         let acknowledged =
             orders.is_committed(history, *op).then_some((end.time_ns, end.index.into()));
         for (partition, offset) in &event.value.offsets {
-            commits.entry((&event.value.group, partition)).or_default().push(Commit {
+            let known = commits.entry((&event.value.group, partition)).or_default();
+            // A producer adds offsets in sequence, so these supersede its earlier ones.
+            let at = (*op, &event.value.group, partition);
+            if let Some(earlier) = last_of_transaction.insert(at, known.len()) {
+                let earlier = &mut known[earlier];
+                earlier.acknowledged = acknowledged.map(|(time_ns, _)| (time_ns, earlier.sent));
+                let open = earlier.sent_ns..=end.time_ns;
+                earlier.may_repeat =
+                    orders.permissions.find(Act::RepeatCommit, Subject::Cluster, open).cloned();
+            }
+            known.push(Commit {
                 offset: *offset,
                 sent: event.index,
                 sent_ns: event.time_ns,

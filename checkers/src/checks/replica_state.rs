@@ -155,7 +155,7 @@ fn lagging_members(history: &History, probes: &[&Probe], findings: &mut Findings
 fn returned_members(
     history: &History,
     probes: &[&Probe],
-    log_ends: &LogEnds,
+    log_ends: &LogEnds<'_>,
     findings: &mut Findings,
 ) {
     let term = |probe: &Probe| (probe.state.leader_epoch, probe.state.partition_epoch);
@@ -167,7 +167,9 @@ fn returned_members(
         let before = last.insert(after.node, after);
         let Some(before) = before.filter(|before| term(before) == term(after)) else { continue };
         let high_watermark = before.state.high_watermark;
-        for (_, log_end) in log_ends.lacking(high_watermark - 1, before.answered_ns) {
+        for (_, log_end) in
+            log_ends.lacking(high_watermark - 1, (before.asked_ns, before.answered_ns))
+        {
             let Some(&member) = by_index.get(&log_end.index) else { continue };
             if term(member) == term(before)
                 || !before.state.isr.contains(&member.id)

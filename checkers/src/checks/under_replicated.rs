@@ -74,7 +74,7 @@ fn check_partition(
     partition: &Partition<'_>,
     exempt: &[(i64, i64)],
     configs: &MinIsr,
-    log_ends: &LogEnds,
+    log_ends: &LogEnds<'_>,
     findings: &mut Findings,
 ) {
     let (history, replicas) = (partition.history, configs.replicas());
@@ -88,7 +88,8 @@ fn check_partition(
         if op.completed == NEVER || exempt(sent.value) {
             continue;
         }
-        let lacking: Vec<(NameId, LogEnd)> = log_ends.lacking(offset, op.completed_ns).collect();
+        let lacking: Vec<(NameId, LogEnd)> =
+            log_ends.lacking(offset, (op.invoked_ns, op.completed_ns)).collect();
         let min_isr = configs.min_during(op);
         if lacking.len() + min_isr <= replicas {
             continue;

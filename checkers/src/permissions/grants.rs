@@ -75,16 +75,18 @@ impl Grant<'_> {
                 permissions.push(self.permit(Act::Exit, scope).until(self.after_end(SETTLE_NS)));
             }
             Effect::UnsyncedDataLoss => {
-                permissions.extend([Act::LoseCommitted, Act::Exit].map(on_nodes));
-                permissions.push(self.when_running(on_nodes(Act::ShortenReplica)));
+                let permit = |act| self.until_converged(on_nodes(act));
+                permissions.extend([permit(Act::LoseCommitted), on_nodes(Act::Exit)]);
+                permissions.push(self.when_running(permit(Act::ShortenReplica)));
             }
             Effect::DiskLoss => {
                 let Some(scope) = self.nodes_except(|node| self.kept_disk(node)) else { return };
+                let permit = |act| self.until_converged(self.permit(act, scope.clone()));
                 // No partition depends on the disk of a drained broker.
                 if fault.targets.drains != Some(true) {
-                    permissions.push(self.permit(Act::LoseCommitted, scope.clone()));
+                    permissions.push(permit(Act::LoseCommitted));
                 }
-                permissions.push(self.when_running(self.permit(Act::ShortenReplica, scope)));
+                permissions.push(self.when_running(permit(Act::ShortenReplica)));
             }
             Effect::ReplicaCorruption => {
                 let acts = [Act::ShortenReplica, Act::LoseCommitted, Act::Corrupt];
@@ -120,6 +122,13 @@ impl Grant<'_> {
         let Fault { name, requested, .. } = self.fault;
         Permission::new(act, format!("the {name} fault"), scope, Size::Unbounded)
             .since(requested.index, requested.time_ns)
+    }
+
+    /// Limits a permission whose cause does all of its damage before the heal. A torn or corrupted
+    /// batch, in contrast, may be discarded at any later restart.
+    fn until_converged(&self, permission: Permission) -> Permission {
+        // Nobody verifies when a fault without an id ends.
+        Permission { healed_ns: self.fault.id.map(|_| self.fault.end().time_ns), ..permission }
     }
 
     fn after_end(&self, delay_ns: u64) -> u64 {

@@ -13,6 +13,7 @@
 //! - A fault on nodes covers a partition only if one of them may hold a replica. If the history
 //!   does not show the replicas, every node may.
 
+mod convergence;
 mod grants;
 mod permission;
 mod report;
@@ -45,6 +46,8 @@ pub(crate) struct Permissions<'a> {
     by_act: BTreeMap<Act, Vec<Arc<Permission>>>,
     /// The nodes of each partition whose replicas are all known.
     replicas: BTreeMap<&'a str, BTreeSet<&'a str>>,
+    /// When each partition converged after each [`Permission::healed_ns`], if it was seen to.
+    converged_ns: BTreeMap<&'a str, BTreeMap<u64, u64>>,
 }
 
 impl<'a> Permissions<'a> {
@@ -56,7 +59,21 @@ impl<'a> Permissions<'a> {
         for permissions in by_act.values_mut() {
             permissions.sort_by_key(|permission| permission.from_ns);
         }
-        Self { by_act, replicas: replicas(history) }
+        let heals = by_act.values().flatten().filter_map(|it| it.healed_ns).collect();
+        let replicas = replicas(history);
+        let converged_ns = convergence::times(history, &replicas, &heals);
+        Self { by_act, replicas, converged_ns }
+    }
+
+    /// Returns the last time at which `permission` applies to `subject`.
+    pub(crate) fn end_ns(&self, permission: &Permission, subject: Subject<'_>) -> u64 {
+        let converged_ns = match (subject, permission.healed_ns) {
+            (Subject::Partition(key), Some(healed_ns)) => {
+                self.converged_ns.get(key).and_then(|times| times.get(&healed_ns))
+            }
+            _ => None,
+        };
+        converged_ns.map_or(permission.until_ns, |time_ns| permission.until_ns.min(*time_ns))
     }
 
     /// Iterates over the permissions for `act` that cover `subject`, earliest first.
@@ -78,7 +95,9 @@ impl<'a> Permissions<'a> {
     ) -> Option<&Arc<Permission>> {
         let permissions = self.by_act.get(&act)?.iter();
         let mut started = permissions.take_while(|it| it.from_ns <= *during_ns.end());
-        started.find(|it| *during_ns.start() <= it.until_ns && self.covers(&it.scope, subject))
+        started.find(|it| {
+            *during_ns.start() <= self.end_ns(it, subject) && self.covers(&it.scope, subject)
+        })
     }
 
     /// Returns the earliest permission for `act` that covers `subject` at `time_ns`.

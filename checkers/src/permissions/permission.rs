@@ -142,13 +142,25 @@ pub(crate) struct Permission {
     pub(crate) evidence: Option<u64>,
     pub(crate) scope: Scope,
     pub(crate) size: Size,
+    /// If set, the permission ends for each partition once its replicas have converged after this
+    /// time (`convergence.rs`).
+    pub(crate) healed_ns: Option<u64>,
 }
 
 impl Permission {
     /// Creates a permission that lasts for the whole run.
     pub(crate) fn new(act: Act, cause: impl Into<String>, scope: Scope, size: Size) -> Self {
         let cause = cause.into();
-        Self { from_ns: 0, until_ns: u64::MAX, act, cause, evidence: None, scope, size }
+        Self {
+            from_ns: 0,
+            until_ns: u64::MAX,
+            act,
+            cause,
+            evidence: None,
+            scope,
+            size,
+            healed_ns: None,
+        }
     }
 
     /// Starts the permission at the event that records its cause.

@@ -164,6 +164,37 @@ fn only_a_destructive_fault_on_a_replica_excuses_a_shorter_log() {
 }
 
 #[test]
+fn power_loss_excuses_nothing_that_happens_after_the_replicas_have_converged() {
+    let replica = |script: Script, node: &str, epoch: i32, end: i64| {
+        let probe = json!({
+            "node": node, "id": 1, "key": "t-0", "asked_ns": script.now_ns(), "leads": node == "n1",
+            "leader_epoch": epoch, "partition_epoch": -1, "isr": [], "log_start": 0,
+            "high_watermark": end, "log_end": end, "epochs": [[0, 0], [epoch, 3]],
+        });
+        script.observe("probe", probe)
+    };
+    let broken = |fault, follower_end| {
+        let topics =
+            json!({ "topics": { "t": { "replicas": 2, "min_isr": 2, "unclean": false } } });
+        let script = native(json!({})).observe("promise", topics).on(fault, "n2");
+        let script =
+            replica(replica(replica(script, "n1", 1, 4), "n1", 1, 5), "n2", 1, follower_end);
+        let script = replica(script, "n1", 1, 9).send(&[8]).probe("n2", 2, 0..5);
+        let verdict = script.close().read(&[0, 1, 2, 8]).verdict();
+        verdict.broken().map(str::to_owned).collect::<Vec<_>>()
+    };
+    assert_eq!(broken("power-off", 5), ["ack-under-replicated", "hw-regression"]);
+    assert_eq!(broken("power-off", 4), [""; 0], "the follower has nothing newer than the heal");
+}
+
+#[test]
+fn consumed_record_that_is_missing_after_a_recovery_is_reported_although_a_retry_restores_it() {
+    let audited = |end| native(json!({})).read(&[0, 1, 2]).fault().bounds(0..end, &[]).finish();
+    assert_eq!(audited(2).broken().collect::<Vec<_>>(), ["hw-regression"]);
+    assert_eq!(audited(3).valid, True);
+}
+
+#[test]
 fn high_watermark_may_fall_within_an_epoch_only_if_its_leader_restarts() {
     let fall = |name, node| {
         let script = native(json!({})).probe("n1", 0, 0..3).on(name, node);

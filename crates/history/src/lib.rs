@@ -11,6 +11,7 @@ pub mod client;
 mod client_error;
 mod commits;
 pub mod conformance;
+mod consumer_fetch;
 mod effect;
 mod error;
 mod event;
@@ -21,6 +22,7 @@ mod fetched;
 mod group_member;
 mod isr_change;
 mod keyed_records;
+mod leadership;
 mod names;
 mod node_log;
 mod note;
@@ -94,6 +96,10 @@ pub use transactions::{
 #[doc(hidden)]
 pub mod internal {
     pub use crate::commits::ConsumerGroupValue;
+    pub use crate::consumer_fetch::{
+        PartitionRead, ReadReplicaValue, SessionFetchValue, SessionPartition,
+    };
+    pub use crate::leadership::{AssignmentValue, DeposedLeaderValue};
     pub use crate::observer::{ObserverEvent, ObserverKind, UnknownEvents};
     pub use crate::producer::ProducerValue;
 

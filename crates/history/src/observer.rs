@@ -14,12 +14,14 @@ use crate::commits::{
     CommittedValue, ConsumerGroupValue,
 };
 use crate::conformance::{AttemptValue, CONFORMANCE};
+use crate::consumer_fetch::{READ_REPLICA, ReadReplicaValue, SESSION_FETCH, SessionFetchValue};
 use crate::event::{Draft, Process};
 use crate::extra_topics::{EXTRA, ExtraValue};
 use crate::fetched::{FETCH, FOLLOWER_FETCH, FetchValue};
 use crate::group_member::{MEMBER, MemberValue};
 use crate::isr_change::{ISR_CHANGE, IsrChangeValue};
 use crate::keyed_records::{KEYED_RECORDS, KeyedRecordsValue};
+use crate::leadership::{ASSIGNMENT, AssignmentValue, DEPOSED_LEADER, DeposedLeaderValue};
 use crate::node_log::{NODE_LOG, NodeLogValue};
 use crate::observation::{OBSERVATION, Observation};
 use crate::on_disk::{DISK, DiskValue, LOG, LogValue, UNREAD, UnreadValue};
@@ -102,6 +104,10 @@ observer_events! {
     Broker(BrokerEvent) = BROKER_EVENT, "a broker event";
     Fetch(FetchValue) = FETCH, "a Fetch response";
     FollowerFetch(FetchValue) = FOLLOWER_FETCH, "a Fetch response";
+    SessionFetch(SessionFetchValue) = SESSION_FETCH, "a response in a fetch session";
+    ReadReplica(ReadReplicaValue) = READ_REPLICA, "a redirection to a follower";
+    Assignment(AssignmentValue) = ASSIGNMENT, "a partition's replicas";
+    DeposedLeader(DeposedLeaderValue) = DEPOSED_LEADER, "a former leader's response";
     NodeLog(NodeLogValue) = NODE_LOG, "a node's log message";
     Disk(DiskValue) = DISK, "a replica's on-disk state";
     Log(LogValue) = LOG, "a list of on-disk batches";

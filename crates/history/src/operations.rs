@@ -13,6 +13,7 @@ use crate::client::ClientValue;
 use crate::client_error::ClientError;
 use crate::commits::{At, CommitValue, CommittedUnreadValue, CommittedValue};
 use crate::conformance::AttemptValue;
+use crate::consumer_fetch::{ReadReplicaValue, SessionFetchValue};
 use crate::event::Pair;
 use crate::extra_topics::ExtraValue;
 use crate::fault::{FaultCache, Faults, Moment};
@@ -20,6 +21,7 @@ use crate::fetched::Fetched;
 use crate::group_member::MemberValue;
 use crate::isr_change::IsrChangeValue;
 use crate::keyed_records::KeyedRecordsValue;
+use crate::leadership::{AssignmentValue, DeposedLeaderValue};
 use crate::names::{NameId, Names};
 use crate::node_log::NodeLogValue;
 use crate::note::Note;
@@ -328,6 +330,14 @@ pub struct History {
     pub fetches: Vec<Fetched>,
     /// `follower-fetch` events: followers' responses to the same requests.
     pub follower_fetches: Vec<Fetched>,
+    #[doc(hidden)]
+    pub session_fetches: Vec<At<SessionFetchValue>>,
+    #[doc(hidden)]
+    pub read_replicas: Vec<At<ReadReplicaValue>>,
+    #[doc(hidden)]
+    pub assignments: Vec<At<AssignmentValue>>,
+    #[doc(hidden)]
+    pub deposed_leaders: Vec<At<DeposedLeaderValue>>,
     /// `node-log` events.
     pub node_logs: Vec<At<NodeLogValue>>,
     /// `disk` events: the on-disk state of replicas after the nodes stopped.

@@ -42,7 +42,9 @@ impl FailedPoll<'_> {
     ) -> Option<&'a Arc<Permission>> {
         self.positions.keys().find_map(|partition| {
             let subject = Subject::Partition(self.history.key(*partition));
-            orders.permissions.find(act, subject, self.op.invoked_ns..=self.op.completed_ns)
+            // A consumer may notice a truncation at any later time.
+            let since_ns = if act == Act::LoseCommitted { 0 } else { self.op.invoked_ns };
+            orders.permissions.find(act, subject, since_ns..=self.op.completed_ns)
         })
     }
 

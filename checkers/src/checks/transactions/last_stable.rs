@@ -41,7 +41,7 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
     let loss = order.permissions.all(Act::LoseCommitted, Subject::Partition(order.name())).next();
     let loss_ns = loss.map_or(u64::MAX, |loss| loss.from_ns);
     check_open_transactions(order, &reads, &highest, loss_ns, findings);
-    check_samples(order, &samples, &highest, loss, findings);
+    check_samples(order, &samples, &highest, findings);
     let intact = samples.partition_point(|sample| sample.time_ns < loss_ns);
     check_earlier_reads(order, &reads, &samples[..intact], findings);
 }
@@ -148,7 +148,6 @@ fn check_samples(
     order: &PartitionOrder<'_>,
     samples: &[&Sample],
     highest: &[&Sample],
-    loss: Option<&Arc<Permission>>,
     findings: &mut Findings,
 ) {
     let mut reported = None;
@@ -168,7 +167,10 @@ fn check_samples(
         let before = highest[..earlier].last().filter(|it| it.value.last_stable > *last_stable);
         let Some(before) = before else { continue };
         let permission = match before.value.leader_epoch.cmp(leader_epoch) {
-            Ordering::Less => loss.filter(|loss| loss.from_ns <= sample.time_ns),
+            Ordering::Less => {
+                let between = before.value.requested_ns..=sample.time_ns;
+                order.permissions.find(Act::LoseCommitted, Subject::Partition(partition), between)
+            }
             Ordering::Equal => restart(order, before.value.requested_ns, sample),
             Ordering::Greater => None,
         };

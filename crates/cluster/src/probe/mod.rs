@@ -7,7 +7,9 @@ pub(crate) mod compat;
 mod configs;
 mod coordinator;
 mod epoch_bumps;
+mod fetch_session;
 mod leader_epoch_caches;
+mod leadership;
 mod log_bounds;
 mod log_scan;
 mod offsets;
@@ -15,6 +17,7 @@ mod partition_metadata;
 mod progress;
 mod quorum;
 mod raw_consumer;
+mod read_replicas;
 mod ready;
 mod recovery;
 mod replicas;
@@ -47,3 +50,11 @@ pub use view::{
     partition_view, quick_view,
 };
 pub use wire::WireError as ProbeError;
+
+/// Items that only Highwater's own crates use. They may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use super::fetch_session::FetchSession;
+    pub use super::leadership::LeadershipProbe;
+    pub use super::read_replicas::read_replicas;
+}

@@ -1,20 +1,23 @@
 //! The observer, which periodically probes each broker's replica state and records it. It keeps at
-//! most one request in flight per node, to limit its load.
+//! most two requests in flight per node, to limit its load.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::deadline::Stopwatch;
+use cluster::probe::internal::{FetchSession, LeadershipProbe, read_replicas};
 use cluster::probe::{ProbeError, RawConsumer, Replica, replicas, replicas_by_protocol};
 use cluster::{CpuTimes, NodeSpec};
+use futures_util::future::OptionFuture;
 use history::internal::ObserverEvent;
 use history::internal::record_check::RecordReader;
 use history::wait::StarvedValue;
 use history::{BusyValue, Capability, FetchValue, Key, Record};
 use rand::RngExt as _;
+use tokio::sync::{broadcast, mpsc};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
-use tracing::{debug, warn};
+use tracing::{debug, trace, warn};
 use workloads::internal::RecordVerifier;
 use workloads::rng::Stream;
 
@@ -23,6 +26,13 @@ use crate::plan::probing::{Probing, seen};
 
 /// Probe timeout. A paused node never responds.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Leadership is sampled this many times per probe interval, because a controlled shutdown or a
+/// reassignment can be over within one. Each sample is a single Metadata request.
+const LEADERSHIP_SAMPLES: u32 = 5;
+/// The number of partitions above which that would be too expensive.
+const MAX_OFTEN_SAMPLED: usize = 100;
+const MIN_LEADERSHIP_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Interval between CPU usage samples.
 const CPU_SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
@@ -98,6 +108,29 @@ impl ProbeMethod {
     }
 }
 
+/// Makes observers probe at once. Each holds a copy of the sender in a request until it has finished.
+pub(crate) struct Rounds(broadcast::Sender<mpsc::Sender<()>>);
+
+impl Rounds {
+    pub(crate) fn new() -> Self {
+        Self(broadcast::Sender::new(1))
+    }
+
+    /// Returns once every observer has completed a round of probes that began after this call.
+    pub(crate) async fn probe_all(&self) {
+        let (request, mut finished) = mpsc::channel(1);
+        drop(self.0.send(request));
+        finished.recv().await;
+    }
+}
+
+/// The probes that need Kafka's replication, on a cluster that only the run changes.
+struct OwnClusterProbes {
+    follower_consumer: RawConsumer,
+    session: FetchSession,
+    follower_reads: bool,
+}
+
 /// The prober of one node.
 pub struct Observer {
     node: NodeSpec,
@@ -105,7 +138,8 @@ pub struct Observer {
     method: ProbeMethod,
     keys: Arc<[Key]>,
     consumer: RawConsumer,
-    follower_consumer: Option<RawConsumer>,
+    own: Option<OwnClusterProbes>,
+    rounds: Option<broadcast::Receiver<mpsc::Sender<()>>>,
     verifier: Arc<RecordVerifier>,
     rng: Stream,
     assignment: Assignment,
@@ -128,7 +162,8 @@ impl Observer {
             method,
             keys,
             consumer: RawConsumer::default(),
-            follower_consumer: None,
+            own: None,
+            rounds: None,
             verifier,
             rng,
             assignment: Assignment::new(),
@@ -141,9 +176,15 @@ impl Observer {
         Self { assignment, ..self }
     }
 
-    /// Also fetches as a consumer from the partitions that the node follows (KIP-392).
-    pub(crate) fn with_follower_fetches(self) -> Self {
-        Self { follower_consumer: Some(RawConsumer::of_followers()), ..self }
+    /// Also follows the node's leadership, fetches in a session, and fetches from the partitions that
+    /// the node follows. With `follower_reads`, also fetches from other racks (KIP-392).
+    pub(crate) fn with_all_probes(self, follower_reads: bool) -> Self {
+        let (follower_consumer, session) = (RawConsumer::of_followers(), FetchSession::default());
+        Self { own: Some(OwnClusterProbes { follower_consumer, session, follower_reads }), ..self }
+    }
+
+    pub(crate) fn with_rounds(self, rounds: &Rounds) -> Self {
+        Self { rounds: Some(rounds.0.subscribe()), ..self }
     }
 
     fn is_reassigned(&self, replica: &Replica) -> bool {
@@ -154,12 +195,11 @@ impl Observer {
     }
 
     /// Fetches from the partitions that the node leads, or else follows, and records the responses.
-    /// Returns true if any is suspicious.
-    async fn fetch(&mut self, recorder: &dyn Record, leads: bool) -> bool {
-        let (consumer, event): (_, fn(_) -> _) = match &mut self.follower_consumer {
+    async fn fetch(&mut self, recorder: &dyn Record, leads: bool) -> Vec<FetchValue> {
+        let (consumer, event): (_, fn(_) -> _) = match &mut self.own {
             _ if leads => (&mut self.consumer, ObserverEvent::Fetch),
-            Some(consumer) => (consumer, ObserverEvent::FollowerFetch),
-            None => return false,
+            Some(own) => (&mut own.follower_consumer, ObserverEvent::FollowerFetch),
+            None => return Vec::new(),
         };
         let asked_ns = recorder.now_ns();
         let fetched = match consumer.fetch_with_records(&self.node, &self.keys, PROBE_TIMEOUT).await
@@ -167,13 +207,13 @@ impl Observer {
             Ok(fetched) => fetched,
             Err(error) => {
                 debug!("Fetch probe of {} failed: {error}", self.node.name);
-                return false;
+                return Vec::new();
             }
         };
-        let suspicious = fetched.iter().any(|(one, _)| one.is_suspicious());
-        for (one, _) in fetched.iter().filter(|(one, _)| leads || !one.batches.is_empty()) {
-            let seen = FetchValue { asked_ns, ..one.clone() };
-            recorder.record(event(seen).into());
+        let served: Vec<_> =
+            fetched.iter().map(|(one, _)| FetchValue { asked_ns, ..one.clone() }).collect();
+        for one in served.iter().filter(|one| leads || !one.batches.is_empty()) {
+            recorder.record(event(one.clone()).into());
         }
         // Decompression can take long, so it must delay neither these events nor other tasks.
         let verifier = Arc::clone(&self.verifier);
@@ -186,27 +226,84 @@ impl Observer {
         if let Err(error) = verifying.await {
             warn!("cannot verify the records from {}: {error}", self.node.name);
         }
-        suspicious
+        served
+    }
+
+    /// Repeats the leader's `plain` fetches with the features of real consumers.
+    async fn repeat_fetches(
+        &mut self,
+        plain: &[FetchValue],
+        recorder: &dyn Record,
+    ) -> Result<(), ProbeError> {
+        let Some(own) = &mut self.own else { return Ok(()) };
+        if let Some(value) = own.session.repeat(&self.node, plain, PROBE_TIMEOUT).await? {
+            recorder.record(ObserverEvent::SessionFetch(value).into());
+        }
+        if own.follower_reads {
+            for value in read_replicas(&self.node, plain, PROBE_TIMEOUT).await? {
+                recorder.record(ObserverEvent::ReadReplica(value).into());
+            }
+        }
+        Ok(())
+    }
+
+    async fn probe(&mut self, recorder: &dyn Record) {
+        let asked_ns = recorder.now_ns();
+        match self.method.read_replicas(&self.node, &self.keys).await {
+            Ok(found) => {
+                for replica in found.into_iter().filter(|it| !self.is_reassigned(it)) {
+                    recorder.record(seen(&self.node, asked_ns, replica));
+                }
+            }
+            Err(error) => debug!("replica probe of {} failed: {error}", self.node.name),
+        }
+        let mut served = self.fetch(recorder, true).await;
+        // Repeat a suspicious fetch immediately, so that a second response can confirm it.
+        if served.iter().any(FetchValue::is_suspicious) {
+            served = self.fetch(recorder, true).await;
+        }
+        if let Err(error) = self.repeat_fetches(&served, recorder).await {
+            debug!("repeated Fetch probe of {} failed: {error}", self.node.name);
+        }
+        self.fetch(recorder, false).await;
     }
 
     /// Probes the node and records the results until dropped.
     pub async fn observe(mut self, recorder: Arc<dyn Record>) {
-        loop {
-            sleep(self.probing.next(self.rng.random())).await;
-            let asked_ns = recorder.now_ns();
-            match self.method.read_replicas(&self.node, &self.keys).await {
-                Ok(found) => {
-                    for replica in found.into_iter().filter(|it| !self.is_reassigned(it)) {
-                        recorder.record(seen(&self.node, asked_ns, replica));
-                    }
-                }
-                Err(error) => debug!("replica probe of {} failed: {error}", self.node.name),
+        let (node, keys) = (self.node.clone(), Arc::clone(&self.keys));
+        let samples = if keys.len() > MAX_OFTEN_SAMPLED { 1 } else { LEADERSHIP_SAMPLES };
+        let interval = Duration::from_millis(self.probing.interval_ms) / samples;
+        let leadership = (self.own.is_some()).then(|| {
+            follow_leadership(&node, &keys, interval.max(MIN_LEADERSHIP_INTERVAL), &*recorder)
+        });
+        let probes = async {
+            loop {
+                let requested = async { self.rounds.as_mut()?.recv().await.ok() };
+                let request = tokio::select! {
+                    () = sleep(self.probing.next(self.rng.random())) => None,
+                    Some(request) = requested => Some(request),
+                };
+                self.probe(&*recorder).await;
+                drop(request);
             }
-            // Repeat a suspicious fetch immediately, so that a second response can confirm it.
-            if self.fetch(&*recorder, true).await {
-                self.fetch(&*recorder, true).await;
-            }
-            self.fetch(&*recorder, false).await;
+        };
+        tokio::join!(OptionFuture::from(leadership), probes);
+    }
+}
+
+async fn follow_leadership(
+    node: &NodeSpec,
+    keys: &[Key],
+    interval: Duration,
+    recorder: &dyn Record,
+) {
+    let (mut probe, record) = (LeadershipProbe::default(), |event: ObserverEvent| {
+        recorder.record(event.into());
+    });
+    loop {
+        if let Err(error) = probe.sample(node, keys, PROBE_TIMEOUT, &record).await {
+            trace!("leadership probe of {} failed: {error}", node.name);
         }
+        sleep(interval).await;
     }
 }

@@ -4,7 +4,8 @@
 //! 2. Run the plan's program: the clients, the faults and any upgrade. The first fault waits for
 //!    the clients' [progress](super::progress).
 //! 3. Heal all faults and wait for recovery. Complete the upgrade.
-//! 4. Apply `--final-restart` and `--final-election`, and wait for recovery after each.
+//! 4. Apply `--final-restart` and `--final-election`, and wait for recovery after each. Every
+//!    recovery is [audited](super::hidden_losses).
 //! 5. Let the workloads finish, restart nodes and resolve their pending writes.
 //! 6. Wait for open transactions to end, and send the closing transactions and writes.
 //! 7. Do the final reads.
@@ -41,11 +42,11 @@ use super::attachment::Attachment;
 use super::bring_up::{BringUp, Prepared, bring_up};
 use super::client_driver;
 use super::disks;
-use super::hidden_losses::sample_offsets;
+use super::hidden_losses::{Audit, sample_offsets, sampled_groups};
 use super::hooks::HookSource;
 use super::judge::judge;
 use super::node_logs::NodeLogs;
-use super::observer::{Observer, ProbeMethod, watch_cpu_contention, watch_starvation};
+use super::observer::{Observer, ProbeMethod, Rounds, watch_cpu_contention, watch_starvation};
 use super::progress::{MAX_DELAY_MS, Progress, first_step};
 use super::read_back::ReadBack;
 use super::records::start_verifying;
@@ -193,7 +194,8 @@ impl Run<'_> {
         self.record_promises(promise.as_ref());
         let node_logs = Arc::new(NodeLogs::new(&cluster, Arc::clone(&recorder)));
         let mut nemesis_runner = self.nemesis_runner(&cluster, faults)?;
-        let mut watching = self.observe(&cluster, &verifier);
+        let rounds = Rounds::new();
+        let mut watching = self.observe(&cluster, &verifier, &rounds);
         watching.spawn(Arc::clone(&node_logs).follow());
         let await_progress = |due| progress.schedule_start(due).boxed_local();
         let load = (&clients, &workloads, Duration::from_millis(self.queue_plan().time_limit_ms));
@@ -215,6 +217,8 @@ impl Run<'_> {
             nemesis: &mut nemesis_runner,
             recorder: &*self.recorder,
             timeout: Duration::from_millis(self.plan.recovery_limit_ms),
+            audit: Audit { plan: self.plan, clients: &clients, rounds },
+            is_recovered: false,
         };
         self.recover_after_faults(&mut recovery, upgrade).await;
         phase.send_replace("reading back");
@@ -290,13 +294,16 @@ impl Run<'_> {
     async fn recover_after_faults(&self, recovery: &mut Recovery<'_>, upgrade: RemainingUpgrade) {
         recovery.wait("recovery.after-heal").await;
         if !upgrade.is_empty() {
+            recovery.read_logs().await;
             upgrade.finish(recovery.nemesis, || self.interrupts.is_stopped()).await;
             recovery.wait("recovery.after-upgrade").await;
         }
         if self.plan.last_steps.final_restart && !self.interrupts.is_stopped() {
+            recovery.read_logs().await;
             recovery.restart_all(false).await;
         }
         if self.plan.last_steps.final_election && !self.interrupts.is_stopped() {
+            recovery.read_logs().await;
             recovery.elect_preferred_leaders().await;
         }
     }
@@ -362,7 +369,12 @@ impl Run<'_> {
     }
 
     /// Spawns the observer tasks. Dropping the returned set stops them.
-    fn observe(&self, cluster: &Arc<Cluster>, verifier: &Arc<RecordVerifier>) -> JoinSet<()> {
+    fn observe(
+        &self,
+        cluster: &Arc<Cluster>,
+        verifier: &Arc<RecordVerifier>,
+        rounds: &Rounds,
+    ) -> JoinSet<()> {
         let mut watching = JoinSet::new();
         watching.spawn(watch_starvation(Arc::clone(&self.recorder) as Arc<dyn Record>));
         let probing = &self.plan.probing;
@@ -372,20 +384,14 @@ impl Run<'_> {
         if self.plan.has_transactions() {
             watching.spawn(transactions::observe_lso(Arc::clone(cluster), self.recorder.clone()));
         }
-        // A scenario may recreate a topic, whose partitions the history then names differently.
-        if self.plan.scenario.is_none()
-            && cluster.replication() == Replication::Isr
-            && !cluster.is_external()
-        {
-            let (groups, interval) =
-                (self.plan.queue_groups(), Duration::from_millis(probing.interval_ms));
-            watching.spawn(sample_offsets(
-                Arc::clone(cluster),
-                groups,
-                interval,
-                self.recorder.clone(),
-            ));
-        }
+        let (groups, interval) =
+            (sampled_groups(self.plan, cluster), Duration::from_millis(probing.interval_ms));
+        watching.spawn(sample_offsets(
+            Arc::clone(cluster),
+            groups,
+            interval,
+            self.recorder.clone(),
+        ));
         if let Some(mut isr_changes) = cluster.isr_changes() {
             let recorder = Arc::clone(&self.recorder);
             watching.spawn(async move {
@@ -412,10 +418,11 @@ impl Run<'_> {
                 self.plan.seed,
             );
             if cluster.replication() == Replication::Isr && !cluster.is_external() {
-                observer = observer.with_follower_fetches();
+                observer = observer.with_all_probes(self.plan.cluster.features.follower_reads);
             }
             let recorder: Arc<dyn Record> = Arc::clone(&self.recorder) as Arc<dyn Record>;
-            watching.spawn(observer.with_assignment(assignment.clone()).observe(recorder));
+            let observer = observer.with_assignment(assignment.clone()).with_rounds(rounds);
+            watching.spawn(observer.observe(recorder));
         }
         watching
     }
@@ -476,7 +483,7 @@ impl Run<'_> {
             }
         };
         if workloads.restarts_nodes().await && !self.interrupts.is_stopped() {
-            finishing.await;
+            tokio::join!(finishing, recovery.read_logs());
             // The final read must follow the last fault, which is this restart.
             workloads.restart(recovery).await;
             workloads.settle(closing_limit).await;

@@ -11,6 +11,8 @@ use serde_json::json;
 use tracing::{info, warn};
 use workloads::{ClusterControl, async_trait};
 
+use super::hidden_losses::Audit;
+
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
 /// Check id of the wait that follows a restart by the rig.
 const AFTER_RESTART: &str = "recovery.after-restart";
@@ -20,18 +22,28 @@ pub(super) struct Recovery<'a> {
     pub(super) nemesis: &'a mut NemesisRunner,
     pub(super) recorder: &'a dyn Record,
     pub(super) timeout: Duration,
+    pub(super) audit: Audit<'a>,
+    /// True if the last wait ended with a recovered cluster.
+    pub(super) is_recovered: bool,
 }
 
 impl Recovery<'_> {
-    pub(super) async fn elect_preferred_leaders(&self) {
+    pub(super) async fn elect_preferred_leaders(&mut self) {
         match elect_preferred_leaders(self.cluster.nodes(), ELECTION_TIMEOUT).await {
             Ok(()) => self.wait("recovery.after-election").await,
             Err(error) => warn!("preferred leader election failed: {error}"),
         }
     }
 
+    /// Reads the logs before a step that disturbs the recovered cluster again.
+    pub(super) async fn read_logs(&self) {
+        if self.is_recovered {
+            self.audit.read_logs(self.cluster).await;
+        }
+    }
+
     /// Waits for the healed cluster and records its state for check `check`.
-    pub(super) async fn wait(&self, check: &str) {
+    pub(super) async fn wait(&mut self, check: &str) {
         let wait =
             self.cluster.watch_recovery(self.timeout, |_, report| report.is_recovered()).await;
         self.recorder.record(wait.event(check, Expectation::Recovered));
@@ -45,6 +57,10 @@ impl Recovery<'_> {
         // All faults are healed and all nodes were started, so these nodes exited on their own.
         value["ended"] = json!(wait.observed.exited);
         self.recorder.record(Draft::note(Process::Observer, RECOVERY, value));
+        self.is_recovered = report.is_recovered();
+        if self.is_recovered {
+            self.audit.record_state(self.cluster, self.recorder).await;
+        }
     }
 }
 

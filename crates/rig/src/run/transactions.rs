@@ -30,7 +30,11 @@ pub(super) async fn await_coordinator(cluster: &Cluster, id: &str) {
     }
 }
 
-async fn sample(cluster: &Cluster, partitions: &[Key], recorder: &dyn Record) -> Vec<LsoValue> {
+pub(super) async fn sample_lso(
+    cluster: &Cluster,
+    partitions: &[Key],
+    recorder: &dyn Record,
+) -> Vec<LsoValue> {
     let samples = stable_offsets(cluster.nodes(), partitions, recorder.now_ns()).await;
     for sample in &samples {
         recorder.record(ObserverEvent::Lso(sample.clone()).into());
@@ -42,7 +46,7 @@ async fn sample(cluster: &Cluster, partitions: &[Key], recorder: &dyn Record) ->
 pub(super) async fn observe_lso(cluster: Arc<Cluster>, recorder: Arc<dyn Record>) {
     loop {
         sleep(SAMPLE_INTERVAL).await;
-        sample(&cluster, cluster.keys(), &*recorder).await;
+        sample_lso(&cluster, cluster.keys(), &*recorder).await;
     }
 }
 
@@ -60,7 +64,7 @@ pub(super) async fn await_stable(
     loop {
         // Check the deadline first, so that the last sample follows its expiry.
         let expiry = deadline.expiry();
-        let samples = sample(cluster, &pending, recorder).await;
+        let samples = sample_lso(cluster, &pending, recorder).await;
         pending.retain(|key| {
             let sample = samples.iter().find(|sample| sample.partition == key.as_str());
             let is_stable = sample.is_some_and(|sample| {
