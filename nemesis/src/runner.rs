@@ -201,16 +201,25 @@ impl NemesisRunner {
     /// Restarts nodes that exited unexpectedly.
     async fn ensure_running(&self, report: &mut HealReport) {
         for node in self.cluster.nodes() {
-            match self.cluster.ensure_running(node.name).await {
+            match self.start_if_down(node.name).await {
                 Ok(None) => {}
                 Ok(Some(found)) => {
                     warn!(target: "nemesis", "{} was started again: {found}", node.name);
-                    let (node, done) = (node.name.to_string(), "started again".to_owned());
-                    self.record(FaultEvent::Crashed(CrashedValue { node, found, done }));
                 }
-                Err(error) => report.problems.push(error.to_string()),
+                Err(error) => report.problems.push(error),
             }
         }
+    }
+
+    /// Starts `node` unless it runs. Records and returns the state in which it was found, from which
+    /// the checkers decide whether a fault had stopped it.
+    pub(crate) async fn start_if_down(&self, node: NodeName) -> Result<Option<String>, String> {
+        let state = self.cluster.ensure_running(node).await.map_err(|error| error.to_string())?;
+        if let Some(found) = state.clone() {
+            let (node, done) = (node.to_string(), "started again".to_owned());
+            self.record(FaultEvent::Crashed(CrashedValue { node, found, done }));
+        }
+        Ok(state)
     }
 
     /// Heals all active faults, newest first, then restores every link and starts any node that is
@@ -410,9 +419,11 @@ impl NemesisRunner {
         let situation = &self.situation().await;
         let nodes = &self.locate(target.as_ref(), rng).await;
         let located = LocatedTarget { target: target.as_ref(), nodes };
+        let ids = self.coordinated.get(&CoordinatorKind::Transaction);
+        let has_transactions = ids.is_some_and(|ids| !ids.is_empty());
+        let mut sampler = Sampler { id, target: located, shape, situation, has_transactions, rng };
         let fault = match kind.spec().by_schedule {
-            Some(build) => build(&mut Sampler { id, target: located, shape, situation, rng })
-                .map_err(|error| error.to_string()),
+            Some(build) => build(&mut sampler).map_err(|error| error.to_string()),
             None => Err("this fault cannot be scheduled".to_owned()),
         };
         let origin = FaultValue {

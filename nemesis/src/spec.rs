@@ -116,6 +116,7 @@ pub(crate) struct Sampler<'a> {
     /// The network partition shape.
     pub(crate) shape: Option<PartitionKind>,
     pub(crate) situation: &'a Situation,
+    pub(crate) has_transactions: bool,
     pub(crate) rng: &'a mut ChaCha8Rng,
 }
 

@@ -1,5 +1,6 @@
 //! Holds, drops or rejects selected messages between nodes.
 
+use std::str::FromStr;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -8,6 +9,7 @@ use cluster::relay::{ClientAction, Message, ProxyRule, Refusal, Side};
 use history::Effect;
 use history::internal::fault::FaultTargets;
 use rand::RngExt as _;
+use rand::seq::IndexedRandom as _;
 use serde_json::json;
 
 use crate::fault::Fault;
@@ -51,6 +53,22 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     heal_fallback: HealFallback::Nothing,
 };
 
+/// The APIs between nodes that [`Message::all`] lacks.
+const OTHER_APIS: [&str; 11] = [
+    "quorum",
+    "quorum",
+    "Vote",
+    "BeginQuorumEpoch",
+    "EndQuorumEpoch",
+    "FetchSnapshot",
+    "Envelope",
+    "AllocateProducerIds",
+    "AssignReplicasToDirs",
+    "OffsetForLeaderEpoch",
+    "ListOffsets",
+];
+const TRANSACTION_APIS: [&str; 3] = ["WriteTxnMarkers", "WriteTxnMarkers", "AddPartitionsToTxn"];
+
 /// Holds the requests or responses of one random message type, to or from the targets.
 fn sample(sampler: &mut Sampler<'_>) -> Result<Box<dyn Fault>, TargetError> {
     let victims = sampler.nodes()?;
@@ -60,8 +78,27 @@ fn sample(sampler: &mut Sampler<'_>) -> Result<Box<dyn Fault>, TargetError> {
     let side = if rng.random_bool(0.5) { Side::Requests } else { Side::Answers };
     let everyone = situation.nodes.keys().copied().collect();
     let (from, to) = if rng.random_bool(0.5) { (victims, everyone) } else { (everyone, victims) };
+    let message = other_api(sampler, &OTHER_APIS, &TRANSACTION_APIS).unwrap_or(message);
     let rule = ProxyRule::between_nodes(ClientAction::Hold, side, message, [from, to]);
     Ok(Box::new(Intercept { id: sampler.id, rule }))
+}
+
+/// Sometimes picks an API to replace one that carries most of the traffic. Call it after all other
+/// choices, so that it does not change them.
+pub(super) fn other_api<T: FromStr>(
+    sampler: &mut Sampler<'_>,
+    others: &[&str],
+    of_transactions: &[&str],
+) -> Option<T> {
+    let rng = &mut *sampler.rng;
+    let names = if sampler.has_transactions && rng.random_bool(0.4) {
+        of_transactions
+    } else if rng.random_bool(0.35) {
+        others
+    } else {
+        return None;
+    };
+    names.choose(rng)?.parse().ok()
 }
 
 /// Parses the arguments of `hold` and `drop`: side, message type and an optional number of messages
@@ -131,5 +168,17 @@ impl Fault for Intercept {
         let mut results = TargetResults::default();
         results.add(&"relays", cluster.let_through(self.id).map(|stopped| json!(stopped)));
         Outcome::of_heal(results)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_random_api_exists() {
+        for name in OTHER_APIS.iter().chain(&TRANSACTION_APIS) {
+            name.parse::<Message>().unwrap();
+        }
     }
 }

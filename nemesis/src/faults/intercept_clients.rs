@@ -12,6 +12,7 @@ use history::internal::fault::FaultTargets;
 use rand::RngExt as _;
 use serde_json::{Value, json};
 
+use super::intercept::other_api;
 use crate::fault::Fault;
 use crate::form::{Arguments, Constructor, StepForm, constructor};
 use crate::outcome::{Outcome, TargetResults};
@@ -22,8 +23,8 @@ use crate::target::TargetError;
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "intercept-clients",
     heal_name: "let-through",
-    sentence: "Hold, delay, drop or reject the clients' Produce, Fetch or OffsetCommit requests, or \
-        their responses. Healed by releasing them.",
+    sentence: "Hold, delay, drop or reject the clients' requests of one API, or their \
+        responses. Healed by releasing them.",
     effects: &[Effect::InterceptedRequests],
     needs: Needs::Namespaces,
     victims: Victims::Target,
@@ -64,6 +65,34 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
 /// Produce is listed twice because its retries can violate the most guarantees.
 const RANDOM_APIS: [ClientApi; 4] =
     [ClientApi::PRODUCE, ClientApi::PRODUCE, ClientApi::FETCH, ClientApi::OFFSET_COMMIT];
+/// The other APIs of producers and consumers. `any` adds those of admin clients.
+const OTHER_APIS: [&str; 13] = [
+    "any",
+    "ApiVersions",
+    "Metadata",
+    "InitProducerId",
+    "ListOffsets",
+    "OffsetForLeaderEpoch",
+    "FindCoordinator",
+    "JoinGroup",
+    "SyncGroup",
+    "Heartbeat",
+    "LeaveGroup",
+    "ConsumerGroupHeartbeat",
+    "OffsetFetch",
+];
+const TRANSACTION_APIS: [&str; 5] =
+    ["AddPartitionsToTxn", "AddOffsetsToTxn", "TxnOffsetCommit", "EndTxn", "EndTxn"];
+/// The APIs that may fail with `NOT_COORDINATOR` at any time.
+const COORDINATOR_APIS: [&str; 7] = [
+    "JoinGroup",
+    "SyncGroup",
+    "Heartbeat",
+    "AddPartitionsToTxn",
+    "AddOffsetsToTxn",
+    "TxnOffsetCommit",
+    "EndTxn",
+];
 
 fn sample(sampler: &mut Sampler<'_>) -> Result<Box<dyn Fault>, TargetError> {
     let brokers = sampler.nodes()?;
@@ -80,8 +109,35 @@ fn sample(sampler: &mut Sampler<'_>) -> Result<Box<dyn Fault>, TargetError> {
     };
     // With a limit, retries succeed and overtake the held messages.
     let limit = rng.random_range(1..=5_u64).try_into().ok().filter(|_| rng.random_bool(0.5));
-    let rule = ClientRule { action, side, api, brokers, skip: 0, limit };
+    let mut rule = ClientRule { action, side, api, brokers, skip: 0, limit };
+    if let Some(api) = other_api(sampler, &OTHER_APIS, &TRANSACTION_APIS) {
+        rule = with_api(rule, api);
+    }
     Ok(Box::new(InterceptClients { id: sampler.id, rule }))
+}
+
+/// Applies `rule` to `api`, as far as a correct cluster must tolerate that.
+fn with_api(mut rule: ClientRule, api: ClientApi) -> ClientRule {
+    let is_any_of = |names: &[&str]| names.contains(&api.to_string().as_str());
+    // An admin request that arrives after its retry would undo later ones.
+    if is_any_of(&["any"]) {
+        rule.side = Side::Answers;
+    }
+    rule.action = match rule.action {
+        // With transaction version 1, a request that arrives after its retry joins or ends the next
+        // transaction.
+        ClientAction::Detach if rule.side == Side::Answers || is_any_of(&TRANSACTION_APIS) => {
+            ClientAction::Hold
+        }
+        ClientAction::Reject(_) => {
+            let can_reject =
+                is_any_of(&COORDINATOR_APIS) && ClientApi::rejectable().any(|it| it == api);
+            let error = api.transient_errors(rule.side).into_iter().next().filter(|_| can_reject);
+            error.map_or(ClientAction::Drop, ClientAction::Reject)
+        }
+        action => action,
+    };
+    ClientRule { api, ..rule }
 }
 
 /// Parses a step's arguments into a rule without brokers, which are resolved when the step runs.
@@ -183,5 +239,23 @@ impl Fault for InterceptClients {
         let mut results = TargetResults::default();
         results.add(&"clients", released);
         Outcome::of_heal(results)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn random_rule_never_lets_a_retry_overtake_a_transactional_or_admin_request() {
+        let (api, side, brokers) = (ClientApi::PRODUCE, Side::Requests, BTreeSet::new());
+        let detach =
+            ClientRule { action: ClientAction::Detach, side, api, brokers, skip: 0, limit: None };
+        for name in OTHER_APIS.iter().chain(&TRANSACTION_APIS).chain(&COORDINATOR_APIS) {
+            let rule = with_api(detach.clone(), name.parse().unwrap());
+            let is_unsafe = *name == "any" || TRANSACTION_APIS.contains(name);
+            assert_eq!(rule.action == ClientAction::Hold, is_unsafe, "{name}");
+            assert_eq!(rule.side == Side::Answers, *name == "any");
+        }
     }
 }

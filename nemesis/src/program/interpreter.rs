@@ -435,7 +435,7 @@ impl<'a> Interpreter<'a> {
     async fn boot(&self, node: NodeName) -> Result<Json, StepError> {
         let cluster = self.runner.cluster();
         let spec = cluster.spec(node).map_err(StepError::because)?;
-        cluster.ensure_running(node).await.map_err(StepError::because)?;
+        self.runner.start_if_down(node).await.map_err(StepError::because)?;
         tokio::select! {
             ready = await_brokers(slice::from_ref(spec), BOOT_TIMEOUT) => {
                 ready.map(|()| json!("answers")).map_err(StepError)
