@@ -18,6 +18,9 @@ fn run_dirs(results: &TestDir) -> Vec<String> {
     dirs.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect()
 }
 
+/// Keeps hunts from downloading the Java client, and from transactions, which need longer runs.
+const PLAIN_CLIENTS: [&str; 2] = ["--client=librdkafka", "--workload=queue"];
+
 /// A short hunt has no findings, and the directories of its valid runs are removed.
 pub(crate) fn correct_broker_has_no_findings() {
     let results = TestDir::new();
@@ -26,6 +29,7 @@ pub(crate) fn correct_broker_has_no_findings() {
     let flags = "hunt --format=json --budget=1h --jobs=2 --seed=1 --time-limit=4s --warm-up=2s";
     let hunt = Command::new(PROGRAM)
         .args(flags.split(' '))
+        .args(PLAIN_CLIENTS)
         .arg("--results")
         .arg(results.path())
         .stdout(Stdio::piped())
@@ -53,7 +57,8 @@ pub(crate) fn budget_stops_a_run_and_leaves_nothing_behind() {
     let results = TestDir::new();
     let place = results.path().to_string_lossy();
     let flags = "hunt --format=json --budget=4s --time-limit=4s --jobs=1 --seed=1 --results";
-    let hunted = highwater(&flags.split(' ').chain([&*place]).collect::<Vec<_>>());
+    let hunted =
+        highwater(&flags.split(' ').chain([&*place]).chain(PLAIN_CLIENTS).collect::<Vec<_>>());
     assert_eq!(hunted.status.code(), Some(2), "{}", output_text(&hunted));
     let found: Value = serde_json::from_slice(&hunted.stdout).expect("JSON");
     assert_eq!([&found["runs"], &found["stopped_runs"]], [0, 1], "{found}");
@@ -67,7 +72,7 @@ fn hunt_with_impossible_slo(results: &TestDir, flags: &[&str], exit_code: i32) -
                    --nemesis=none --slo=recovery<0ms";
     let results = results.path().to_string_lossy();
     let command: Vec<&str> = command.split(' ').chain(["--results", &results]).collect();
-    let output = highwater(&[&command, flags].concat());
+    let output = highwater(&[&command, flags, &PLAIN_CLIENTS].concat());
     assert_eq!(output.status.code(), Some(exit_code), "{}", output_text(&output));
     serde_json::from_slice(&output.stdout).expect("JSON")
 }

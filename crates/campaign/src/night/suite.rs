@@ -257,6 +257,8 @@ fn plan(
     if nemesis.selects_all() || (nemesis.nemesis.is_none() && nemesis.nemesis_script.is_none()) {
         plan.cluster.node_needs.clear();
     }
+    // Likewise for the client library.
+    plan.client = listed.patch.workload.client.clone().unwrap_or_default();
     Ok((listed, plan))
 }
 

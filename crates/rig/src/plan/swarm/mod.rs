@@ -5,6 +5,7 @@
 //! bugs. No generated combination permits data loss.
 
 mod background;
+mod clients;
 mod features;
 mod records;
 mod support;
@@ -153,6 +154,16 @@ const CONSUMER_CONFIGS: &[Choice] = &[
 
 /// Generates the flags for `seed`, omitting those that `given` already sets.
 pub(crate) fn draw(seed: u64, environment: &Environment, given: &[GivenFlag]) -> Vec<GivenFlag> {
+    draw_with(seed, environment, given, clients::has_java)
+}
+
+/// `has_java` starts a JVM, and so is called only if the seed chooses the Java client.
+fn draw_with(
+    seed: u64,
+    environment: &Environment,
+    given: &[GivenFlag],
+    has_java: fn() -> bool,
+) -> Vec<GivenFlag> {
     let (system, tuning) = (environment.system, environment.system.tuning());
     let capabilities = system.definition().capabilities_of(&environment.version);
     let mut draw =
@@ -215,12 +226,16 @@ pub(crate) fn draw(seed: u64, environment: &Environment, given: &[GivenFlag]) ->
     draw.comparison(seed);
     draw.timer_configs(seed);
     draw.background_work(seed);
-    draw.high_latency(seed, incidents);
+    let has_high_latency = draw.high_latency(seed, incidents);
     let possible = draw.possible_faults(&environment.faults, given);
     let faults = draw.faults(&possible, if incidents { INCIDENT_FAULTS } else { &[] });
     draw.fsync(seed, incidents, &faults, given);
     draw.features(seed, incidents, &faults, given);
     draw.records(seed, incidents, given);
+    if !has_high_latency {
+        draw.transactions(seed, given);
+    }
+    draw.client_library(seed, &environment.version, given, has_java);
     let mut drawn = draw.drawn;
     if drawn.iter().any(is_large) {
         // Drop the small segment size: each large record would roll a segment, which makes crash
@@ -320,10 +335,10 @@ impl Draw {
         self.flag("rate", INCIDENT_RATE);
     }
 
-    /// Configures some incident runs for high-latency followers.
-    fn high_latency(&mut self, seed: u64, incidents: bool) {
+    /// Configures some incident runs for high-latency followers. Returns true for those.
+    fn high_latency(&mut self, seed: u64, incidents: bool) -> bool {
         if !incidents || !stream(seed, "swarm, afar").random_bool(HIGH_LATENCY_PROBABILITY) {
-            return;
+            return false;
         }
         let conflicts = |value: &String| {
             let name = value.split('=').next().unwrap_or_default();
@@ -331,6 +346,7 @@ impl Draw {
         };
         self.drawn.retain(|flag| flag.name != "extra-topics" && !flag.values.iter().any(conflicts));
         self.settings(&[HIGH_LATENCY_LAG]);
+        true
     }
 
     /// Samples `--final-restart` and frequent metadata snapshots, to test recovery of state that
@@ -504,6 +520,10 @@ mod tests {
     const SYNCED: &str = "log.durability=fsync";
     const SYNCED_BY_KAFKA: &str = "log.flush.interval.messages=1";
 
+    fn draw(seed: u64, environment: &Environment, given: &[GivenFlag]) -> Vec<GivenFlag> {
+        draw_with(seed, environment, given, || true)
+    }
+
     fn environment() -> Environment {
         Environment {
             system: SystemKind::Highwater,
@@ -623,6 +643,25 @@ mod tests {
             let is_limited = run.contains("incidents") || run.contains("segment.bytes");
             assert_eq!(run.contains("records=1000"), is_limited, "{run}");
         }
+    }
+
+    #[test]
+    fn transactions_and_the_java_client_are_chosen_where_they_can_run() {
+        let all = |environment: &Environment, given: &[GivenFlag]| -> String {
+            (0..60).map(|seed| words(&draw(seed, environment, given)) + " ").collect()
+        };
+        let (system, version) = (SystemKind::Kafka, "3.9.1".to_owned());
+        let drawn = all(&Environment { system, version, ..environment() }, &[]);
+        for expected in ["queue,txn", "queue,eos", "txn-coordinator", "--client=java:3.9.1"] {
+            assert!(drawn.contains(expected), "{expected}");
+        }
+        assert!(all(&environment(), &[]).contains("--client=java "));
+        let mut without_java = (0..60).map(|seed| draw_with(seed, &environment(), &[], || false));
+        assert!(without_java.all(|flags| !has_flag(&flags, "client")));
+        let retention = GivenFlag::new("topic-config", "retention.ms=5000");
+        assert!(!all(&environment(), &[retention]).contains("--workload"));
+        let drawn = all(&environment(), &[GivenFlag::new("client", "exec:driver")]);
+        assert!(!drawn.contains("--workload") && !drawn.contains("--client"));
     }
 
     #[test]
