@@ -64,10 +64,9 @@ impl<'a> Bundle<'a> {
         if let Some(version) = test.versions.get(test.plan.cluster.system.name()) {
             version.clone_into(&mut test.plan.cluster.version);
         }
-        let diagnoses = diagnose(&input.history, &input.verdict);
-        let subject =
-            subjects(&input.history, &input.verdict, &diagnoses, None)?.into_iter().next();
-        let (diagnosis, subject) = (diagnoses.into_iter().next().zip(subject))
+        let found = diagnose(&input.history, &input.verdict);
+        let subject = subjects(&input.history, &input.verdict, &found, None)?.into_iter().next();
+        let (diagnosis, subject) = (found.into_iter().next().zip(subject))
             .filter(|_| input.verdict.broken().next().is_some())
             .ok_or_else(|| reject("has no violation to report"))?;
         Ok(Self {

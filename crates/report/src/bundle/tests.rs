@@ -56,7 +56,7 @@ fn bundle_has_the_evidence_but_no_secret_or_host_path() {
     let input = run_with_markers(root.path());
     let files: BTreeMap<_, _> =
         Bundle::new(&input).unwrap().files("Failed in /MARKER.").unwrap().into_iter().collect();
-    assert_eq!(Vec::from_iter(files.keys()), ["README.md", "logs/n1.log", "scenario.toml"]);
+    assert_eq!(files.keys().collect::<Vec<_>>(), ["README.md", "logs/n1.log", "scenario.toml"]);
     for (name, text) in &files {
         assert!(!text.contains("MARKER") && !text.contains('\u{fffd}'), "{name}: {text}");
     }
