@@ -20,7 +20,11 @@
 //! | [`admin`] | the admin listener: health, metrics, state |
 //! | [`open_files`] | the open file limit |
 //! | [`fatal`] | fatal errors |
+//! | `blocking` | where rename, unlink and fsync may run |
+//! | `assertions` | whether invariants are asserted |
 
+mod assertions;
+mod blocking;
 mod compat;
 
 // With `seeded-bugs`, the modules come from a patched copy that build.rs generates.

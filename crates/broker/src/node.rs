@@ -15,6 +15,7 @@ use tokio::time::timeout;
 use tracing::{info, warn};
 
 use crate::admin::{self, AdminState};
+use crate::blocking;
 use crate::clock;
 use crate::config::{Config, Listener, NodeConfig};
 use crate::controller::{self, ActiveSettings, Controller};
@@ -57,6 +58,7 @@ pub fn run(
 }
 
 async fn run_until(config: Config, stop: BoxFuture<'static, ()>) -> Result<(), NodeError> {
+    blocking::node_started();
     let config = Arc::new(config);
     #[cfg(feature = "seeded-bugs")]
     for bug in &config.seeded_bugs {
@@ -113,7 +115,11 @@ struct RunningLifecycle {
 
 impl Node {
     async fn open(config: Arc<Config>, files: OpenFiles, fatal: Fatal) -> Result<Self, NodeError> {
-        let directory = LogDirectory::open(&config.log_dir, config.node, &config.cluster_id)
+        let own = Arc::clone(&config);
+        let open = move || LogDirectory::open(&own.log_dir, own.node, &own.cluster_id);
+        let directory = blocking::run(open)
+            .await
+            .map_err(|error| disk(&config.log_dir, &error))?
             .map_err(|error| disk(&config.log_dir, &error))?;
         let peers = Arc::new(Peers::default());
         let quorum = open_quorum(&config, Arc::clone(&peers)).await?;

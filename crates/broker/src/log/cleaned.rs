@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use replication::types::Offset;
 
+use crate::blocking;
 use crate::log::LogError;
 
 /// Extension of a compacted segment that is being written.
@@ -43,11 +44,13 @@ impl Cleaned {
 
     /// Fsyncs the file and returns its size.
     pub(super) fn finish(self) -> Result<u64, LogError> {
+        blocking::assert_allowed();
         self.file.sync_all().map_err(LogError::disk(&self.path))?;
         Ok(self.size)
     }
 
     pub(super) fn discard(self) -> Result<(), LogError> {
+        blocking::assert_allowed();
         fs::remove_file(&self.path).map_err(LogError::disk(&self.path))
     }
 }

@@ -5,15 +5,18 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use uuid::Uuid;
+
+use crate::blocking;
 
 /// Suffix of a directory whose removal is in progress. Startup finishes removing these.
 pub(super) const DELETED_SUFFIX: &str = "-delete";
 
 /// Makes the entries of `dir` durable.
 pub(crate) fn sync(dir: &Path) -> io::Result<()> {
+    blocking::assert_allowed();
     File::open(dir)?.sync_all()?;
     #[cfg(test)]
     journal::record(dir);
@@ -32,14 +35,25 @@ pub(crate) fn create_all(dir: &Path) -> io::Result<()> {
     missing.into_iter().try_for_each(sync_parent)
 }
 
-/// Removes `dir` and its contents. It is renamed first, so that a crash cannot leave some of its
-/// files under the original name.
+/// Removes `dir` and its contents.
 pub(super) fn remove_all(dir: &Path) -> io::Result<()> {
+    remove_marked(&mark_deleted(dir)?)
+}
+
+/// Renames `dir` durably and returns its new path. A crash during its removal then cannot leave
+/// some of its files under the original name.
+pub(super) fn mark_deleted(dir: &Path) -> io::Result<PathBuf> {
     // Use a random name, because the original plus the suffix may exceed the file name limit.
     let renamed = dir.with_file_name(format!("{}{DELETED_SUFFIX}", Uuid::new_v4()));
     fs::rename(dir, &renamed)?;
     sync_parent(dir)?;
-    fs::remove_dir_all(renamed)
+    Ok(renamed)
+}
+
+/// Removes a directory that [`mark_deleted`] has renamed.
+pub(crate) fn remove_marked(dir: &Path) -> io::Result<()> {
+    blocking::assert_allowed();
+    fs::remove_dir_all(dir)
 }
 
 fn parent(path: &Path) -> &Path {

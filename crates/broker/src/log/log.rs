@@ -12,6 +12,7 @@ use replication::leader_epoch_cache::LeaderEpochCache;
 use replication::types::{LeaderEpoch, Offset};
 use tracing::info;
 
+use crate::blocking;
 use crate::log::batch::{Batch, batches};
 use crate::log::checkpoint;
 use crate::log::durable_dir;
@@ -25,7 +26,7 @@ pub(super) const STRAY_SUFFIX: &str = "-stray";
 const MAX_INDEX_ENTRY: usize = 12;
 
 /// A replica's log, guarded by its owner's lock. Reads and writes use the page cache. A
-/// [`SyncTicket`] lets the fsync run outside the lock.
+/// [`SyncTicket`] lets the fsync run outside the lock, and a fork all other slow operations.
 #[derive(Debug)]
 pub struct Log {
     pub(super) dir: PathBuf,
@@ -67,6 +68,7 @@ impl SyncTicket {
     /// Runs the fsyncs. Blocks on disk I/O and holds no lock. After an error, the state on disk is
     /// unknown.
     pub fn run(&self) -> io::Result<()> {
+        blocking::assert_allowed();
         self.files.iter().try_for_each(|file| file.sync_data())?;
         match self.dir.as_deref().map_or(Ok(()), durable_dir::sync) {
             // Ignore a missing directory: the log has been deleted.
@@ -134,10 +136,24 @@ impl Log {
 
     /// Starts `epoch` at the log end offset and checkpoints it before returning (R21).
     pub fn begin_epoch(&mut self, epoch: LeaderEpoch) -> Result<(), LogError> {
-        if self.epochs.assign(epoch, self.end) {
-            self.write_epochs()?;
-        }
-        Ok(())
+        self.assign_epoch(epoch);
+        if self.epochs_unwritten { self.write_epochs() } else { Ok(()) }
+    }
+
+    /// Starts `epoch` at the log end offset (R21). Until it is checkpointed, recovery finds it in
+    /// the unsynced batches.
+    pub(crate) fn assign_epoch(&mut self, epoch: LeaderEpoch) {
+        self.epochs_unwritten |= self.epochs.assign(epoch, self.end);
+    }
+
+    /// Returns the leader epochs if they differ from their checkpoint.
+    pub(crate) fn unwritten_epochs(&self) -> Option<&LeaderEpochCache> {
+        self.epochs_unwritten.then_some(&self.epochs)
+    }
+
+    /// Records that the owner has checkpointed `epochs`.
+    pub(crate) fn epochs_written(&mut self, epochs: &LeaderEpochCache) {
+        self.epochs_unwritten &= self.epochs.entries() != epochs.entries();
     }
 
     pub(super) fn write_epochs(&mut self) -> Result<(), LogError> {
@@ -389,11 +405,24 @@ impl Log {
         high_watermark: Offset,
         now_ms: i64,
     ) -> Result<u64, LogError> {
-        if !self.settings.deletes {
-            return Ok(0);
-        }
         let before = self.size();
-        let mut left = before;
+        if let Some(start) = self.begin_retention(high_watermark, now_ms)? {
+            self.advance_start(start)?;
+        }
+        Ok(before - self.size())
+    }
+
+    /// Returns the log start offset that retention requires, or `None` if it has nothing to delete.
+    /// Rolls the active segment if it has expired.
+    pub(crate) fn begin_retention(
+        &mut self,
+        high_watermark: Offset,
+        now_ms: i64,
+    ) -> Result<Option<Offset>, LogError> {
+        if !self.settings.deletes {
+            return Ok(None);
+        }
+        let mut left = self.size();
         let mut start = self.start;
         let active = self.segments.keys().next_back().copied();
         let ends = self.segments.keys().skip(1).copied().chain([self.end]);
@@ -413,8 +442,8 @@ impl Log {
         if start == self.end && active.is_some_and(|base| base < start) {
             self.roll(start)?;
         }
-        self.advance_start(start)?;
-        Ok(before - self.size())
+        let has_segment_below = self.segment_starts().nth(1).is_some_and(|second| second <= start);
+        Ok((start > self.start || has_segment_below).then_some(start))
     }
 
     /// Writes the indexes and leader epochs, then fsyncs the log.
@@ -432,11 +461,18 @@ impl Log {
 
     /// Deletes the log. The directory is renamed first, so that a crash cannot leave a partial log.
     pub fn delete(&mut self) -> Result<(), LogError> {
+        let renamed = self.mark_deleted()?;
+        durable_dir::remove_marked(&renamed).map_err(LogError::disk(renamed))
+    }
+
+    /// Frees the log's name durably, and returns the directory that remains to be removed.
+    pub(crate) fn mark_deleted(&mut self) -> Result<PathBuf, LogError> {
         self.segments.clear();
+        self.unsynced.clear();
         // A later sync must not try to write the checkpoint.
         self.epochs_unwritten = false;
         info!(log = %self.dir.display(), "deleting log");
-        durable_dir::remove_all(&self.dir).map_err(LogError::disk(&self.dir))
+        durable_dir::mark_deleted(&self.dir).map_err(LogError::disk(&self.dir))
     }
 }
 

@@ -8,6 +8,7 @@
 //! | validation of produced records | [`validate`] |
 //! | one segment: records, offset index, time index | [`segment`] |
 //! | all segments: append, roll, truncate, retention | [`log`] |
+//! | changing files outside the owner's lock | `fork` |
 //! | reading | `read` |
 //! | file ranges for sendfile | `slice` |
 //! | scanning a segment, rebuilding its indexes | `scan` |
@@ -29,6 +30,7 @@ pub mod compaction;
 mod compression;
 pub mod directory;
 pub(crate) mod durable_dir;
+mod fork;
 #[expect(clippy::module_inception, reason = "the module defines the `Log` type")]
 pub mod log;
 mod marker;

@@ -15,6 +15,7 @@ use nix::fcntl::{FallocateFlags, fallocate};
 use replication::types::Offset;
 use tracing::debug;
 
+use crate::blocking;
 use crate::log::LogError;
 use crate::log::batch::{Batch, HEADER_BYTES};
 
@@ -35,8 +36,9 @@ pub struct Segment {
     pub size: u64,
     /// Number of truncations.
     pub(super) cuts: Arc<AtomicU64>,
-    index: Vec<(u32, u32)>,
-    times: Vec<(i64, u32)>,
+    /// The indexes are shared with a fork until either changes them.
+    index: Arc<Vec<(u32, u32)>>,
+    times: Arc<Vec<(i64, u32)>>,
     bytes_since_index: u64,
     /// The largest timestamp and the last offset of the batch that has it. The timestamp is -1
     /// while the segment is empty.
@@ -69,6 +71,7 @@ fn read_all(path: &Path) -> Result<Vec<u8>, LogError> {
 }
 
 fn remove(path: &Path) -> Result<(), LogError> {
+    blocking::assert_allowed();
     match fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(LogError::disk(path)(error)),
         _ => Ok(()),
@@ -98,12 +101,24 @@ impl Segment {
             file: Arc::new(file),
             size,
             cuts: Arc::default(),
-            index,
-            times,
+            index: Arc::new(index),
+            times: Arc::new(times),
             bytes_since_index: 0,
             max_timestamp,
             first_timestamp: None,
         })
+    }
+
+    /// Returns a second handle to the same file.
+    pub(super) fn fork(&self) -> Self {
+        Self {
+            dir: self.dir.clone(),
+            file: Arc::clone(&self.file),
+            cuts: Arc::clone(&self.cuts),
+            index: Arc::clone(&self.index),
+            times: Arc::clone(&self.times),
+            ..*self
+        }
     }
 
     /// Returns the largest record timestamp in epoch ms. Falls back to the file's mtime, then to
@@ -163,7 +178,7 @@ impl Segment {
             .flatten()
             .collect();
         let mut times = Vec::with_capacity(self.times.len() * TIME_ENTRY);
-        for (timestamp, offset) in &self.times {
+        for (timestamp, offset) in self.times.iter() {
             times.extend(timestamp.to_be_bytes());
             times.extend(offset.to_be_bytes());
         }
@@ -178,8 +193,8 @@ impl Segment {
 
     /// Clears the indexes so that [`Self::note`] can rebuild them.
     pub(super) fn clear_indexes(&mut self) -> Result<(), LogError> {
-        self.index.clear();
-        self.times.clear();
+        self.index = Arc::default();
+        self.times = Arc::default();
         self.bytes_since_index = 0;
         self.max_timestamp = (-1, Offset::UNDEFINED);
         self.first_timestamp = None;
@@ -213,7 +228,7 @@ impl Segment {
             // missing entry only lengthens scans.
             return;
         };
-        self.index.push((offset, position));
+        Arc::make_mut(&mut self.index).push((offset, position));
         self.note_time();
     }
 
@@ -222,7 +237,7 @@ impl Segment {
         let (timestamp, offset) = self.max_timestamp;
         let Ok(relative) = u32::try_from(offset - self.base) else { return };
         if self.times.last().is_none_or(|(last, _)| *last < timestamp) {
-            self.times.push((timestamp, relative));
+            Arc::make_mut(&mut self.times).push((timestamp, relative));
         }
     }
 
@@ -275,6 +290,7 @@ impl Segment {
 
     /// Fsyncs the `.log` file.
     pub(super) fn sync(&self) -> Result<(), LogError> {
+        blocking::assert_allowed();
         self.file.sync_data().map_err(LogError::disk(self.log_path()))
     }
 

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use replication::types::Offset;
 use tracing::info;
 
+use crate::blocking;
 use crate::log::cleaned::{CLEANED, SWAP, name};
 use crate::log::compaction::{Compacted, Group};
 use crate::log::durable_dir;
@@ -76,6 +77,7 @@ pub(super) fn recover(dir: &Path) -> Result<(), LogError> {
 }
 
 fn forget(dir: &Path) -> Result<(), LogError> {
+    blocking::assert_allowed();
     for (cleaned, ..) in left_over(dir, CLEANED)? {
         fs::remove_file(&cleaned).map_err(LogError::disk(&cleaned))?;
     }

@@ -93,8 +93,13 @@ impl Quorum {
             ..Config::default()
         };
         let raft_config = raft_config.validate().map_err(|error| failed(error.to_string()))?;
-        let machine = Machine::open(&config.dir)?;
-        let store = LogStore::open(&config.dir, machine.in_snapshot())?;
+        let dir = config.dir.clone();
+        let open = move || -> Result<_, QuorumError> {
+            let machine = Machine::open(&dir)?;
+            Ok((LogStore::open(&dir, machine.in_snapshot())?, machine))
+        };
+        let opened = crate::blocking::run(open).await;
+        let (store, machine) = opened.map_err(|error| failed(error.to_string()))??;
         let contacts = Contacts::new();
         let cluster: Arc<str> = config.cluster_id.into();
         let voters = config.voters.iter().map(|(id, at)| (raft_id(*id), at.clone())).collect();

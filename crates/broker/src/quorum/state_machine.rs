@@ -9,11 +9,11 @@ use openraft::storage::{RaftStateMachine, Snapshot};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder, StorageIOError};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
-use tokio::task::spawn_blocking;
 use tracing::{info, warn};
 
 use super::types::{LogId, Membership, RaftEntry, SnapshotMeta, StorageError, Types, WasApplied};
 use super::{Applied, QuorumError};
+use crate::blocking;
 use crate::controller::entry::Metadata;
 use crate::log::checkpoint::write_atomically;
 use crate::log::durable_dir;
@@ -125,7 +125,7 @@ impl Machine {
         let machine = self.clone();
         let dir = machine.lock().dir.clone();
         let path = dir.join(file_name(stored.meta.last_log_id.map_or(0, |id| id.index)));
-        spawn_blocking(move || {
+        blocking::run(move || {
             let text = serde_json::to_string(&stored)?;
             write_atomically(&path, &sealed(&text)).map_err(io::Error::other)?;
             let mut names = snapshots(&dir)?;

@@ -16,7 +16,6 @@ use openraft::{OptionalSend, RaftLogReader, StorageIOError};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::watch;
-use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use tracing::warn;
 
@@ -24,6 +23,7 @@ use super::QuorumError;
 use super::log_format::{self, line};
 use super::state_machine::InSnapshot;
 use super::types::{LogId, RaftEntry, StorageError, Types, Vote};
+use crate::blocking;
 use crate::log::checkpoint::write_atomically;
 use crate::log::durable_dir;
 
@@ -137,7 +137,7 @@ impl LogStore {
         work: impl FnOnce(&mut Inner) -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
         let store = self.clone();
-        spawn_blocking(move || work(&mut store.lock()))
+        blocking::run(move || work(&mut store.lock()))
             .await
             .unwrap_or_else(|error| Err(io::Error::other(error)))
     }

@@ -149,7 +149,7 @@ impl Partition {
             log_start: state.store.log_start(),
             log_append_time_ms: written.log_append_time_ms,
         };
-        if self.fsync {
+        if self.stored_end(&state.store) < state.store.log_end() {
             self.publish(&guard);
             drop(guard);
             self.wants_sync();
@@ -158,6 +158,18 @@ impl Partition {
             self.settle(guard, effects);
         }
         Ok(appended)
+    }
+
+    /// Waits for the fsync of `appended`, if `flush.messages` requires one. A failed fsync stops the
+    /// node.
+    pub(crate) async fn wait_for_flush(&self, appended: &Appended) {
+        loop {
+            let flushed = self.flushed.notified();
+            if !self.lock().store.awaits_flush(appended.required) {
+                return;
+            }
+            flushed.await;
+        }
     }
 
     /// Waits until `appended` satisfies acks=all, or until the deadline. After an error, the
@@ -210,13 +222,14 @@ impl Partition {
         }
     }
 
-    /// Records a completed fsync. With `log.durability=fsync`, this may advance the high watermark.
+    /// Records a completed fsync. If it was required, this may advance the high watermark.
     pub(super) fn synced(&self, ticket: &SyncTicket) {
         let mut guard = self.lock();
         let state = &mut *guard;
         state.store.synced(ticket);
+        self.flushed.notify_waiters();
         if let Role::Leader(leader) = &mut state.role {
-            let counts = state.store.synced_end();
+            let counts = self.stored_end(&state.store);
             if counts > leader.log_end() {
                 let effects = leader.appended(counts, clock::now(), &*state.brokers);
                 self.settle(guard, effects);

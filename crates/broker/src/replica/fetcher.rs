@@ -1,9 +1,14 @@
 //! The replica fetcher. One task per source broker fetches all its partitions in each request.
+//!
+//! The task itself only appends to the page cache. Truncations, deletions and fsyncs run as disk
+//! work on the blocking pool, during which their partition is not fetched. The task waits
+//! [`DISK_WAIT`] for that work, and then continues with the other partitions.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use kafka_protocol::ResponseError;
 use kafka_protocol::error::ParseResponseErrorCode;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
@@ -17,21 +22,25 @@ use replication::leader_epoch_cache::EpochEnd;
 use replication::partition::{Fenced, on_fenced};
 use replication::types::{BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionId, TopicId};
 use tokio::sync::{Notify, watch};
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::{debug, info, warn};
 
+use crate::blocking;
 use crate::config::Fetching;
 use crate::fatal::Fatal;
 use crate::net::connection::{Connection, RequestError};
 use crate::replica::follow::{FetchFrom, FromLeader};
 use crate::replica::leader_session::LeaderSession;
 use crate::replica::partition::Partition;
-use crate::replica::sync::sync_all;
 
 const FETCH_VERSION: i16 = 16;
 const LIST_OFFSETS_VERSION: i16 = 7;
 const EARLIEST: i64 = -2;
 const LATEST: i64 = -1;
+/// Maximum time that a partition's disk work delays the others. While that work lasts, it also
+/// limits their long polls, so that the partition can rejoin without a new connection.
+const DISK_WAIT: Duration = Duration::from_millis(20);
 
 /// State shared by a node's fetchers.
 #[derive(Clone, Debug)]
@@ -49,14 +58,22 @@ pub struct FetcherContext {
 struct Followed {
     partition: Arc<Partition>,
     leader_epoch: LeaderEpoch,
-    /// True once the initial truncation check has run (R26).
+    /// True once the initial truncation check has started (R26).
     started: bool,
+    /// Alive while the partition has disk work.
+    disk_work: Weak<()>,
     /// End of the backoff after an error.
     not_before: Option<Instant>,
     /// Set when fenced in the current epoch. Fetching resumes only with newer metadata (R32).
     failed: bool,
     /// The last error logged, to suppress repeats.
     last_error: Option<ResponseError>,
+}
+
+impl Followed {
+    fn has_disk_work(&self) -> bool {
+        self.disk_work.strong_count() > 0
+    }
 }
 
 /// A source broker and the partitions fetched from it.
@@ -66,6 +83,19 @@ struct Source {
     address: Mutex<String>,
     followed: Mutex<BTreeMap<PartitionId, Followed>>,
     changed: Notify,
+    disk_work_done: Notify,
+}
+
+impl Source {
+    fn new(id: NodeId, address: &str) -> Arc<Self> {
+        Arc::new(Self {
+            id,
+            address: Mutex::new(address.to_owned()),
+            followed: Mutex::default(),
+            changed: Notify::new(),
+            disk_work_done: Notify::new(),
+        })
+    }
 }
 
 /// All fetchers of a node.
@@ -102,6 +132,7 @@ impl Fetchers {
             partition: Arc::clone(partition),
             leader_epoch: epoch,
             started: false,
+            disk_work: Weak::new(),
             not_before: None,
             failed: false,
             last_error: None,
@@ -127,12 +158,7 @@ impl Fetchers {
     fn source(&self, id: NodeId, address: &str) -> Arc<Source> {
         let mut sources = lock(&self.sources);
         let source = sources.entry(id).or_insert_with(|| {
-            let source = Arc::new(Source {
-                id,
-                address: Mutex::new(address.to_owned()),
-                followed: Mutex::default(),
-                changed: Notify::new(),
-            });
+            let source = Source::new(id, address);
             tokio::spawn(run(Arc::clone(&source), self.context.clone()));
             source
         });
@@ -156,16 +182,19 @@ async fn run(source: Arc<Source>, context: FetcherContext) {
     let mut turn = 0_usize;
     loop {
         turn = turn.wrapping_add(1);
-        let requested = match ready(&source) {
-            Ok(requested) if requested.is_empty() => {
-                connection = None;
-                wait(&source).await;
-                continue;
-            }
-            Ok(requested) => requested,
-            Err(reason) => return context.fatal.stop(reason),
-        };
-        let fetching = fetch(&source, &context, connection.take(), (&requested, turn));
+        let Ready { requested, starting, has_disk_work } = ready(&source, &context);
+        if !starting.is_empty() {
+            await_briefly(starting).await;
+            continue;
+        }
+        if requested.is_empty() {
+            connection = connection.filter(|_| has_disk_work);
+            wait(&source).await;
+            continue;
+        }
+        let wait_max = context.settings.wait_max;
+        let wait_max = if has_disk_work { wait_max.min(DISK_WAIT) } else { wait_max };
+        let fetching = fetch(&source, &context, connection.take(), (&requested, turn), wait_max);
         let fetched = tokio::select! {
             biased;
             fetched = fetching => fetched,
@@ -180,56 +209,105 @@ async fn run(source: Arc<Source>, context: FetcherContext) {
                 continue;
             }
         };
-        if let Err(reason) = take(&source, &context, &mut open, &requested, response).await {
-            return context.fatal.stop(reason);
+        match take(&source, &context, &mut open, &requested, response).await {
+            Ok(disk_work) => await_briefly(disk_work).await,
+            Err(reason) => return context.fatal.stop(reason),
         }
         connection = Some((open, session));
     }
 }
 
-/// Waits until a partition is added or a backoff expires.
+async fn await_briefly(disk_work: Vec<JoinHandle<()>>) {
+    // Work that takes longer continues in its own task.
+    let _ = timeout(DISK_WAIT, join_all(disk_work)).await;
+}
+
+/// Waits until a partition is added, disk work ends or a backoff expires.
 async fn wait(source: &Source) {
     let soonest = lock(&source.followed)
         .values()
-        .filter(|followed| !followed.failed)
+        .filter(|followed| !followed.failed && !followed.has_disk_work())
         .filter_map(|followed| followed.not_before)
         .min();
     tokio::select! {
         biased;
         () = source.changed.notified() => {}
+        () = source.disk_work_done.notified() => {}
         () = async { sleep_until(soonest.unwrap_or_else(Instant::now)).await }, if soonest.is_some() => {}
     }
 }
 
-/// Returns the partitions that are ready to fetch. Fails only on a disk error.
-fn ready(source: &Source) -> Result<BTreeMap<PartitionId, PartitionFetch>, String> {
+/// The state of a source's partitions before a fetch.
+#[derive(Default)]
+struct Ready {
+    requested: BTreeMap<PartitionId, PartitionFetch>,
+    /// The initial truncation checks that have just started.
+    starting: Vec<JoinHandle<()>>,
+    has_disk_work: bool,
+}
+
+fn ready(source: &Arc<Source>, context: &FetcherContext) -> Ready {
     let now = Instant::now();
-    let mut requested = BTreeMap::new();
-    let mut gone = Vec::new();
-    let mut followed = lock(&source.followed);
-    for (id, followed) in followed.iter_mut() {
+    let mut ready = Ready::default();
+    lock(&source.followed).retain(|id, followed| {
+        if followed.has_disk_work() {
+            ready.has_disk_work = true;
+            return true;
+        }
         if followed.failed || followed.not_before.is_some_and(|not_before| now < not_before) {
-            continue;
+            return true;
         }
-        let (partition, epoch) = (&followed.partition, followed.leader_epoch);
-        if !followed.started {
-            partition
-                .begin_following(source.id, epoch)
-                .map_err(|error| format!("{}: {error}", partition.key()))?;
-            followed.started = true;
+        let (partition, epoch) = (Arc::clone(&followed.partition), followed.leader_epoch);
+        if !std::mem::replace(&mut followed.started, true) {
+            let begin = move |source: &Source| match partition.begin_following(source.id, epoch) {
+                Ok(()) => Ok(FetchOutcome::Nothing),
+                Err(error) => Err(format!("{}: {error}", partition.key())),
+            };
+            ready.starting.push(start_disk_work(source, context, followed, Box::new(begin)));
+            return true;
         }
-        match partition.fetch_from(source.id, epoch) {
-            Some(from) => {
-                requested
-                    .insert(*id, PartitionFetch { partition: Arc::clone(partition), epoch, from });
+        let Some(from) = partition.fetch_from(source.id, epoch) else { return false };
+        ready.requested.insert(*id, PartitionFetch { partition, epoch, from });
+        true
+    });
+    ready
+}
+
+/// Blocking work on one partition. It fails only on a disk error.
+type DiskWork = Box<dyn FnOnce(&Source) -> Result<FetchOutcome, String> + Send>;
+
+/// Runs `work` and then any fsync that the next fetch requires. The partition is not fetched
+/// meanwhile, or at all after an error.
+fn start_disk_work(
+    source: &Arc<Source>,
+    context: &FetcherContext,
+    followed: &mut Followed,
+    work: DiskWork,
+) -> JoinHandle<()> {
+    let running = Arc::new(());
+    followed.disk_work = Arc::downgrade(&running);
+    let (source, context) = (Arc::clone(source), context.clone());
+    let (partition, own_source) = (Arc::clone(&followed.partition), Arc::clone(&source));
+    let id = partition.id;
+    let work = move || {
+        let outcome = work(&own_source)?;
+        if partition.must_sync_before_fetch() {
+            partition.sync()?;
+        }
+        Ok(outcome)
+    };
+    tokio::spawn(async move {
+        match blocking::FOREGROUND.run(work).await.unwrap_or_else(|error| Err(error.to_string())) {
+            Ok(FetchOutcome::Bad) => back_off(&source, &context, id),
+            Ok(FetchOutcome::Grown | FetchOutcome::Nothing) => {}
+            Err(reason) => {
+                lock(&source.followed).remove(&id);
+                context.fatal.stop(reason);
             }
-            None => gone.push(*id),
         }
-    }
-    for id in gone {
-        followed.remove(&id);
-    }
-    Ok(requested)
+        drop(running);
+        source.disk_work_done.notify_one();
+    })
 }
 
 async fn fetch(
@@ -237,6 +315,7 @@ async fn fetch(
     context: &FetcherContext,
     connection: Option<(Connection, LeaderSession)>,
     (requested, turn): (&BTreeMap<PartitionId, PartitionFetch>, usize),
+    wait_max: Duration,
 ) -> Result<((Connection, LeaderSession), FetchResponse), RequestError> {
     let limit = context.settings.socket_timeout;
     let (mut connection, mut session) = if let Some(connection) = connection {
@@ -245,9 +324,9 @@ async fn fetch(
         let address = lock(&source.address).clone();
         (Connection::open(&address, limit).await?, LeaderSession::default())
     };
-    let request = request(context, &mut session, requested, turn);
-    let response =
-        connection.call(FETCH_VERSION, &request, limit + context.settings.wait_max).await?;
+    let request = request(context, &mut session, requested, turn)
+        .with_max_wait_ms(i32::try_from(wait_max.as_millis()).unwrap_or(i32::MAX));
+    let response = connection.call(FETCH_VERSION, &request, limit + wait_max).await?;
     session.on_response(response.session_id);
     Ok(((connection, session), response))
 }
@@ -295,7 +374,6 @@ fn request(
                 .with_replica_id(BrokerId(context.me.0))
                 .with_replica_epoch(context.broker_epoch.borrow().0),
         )
-        .with_max_wait_ms(i32::try_from(settings.wait_max.as_millis()).unwrap_or(i32::MAX))
         .with_min_bytes(settings.min_bytes)
         .with_max_bytes(settings.response_bytes)
         .with_session_id(session.id)
@@ -304,58 +382,81 @@ fn request(
         .with_topics(topics)
 }
 
-/// Processes a Fetch response. Fails only on a disk error.
+/// Processes a Fetch response and returns the disk work that it started. Fails only on a disk error.
 async fn take(
-    source: &Source,
+    source: &Arc<Source>,
     context: &FetcherContext,
     connection: &mut Connection,
     requested: &BTreeMap<PartitionId, PartitionFetch>,
     response: FetchResponse,
-) -> Result<(), String> {
+) -> Result<Vec<JoinHandle<()>>, String> {
     if let Some(error) = response.error_code.err() {
         debug!(source = source.id.0, ?error, "fetch rejected by leader");
         sleep(context.settings.backoff).await;
-        return Ok(());
+        return Ok(Vec::new());
     }
-    let mut grown = BTreeMap::new();
+    let mut started = Vec::new();
     for topic in response.responses {
         for reply in topic.partitions {
             let id = PartitionId { topic: TopicId(topic.topic_id), index: reply.partition_index };
             let Some(requested) = requested.get(&id) else { continue };
-            match reply.error_code.err() {
+            let work: DiskWork = match reply.error_code.err() {
+                None if changes_files(requested, &reply) => {
+                    let requested = requested.clone();
+                    Box::new(move |source| apply_fetched(source, &requested, reply))
+                }
                 None => match apply_fetched(source, requested, reply)? {
-                    FetchOutcome::Grown => {
-                        grown.insert(id, Arc::clone(&requested.partition));
+                    FetchOutcome::Grown if requested.partition.must_sync_before_fetch() => {
+                        Box::new(|_| Ok(FetchOutcome::Grown))
                     }
-                    FetchOutcome::Nothing => {}
-                    FetchOutcome::Bad => back_off(source, context, id),
+                    FetchOutcome::Grown | FetchOutcome::Nothing => continue,
+                    FetchOutcome::Bad => {
+                        back_off(source, context, id);
+                        continue;
+                    }
                 },
                 Some(ResponseError::OffsetOutOfRange) => {
-                    let settled = out_of_range(source, context, connection, requested).await;
-                    if let Err(reason) = settled {
-                        debug!(
-                            partition = requested.partition.key(),
-                            reason, "cannot list the leader's log start and end offsets"
-                        );
-                        back_off(source, context, id);
+                    match leader_range(context, connection, requested).await {
+                        Ok(range) => {
+                            let requested = requested.clone();
+                            Box::new(move |source| out_of_range(source, &requested, range))
+                        }
+                        Err(reason) => {
+                            debug!(
+                                partition = requested.partition.key(),
+                                reason, "cannot list the leader's log start and end offsets"
+                            );
+                            back_off(source, context, id);
+                            continue;
+                        }
                     }
                 }
-                Some(error) => rejected(source, context, id, requested, error),
+                Some(error) => {
+                    rejected(source, context, id, requested, error);
+                    continue;
+                }
+            };
+            // In a later epoch the response is stale, and the initial check syncs the log.
+            if let Some(followed) = lock(&source.followed).get_mut(&id)
+                && followed.leader_epoch == requested.epoch
+            {
+                started.push(start_disk_work(source, context, followed, work));
             }
         }
     }
-    sync_appended(grown).await
+    Ok(started)
 }
 
-/// With `log.durability=fsync`, syncs the logs that were appended to. The leader treats everything
-/// below the next fetch offset as durable.
-pub(super) async fn sync_appended(
-    grown: BTreeMap<PartitionId, Arc<Partition>>,
-) -> Result<(), String> {
-    if grown.values().any(|partition| partition.fsync) {
-        sync_all(grown).await?;
-    }
-    Ok(())
+fn diverging_epoch(response: &PartitionData) -> Option<EpochEnd> {
+    let (epoch, end) = (response.diverging_epoch.epoch, response.diverging_epoch.end_offset);
+    (epoch >= 0 && end >= 0).then_some(EpochEnd { epoch: LeaderEpoch(epoch), end: Offset(end) })
+}
+
+/// Returns true if applying `response` may do more than append to the page cache.
+fn changes_files(requested: &PartitionFetch, response: &PartitionData) -> bool {
+    let records = response.records.as_deref().unwrap_or_default();
+    diverging_epoch(response).is_some()
+        || requested.from.changes_files(records, Offset(response.log_start_offset))
 }
 
 /// The result of processing a partition response without an error code.
@@ -373,11 +474,7 @@ fn apply_fetched(
 ) -> Result<FetchOutcome, String> {
     let PartitionFetch { partition, epoch, from } = requested;
     let disk = |error| format!("{}: {error}", partition.key());
-    if response.diverging_epoch.epoch >= 0 && response.diverging_epoch.end_offset >= 0 {
-        let end = EpochEnd {
-            epoch: LeaderEpoch(response.diverging_epoch.epoch),
-            end: Offset(response.diverging_epoch.end_offset),
-        };
+    if let Some(end) = diverging_epoch(&response) {
         partition.diverged(source.id, *epoch, *from, end).map_err(disk)?;
         return Ok(FetchOutcome::Nothing);
     }
@@ -447,24 +544,30 @@ fn back_off(source: &Source, context: &FetcherContext, id: PartitionId) {
 
 /// Handles a fetch offset past the leader's log end (after an unclean election) or below its log
 /// start (after retention).
-async fn out_of_range(
+fn out_of_range(
     source: &Source,
+    requested: &PartitionFetch,
+    (earliest, latest): (Offset, Offset),
+) -> Result<FetchOutcome, String> {
+    let PartitionFetch { partition, epoch, from } = requested;
+    let disk = |error| format!("{}: {error}", partition.key());
+    if latest < from.offset {
+        let end = EpochEnd { epoch: from.last_epoch.unwrap_or(*epoch), end: latest };
+        partition.diverged(source.id, *epoch, *from, end).map_err(disk)?;
+    } else if earliest > from.offset {
+        partition.truncate_fully_and_start_at(source.id, *epoch, earliest).map_err(disk)?;
+    }
+    Ok(FetchOutcome::Nothing)
+}
+
+/// Returns the leader's log start and end offsets.
+async fn leader_range(
     context: &FetcherContext,
     connection: &mut Connection,
     requested: &PartitionFetch,
-) -> Result<(), String> {
-    let PartitionFetch { partition, epoch, from } = requested;
-    let disk = |error: crate::replica::store::StoreError| error.to_string();
+) -> Result<(Offset, Offset), String> {
     let latest = leader_offset(context, connection, requested, LATEST).await?;
-    if latest < from.offset {
-        let end = EpochEnd { epoch: from.last_epoch.unwrap_or(*epoch), end: latest };
-        return partition.diverged(source.id, *epoch, *from, end).map_err(disk);
-    }
-    let earliest = leader_offset(context, connection, requested, EARLIEST).await?;
-    if earliest > from.offset {
-        return partition.truncate_fully_and_start_at(source.id, *epoch, earliest).map_err(disk);
-    }
-    Ok(())
+    Ok((leader_offset(context, connection, requested, EARLIEST).await?, latest))
 }
 
 async fn leader_offset(
@@ -500,9 +603,70 @@ async fn leader_offset(
 
 #[cfg(test)]
 mod tests {
+    use kafka_protocol::messages::fetch_response::FetchableTopicResponse;
+
     use super::*;
-    use crate::replica::tests::{follows, new};
+    use crate::log::batch::tests::batch;
+    use crate::replica::tests::{follows, new, new_with_index, open};
     use crate::server::tests::TestNode;
+
+    fn context(leader: &TestNode) -> FetcherContext {
+        FetcherContext {
+            me: NodeId(2),
+            broker_epoch: watch::channel(BrokerEpoch::BYPASS).1,
+            settings: leader.config.fetching.clone(),
+            fatal: Fatal::default(),
+        }
+    }
+
+    /// Returns fetchers for node 1 whose task does not run.
+    async fn idle_fetchers() -> (Fetchers, Arc<Source>, TestNode) {
+        let (leader, source) = (TestNode::start().await, Source::new(NodeId(1), ""));
+        let fetchers = Fetchers::new(context(&leader));
+        lock(&fetchers.sources).insert(source.id, Arc::clone(&source));
+        (fetchers, source, leader)
+    }
+
+    #[tokio::test]
+    async fn partition_with_slow_files_is_left_out_of_fetches_until_they_are_done() {
+        let (fetchers, source, _leader) = idle_fetchers().await;
+        let [slow, fast] = [0, 1].map(|index| new_with_index(2, index));
+        for replica in [&slow, &fast] {
+            follows(replica, 1, 0, &[1]);
+            fetchers.follow(&replica.partition, source.id, "", LeaderEpoch(0));
+        }
+        let requested = || {
+            let Ready { requested, has_disk_work, .. } = ready(&source, &fetchers.context);
+            (requested.keys().map(|id| id.index).collect::<Vec<_>>(), has_disk_work)
+        };
+        let stalled = slow.partition.begin_head_edit();
+        let mut starting = ready(&source, &fetchers.context).starting;
+        starting.remove(1).await.unwrap();
+        assert_eq!(requested(), (vec![1], true));
+        drop(stalled);
+        starting.remove(0).await.unwrap();
+        assert_eq!(requested(), (vec![0, 1], false));
+    }
+
+    /// The leader counts records as replicated up to the fetch offset.
+    #[tokio::test]
+    async fn follower_syncs_before_next_fetch() {
+        let (fetchers, source, mut leader) = idle_fetchers().await;
+        let follower = open(2, tempfile::tempdir().unwrap(), 0, true);
+        let (partition, context) = (&follower.partition, &fetchers.context);
+        follows(&follower, 1, 0, &[1]);
+        fetchers.follow(partition, source.id, "", LeaderEpoch(0));
+        join_all(ready(&source, context).starting).await;
+        let data = PartitionData::default().with_records(Some(batch(0, 0, 3).into()));
+        let topic = FetchableTopicResponse::default().with_topic_id(partition.id.topic.0);
+        let response =
+            FetchResponse::default().with_responses(vec![topic.with_partitions(vec![data])]);
+        let requested = ready(&source, context).requested;
+        let disk_work = take(&source, context, &mut leader.client, &requested, response).await;
+        assert!(ready(&source, context).requested.is_empty());
+        join_all(disk_work.unwrap()).await;
+        assert_eq!(partition.recovery_point(), Offset(3));
+    }
 
     /// Regression test: the last partitions starved when every response was full.
     #[test]
@@ -527,21 +691,11 @@ mod tests {
         let follower = new(2);
         follows(&follower, 1, 0, &[1]);
         let (id, epoch) = (NodeId(1), LeaderEpoch(0));
-        let source = Source {
-            id,
-            address: Mutex::default(),
-            followed: Mutex::default(),
-            changed: Notify::new(),
-        };
-        let context = FetcherContext {
-            me: NodeId(2),
-            broker_epoch: watch::channel(BrokerEpoch::BYPASS).1,
-            settings: leader.config.fetching,
-            fatal: Fatal::default(),
-        };
+        let (source, context) = (Source::new(id, ""), context(&leader));
         let from = follower.partition.fetch_from(id, epoch).unwrap();
         let request = PartitionFetch { partition: Arc::clone(&follower.partition), epoch, from };
-        out_of_range(&source, &context, &mut leader.client, &request).await.unwrap();
+        let range = leader_range(&context, &mut leader.client, &request).await.unwrap();
+        out_of_range(&source, &request, range).unwrap();
         let from = follower.partition.fetch_from(id, epoch).unwrap();
         assert_eq!((from.log_start, from.offset), (Offset(2), Offset(2)));
     }

@@ -1,5 +1,6 @@
 //! Follower operations: appending fetched records, truncating a divergent tail and adopting the
-//! leader's high watermark.
+//! leader's high watermark. Truncations block on disk I/O, and so does an append for which
+//! [`FetchFrom::changes_files`] holds.
 
 use bytes::Bytes;
 use replication::leader_epoch_cache::EpochEnd;
@@ -9,8 +10,9 @@ use replication::partition::{
 use replication::types::{LeaderEpoch, NodeId, Offset};
 use tracing::{debug, info, warn};
 
-use crate::replica::partition::{Follower, Partition, Role, State};
-use crate::replica::store::StoreError;
+use crate::replica::edit::Rewrite;
+use crate::replica::partition::{Follower, Locked, Partition, Role, State};
+use crate::replica::store::{StoreError, starts_below};
 
 /// A follower's fetch position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,6 +22,13 @@ pub(super) struct FetchFrom {
     /// The latest leader epoch, or `None` if the epoch cache is empty.
     pub last_epoch: Option<LeaderEpoch>,
     pub log_start: Offset,
+}
+
+impl FetchFrom {
+    /// Returns true if a response to this position may replace or delete files.
+    pub(super) fn changes_files(&self, records: &[u8], leader_log_start: Offset) -> bool {
+        leader_log_start > self.log_start || starts_below(records, self.offset)
+    }
 }
 
 /// One partition of a Fetch response.
@@ -46,7 +55,8 @@ impl Partition {
         leader: NodeId,
         epoch: LeaderEpoch,
     ) -> Result<(), StoreError> {
-        let mut state = self.lock();
+        let rewrite = self.begin_rewrite();
+        let state = self.lock();
         let Some(follower) = self.following(&state, leader, epoch) else { return Ok(()) };
         let truncation = on_becoming_follower(
             state.store.epochs(),
@@ -54,7 +64,7 @@ impl Partition {
             follower.high_watermark,
         );
         self.truncate(
-            &mut state,
+            (rewrite, state),
             truncation,
             "the leader epoch cache is empty; truncating to the high watermark",
         )
@@ -69,7 +79,8 @@ impl Partition {
         from: FetchFrom,
         response: EpochEnd,
     ) -> Result<(), StoreError> {
-        let mut state = self.lock();
+        let rewrite = self.begin_rewrite();
+        let state = self.lock();
         let Some(follower) = self.following(&state, leader, epoch) else { return Ok(()) };
         if place(&state) != from {
             // The log has changed. Acting on a stale response could truncate acknowledged records.
@@ -85,12 +96,12 @@ impl Partition {
             "diverging epoch: on the leader, epoch {} ends at offset {}",
             response.epoch, response.end
         );
-        self.truncate(&mut state, truncation, &reason)
+        self.truncate((rewrite, state), truncation, &reason)
     }
 
     fn truncate(
         &self,
-        state: &mut State,
+        (rewrite, state): (Rewrite<'_>, Locked<'_>),
         truncation: Truncation,
         cause: &str,
     ) -> Result<(), StoreError> {
@@ -99,7 +110,7 @@ impl Partition {
         if offset >= from {
             // This replica led an epoch without appending. Remove that epoch, or the logs would
             // keep appearing to diverge.
-            return state.store.truncate_to(offset);
+            return rewrite.run(state, |store| store.truncate_to(offset));
         }
         info!(
             partition = self.key(),
@@ -116,11 +127,11 @@ impl Partition {
                 "truncating {partition} to offset {offset} below high watermark {high_watermark}"
             );
         }
-        let cut = state.store.truncate_to(offset);
-        self.bound_high_watermark(state);
-        cut?;
-        // Without an fsync, a power loss before the next append would restore the records.
-        if self.fsync { state.store.sync_now() } else { Ok(()) }
+        rewrite.run(state, |store| {
+            store.truncate_to(offset)?;
+            // Without an fsync, a power loss before the next append would restore the records.
+            if self.fsync { store.sync_now() } else { Ok(()) }
+        })
     }
 
     /// Discards the log and restarts at `offset`, when it ends outside the leader's offset range.
@@ -130,7 +141,8 @@ impl Partition {
         epoch: LeaderEpoch,
         offset: Offset,
     ) -> Result<(), StoreError> {
-        let mut state = self.lock();
+        let rewrite = self.begin_rewrite();
+        let state = self.lock();
         let Some(_) = self.following(&state, leader, epoch) else { return Ok(()) };
         info!(
             partition = self.key(),
@@ -139,18 +151,7 @@ impl Partition {
             to_offset = %offset,
             "truncating log fully and starting again at the leader's offset"
         );
-        let cut = state.store.truncate_fully_and_start_at(offset);
-        self.bound_high_watermark(&mut state);
-        cut
-    }
-
-    /// Clamps the high watermark to the log after a truncation, even a failed one (R20).
-    fn bound_high_watermark(&self, state: &mut State) {
-        let (log_start, log_end) = (state.store.log_start(), state.store.log_end());
-        if let Role::Follower(follower) = &mut state.role {
-            follower.high_watermark = follower.high_watermark.min(log_end).max(log_start);
-        }
-        self.publish(state);
+        rewrite.run(state, |store| store.truncate_fully_and_start_at(offset))
     }
 
     /// Appends fetched records and adopts the leader's high watermark (R20, R33). Returns true if
@@ -162,22 +163,32 @@ impl Partition {
         from: FetchFrom,
         response: &FromLeader,
     ) -> Result<bool, StoreError> {
-        let mut guard = self.lock();
-        let state = &mut *guard;
-        if self.following(state, leader, epoch).is_none() || place(state) != from {
+        let restart = starts_below(&response.records, from.offset).then(|| self.begin_rewrite());
+        let mut state = self.lock();
+        if self.following(&state, leader, epoch).is_none()
+            || state.is_rewriting
+            || place(&state) != from
+        {
             // The response is stale: the leader changed or the log was truncated.
             return Ok(false);
         }
         let grown = !response.records.is_empty();
-        if grown {
+        if let Some(rewrite) = restart {
+            rewrite.run(state, |store| store.append_fetched(&response.records))?;
+            state = self.lock();
+            if self.following(&state, leader, epoch).is_none() {
+                return Ok(true);
+            }
+        } else if grown {
             state.store.append_fetched(&response.records)?;
         }
         let (log_start, log_end) = (state.store.log_start(), state.store.log_end());
+        let lowest = log_start.max(state.next_log_start);
         if let Role::Follower(follower) = &mut state.role {
             let taken = follower_high_watermark(
                 follower.high_watermark,
                 response.high_watermark,
-                log_start,
+                lowest,
                 log_end,
             );
             if taken.regressed {
@@ -190,14 +201,35 @@ impl Partition {
                 );
             }
             follower.high_watermark = taken.value;
-            let start = response.log_start.min(taken.value);
-            if start > log_start {
-                state.store.advance_log_start(start)?;
-            }
             state.store.prune_transactions(taken.value);
         }
-        self.publish(&guard);
+        self.publish(&state);
+        drop(state);
+        if response.log_start > log_start {
+            self.follow_log_start(leader, epoch, response.log_start)?;
+        }
         Ok(grown)
+    }
+
+    /// Advances the log start offset to the leader's, but not beyond the high watermark.
+    fn follow_log_start(
+        &self,
+        leader: NodeId,
+        epoch: LeaderEpoch,
+        leader_log_start: Offset,
+    ) -> Result<(), StoreError> {
+        let edit = self.begin_head_edit();
+        let state = self.lock();
+        let Some(follower) = self.following(&state, leader, epoch) else { return Ok(()) };
+        let start = leader_log_start.min(follower.high_watermark);
+        edit.trim(state, start, |store| store.advance_log_start(start))
+    }
+
+    /// Returns true if the log needs an fsync before the next fetch, because the leader counts
+    /// everything below the fetch offset as stored.
+    pub(super) fn must_sync_before_fetch(&self) -> bool {
+        let state = self.lock();
+        self.stored_end(&state.store) < state.store.log_end()
     }
 }
 

@@ -4,10 +4,10 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use replication::types::Offset;
-use tokio::task::spawn_blocking;
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
 use tracing::{info, warn};
 
+use crate::blocking;
 use crate::clock;
 use crate::log::OffsetCheckpoint;
 use crate::replica::partition::Partition;
@@ -40,7 +40,7 @@ pub(super) fn start(replicas: &Arc<Replicas>) {
     });
     every(FLUSH_CHECK, replicas, |replicas| {
         for partition in replicas.all() {
-            log_failure("cannot flush log", partition.sync_if_due().map_err(StoreError::broken));
+            partition.request_sync_if_due();
         }
     });
     every(times.compaction_check, replicas, compact);
@@ -94,7 +94,7 @@ fn every(period: Duration, replicas: &Arc<Replicas>, work: fn(&Arc<Replicas>)) {
         loop {
             ticks.tick().await;
             let Some(replicas) = replicas.upgrade() else { return };
-            if let Err(error) = spawn_blocking(move || work(&replicas)).await {
+            if let Err(error) = blocking::run(move || work(&replicas)).await {
                 warn!(%error, "background task failed");
             }
         }
@@ -130,8 +130,11 @@ fn write_checkpoint(
     kind: OffsetCheckpoint,
     of: fn(&Partition) -> Offset,
 ) -> Result<(), StoreError> {
-    let offsets = || {
-        replicas.all().iter().map(|it| (it.topic.to_string(), it.id, of(it))).collect::<Vec<_>>()
+    let entry = |partition: &Arc<Partition>| {
+        // During a truncation, the replica still reports offsets that the checkpoints have lost.
+        let _tail = partition.file_locks.tail();
+        (partition.topic.to_string(), partition.id, of(partition))
     };
+    let offsets = || replicas.all().iter().map(entry).collect();
     replicas.context().directory.write_checkpoint(kind, offsets).map_err(StoreError::from)
 }

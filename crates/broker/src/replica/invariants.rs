@@ -1,21 +1,7 @@
 //! Replication invariants, asserted whenever a replica publishes its state in a test build.
 
-use std::sync::LazyLock;
-
 use replication::leader_epoch_cache::EpochStart;
 use replication::types::{LeaderEpoch, Offset};
-
-/// Returns true if the invariants are asserted in this process.
-///
-/// `cargo test --release` builds the broker for integration tests exactly as for a release, so
-/// `.cargo/config.toml` enables the assertions through the environment. Builds with seeded bugs
-/// never assert: the rig has to detect those bugs from the outside.
-pub(super) fn enabled() -> bool {
-    static REQUESTED: LazyLock<bool> = LazyLock::new(|| {
-        std::env::var_os("HIGHWATER_ASSERT_INVARIANTS").is_some_and(|it| it == "1")
-    });
-    !cfg!(feature = "seeded-bugs") && (cfg!(any(test, debug_assertions)) || *REQUESTED)
-}
 
 /// The state that a replica is about to publish, with parts of the one that it published last.
 #[derive(Clone, Copy, Debug)]

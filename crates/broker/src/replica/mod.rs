@@ -12,7 +12,8 @@
 //! | the replica fetcher, one task per source broker (R32) | [`fetcher`] |
 //! | the fetcher's incremental fetch session | `leader_session` |
 //! | AlterPartition, one request at a time (R16) | [`isr_requests`] |
-//! | group commit under `log.durability=fsync` | [`sync`] |
+//! | group commit for `log.durability=fsync`, `flush.messages` and `flush.ms` | [`sync`] |
+//! | renaming and deleting files outside a replica's lock | `edit`, `file_locks` |
 //! | `__consumer_offsets` and `__transaction_state` | [`offsets_topic`] |
 //! | syncing, retention, deleting one replica | `sync_and_retention` |
 //! | assertions in test builds | `invariants` |
@@ -21,7 +22,9 @@
 
 mod append;
 mod describe;
+mod edit;
 pub mod fetcher;
+mod file_locks;
 mod follow;
 pub mod housekeeping;
 mod invariants;

@@ -1,6 +1,7 @@
 //! One replica of one partition.
 
 use std::collections::BTreeMap;
+use std::ops::{Deref, DerefMut};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use replication::partition::{
@@ -8,13 +9,17 @@ use replication::partition::{
     Settings,
 };
 use replication::types::{LeaderEpoch, NodeId, Offset, PartitionEpoch, PartitionId};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Notify, mpsc, watch};
 use tracing::{debug, info, warn};
 
+use crate::assertions;
+use crate::blocking::LockHeld;
 use crate::clock;
+use crate::config::Durability;
 use crate::fatal::Fatal;
 use crate::log::LogSettings;
-use crate::replica::invariants::{self, Transition};
+use crate::replica::file_locks::FileLocks;
+use crate::replica::invariants::Transition;
 use crate::replica::store::{Store, StoreError};
 
 pub type Brokers = BTreeMap<NodeId, BrokerState>;
@@ -31,7 +36,7 @@ pub struct Proposed {
 pub struct Outbox {
     /// ISR proposals, sent outside the lock (R13).
     pub proposals: mpsc::UnboundedSender<Proposed>,
-    /// Replicas that need an fsync. `None` unless `log.durability=fsync`.
+    /// Replicas that need an fsync.
     pub unsynced: Option<mpsc::UnboundedSender<Arc<Partition>>>,
     /// Stops the node after a failed write, which leaves the state on disk unknown.
     pub fatal: Fatal,
@@ -81,10 +86,35 @@ pub(super) struct State {
     pub(super) role: Role,
     pub(super) brokers: Arc<Brokers>,
     pub(super) settings: TopicSettings,
+    /// True while a fork of the store is truncated or closed.
+    pub(super) is_rewriting: bool,
+    /// The offset to which a fork of the store is advancing the log start offset, or 0.
+    pub(super) next_log_start: Offset,
+}
+
+/// The lock on a replica's state.
+#[derive(Debug)]
+pub(super) struct Locked<'a> {
+    state: MutexGuard<'a, State>,
+    _held: LockHeld,
+}
+
+impl Deref for Locked<'_> {
+    type Target = State;
+
+    fn deref(&self) -> &State {
+        &self.state
+    }
+}
+
+impl DerefMut for Locked<'_> {
+    fn deref_mut(&mut self) -> &mut State {
+        &mut self.state
+    }
 }
 
 /// One replica of one partition. All its state is behind one lock, held for short page-cache
-/// writes and reads, never over an await.
+/// writes and reads, never over an await, rename, unlink or fsync.
 #[derive(Debug)]
 pub struct Partition {
     pub id: PartitionId,
@@ -95,10 +125,10 @@ pub struct Partition {
     /// Self-reference for outbox messages.
     own: Weak<Self>,
     state: Mutex<State>,
-    /// Held while a producer snapshot is taken and written, and while compaction may remove it.
-    /// Locked before `state`.
-    snapshot_file: Mutex<()>,
+    pub(super) file_locks: FileLocks,
     progress: watch::Sender<Progress>,
+    /// Wakes the writes that wait for `flush.messages`.
+    pub(super) flushed: Notify,
 }
 
 impl Partition {
@@ -106,7 +136,7 @@ impl Partition {
     pub(super) fn new(
         id: PartitionId,
         topic: Arc<str>,
-        me: NodeId,
+        (me, durability): (NodeId, Durability),
         outbox: Outbox,
         store: Store,
         high_watermark: Offset,
@@ -127,17 +157,24 @@ impl Partition {
             log_end: store.log_end(),
             closed: false,
         };
-        let state =
-            State { store, role: Role::Follower(follower), brokers: Arc::default(), settings };
+        let state = State {
+            store,
+            role: Role::Follower(follower),
+            brokers: Arc::default(),
+            settings,
+            is_rewriting: false,
+            next_log_start: Offset::ZERO,
+        };
         Arc::new_cyclic(|own| Self {
             id,
             topic,
             me,
-            fsync: outbox.unsynced.is_some(),
+            fsync: durability == Durability::Fsync,
             outbox,
             own: Weak::clone(own),
             state: Mutex::new(state),
-            snapshot_file: Mutex::default(),
+            file_locks: FileLocks::default(),
+            flushed: Notify::new(),
             progress: watch::Sender::new(progress),
         })
     }
@@ -156,22 +193,29 @@ impl Partition {
         *self.progress.borrow()
     }
 
-    pub(super) fn lock(&self) -> MutexGuard<'_, State> {
+    pub(super) fn lock(&self) -> Locked<'_> {
         // Ignore lock poisoning: after a handler panics, its append has either happened or not, so
         // the log is still usable.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        Locked { state, _held: LockHeld::enter() }
     }
 
-    pub(super) fn lock_snapshot_file(&self) -> MutexGuard<'_, ()> {
-        self.snapshot_file.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Returns the offset below which records count as stored on this replica: the log end offset,
+    /// unless `log.durability` or `flush.messages` requires an fsync first.
+    pub(super) fn stored_end(&self, store: &Store) -> Offset {
+        let log_end = store.log_end();
+        if self.fsync || store.awaits_flush(log_end) { store.synced_end() } else { log_end }
     }
 
-    /// Becomes leader, or updates the assignment within the current epoch. If the new epoch cannot
-    /// be persisted, fails and leaves the role unchanged.
-    pub(super) fn lead(&self, assignment: Assignment) -> Result<(), StoreError> {
+    /// Becomes leader, or updates the assignment within the current epoch. Returns true if the
+    /// epoch is new. Waits for a truncation that is in progress.
+    pub(super) fn lead(&self, assignment: Assignment) -> bool {
+        let _tail = self.file_locks.tail();
         let now = clock::now();
         let mut guard = self.lock();
         let state = &mut *guard;
+        let stored_end = self.stored_end(&state.store);
+        let mut is_new = false;
         let epoch = assignment.leader_epoch;
         let effects = match &mut state.role {
             Role::Leader(leader) if leader.leader_epoch() == epoch => {
@@ -179,10 +223,11 @@ impl Partition {
             }
             role => {
                 let high_watermark = role.high_watermark();
-                // Persist the new leader epoch before accepting any append (R21).
-                state.store.begin_epoch(epoch)?;
-                if self.fsync {
-                    state.store.sync_now()?;
+                is_new = true;
+                // Record the new leader epoch before accepting any append (R21).
+                state.store.assign_epoch(epoch);
+                if stored_end < state.store.log_end() {
+                    self.wants_sync();
                 }
                 info!(
                     partition = self.key(),
@@ -192,21 +237,22 @@ impl Partition {
                     %high_watermark,
                     "became leader"
                 );
-                let mut leader = Box::new(Leader::elected(
+                let leader = Leader::elected(
                     self.me,
                     assignment,
                     state.settings.replication,
                     state.store.log_end(),
                     high_watermark,
                     now,
-                ));
-                let effects = leader.appended(state.store.log_end(), now, &*state.brokers);
+                );
+                let mut leader = Box::new(leader.with_stored_end(stored_end));
+                let effects = leader.appended(stored_end, now, &*state.brokers);
                 *role = Role::Leader(leader);
                 effects
             }
         };
         self.settle(guard, effects);
-        Ok(())
+        is_new
     }
 
     /// Becomes a follower of `leader`, if any. Returns true if the role or leader epoch changed.
@@ -310,7 +356,7 @@ impl Partition {
     }
 
     /// Publishes progress, releases the lock and then sends any ISR proposal (R13).
-    pub(super) fn settle(&self, guard: MutexGuard<'_, State>, effects: Effects) {
+    pub(super) fn settle(&self, guard: Locked<'_>, effects: Effects) {
         self.publish(&guard);
         drop(guard);
         if let Some(proposal) = effects.propose {
@@ -375,7 +421,7 @@ impl Partition {
     }
 
     pub(super) fn publish(&self, state: &State) {
-        if invariants::enabled() {
+        if assertions::enabled() {
             self.assert_invariants(state);
         }
         let (leads, high_watermark) =

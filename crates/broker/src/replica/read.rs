@@ -12,7 +12,7 @@ use tracing::info;
 
 use crate::clock;
 use crate::log::{AbortedTransaction, LogSlice};
-use crate::replica::partition::{Partition, Role, State};
+use crate::replica::partition::{Locked, Partition, Role, State};
 
 /// The origin of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -281,7 +281,7 @@ impl Partition {
         &self,
         requester: &Requester,
         current_leader_epoch: Option<LeaderEpoch>,
-    ) -> Result<std::sync::MutexGuard<'_, State>, ResponseError> {
+    ) -> Result<Locked<'_>, ResponseError> {
         let state = self.lock();
         check_epoch(&state, current_leader_epoch)?;
         match (&state.role, requester) {
@@ -293,6 +293,10 @@ impl Partition {
 
 /// Returns the offset after the last record that `requester` may read (R34, T12).
 fn readable_end(state: &State, requester: &Requester, isolation: Isolation) -> Offset {
+    if state.is_rewriting {
+        // The segment files may no longer match this store.
+        return state.store.log_start();
+    }
     let log_end = state.store.log_end();
     let Requester::Consumer { .. } = requester else { return log_end };
     let visible = visible_end(state.role.high_watermark(), log_end);

@@ -1,8 +1,9 @@
 //! Manages this node's replicas according to the metadata, like Kafka's `ReplicaManager`.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, PoisonError, RwLock, Weak};
 
 use replication::controller::topics::METADATA_LOG;
 use replication::metadata::{Image, PartitionState, Resource, Topic};
@@ -12,10 +13,11 @@ use tokio::sync::{mpsc, watch};
 use tracing::{error, info, warn};
 
 use crate::admin::metrics::Summary;
+use crate::blocking;
 use crate::config::{Config, Durability};
 use crate::controller::entry::Metadata;
 use crate::fatal::Fatal;
-use crate::log::LogDirectory;
+use crate::log::{LogDirectory, durable_dir};
 use crate::net::controllers::Controllers;
 use crate::replica::fetcher::{FetcherContext, Fetchers};
 use crate::replica::housekeeping;
@@ -80,12 +82,9 @@ impl Replicas {
     /// Starts the background tasks. Logs are opened later, when metadata assigns them.
     pub fn open(context: ReplicasContext) -> Arc<Self> {
         let (proposals, proposed) = mpsc::unbounded_channel();
-        let mut outbox = Outbox { proposals, unsynced: None, fatal: context.fatal.clone() };
-        if context.config.durability == Durability::Fsync {
-            let (unsynced, to_sync) = mpsc::unbounded_channel();
-            outbox.unsynced = Some(unsynced);
-            tokio::spawn(sync::run(to_sync, context.fatal.clone()));
-        }
+        let (unsynced, to_sync) = mpsc::unbounded_channel();
+        let outbox = Outbox { proposals, unsynced: Some(unsynced), fatal: context.fatal.clone() };
+        tokio::spawn(sync::run(to_sync, context.fatal.clone()));
         let times = &context.config.times;
         tokio::spawn(isr_requests::run(
             context.config.node,
@@ -238,10 +237,7 @@ impl Replicas {
             };
             partition.set_settings(settings.clone());
             let before = partition.progress();
-            if let Err(reason) = self.apply_partition(image, &partition, state) {
-                self.context.fatal.stop(format!("{}: {reason}", partition.key()));
-                return;
-            }
+            self.apply_partition(image, &partition, state);
             let after = partition.progress();
             if (before.leads, before.leader_epoch) != (after.leads, after.leader_epoch)
                 && (before.leads || after.leads)
@@ -255,16 +251,14 @@ impl Replicas {
         }
     }
 
-    fn apply_partition(
-        &self,
-        image: &Image,
-        partition: &Arc<Partition>,
-        state: &PartitionState,
-    ) -> Result<(), StoreError> {
+    fn apply_partition(&self, image: &Image, partition: &Arc<Partition>, state: &PartitionState) {
         let assignment = Assignment::from(state);
         if state.leader == Some(self.context.config.node) {
             self.fetchers.unfollow(partition.id);
-            return partition.lead(assignment);
+            if partition.lead(assignment) {
+                tokio::spawn(checkpoint_epochs(Arc::downgrade(partition)));
+            }
+            return;
         }
         partition.follow(state.leader, &assignment);
         let address = state.leader.and_then(|leader| Some((leader, self.address(image, leader)?)));
@@ -274,7 +268,6 @@ impl Replicas {
             }
             None => self.fetchers.unfollow(partition.id),
         }
-        Ok(())
     }
 
     /// Returns the inter-broker address of `broker`.
@@ -299,7 +292,7 @@ impl Replicas {
         let partition = Partition::new(
             id,
             Arc::from(&*topic.name),
-            self.context.config.node,
+            (self.context.config.node, self.context.config.durability),
             self.outbox.clone(),
             store,
             high_watermark,
@@ -333,8 +326,11 @@ impl Replicas {
                 });
             }
             info!(partition = partition.key(), "no longer a replica; deleting its log");
-            if let Err(reason) = partition.delete() {
-                warn!(partition = partition.key(), %reason, "cannot delete the log of a removed replica");
+            match partition.delete() {
+                Ok(dir) => drop(tokio::spawn(remove_deleted_log(dir))),
+                Err(reason) => {
+                    warn!(partition = partition.key(), %reason, "cannot delete the log of a removed replica");
+                }
             }
         }
     }
@@ -375,8 +371,28 @@ impl Replicas {
             }
             Ok(())
         };
-        tokio::task::spawn_blocking(work)
-            .await
-            .unwrap_or_else(|error| Err(StoreError::broken(error.to_string())))
+        blocking::run(work).await.unwrap_or_else(|error| Err(StoreError::broken(error.to_string())))
+    }
+}
+
+/// Checkpoints a new leader's epoch. No write waits for this: an fsync of the log does it too.
+async fn checkpoint_epochs(partition: Weak<Partition>) {
+    let work = move || {
+        let Some(partition) = partition.upgrade() else { return };
+        if let Err(error) = partition.checkpoint_epochs() {
+            partition.wrote_nothing(&error);
+        }
+    };
+    if let Err(error) = blocking::BACKGROUND.run(work).await {
+        warn!(%error, "cannot write leader-epoch-checkpoint");
+    }
+}
+
+/// Unlinks the files of a deleted log. The next startup removes whatever remains.
+async fn remove_deleted_log(dir: PathBuf) {
+    let log = dir.display().to_string();
+    let removed = blocking::BACKGROUND.run(move || durable_dir::remove_marked(&dir)).await;
+    if let Err(error) = removed.unwrap_or_else(|error| Err(error.into())) {
+        warn!(log, %error, "cannot remove the files of a deleted log");
     }
 }

@@ -141,6 +141,8 @@ pub struct Store {
     snapshotted_producers: Offset,
     /// Time of the last fsync.
     flushed_at: Millis,
+    /// The offset up to which `flush.messages` requires an fsync.
+    flush_to: Offset,
 }
 
 /// Bytes appended since the last producer snapshot that trigger a new one, at shutdown and while
@@ -170,9 +172,42 @@ impl Store {
             checkpointed_start: directory.checkpointed(OffsetCheckpoint::LogStart, topic, id.index),
             snapshotted_producers: Offset::ZERO,
             flushed_at: clock::now(),
+            flush_to: Offset::ZERO,
         };
         store.read_producers()?;
         Ok(store)
+    }
+
+    /// Returns a copy on which to change files outside the partition's lock.
+    pub(super) fn fork(&self) -> Self {
+        Self {
+            directory: self.directory.clone(),
+            topic: self.topic.clone(),
+            log: self.log.fork(),
+            producers: self.producers.clone(),
+            verifications: Verifications::default(),
+            ..*self
+        }
+    }
+
+    /// Exchanges this store with `fork`. Nothing may have been appended since the fork.
+    pub(super) fn adopt(&mut self, fork: &mut Self) {
+        std::mem::swap(self, fork);
+        self.log.set_settings(fork.log.settings().clone());
+        // Keep the guard counter, so that no guard is issued twice.
+        self.verifications = std::mem::take(&mut fork.verifications);
+        self.verifications.clear();
+    }
+
+    /// Adopts what `fork` has deleted or compacted before its active segment.
+    pub(super) fn adopt_head(&mut self, fork: &mut Self, removed_markers: &[Offset]) {
+        // A discarded compaction pass leaves the aborted records in the log.
+        if fork.log.cleaned_to() > self.log.cleaned_to() {
+            self.producers.transactions.markers_removed(removed_markers);
+        }
+        self.log.adopt_head(&mut fork.log);
+        self.checkpointed_start = fork.checkpointed_start;
+        self.snapshotted_producers = fork.snapshotted_producers;
     }
 
     /// The high watermark as last checkpointed.
@@ -212,10 +247,17 @@ impl Store {
         Some((self.log.dir().to_owned(), snapshot))
     }
 
-    /// Fsyncs if `flush.messages` is reached.
-    fn flush_if_over_threshold(&mut self) -> Result<(), StoreError> {
+    /// Requires an fsync if `flush.messages` is reached.
+    fn require_flush_if_over_threshold(&mut self) {
         let unsynced = self.log.end() - self.log.synced_end();
-        if unsynced >= self.log.settings().flush_messages { self.sync_now() } else { Ok(()) }
+        if unsynced >= self.log.settings().flush_messages {
+            self.flush_to = self.log.end();
+        }
+    }
+
+    /// Returns true if `flush.messages` still requires an fsync of records below `end`.
+    pub(super) fn awaits_flush(&self, end: Offset) -> bool {
+        self.log.synced_end() < self.flush_to.min(end)
     }
 
     /// Returns true if there are unsynced records and `flush.ms` has elapsed.
@@ -267,7 +309,7 @@ impl Store {
         place(&mut bytes, base_offset, epoch);
         self.log.append(&bytes)?;
         self.track(&in_log, marker);
-        self.flush_if_over_threshold()?;
+        self.require_flush_if_over_threshold();
         Ok(Written { base_offset, last_offset: placed.last_offset(), log_append_time_ms })
     }
 
@@ -328,20 +370,22 @@ impl Store {
         self.producers.transactions.prune(self.log.start(), high_watermark);
     }
 
-    /// Verifies CRCs and appends batches as a follower.
+    /// Verifies CRCs and appends batches as a follower. Blocks on disk I/O if they start below the
+    /// log end offset.
     pub(super) fn append_fetched(&mut self, bytes: &[u8]) -> Result<(), StoreError> {
         for batch in crate::log::batches(bytes) {
             let (at, batch) = batch.map_err(LogError::from)?;
             crate::log::batch::check(&bytes[at..at + batch.bytes]).map_err(LogError::from)?;
         }
+        let restarts = starts_below(bytes, self.log.end());
         let mut rest = bytes;
         for batch in self.log.append(bytes)? {
             let whole;
             (whole, rest) = rest.split_at(batch.bytes);
             self.track(&batch, Marker::decode(whole, &batch));
         }
-        self.flush_if_over_threshold()?;
-        self.checkpoint_log_start(self.log.start())
+        self.require_flush_if_over_threshold();
+        if restarts { self.checkpoint_log_start(self.log.start()) } else { Ok(()) }
     }
 
     /// Checkpoints a log start offset inside a segment, which file names do not record. Must run
@@ -364,12 +408,22 @@ impl Store {
     fn cut_checkpoints(&mut self, end: Offset) -> Result<(), StoreError> {
         self.directory.cut(&self.topic, self.id, end)?;
         self.checkpointed_start = self.checkpointed_start.min(end);
+        self.flush_to = self.flush_to.min(end);
         Ok(())
     }
 
-    /// Starts and checkpoints a leader epoch (R21).
-    pub(super) fn begin_epoch(&mut self, epoch: LeaderEpoch) -> Result<(), StoreError> {
-        Ok(self.log.begin_epoch(epoch)?)
+    /// Starts a leader epoch (R21).
+    pub(super) fn assign_epoch(&mut self, epoch: LeaderEpoch) {
+        self.log.assign_epoch(epoch);
+    }
+
+    /// Returns the leader epochs and their directory, if they need a checkpoint.
+    pub(super) fn unwritten_epochs(&self) -> Option<(PathBuf, LeaderEpochCache)> {
+        self.log.unwritten_epochs().map(|epochs| (self.log.dir().to_owned(), epochs.clone()))
+    }
+
+    pub(super) fn epochs_written(&mut self, epochs: &LeaderEpochCache) {
+        self.log.epochs_written(epochs);
     }
 
     /// Truncates the log and rebuilds producer state.
@@ -480,15 +534,21 @@ impl Store {
         self.log.size()
     }
 
-    /// T14: applies retention below the last stable offset.
-    pub(super) fn apply_retention(
+    /// T14: returns the log start offset that retention requires, at most the last stable offset.
+    pub(super) fn begin_retention(
         &mut self,
         high_watermark: Offset,
         now_ms: i64,
-    ) -> Result<u64, StoreError> {
-        let freed = self.log.apply_retention(self.last_stable_offset(high_watermark), now_ms)?;
+    ) -> Result<Option<Offset>, StoreError> {
         self.prune_transactions(high_watermark);
-        Ok(freed)
+        Ok(self.log.begin_retention(self.last_stable_offset(high_watermark), now_ms)?)
+    }
+
+    /// Deletes the segments below `start` and returns the bytes freed.
+    pub(super) fn finish_retention(&mut self, start: Offset) -> Result<u64, StoreError> {
+        let before = self.log.size();
+        self.log.advance_start(start)?;
+        Ok(before - self.log.size())
     }
 
     /// T14: prepares a compaction pass below the last stable offset, if one is due.
@@ -510,13 +570,7 @@ impl Store {
             Snapshot::remove(self.log.dir())?;
             self.snapshotted_producers = Offset::ZERO;
         }
-        let cleaned_to = self.log.cleaned_to();
-        let freed = self.log.finish_compaction(done)?;
-        // A discarded pass leaves the aborted records in the log.
-        if self.log.cleaned_to() > cleaned_to {
-            self.producers.transactions.markers_removed(done.removed_markers());
-        }
-        Ok(freed)
+        Ok(self.log.finish_compaction(done)?)
     }
 
     pub(super) const fn cleaned_to(&self) -> Offset {
@@ -540,9 +594,16 @@ impl Store {
         }
     }
 
-    /// Deletes the log and its checkpoint entries.
-    pub(super) fn delete(&mut self) -> Result<(), StoreError> {
+    /// Drops the log's checkpoint entries, and returns its renamed directory for removal.
+    pub(super) fn delete(&mut self) -> Result<PathBuf, StoreError> {
         self.directory.gone(&self.topic, self.id);
-        Ok(self.log.delete()?)
+        self.flush_to = Offset::ZERO;
+        Ok(self.log.mark_deleted()?)
     }
+}
+
+/// Returns true if the first batch of `records` starts below `offset`. An empty log accepts such a
+/// batch by restarting at it, which replaces its files.
+pub(super) fn starts_below(records: &[u8], offset: Offset) -> bool {
+    matches!(crate::log::batches(records).next(), Some(Ok((_, first))) if first.base_offset < offset)
 }

@@ -1,6 +1,8 @@
-//! Replica maintenance: fsync, retention, compaction, closing, deletion and metrics.
+//! Replica maintenance: fsync, retention, compaction, closing, deletion and metrics. Functions that
+//! change files block on disk I/O, but not under the replica's lock.
 
 use std::fmt::Display;
+use std::path::PathBuf;
 
 use kafka_protocol::ResponseError;
 use replication::types::Offset;
@@ -8,18 +10,35 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::admin::metrics::Summary;
 use crate::clock;
-use crate::log::SyncTicket;
+use crate::log::{SyncTicket, checkpoint};
 use crate::producers::{ProducerDescription, ProducerSummary};
 use crate::replica::partition::{Partition, Role};
-use crate::replica::store::StoreError;
+use crate::replica::store::{Store, StoreError};
 
 /// Polling interval for the log start offsets that followers report in their fetches.
 const POLL_INTERVAL: std::time::Duration = std::time::Duration::from_millis(100);
 
 impl Partition {
-    /// Prepares an fsync to run outside the lock.
+    /// Checkpoints the leader epochs if they have changed.
+    pub(super) fn checkpoint_epochs(&self) -> Result<(), StoreError> {
+        let _files = self.file_locks.files();
+        let Some((dir, epochs)) = self.lock().store.unwritten_epochs() else { return Ok(()) };
+        checkpoint::write_epochs(&dir, &epochs)?;
+        self.lock().store.epochs_written(&epochs);
+        Ok(())
+    }
+
+    /// Prepares an fsync of records whose leader epochs are all checkpointed, because recovery does
+    /// not scan synced segments for them.
     pub(super) fn begin_sync(&self) -> Result<SyncTicket, StoreError> {
-        self.lock().store.begin_sync()
+        loop {
+            let mut state = self.lock();
+            if state.store.unwritten_epochs().is_none() {
+                return state.store.begin_sync();
+            }
+            drop(state);
+            self.checkpoint_epochs()?;
+        }
     }
 
     /// Fsyncs the log and advances its synced offset. Blocks on disk I/O. A failure stops the node.
@@ -36,15 +55,21 @@ impl Partition {
         Ok(())
     }
 
-    /// Calls [`Self::sync`] if `flush.ms` has elapsed.
-    pub(super) fn sync_if_due(&self) -> Result<(), String> {
-        let is_due = self.lock().store.is_flush_due(clock::now());
-        if is_due { self.sync() } else { Ok(()) }
+    /// Calls [`Self::sync`] unless all records are durable.
+    pub(super) fn sync_if_dirty(&self) -> Result<(), String> {
+        if self.recovery_point() < self.progress().log_end { self.sync() } else { Ok(()) }
+    }
+
+    /// Queues an fsync if `flush.ms` has elapsed.
+    pub(super) fn request_sync_if_due(&self) {
+        if self.lock().store.is_flush_due(clock::now()) {
+            self.wants_sync();
+        }
     }
 
     /// Writes a producer snapshot if one is due.
     pub(super) fn write_producer_snapshot(&self) -> Result<(), StoreError> {
-        let _snapshot_file = self.lock_snapshot_file();
+        let _files = self.file_locks.files();
         let noted = self.lock().store.producer_snapshot_due(false);
         match noted {
             Some((dir, snapshot)) => Ok(snapshot.write(&dir)?),
@@ -64,18 +89,20 @@ impl Partition {
     /// Applies retention and returns the bytes freed. Also expires producers idle since before
     /// `producers_since_ms`.
     pub(super) fn apply_retention(&self, producers_since_ms: i64) -> Result<u64, StoreError> {
-        let mut guard = self.lock();
-        let state = &mut *guard;
+        let edit = self.begin_head_edit();
+        let mut state = self.lock();
         if self.progress().closed {
             return Ok(0);
         }
         state.store.expire_producers(producers_since_ms);
         let high_watermark = state.role.high_watermark();
-        state.store.apply_retention(high_watermark, clock::wall_ms())
+        match state.store.begin_retention(high_watermark, clock::wall_ms())? {
+            Some(start) => edit.trim(state, start, |store| store.finish_retention(start)),
+            None => Ok(0),
+        }
     }
 
-    /// Compacts the log if due and returns the bytes freed. Blocks on disk I/O, but holds the lock
-    /// only to prepare and to swap files.
+    /// Compacts the log if due and returns the bytes freed.
     pub(super) fn compact(&self) -> Result<u64, StoreError> {
         let compaction = {
             let state = self.lock();
@@ -83,13 +110,14 @@ impl Partition {
         };
         let Some(compaction) = compaction else { return Ok(0) };
         let done = compaction.run()?;
-        let _snapshot_file = self.lock_snapshot_file();
-        let mut state = self.lock();
+        let edit = self.begin_head_edit();
+        let state = self.lock();
         if self.progress().closed {
             return Ok(0);
         }
         // A failure may leave the swap incomplete. Stop the node so that recovery completes it.
-        state.store.finish_compaction(&done).inspect_err(|error| self.wrote_nothing(error))
+        edit.run(state, done.removed_markers(), |store| store.finish_compaction(&done))
+            .inspect_err(|error| self.wrote_nothing(error))
     }
 
     /// Returns the first dirty offset.
@@ -100,13 +128,13 @@ impl Partition {
     /// Wakes waiting requests, then flushes and closes the log.
     pub(super) fn close_log(&self) -> Result<(), StoreError> {
         self.close();
-        self.lock().store.close()
+        self.begin_rewrite().run(self.lock(), Store::close)
     }
 
-    /// Wakes waiting requests, then deletes the log.
-    pub(super) fn delete(&self) -> Result<(), StoreError> {
+    /// Wakes waiting requests, then frees the log's name. Returns the directory to remove.
+    pub(super) fn delete(&self) -> Result<PathBuf, StoreError> {
         self.close();
-        self.lock().store.delete()
+        self.begin_rewrite().run(self.lock(), Store::delete)
     }
 
     /// Adds this replica's metrics to `summary`.
@@ -137,10 +165,13 @@ impl Partition {
     }
 
     /// Handles `DeleteRecords`: advances the log start offset to `before`, or to the high watermark
-    /// if `None`.
+    /// if `None`. Blocks on disk I/O.
     pub fn delete_records(&self, before: Option<Offset>) -> Result<Offset, ResponseError> {
-        let mut guard = self.lock();
-        let state = &mut *guard;
+        let edit = self.begin_head_edit();
+        let state = self.lock();
+        if self.progress().closed {
+            return Err(ResponseError::NotLeaderOrFollower);
+        }
         let Role::Leader(leader) = &state.role else {
             return Err(ResponseError::NotLeaderOrFollower);
         };
@@ -152,10 +183,9 @@ impl Partition {
         if !(Offset::ZERO..=leader.high_watermark()).contains(&start) {
             return Err(ResponseError::OffsetOutOfRange);
         }
-        state.store.advance_log_start(start).map_err(|error| error.response())?;
-        let start = state.store.log_start();
-        self.publish(&guard);
-        Ok(start)
+        let advance =
+            |store: &mut Store| store.advance_log_start(start).map(|()| store.log_start());
+        edit.trim(state, start, advance).map_err(|error| error.response())
     }
 
     /// Waits until every ISR member's log start offset reaches `start`, and returns the lowest.

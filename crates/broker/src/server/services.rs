@@ -15,6 +15,7 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use crate::admin::metrics::Metrics;
+use crate::blocking;
 use crate::config::NodeConfig;
 use crate::controller::entry::Metadata;
 use crate::controller::{Controller, ControllerResult};
@@ -163,9 +164,9 @@ impl NodeServices {
             if includes_registration(applied.index, *epoch.borrow()) {
                 let replicas = Arc::clone(&self.replicas);
                 let metadata = Arc::clone(&applied.state);
-                // Blocks while opening, truncating and deleting logs.
+                // Blocks while opening and deleting logs.
                 let work = move || replicas.apply(&metadata);
-                match tokio::task::spawn_blocking(work).await {
+                match blocking::run(work).await {
                     Ok(changes) => self.notify_coordinator(&changes),
                     Err(error) => tracing::error!(%error, "cannot apply metadata"),
                 }

@@ -164,6 +164,14 @@ impl Leader {
         }
     }
 
+    /// Counts only the records below `stored_end` as stored on a newly elected leader, until
+    /// [`Self::appended`] reports more. The epoch still starts at the log end offset.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_stored_end(self, stored_end: Offset) -> Self {
+        Self { log_end: stored_end.max(self.high_watermark).min(self.log_end), ..self }
+    }
+
     /// Applies newer metadata within the same leader epoch and clears any pending proposal.
     pub fn assigned(
         &mut self,

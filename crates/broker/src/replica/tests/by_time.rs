@@ -9,12 +9,12 @@ const CONSUMER: Requester = Requester::Consumer { leader_only: true };
 #[test]
 fn timestamp_lookup_after_election_returns_offset_not_available() {
     let (old, new) = (new(1), new(2));
-    old.partition.lead(assignment(1, &[1, 2])).unwrap();
+    old.partition.lead(assignment(1, &[1, 2]));
     follows(&new, 1, 1, &[1, 2]);
     append(&old, 3).unwrap();
     fetch(&old, &new, 1);
     assert_eq!(ends(&new), (0, 3), "the new leader's high watermark must lag");
-    new.partition.lead(assignment(2, &[1, 2])).unwrap();
+    new.partition.lead(assignment(2, &[1, 2]));
     let requested = |time_ms| new.partition.offset_for_timestamp(&CONSUMER, time_ms, None);
     assert_eq!(requested(1_000), Err(ResponseError::OffsetNotAvailable));
     assert_eq!(

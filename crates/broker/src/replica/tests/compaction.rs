@@ -12,7 +12,7 @@ use crate::log::records::tests::encoded;
 #[tokio::test]
 async fn failed_segment_swap_stops_node() {
     let leader = new(1);
-    leader.partition.lead(assignment(1, &[1])).unwrap();
+    leader.partition.lead(assignment(1, &[1]));
     let settings = LogSettings {
         segment_bytes: 1,
         compacts: true,

@@ -5,11 +5,10 @@ use super::*;
 #[test]
 fn high_watermark_waits_for_fsync() {
     let mut leader = open(1, tempfile::tempdir().unwrap(), 0, true);
-    leader.partition.lead(assignment(1, &[1])).unwrap();
+    leader.partition.lead(assignment(1, &[1]));
     append(&leader, 2).unwrap();
     assert_eq!(ends(&leader), (0, 2));
-    let unsynced =
-        leader.unsynced.as_mut().unwrap().try_recv().expect("an fsync should be requested");
+    let unsynced = leader.unsynced.try_recv().expect("an fsync should be requested");
     let ticket = unsynced.begin_sync().unwrap();
     append(&leader, 1).unwrap();
     ticket.run().unwrap();
@@ -20,7 +19,7 @@ fn high_watermark_waits_for_fsync() {
 #[test]
 fn records_left_unsynced_by_crash_are_synced_at_startup() {
     let killed = new(1);
-    killed.partition.lead(assignment(1, &[1])).unwrap();
+    killed.partition.lead(assignment(1, &[1]));
     append(&killed, 2).unwrap();
     let Replica { partition, disk, .. } = killed;
     drop(partition);
@@ -36,7 +35,7 @@ fn records_left_unsynced_by_crash_are_synced_at_startup() {
 fn truncation_syncs_the_log_only_under_fsync_durability() {
     for (fsync, synced_end) in [(true, 2), (false, 0)] {
         let replica = open(1, tempfile::tempdir().unwrap(), 0, fsync);
-        replica.partition.lead(assignment(1, &[1, 2])).unwrap();
+        replica.partition.lead(assignment(1, &[1, 2]));
         append(&replica, 2).unwrap();
         append(&replica, 2).unwrap();
         follows(&replica, 2, 2, &[2]);
@@ -44,5 +43,34 @@ fn truncation_syncs_the_log_only_under_fsync_durability() {
         let end = EpochEnd { epoch: LeaderEpoch(1), end: Offset(2) };
         replica.partition.diverged(NodeId(2), LeaderEpoch(2), from, end).unwrap();
         assert_eq!(replica.partition.recovery_point(), Offset(synced_end));
+    }
+}
+
+#[test]
+fn new_leader_counts_its_unsynced_records_only_after_an_fsync() {
+    let mut leader = open(1, tempfile::tempdir().unwrap(), 0, true);
+    leader.partition.lead(assignment(1, &[1]));
+    append(&leader, 2).unwrap();
+    leader.unsynced.try_recv().unwrap();
+    leader.partition.lead(assignment(2, &[1]));
+    assert_eq!(ends(&leader), (0, 2));
+    leader.unsynced.try_recv().expect("an fsync should be requested").sync().unwrap();
+    assert_eq!(ends(&leader), (2, 2));
+}
+
+#[test]
+fn r21_epoch_survives_a_crash_before_and_after_its_checkpoint() {
+    for is_synced in [false, true] {
+        let leader = new(1);
+        for epoch in [1, 4] {
+            leader.partition.lead(assignment(epoch, &[1]));
+            append(&leader, 2).unwrap();
+        }
+        let (epochs, dir) = (leader.partition.describe().epochs, leader.disk.path().join("t-0"));
+        if is_synced {
+            leader.partition.sync().unwrap();
+            assert_eq!(crate::log::checkpoint::read_epochs(&dir).unwrap(), epochs);
+        }
+        assert_eq!(edits::crash(leader).partition.describe().epochs, epochs);
     }
 }

@@ -1,6 +1,5 @@
 //! Edge cases of leading and following a partition.
 
-use std::collections::BTreeMap;
 use std::io;
 
 use futures_util::FutureExt as _;
@@ -8,12 +7,11 @@ use tokio::time::Instant;
 
 use super::*;
 use crate::log::LogError;
-use crate::replica::fetcher::sync_appended;
 
 /// The only replica of a partition, with `count` records.
 pub(crate) fn leader_with(count: i32) -> Replica {
     let leader = new(1);
-    leader.partition.lead(assignment(1, &[1])).unwrap();
+    leader.partition.lead(assignment(1, &[1]));
     append(&leader, count).unwrap();
     leader
 }
@@ -33,14 +31,14 @@ fn retry_of_truncated_batch_is_appended_again() {
     let replica = new(1);
     let records = Bytes::from(from_producer(0, 0, 2, 7, 0, 0));
     let send = || replica.partition.append(&records, true, None).unwrap().base_offset;
-    replica.partition.lead(assignment(1, &[1])).unwrap();
+    replica.partition.lead(assignment(1, &[1]));
     assert_eq!(send(), Offset(0));
     follows(&replica, 2, 2, &[2]);
     let from = replica.partition.fetch_from(NodeId(2), LeaderEpoch(2)).unwrap();
     let end = EpochEnd { epoch: LeaderEpoch(1), end: Offset(0) };
     replica.partition.diverged(NodeId(2), LeaderEpoch(2), from, end).unwrap();
     assert_eq!(ends(&replica).1, 0);
-    replica.partition.lead(assignment(3, &[1])).unwrap();
+    replica.partition.lead(assignment(3, &[1]));
     assert_eq!(send(), Offset(0), "the write must be acknowledged");
     assert_eq!(ends(&replica).1, 2);
 }
@@ -48,7 +46,7 @@ fn retry_of_truncated_batch_is_appended_again() {
 #[test]
 fn raised_min_isr_applies_immediately() {
     let leader = new(1);
-    leader.partition.lead(assignment(1, &[1])).unwrap();
+    leader.partition.lead(assignment(1, &[1]));
     let mut settings = leader.partition.lock().settings.clone();
     settings.replication.min_insync_replicas = 2;
     leader.partition.set_settings(settings);
@@ -58,7 +56,7 @@ fn raised_min_isr_applies_immediately() {
 #[test]
 fn duplicate_batch_requires_replication_of_original() {
     let leader = new(1);
-    leader.partition.lead(assignment(1, &[1, 2])).unwrap();
+    leader.partition.lead(assignment(1, &[1, 2]));
     let records = Bytes::from(from_producer(0, 0, 2, 7, 0, 0));
     let send = || leader.partition.append(&records, true, None).unwrap().required;
     assert_eq!(send(), Offset(2));
@@ -74,14 +72,14 @@ fn producer_continues_after_its_records_are_deleted() {
         written.map(|done| done.base_offset).map_err(|rejected| rejected.error)
     };
     let replica = new(1);
-    replica.partition.lead(assignment(1, &[1])).unwrap();
+    replica.partition.lead(assignment(1, &[1]));
     assert_eq!(send(&replica, 0), Ok(Offset(0)));
     assert_eq!(replica.partition.delete_records(None), Ok(Offset(2)));
     let Replica { partition, disk, .. } = replica;
     partition.close_log().unwrap();
     drop(partition);
     let replica = open(1, disk, 2, false);
-    replica.partition.lead(assignment(2, &[1])).unwrap();
+    replica.partition.lead(assignment(2, &[1]));
     assert_eq!(send(&replica, 2), Ok(Offset(2)));
 }
 
@@ -89,15 +87,15 @@ fn producer_continues_after_its_records_are_deleted() {
 #[test]
 fn reelected_leader_adopts_new_epoch() {
     let leader = new(1);
-    leader.partition.lead(assignment(1, &[1])).unwrap();
-    leader.partition.lead(assignment(2, &[1])).unwrap();
+    leader.partition.lead(assignment(1, &[1]));
+    leader.partition.lead(assignment(2, &[1]));
     assert_eq!(leader.partition.progress().leader_epoch, LeaderEpoch(2));
 }
 
 #[test]
 fn empty_fetch_propagates_log_start_offset() {
     let (leader, follower) = (new(1), new(2));
-    leader.partition.lead(assignment(1, &[1, 2])).unwrap();
+    leader.partition.lead(assignment(1, &[1, 2]));
     follows(&follower, 1, 1, &[1, 2]);
     (0..2).for_each(|_| assert!(append(&leader, 2).is_ok()));
     assert!(fetch(&leader, &follower, 1) && !fetch(&leader, &follower, 1));
@@ -126,31 +124,13 @@ fn delete_records_sets_log_start_to_requested_offset() {
 #[test]
 fn fsync_covers_only_records_appended_before_it_started() {
     let leader = open(1, tempfile::tempdir().unwrap(), 0, true);
-    leader.partition.lead(assignment(1, &[1])).unwrap();
+    leader.partition.lead(assignment(1, &[1]));
     append(&leader, 2).unwrap();
     let ticket = leader.partition.begin_sync().unwrap();
     append(&leader, 1).unwrap();
     ticket.run().unwrap();
     leader.partition.synced(&ticket);
     assert_eq!(ends(&leader).0, 2);
-}
-
-/// Returns a follower's synced offset just before its next fetch.
-async fn synced_before_the_next_fetch() -> Offset {
-    let (leader, follower) = (new(1), open(2, tempfile::tempdir().unwrap(), 0, true));
-    leader.partition.lead(assignment(1, &[1, 2])).unwrap();
-    follows(&follower, 1, 1, &[1, 2]);
-    append(&leader, 3).unwrap();
-    assert!(fetch(&leader, &follower, 1));
-    let partition = &follower.partition;
-    sync_appended(BTreeMap::from([(partition.id, Arc::clone(partition))])).await.unwrap();
-    partition.lock().store.synced_end()
-}
-
-/// The leader counts records as replicated up to the fetch offset.
-#[tokio::test]
-async fn follower_syncs_before_next_fetch() {
-    assert_eq!(synced_before_the_next_fetch().await, Offset(3));
 }
 
 /// `max.message.bytes` was lowered after the leader had appended the batch.
@@ -173,12 +153,15 @@ fn full_disk_stops_node() {
 
 #[test]
 fn leader_syncs_when_flush_messages_is_reached() {
-    let leader = leader_with(1);
+    let mut leader = leader_with(1);
     let mut settings = leader.partition.lock().settings.clone();
     settings.log.flush_messages = 3;
     leader.partition.set_settings(settings);
-    append(&leader, 2).unwrap();
-    assert_eq!(leader.partition.lock().store.synced_end(), Offset(3));
+    let appended = leader.partition.append(&batch(0, 0, 2).into(), false, None).unwrap();
+    let mut flushed = std::pin::pin!(leader.partition.wait_for_flush(&appended));
+    assert_eq!((flushed.as_mut().now_or_never(), ends(&leader)), (None, (1, 3)));
+    leader.unsynced.try_recv().expect("an fsync should be requested").sync().unwrap();
+    assert_eq!((flushed.now_or_never(), ends(&leader)), (Some(()), (3, 3)));
 }
 
 /// The consumer caught up with the previous leader, and no follower has fetched from the new one
@@ -186,7 +169,7 @@ fn leader_syncs_when_flush_messages_is_reached() {
 #[test]
 fn consumer_fetch_above_new_leader_high_watermark_succeeds() {
     let leader = new(1);
-    leader.partition.lead(assignment(1, &[1, 2])).unwrap();
+    leader.partition.lead(assignment(1, &[1, 2]));
     append(&leader, 3).unwrap();
     let consumer = read_as(Requester::Consumer { leader_only: true }, 3, None);
     assert_eq!(leader.partition.read(&consumer).map(drop), Ok(()));
@@ -196,9 +179,9 @@ fn consumer_fetch_above_new_leader_high_watermark_succeeds() {
 #[test]
 fn write_is_not_acknowledged_after_leader_epoch_changes() {
     let leader = new(1);
-    leader.partition.lead(assignment(1, &[1, 2])).unwrap();
+    leader.partition.lead(assignment(1, &[1, 2]));
     let appended = leader.partition.append(&batch(0, 0, 1).into(), true, None).unwrap();
-    leader.partition.lead(assignment(3, &[1])).unwrap();
+    leader.partition.lead(assignment(3, &[1]));
     assert_eq!(
         leader.partition.wait_for_acks_all(&appended, Instant::now()).now_or_never().unwrap(),
         Err(ResponseError::NotLeaderOrFollower)
@@ -219,7 +202,7 @@ fn earliest_offset_skips_deleted_records() {
 /// Returns the result of an acks=all write that one ISR member never fetches.
 async fn timed_out_write_result() -> Result<(), ResponseError> {
     let leader = new(1);
-    leader.partition.lead(assignment(1, &[1, 2])).unwrap();
+    leader.partition.lead(assignment(1, &[1, 2]));
     let appended = leader.partition.append(&batch(0, 0, 1).into(), true, None).unwrap();
     leader.partition.wait_for_acks_all(&appended, Instant::now()).await
 }
@@ -244,5 +227,5 @@ fn log_append_time_is_unix_time() {
 #[test]
 #[should_panic(expected = "LeaderOutsideIsr")]
 fn invariants_are_asserted_in_test_builds() {
-    new(1).partition.lead(assignment(1, &[2])).unwrap();
+    new(1).partition.lead(assignment(1, &[2]));
 }

@@ -4,6 +4,7 @@ mod by_time;
 mod compaction;
 mod durability;
 pub(crate) mod edge_cases;
+mod edits;
 mod recreated;
 mod transactions;
 
@@ -28,6 +29,7 @@ use super::partition::{Brokers, Outbox, Partition, Proposed, TopicSettings};
 use super::store::Store;
 use super::{FetchedByFollower, ReadRequest, Requester};
 use crate::clock;
+use crate::config::Durability;
 use crate::fatal::Fatal;
 use crate::log::batch::tests::{batch, from_producer};
 use crate::log::{LogDirectory, LogSettings, OffsetCheckpoint};
@@ -36,7 +38,7 @@ use crate::log::{LogDirectory, LogSettings, OffsetCheckpoint};
 pub(crate) struct Replica {
     pub(crate) partition: Arc<Partition>,
     proposed: mpsc::UnboundedReceiver<Proposed>,
-    unsynced: Option<mpsc::UnboundedReceiver<Arc<Partition>>>,
+    unsynced: mpsc::UnboundedReceiver<Arc<Partition>>,
     disk: TempDir,
     fatal: Fatal,
 }
@@ -50,7 +52,7 @@ fn brokers() -> Arc<Brokers> {
     Arc::new((1..=3).map(|id| (NodeId(id), state(id))).collect())
 }
 
-fn open(node: i32, disk: TempDir, high_watermark: i64, fsync: bool) -> Replica {
+pub(super) fn open(node: i32, disk: TempDir, high_watermark: i64, fsync: bool) -> Replica {
     open_with(node, disk, high_watermark, fsync, LogSettings::default())
 }
 
@@ -61,26 +63,40 @@ fn open_with(
     fsync: bool,
     log: LogSettings,
 ) -> Replica {
+    open_index(node, (disk, 0), high_watermark, fsync, log)
+}
+
+pub(super) fn new_with_index(node: i32, index: i32) -> Replica {
+    open_index(node, (tempfile::tempdir().unwrap(), index), 0, false, LogSettings::default())
+}
+
+fn open_index(
+    node: i32,
+    (disk, index): (TempDir, i32),
+    high_watermark: i64,
+    fsync: bool,
+    log: LogSettings,
+) -> Replica {
     let directory = LogDirectory::open(disk.path(), NodeId(node), "c").unwrap();
-    let id = PartitionId { topic: TopicId(Uuid::from_u128(1)), index: 0 };
+    let id = PartitionId { topic: TopicId(Uuid::from_u128(1)), index };
     let store = Store::open(&directory, "t", id, &log).unwrap();
     let (proposals, proposed) = mpsc::unbounded_channel();
     let (sync, unsynced) = mpsc::unbounded_channel();
     let fatal = Fatal::default();
-    let outbox = Outbox { proposals, unsynced: fsync.then_some(sync), fatal: fatal.clone() };
+    let outbox = Outbox { proposals, unsynced: Some(sync), fatal: fatal.clone() };
     let settings =
         TopicSettings { replication: Settings { lag_max_ms: 60_000, min_insync_replicas: 1 }, log };
     let partition = Partition::new(
         id,
         "t".into(),
-        NodeId(node),
+        (NodeId(node), if fsync { Durability::Fsync } else { Durability::PageCache }),
         outbox,
         store,
         Offset(high_watermark),
         settings,
     );
     partition.set_brokers(brokers());
-    Replica { partition, proposed, unsynced: fsync.then_some(unsynced), disk, fatal }
+    Replica { partition, proposed, unsynced, disk, fatal }
 }
 
 pub(super) fn new(node: i32) -> Replica {
@@ -146,7 +162,7 @@ fn fetch(leader: &Replica, follower: &Replica, epoch: i32) -> bool {
 #[test]
 fn deleted_replica_rejects_appends_without_disk_error() {
     let (leader, follower) = (new(1), new(2));
-    leader.partition.lead(assignment(1, &[1, 2])).unwrap();
+    leader.partition.lead(assignment(1, &[1, 2]));
     follows(&follower, 1, 1, &[1, 2]);
     append(&leader, 2).unwrap();
     let (source, epoch) = (leader.partition.me, LeaderEpoch(1));
@@ -178,7 +194,7 @@ fn ends(replica: &Replica) -> (i64, i64) {
 #[test]
 fn record_is_visible_once_replicated_to_isr() {
     let (leader, follower) = (new(1), new(2));
-    leader.partition.lead(assignment(1, &[1, 2])).unwrap();
+    leader.partition.lead(assignment(1, &[1, 2]));
     follows(&follower, 1, 1, &[1, 2]);
     assert_eq!(append(&leader, 3), Ok(Offset(0)));
     let consumer = read_as(Requester::Consumer { leader_only: true }, 0, None);
@@ -193,9 +209,9 @@ fn record_is_visible_once_replicated_to_isr() {
 #[test]
 fn r7_a_diverging_fetch_updates_nothing() {
     let (leader, mut old) = (new(1), new(2));
-    old.partition.lead(assignment(1, &[2])).unwrap();
+    old.partition.lead(assignment(1, &[2]));
     append(&old, 5).unwrap();
-    leader.partition.lead(assignment(2, &[1, 2])).unwrap();
+    leader.partition.lead(assignment(2, &[1, 2]));
     follows(&old, 1, 2, &[1, 2]);
     let from = old.partition.fetch_from(NodeId(1), LeaderEpoch(2)).unwrap();
     assert_eq!((from.offset, from.last_epoch), (Offset(5), Some(LeaderEpoch(1))));
@@ -210,7 +226,7 @@ fn r7_a_diverging_fetch_updates_nothing() {
 #[test]
 fn r24_a_record_above_the_follower_s_high_watermark_survives_its_restart() {
     let (leader, follower) = (new(1), new(2));
-    leader.partition.lead(assignment(1, &[1, 2])).unwrap();
+    leader.partition.lead(assignment(1, &[1, 2]));
     follows(&follower, 1, 1, &[1, 2]);
     append(&leader, 1).unwrap();
     fetch(&leader, &follower, 1);
@@ -222,14 +238,14 @@ fn r24_a_record_above_the_follower_s_high_watermark_survives_its_restart() {
     let follower = open(2, disk, 0, false);
     follows(&follower, 1, 1, &[1, 2]);
     assert_eq!(ends(&follower).1, 1, "not truncated to the high watermark");
-    follower.partition.lead(assignment(2, &[2])).unwrap();
+    follower.partition.lead(assignment(2, &[2]));
     assert_eq!(ends(&follower), (1, 1));
 }
 
 #[test]
 fn r33_diverging_response_only_clamps_high_watermark() {
     let follower = new(2);
-    follower.partition.lead(assignment(1, &[2])).unwrap();
+    follower.partition.lead(assignment(1, &[2]));
     append(&follower, 5).unwrap();
     assert_eq!(ends(&follower), (5, 5));
     follows(&follower, 1, 2, &[1, 2]);
@@ -246,7 +262,7 @@ fn r33_diverging_response_only_clamps_high_watermark() {
 #[test]
 fn r31_read_with_mismatched_leader_epoch_is_rejected() {
     let leader = new(1);
-    leader.partition.lead(assignment(5, &[1])).unwrap();
+    leader.partition.lead(assignment(5, &[1]));
     let call = |epoch: i32| {
         let request = ReadRequest {
             current_leader_epoch: Some(LeaderEpoch(epoch)),
@@ -262,7 +278,7 @@ fn r31_read_with_mismatched_leader_epoch_is_rejected() {
 #[test]
 fn a_follower_in_sync_is_proposed_for_the_isr() {
     let (mut leader, follower) = (new(1), new(2));
-    leader.partition.lead(assignment(1, &[1])).unwrap();
+    leader.partition.lead(assignment(1, &[1]));
     follows(&follower, 1, 1, &[1]);
     append(&leader, 2).unwrap();
     fetch(&leader, &follower, 1);
@@ -276,7 +292,7 @@ fn a_follower_in_sync_is_proposed_for_the_isr() {
 #[test]
 fn a_follower_appends_while_a_checkpoint_is_being_written() {
     let (leader, follower) = (new(1), new(2));
-    leader.partition.lead(assignment(1, &[1, 2])).unwrap();
+    leader.partition.lead(assignment(1, &[1, 2]));
     follows(&follower, 1, 1, &[1, 2]);
     append(&leader, 3).unwrap();
     let directory = follower.partition.lock().store.directory.clone();
@@ -294,7 +310,7 @@ fn a_follower_appends_while_a_checkpoint_is_being_written() {
 #[test]
 fn retry_returns_original_offset_across_failover() {
     let (leader, follower) = (new(1), new(2));
-    leader.partition.lead(assignment(1, &[1, 2])).unwrap();
+    leader.partition.lead(assignment(1, &[1, 2]));
     follows(&follower, 1, 1, &[1, 2]);
     let send = |replica: &Replica, sequence: i32| {
         let records = Bytes::from(from_producer(0, 0, 2, 7, 0, sequence));
@@ -309,7 +325,7 @@ fn retry_returns_original_offset_across_failover() {
     assert_eq!(send(&leader, 0), Ok(Offset(3)));
     assert_eq!(send(&leader, 4), Err(ResponseError::OutOfOrderSequenceNumber));
     fetch(&leader, &follower, 1);
-    follower.partition.lead(assignment(2, &[2])).unwrap();
+    follower.partition.lead(assignment(2, &[2]));
     assert_eq!(send(&follower, 0), Ok(Offset(3)));
     assert_eq!(send(&follower, 2), Ok(Offset(5)));
 }
@@ -317,7 +333,7 @@ fn retry_returns_original_offset_across_failover() {
 #[test]
 fn records_can_be_deleted_up_to_the_high_watermark() {
     let leader = new(1);
-    leader.partition.lead(assignment(1, &[1])).unwrap();
+    leader.partition.lead(assignment(1, &[1]));
     append(&leader, 2).unwrap();
     append(&leader, 2).unwrap();
     assert_eq!(
@@ -338,7 +354,7 @@ fn records_can_be_deleted_up_to_the_high_watermark() {
 #[test]
 fn delete_records_is_rejected_on_compact_only_topic() {
     let leader = new(1);
-    leader.partition.lead(assignment(1, &[1])).unwrap();
+    leader.partition.lead(assignment(1, &[1]));
     append(&leader, 2).unwrap();
     let mut settings = leader.partition.lock().settings.clone();
     settings.log.deletes = false;
@@ -350,7 +366,7 @@ fn delete_records_is_rejected_on_compact_only_topic() {
 #[test]
 fn log_start_offset_survives_kill() {
     let leader = new(1);
-    leader.partition.lead(assignment(1, &[1])).unwrap();
+    leader.partition.lead(assignment(1, &[1]));
     append(&leader, 9).unwrap();
     assert_eq!(leader.partition.delete_records(Some(Offset(5))), Ok(Offset(5)));
     let Replica { partition, disk, .. } = leader;
@@ -363,7 +379,7 @@ fn log_start_offset_survives_kill() {
 #[test]
 fn new_follower_replicates_from_log_start_inside_batch() {
     let (leader, follower) = (new(1), new(2));
-    leader.partition.lead(assignment(1, &[1])).unwrap();
+    leader.partition.lead(assignment(1, &[1]));
     append(&leader, 9).unwrap();
     leader.partition.delete_records(Some(Offset(5))).unwrap();
     follows(&follower, 1, 1, &[1]);
@@ -397,14 +413,16 @@ fn high_watermark_stays_within_log_after_failed_truncation() {
 #[test]
 fn truncation_clamps_checkpoints() {
     let replica = new(1);
-    replica.partition.lead(assignment(1, &[1])).unwrap();
+    replica.partition.lead(assignment(1, &[1]));
     (0..6).for_each(|_| assert!(append(&replica, 1).is_ok()));
     let id = replica.partition.id;
     let directory = replica.partition.lock().store.directory.clone();
     for kind in [OffsetCheckpoint::RecoveryPoint, OffsetCheckpoint::CleanedTo] {
         directory.write_checkpoint_of(kind, "t", id, Offset(6)).unwrap();
     }
-    replica.partition.lock().store.truncate_to(Offset(2)).unwrap();
+    follows(&replica, 2, 2, &[2]);
+    let rewrite = replica.partition.begin_rewrite();
+    rewrite.run(replica.partition.lock(), |store| store.truncate_to(Offset(2))).unwrap();
     let noted = [OffsetCheckpoint::RecoveryPoint, OffsetCheckpoint::CleanedTo]
         .map(|kind| directory.checkpointed(kind, "t", 0));
     assert_eq!(noted, [Offset(2); 2]);
@@ -415,7 +433,7 @@ fn truncation_clamps_checkpoints() {
 #[test]
 fn fetch_past_log_end_is_out_of_range_only_on_leader() {
     let (leader, follower) = (new(1), new(2));
-    leader.partition.lead(assignment(1, &[1])).unwrap();
+    leader.partition.lead(assignment(1, &[1]));
     append(&leader, 3).unwrap();
     follows(&follower, 1, 1, &[1]);
     let consumer = |from| read_as(Requester::Consumer { leader_only: false }, from, None);
@@ -433,12 +451,12 @@ fn fetch_past_log_end_is_out_of_range_only_on_leader() {
 fn r23_empty_epoch_does_not_block_replication() {
     let (leader, old) = (new(1), new(2));
     for replica in [&leader, &old] {
-        replica.partition.lead(assignment(1, &[1, 2])).unwrap();
+        replica.partition.lead(assignment(1, &[1, 2]));
         append(replica, 1).unwrap();
     }
     // This replica led epoch 2 without appending. Another replica led epoch 3.
-    old.partition.lead(assignment(2, &[2])).unwrap();
-    leader.partition.lead(assignment(3, &[1, 2])).unwrap();
+    old.partition.lead(assignment(2, &[2]));
+    leader.partition.lead(assignment(3, &[1, 2]));
     append(&leader, 1).unwrap();
     follows(&old, 1, 3, &[1, 2]);
     assert!(!fetch(&leader, &old, 3), "unexpected log divergence");
@@ -450,7 +468,7 @@ fn r23_empty_epoch_does_not_block_replication() {
 #[test]
 fn retry_is_deduplicated_from_snapshot_after_restart() {
     let replica = new(1);
-    replica.partition.lead(assignment(1, &[1])).unwrap();
+    replica.partition.lead(assignment(1, &[1]));
     let write = |replica: &Replica, sequence| {
         let records = Bytes::from(from_producer(0, 0, 1, 7, 0, sequence));
         replica.partition.append(&records, true, None).map(|done| done.base_offset.0).unwrap()
@@ -473,7 +491,7 @@ fn retry_is_deduplicated_from_snapshot_after_restart() {
     }
     fs::write(&path, log).unwrap();
     let replica = open(1, disk, 0, false);
-    replica.partition.lead(assignment(2, &[1])).unwrap();
+    replica.partition.lead(assignment(2, &[1]));
     assert_eq!(write(&replica, most - 1), i64::from(most - 1));
     assert_eq!(write(&replica, most), i64::from(most));
 }
@@ -487,6 +505,9 @@ fn log_is_flushed_according_to_flush_messages_and_flush_ms() {
     let mut store = Store::open(&directory, "t", id, &settings).unwrap();
     let mut synced_end = |(base, count)| {
         store.append_fetched(&batch(base, 1, count)).unwrap();
+        if store.awaits_flush(store.log_end()) {
+            store.sync_now().unwrap();
+        }
         store.synced_end()
     };
     let ends = [(0, 3), (3, 1), (4, 1), (5, 1)].map(&mut synced_end);

@@ -15,7 +15,7 @@ fn sole_leader() -> Replica {
 
 fn sole_leader_with(log: LogSettings) -> Replica {
     let leader = open_with(1, tempfile::tempdir().unwrap(), 0, false, log);
-    leader.partition.lead(assignment(1, &[1])).unwrap();
+    leader.partition.lead(assignment(1, &[1]));
     leader
 }
 
@@ -88,7 +88,7 @@ fn t11_stale_or_resent_marker_does_not_end_the_next_transaction() {
     leader.partition.append_marker(first, None).unwrap();
     write(&leader, A, 1, 1);
     leader = restart(leader);
-    leader.partition.lead(assignment(2, &[1])).unwrap();
+    leader.partition.lead(assignment(2, &[1]));
     let send = |marker| leader.partition.append_marker(marker, None).err().map(|it| it.error);
     assert_eq!(send(first), None);
     assert_eq!(send(Marker { coordinator_epoch: 4, decided_at: Some(Offset(12)), ..first }), None);
@@ -116,7 +116,7 @@ fn t11_decision_of_a_later_epoch_is_appended_although_its_offset_repeats() {
 #[test]
 fn t12_follower_and_restarted_replica_serve_the_same_committed_records() {
     let (leader, follower) = (new(1), new(2));
-    leader.partition.lead(assignment(1, &[1, 2])).unwrap();
+    leader.partition.lead(assignment(1, &[1, 2]));
     follows(&follower, 1, 1, &[1, 2]);
     write(&leader, A, 0, 1);
     end(&leader, A, Abort);
@@ -143,7 +143,7 @@ fn t13_truncating_a_marker_reopens_its_transaction() {
     let from = leader.partition.fetch_from(source, epoch).unwrap();
     let diverging = EpochEnd { epoch: LeaderEpoch(1), end: Offset(1) };
     leader.partition.diverged(source, epoch, from, diverging).unwrap();
-    leader.partition.lead(assignment(3, &[1])).unwrap();
+    leader.partition.lead(assignment(3, &[1]));
     assert_eq!(read_committed(&leader), (vec![], vec![]));
     end(&leader, A, Commit);
     assert_eq!(read_committed(&leader), (vec![0, 1], vec![]));
@@ -175,7 +175,7 @@ fn t14_compaction_removes_aborted_records_and_then_their_markers() {
     let leader = restart(leader);
     assert_eq!(read_committed(&leader).0, expected.0);
 
-    leader.partition.lead(assignment(2, &[1])).unwrap();
+    leader.partition.lead(assignment(2, &[1]));
     for (id, key) in [(3, 4), (4, 5)] {
         leader.partition.apply_retention(i64::MAX).unwrap();
         write(&leader, ProducerEpoch { id, epoch: 0 }, 0, key);

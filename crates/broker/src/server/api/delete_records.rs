@@ -15,6 +15,7 @@ use replication::types::Offset;
 use tokio::time::Instant;
 use uuid::Uuid;
 
+use crate::blocking;
 use crate::server::request::IncomingRequest;
 use crate::server::served_api::{ServedApi, handled_by};
 use crate::server::services::{NodeServices, TopicRef};
@@ -81,6 +82,8 @@ async fn delete(
         return Err(ResponseError::PolicyViolation);
     }
     let before = (offset != ALL_COMMITTED).then_some(Offset(offset));
-    let start = replica.delete_records(before)?;
+    let leader = Arc::clone(&replica);
+    let deleted = blocking::FOREGROUND.run(move || leader.delete_records(before)).await;
+    let start = deleted.map_err(|_| ResponseError::UnknownServerError)??;
     replica.await_log_start(start, until).await
 }

@@ -291,9 +291,9 @@ async fn partition_response(
                 .with_error_message(Some(StrBytes::from_string(reason)));
         }
     };
-    if acks == -1
-        && let Err(error) = partition.wait_for_acks_all(&appended, until).await
-    {
+    if acks != -1 {
+        partition.wait_for_flush(&appended).await;
+    } else if let Err(error) = partition.wait_for_acks_all(&appended, until).await {
         return response.with_error_code(error.code()).with_base_offset(-1);
     }
     response

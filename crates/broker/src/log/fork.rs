@@ -1,0 +1,46 @@
+//! Forks of a log, on which slow operations run while the original serves requests.
+//!
+//! A fork shares the original's open files, so the original can still read segments that the fork
+//! has deleted or replaced. A log may have only one fork at a time.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::log::Log;
+
+impl Log {
+    /// Returns a copy of the log's state, in time linear in its segments and epochs.
+    pub(crate) fn fork(&self) -> Self {
+        Self {
+            dir: self.dir.clone(),
+            settings: self.settings.clone(),
+            segments: self.segments.iter().map(|(base, segment)| (*base, segment.fork())).collect(),
+            epochs: self.epochs.clone(),
+            unsynced: self.unsynced.clone(),
+            ..*self
+        }
+    }
+
+    /// Adopts the log start offset of `fork` and the segments before its active one. This log may
+    /// have been appended to since, but not truncated.
+    ///
+    /// `fork` receives the former segments, because closing a deleted file frees its blocks and must
+    /// happen outside the owner's lock.
+    pub(crate) fn adopt_head(&mut self, fork: &mut Self) {
+        let Some((active, _)) = fork.segments.pop_last() else { return };
+        let mut tail = self.segments.split_off(&active);
+        std::mem::swap(&mut self.segments, &mut fork.segments);
+        self.segments.append(&mut tail);
+        let files = |log: &Self| -> BTreeSet<_> {
+            log.segments.values().map(|segment| Arc::as_ptr(&segment.file)).collect()
+        };
+        let deleted = &files(fork) - &files(self);
+        self.unsynced.retain(|file| !deleted.contains(&Arc::as_ptr(file)));
+        if fork.start > self.start {
+            self.start = fork.start;
+            self.epochs.truncate_from_start(fork.start);
+        }
+        self.cleaned_to = fork.cleaned_to;
+        self.synced_dir_version = self.synced_dir_version.max(fork.synced_dir_version);
+    }
+}
