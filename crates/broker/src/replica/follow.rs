@@ -167,9 +167,10 @@ impl Partition {
         let mut state = self.lock();
         if self.following(&state, leader, epoch).is_none()
             || state.is_rewriting
-            || place(&state) != from
+            || place(&state) != (FetchFrom { log_start: state.store.log_start(), ..from })
         {
-            // The response is stale: the leader changed or the log was truncated.
+            // The response is stale: the leader changed or the log was truncated. Retention must not
+            // count, because a fetch session does not repeat the high watermark.
             return Ok(false);
         }
         let grown = !response.records.is_empty();

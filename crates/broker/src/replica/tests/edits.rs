@@ -75,6 +75,22 @@ fn reads_find_no_records_while_the_log_is_truncated() {
     assert_eq!((consume(&replica), ends(&replica)), (vec![0], (1, 1)));
 }
 
+#[test]
+fn follower_accepts_a_response_although_its_log_start_has_advanced() {
+    let replica = with_small_segments(0, false);
+    append(&replica, 1).unwrap();
+    replica.partition.lead(assignment(2, &[1, 2]));
+    append(&replica, 1).unwrap();
+    follows(&replica, 2, 3, &[1, 2]);
+    let (partition, epoch) = (&replica.partition, LeaderEpoch(3));
+    let from = partition.fetch_from(NodeId(2), epoch).unwrap();
+    assert!(partition.apply_retention(0).unwrap() > 0);
+    let response =
+        FromLeader { records: Bytes::new(), high_watermark: Offset(2), log_start: Offset(0) };
+    partition.fetched(NodeId(2), epoch, from, &response).unwrap();
+    assert_eq!(ends(&replica), (2, 2));
+}
+
 #[tokio::test]
 async fn slow_sync_of_one_partition_does_not_delay_another() {
     let [slow, fast] = [0, 1].map(|index| with_small_segments(index, true));
