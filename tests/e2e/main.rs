@@ -51,10 +51,11 @@ use needs::Need::{
 use needs::{Need, trial};
 
 /// Slow tests that do not run by default. The default set has similar tests.
-const LONG: [&str; 4] = [
+const LONG: [&str; 5] = [
     "runs::highwater_separate_controllers",
     "runs::highwater_an_unclean_election_loses_acknowledged_writes",
     "scenarios::highwater_all",
+    "scenarios::highwater_track_record",
     "bench::records_all_metrics",
 ];
 

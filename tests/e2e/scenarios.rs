@@ -32,6 +32,18 @@ const PLAYED: &[(&str, &str, &[Need])] = &[
     ("kafka", "clock-jumps", &[Need::Kafka, Need::Faketime]),
 ];
 
+/// The track-record scenarios whose steps on the in-repo broker wait only for conditions. The others
+/// depend on timing, the Java client, or features that only Kafka has.
+const TRACK_RECORD: [&str; 7] = [
+    "kafka-14616",
+    "kafka-14617",
+    "kafka-15665",
+    "kafka-16814",
+    "kafka-17584",
+    "kafka-19163",
+    "kafka-19975",
+];
+
 pub(crate) fn trials() -> Vec<Trial> {
     let mut trials: Vec<Trial> = PLAYED
         .iter()
@@ -46,6 +58,11 @@ pub(crate) fn trials() -> Vec<Trial> {
         "scenarios::highwater_all",
         &[Need::Namespaces, Need::Disks, Need::SlowDisks, Need::Alone],
         || has_expected_outcome("highwater", "all"),
+    ));
+    trials.push(trial(
+        "scenarios::highwater_track_record",
+        &[Need::Namespaces, Need::Disks, Need::Alone],
+        highwater_has_none_of_the_fixed_kafka_bugs,
     ));
     trials.push(trial(
         "scenarios::power_loss_drops_exactly_what_was_not_synced",
@@ -214,6 +231,15 @@ fn has_expected_outcome(system: &str, name: &str) {
     }
 }
 
+fn highwater_has_none_of_the_fixed_kafka_bugs() {
+    let test_dir = TestDir::new();
+    let lines = play_all("highwater", &TRACK_RECORD, "3", test_dir.path());
+    assert_eq!(lines.len(), TRACK_RECORD.len());
+    for line in lines {
+        assert_eq!(line["outcome"], "as-expected", "{line}");
+    }
+}
+
 /// All nodes lose power after ten synced and ten unsynced records.
 fn power_loss_drops_exactly_what_was_not_synced() {
     let test_dir = TestDir::new();
@@ -232,10 +258,13 @@ fn power_loss_drops_exactly_what_was_not_synced() {
 
 /// Runs a scenario and returns one result per variant.
 fn play(system: &str, name: &str, results: &Path) -> Vec<Value> {
+    play_all(system, &[name], if name == "all" { "5" } else { "1" }, results)
+}
+
+fn play_all(system: &str, names: &[&str], jobs: &str, results: &Path) -> Vec<Value> {
     let results = results.display().to_string();
     let how = ["--system", system, "--seed", "9", "--results", &results, "--format", "json"];
-    let jobs = if name == "all" { "5" } else { "1" };
-    let output = highwater(&[&["scenario", "run", name, "--jobs", jobs][..], &how].concat());
+    let output = highwater(&[&["scenario", "run", "--jobs", jobs][..], names, &how].concat());
     assert_eq!(output.status.code(), Some(0), "{}", output_text(&output));
     let text = String::from_utf8_lossy(&output.stdout);
     serde_json::from_str(&text).unwrap_or_else(|error| panic!("{error}: {text}"))
