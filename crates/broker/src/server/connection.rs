@@ -17,7 +17,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::{Bytes, BytesMut};
 use replication::types::NodeId;
-use tokio::io::{BufReader, Interest};
+use tokio::io::{BufReader, Interest, Ready};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::{mpsc, watch};
@@ -156,7 +156,7 @@ async fn read_reserving(
 /// the stream.
 async fn report_close(read: &OwnedReadHalf, origin: &Origin) -> Infallible {
     // Unlike `READABLE`, this interest ignores unread data, but it also reports the hang-up.
-    if read.ready(Interest::PRIORITY).await.is_ok_and(|ready| ready.is_read_closed()) {
+    if read.ready(Interest::PRIORITY).await.is_ok_and(Ready::is_read_closed) {
         origin.is_closed.send_replace(true);
     }
     std::future::pending().await
