@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::catalog::FaultKind;
 use crate::fault::Fault;
+use crate::faults::intercept::check_error_is_plausible;
 use crate::faults::intercept_clients::check_error_is_transient;
 use crate::form::{Arguments, StepContext, StepForm};
 use crate::selector::{Names, Selector, endpoints, nodes};
@@ -140,7 +141,13 @@ impl FaultStep {
     /// # Errors
     /// Fails if the step could make a correct cluster appear to violate its guarantees.
     pub fn check_for_verdict(&self) -> Result<(), String> {
-        if self.fault.intercepts_clients() { check_error_is_transient(&self.args) } else { Ok(()) }
+        if self.fault.intercepts_clients() {
+            check_error_is_transient(&self.args)
+        } else if self.fault.spec().needs == Needs::Relays {
+            check_error_is_plausible(&self.args)
+        } else {
+            Ok(())
+        }
     }
 
     pub const fn kind(&self) -> FaultKind {
@@ -342,6 +349,10 @@ mod tests {
             ("responses Produce from L to clients with NOT_ENOUGH_REPLICAS", false),
             ("responses Produce from L to clients with REQUEST_TIMED_OUT", true),
             ("Fetch from clients to L with OFFSET_OUT_OF_RANGE", false),
+            ("AlterPartition from L to C after 1 with INELIGIBLE_REPLICA", true),
+            ("requests BrokerHeartbeat from L to C with NOT_CONTROLLER first 1", true),
+            ("responses WriteTxnMarkers from L to F with REQUEST_TIMED_OUT", true),
+            ("Fetch from F to L with OFFSET_OUT_OF_RANGE", false),
         ] {
             let checked = step(&format!("reject {rule}")).unwrap().check_for_verdict();
             assert_eq!(checked.is_ok(), is_accepted, "{rule}");
@@ -358,7 +369,8 @@ mod tests {
             ("set-clock n1 by 20s", "expected a clock offset"),
             ("cut n1 from clients on brokers", "does not apply to clients"),
             ("cut n1 from n2 on clients", "`on brokers` or `on controllers`"),
-            ("refuse Fetch from n1 to n2 with FENCED_LEADER_EPOCH", "only AlterPartition"),
+            ("refuse quorum from n1 to n2 with FENCED_LEADER_EPOCH", "only these APIs"),
+            ("crash n1 after sync of *.log waiting long", "a duration"),
             ("hold responses Fetch from clients to n1", "`responses API from NODES to clients`"),
             ("hold requests endtxn from clients to n1", "did you mean `EndTxn`?"),
             ("drop requests Fetch from clients to n1 first 0", "positive number"),

@@ -45,6 +45,8 @@ mod shutdown;
 mod slow_image;
 mod suggestions;
 mod system;
+#[doc(hidden)]
+pub mod trace;
 mod upgrade;
 
 pub use backend::{Backend, BackendError, Output, Signal, Status};
@@ -85,5 +87,6 @@ pub use wire::security;
 pub mod internal {
     pub use crate::disk::isolate_mounts;
     pub use crate::docker::run_launcher_if_requested;
+    pub use crate::file_calls::kind_of as file_kind;
     pub use crate::placeholders::{Part, Syntax};
 }

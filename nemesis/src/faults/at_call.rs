@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::restart_nodes::restart_nodes;
 use crate::fault::Fault;
-use crate::form::Arguments;
+use crate::form::{Arguments, Constructor, constructor};
 use crate::outcome::{Outcome, TargetResults, millis};
 
 /// Time allowed for a running node to make a randomly chosen call.
@@ -94,12 +94,22 @@ pub(super) fn named_side(args: &Arguments) -> Result<(Side, CallPattern), String
     Ok((args.word(0).parse()?, named(args.word(1), args.word(2))?))
 }
 
+/// Parses a step's `waiting LIMIT` clause: the time allowed for the node to make the call.
+pub(super) fn call_timeout(args: &Arguments) -> Result<Duration, String> {
+    args.named("LIMIT").map_or(Ok(NAMED_CALL_TIMEOUT), |text| {
+        humantime::parse_duration(text)
+            .map_err(|_| format!("expected a duration such as 5s, got `{text}`"))
+    })
+}
+
 /// A fault that intercepts one file system call on each target node.
 pub(super) struct AtCalls {
     nodes: BTreeSet<NodeName>,
     /// The call and action given by a step. If `None`, the call is sampled from those the node has
     /// made before, and `sample_action` picks the action.
     named: Option<(CallPattern, CallAction)>,
+    /// Time allowed for the named call.
+    timeout: Duration,
     sample_action: fn(&mut ChaCha8Rng) -> CallAction,
     rng: ChaCha8Rng,
     injected: BTreeSet<NodeName>,
@@ -116,7 +126,21 @@ impl AtCalls {
         seed: u64,
     ) -> Self {
         let rng = ChaCha8Rng::seed_from_u64(seed);
-        Self { nodes, named, sample_action, rng, injected: BTreeSet::new(), all_done: None }
+        let (timeout, injected) = (NAMED_CALL_TIMEOUT, BTreeSet::new());
+        Self { nodes, named, timeout, sample_action, rng, injected, all_done: None }
+    }
+
+    /// Returns the constructor for a step that names its call.
+    pub(super) fn of_step(
+        args: &Arguments,
+        named: (CallPattern, CallAction),
+        sample_action: fn(&mut ChaCha8Rng) -> CallAction,
+    ) -> Result<Constructor, String> {
+        let timeout = call_timeout(args)?;
+        constructor(move |step| Self {
+            timeout,
+            ..Self::new(step.nodes(), Some(named), sample_action, step.seed)
+        })
     }
 
     fn choose(
@@ -157,8 +181,9 @@ impl Fault for AtCalls {
             }
         }
         let named = self.named.is_some();
+        let timeout = named.then_some(self.timeout);
         let injections = actions.iter().map(|(node, action, second)| {
-            inject_and_verify(cluster, *node, action, second.as_ref(), named)
+            inject_and_verify(cluster, *node, action, second.as_ref(), timeout)
         });
         for ((node, ..), seen) in actions.iter().zip(join_all(injections).await) {
             // Mark the node for healing even if the injection failed, because it may have exited or
@@ -200,10 +225,10 @@ async fn inject_and_verify(
     node: NodeName,
     (calls, action): &(AwaitedCalls, CallAction),
     second: Option<&AwaitedCalls>,
-    named: bool,
+    named_timeout: Option<Duration>,
 ) -> Result<Value, BackendError> {
-    let met = if named {
-        inject_at_named(cluster, node, *action, calls).await?
+    let met = if let Some(timeout) = named_timeout {
+        inject_at_named(cluster, node, *action, calls, timeout).await?
     } else {
         inject_at_sampled(cluster, node, *action, calls).await?
     };
@@ -293,12 +318,13 @@ pub(super) async fn inject_at_named(
     node: NodeName,
     action: CallAction,
     calls: &AwaitedCalls,
+    timeout: Duration,
 ) -> Result<CallMet, BackendError> {
     let is_down = matches!(cluster.backend().status(node).await?, Status::Exited { .. });
     if !is_down {
-        return action.at(cluster, node, calls, NAMED_CALL_TIMEOUT).await;
+        return action.at(cluster, node, calls, timeout).await;
     }
-    let met = action.while_starting(cluster, node, calls, NAMED_CALL_TIMEOUT).await;
+    let met = action.while_starting(cluster, node, calls, timeout).await;
     if met.is_err() {
         // Ignore an error: the node may already have exited.
         let _ended = cluster.kill(node).await;

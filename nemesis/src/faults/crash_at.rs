@@ -6,7 +6,7 @@ use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
 use super::at_call::{AtCalls, CallAction, named_side};
-use crate::form::{StepForm, constructor};
+use crate::form::StepForm;
 use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
@@ -19,7 +19,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     victims: Victims::Target,
     healed_by: HealedBy::Nodes,
     steps: &[StepForm {
-        pattern: "crash NODES SIDE CALL of FILE",
+        pattern: "crash NODES SIDE CALL of FILE [waiting LIMIT]",
         read: |args| {
             let (side, call) = named_side(args)?;
             if side == Side::During {
@@ -27,8 +27,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
                     "`during` is valid only in `power-off NODES during sync of FILE`".to_owned()
                 );
             }
-            let named = (call, CallAction::Kill(side));
-            constructor(|step| AtCalls::new(step.nodes(), Some(named), sample_action, step.seed))
+            AtCalls::of_step(args, (call, CallAction::Kill(side)), sample_action)
         },
     }],
     by_schedule: Some(|schedule| {

@@ -5,13 +5,14 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use cluster::Cluster;
-use cluster::relay::{ClientAction, Message, ProxyRule, Refusal, Side};
+use cluster::relay::{ClientAction, ErrorCode, Message, ProxyRule, Side};
 use history::Effect;
 use history::internal::fault::FaultTargets;
 use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 use serde_json::json;
 
+use super::intercept_clients::{check_error_among, list};
 use crate::fault::Fault;
 use crate::form::{Arguments, Constructor, StepForm, constructor};
 use crate::outcome::{Outcome, TargetResults};
@@ -37,8 +38,11 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
             read: |args| intercepts(ClientAction::Drop, args),
         },
         StepForm {
-            pattern: "reject MESSAGE from NODES to NODES [after N] with ERROR",
-            read: refuses,
+            pattern: "reject MESSAGE from NODES to NODES [after N] with ERROR [first COUNT]",
+            read: |args| {
+                let (side, message, error) = rejection(args)?;
+                rule(ClientAction::Reject(error), side, message, args)
+            },
         },
         StepForm {
             pattern: "observe SIDE MESSAGE from NODES to NODES [after N] [first COUNT]",
@@ -47,6 +51,15 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
         StepForm {
             pattern: "delay SIDE MESSAGE from NODES to NODES by TIME [after N] [first COUNT]",
             read: |args| intercepts(super::intercept_clients::delay(args)?, args),
+        },
+        StepForm {
+            pattern: "detach SIDE MESSAGE from NODES to NODES [after N] [first COUNT]",
+            read: |args| match side(args.word(0))? {
+                Side::Requests => intercepts(ClientAction::Detach, args),
+                Side::Answers => {
+                    Err("only requests can be detached; use `drop` for responses".into())
+                }
+            },
         },
     ],
     by_schedule: Some(sample),
@@ -104,31 +117,42 @@ pub(super) fn other_api<T: FromStr>(
 /// Parses the arguments of `hold` and `drop`: side, message type and an optional number of messages
 /// to let through first.
 fn intercepts(action: ClientAction, args: &Arguments) -> Result<Constructor, String> {
-    let side = match args.word(0) {
-        "requests" => Side::Requests,
-        "responses" => Side::Answers,
-        other => return Err(format!("expected `requests` or `responses`, got `{other}`")),
-    };
-    rule(action, side, args.word(1), args)
+    rule(action, side(args.word(0))?, args.word(1).parse()?, args)
 }
 
-/// Parses the arguments of `reject`: message type, an optional number of messages to let through
-/// first, and error code.
-fn refuses(args: &Arguments) -> Result<Constructor, String> {
-    let (message, error) = (args.word(0), args.named("ERROR").unwrap_or_default());
-    if message != "AlterPartition" {
-        return Err("only AlterPartition requests can be rejected".into());
+fn side(word: &str) -> Result<Side, String> {
+    match word {
+        "requests" => Ok(Side::Requests),
+        "responses" => Ok(Side::Answers),
+        other => Err(format!("expected `requests` or `responses`, got `{other}`")),
     }
-    rule(ClientAction::Reject(error.parse::<Refusal>()?.into()), Side::Requests, message, args)
+}
+
+/// Parses the arguments of `reject`, whose side is optional.
+fn rejection(args: &Arguments) -> Result<(Side, Message, ErrorCode), String> {
+    let (word, message) = args.word(0).split_once(' ').unwrap_or(("requests", args.word(0)));
+    let message = message.parse()?;
+    if Message::rejectable().all(|it| it != message) {
+        return Err(format!("only these APIs can be rejected: {}", list(Message::rejectable())));
+    }
+    Ok((side(word)?, message, args.named("ERROR").unwrap_or_default().parse()?))
+}
+
+/// Fails if the step injects an error that a correct node would not return.
+pub(crate) fn check_error_is_plausible(args: &Arguments) -> Result<(), String> {
+    if args.named("ERROR").is_none() {
+        return Ok(());
+    }
+    let (side, message, error) = rejection(args)?;
+    check_error_among(error, message.plausible_errors(side))
 }
 
 fn rule(
     action: ClientAction,
     side: Side,
-    message: &str,
+    message: Message,
     args: &Arguments,
 ) -> Result<Constructor, String> {
-    let message = message.parse()?;
     let count = |placeholder| {
         let parse =
             |text: &str| text.parse().map_err(|_| format!("`{text}` is not a number of messages"));

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use cluster::Cluster;
-use cluster::relay::{ClientAction, ClientApi, ClientRule, Side};
+use cluster::relay::{ClientAction, ClientApi, ClientRule, ErrorCode, Side};
 use history::Effect;
 use history::internal::fault::FaultTargets;
 use rand::RngExt as _;
@@ -192,7 +192,10 @@ fn step(mut rule: ClientRule) -> Result<Constructor, String> {
 pub(crate) fn check_error_is_transient(args: &Arguments) -> Result<(), String> {
     let Some(error) = args.named("ERROR").map(str::parse).transpose()? else { return Ok(()) };
     let ClientRule { api, side, .. } = parse(ClientAction::Reject(error), args)?;
-    let transient = api.transient_errors(side);
+    check_error_among(error, api.transient_errors(side))
+}
+
+pub(super) fn check_error_among(error: ErrorCode, transient: Vec<ErrorCode>) -> Result<(), String> {
     if transient.contains(&error) {
         return Ok(());
     }
@@ -203,7 +206,7 @@ pub(crate) fn check_error_is_transient(args: &Arguments) -> Result<(), String> {
     ))
 }
 
-fn list(items: impl IntoIterator<Item = impl ToString>) -> String {
+pub(super) fn list(items: impl IntoIterator<Item = impl ToString>) -> String {
     items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(", ")
 }
 

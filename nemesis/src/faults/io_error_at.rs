@@ -8,7 +8,7 @@ use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
 use super::at_call::{AtCalls, CallAction, named};
-use crate::form::{Arguments, Constructor, StepForm, constructor};
+use crate::form::{Arguments, Constructor, StepForm};
 use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
@@ -22,22 +22,19 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     healed_by: HealedBy::Nodes,
     steps: &[
         StepForm {
-            pattern: "fail NODES CALL of FILE with ERROR",
+            pattern: "fail NODES CALL of FILE with ERROR [waiting LIMIT]",
             read: |args| {
                 let call = named(args.word(0), args.word(1))?;
                 let error = args.word(2).parse()?;
-                let named = (call, CallAction::Fail(error));
-                constructor(|step| {
-                    AtCalls::new(step.nodes(), Some(named), sample_action, step.seed)
-                })
+                AtCalls::of_step(args, (call, CallAction::Fail(error)), sample_action)
             },
         },
         StepForm {
-            pattern: "delay NODES CALL of FILE by TIME",
+            pattern: "delay NODES CALL of FILE by TIME [waiting LIMIT]",
             read: |args| delays(args, CallAction::Delay),
         },
         StepForm {
-            pattern: "begin-delay NODES CALL of FILE by TIME",
+            pattern: "begin-delay NODES CALL of FILE by TIME [waiting LIMIT]",
             read: |args| delays(args, CallAction::BeginDelay),
         },
     ],
@@ -56,7 +53,7 @@ const MAX_DELAY: Duration = Duration::from_secs(60);
 /// Parses the arguments of `delay` and `begin-delay`.
 fn delays(args: &Arguments, action: fn(Duration) -> CallAction) -> Result<Constructor, String> {
     let named = (named(args.word(0), args.word(1))?, action(delay(args.word(2))?));
-    constructor(|step| AtCalls::new(step.nodes(), Some(named), sample_action, step.seed))
+    AtCalls::of_step(args, named, sample_action)
 }
 
 fn delay(text: &str) -> Result<Duration, String> {

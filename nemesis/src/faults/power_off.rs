@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use cluster::{AwaitedCalls, CallMet, CallPattern, Cluster, FileCall, NodeName, Side};
@@ -12,7 +13,9 @@ use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
-use super::at_call::{CallAction, choose, crashed, inject_at_named, inject_at_sampled, named_side};
+use super::at_call::{
+    CallAction, call_timeout, choose, crashed, inject_at_named, inject_at_sampled, named_side,
+};
 use super::restart_nodes::restart_nodes;
 use crate::fault::Fault;
 use crate::form::{StepForm, constructor};
@@ -29,11 +32,14 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     victims: Victims::Target,
     healed_by: HealedBy::Nodes,
     steps: &[StepForm {
-        pattern: "power-off NODES [SIDE CALL of FILE]",
+        pattern: "power-off NODES [SIDE CALL of FILE] [waiting LIMIT]",
         read: |args| {
-            let moment =
-                if args.words.is_empty() { Moment::Now } else { Moment::At(named_side(args)?) };
-            if let Moment::At((Side::During, call)) = &moment
+            let moment = if args.words.is_empty() {
+                Moment::Now
+            } else {
+                Moment::At(named_side(args)?, call_timeout(args)?)
+            };
+            if let Moment::At((Side::During, call), _) = &moment
                 && call.call != FileCall::Sync
             {
                 return Err(format!("`during {}`: only a sync can be interrupted", call.call));
@@ -54,8 +60,8 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
 pub(crate) enum Moment {
     /// Immediately, on all targets at once.
     Now,
-    /// Before, during or after each node's next matching file system call.
-    At((Side, CallPattern)),
+    /// Before, during or after each node's next matching file system call, within this time.
+    At((Side, CallPattern), Duration),
     /// At a call sampled using this seed. Falls back to `Now` unless there is a single target and
     /// call interception is enabled.
     Sampled(u64),
@@ -73,12 +79,17 @@ impl PowerOff {
     }
 
     /// Powers off each node at the call named by the step.
-    async fn cut_at(&mut self, cluster: &Cluster, (side, call): &(Side, CallPattern)) -> Outcome {
+    async fn cut_at(
+        &mut self,
+        cluster: &Cluster,
+        (side, call): &(Side, CallPattern),
+        timeout: Duration,
+    ) -> Outcome {
         let mut results = TargetResults::default();
         let action = CallAction::PowerOff(*side);
         let calls = &AwaitedCalls::Like(call.clone());
         let injections =
-            self.nodes.iter().map(|node| inject_at_named(cluster, *node, action, calls));
+            self.nodes.iter().map(|node| inject_at_named(cluster, *node, action, calls, timeout));
         for (node, met) in self.nodes.iter().zip(join_all(injections).await) {
             // Mark the node for healing, because it may be down even if the power loss was not
             // confirmed.
@@ -121,7 +132,7 @@ impl Fault for PowerOff {
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
         match std::mem::replace(&mut self.moment, Moment::Now) {
             Moment::Now => {}
-            Moment::At(point) => return self.cut_at(cluster, &point).await,
+            Moment::At(point, timeout) => return self.cut_at(cluster, &point, timeout).await,
             Moment::Sampled(seed) => {
                 if let Some(outcome) = self.cut_at_sampled(cluster, seed).await {
                     return outcome;

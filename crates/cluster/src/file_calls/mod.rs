@@ -323,7 +323,7 @@ fn uuid_in(name: &str) -> Option<Range<usize>> {
 
 /// Normalizes a file name to its kind. Numbers and a UUID become `*`, and the topic in a partition
 /// directory becomes `TOPIC`.
-fn kind_of(path: &str) -> String {
+pub fn kind_of(path: &str) -> String {
     /// Suffix that Linux appends to the path of an open file that was unlinked.
     const UNLINKED: &str = " (deleted)";
     let name = path.rsplit('/').next().unwrap_or_default();

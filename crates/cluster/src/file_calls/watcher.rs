@@ -19,6 +19,7 @@ use super::stopped::{BlockedCall, next};
 use super::torn::{Synced, tear};
 use super::{AtCall, AwaitedCalls, CallMet, CallSeen, FileCall, Side, kind_of};
 use crate::proc_stat::{is_stopped, is_thread_stopped};
+use crate::trace::{self, Traced};
 
 /// Maximum wait for a call, such as an fsync on a slow disk, to complete before a crash that is
 /// meant to follow it.
@@ -233,6 +234,7 @@ impl FileCallWatcher {
         if !stopped.path.starts_with(dir) {
             return None;
         }
+        trace::record(|| Some(Traced::FileCall { call: stopped.call, path: stopped.path.clone() }));
         let path = stopped.path.to_string_lossy();
         let mut state = self.state();
         let kind = (stopped.call, kind_of(&path));

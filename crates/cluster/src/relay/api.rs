@@ -28,6 +28,15 @@ pub(super) enum Api {
 }
 
 impl Api {
+    /// Returns the narrowest selector for a message with API `key` on a connection to `port`.
+    pub(super) fn of(key: i16, port: u16) -> Option<Self> {
+        let is_replication = [HIGHWATER_QUORUM, ApiKey::Fetch as i16].contains(&key);
+        if is_replication && Self::Quorum.matches(key, port) {
+            return Some(Self::Quorum);
+        }
+        ApiKey::try_from(key).ok().map(Self::Key)
+    }
+
     /// Returns true for a message with API `key` on a connection to `port`.
     pub(super) fn matches(self, key: i16, port: u16) -> bool {
         match self {

@@ -13,6 +13,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tracing::warn;
 use wire::frame;
 
+use super::api::Api;
 use super::error_response;
 use super::isr_changes::{IsrChanges, TrackedRequest};
 use super::listener::{MAX_FRAME_BYTES, write_frame};
@@ -20,7 +21,8 @@ use super::request::RawRequest;
 use super::rule::{ClientAction, Envelope, ErrorCode, Side};
 use super::rule_set::{ClientRules, Interception};
 use crate::network::Endpoint;
-use crate::node::NodeName;
+use crate::node::{CONTROLLER_PORT, NodeName};
+use crate::trace::{self, Traced};
 
 /// The `client.id` of the rig's wire client. Its requests check a broker's exact responses, so an
 /// injected error would be reported as the broker's.
@@ -185,6 +187,15 @@ impl Connection<'_> {
         let (node, port) = (Endpoint::Node(self.node), self.port);
         let (from, to) = if side == Side::Requests { (self.peer, node) } else { (node, self.peer) };
         let message = Envelope { side, api, from, to, port };
+        trace::record(|| {
+            Some(Traced::Message {
+                side,
+                api: Api::of(api, port)?.to_string(),
+                client: self.peer,
+                server: self.node,
+                is_for_controller: port == CONTROLLER_PORT,
+            })
+        });
         let mut held = self.rules.intercept(message, 0)?;
         while !matches!(held.action, ClientAction::Drop | ClientAction::Reject(_)) {
             if held.action == ClientAction::Detach {

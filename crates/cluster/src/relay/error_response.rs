@@ -11,10 +11,12 @@ use kafka_protocol::messages::offset_commit_response::{
 };
 use kafka_protocol::messages::produce_response::{PartitionProduceResponse, TopicProduceResponse};
 use kafka_protocol::messages::{
-    AddOffsetsToTxnResponse, AlterPartitionRequest, AlterPartitionResponse, ApiKey, EndTxnResponse,
-    FetchRequest, FetchResponse, HeartbeatResponse, InitProducerIdResponse, OffsetCommitRequest,
-    OffsetCommitResponse, ProduceRequest, ProduceResponse, ResponseHeader,
-    alter_partition_response,
+    self, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AlterPartitionRequest,
+    AlterPartitionResponse, ApiKey, FetchRequest, FetchResponse, ListOffsetsRequest,
+    ListOffsetsResponse, OffsetCommitRequest, OffsetCommitResponse, OffsetForLeaderEpochRequest,
+    OffsetForLeaderEpochResponse, ProduceRequest, ProduceResponse, ResponseHeader,
+    TxnOffsetCommitRequest, TxnOffsetCommitResponse, WriteTxnMarkersRequest,
+    WriteTxnMarkersResponse, alter_partition_response,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion};
 use uuid::Uuid;
@@ -23,25 +25,47 @@ use super::request::{RawRequest, compact_length};
 
 type Builder = fn(&RawRequest, i16) -> Result<Bytes>;
 
+/// Returns the builder of a response that has one error code for the whole request.
+macro_rules! whole {
+    ($response:ident) => {
+        |request, code| encode(request, &messages::$response::default().with_error_code(code))
+    };
+}
+
 pub(super) const FOR_CLIENTS: &[(ApiKey, Builder)] = &[
     (ApiKey::Produce, produce),
     (ApiKey::Fetch, fetch),
     (ApiKey::OffsetCommit, offset_commit),
-    (ApiKey::Heartbeat, |request, code| {
-        encode(request, &HeartbeatResponse::default().with_error_code(code))
-    }),
-    (ApiKey::InitProducerId, |request, code| {
-        encode(request, &InitProducerIdResponse::default().with_error_code(code))
-    }),
-    (ApiKey::AddOffsetsToTxn, |request, code| {
-        encode(request, &AddOffsetsToTxnResponse::default().with_error_code(code))
-    }),
-    (ApiKey::EndTxn, |request, code| {
-        encode(request, &EndTxnResponse::default().with_error_code(code))
-    }),
+    (ApiKey::Heartbeat, whole!(HeartbeatResponse)),
+    (ApiKey::InitProducerId, whole!(InitProducerIdResponse)),
+    (ApiKey::AddOffsetsToTxn, whole!(AddOffsetsToTxnResponse)),
+    (ApiKey::EndTxn, whole!(EndTxnResponse)),
+    (ApiKey::AddPartitionsToTxn, add_partitions_to_txn),
+    (ApiKey::TxnOffsetCommit, txn_offset_commit),
+    (ApiKey::JoinGroup, whole!(JoinGroupResponse)),
+    (ApiKey::SyncGroup, whole!(SyncGroupResponse)),
 ];
 
-const FOR_NODES: &[(ApiKey, Builder)] = &[(ApiKey::AlterPartition, alter_partition)];
+/// The APIs of replication, the controller, transactions and KRaft.
+pub(super) const FOR_NODES: &[(ApiKey, Builder)] = &[
+    (ApiKey::Fetch, fetch),
+    (ApiKey::ListOffsets, list_offsets),
+    (ApiKey::OffsetForLeaderEpoch, offset_for_leader_epoch),
+    (ApiKey::AlterPartition, alter_partition),
+    (ApiKey::BrokerHeartbeat, whole!(BrokerHeartbeatResponse)),
+    (ApiKey::BrokerRegistration, whole!(BrokerRegistrationResponse)),
+    (ApiKey::ControllerRegistration, whole!(ControllerRegistrationResponse)),
+    (ApiKey::AllocateProducerIds, whole!(AllocateProducerIdsResponse)),
+    (ApiKey::AssignReplicasToDirs, whole!(AssignReplicasToDirsResponse)),
+    (ApiKey::Envelope, whole!(EnvelopeResponse)),
+    (ApiKey::AddPartitionsToTxn, add_partitions_to_txn),
+    (ApiKey::WriteTxnMarkers, write_txn_markers),
+    (ApiKey::Vote, whole!(VoteResponse)),
+    (ApiKey::BeginQuorumEpoch, whole!(BeginQuorumEpochResponse)),
+    (ApiKey::EndQuorumEpoch, whole!(EndQuorumEpochResponse)),
+    (ApiKey::FetchSnapshot, whole!(FetchSnapshotResponse)),
+    (ApiKey::UpdateRaftVoter, whole!(UpdateRaftVoterResponse)),
+];
 
 /// Builds a response to `request` with error `code`, for each partition if it has partitions.
 pub(super) fn build(request: &RawRequest, code: i16) -> Result<Bytes> {
@@ -62,6 +86,95 @@ fn alter_partition(request: &RawRequest, code: i16) -> Result<Bytes> {
             .with_partitions(partitions.collect())
     });
     encode(request, &AlterPartitionResponse::default().with_topics(topics.collect()))
+}
+
+fn list_offsets(request: &RawRequest, code: i16) -> Result<Bytes> {
+    use messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
+    let topics = decode::<ListOffsetsRequest>(request)?.topics.into_iter().map(|topic| {
+        let failed = ListOffsetsPartitionResponse::default().with_error_code(code);
+        let partitions = topic.partitions.iter();
+        let partitions =
+            partitions.map(|it| failed.clone().with_partition_index(it.partition_index));
+        ListOffsetsTopicResponse::default()
+            .with_name(topic.name)
+            .with_partitions(partitions.collect())
+    });
+    encode(request, &ListOffsetsResponse::default().with_topics(topics.collect()))
+}
+
+fn offset_for_leader_epoch(request: &RawRequest, code: i16) -> Result<Bytes> {
+    use messages::offset_for_leader_epoch_response::{EpochEndOffset, OffsetForLeaderTopicResult};
+    let topics = decode::<OffsetForLeaderEpochRequest>(request)?.topics.into_iter().map(|topic| {
+        let failed = EpochEndOffset::default().with_error_code(code);
+        let partitions =
+            topic.partitions.iter().map(|it| failed.clone().with_partition(it.partition));
+        OffsetForLeaderTopicResult::default()
+            .with_topic(topic.topic)
+            .with_partitions(partitions.collect())
+    });
+    encode(request, &OffsetForLeaderEpochResponse::default().with_topics(topics.collect()))
+}
+
+fn write_txn_markers(request: &RawRequest, code: i16) -> Result<Bytes> {
+    use messages::write_txn_markers_response::{
+        WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
+    };
+    let failed = WritableTxnMarkerPartitionResult::default().with_error_code(code);
+    let markers = decode::<WriteTxnMarkersRequest>(request)?.markers.into_iter().map(|marker| {
+        let topics = marker.topics.into_iter().map(|topic| {
+            let indexes = topic.partition_indexes.iter();
+            let partitions = indexes.map(|index| failed.clone().with_partition_index(*index));
+            WritableTxnMarkerTopicResult::default()
+                .with_name(topic.name)
+                .with_partitions(partitions.collect())
+        });
+        WritableTxnMarkerResult::default()
+            .with_producer_id(marker.producer_id)
+            .with_topics(topics.collect())
+    });
+    encode(request, &WriteTxnMarkersResponse::default().with_markers(markers.collect()))
+}
+
+/// Clients send one transaction, in versions up to 3. Brokers send several, in later versions.
+fn add_partitions_to_txn(request: &RawRequest, code: i16) -> Result<Bytes> {
+    use messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
+    use messages::add_partitions_to_txn_response::{
+        AddPartitionsToTxnPartitionResult, AddPartitionsToTxnResult, AddPartitionsToTxnTopicResult,
+    };
+    let failed = AddPartitionsToTxnPartitionResult::default().with_partition_error_code(code);
+    let result = |topic: AddPartitionsToTxnTopic| {
+        let partitions = topic.partitions.iter().map(|it| failed.clone().with_partition_index(*it));
+        AddPartitionsToTxnTopicResult::default()
+            .with_name(topic.name)
+            .with_results_by_partition(partitions.collect())
+    };
+    let body = decode::<AddPartitionsToTxnRequest>(request)?;
+    let transactions = body.transactions.into_iter().map(|transaction| {
+        AddPartitionsToTxnResult::default()
+            .with_transactional_id(transaction.transactional_id)
+            .with_topic_results(transaction.topics.into_iter().map(result).collect())
+    });
+    let topics = body.v3_and_below_topics.into_iter().map(result);
+    let response = AddPartitionsToTxnResponse::default()
+        .with_results_by_transaction(transactions.collect())
+        .with_results_by_topic_v3_and_below(topics.collect());
+    encode(request, &response)
+}
+
+fn txn_offset_commit(request: &RawRequest, code: i16) -> Result<Bytes> {
+    use messages::txn_offset_commit_response::{
+        TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
+    };
+    let topics = decode::<TxnOffsetCommitRequest>(request)?.topics.into_iter().map(|topic| {
+        let failed = TxnOffsetCommitResponsePartition::default().with_error_code(code);
+        let partitions = topic.partitions.iter();
+        let partitions =
+            partitions.map(|it| failed.clone().with_partition_index(it.partition_index));
+        TxnOffsetCommitResponseTopic::default()
+            .with_name(topic.name)
+            .with_partitions(partitions.collect())
+    });
+    encode(request, &TxnOffsetCommitResponse::default().with_topics(topics.collect()))
 }
 
 fn produce(request: &RawRequest, code: i16) -> Result<Bytes> {

@@ -2,7 +2,7 @@
 //! only way to observe which requests a controller accepted.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::{Buf, Bytes};
 use history::{IsrChangeValue, SERVED};
@@ -29,7 +29,7 @@ pub(super) struct IsrChanges {
     /// re-registered.
     shutting_down: Mutex<BTreeSet<i32>>,
     /// The subscriber to ISR changes.
-    pub(super) subscriber: OnceLock<UnboundedSender<IsrChangeValue>>,
+    subscriber: Mutex<Option<UnboundedSender<IsrChangeValue>>>,
 }
 
 /// An in-flight request whose response must be inspected.
@@ -41,6 +41,15 @@ pub(super) enum TrackedRequest {
 }
 
 impl IsrChanges {
+    /// Replaces the subscriber.
+    pub(super) fn subscribe(&self, subscriber: UnboundedSender<IsrChangeValue>) {
+        *self.subscriber.lock().unwrap_or_else(PoisonError::into_inner) = Some(subscriber);
+    }
+
+    fn subscriber(&self) -> Option<UnboundedSender<IsrChangeValue>> {
+        self.subscriber.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
     /// Inspects a request that is being forwarded from `by` to `controller`.
     pub(super) fn on_request(
         &self,
@@ -59,7 +68,7 @@ impl IsrChanges {
         if api == ApiKey::BrokerHeartbeat as i16 {
             return read_heartbeat(frame.clone(), version);
         }
-        if api != ApiKey::AlterPartition as i16 || self.subscriber.get().is_none() {
+        if api != ApiKey::AlterPartition as i16 || self.subscriber().is_none() {
             return None;
         }
         match self.read_request(frame.clone(), version, by, controller) {
@@ -192,7 +201,7 @@ impl IsrChanges {
     ) -> anyhow::Result<()> {
         ResponseHeader::decode(&mut frame, AlterPartitionResponse::header_version(version))?;
         let response = AlterPartitionResponse::decode(&mut frame, version)?;
-        let Some(subscriber) = self.subscriber.get() else { return Ok(()) };
+        let Some(subscriber) = self.subscriber() else { return Ok(()) };
         let name = |code: i16| match ResponseError::try_from_code(code) {
             None => SERVED.to_owned(),
             Some(error) => error_name(error),
@@ -285,7 +294,7 @@ mod tests {
         let api = ApiKey::AlterPartition as i16;
         assert!(changes.on_request(api, &request(), LEADER, CONTROLLER).is_none(), "no subscriber");
         let (subscriber, mut receiver) = mpsc::unbounded_channel();
-        changes.subscriber.set(subscriber).unwrap();
+        changes.subscribe(subscriber);
 
         let registration = TrackedRequest::Registration { broker: 2, version: 4 };
         let registered = BrokerRegistrationResponse::default().with_broker_epoch(30);
@@ -314,7 +323,7 @@ mod tests {
     fn broker_epoch_is_learned_from_follower_fetch() {
         let changes = IsrChanges::default();
         let (subscriber, mut receiver) = mpsc::unbounded_channel();
-        changes.subscriber.set(subscriber).unwrap();
+        changes.subscribe(subscriber);
         changes.on_first_fetch(fetch(40));
         changes.on_first_fetch(fetch(-1));
         let tracked = changes
@@ -329,7 +338,7 @@ mod tests {
     fn isr_change_lists_brokers_in_controlled_shutdown() {
         let changes = IsrChanges::default();
         let (subscriber, mut receiver) = mpsc::unbounded_channel();
-        changes.subscriber.set(subscriber).unwrap();
+        changes.subscribe(subscriber);
         let beat = |wants_shutdown| {
             let tracked = TrackedRequest::Heartbeat { broker: 2, version: 1, wants_shutdown };
             changes.on_response(
@@ -361,7 +370,7 @@ mod tests {
     fn malformed_messages_are_ignored() {
         let changes = IsrChanges::default();
         let (subscriber, mut receiver) = mpsc::unbounded_channel();
-        changes.subscriber.set(subscriber).unwrap();
+        changes.subscribe(subscriber);
         let truncated = request().slice(..30);
         assert!(
             changes

@@ -113,12 +113,12 @@ impl Proxies {
         Err(BackendError::cannot("intercept messages", &reason))
     }
 
-    /// Subscribes to the results of proxied `AlterPartition` requests. Only the first subscriber
+    /// Subscribes to the results of proxied `AlterPartition` requests. Only the latest subscriber
     /// receives them.
     pub(crate) fn isr_changes(&self) -> Option<UnboundedReceiver<IsrChangeValue>> {
         self.installed.contains(&Traffic::Nodes).then(|| {
             let (subscriber, receiver) = unbounded_channel();
-            let _ = self.shared.isr_changes.subscriber.set(subscriber);
+            self.shared.isr_changes.subscribe(subscriber);
             receiver
         })
     }

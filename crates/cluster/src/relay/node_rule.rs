@@ -10,6 +10,7 @@ use serde::{Serialize, Serializer};
 use wire::error_name;
 
 use super::api::Api;
+use super::error_response;
 use super::rule::{ClientAction, ErrorCode, ProxyRule, Side};
 use crate::network::Endpoint;
 use crate::node::NodeName;
@@ -34,6 +35,46 @@ impl Message {
         use ApiKey::{AlterPartition, BrokerHeartbeat, BrokerRegistration, Fetch};
         let apis = [Fetch, AlterPartition, BrokerHeartbeat, BrokerRegistration].map(Api::Key);
         [Api::Any].into_iter().chain(apis).map(Self)
+    }
+
+    /// Returns the APIs for which the proxy can build an error response.
+    #[doc(hidden)]
+    pub fn rejectable() -> impl Iterator<Item = Self> {
+        error_response::FOR_NODES.iter().map(|(api, _)| Self(Api::Key(*api)))
+    }
+
+    /// Returns the errors that a correct node may return: without executing the request for
+    /// [`Side::Requests`], and after executing it for [`Side::Answers`]. The sender must retry after
+    /// the first one.
+    #[doc(hidden)]
+    pub fn plausible_errors(self, side: Side) -> Vec<ErrorCode> {
+        use {ApiKey as A, ResponseError as E};
+        let (Api::Key(api), true) = (self.0, Self::rejectable().any(|it| it == self)) else {
+            return Vec::new();
+        };
+        let errors: &[E] = match (api, side) {
+            (A::AlterPartition, Side::Requests) => {
+                return REFUSALS.into_iter().rev().map(ErrorCode::from).collect();
+            }
+            (A::AlterPartition, Side::Answers) => &[E::UnknownServerError],
+            (A::Fetch | A::ListOffsets | A::OffsetForLeaderEpoch, _) => {
+                &[E::NotLeaderOrFollower, E::KafkaStorageError]
+            }
+            (A::WriteTxnMarkers, Side::Requests) => &[E::NotLeaderOrFollower, E::NotEnoughReplicas],
+            (A::AddPartitionsToTxn, _) => &[E::CoordinatorNotAvailable, E::NotCoordinator],
+            // KRaft's network layer reports a lost connection with this error.
+            (
+                A::Vote
+                | A::BeginQuorumEpoch
+                | A::EndQuorumEpoch
+                | A::FetchSnapshot
+                | A::UpdateRaftVoter,
+                _,
+            ) => &[E::BrokerNotAvailable],
+            (_, Side::Requests) => &[E::NotController, E::RequestTimedOut],
+            (_, Side::Answers) => &[E::RequestTimedOut],
+        };
+        errors.iter().copied().map(ErrorCode).collect()
     }
 }
 
@@ -79,7 +120,7 @@ pub enum RelayAction {
     Hold,
     /// Drops the message and closes the connection.
     Lose,
-    /// Responds with this error instead of forwarding the request. Supports only `AlterPartition`.
+    /// Responds with this error instead of forwarding the request.
     Refuse(Refusal),
 }
 
@@ -144,7 +185,9 @@ impl ProxyRule {
         let text = match self.action {
             ClientAction::Hold => format!("hold {side} {selection}"),
             ClientAction::Drop => format!("lose {side} {selection}"),
-            ClientAction::Reject(error) => format!("refuse {selection} with {error}"),
+            ClientAction::Reject(error) if side == Side::Requests => {
+                format!("refuse {selection} with {error}")
+            }
             _ => return self.to_string(),
         };
         if self.skip > 0 { format!("{text} after {}", self.skip) } else { text }

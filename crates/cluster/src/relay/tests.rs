@@ -265,6 +265,41 @@ async fn nodes_message_passes_through_every_rule_that_lets_it_go() {
 }
 
 #[test]
+fn rejections_decode_in_each_version() {
+    use kafka_protocol::messages as m;
+    fn check<R: Request + Default>() {
+        for version in R::VERSIONS.min..=R::VERSIONS.max {
+            let request = RawRequest::parse(encode(&R::default(), version)).unwrap();
+            let mut response = error_response::build(&request, 41).unwrap();
+            let header = <R::Response as kafka_protocol::protocol::HeaderVersion>::header_version;
+            ResponseHeader::decode(&mut response, header(version)).unwrap();
+            R::Response::decode(&mut response, version).unwrap();
+        }
+    }
+    check::<m::AddPartitionsToTxnRequest>();
+    check::<m::BrokerHeartbeatRequest>();
+    check::<m::JoinGroupRequest>();
+    check::<m::OffsetForLeaderEpochRequest>();
+    check::<m::VoteRequest>();
+}
+
+#[test]
+fn rejected_markers_report_the_error_for_each_partition() {
+    use kafka_protocol::messages::write_txn_markers_request::{
+        WritableTxnMarker, WritableTxnMarkerTopic,
+    };
+    use kafka_protocol::messages::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
+    let topic = WritableTxnMarkerTopic::default().with_partition_indexes(vec![2, 4]);
+    let marker = WritableTxnMarker::default().with_producer_id(7.into()).with_topics(vec![topic]);
+    let request = encode(&WriteTxnMarkersRequest::default().with_markers(vec![marker]), 1);
+    let mut response = error_response::build(&RawRequest::parse(request).unwrap(), 6).unwrap();
+    ResponseHeader::decode(&mut response, 1).unwrap();
+    let marker = &WriteTxnMarkersResponse::decode(&mut response, 1).unwrap().markers[0];
+    let partition = &marker.topics[0].partitions[1];
+    assert_eq!((marker.producer_id.0, partition.partition_index, partition.error_code), (7, 4, 6));
+}
+
+#[test]
 fn quorum_selects_only_the_fetches_of_the_metadata_log() {
     assert!(Api::Quorum.matches(ApiKey::Fetch as i16, CONTROLLER_PORT));
     assert!(!Api::Quorum.matches(ApiKey::Fetch as i16, BROKER_PORT));
