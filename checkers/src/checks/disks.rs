@@ -53,11 +53,13 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
             None => replicas.push(replica),
         }
         let OnDisk { value, .. } = replica;
+        // The cleaner removes whole batches, which leaves gaps in a producer's sequence numbers.
+        let is_compacted = may_rewrite(history, history.probed.get(replica.key));
         for defect in [
             (AnomalyKind::DamagedBatch, &value.damaged[..], "has a CRC mismatch"),
             (
                 AnomalyKind::MisnumberedBatch,
-                &value.misnumbered[..],
+                if is_compacted { &[] } else { &value.misnumbered[..] },
                 "has an out-of-order producer sequence number",
             ),
         ] {
