@@ -19,9 +19,15 @@ pub(crate) struct HuntArgs {
     pub(crate) budget: Duration,
     /// Maximum number of concurrent runs.
     ///
-    /// Lowered under CPU pressure. Defaults to 2.5 per CPU, or one per four CPUs for Kafka.
+    /// Lowered under CPU pressure. Defaults to 2.5 per CPU, or one per four CPUs for Kafka, and
+    /// to twice as many clusters for experiments.
     #[arg(long, value_name = "N", help_heading = "Hunt", value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) jobs: Option<u16>,
+    /// Fraction of the time for random runs; enumerated experiments get the rest.
+    ///
+    /// Defaults to 0.25, or to 1 if a flag chooses the workload, the faults or the cluster's shape.
+    #[arg(long, value_name = "SHARE", value_parser = share, help_heading = "Hunt")]
+    pub(crate) random_share: Option<f64>,
     /// Stop after this many distinct findings.
     ///
     /// Unconfirmed findings do not count.
@@ -32,7 +38,7 @@ pub(crate) struct HuntArgs {
     /// The first run of each finding is evicted last.
     #[arg(long, default_value = "2GiB", value_name = "SIZE", value_parser = size, help_heading = "Hunt")]
     pub(crate) keep: u64,
-    /// Run only every Nth seed, starting with the Ith.
+    /// Run only every Nth seed, starting with the Ith, and an Nth of the experiments.
     ///
     /// Give all N shards the same --seed.
     #[arg(long, value_name = "I/N", help_heading = "Hunt")]
@@ -41,4 +47,9 @@ pub(crate) struct HuntArgs {
     pub(crate) findings: FindingsArgs,
     #[command(flatten)]
     pub(crate) test: TestArgs,
+}
+
+fn share(text: &str) -> Result<f64, &'static str> {
+    let share = text.parse().ok().filter(|share| (0.0..=1.0).contains(share));
+    share.ok_or("expected a number from 0 to 1")
 }

@@ -39,6 +39,7 @@ mod records;
 mod replay;
 mod runs;
 mod scenarios;
+mod series;
 mod system_directory;
 mod watch;
 
@@ -143,6 +144,11 @@ fn whole_runs() -> Vec<Trial> {
         "watch::consumed_records_that_disappear_later_are_lost",
         &[],
         watch::consumed_records_that_disappear_later_are_lost,
+    ));
+    trials.push(trial(
+        "series::ends_at_the_first_finding_and_leaves_its_plan",
+        &[Namespaces],
+        series::ends_at_the_first_finding_and_leaves_its_plan,
     ));
     trials.push(trial("hunt::print_plan_starts_no_run", &[], hunt::print_plan_starts_no_run));
     trials.push(trial(

@@ -19,7 +19,7 @@ const STALL_WINDOW_NS: u64 = 3_000_000_000;
 pub(super) fn check(history: &History, wait: &At<WaitValue>, findings: &mut Findings) {
     let WaitValue { check, expectation, observed, timing, .. } = &wait.value;
     let (index, class) = (wait.index, class_of(&wait.value));
-    let Comparison { mut violations, unobserved } = Comparison::of(&wait.value);
+    let Comparison { mut violations, mut unobserved } = Comparison::of(&wait.value);
     if lacks(history, Capability::ReplicaProbes)
         && !matches!(expectation, Expectation::Partition { .. })
     {
@@ -28,6 +28,13 @@ pub(super) fn check(history: &History, wait: &At<WaitValue>, findings: &mut Find
     }
     let is_recovery = *expectation == Expectation::Recovered;
     let crashed = is_recovery && !observed.exited.is_empty();
+    let is_cut_short =
+        crashed && timing.expiry.is_none() && !(violations.is_empty() && unobserved.is_empty());
+    if is_cut_short {
+        // The crash ended the wait, so the other nodes did not have their time to recover.
+        violations.clear();
+        unobserved.clear();
+    }
     if violations.is_empty() && unobserved.is_empty() && !crashed {
         return findings.passed(check, class);
     }
@@ -49,6 +56,10 @@ pub(super) fn check(history: &History, wait: &At<WaitValue>, findings: &mut Find
     // when it cannot register in time.
     if let Some(reason) = unconfirmed.filter(|_| timing.expiry.is_some() || !crashed) {
         return findings.inconclusive(check, class, format!("{reason} (index {index})"));
+    }
+    if is_cut_short && starvation::stalled(history, &(started_ns(wait)..wait.time_ns)) {
+        let reason = format!("a node exited after the host had stalled (index {index})");
+        return findings.inconclusive(check, class, reason);
     }
     for (node, how) in observed.exited.iter().filter(|_| crashed) {
         findings.failed(check, class, AnomalyKind::NodeCrash, || example(node, how));

@@ -26,6 +26,7 @@ mod assess;
 mod comparison;
 mod confirmation;
 mod crash;
+mod experiments;
 mod hunt;
 mod job;
 mod known;
@@ -68,6 +69,9 @@ pub mod internal {
 
     pub mod comparison {
         pub use crate::comparison::*;
+    }
+    pub mod experiments {
+        pub use crate::experiments::*;
     }
     pub mod hunt {
         pub use crate::hunt::*;

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::path::Path;
+use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -41,6 +43,10 @@ pub struct Cluster {
     nodes: Vec<NodeSpec>,
     network: Network,
     keys: Vec<Key>,
+    /// The partitions that have replaced `keys`.
+    later_keys: Mutex<Option<&'static [Key]>>,
+    /// Held while a node starts, so that concurrent heals cannot start it twice.
+    starting: tokio::sync::Mutex<()>,
     disks: Option<Arc<Disks>>,
     proxies: Proxies,
     pub(crate) upgrade: Option<UpgradeTarget>,
@@ -92,6 +98,8 @@ impl Cluster {
             nodes,
             network,
             keys,
+            later_keys: Mutex::default(),
+            starting: tokio::sync::Mutex::default(),
             disks: None,
             proxies: Proxies::default(),
             upgrade: None,
@@ -110,6 +118,8 @@ impl Cluster {
             nodes,
             network,
             keys,
+            later_keys: Mutex::default(),
+            starting: tokio::sync::Mutex::default(),
             disks: None,
             proxies: Proxies::default(),
             upgrade: None,
@@ -394,7 +404,14 @@ impl Cluster {
 
     /// Returns the partitions that the run uses.
     pub fn keys(&self) -> &[Key] {
-        &self.keys
+        self.later_keys.lock().unwrap_or_else(PoisonError::into_inner).unwrap_or(&self.keys)
+    }
+
+    /// Replaces the partitions, for the next run on this cluster. The list is never freed, because
+    /// tasks of the previous run may still borrow theirs.
+    #[doc(hidden)]
+    pub fn replace_keys(&self, keys: Vec<Key>) {
+        *self.later_keys.lock().unwrap_or_else(PoisonError::into_inner) = Some(keys.leak());
     }
 
     /// Returns the bootstrap servers as a comma-separated list of `host:port`.
@@ -407,11 +424,13 @@ impl Cluster {
     /// evidence of the start for the history.
     pub async fn start(&self, node: NodeName) -> Result<Value, BackendError> {
         let spec = self.spec(node)?;
+        let starting = self.starting.lock().await;
         self.note_killed_by_others(node).await;
         self.mount_disk(node)?;
         let launch = self.system_of(node).launch(spec, &self.nodes);
         let dropped = self.network.dropped(node).await;
         self.backend.start(spec, &launch, &dropped).await?;
+        drop(starting);
         if let Ok(Status::Running { pid }) = self.backend.status(node).await {
             watch_process(pid.cast_unsigned());
         }
@@ -495,26 +514,54 @@ impl Cluster {
         is_done: impl Fn(&View, &RecoveryReport) -> bool,
     ) -> RecoveryWait {
         let mut wait =
-            probe::watch_recovery(&self.nodes, &self.keys, self.replication(), budget, is_done)
+            probe::watch_recovery(&self.nodes, self.keys(), self.replication(), budget, is_done)
                 .await;
         let exited = self.ended().await.into_iter();
         wait.observed.exited = exited.map(|(node, how)| (node.to_string(), how)).collect();
         wait
     }
 
+    /// Waits for a full recovery, which is impossible once a node has crashed. Returns early then.
+    #[doc(hidden)]
+    pub async fn await_recovery(&self, budget: Duration) -> RecoveryWait {
+        let has_crashed = AtomicBool::new(false);
+        let mut wait = pin!(self.watch_recovery(budget, |_, report| {
+            report.is_recovered() || has_crashed.load(Ordering::Relaxed)
+        }));
+        tokio::select! {
+            wait = &mut wait => return wait,
+            () = self.first_crash() => has_crashed.store(true, Ordering::Relaxed),
+        }
+        wait.await
+    }
+
+    /// Waits until a node has exited with a code that neither SIGKILL nor SIGTERM causes.
+    async fn first_crash(&self) {
+        loop {
+            for node in &self.nodes {
+                if let Ok(Status::Exited { code }) = self.backend.status(node.name).await
+                    && ![0, 137, 143].contains(&code)
+                {
+                    return;
+                }
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
     /// Returns the leaders, ISRs and controller reported by the brokers that respond.
     pub async fn view(&self) -> View {
-        probe::cluster_view(&self.nodes, &self.keys).await
+        probe::cluster_view(&self.nodes, self.keys()).await
     }
 
     /// Like [`Cluster::view`], but does not wait for slow brokers.
     pub async fn quick_view(&self) -> View {
-        probe::quick_view(&self.nodes, &self.keys).await
+        probe::quick_view(&self.nodes, self.keys()).await
     }
 
     /// Like [`Cluster::quick_view`], but queries only leaders and ISRs.
     pub async fn glance(&self) -> View {
-        probe::glance(&self.nodes, &self.keys).await
+        probe::glance(&self.nodes, self.keys()).await
     }
 
     /// Collects backend diagnostics into the node directories, then tears the cluster down.

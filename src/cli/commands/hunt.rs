@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use campaign::internal::experiments::{Search, conflicting_option};
 use campaign::internal::hunt::{Hunt, hunt as search, text};
 use campaign::internal::known::{self, KnownIssues};
 use campaign::internal::{Release, Timeout, default_jobs, run_flags};
@@ -16,10 +17,15 @@ use tracing::info;
 use super::runtime;
 use crate::cli::{Format, GivenFlag, HuntArgs, given_flags};
 
+const DEFAULT_RANDOM_SHARE: f64 = 0.25;
+/// Experiments mostly wait and have almost no load, so they need less CPU than random runs.
+const SERIES_PER_JOB: usize = 2;
+
 /// Flags of a hunt that the command to repeat a run omits.
 const OWN: &[&str] = &[
     "budget",
     "jobs",
+    "random-share",
     "stop-at",
     "keep",
     "seed",
@@ -35,7 +41,7 @@ const OWN: &[&str] = &[
     "notify-format",
 ];
 
-/// Executes randomized runs concurrently until the time budget is spent.
+/// Executes experiments and randomized runs concurrently until the time budget is spent.
 pub(super) fn hunt(args: &HuntArgs) -> Result<Exit, Failure> {
     let given = given_flags(std::env::args_os());
     let passed_on = given.into_iter().filter(|flag| !OWN.contains(&flag.name.as_str()));
@@ -72,6 +78,7 @@ pub(super) fn hunt(args: &HuntArgs) -> Result<Exit, Failure> {
     let issues = known::load(&args.findings.known_issues, std::slice::from_ref(&release))?;
     let webhook = args.findings.notify.webhook()?;
     can_store_in(&args.test.results)?;
+    let experiments = open_experiments(args, &own)?;
     let name =
         args.shard.map_or_else(|| "hunt".to_owned(), |shard| format!("hunt-{}", shard.slug()));
     let dir = RunDir::create_beside(
@@ -80,16 +87,24 @@ pub(super) fn hunt(args: &HuntArgs) -> Result<Exit, Failure> {
     )?;
     let console = Console::begin(&args.test.output, Some(dir.path()))
         .map_err(|error| Failure::internal(format!("cannot write driver.log: {error}")))?;
+    let experiments = experiments.inspect_err(|reason| info!("only random runs: {reason}")).ok();
     let command = ["test", "--swarm"].map(str::to_owned).into_iter();
     let plan = Hunt {
         seed,
         shard: args.shard,
         system: own.cluster.system.unwrap_or_else(|| system.to_string()),
         patch,
+        system_kind: system,
         release,
         known: KnownIssues::new(issues, &now_text()),
         budget: args.budget,
         jobs: args.jobs.map_or(default_jobs(system), usize::from),
+        series_per_job: if experiments.is_some() && args.jobs.is_none() {
+            SERIES_PER_JOB
+        } else {
+            1
+        },
+        random_share: args.random_share.unwrap_or(DEFAULT_RANDOM_SHARE),
         stop_at: args.stop_at.map(usize::from),
         time_limit,
         timeout: Timeout::of_plan(&run_plan),
@@ -100,7 +115,7 @@ pub(super) fn hunt(args: &HuntArgs) -> Result<Exit, Failure> {
     info!("seed {seed}; up to {} runs at a time, stored in {}", plan.jobs, dir.path().display());
     let findings = runtime()?.block_on(async {
         let interrupts = Interrupts::watch()?;
-        search(&plan, &interrupts).await
+        search(&plan, experiments, &interrupts).await
     })?;
     write_json(&dir.path().join("hunt.json"), &findings)?;
     if let Some(webhook) = webhook {
@@ -112,4 +127,21 @@ pub(super) fn hunt(args: &HuntArgs) -> Result<Exit, Failure> {
         Format::Human => console.print(&text(&findings))?,
     }
     Ok(findings.validity().into())
+}
+
+/// Opens the search for experiments. The inner error says why the hunt has none.
+fn open_experiments(args: &HuntArgs, flags: &PlanPatch) -> Result<Result<Search, String>, Failure> {
+    if args.random_share.is_some_and(|share| share >= 1.0) {
+        return Ok(Err("--random-share is 1".to_owned()));
+    }
+    let search = match conflicting_option(flags) {
+        Some(name) => Err(format!("experiments cannot take --{name}")),
+        None => Search::open(flags, &args.test.results, args.shard)?,
+    };
+    match (search, args.random_share) {
+        (Err(reason), Some(_)) => {
+            Err(Failure::usage(format!("--random-share must be 1: {reason}")))
+        }
+        (search, _) => Ok(search),
+    }
 }

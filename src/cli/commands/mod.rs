@@ -18,6 +18,7 @@ mod prove;
 mod replay;
 mod report;
 mod scenario;
+mod series;
 mod serve;
 mod stored;
 pub(super) mod test;

@@ -11,6 +11,7 @@ use report::internal::document::Document;
 use report::internal::table::Format;
 use serde::Serialize;
 
+use crate::experiments::Coverage;
 use crate::known::{IssueStatus, NewFindings, list_statuses};
 use crate::{Outcome, RunRecord, Shard, labels};
 
@@ -87,6 +88,9 @@ pub struct Findings {
     pub(crate) file_calls: BTreeSet<String>,
     /// The number of runs that reached each state transition of a replica.
     pub(crate) transitions: BTreeMap<String, u64>,
+    /// The enumerated experiments. Each series of them on one cluster counts as one of `runs`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) experiments: Option<Coverage>,
 }
 
 impl Findings {
@@ -148,10 +152,13 @@ impl Findings {
 
     /// Returns the hunt's verdict: invalid if any run was invalid, valid if at least one run was
     /// valid or known and none had an unconfirmed finding, and unknown otherwise.
-    pub const fn validity(&self) -> Validity {
+    pub fn validity(&self) -> Validity {
+        // A series that the budget stopped has judged all but its last experiment.
+        let is_tested = self.valid + self.known_runs > 0
+            || self.experiments.as_ref().is_some_and(Coverage::has_verdicts);
         if self.invalid_runs > 0 {
             Validity::False
-        } else if self.valid + self.known_runs > 0 && self.unconfirmed_runs == 0 {
+        } else if is_tested && self.unconfirmed_runs == 0 {
             Validity::True
         } else {
             Validity::Unknown
@@ -183,6 +190,9 @@ pub fn text(findings: &Findings) -> String {
     let mut document = Document::new(Format::Terminal);
     document
         .line(format!("{runs} runs in {seconds:.0} s, from seed {seed}: {}", findings.counts()));
+    if let Some(experiments) = &findings.experiments {
+        document.line(format!("experiments: {experiments}"));
+    }
     if !findings.transitions.is_empty() {
         let once = findings.transitions.values().filter(|runs| **runs == 1).count();
         let count = findings.transitions.len();

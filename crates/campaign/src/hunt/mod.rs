@@ -1,15 +1,17 @@
-//! Executes many short runs with randomized plans, until the time budget is spent or the requested
-//! number of findings is reached.
+//! Executes enumerated experiments and short runs with randomized plans, until the time budget is
+//! spent or the requested number of findings is reached.
 //!
 //! | file | purpose | pure |
 //! |---|---|---|
 //! | `search.rs` | generates jobs and stores their results | no |
+//! | `share.rs` | divides the time between experiments and random runs | yes |
 //! | `coverage.rs` | the state transitions of a run | yes |
 //! | `findings.rs` | groups results and formats the summary | yes |
 
 mod coverage;
 mod findings;
 mod search;
+mod share;
 
 pub use findings::text;
 pub use search::{Hunt, hunt};

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use history::History;
 use rig::internal::plan::durations::as_millis;
 use rig::internal::plan::patch::PlanPatch;
+use rig::internal::plan::system::SystemKind;
 use rig::internal::process::exit::Failure;
 use rig::internal::process::interrupt::Interrupts;
 use rig::internal::run::store;
@@ -16,14 +17,20 @@ use tracing::info;
 
 use super::coverage::transitions;
 use super::findings::{Findings, Origin, crashes};
+use super::share::Share;
+use crate::experiments::{Coverage, Search, series_duration};
 use crate::known::{KnownIssues, Sighting, statuses};
 use crate::{
-    Archive, Job, Outcome, Priority, Release, RunRecord, Runner, Shard, Timeout, command_line,
+    Archive, Job, Outcome, Priority, Release, RunRecord, Runner, Seeds, Shard, Timeout,
+    command_line,
 };
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(30);
 /// The minimum free disk space required to start a run.
 const MIN_FREE_BYTES: u64 = 256 << 20;
+
+/// A series that must be this many times shorter than usual would not finish one experiment.
+const MAX_SERIES_SHORTENING: u32 = 8;
 
 /// The parameters of a hunt.
 #[derive(Clone, Debug)]
@@ -33,12 +40,17 @@ pub struct Hunt {
     pub shard: Option<Shard>,
     /// The value of `--system`.
     pub system: String,
+    pub system_kind: SystemKind,
     pub release: Release,
     pub known: KnownIssues,
     /// The time limit. Except for the first, a run starts only if it is expected to end within it.
     pub budget: Duration,
     /// The maximum number of concurrent runs.
     pub jobs: usize,
+    /// The number of series of experiments that may take the place of one random run.
+    pub series_per_job: usize,
+    /// The fraction of the time for random runs, if there are experiments.
+    pub random_share: f64,
     /// The number of distinct confirmed findings that ends the hunt.
     pub stop_at: Option<usize>,
     /// The duration of each run's workload.
@@ -56,7 +68,50 @@ pub struct Hunt {
 
 impl Hunt {
     fn job(&self, seed: u64) -> Job {
-        Job::test(&self.patch, seed, self.results.join(seed.to_string()), self.timeout)
+        let job = Job::test(&self.patch, seed, self.dir(seed), self.timeout);
+        Job { weight: self.series_per_job, ..job }
+    }
+
+    fn dir(&self, seed: u64) -> PathBuf {
+        self.results.join(seed.to_string())
+    }
+}
+
+/// The source of a hunt's jobs. Series of experiments and random runs draw from the same seeds.
+struct Supply<'a> {
+    hunt: &'a Hunt,
+    /// The seed of the next job.
+    seed: u64,
+    seeds: Seeds,
+    share: Share,
+    /// The longest duration of a random run. `None` before the first job.
+    longest_run: Option<Duration>,
+}
+
+impl Supply<'_> {
+    /// Returns a job that is expected to end within `left`, or the first one regardless.
+    fn next(&mut self, experiments: Option<&mut Search>, left: Duration) -> Option<(u64, Job)> {
+        let (hunt, seed) = (self.hunt, self.seed);
+        let fits = |needed| self.longest_run.is_none() || needed <= left;
+        let (run_time, longest) =
+            (self.longest_run.unwrap_or(hunt.time_limit), series_duration(hunt.system_kind));
+        let allows_random = fits(run_time) && (experiments.is_none() || hunt.random_share > 0.0);
+        let prefers_random = allows_random && self.share.is_random_below(hunt.random_share);
+        let search =
+            experiments.filter(|_| !prefers_random && fits(longest / MAX_SERIES_SHORTENING));
+        let series = search.and_then(|it| it.next_job(seed, hunt.dir(seed), left, hunt.jobs));
+        let (is_random, job, expected) = match series {
+            Some(job) => (false, job, longest.min(left)),
+            None => (true, allows_random.then(|| hunt.job(seed))?, run_time),
+        };
+        self.share.start(seed, is_random, job.weight, expected);
+        (self.seed, self.longest_run) = (self.seeds.take(), Some(run_time));
+        Some((seed, job))
+    }
+
+    fn finish(&mut self, seed: u64, took: Duration, is_random: bool) {
+        self.share.finish(seed, took);
+        self.longest_run = self.longest_run.max(is_random.then_some(took));
     }
 }
 
@@ -64,34 +119,35 @@ impl Hunt {
 ///
 /// # Errors
 /// No cluster can be started, or the rig failed.
-pub async fn hunt(hunt: &Hunt, interrupts: &Interrupts) -> Result<Findings, Failure> {
-    let mut runner = Runner::adaptive(hunt.jobs, interrupts)
+pub async fn hunt(
+    hunt: &Hunt,
+    mut experiments: Option<Search>,
+    interrupts: &Interrupts,
+) -> Result<Findings, Failure> {
+    let mut runner = Runner::adaptive(hunt.jobs * hunt.series_per_job, interrupts)
         .await
         .with_known_issues(hunt.known.clone())
         .with_budget(hunt.budget);
     let mut archive = Archive::new(hunt.keep_bytes).with_budget(hunt.budget);
     let mut findings = Findings { seed: hunt.seed, shard: hunt.shard, ..Findings::default() };
     let mut seeds = hunt.shard.unwrap_or(Shard::WHOLE).seeds(hunt.seed);
-    let mut is_first = true;
+    let mut supply =
+        Supply { hunt, seed: seeds.take(), seeds, share: Share::default(), longest_run: None };
+    let mut series = Vec::new();
     let mut with_known = Vec::new();
-    let mut longest_run = hunt.time_limit;
     let mut had_cluster = false;
     let started = Instant::now();
     let mut last_progress = started;
     loop {
         let source = || {
-            if !is_first && started.elapsed() + longest_run > hunt.budget {
-                return None;
-            }
             let reserved = archive.reserve(&hunt.results, MIN_FREE_BYTES);
             findings.ended_early = reserved.as_ref().err().map(ToString::to_string);
             reserved.ok()?;
-            is_first = false;
-            let seed = seeds.take();
-            Some((seed, hunt.job(seed)))
+            supply.next(experiments.as_mut(), hunt.budget.saturating_sub(started.elapsed()))
         };
         let Some((seed, record)) = runner.next(source).await? else { break };
-        longest_run = longest_run.max(record.took);
+        let coverage = experiments.as_mut().and_then(|search| search.finish(seed, &record));
+        supply.finish(seed, record.took, coverage.is_none());
         had_cluster |= record.outcome != Outcome::Unavailable;
         if !had_cluster {
             runner.shutdown().await;
@@ -103,7 +159,15 @@ pub async fn hunt(hunt: &Hunt, interrupts: &Interrupts) -> Result<Findings, Fail
         for transition in reached {
             *findings.transitions.entry(transition).or_default() += 1;
         }
-        let command = command_line(&[&hunt.args[..], &[format!("--seed={seed}")]].concat());
+        let command = match coverage {
+            Some(_) => Search::command(&record.dir),
+            None => command_line(&[&hunt.args[..], &[format!("--seed={seed}")]].concat()),
+        };
+        if coverage.is_none() && !record.is_stopped() {
+            add_crash_points(&mut findings, &record.dir);
+        }
+        series.extend(coverage);
+        findings.experiments = Coverage::combine(&series);
         let origin = Origin { seed, command, after_ms: as_millis(started.elapsed()) };
         store_result(hunt, &record, &origin, &mut findings, &mut archive).await;
         if !record.assessment.known.is_empty() {
@@ -115,6 +179,7 @@ pub async fn hunt(hunt: &Hunt, interrupts: &Interrupts) -> Result<Findings, Fail
         if last_progress.elapsed() >= PROGRESS_INTERVAL {
             last_progress = Instant::now();
             info!("{} runs: {}", findings.runs, findings.counts());
+            findings.experiments.iter().for_each(|it| info!("experiments: {it}"));
         }
     }
     let tested = Vec::from_iter((findings.runs > findings.unknown_runs).then_some(&hunt.release));
@@ -143,7 +208,6 @@ async fn store_result(
         let _ = fs::remove_dir_all(&record.dir);
         return;
     }
-    add_crash_points(findings, &record.dir);
     let causes_before = findings.new_findings.0.len();
     let run = Sighting { system: &hunt.system, command: &origin.command, dir: &record.dir };
     findings.new_findings.add(&record.assessment.findings, run);

@@ -2,14 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use rig::internal::plan::durations::as_millis;
+
 use super::cell::{Cell, Kind};
 use super::entry::{Entry, Why};
+use crate::experiments::series_duration;
 use crate::{Outcome, Seeds, labels};
 
 /// Maximum number of failed seeds that are rerun per cell.
 const FAILED_SEEDS: usize = 2;
 /// Maximum number of extra runs for a required cell whose runs are inconclusive.
 const MAX_RETRIES: u8 = 2;
+
+/// The time for a system's experiments, as a multiple of that for the fresh seeds of its matrix.
+const EXPERIMENT_SHARES: u64 = 3;
 
 /// A scheduled run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,6 +34,8 @@ pub struct Agenda {
     first: VecDeque<Planned>,
     /// Time allotted to each cell so far, or `None` if the cell does not take fresh seeds.
     spent_ms: Vec<Option<u64>>,
+    /// Each cell's relative share of the time for fresh seeds.
+    shares: Vec<u64>,
     expected_ms: Vec<u64>,
     /// Cells that cannot be run here.
     off: BTreeSet<usize>,
@@ -50,10 +58,12 @@ impl Agenda {
         let expected_ms: Vec<u64> = cells.iter().map(|cell| expected_ms(cell, nights)).collect();
         let first = first(cells, nights, &mut seeds, &expected_ms);
         let retries = |cell: &Cell| if cell.info.optional { 0 } else { MAX_RETRIES };
+        let shares: Vec<u64> = cells.iter().map(|cell| shares(cell, cells)).collect();
         let mut agenda = Self {
             used: first.iter().map(|it| it.seed).chain(done.iter().map(|it| it.seed)).collect(),
             first: first.into(),
-            spent_ms: cells.iter().map(|cell| (cell.kind == Kind::Test).then_some(0)).collect(),
+            spent_ms: shares.iter().map(|shares| (*shares > 0).then_some(0)).collect(),
+            shares,
             expected_ms,
             off: (0..cells.len()).filter(|cell| cells[*cell].info.unsupported.is_some()).collect(),
             retries: cells.iter().map(retries).collect(),
@@ -106,7 +116,7 @@ impl Agenda {
         }
         let fresh = self.spent_ms.iter().enumerate().filter_map(|(cell, spent)| {
             let fits = self.expected_ms[cell] <= left_ms && !self.off.contains(&cell);
-            Some((spent.as_ref().filter(|_| fits)?, cell))
+            Some((spent.filter(|_| fits)? / self.shares[cell], cell))
         });
         let (_, cell) = fresh.min()?;
         self.spend(cell, self.expected_ms[cell]);
@@ -122,6 +132,16 @@ impl Agenda {
         if let Some(spent) = self.spent_ms.get_mut(cell).and_then(Option::as_mut) {
             *spent += ms;
         }
+    }
+}
+
+fn shares(cell: &Cell, cells: &[Cell]) -> u64 {
+    let matrix =
+        cells.iter().filter(|it| it.kind == Kind::Test && it.info.system == cell.info.system);
+    match cell.kind {
+        Kind::Test => 1,
+        Kind::Experiments => EXPERIMENT_SHARES * matrix.count().max(1) as u64,
+        Kind::Scenario | Kind::Bug => 0,
     }
 }
 
@@ -183,7 +203,11 @@ fn expected_ms(cell: &Cell, nights: &[Vec<Entry>]) -> u64 {
     if !took.is_empty() {
         return (took.iter().sum::<u64>() / took.len() as u64).max(1);
     }
-    if cell.kind == Kind::Bug { 60_000 } else { cell.system_kind().tuning().typical_run_ms }
+    match cell.kind {
+        Kind::Bug => 60_000,
+        Kind::Experiments => as_millis(series_duration(cell.system_kind())),
+        Kind::Test | Kind::Scenario => cell.system_kind().tuning().typical_run_ms,
+    }
 }
 
 #[cfg(test)]

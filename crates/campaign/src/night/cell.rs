@@ -16,6 +16,8 @@ pub(crate) enum Kind {
     Test,
     /// A scenario. Its steps are fixed, so it needs only one verdict per nightly.
     Scenario,
+    /// Enumerated experiments, a different series each time.
+    Experiments,
     /// A seeded bug that must be caught.
     Bug,
 }
@@ -100,11 +102,13 @@ impl Cell {
 }
 
 /// Returns the cells of `shard`, in suite order. A shard that is dealt no matrix cell shares one
-/// with another shard, so that it can spend its budget on seeds.
+/// with another shard, so that it can spend its budget on seeds. Every shard gets the cells of
+/// experiments, which divide their own work.
 pub fn cells_of_shard(cells: &[Cell], shard: Shard) -> Vec<Cell> {
     let is_matrix = |index: &usize| cells[*index].kind == Kind::Test;
     // Deal cells of similar cost in turn. In suite order, the systems of scenarios alternate.
-    let mut order = (0..cells.len()).collect::<Vec<_>>();
+    let (shared, mut order): (Vec<_>, Vec<_>) =
+        (0..cells.len()).partition(|index| cells[*index].kind == Kind::Experiments);
     order.sort_by_key(|index| {
         let CellInfo { unsupported, system, .. } = &cells[*index].info;
         (unsupported.is_some(), !is_matrix(index), system)
@@ -114,6 +118,7 @@ pub fn cells_of_shard(cells: &[Cell], shard: Shard) -> Vec<Cell> {
     if !own.iter().any(is_matrix) {
         own.extend(order.into_iter().filter(is_matrix).cycle().nth(shard.position()));
     }
+    own.extend(shared);
     own.sort_unstable();
     own.into_iter().map(|index| cells[index].clone()).collect()
 }

@@ -9,6 +9,7 @@ use report::internal::figures::Figures;
 use rig::internal::run::store::{read_json, write_json};
 use serde::{Deserialize, Serialize};
 
+use crate::experiments::Coverage;
 use crate::{Assessment, Outcome, Priority};
 
 const FILE: &str = "entry.json";
@@ -69,6 +70,9 @@ pub struct Entry {
     /// Metrics for comparison with other runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub figures: Option<Figures>,
+    /// The results of a series of experiments.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) experiments: Option<Coverage>,
     /// Classes, findings and checks. Empty in entries stored by earlier releases.
     #[serde(flatten)]
     pub(crate) assessment: Assessment,
@@ -148,6 +152,7 @@ impl Entry {
             took_ms: 1,
             ended_ms: 0,
             figures: None,
+            experiments: None,
             assessment: Assessment::default(),
         }
     }

@@ -20,6 +20,7 @@ use super::cell::{Cell, Kind};
 use super::entry::{Entry, SKIPPED, Why};
 use super::store::{Manifest, subdirectories};
 use crate::comparison::sample;
+use crate::experiments::Search;
 use crate::{
     Archive, Assessment, Job, Outcome, RunRecord, Runner, Shard, Timeout, command_line,
     default_jobs, labels, strip,
@@ -27,6 +28,9 @@ use crate::{
 
 /// The minimum free disk space required to start a run. A run can use several hundred MB.
 const MIN_FREE_BYTES: u64 = 2 << 30;
+
+/// Maximum number of planned series in a row to drop because their traces are still in progress.
+const MAX_POSTPONED: usize = 1_000;
 
 /// The parameters of a new or resumed nightly.
 #[derive(Debug)]
@@ -95,7 +99,9 @@ pub async fn run(
             let _ = fs::remove_dir_all(run);
         }
     }
-    for (cell, reason) in &night.blocked {
+    let mut blocked = night.blocked.clone();
+    let mut searches = open_searches(night, night_dir, &mut blocked)?;
+    for (cell, reason) in &blocked {
         done.push(skip(&night.cells[*cell], reason, night_dir)?);
     }
     let budget = Duration::from_millis(night.left_ms());
@@ -105,6 +111,7 @@ pub async fn run(
         .with_known_issues(night.manifest.known())
         .with_budget(budget);
     let mut agenda = night.agenda();
+    agenda.leave_out(blocked.into_keys());
     let before_ms = night.resumed_at_ms();
     let started = Instant::now();
     let spent_ms = move || before_ms + as_millis(started.elapsed());
@@ -114,10 +121,15 @@ pub async fn run(
             let reserved = archive.reserve(night_dir, MIN_FREE_BYTES);
             ended_early = reserved.as_ref().err().map(ToString::to_string);
             reserved.ok()?;
-            let planned = agenda.next(night.manifest.budget_ms.saturating_sub(spent_ms()))?;
-            Some((planned, prepare_job(night, night_dir, planned)))
+            let left_ms = night.manifest.budget_ms.saturating_sub(spent_ms());
+            std::iter::from_fn(|| agenda.next(left_ms)).take(MAX_POSTPONED).find_map(|planned| {
+                let search = searches.get_mut(&planned.cell);
+                Some((planned, prepare_job(night, night_dir, planned, search, left_ms)?))
+            })
         };
         let Some((planned, record)) = runner.next(source).await? else { break };
+        let search = searches.get_mut(&planned.cell);
+        let experiments = search.and_then(|search| search.finish(planned.seed, &record));
         // An interrupted run is repeated when the night resumes, unless that would lose a finding.
         if record.interrupted && !record.has_findings() {
             info!("{}, seed {}: stopped", night.cells[planned.cell].name(), planned.seed);
@@ -126,7 +138,8 @@ pub async fn run(
         }
         let (cell, dir) = (&night.cells[planned.cell], record.dir.clone());
         let figures = if cell.kind == Kind::Test { figures(dir.clone()).await } else { None };
-        let entry = Entry { ended_ms: spent_ms(), figures, ..entry(cell, planned, record) };
+        let entry =
+            Entry { ended_ms: spent_ms(), figures, experiments, ..entry(cell, planned, record) };
         if entry.outcome == Outcome::Passed {
             strip(&dir);
         } else {
@@ -148,6 +161,25 @@ pub async fn run(
     Ok(Over { done, spent_ms: spent_ms(), ended_early, evicted, interrupted })
 }
 
+/// Opens the search of each cell of experiments, or adds the cell to `blocked`.
+fn open_searches(
+    night: &Night,
+    night_dir: &Path,
+    blocked: &mut BTreeMap<usize, String>,
+) -> Result<BTreeMap<usize, Search>, Failure> {
+    let results = night_dir.ancestors().nth(2).unwrap_or(night_dir);
+    let mut searches = BTreeMap::new();
+    for (index, cell) in night.cells.iter().enumerate() {
+        let is_wanted = cell.kind == Kind::Experiments && !blocked.contains_key(&index);
+        let Some(flags) = cell.flags.as_ref().filter(|_| is_wanted) else { continue };
+        match Search::open(&flags.patch, results, night.manifest.shard)? {
+            Ok(search) => drop(searches.insert(index, search)),
+            Err(reason) => drop(blocked.insert(index, reason)),
+        }
+    }
+    Ok(searches)
+}
+
 /// Stores the reason why `cell` is not started.
 fn skip(cell: &Cell, reason: &str, night_dir: &Path) -> anyhow::Result<Entry> {
     let reasons = [(SKIPPED.to_owned(), reason.to_owned())].into();
@@ -164,6 +196,7 @@ fn skip(cell: &Cell, reason: &str, night_dir: &Path) -> anyhow::Result<Entry> {
         took_ms: 0,
         ended_ms: 0,
         figures: None,
+        experiments: None,
         assessment: Assessment { reasons, ..Assessment::default() },
     };
     let dir = night_dir.join(&entry.run);
@@ -173,24 +206,31 @@ fn skip(cell: &Cell, reason: &str, night_dir: &Path) -> anyhow::Result<Entry> {
 }
 
 /// Builds the job for `planned`, and removes what an interrupted attempt left in its directory.
-fn prepare_job(night: &Night, night_dir: &Path, planned: Planned) -> Job {
+/// Returns `None` if the cell's `search` has nothing to run yet.
+fn prepare_job(
+    night: &Night,
+    night_dir: &Path,
+    planned: Planned,
+    search: Option<&mut Search>,
+    left_ms: u64,
+) -> Option<Job> {
     let cell = &night.cells[planned.cell];
     let dir = night_dir.join(run_dir(cell.name(), planned.seed));
     let _ = fs::remove_dir_all(&dir);
-    info!("{}, seed {}: {}", cell.name(), planned.seed, planned.why.words());
+    // `--jobs` is measured in runs of the in-repo broker, so a run of a more expensive system
+    // occupies several slots. Experiments have almost no load.
+    let weight = default_jobs(SystemKind::Highwater) / default_jobs(cell.system_kind());
+    let weight = (if search.is_some() { weight / 2 } else { weight }).clamp(1, night.jobs);
     let timeout = cell.timeout.unwrap_or_else(|| Timeout::expecting(planned.expected_ms));
-    let job = match &cell.flags {
-        Some(flags) => flags.job(planned.seed, dir, timeout),
-        None => Job::new(cell.words(planned.seed), dir, timeout),
+    let job = match (search, &cell.flags) {
+        (Some(search), _) => {
+            search.next_job(planned.seed, dir, Duration::from_millis(left_ms), 1)?
+        }
+        (None, Some(flags)) => flags.job(planned.seed, dir, timeout),
+        (None, None) => Job::new(cell.words(planned.seed), dir, timeout),
     };
-    Job {
-        // `--jobs` is measured in runs of the in-repo broker, so a run of a more expensive system
-        // occupies several slots.
-        weight: (default_jobs(SystemKind::Highwater) / default_jobs(cell.system_kind()))
-            .clamp(1, night.jobs),
-        group: cell.name().to_owned(),
-        ..job
-    }
+    info!("{}, seed {}: {}", cell.name(), planned.seed, planned.why.words());
+    Some(Job { weight, group: cell.name().to_owned(), ..job })
 }
 
 /// Converts a record to its stored form, without end time and metrics.
@@ -199,7 +239,7 @@ fn entry(cell: &Cell, planned: Planned, record: RunRecord) -> Entry {
     let (anomalies, message) = match (record.outcome, cell.kind) {
         (Outcome::Passed, _) => (Vec::new(), String::new()),
         (Outcome::Known, _) => (Vec::new(), labels(&assessment.known)),
-        (Outcome::Failed, Kind::Test) => {
+        (Outcome::Failed, Kind::Test | Kind::Experiments) => {
             let example = assessment.worst().map(|finding| finding.example.clone());
             (assessment.anomalies(), example.unwrap_or_default())
         }
@@ -215,11 +255,15 @@ fn entry(cell: &Cell, planned: Planned, record: RunRecord) -> Entry {
         outcome: record.outcome,
         anomalies,
         detail: message,
-        command: cell.command(planned.seed),
+        command: match cell.kind {
+            Kind::Experiments => Search::command(&record.dir),
+            _ => cell.command(planned.seed),
+        },
         run: run_dir(cell.name(), planned.seed),
         took_ms: as_millis(record.took),
         ended_ms: 0,
         figures: None,
+        experiments: None,
         assessment: record.assessment,
     }
 }

@@ -78,6 +78,8 @@ struct File {
     #[serde(default)]
     scenarios: Vec<String>,
     #[serde(default)]
+    experiments: bool,
+    #[serde(default)]
     bugs: Vec<String>,
     #[serde(default)]
     known_issues: Vec<String>,
@@ -106,6 +108,9 @@ impl Suite {
             Failure::bad_data(line.map_or(what.clone(), |line| format!("line {line}: {what}")))
         })?;
         let mut others = scenario_cells(&file)?;
+        for system in file.systems.iter().filter(|_| file.experiments) {
+            others.push(experiments_cell(system, &file.flags.client()?)?);
+        }
         for bug in &file.bugs {
             others.push(bug_cell(bug)?);
         }
@@ -318,6 +323,25 @@ fn scenario_cell(
         flags: Some(JobTemplate::of_scenarios(variants.to_vec(), flags)),
         words,
     })
+}
+
+fn experiments_cell(system: &str, client: &ClientChoice) -> Result<Labelled, Failure> {
+    let mut flags = PlanPatch::default();
+    flags.cluster.system = Some(system.to_owned());
+    flags.workload.client = Some(client.clone()).filter(|client| !client.is_built_in());
+    let cluster = ClusterPlan::from_args(&flags.cluster)?;
+    let mut words = ["hunt", "--random-share=0", "--system", system].map(str::to_owned).to_vec();
+    words.extend((!client.is_built_in()).then(|| format!("--client={client}")));
+    let cell = Cell {
+        info: info(format!("{system} experiments"), system, &cluster),
+        kind: Kind::Experiments,
+        timeout: None,
+        cluster,
+        client: client.clone(),
+        flags: Some(JobTemplate::of_scenarios(Vec::new(), flags)),
+        words,
+    };
+    Ok(Labelled { cell, labels: Vec::new() })
 }
 
 fn bug_cell(bug: &str) -> Result<Labelled, Failure> {

@@ -12,6 +12,7 @@ use super::entry::Entry;
 use super::news::{News, news};
 use super::shards::ShardReport;
 use super::untested::{Untested, untested, verdict};
+use crate::experiments::Coverage;
 use crate::known::{IssueStatus, KnownIssues, NewFindings, Sighting, statuses};
 use crate::{Assessment, Finding, Outcome, Shard, labels};
 
@@ -88,6 +89,8 @@ pub struct CellLine<'a> {
     pub runs: Vec<&'a Entry>,
     /// Total duration of the runs.
     pub(crate) took_ms: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) experiments: Option<Coverage>,
     /// The run that determines the cell's result. See [`Entry::precedence`].
     pub worst: &'a Entry,
 }
@@ -210,6 +213,7 @@ fn line<'a>(cell: &'a CellInfo, tonight: &'a [Entry]) -> Option<CellLine<'a>> {
         took_ms: runs.iter().map(|entry| entry.took_ms).sum(),
         unconfirmed: runs.iter().filter(|entry| entry.is_unconfirmed()).count(),
         classes: classes(&runs),
+        experiments: Coverage::combine(runs.iter().filter_map(|run| run.experiments.as_ref())),
         worst,
         runs,
     })
@@ -283,6 +287,9 @@ impl Summary<'_> {
             let caveat = if has_known { " (apart from known issues)" } else { "" };
             notes.push(classes.collect::<Vec<_>>().join(", ") + caveat);
         }
+        let coverage =
+            |it: &CellLine<'_>| Some(format!("{}: {}", it.name, it.experiments.as_ref()?));
+        notes.extend(self.cells.iter().filter_map(coverage));
         notes.extend(self.shard.map(|shard| format!("shard {shard}, seed {}", self.seed)));
         notes.extend(self.shards.iter().map(ShardReport::describe));
         notes.extend(self.ignored.iter().map(|input| format!("ignored: {input}")));

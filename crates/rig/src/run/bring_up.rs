@@ -192,6 +192,17 @@ async fn containers(
     Ok(docker)
 }
 
+/// Creates the topics of the next run on `cluster`, and waits until they have full ISRs.
+pub(super) async fn replace_topics(
+    cluster: &Cluster,
+    plan: &ClusterPlan,
+    topics: &[TopicSpec],
+) -> Result<(), Failure> {
+    cluster.replace_keys(partitions_of(topics));
+    let limit = Duration::from_millis(plan.ready_limit_ms);
+    await_ready(cluster, cluster.keys(), topics, plan.placement(), limit).await
+}
+
 async fn await_ready(
     cluster: &Cluster,
     keys: &[Key],

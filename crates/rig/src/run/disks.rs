@@ -29,6 +29,17 @@ pub(super) async fn stop_all(cluster: &Cluster) {
     }
 }
 
+/// Pauses or resumes the brokers. While they are paused, their disks are as a crash would leave them.
+pub(super) async fn set_paused(cluster: &Cluster, is_paused: bool) {
+    let backend = cluster.backend();
+    let brokers = cluster.nodes().iter().filter(|node| node.role.is_broker());
+    // A node that has exited needs neither, and the recovery check has reported it.
+    join_all(
+        brokers.map(|it| if is_paused { backend.pause(it.name) } else { backend.resume(it.name) }),
+    )
+    .await;
+}
+
 async fn stop(cluster: &Cluster, node: &NodeSpec) {
     let deadline = Deadline::for_attempt(STOP_TIMEOUT);
     if let Err(error) = cluster.backend().signal(node.name, Signal::Term).await {

@@ -7,6 +7,7 @@ mod disks;
 pub mod extensions;
 mod hidden_losses;
 pub mod hooks;
+mod host;
 pub mod input;
 pub mod judge;
 mod node_logs;
@@ -17,8 +18,10 @@ pub mod read_back;
 pub mod recorder;
 pub mod records;
 mod recovery;
+pub mod series;
 pub mod store;
 mod topic_configs;
+pub mod trace;
 mod transactions;
 
 pub use attachment::{Attachment, TopicSource};

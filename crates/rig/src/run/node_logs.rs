@@ -32,6 +32,13 @@ impl NodeLogs {
         }
     }
 
+    /// Takes over the positions of `previous`, which then reads nothing more.
+    pub(super) fn continue_after(&self, previous: &Self) {
+        let tails =
+            std::mem::take(&mut *previous.tails.lock().unwrap_or_else(PoisonError::into_inner));
+        *self.tails.lock().unwrap_or_else(PoisonError::into_inner) = tails;
+    }
+
     /// Returns a receiver of the events, which can start steps.
     pub(super) fn subscribe(&self) -> Receiver<(NodeName, NodeEvent)> {
         self.logged.subscribe()

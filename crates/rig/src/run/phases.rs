@@ -13,7 +13,8 @@
 //! 9. Destroy the cluster.
 //! 10. Run the checkers on the stored history.
 //!
-//! On an existing cluster, phases 1, 8 and 9 are omitted.
+//! On an existing cluster, phases 1, 8 and 9 are omitted. In a [series](super::series), later runs only
+//! create their topics in phase 1, phase 8 only pauses the nodes, and the series ends with phase 9.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -31,7 +32,7 @@ use history::{Capability, Key, PromiseValue, Record, Resource, ShortageValue};
 use nemesis::internal::{Interpreter, Mode, RemainingUpgrade};
 use nemesis::{ActiveFaults, NemesisRunner};
 use serde_json::json;
-use tokio::sync::{OnceCell, watch};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tracing::{info, warn};
 use workloads::internal::{ClientSet, RecordVerifier};
@@ -39,11 +40,12 @@ use workloads::registry::with_queue;
 use workloads::{ClientDriver, ClusterControl as _, QueueClients, QueuePlan, Setup, Workload};
 
 use super::attachment::Attachment;
-use super::bring_up::{BringUp, Prepared, bring_up};
+use super::bring_up::{BringUp, Prepared, bring_up, replace_topics};
 use super::client_driver;
 use super::disks;
 use super::hidden_losses::{Audit, sample_offsets, sampled_groups};
 use super::hooks::HookSource;
+use super::host::Host;
 use super::judge::judge;
 use super::node_logs::NodeLogs;
 use super::observer::{Observer, ProbeMethod, Rounds, watch_cpu_contention, watch_starvation};
@@ -96,6 +98,19 @@ pub async fn run_test(
     console: &Console,
     interrupts: &Interrupts,
 ) -> Result<Ended, Failure> {
+    run_on(&Host::default(), plan, prepared, run_dir, test, console, interrupts).await
+}
+
+/// Like [`run_test`], with the cluster of `host` if it has one.
+pub(super) async fn run_on(
+    host: &Host,
+    plan: &Plan,
+    prepared: Prepared,
+    run_dir: &RunDir,
+    test: &mut TestFile,
+    console: &Console,
+    interrupts: &Interrupts,
+) -> Result<Ended, Failure> {
     let recorder = Recorder::create(run_dir.path())
         .map_err(|error| Failure::internal(format!("{}: {error}", run_dir.path().display())))?;
     let extensions = prepared.extensions.clone();
@@ -107,7 +122,7 @@ pub async fn run_test(
         interrupts,
         attachment: extensions.attachment,
         hooks: extensions.hooks,
-        cluster: OnceCell::new(),
+        host,
     };
     let outcome = tokio::select! {
         biased;
@@ -115,12 +130,9 @@ pub async fn run_test(
         _ = run.recorder.failed() => Some(Ok(())),
         result = run.all(prepared, test, console) => Some(result),
     };
-    if let Some(cluster) = run.cluster.get()
-        && let Err(error) = cluster.destroy().await
-    {
-        warn!("the cluster did not shut down cleanly: {error}");
+    if !host.is_shared {
+        host.destroy(run_dir).await;
     }
-    run_dir.remove_program();
     let closed = run.recorder.close();
     if let (Some(hooks), Some(result)) = (&run.hooks, &outcome)
         && (result.is_err() || closed.is_err())
@@ -149,8 +161,7 @@ struct Run<'a> {
     interrupts: &'a Interrupts,
     attachment: Option<Arc<Attachment>>,
     hooks: Option<HookSource>,
-    /// The cluster to destroy.
-    cluster: OnceCell<Arc<Cluster>>,
+    host: &'a Host,
 }
 
 impl Run<'_> {
@@ -192,7 +203,7 @@ impl Run<'_> {
         recorder.record(ObserverEvent::System(cluster.system().describe()).into());
         let promise = promise(self.plan, &cluster);
         self.record_promises(promise.as_ref());
-        let node_logs = Arc::new(NodeLogs::new(&cluster, Arc::clone(&recorder)));
+        let node_logs = self.host.node_logs(&cluster, Arc::clone(&recorder));
         let mut nemesis_runner = self.nemesis_runner(&cluster, faults)?;
         let rounds = Rounds::new();
         let mut watching = self.observe(&cluster, &verifier, &rounds);
@@ -329,9 +340,14 @@ impl Run<'_> {
             return Ok(Arc::new(attachment.cluster(self.plan, self.stored.path())));
         }
         let topics = self.plan.topics();
+        if let Some(cluster) = self.host.cluster.get() {
+            replace_topics(cluster, &self.plan.cluster, &topics).await?;
+            self.create_workload_topics(cluster).await?;
+            return Ok(Arc::clone(cluster));
+        }
         let dir: &Path = self.stored.path();
         let written = |cluster: &Arc<Cluster>| {
-            let _ = self.cluster.set(Arc::clone(cluster));
+            let _ = self.host.cluster.set(Arc::clone(cluster));
             test.settings = json!(cluster.settings());
             self.stored.write_test(test).map_err(Failure::from)
         };
@@ -344,9 +360,6 @@ impl Run<'_> {
         };
         let (cluster, took) = bring_up(&options, prepared, written).await?;
         self.create_workload_topics(&cluster).await?;
-        if let Some(id) = self.plan.transactional_ids().first() {
-            transactions::await_coordinator(&cluster, id).await;
-        }
         test.ready_ms = u64::try_from(took.as_millis()).ok();
         test.effective_settings = effective_settings(&cluster).await;
         self.stored.write_test(test)?;
@@ -364,6 +377,9 @@ impl Run<'_> {
         let topics: Vec<_> = topics.filter(|topic| names.insert(topic.name.clone())).collect();
         if !topics.is_empty() {
             probe::create_topics(cluster.nodes(), &topics, CREATE_TOPICS_TIMEOUT).await?;
+        }
+        if let Some(id) = self.plan.transactional_ids().first() {
+            transactions::await_coordinator(cluster, id).await;
         }
         Ok(())
     }
@@ -498,14 +514,21 @@ impl Run<'_> {
         if cluster.is_external() {
             return;
         }
-        disks::stop_all(cluster).await;
-        if !self.plan.cluster.system.supports(Capability::KafkaDiskFormat) {
-            return;
+        if self.host.is_shared {
+            disks::set_paused(cluster, true).await;
+        } else {
+            disks::stop_all(cluster).await;
         }
-        let (cluster, recorder) = (Arc::clone(cluster), Arc::clone(&self.recorder));
-        let reading = move || disks::record(cluster.nodes(), cluster.keys(), &*recorder, &verifier);
-        if let Err(error) = tokio::task::spawn_blocking(reading).await {
-            warn!("cannot read the disks: {error}");
+        if self.plan.cluster.system.supports(Capability::KafkaDiskFormat) {
+            let (cluster, recorder) = (Arc::clone(cluster), Arc::clone(&self.recorder));
+            let reading =
+                move || disks::record(cluster.nodes(), cluster.keys(), &*recorder, &verifier);
+            if let Err(error) = tokio::task::spawn_blocking(reading).await {
+                warn!("cannot read the disks: {error}");
+            }
+        }
+        if self.host.is_shared {
+            disks::set_paused(cluster, false).await;
         }
     }
 

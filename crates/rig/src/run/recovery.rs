@@ -44,8 +44,7 @@ impl Recovery<'_> {
 
     /// Waits for the healed cluster and records its state for check `check`.
     pub(super) async fn wait(&mut self, check: &str) {
-        let wait =
-            self.cluster.watch_recovery(self.timeout, |_, report| report.is_recovered()).await;
+        let wait = self.cluster.await_recovery(self.timeout).await;
         self.recorder.record(wait.event(check, Expectation::Recovered));
         let report = wait.report;
         if report.is_recovered() {

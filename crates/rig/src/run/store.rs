@@ -187,6 +187,13 @@ impl RunDir {
         if path.exists() { read_json(&path).map(Some) } else { Ok(None) }
     }
 
+    /// Removes the files that the next run in this directory must create.
+    pub(super) fn remove_history(&self) {
+        for name in ["history.jsonl", "nemesis.log"] {
+            let _ = fs::remove_file(self.0.join(name));
+        }
+    }
+
     /// Removes the copy of this program that the nodes ran. It is needed only while they can
     /// restart; `test.json` records its version.
     pub fn remove_program(&self) {

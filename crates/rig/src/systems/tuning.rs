@@ -37,6 +37,11 @@ impl Tuning {
         background_configs: &[],
     };
 
+    /// Returns the broker config that a run needs in order to power off a single node.
+    pub fn config_for_power_off(&self) -> Option<(&'static str, &'static str)> {
+        self.fsync_config.split_once('=').filter(|_| !self.tolerates_unsynced_power_off)
+    }
+
     /// Returns true if `config`, given as `NAME` or `NAME=VALUE`, is one of the extension configs.
     pub(crate) fn has_extension(&self, config: &str) -> bool {
         self.extension_configs.contains(&config.split_once('=').map_or(config, |(name, _)| name))

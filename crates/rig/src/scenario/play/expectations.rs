@@ -18,7 +18,7 @@ use super::Player;
 
 impl Player<'_> {
     pub(super) async fn expect_recovery(&self, limit: Duration) -> Json {
-        let wait = self.cluster.watch_recovery(limit, |_, report| report.is_recovered()).await;
+        let wait = self.cluster.await_recovery(limit).await;
         self.recorder.record(wait.event("scenario.recovery", Expectation::Recovered));
         let mut summary = json!(wait.report);
         summary["expected"] = json!(true);
