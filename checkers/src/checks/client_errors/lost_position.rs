@@ -36,6 +36,9 @@ pub(super) fn check(
     polls: &[FailedPoll<'_>],
     findings: &mut Findings,
 ) {
+    if polls.is_empty() {
+        return;
+    }
     let mut removals: BTreeMap<NameId, Removal> = BTreeMap::new();
     let last_bounds: BTreeMap<&str, _> =
         history.log_bounds.iter().map(|event| (event.value.partition.as_str(), event)).collect();
