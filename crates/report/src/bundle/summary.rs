@@ -11,7 +11,7 @@ use crate::offset_events::fault_event;
 use crate::table::{Format, Table, Text};
 
 /// The table in this page defines each anomaly.
-const ANOMALIES_PAGE: &str = include_str!("../../../../docs/anomalies.md");
+const ANOMALIES_PAGE: &str = include_str!("../../anomalies.md");
 /// The number of timeline rows besides the evidence.
 const MAX_CONTEXT_ROWS: usize = 40;
 
