@@ -18,7 +18,7 @@ use crate::fixtures::record;
 use crate::{JobTemplate, Outcome, RunRecord, Shard};
 
 fn flags(line: &str) -> PlanPatch {
-    JobTemplate::read(&Vec::from_iter(line.split_whitespace())).unwrap().patch
+    JobTemplate::read(&line.split_whitespace().collect::<Vec<_>>()).unwrap().patch
 }
 
 /// Returns a trace with points of every type.
@@ -94,7 +94,7 @@ fn request_of_the_last_phase_is_delivered_during_the_repetition() {
 fn write_is_not_delivered_to_a_recreated_topic() {
     let (_, experiments) = experiments_of("topic-recreation");
     let late = experiments.iter().filter(|it| it.action == Action::AfterNextPhase);
-    assert_eq!(Vec::from_iter(late.map(|it| &it.kind)), ["requests AlterPartition"]);
+    assert_eq!(late.map(|it| &it.kind).collect::<Vec<_>>(), ["requests AlterPartition"]);
 }
 
 #[test]
@@ -181,4 +181,11 @@ fn store_of_format_1_is_readable_and_a_later_format_is_rejected() {
     assert_eq!(store.tried["failover/crash: election: kill"].attempts(), 3);
     let error = read(&stored.replace(r#""format": 1"#, r#""format": 2"#)).unwrap_err();
     assert!(error.message.contains("has format 2"), "{error}");
+}
+
+#[test]
+fn no_operation_sends_a_write_that_a_correct_cluster_may_lose() {
+    for operation in operations().unwrap() {
+        assert!(!operation.trace_steps().0.concat().contains("acks=1"), "{}", operation.name);
+    }
 }
