@@ -64,5 +64,9 @@ if is_wanted faults; then
     faults --nemesis restart,replace-disk --target n4 --nemesis-interval 8s --time-limit 18s
     faults --nemesis add-partitions --nemesis-interval 3s --time-limit 4s
     faults --system kafka --log-dirs 2 --nemesis log-dir-error --target n4 --time-limit 12s
+    faults --system kafka --time-limit 40s --nemesis-script \
+      '2s hold-thread n4 at entry of FileRecords.append; 5s release;
+      6s halt n4 at exit of FileRecords.append; 10s start n4;
+      32s throw n4 at entry of FileRecords.append; 38s start n4'
   } | zstd -19 --quiet --force -o "$recorded/faults.jsonl.zst"
 fi

@@ -1,6 +1,5 @@
 //! Holds, drops or rejects selected messages between nodes.
 
-use std::str::FromStr;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -9,10 +8,9 @@ use cluster::relay::{ClientAction, ErrorCode, Message, ProxyRule, Side};
 use history::Effect;
 use history::internal::fault::FaultTargets;
 use rand::RngExt as _;
-use rand::seq::IndexedRandom as _;
 use serde_json::json;
 
-use super::intercept_clients::{check_error_among, list};
+use super::intercept_clients::{check_error_among, list, other_api};
 use crate::fault::Fault;
 use crate::form::{Arguments, Constructor, StepForm, constructor};
 use crate::outcome::{Outcome, TargetResults};
@@ -94,24 +92,6 @@ fn sample(sampler: &mut Sampler<'_>) -> Result<Box<dyn Fault>, TargetError> {
     let message = other_api(sampler, &OTHER_APIS, &TRANSACTION_APIS).unwrap_or(message);
     let rule = ProxyRule::between_nodes(ClientAction::Hold, side, message, [from, to]);
     Ok(Box::new(Intercept { id: sampler.id, rule }))
-}
-
-/// Sometimes picks an API to replace one that carries most of the traffic. Call it after all other
-/// choices, so that it does not change them.
-pub(super) fn other_api<T: FromStr>(
-    sampler: &mut Sampler<'_>,
-    others: &[&str],
-    of_transactions: &[&str],
-) -> Option<T> {
-    let rng = &mut *sampler.rng;
-    let names = if sampler.has_transactions && rng.random_bool(0.4) {
-        of_transactions
-    } else if rng.random_bool(0.35) {
-        others
-    } else {
-        return None;
-    };
-    names.choose(rng)?.parse().ok()
 }
 
 /// Parses the arguments of `hold` and `drop`: side, message type and an optional number of messages

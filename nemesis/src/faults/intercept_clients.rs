@@ -1,6 +1,7 @@
 //! Holds, delays, drops or rejects selected messages between clients and brokers.
 
 use std::collections::BTreeSet;
+use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,9 +11,9 @@ use cluster::relay::{ClientAction, ClientApi, ClientRule, ErrorCode, Side};
 use history::Effect;
 use history::internal::fault::FaultTargets;
 use rand::RngExt as _;
+use rand::seq::IndexedRandom as _;
 use serde_json::{Value, json};
 
-use super::intercept::other_api;
 use crate::fault::Fault;
 use crate::form::{Arguments, Constructor, StepForm, constructor};
 use crate::outcome::{Outcome, TargetResults};
@@ -114,6 +115,24 @@ fn sample(sampler: &mut Sampler<'_>) -> Result<Box<dyn Fault>, TargetError> {
         rule = with_api(rule, api);
     }
     Ok(Box::new(InterceptClients { id: sampler.id, rule }))
+}
+
+/// Sometimes picks an API to replace one that carries most of the traffic. Call it after all other
+/// choices, so that it does not change them.
+pub(super) fn other_api<T: FromStr>(
+    sampler: &mut Sampler<'_>,
+    others: &[&str],
+    of_transactions: &[&str],
+) -> Option<T> {
+    let rng = &mut *sampler.rng;
+    let names = if sampler.has_transactions && rng.random_bool(0.4) {
+        of_transactions
+    } else if rng.random_bool(0.35) {
+        others
+    } else {
+        return None;
+    };
+    names.choose(rng)?.parse().ok()
 }
 
 /// Applies `rule` to `api`, as far as a correct cluster must tolerate that.

@@ -12,8 +12,14 @@ use rig::internal::run::{Ended, client_driver, prepare};
 
 use crate::cli::TestArgs;
 
+/// Returns `None` unless `--plan` names a series and `args` request a run.
+pub(super) fn run_if_given(args: &TestArgs) -> Option<Result<Exit, Failure>> {
+    let file = args.plan.as_ref().filter(|_| !args.print_plan && !args.print_scenario)?;
+    Some(run(&Series::read(file)?, file, args))
+}
+
 /// Runs `series`, which was read from `file`. Returns the exit code of its last member.
-pub(super) fn run(series: &Series, file: &Path, args: &TestArgs) -> Result<Exit, Failure> {
+fn run(series: &Series, file: &Path, args: &TestArgs) -> Result<Exit, Failure> {
     let empty = || Failure::bad_data(format!("{}: the series is empty", file.display()));
     let plan = &series.members.first().ok_or_else(empty)?.plan;
     can_store_in(&args.results)?;

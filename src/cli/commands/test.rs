@@ -15,7 +15,6 @@ use rig::internal::process::exit::{Exit, Failure};
 use rig::internal::process::interrupt::Interrupts;
 use rig::internal::run::extensions::Extensions;
 use rig::internal::run::hooks::require_healed;
-use rig::internal::run::series::Series;
 use rig::internal::run::store::{self, RunDir, TestFile, can_store_in};
 use rig::internal::run::{Ended, Prepared, prepare, run_test};
 use serde_json::Value as Json;
@@ -26,11 +25,6 @@ use crate::cli::{Format, GivenFlag, OutputArgs, TestArgs, given_flags};
 
 /// Builds the plan, runs the test and returns the exit code for its verdict.
 pub(crate) fn test(args: &TestArgs) -> Result<Exit, Failure> {
-    if let Some(file) = args.plan.as_ref().filter(|_| !args.print_plan && !args.print_scenario)
-        && let Some(series) = Series::read(file)
-    {
-        return super::series::run(&series, file, args);
-    }
     let mut extensions = Extensions::default();
     let plan = match &args.plan {
         _ if args.attach.bootstrap_server.is_some() => {

@@ -187,9 +187,12 @@ impl Site<'_> {
     fn at_call(&self, call: &str, node: &str, kind: FileCall) -> Vec<Choice> {
         let limit = &self.limit;
         // A fault at a call starts a node that is down, so it must precede the phase's own start.
-        let place = |steps| match self.phase.starts(node) {
-            true => Injection { before: steps, ..Injection::default() },
-            false => beside(steps),
+        let place = |steps| {
+            if self.phase.starts(node) {
+                Injection { before: steps, ..Injection::default() }
+            } else {
+                beside(steps)
+            }
         };
         let at = |verb, side| vec![format!("try {verb} {node} {side} {call} waiting {limit} as 2")];
         // Before a sync, the most data is unsynced. Other calls change nothing until they are made.

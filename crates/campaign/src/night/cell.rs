@@ -107,7 +107,7 @@ impl Cell {
 pub fn cells_of_shard(cells: &[Cell], shard: Shard) -> Vec<Cell> {
     let is_matrix = |index: &usize| cells[*index].kind == Kind::Test;
     // Deal cells of similar cost in turn. In suite order, the systems of scenarios alternate.
-    let (shared, mut order): (Vec<_>, Vec<_>) =
+    let (common, mut order): (Vec<_>, Vec<_>) =
         (0..cells.len()).partition(|index| cells[*index].kind == Kind::Experiments);
     order.sort_by_key(|index| {
         let CellInfo { unsupported, system, .. } = &cells[*index].info;
@@ -118,7 +118,7 @@ pub fn cells_of_shard(cells: &[Cell], shard: Shard) -> Vec<Cell> {
     if !own.iter().any(is_matrix) {
         own.extend(order.into_iter().filter(is_matrix).cycle().nth(shard.position()));
     }
-    own.extend(shared);
+    own.extend(common);
     own.sort_unstable();
     own.into_iter().map(|index| cells[index].clone()).collect()
 }

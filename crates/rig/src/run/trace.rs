@@ -119,12 +119,13 @@ impl Roles {
         match traced {
             Traced::Message { api, .. } if LOOKUPS.iter().any(|it| api.starts_with(it)) => None,
             Traced::Message { side, api, client, server, is_for_controller } => {
-                let (sends, serves) = duties(api, *is_for_controller);
+                let (client_duty, server_duty) = duties(api, *is_for_controller);
                 let client = match client {
                     Endpoint::Clients => CLIENTS.to_owned(),
-                    Endpoint::Node(node) => self.of(*node, sends)?,
+                    Endpoint::Node(node) => self.of(*node, client_duty)?,
                 };
-                let (server, is_request) = (self.of(*server, serves)?, *side == Side::Requests);
+                let (server, is_request) =
+                    (self.of(*server, server_duty)?, *side == Side::Requests);
                 let (from, to) = if is_request { (client, server) } else { (server, client) };
                 Some(Point::Message { is_request, api: api.clone(), from, to })
             }
@@ -191,10 +192,11 @@ pub(super) fn of_steps(
         let period = start_ns..done.time_ns;
         let [first, end] =
             [start_ns, done.time_ns].map(|ns| entries.partition_point(|it| it.0 < ns));
-        let traced = entries[first..end].iter().filter_map(|(_, it)| roles.point(it, nodes, topic));
+        let observed =
+            entries[first..end].iter().filter_map(|(_, it)| roles.point(it, nodes, topic));
         let logged = history.node_logs.iter().filter(|it| period.contains(&it.time_ns));
         let logged = logged.map(|it| it.value.event).filter(|event| event.is_routine());
-        let points = traced.chain(logged.map(|event| Point::Logged { event })).collect();
+        let points = observed.chain(logged.map(|event| Point::Logged { event })).collect();
         traces.push(Trace { took_ms: (period.end - period.start) / 1_000_000, points });
         let found: Vec<NodeName> = Deserialize::deserialize(&done.value.found).unwrap_or_default();
         roles.bind(&step.action, &found);
