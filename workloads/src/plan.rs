@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize, Serializer};
 use thiserror::Error;
 use wire::security::is_secret;
 
-use crate::compat::Compression;
+pub use crate::compat::Compression;
 
 /// The topics, clients, rate and client configs of the `queue` workload.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

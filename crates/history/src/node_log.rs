@@ -28,16 +28,16 @@ pub enum NodeEvent {
     HighWatermarkDecrease,
     /// The replica removed records below its high watermark.
     TruncationBelowHighWatermark,
-    /// Retention deleted the segment at `offset`, because its largest timestamp was 0.
-    UndatedSegmentDeletion,
     /// A background thread, such as a replica fetcher or the log cleaner, ended with an error.
     ThreadDeath,
     /// The node stopped because of an unrecoverable error.
     FatalFault,
     Panic,
-    /// An event recorded by a later release.
+    /// Retention deleted the segment at `offset`, because its largest timestamp was 0.
+    UndatedSegmentDeletion = 12,
+    /// An event recorded by a later release. It keeps its released discriminant.
     #[serde(other)]
-    Unknown,
+    Unknown = 11,
 }
 
 impl NodeEvent {

@@ -40,10 +40,10 @@ pub enum Capability {
     /// A broker keeps running if one of its log directories fails (KIP-858).
     MultipleLogDirs,
     /// Nodes can load an agent that injects faults at the entry or exit of their methods.
-    Failpoints,
-    /// A capability recorded by a later release.
+    Failpoints = 12,
+    /// A capability recorded by a later release. It keeps its released discriminant.
     #[serde(other)]
-    Unknown,
+    Unknown = 11,
 }
 
 impl fmt::Display for Capability {

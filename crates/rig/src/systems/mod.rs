@@ -37,6 +37,7 @@ macro_rules! systems {
 
         impl SystemKind {
             /// The built-in systems.
+            #[doc(hidden)]
             pub const ALL: [Self; [$($name),*].len()] = [$(Self::$variant),*];
 
             /// Returns the name used on the command line and in stored runs.
@@ -47,6 +48,7 @@ macro_rules! systems {
                 }
             }
 
+            #[doc(hidden)]
             pub fn definition(self) -> &'static dyn Definition {
                 match self {
                     $(Self::$variant => &$definition,)*
