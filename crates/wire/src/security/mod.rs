@@ -19,6 +19,8 @@ use std::sync::OnceLock;
 pub use self::properties::{ClientProperties, PropertyError, is_security_property};
 use self::sasl::Sasl;
 pub use self::secrets::{HIDDEN, hide_secret, is_secret};
+#[doc(hidden)]
+pub use self::secrets::{Secret, redact};
 use self::tls::Tls;
 
 static INSTALLED: OnceLock<Security> = OnceLock::new();
