@@ -49,7 +49,8 @@ pub enum BrokerChange {
     Leader { epoch: i32, log_end: i64, high_watermark: Option<i64>, isr: Option<Vec<i32>> },
     /// The node became leader in the `RECOVERING` state, which follows an unclean election.
     LeaderRecovering,
-    /// The node became a follower. The offsets are those before any truncation.
+    /// The node became a follower. The offsets are those before any truncation. `leader` is `None`
+    /// if the message names none.
     Follower { epoch: i32, log_end: i64, high_watermark: Option<i64>, leader: Option<i32> },
     /// The leader proposed a smaller ISR, which the controller may never have accepted.
     IsrShrinkRequested { isr: Vec<i32>, high_watermark: Option<i64>, log_end: Option<i64> },
@@ -62,7 +63,7 @@ pub enum BrokerChange {
     Loaded { log_end: i64 },
     /// Log recovery discarded a segment and all later ones.
     RecoveryTruncated,
-    /// The log start offset advanced.
+    /// The log start offset advanced. `reason` is empty if the message states none.
     LogStart { offset: i64, reason: String },
     /// The node deleted its replica.
     Deleted,
@@ -70,6 +71,39 @@ pub enum BrokerChange {
     FetcherFailed,
     /// The batches of one log segment. `damaged` has the base offsets of those with a bad CRC.
     Contents { batches: Vec<BatchMark>, damaged: Vec<i64> },
+    /// The partition has no leader until its next election.
+    Offline { epoch: Option<i32> },
+    /// The node created an empty replica.
+    LogCreated,
+    /// The follower discarded its whole log, and continues at `offset`.
+    LogReset { offset: i64 },
+    /// Retention deleted a segment, because the topic config called `config` was `limit`.
+    SegmentDeleted {
+        base_offset: i64,
+        config: String,
+        limit: Option<i64>,
+        largest_timestamp_ms: Option<i64>,
+    },
+    /// The replica's high watermark moved backwards.
+    HighWatermarkDecreased { from: i64, to: i64 },
+    /// The node stopped serving the replicas in `dir` after an I/O error.
+    LogDirFailed { dir: String },
+    /// A graceful shutdown completed.
+    Stopped,
+    /// The node's `ZooKeeper` session expired.
+    SessionExpired,
+    /// A consumer abandoned its position `from`. `to` is an offset, `earliest`, `latest`, or empty
+    /// if the message does not state it.
+    OffsetReset { from: Option<i64>, to: String },
+    /// A consumer at `position` found that the leader's log diverges from `offset` on.
+    TruncationDetected { position: Option<i64>, offset: Option<i64> },
+}
+
+impl BrokerChange {
+    /// Returns true if a client logged the change, so that its `node` is not a broker.
+    pub const fn is_from_client(&self) -> bool {
+        matches!(self, Self::OffsetReset { .. } | Self::TruncationDetected { .. })
+    }
 }
 
 /// The kind of election that a controller logged.
