@@ -178,6 +178,20 @@ fn reached(sample: &Sample, node: NodeName, key: &Key, mark: OffsetKind) -> Opti
 /// Describes the part of the sample that is relevant to `condition`.
 fn found(condition: &Condition, sample: &Sample) -> String {
     match condition {
+        Condition::LeaderIs(key, _)
+        | Condition::LeaderIsNot(key, _)
+        | Condition::IsrIs(key, _)
+        | Condition::IsrHas(key, _)
+        | Condition::IsrLacks(key, _)
+        | Condition::EpochIs(key, _)
+            if view_of(sample, key).is_none() =>
+        {
+            if registered(sample).next().is_none() {
+                format!("no broker responds, so none can report the state of {key}")
+            } else {
+                format!("no broker that responds knows {key}")
+            }
+        }
         Condition::LeaderIs(key, _) | Condition::LeaderIsNot(key, _) => {
             let leader = view_of(sample, key).and_then(|view| view.leader);
             leader.map_or_else(
@@ -305,7 +319,8 @@ mod tests {
             Condition::IsrIs(key(), Vec::new()),
             Condition::IsrLacks(key(), Vec::new()),
         ] {
-            assert!(evaluate(&condition, &[], &nothing).is_some(), "{condition:?}");
+            let found = evaluate(&condition, &[], &nothing).unwrap();
+            assert!(found.starts_with("no broker responds"), "{condition:?}: {found}");
         }
     }
 }

@@ -18,7 +18,29 @@ pub enum Outcome {
     Unsupported(String),
 }
 
+/// The start of a verdict's reason for a step that ended the scenario.
+const UNMET_STEP: &str = "the condition of step ";
+const INCOMPLETE: &str = "the scenario is incomplete";
+
+/// Compares a verdict with the expectation. A scenario that ended early never passes, because its
+/// anomaly may have another cause than the steps under test.
 pub fn compare(expected: &Expectation, verdict: &Verdict) -> Outcome {
+    let unmet = verdict.reasons().into_iter().find(|reason| reason.starts_with(UNMET_STEP));
+    match (compare_anomalies(expected, verdict), unmet) {
+        (Outcome::AsExpected, Some(step)) => {
+            Outcome::Unknown(format!("{INCOMPLETE}, although its anomalies occurred; {step}"))
+        }
+        (Outcome::Unknown(reasons), Some(_)) => {
+            Outcome::Unknown(format!("{INCOMPLETE}; {reasons}"))
+        }
+        (Outcome::Otherwise(what), Some(step)) => {
+            Outcome::Otherwise(format!("{what}; {INCOMPLETE}: {step}"))
+        }
+        (outcome, _) => outcome,
+    }
+}
+
+fn compare_anomalies(expected: &Expectation, verdict: &Verdict) -> Outcome {
     let found: Vec<&str> = verdict.broken().collect();
     match (expected, verdict.valid) {
         (Expectation::Unsupported(reason), _) => Outcome::Unsupported(reason.clone()),
@@ -43,6 +65,8 @@ pub fn compare(expected: &Expectation, verdict: &Verdict) -> Outcome {
 #[cfg(test)]
 mod tests {
     use checkers::Anomaly;
+    use history::Event;
+    use history::internal::fault::{FaultEvent, StepValue};
 
     use super::*;
 
@@ -51,6 +75,23 @@ mod tests {
             ((*name).to_owned(), Anomaly { count: 1, valid: *valid, ..Anomaly::default() })
         });
         Verdict { valid, anomalies: anomalies.collect(), ..Verdict::default() }
+    }
+
+    #[test]
+    fn scenario_with_an_unmet_step_is_incomplete_even_if_its_anomaly_occurred() {
+        let outcome = |step: FaultEvent| {
+            let mut line = Vec::new();
+            Event { index: 0, time_ns: 0, body: step.into() }.write_line(&mut line).unwrap();
+            let checkers = checkers::check(line.as_slice()).unwrap().checkers;
+            let lost = verdict(Validity::False, &[("lost-write", Validity::False)]);
+            compare(
+                &Expectation::Anomalies(vec!["lost-write".into()]),
+                &Verdict { checkers, ..lost },
+            )
+        };
+        let unmet = outcome(FaultEvent::unmet_step("await x".into(), "timed out".into()));
+        assert!(matches!(&unmet, Outcome::Unknown(why) if why.contains(INCOMPLETE)), "{unmet:?}");
+        assert_eq!(outcome(FaultEvent::Step(StepValue::default())), Outcome::AsExpected);
     }
 
     #[test]
