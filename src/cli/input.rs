@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use import::{AssumedConfig, EventAlias, FieldRule, OffsetRange, Options};
+use import::{AssumedConfig, EventAlias, FieldRule, NodeRule, OffsetRange, Options};
 use report::internal::inputs::inputs_report;
 use rig::internal::plan::durations::duration;
 use rig::internal::process::console::print_notice;
@@ -28,7 +28,7 @@ pub(crate) struct InputArgs {
     /// A run, a history file, or all log files of one incident.
     ///
     /// A run is a directory, NAME/TIMESTAMP, NAME for its latest run, or `latest`. Files may be
-    /// compressed with gzip or zstd, and - is standard input.
+    /// compressed with gzip or zstd, or packed with tar or zip, and - is standard input.
     #[arg(default_value = "latest", value_name = "RUN|FILE")]
     pub(crate) paths: Vec<PathBuf>,
     #[command(flatten)]
@@ -85,6 +85,11 @@ pub(crate) struct ImportFlags {
     #[arg(long, value_name = "OFFSET", allow_hyphen_values = true, help_heading = HEADING)]
     #[arg(value_parser = import::broker::parse_utc_offset)]
     log_timezone: Option<i32>,
+    /// State the node that wrote log lines without an id, e.g. kafka-1=1 (repeatable).
+    ///
+    /// The source is a pod, host, file or directory, a log directory in the message, or FILE:LINE.
+    #[arg(long, value_name = "SOURCE=ID", help_heading = HEADING)]
+    node: Vec<NodeRule>,
 }
 
 impl ImportFlags {
@@ -105,6 +110,7 @@ impl ImportFlags {
         options.max_skew_ns =
             self.max_clock_skew.map(|skew| skew.as_nanos().try_into().unwrap_or(u64::MAX));
         options.log_utc_offset_s = self.log_timezone;
+        options.nodes.clone_from(&self.node);
         options
     }
 }

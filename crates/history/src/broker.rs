@@ -90,6 +90,8 @@ pub enum BrokerChange {
     LogDirFailed { dir: String },
     /// A graceful shutdown completed.
     Stopped,
+    /// `ZooKeeper` rejected the leader's preceding ISR change, because its state was stale.
+    IsrChangeRejected,
     /// The node's `ZooKeeper` session expired.
     SessionExpired,
     /// A consumer abandoned its position `from`. `to` is an offset, `earliest`, `latest`, or empty

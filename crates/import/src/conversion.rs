@@ -5,21 +5,23 @@ use std::iter;
 
 use history::broker::{BROKER_EVENT, BrokerEvent};
 use history::source::{
-    Origin, Provenance, SOURCE_IDS, SOURCE_INFO, SOURCE_LINES, SkippedRows, SourceFile, SourceInfo,
+    Origin, Provenance, SOURCE_IDS, SOURCE_INFO, SOURCE_LINES, SourceFile, SourceInfo,
 };
 use history::{Draft, Event, History, Process, ReadError, SOURCE};
+use rustc_hash::FxHashMap;
 use serde_json::json;
 
-use crate::broker::{self, FileKind};
+use crate::container::files::{Progress, unpack};
 use crate::detect::{Detected, detect};
 use crate::entry::Entry;
 use crate::error::ImportError;
+use crate::incident::Incident;
+use crate::jepsen;
 use crate::logs::timeline::Timeline;
 use crate::options::Options;
-use crate::source::{Input, Source, file_error, read_all};
+use crate::source::{Source, file_error, read_all};
 use crate::text::decode;
 use crate::times::DAY_NS;
-use crate::{jepsen, logs};
 
 /// The number of ids or origins in one event of a written history.
 const CHUNK: usize = 1024;
@@ -35,36 +37,48 @@ pub struct Conversion {
     /// The Unix times of the start and end of the history.
     first_ns: i64,
     last_ns: i64,
-    /// Jepsen operations or broker events, which are merged with `timeline` by time.
+    /// Jepsen operations.
     entries: Vec<Entry>,
+    /// Events that are merged with `timeline` by time.
+    broker_events: Vec<BrokerEvent>,
     /// True for an export of an imported history, which still cites the original files.
     has_provenance: bool,
 }
 
 /// Detects the format of each file and converts them all into one history.
 pub fn convert(files: &[&dyn Source], options: &Options) -> Result<Conversion, ImportError> {
-    let (mut client_logs, mut broker_files) = (Vec::new(), Vec::new());
-    for &file in files {
+    convert_with_progress(files, options, &|_, _| {})
+}
+
+/// Like [`convert`], and calls `report` with the numbers of bytes read and to be read.
+pub fn convert_with_progress(
+    files: &[&dyn Source],
+    options: &Options,
+    report: &dyn Fn(u64, u64),
+) -> Result<Conversion, ImportError> {
+    let progress = Progress::new(report);
+    let files = unpack(files, &progress)?;
+    let (mut incident, mut histories) = (Incident::new(options), Vec::new());
+    for file in &files {
         match detect(file, options)? {
-            Detected::Jepsen if files.len() == 1 => return convert_jepsen(file, options),
-            Detected::Jepsen => {
-                let reason = "a Jepsen history has no wall-clock times, so it cannot be merged \
-                              with other files";
-                return Err(file_error(file, reason));
-            }
-            Detected::ClientLog(layout) => client_logs.push((file, layout)),
-            Detected::Broker(kind) => {
-                let bytes = if kind == FileKind::Auxiliary { Vec::new() } else { read_all(file)? };
-                broker_files.push(Input { name: file.name().to_owned(), bytes });
-            }
+            Detected::Jepsen => histories.push(file),
+            detected => incident.read(file, detected)?,
         }
     }
-    let (mut source, mut notes) = (Provenance::default(), Vec::new());
-    let timeline = logs::reader::read(&client_logs, options, &mut source, &mut notes)?;
-    let mut conversion = Conversion { source, notes, timeline, ..Conversion::default() };
-    let evidence = broker::read(&broker_files, options.log_utc_offset_s)?;
-    conversion.set_time_range(&evidence.events)?;
-    conversion.add_broker_evidence(evidence);
+    if let Some(&history) = histories.first() {
+        if histories.len() > 1 || incident.has_files() {
+            let reason = "a Jepsen history has no wall-clock times, so it cannot be merged with \
+                          other files";
+            return Err(file_error(history, reason));
+        }
+        let mut conversion = convert_jepsen(history, options)?;
+        incident.list_skipped(&mut conversion.source.info, &mut conversion.notes);
+        return Ok(conversion);
+    }
+    let mut conversion = Conversion::default();
+    (conversion.timeline, conversion.broker_events) =
+        incident.finish(&mut conversion.source, &mut conversion.notes)?;
+    conversion.set_time_range()?;
     Ok(conversion)
 }
 
@@ -143,11 +157,12 @@ impl Conversion {
             let time_ns = self.relative(step.time_ns);
             self.timeline.events(step).map(move |(draft, origin)| Entry { time_ns, draft, origin })
         });
-        let (mut operations, mut others) = (operations.peekable(), self.entries.iter().peekable());
+        let others = self.entries.iter().cloned().chain(self.broker_entries());
+        let (mut operations, mut others) = (operations.peekable(), others.peekable());
         let merged = iter::from_fn(move || {
             let is_due =
-                |other: &&Entry| operations.peek().is_none_or(|op| other.time_ns < op.time_ns);
-            others.next_if(is_due).cloned().or_else(|| operations.next())
+                |other: &Entry| operations.peek().is_none_or(|op| other.time_ns < op.time_ns);
+            others.next_if(is_due).or_else(|| operations.next())
         });
         // For client logs, write the source description first: it selects the checkers, so even a
         // truncated history needs it. For a Jepsen history, write it last, so that operations keep
@@ -174,9 +189,9 @@ impl Conversion {
         unix_ns.clamp(self.first_ns, self.last_ns).abs_diff(self.first_ns)
     }
 
-    fn set_time_range(&mut self, broker_events: &[BrokerEvent]) -> Result<(), ImportError> {
+    fn set_time_range(&mut self) -> Result<(), ImportError> {
         let with_time = self.timeline.steps.iter().filter(|step| !step.origin.has(Origin::UNTIMED));
-        let broker_times = broker_events.iter().filter_map(|event| event.wall_ns);
+        let broker_times = self.broker_events.iter().filter_map(|event| event.wall_ns);
         let times = with_time.clone().map(|step| step.time_ns).chain(broker_times);
         self.first_ns = times.clone().min().unwrap_or(0);
         self.last_ns = times.max().unwrap_or(0);
@@ -196,32 +211,20 @@ impl Conversion {
         }
     }
 
-    fn add_broker_evidence(&mut self, evidence: broker::Evidence) {
-        self.notes.extend(evidence.notes);
-        self.source.info.files.extend(evidence.files.into_iter().map(|file| {
-            let rows = SkippedRows { count: file.skipped, first_line: None };
-            let skipped = (rows.count > 0).then(|| ("not about replication".to_owned(), rows));
-            SourceFile {
-                name: file.name,
-                format: file.kind.to_string(),
-                used: file.used,
-                skipped: skipped.into_iter().collect(),
-                ..SourceFile::default()
-            }
-        }));
-        for event in evidence.events {
-            let file = self.source.info.files.iter().position(|file| file.name == event.file);
+    fn broker_entries(&self) -> impl Iterator<Item = Entry> {
+        let names = self.source.info.files.iter().map(|file| file.name.as_str());
+        let files: FxHashMap<&str, u16> = names.zip(0..=u16::MAX).collect();
+        self.broker_events.iter().map(move |event| {
             let origin = || {
-                Some(Origin {
-                    file: file?.try_into().ok()?,
-                    line: event.line?.try_into().ok()?,
-                    flags: 0,
-                })
+                let (file, line) = (*files.get(event.file.as_str())?, event.line?.try_into().ok()?);
+                Some(Origin { file, line, flags: 0 })
             };
-            let entry =
-                note(self.relative(event.wall_ns.unwrap_or(i64::MAX)), BROKER_EVENT, json!(event));
-            self.entries.push(Entry { origin: origin().unwrap_or_default(), ..entry });
-        }
+            let time_ns = self.relative(event.wall_ns.unwrap_or(i64::MAX));
+            Entry {
+                origin: origin().unwrap_or_default(),
+                ..note(time_ns, BROKER_EVENT, json!(event))
+            }
+        })
     }
 }
 

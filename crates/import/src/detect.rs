@@ -1,25 +1,43 @@
 //! Detects the format of a file from its first lines.
 
+use std::io::ErrorKind;
+
 use history::Event;
 
 use crate::broker::{self, FileKind};
+use crate::container::cells::find_object;
+use crate::container::document;
 use crate::error::ImportError;
-use crate::logs::cells::{Object, find_object};
+use crate::logs::field::Field;
 use crate::logs::reader::Layout;
-use crate::logs::{configs, console, json, table};
+use crate::logs::{configs, console, table};
 use crate::options::{Format, Options};
-use crate::source::{Lines, Source, file_error, read_prefix};
+use crate::source::{HEAD_BYTES, Source, head_lines, read_prefix};
+use crate::text::{normalize, utf_16};
 
-/// The amount of a file that is inspected.
-const HEAD_BYTES: usize = 256 << 10;
-/// The number of lines searched for a table's header.
-const HEADER_LINES: usize = 40;
+/// The magic numbers of bzip2, xz, 7-Zip and LZ4.
+const OTHER_COMPRESSIONS: [&[u8]; 4] = [b"BZh", b"\xfd7zXZ", b"7z\xbc\xaf", b"\x04\x22\x4d\x18"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Detected {
     Jepsen,
-    ClientLog(Layout),
+    /// A file that may have a row for each send or read.
+    ClientLog(ClientLog),
+    /// The log of a Kafka client library, without such rows.
+    ClientText,
     Broker(FileKind),
+    /// The file cannot be imported, for this reason.
+    Unrelated(&'static str),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ClientLog {
+    pub(crate) layout: Layout,
+    /// True if the first rows resemble records. Skipping such a file could change the verdict, so
+    /// an error in it always stops the import.
+    pub(crate) has_records: bool,
+    /// True if the file has messages of a client library.
+    pub(crate) has_messages: bool,
 }
 
 /// Returns true if `file` is a Highwater history, possibly a damaged one.
@@ -37,6 +55,9 @@ pub fn is_native(file: &dyn Source, options: &Options) -> Result<bool, ImportErr
 }
 
 pub(crate) fn detect(file: &dyn Source, options: &Options) -> Result<Detected, ImportError> {
+    if file.open().is_err_and(|error| error.kind() == ErrorKind::Unsupported) {
+        return Ok(Detected::Unrelated("not a regular file"));
+    }
     let (bytes, _) = read_prefix(file, HEAD_BYTES as u64)?;
     let broker = broker::detect(file.name(), &bytes);
     // Detect segments and their dumps first, because their record values may look like any other
@@ -44,57 +65,103 @@ pub(crate) fn detect(file: &dyn Source, options: &Options) -> Result<Detected, I
     if let Some(kind) = broker.filter(|kind| *kind != FileKind::ServerLog) {
         return Ok(Detected::Broker(kind));
     }
+    if OTHER_COMPRESSIONS.iter().any(|magic| bytes.starts_with(magic)) {
+        return Ok(Detected::Unrelated("unsupported compression; expected gzip, zstd or zip"));
+    }
+    if broker.is_none() && utf_16(&bytes).is_none() && bytes.iter().take(512).any(|byte| *byte == 0)
+    {
+        return Ok(Detected::Unrelated("a binary file, but not a log segment"));
+    }
+    if file.is_discovered() && is_native(file, options)? {
+        return Ok(Detected::Unrelated("a Highwater history, which must be passed on its own"));
+    }
     let head = head_lines(file)?;
+    let layout = layout(&head, options, bytes.len() == HEAD_BYTES);
+    let has_records = layout.is_ok_and(|layout| has_records(&head, layout));
+    if let Some(kind) = broker {
+        let is_table = layout.is_ok_and(|layout| names_topic(&head, layout, options));
+        if !is_table && !head.iter().any(|line| is_client_event(line)) {
+            return Ok(Detected::Broker(kind));
+        }
+    }
+    let has_messages = broker::is_client_log(&bytes);
+    Ok(match layout {
+        Ok(layout) => Detected::ClientLog(ClientLog { layout, has_records, has_messages }),
+        Err(Detected::Unrelated(_)) if has_messages => Detected::ClientText,
+        Err(other) => other,
+    })
+}
+
+/// Returns the syntax of a file that may have records, or else what the file is.
+fn layout(head: &[String], options: &Options, has_more: bool) -> Result<Layout, Detected> {
     let any = |test: fn(&str) -> bool| head.iter().any(|line| test(line));
     let mut content = head.iter().map(|line| line.trim()).filter(|line| !line.is_empty());
     let first = content.find(|line| !line.starts_with(';')).unwrap_or_default();
-    if let Some(kind) = broker.filter(|_| !any(is_client_event)) {
-        return Ok(Detected::Broker(kind));
-    }
     if first.is_empty() {
-        return Err(file_error(file, "the file is empty"));
+        return Err(Detected::Unrelated("the file is empty"));
     }
     if is_jepsen_text(first) {
-        let reason = "Jepsen's history.txt lacks times, seeks and rebalances; use the history.edn \
-                      in the same directory";
-        return Err(file_error(file, reason));
+        return Err(Detected::Unrelated(
+            "Jepsen's history.txt lacks times, seeks and rebalances; use the history.edn in the \
+             same directory",
+        ));
     }
     let start = [first, content.next().unwrap_or_default()].concat();
     let start: String = start.chars().filter(|c| !c.is_whitespace()).take(32).collect();
     let form = start.trim_start_matches(['[', '(']);
-    let layout = if form.starts_with("{:") || form.starts_with("#jepsen") {
-        return Ok(Detected::Jepsen);
-    } else if is_json_document(&start, first) {
-        Layout::JsonDocument
+    if form.starts_with("{:") || form.starts_with("#jepsen") {
+        Err(Detected::Jepsen)
+    } else if document::is_document(head) {
+        Ok(Layout::JsonDocument)
     } else if any(console::is_record) {
-        Layout::Console
+        Ok(Layout::Console)
     } else if start.starts_with("{\"") {
-        Layout::JsonLines
-    } else if let Some(header) = table::find_header(&head[..head.len().min(HEADER_LINES)], options)
-    {
-        Layout::Table(header)
+        Ok(Layout::JsonLines)
+    } else if let Some(header) = table::find_header(head, options) {
+        Ok(Layout::Table(header))
     } else if options.format == Some(Format::Jepsen) {
-        return Ok(Detected::Jepsen);
+        Err(Detected::Jepsen)
     } else if any(|line| find_object(line).is_some() || configs::starts_block(line))
-        || (options.format.is_some() && bytes.len() == HEAD_BYTES)
+        || (options.format.is_some() && has_more)
     {
-        Layout::JsonLines
+        Ok(Layout::JsonLines)
     } else {
-        let reason = "unrecognized format; expected a header with columns for event, topic and \
-                      value, JSON rows, a history, a broker log, or console consumer output with \
-                      print.partition and print.offset (see docs/import.md)";
-        return Err(file_error(file, reason));
-    };
-    Ok(Detected::ClientLog(layout))
+        Err(Detected::Unrelated(
+            "unrecognized format; expected a header with columns for event, topic and value, JSON \
+             rows, a history, a broker log, or console consumer output with print.partition and \
+             print.offset (see docs/import.md)",
+        ))
+    }
 }
 
-fn head_lines(file: &dyn Source) -> Result<Vec<String>, ImportError> {
-    let (mut lines, mut head, mut bytes) = (Lines::open(file)?, Vec::new(), 0);
-    while bytes < HEAD_BYTES && lines.advance()? {
-        bytes += lines.text.len() + 1;
-        head.push(std::mem::take(&mut lines.text));
-    }
-    Ok(head)
+fn header_of(head: &[String], layout: Layout) -> Option<impl Iterator<Item = String>> {
+    let Layout::Table(header) = layout else { return None };
+    let names = head.get(header.line as usize - 1)?.split(header.separator);
+    Some(names.map(|name| normalize(name.rsplit('.').next().unwrap_or(name))))
+}
+
+/// Distinguishes a table of records that quotes a broker from an export of a broker's log.
+fn names_topic(head: &[String], layout: Layout, options: &Options) -> bool {
+    let fields = [Field::Topic, Field::TopicPartition];
+    header_of(head, layout).is_some_and(|mut names| {
+        names.any(|name| {
+            let mut stated = options.map.iter().filter(|rule| fields.contains(&rule.field));
+            fields.iter().any(|field| field.precedence(&name).is_some())
+                || stated.any(|rule| normalize(&rule.text) == name)
+        })
+    })
+}
+
+/// Returns true if the column or member names at the start of a file suggest records.
+fn has_records(head: &[String], layout: Layout) -> bool {
+    let names: String = match header_of(head, layout) {
+        Some(names) => names.collect(),
+        None if layout == Layout::Console => return true,
+        None => head.iter().filter(|line| line.contains("\":")).map(|it| normalize(it)).collect(),
+    };
+    let count = |words: &[&str]| words.iter().filter(|word| names.contains(**word)).count();
+    count(&["topic", "partition"]).min(1) + count(&["offset", "value", "event"]) > 1
+        && count(&["topic", "partition", "offset"]) > 0
 }
 
 /// Distinguishes a client's log that happens to be called `server.log` from a broker's.
@@ -105,16 +172,4 @@ fn is_client_event(line: &str) -> bool {
 fn is_jepsen_text(line: &str) -> bool {
     matches!(line.split_whitespace().nth(1), Some(":invoke" | ":ok" | ":fail" | ":info"))
         && (line.starts_with(|c: char| c.is_ascii_digit()) || line.starts_with(":nemesis"))
-}
-
-/// Returns true for a JSON array, an object that spans lines, or a log platform's response.
-fn is_json_document(start: &str, first_line: &str) -> bool {
-    if ["[{", "[[", "[]"].iter().any(|array| start.starts_with(array)) {
-        return true;
-    }
-    start.starts_with("{\"")
-        && match Object::parse(first_line) {
-            Ok((object, _)) => json::entries(&object).is_some(),
-            Err(_) => first_line.ends_with(['{', '[', ',']),
-        }
 }

@@ -3,20 +3,25 @@
 //! | purpose | where |
 //! |---|---|
 //! | decompression, text encodings and format detection | `source.rs`, `text.rs`, `detect.rs` |
+//! | archives, exports of log platforms, and line prefixes | `container/` |
 //! | Jepsen EDN import and export | `jepsen/` |
 //! | client logs to operations | `logs/` |
 //! | broker logs and log segments | `broker/`, `node_logs.rs` |
-//! | merging files into one history | `conversion.rs` |
+//! | merging files into one history | `incident.rs`, `conversion.rs` |
 //!
 //! These sources hold less information than a recorded run. The importer marks what is missing in
 //! [`history::source`] instead of guessing it, and counts every row that it skips.
 #![forbid(unsafe_code)]
 
 pub mod broker;
+mod container;
 mod conversion;
 mod detect;
 mod entry;
 mod error;
+mod incident;
+#[cfg(test)]
+mod incident_tests;
 mod jepsen;
 mod logs;
 mod node_logs;
@@ -34,10 +39,17 @@ pub use detect::is_native;
 pub use error::{ImportError, ParseError};
 pub use jepsen::write::to_jepsen;
 pub use node_logs::{LogLine, lines_about};
-pub use options::{AssumedConfig, EventAlias, FieldRule, Format, OffsetRange, Options};
+pub use options::{AssumedConfig, EventAlias, FieldRule, Format, NodeRule, OffsetRange, Options};
 pub use source::{Input, Source};
 pub use text::decode;
 pub use times::time as time_of;
+
+/// Items for Highwater's own crates, which may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::conversion::convert_with_progress;
+    pub use crate::incident::SKIPPED;
+}
 
 /// The result of [`import`].
 #[derive(Clone, Debug, Default, PartialEq)]

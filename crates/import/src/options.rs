@@ -8,8 +8,9 @@ use history::Key;
 
 use crate::error::{ImportError, ParseError, Parsed};
 use crate::logs::configs;
-use crate::logs::event_names::{EventName, normalize};
+use crate::logs::event_names::EventName;
 use crate::logs::field::Field;
+use crate::text::normalize;
 
 /// The format of the input files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,6 +43,8 @@ pub struct Options {
     pub max_skew_ns: Option<u64>,
     /// The UTC offset of broker log timestamps that have none.
     pub log_utc_offset_s: Option<i32>,
+    /// The nodes that wrote log lines which do not name one.
+    pub nodes: Vec<NodeRule>,
 }
 
 impl Options {
@@ -50,8 +53,8 @@ impl Options {
         if *self == (Self { format: self.format, assume: self.assume.clone(), ..Self::default() }) {
             return Ok(());
         }
-        let reason = "this is a history; options for columns, events, windows and clocks apply only \
-                      to log files";
+        let reason = "this is a history; options for columns, events, windows, clocks and nodes \
+                      apply only to log files";
         Err(ImportError::new(name, None, reason))
     }
 }
@@ -101,6 +104,26 @@ impl FromStr for EventAlias {
             ParseError(format!("unknown event `{event}`; expected {}", EventName::CHOICES))
         })?;
         Ok(Self { name: normalize(name), event })
+    }
+}
+
+/// `SOURCE=ID`: the node that wrote the lines of a pod, host, file, `FILE:LINE` or log directory.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NodeRule {
+    pub(crate) source: String,
+    pub(crate) id: i32,
+}
+
+impl FromStr for NodeRule {
+    type Err = ParseError;
+
+    fn from_str(rule: &str) -> Parsed<Self> {
+        let parse = || {
+            let (source, id) = rule.rsplit_once('=')?;
+            let id = id.trim().trim_start_matches('n').parse().ok().filter(|id| *id >= 0)?;
+            Some(Self { source: source.trim().to_owned(), id }).filter(|it| !it.source.is_empty())
+        };
+        parse().ok_or_else(|| ParseError("expected SOURCE=ID, such as kafka-1=1".into()))
     }
 }
 

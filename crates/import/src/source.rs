@@ -16,6 +16,8 @@ use crate::text::utf_16;
 /// The maximum decompressed size of a file that is parsed as a whole. Kafka's default
 /// `segment.bytes` fits.
 const MAX_FILE_BYTES: u64 = 1 << 30;
+/// The amount of a file that is inspected to detect its format.
+pub(crate) const HEAD_BYTES: usize = 256 << 10;
 
 /// A file that can be read more than once: first to detect its format, then to parse it.
 pub trait Source {
@@ -23,6 +25,16 @@ pub trait Source {
     fn name(&self) -> &str;
     /// Returns a reader at the start of the file, which may be compressed.
     fn open(&self) -> io::Result<Box<dyn Read + '_>>;
+    /// Returns true if the file was found in a directory or archive rather than named by the user.
+    /// Such a file is skipped if it is unrelated, or if opening it is
+    /// [unsupported](io::ErrorKind::Unsupported).
+    fn is_discovered(&self) -> bool {
+        false
+    }
+    /// Returns the number of bytes that [`Source::open`] yields, or 0 if it is unknown.
+    fn size(&self) -> u64 {
+        0
+    }
 }
 
 /// A file in memory.
@@ -40,6 +52,10 @@ impl Source for Input {
 
     fn open(&self) -> io::Result<Box<dyn Read + '_>> {
         Ok(Box::new(self.bytes.as_slice()))
+    }
+
+    fn size(&self) -> u64 {
+        self.bytes.len() as u64
     }
 }
 
@@ -169,6 +185,16 @@ impl<'a> Lines<'a> {
     pub(crate) fn error(&self, reason: impl Display) -> ImportError {
         ImportError::new(self.source.name(), u64::from(self.number), reason.to_string())
     }
+}
+
+/// Returns the lines in the first [`HEAD_BYTES`] of a file.
+pub(crate) fn head_lines(file: &dyn Source) -> Result<Vec<String>, ImportError> {
+    let (mut lines, mut head, mut bytes) = (Lines::open(file)?, Vec::new(), 0);
+    while bytes < HEAD_BYTES && lines.advance()? {
+        bytes += lines.text.len() + 1;
+        head.push(std::mem::take(&mut lines.text));
+    }
+    Ok(head)
 }
 
 /// Converts ascending byte positions in a text to line numbers.

@@ -1,4 +1,4 @@
-//! Text encoding detection.
+//! Text encodings, and the comparison of names.
 
 use encoding_rs::{Encoding, UTF_16BE, UTF_16LE, WINDOWS_1252};
 
@@ -30,6 +30,11 @@ pub(crate) fn utf_16(bytes: &[u8]) -> Option<&'static Encoding> {
     } else {
         None
     }
+}
+
+/// Removes case and punctuation from a name.
+pub(crate) fn normalize(name: &str) -> String {
+    name.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase).collect()
 }
 
 #[cfg(test)]

@@ -3,29 +3,38 @@
 //!
 //! | purpose | file |
 //! |---|---|
-//! | log files to events, and the node that wrote them | `server_log.rs` |
-//! | the recognized log messages | `messages.rs`, `fields.rs` |
-//! | timestamps and time zones | `clock.rs` |
+//! | the recognized log messages | `messages/`, `fields.rs` |
+//! | log lines to events, which wait in a temporary file | `server_log.rs`, `stream.rs`, `spool.rs` |
+//! | the node that logged an event, and its time zone | `attribution.rs`, `clock.rs` |
+//! | the events that are kept, in order | `selection.rs`, `merge.rs` |
 //! | log segments, binary or dumped | `segments.rs` |
 
+mod attribution;
 mod clock;
 mod fields;
+mod merge;
 mod messages;
 mod segments;
+mod selection;
 mod server_log;
+mod spool;
+mod stream;
 #[cfg(test)]
 mod tests;
 
-use std::collections::HashSet;
 use std::fmt;
 
-use history::broker::{BrokerChange, BrokerEvent};
+use history::broker::BrokerEvent;
+use history::source::{SkippedRows, SourceFile, printable};
 
-use crate::{ImportError, Input};
+use self::server_log::{IRRELEVANT, Logs, UNDATED, UNRECOGNIZED};
+use crate::source::{HEAD_BYTES, Source, file_error, read_all};
+use crate::{ImportError, Input, Options};
 pub use clock::parse_utc_offset;
 
-/// The number of leading bytes that format detection reads.
-const DETECTION_BYTES: usize = 256 * 1024;
+const LEVELS: &[&str] = &[" TRACE ", " DEBUG ", " INFO ", " WARN ", " ERROR "];
+const NO_EVENTS: &str = "found no election, ISR change, truncation, restart or record batch; \
+                         include state-change.log, at level INFO";
 
 /// Files of Kafka's data and log directories that are not needed, by the start of their name.
 const AUXILIARY_NAMES: &[&str] = &[
@@ -35,7 +44,6 @@ const AUXILIARY_NAMES: &[&str] = &[
     "cleaner-offset-checkpoint",
     "kafka-authorizer.log",
     "kafka-request.log",
-    "kafkaServer-gc.log",
     "leader-epoch-checkpoint",
     "log-cleaner.log",
     "log-start-offset-checkpoint",
@@ -44,6 +52,7 @@ const AUXILIARY_NAMES: &[&str] = &[
     "quorum-state",
     "recovery-point-offset-checkpoint",
     "replication-offset-checkpoint",
+    "zookeeper.out",
 ];
 
 /// The format of a file that comes from a broker.
@@ -92,19 +101,39 @@ pub struct Evidence {
 
 /// Returns the format of the decompressed file at `path`, or `None` if it is not from a broker.
 pub fn detect(path: &str, bytes: &[u8]) -> Option<FileKind> {
-    let name = fields::split_path(path).1;
-    let head = String::from_utf8_lossy(&bytes[..bytes.len().min(DETECTION_BYTES)]);
-    // The ASCII text of a UTF-16 file is recognizable without its zero bytes.
-    let head = fields::plain(&head.replace('\0', ""));
-    if AUXILIARY_NAMES.iter().any(|known| name.starts_with(known)) {
+    let (name, head) = (fields::split_path(path).1, head_text(bytes));
+    if AUXILIARY_NAMES.iter().any(|known| name.starts_with(known)) || name.contains("-gc.log") {
         Some(FileKind::Auxiliary)
     } else if segments::is_dump(&head) {
         Some(FileKind::DumpLog)
     } else if segments::is_named_by_offset(name) {
         Some(if segments::is_live_segment(path) { FileKind::Segment } else { FileKind::Auxiliary })
     } else {
-        server_log::is_server_log(name, &head).then_some(FileKind::ServerLog)
+        let is_log = head.trim().is_empty() || LEVELS.iter().any(|level| head.contains(level));
+        ((stream::has_standard_name(name) && is_log)
+            || (messages::is_from_broker(&head) && has_times(&head)))
+        .then_some(FileKind::ServerLog)
     }
+}
+
+/// Returns true if a file that starts with `bytes` has messages of the Java client or librdkafka.
+pub(crate) fn is_client_log(bytes: &[u8]) -> bool {
+    messages::is_from_client(&head_text(bytes))
+}
+
+fn head_text(bytes: &[u8]) -> String {
+    let head = String::from_utf8_lossy(&bytes[..bytes.len().min(HEAD_BYTES)]);
+    // The ASCII text of a UTF-16 file is recognizable without its zero bytes.
+    // Some JSON writers escape `=`.
+    fields::plain(&head.replace('\0', "").replace("\\u003d", "="))
+}
+
+/// Distinguishes a log from a config file that names Kafka's loggers.
+fn has_times(text: &str) -> bool {
+    text.as_bytes().windows(10).any(|bytes| match bytes {
+        [a, b':', b, c, b':', d, ..] => [a, b, c, d].iter().all(|byte| byte.is_ascii_digit()),
+        _ => bytes.iter().all(u8::is_ascii_digit),
+    })
 }
 
 /// Reads all broker files of one incident, in any order.
@@ -116,49 +145,94 @@ pub fn detect(path: &str, bytes: &[u8]) -> Option<FileKind> {
 /// Fails if a file is not from a broker, if a segment or dump is unreadable, or if no file yields
 /// an event.
 pub fn read(files: &[Input], utc_offset_s: Option<i32>) -> Result<Evidence, ImportError> {
-    let mut evidence = Evidence::default();
-    let mut logs = Vec::new();
+    let (mut reader, mut usages) = (Reader::default(), Vec::new());
     for file in files {
         let kind = detect(&file.name, &file.bytes).ok_or_else(|| {
-            let reason = "expected a broker log, kafka-dump-log output or a log segment";
-            ImportError::new(&file.name, None, reason)
+            file_error(file, "expected a broker log, kafka-dump-log output or a log segment")
         })?;
-        let (used, skipped) = match kind {
-            FileKind::ServerLog => {
-                let log =
-                    server_log::parse(&file.name, &fields::plain(&crate::decode(&file.bytes)));
-                let counts = (log.used, log.skipped);
-                logs.push(log);
-                counts
-            }
-            FileKind::DumpLog => segments::read_dump(file, &mut evidence)?,
-            FileKind::Segment => segments::read_segment(file, &mut evidence)?,
-            FileKind::Auxiliary => (0, 0),
-        };
-        evidence.files.push(FileUsage { name: file.name.clone(), kind, used, skipped });
+        let SourceFile { name, used, skipped, .. } = reader.read(file, kind)?;
+        let skipped = skipped.values().map(|rows| rows.count).sum();
+        usages.push(FileUsage { name, kind, used, skipped });
     }
-    let mut events = server_log::merge(&logs, utc_offset_s, &mut evidence.notes);
-    remove_repeats(&mut events);
-    evidence.events.splice(..0, events);
+    let options = Options { log_utc_offset_s: utc_offset_s, ..Options::default() };
+    let evidence = reader.finish(&options)?;
     match files.first() {
-        Some(file) if evidence.events.is_empty() => Err(ImportError::new(
-            &file.name,
-            None,
-            "found no election, ISR change, truncation, restart or record batch; \
-             include state-change.log, at level INFO",
-        )),
-        _ => Ok(evidence),
+        Some(file) if evidence.events.is_empty() => Err(file_error(file, NO_EVENTS)),
+        _ => Ok(Evidence { files: usages, ..evidence }),
     }
 }
 
-/// Keeps the first copy of each event. A message can be in several files, and every controller logs
-/// a metadata record again whenever it replays it.
-fn remove_repeats(events: &mut Vec<BrokerEvent>) {
-    let mut seen = HashSet::new();
-    events.retain(|event| {
-        let is_replayed =
-            matches!(event.change, BrokerChange::Elected { .. } | BrokerChange::Assigned { .. });
-        let origin = (!is_replayed).then(|| (event.node.clone(), event.wall_ns));
-        seen.insert((origin, event.partition.clone(), event.change.clone()))
-    });
+/// Reads the broker files and text logs of an import, one at a time.
+#[derive(Default)]
+pub(crate) struct Reader {
+    logs: Logs,
+    evidence: Evidence,
+    /// The count and first location of the lines that were skipped for each notable reason.
+    missed: [(u64, String); 2],
+}
+
+impl Reader {
+    pub(crate) fn read(
+        &mut self,
+        file: &dyn Source,
+        kind: FileKind,
+    ) -> Result<SourceFile, ImportError> {
+        let (name, format) = (file.name().to_owned(), kind.to_string());
+        let whole = || read_all(file).map(|bytes| Input { name: name.clone(), bytes });
+        let (used, count) = match kind {
+            FileKind::ServerLog => return Ok(SourceFile { format, ..self.read_log(file)? }),
+            FileKind::DumpLog => segments::read_dump(&whole()?, &mut self.evidence)?,
+            FileKind::Segment => segments::read_segment(&whole()?, &mut self.evidence)?,
+            FileKind::Auxiliary => (0, 0),
+        };
+        let rows = (IRRELEVANT.to_owned(), SkippedRows { count, first_line: None });
+        let skipped = (count > 0).then_some(rows).into_iter().collect();
+        Ok(SourceFile { name, format, used, skipped, ..SourceFile::default() })
+    }
+
+    fn read_log(&mut self, file: &dyn Source) -> Result<SourceFile, ImportError> {
+        let summary = self.logs.read(file)?;
+        for (reason, (count, first)) in [UNRECOGNIZED, UNDATED].iter().zip(&mut self.missed) {
+            let Some(rows) = summary.skipped.get(*reason) else { continue };
+            if *count == 0 {
+                *first = format!("{}:{}", printable(file.name()), rows.first_line.unwrap_or(1));
+            }
+            *count += rows.count;
+        }
+        Ok(summary)
+    }
+
+    /// Reads the known messages among an application's own output, whose other lines say nothing
+    /// about Kafka, whatever words they have.
+    pub(crate) fn read_among_records(&mut self, file: &dyn Source) -> Result<u64, ImportError> {
+        Ok(self.logs.read(file)?.used)
+    }
+
+    /// Fails if no file had an event or a node's id. A quiet log of a healthy node is not an error.
+    pub(crate) fn require_content(&self, file: &dyn Source) -> Result<(), ImportError> {
+        if self.logs.spool.events > 0 || !self.evidence.events.is_empty() {
+            return Ok(());
+        }
+        match &self.missed[1] {
+            (0, _) if self.logs.streams.iter().any(|stream| !stream.ids.is_empty()) => Ok(()),
+            (0, _) => Err(file_error(file, NO_EVENTS)),
+            (_, first) => Err(file_error(file, format!("{first} has {UNDATED}"))),
+        }
+    }
+
+    /// Returns the events and notes of all files.
+    pub(crate) fn finish(self, options: &Options) -> Result<Evidence, ImportError> {
+        let Self { logs, mut evidence, missed } = self;
+        let mut events = merge::merge(logs, options, merge::MAX_EVENTS, &mut evidence.notes)?;
+        events.append(&mut evidence.events);
+        for (reason, (count, first)) in [UNRECOGNIZED, UNDATED].iter().zip(missed) {
+            if count > 0 {
+                evidence.notes.push(format!(
+                    "events may be missing, because lines with {reason} were skipped: {count}, \
+                     starting at {first}"
+                ));
+            }
+        }
+        Ok(Evidence { events, ..evidence })
+    }
 }

@@ -1,193 +1,255 @@
-//! Converts brokers' log files to events, attributed to nodes and on a common clock.
+//! Extracts events from the lines of log files, along with the evidence of who wrote them.
 
-use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::{io, mem};
 
-use history::broker::{BrokerChange, BrokerEvent};
+use history::broker::{BrokerChange as Change, Election};
+use history::source::{SkippedRows, SourceFile};
+use history::{NameId, Names};
+use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::clock::{Timestamp, zone_name};
-use super::fields::split_path;
-use super::messages;
+use super::messages::{self, Meaning, configs, node};
+use super::spool::{Place, Spool, Weight};
+use super::stream::Stream;
+use crate::container::lines::{self, Line};
+use crate::error::{ImportError, ParseError, Parsed};
+use crate::source::{Source, file_error};
+use crate::times::{DAY_NS, SECOND_NS, Timestamp};
 
-/// Kafka's file names, to which rotation appends a suffix.
-const NAMES: &[&str] = &["server.log", "state-change.log", "controller.log", "kafkaServer.out"];
-const LEVELS: &[&str] = &[" TRACE ", " DEBUG ", " INFO ", " WARN ", " ERROR "];
+/// The reasons for skipping a line.
+pub(super) const IRRELEVANT: &str = "not about replication";
+pub(super) const UNRECOGNIZED: &str = "relevant words in an unknown message";
+pub(super) const UNDATED: &str = "a known message without a date and time";
 
-/// A parsed log file.
+/// The maximum number of sources in one file.
+const MAX_SOURCES: usize = 10_000;
+/// The longest pause between two messages about the same log recovery.
+const MAX_RECOVERY_PAUSE_NS: u64 = 600 * SECOND_NS.unsigned_abs();
+
+/// The events and streams of all log files.
 #[derive(Default)]
-pub(super) struct ServerLog {
-    path: String,
-    /// The output of each container, by its `docker compose logs` prefix. A plain file has one.
-    streams: BTreeMap<String, Stream>,
-    pub(super) used: u64,
-    pub(super) skipped: u64,
+pub(super) struct Logs {
+    pub(super) streams: Vec<Stream>,
+    pub(super) spool: Spool,
+    /// Partitions, directories and client ids.
+    pub(super) names: Names,
 }
 
+/// The state of a stream while its file is read.
 #[derive(Default)]
-struct Stream {
-    first_node: Option<i32>,
-    current_node: Option<i32>,
-    /// The time of the `KafkaConfig values:` listing that is being read.
-    config_listing: Option<Timestamp>,
-    entries: Vec<Entry>,
-    /// The timestamps whose zone could be derived from their message.
-    anchors: Vec<Timestamp>,
+struct Cursor {
+    stream: usize,
+    last_ns: Option<i64>,
+    /// The header of the config listing that is being read, and its lines so far.
+    listing: Option<(u32, Timestamp)>,
+    listed: BTreeMap<&'static str, (u32, String)>,
+    /// The releases and broker configs that each node has stated.
+    stated: FxHashSet<(Option<i32>, Change)>,
+    /// The time of the last recovery message for each log directory, since the last start.
+    recovering: FxHashMap<Option<NameId>, i64>,
 }
 
-struct Entry {
-    node: Option<i32>,
-    line: u64,
-    time: Timestamp,
-    partition: Option<String>,
-    change: BrokerChange,
+struct Scanner<'a> {
+    logs: &'a mut Logs,
+    file: SourceFile,
+    last_used: u32,
 }
 
-fn has_standard_name(name: &str) -> bool {
-    NAMES.iter().any(|known| name.starts_with(known))
-}
-
-/// Returns true if a file that starts with `head` is a broker's log.
-pub(super) fn is_server_log(name: &str, head: &str) -> bool {
-    let is_from_broker = |message: &str| {
-        messages::node_id(message).is_some()
-            || ["(kafka.server.", "(kafka.log.", "Log partition="]
-                .iter()
-                .any(|it| message.contains(it))
-            || (has_standard_name(name) && LEVELS.iter().any(|level| message.contains(level)))
-    };
-    (has_standard_name(name) && head.trim().is_empty())
-        || head.lines().any(|line| {
-            Timestamp::split(&unwrap_json(line)).is_some_and(|(.., rest)| is_from_broker(rest))
-        })
-}
-
-/// Converts a line of Docker's `json-file` driver or of a JSON log layout to plain text.
-fn unwrap_json(line: &str) -> Cow<'_, str> {
-    let object = line.starts_with('{').then(|| serde_json::from_str::<serde_json::Value>(line));
-    let Some(Ok(object)) = object else { return line.into() };
-    let field = |names: &[&str]| names.iter().find_map(|name| object[name].as_str());
-    match (field(&["log"]), field(&["@timestamp", "timestamp", "time"]), field(&["message"])) {
-        (Some(text), ..) => text.trim_end().to_owned().into(),
-        (None, Some(time), Some(message)) => format!("{time} {message}").into(),
-        _ => line.into(),
-    }
-}
-
-pub(super) fn parse(path: &str, text: &str) -> ServerLog {
-    let mut log = ServerLog { path: path.to_owned(), ..ServerLog::default() };
-    for (number, line) in (1..).zip(text.lines()) {
-        let line = unwrap_json(line);
-        let container = line.split_once(" | ").map(|(prefix, _)| prefix.trim());
-        let container = container.filter(|name| !name.contains([' ', ':'])).unwrap_or_default();
-        if log.streams.entry(container.to_owned()).or_default().add(number, &line) {
-            log.used += 1;
-        } else if !line.trim().is_empty() {
-            log.skipped += 1;
+impl Logs {
+    /// Reads one file, and returns its summary without a format.
+    pub(super) fn read(&mut self, file: &dyn Source) -> Result<SourceFile, ImportError> {
+        let summary = SourceFile { name: file.name().to_owned(), ..SourceFile::default() };
+        let mut scanner = Scanner { logs: self, file: summary, last_used: 0 };
+        let mut cursors = FxHashMap::default();
+        let rows = lines::read(file, messages::may_matter, |line| scanner.add(line, &mut cursors))?;
+        let mut cursors: Vec<Cursor> = cursors.into_values().collect();
+        cursors.sort_by_key(|cursor| cursor.stream);
+        for cursor in &mut cursors {
+            scanner.end_listing(cursor).map_err(|error| file_error(file, error))?;
         }
+        let mut summary = scanner.file;
+        let explained = summary.skipped.values().map(|rows| rows.count).sum::<u64>();
+        let count = rows.saturating_sub(summary.used + explained);
+        if count > 0 {
+            summary.skipped.insert(IRRELEVANT.to_owned(), SkippedRows { count, first_line: None });
+        }
+        Ok(summary)
     }
-    log
 }
 
-impl Stream {
-    /// Parses one line. Returns true if it yields an event.
-    fn add(&mut self, line: u64, text: &str) -> bool {
-        let listed = self.config_listing.zip(messages::listed_config(text));
-        let (time, changes) = if let Some((time, config)) = listed {
-            (time, vec![(None, config)])
-        } else if let Some((_, time, message)) = Timestamp::split(text) {
-            self.current_node = messages::node_id(message).or(self.current_node);
-            self.first_node = self.first_node.or(self.current_node);
-            if !message.contains(" = ") {
-                self.config_listing = message.contains("KafkaConfig values:").then_some(time);
+impl Scanner<'_> {
+    fn add(&mut self, line: Line<'_>, cursors: &mut FxHashMap<String, Cursor>) -> Parsed<()> {
+        if !cursors.contains_key(line.source) {
+            if cursors.len() == MAX_SOURCES {
+                let reason = format!("the lines have more than {MAX_SOURCES} different prefixes");
+                return Err(ParseError(reason));
             }
-            if let offset_s @ Some(_) = time.implied_offset_s(message) {
-                self.anchors.push(Timestamp { offset_s, ..time });
+            let (path, source) = (self.file.name.clone(), line.source.to_owned());
+            let cursor = Cursor { stream: self.logs.streams.len(), ..Cursor::default() };
+            cursors.insert(source.clone(), cursor);
+            self.logs.streams.push(Stream { path, source, ..Stream::default() });
+        }
+        let Some(cursor) = cursors.get_mut(line.source) else { return Ok(()) };
+        let line = Line { time: line.time.filter(|time| time.local_ns >= DAY_NS), ..line };
+        let scanned = self.scan(line, cursor);
+        scanned.map_err(|error| ParseError(format!("failed to write a temporary file: {error}")))
+    }
+
+    fn scan(&mut self, line: Line<'_>, cursor: &mut Cursor) -> io::Result<()> {
+        let (author, stream) = (node::author(line.text), &mut self.logs.streams[cursor.stream]);
+        if let Some(author) = author {
+            stream.ids.insert(author.id);
+            stream.has_broker |= author.is_broker;
+        }
+        let (partition, changes, is_claim) = match messages::parse(line.text) {
+            Meaning::Irrelevant => return self.scan_listing(line, cursor),
+            Meaning::Unrecognized => {
+                // Verbose levels have many messages with these words, and no change depends on one.
+                if !["TRACE", "DEBUG"].iter().any(|level| line.text.contains(level)) {
+                    self.skip(line.number, UNRECOGNIZED);
+                }
+                return Ok(());
             }
-            (time, messages::parse(message))
-        } else {
-            return false;
+            Meaning::Routine => (None, Vec::new(), false),
+            Meaning::Changes(partition, changes) => (partition, changes, false),
+            Meaning::Claim(partition, change) => (partition, vec![change], true),
         };
-        let is_used = !changes.is_empty();
-        for (partition, change) in changes {
-            self.entries.push(Entry { node: self.current_node, line, time, partition, change });
-        }
-        is_used
-    }
-}
-
-/// Names the node that wrote `stream`. A rotated file may not contain the node's id, in which case
-/// the other files in its directory supply it if they agree.
-fn node_name(logs: &[ServerLog], log: &ServerLog, stream: &Stream) -> String {
-    let (directory, name) = split_path(&log.path);
-    let id = stream.first_node.or_else(|| {
-        let siblings = logs.iter().filter(|other| split_path(&other.path).0 == directory);
-        let streams = siblings.flat_map(|other| other.streams.values());
-        let ids: BTreeSet<i32> = streams.filter_map(|other| other.first_node).collect();
-        ids.first().copied().filter(|_| ids.len() == 1 && has_standard_name(name))
-    });
-    id.map_or_else(|| log.path.clone(), |id| format!("n{id}"))
-}
-
-/// Returns the zone of the anchor closest to `time`, since daylight saving time changes the zone.
-/// `anchors` must be sorted.
-fn nearest_offset_s(anchors: &[Timestamp], time: Timestamp) -> Option<i32> {
-    let next = anchors.partition_point(|anchor| anchor.local_ns < time.local_ns);
-    let neighbours = anchors.iter().skip(next.saturating_sub(1)).take(2);
-    neighbours.min_by_key(|anchor| anchor.local_ns.abs_diff(time.local_ns))?.offset_s
-}
-
-/// Merges `logs` in chronological order, and adds the time zones that it used to `notes`.
-pub(super) fn merge(
-    logs: &[ServerLog],
-    utc_offset_s: Option<i32>,
-    notes: &mut Vec<String>,
-) -> Vec<BrokerEvent> {
-    let mut streams = Vec::new();
-    let mut anchors: BTreeMap<String, Vec<Timestamp>> = BTreeMap::new();
-    for log in logs {
-        for stream in log.streams.values() {
-            let node = node_name(logs, log, stream);
-            anchors.entry(node.clone()).or_default().extend(&stream.anchors);
-            streams.push((&log.path, node, stream));
-        }
-    }
-    let mut all_anchors: Vec<Timestamp> = anchors.values().flatten().copied().collect();
-    for list in anchors.values_mut().chain([&mut all_anchors]) {
-        list.sort_by_key(|anchor| anchor.local_ns);
-    }
-    let mut zones: BTreeMap<(i32, &str), BTreeSet<&str>> = BTreeMap::new();
-    let mut events = Vec::new();
-    for (path, node, stream) in &streams {
-        for entry in &stream.entries {
-            let stated = entry.time.offset_s.or(utc_offset_s);
-            let own = nearest_offset_s(&anchors[node], entry.time);
-            let (offset_s, reason) = match (stated, own, nearest_offset_s(&all_anchors, entry.time))
-            {
-                (Some(offset_s), ..) | (None, Some(offset_s @ 0), _) => (offset_s, None),
-                (None, Some(offset_s), _) => (offset_s, Some("derived from Unix times in them")),
-                (None, None, Some(offset_s)) => (offset_s, Some("assumed from other nodes' logs")),
-                (None, None, None) => (0, Some("assumed")),
-            };
-            if let Some(reason) = reason {
-                zones.entry((offset_s, reason)).or_default().insert(node);
+        let Some(time) = line.time else {
+            if !changes.is_empty() && !is_claim {
+                self.skip(line.number, UNDATED);
             }
-            events.push(BrokerEvent {
-                node: entry.node.map_or_else(|| node.clone(), |id| format!("n{id}")),
-                file: (*path).clone(),
-                line: Some(entry.line),
-                wall_ns: Some(entry.time.wall_ns(offset_s)),
-                partition: entry.partition.clone(),
-                change: entry.change.clone(),
-            });
+            return Ok(());
+        };
+        stream.anchors.observe(time, line.text);
+        let hint = match changes.first() {
+            None => return Ok(()),
+            Some(change) if change.is_from_client() => node::client_id(line.text),
+            Some(_) if author.is_none() => node::directory(line.text),
+            Some(_) => None,
+        };
+        let previous_ns = cursor.last_ns.replace(time.local_ns).unwrap_or(time.local_ns);
+        stream.descents += previous_ns.cmp(&time.local_ns) as i64;
+        let place = Place {
+            stream: cursor.stream,
+            line: line.number,
+            time,
+            node: author.map(|author| author.id),
+            hint: hint.map(|hint| self.logs.names.intern(hint)),
+            partition: partition.map(|name| self.logs.names.intern(&name)),
+        };
+        if is_claim {
+            return self.logs.spool.push(place, Weight::Claim, &changes[0]);
         }
+        self.count_used(line.number);
+        changes.iter().try_for_each(|change| self.store(place, change, cursor))
     }
-    notes.extend(zones.into_iter().map(|((offset_s, reason), nodes)| {
-        format!(
-            "the logs of {} state no time zone; {} was {reason} (override with --log-timezone)",
-            Vec::from_iter(nodes).join(", "),
-            zone_name(offset_s)
+
+    fn store(&mut self, place: Place, change: &Change, cursor: &mut Cursor) -> io::Result<()> {
+        match *change {
+            Change::Started => cursor.recovering.clear(),
+            // A node logs the recovery of each segment.
+            Change::UncleanStart => {
+                let now_ns = place.time.local_ns;
+                let last_ns = cursor.recovering.insert(place.hint, now_ns);
+                if last_ns.is_some_and(|ns| ns.abs_diff(now_ns) < MAX_RECOVERY_PAUSE_NS) {
+                    return Ok(());
+                }
+            }
+            // The log repeats the fetcher's warning, without the node's id.
+            Change::Truncated { offset, high_watermark: Some(_) } => {
+                let claim = Change::Truncated { offset, high_watermark: None };
+                self.logs.spool.push(place, Weight::Claim, &claim)?;
+            }
+            _ => {}
+        }
+        let is_context =
+            matches!(change, Change::Version { .. } | Change::Config { topic: None, .. })
+                && cursor.stated.insert((place.node, change.clone()));
+        self.logs.spool.push(
+            place,
+            if is_context { Weight::Context } else { weight(change) },
+            change,
         )
-    }));
-    events.sort_by_key(|event| event.wall_ns);
-    events
+    }
+
+    /// Collects the lines of a config listing. A log platform may have split the listing into
+    /// entries and reversed them, so a repeated name also starts a new one.
+    fn scan_listing(&mut self, line: Line<'_>, cursor: &mut Cursor) -> io::Result<()> {
+        let listed = configs::listed(line.text);
+        let is_header = listed.is_none() && line.text.contains(configs::LISTING);
+        if is_header || listed.is_some_and(|(name, _)| cursor.listed.contains_key(name)) {
+            self.end_listing(cursor)?;
+        }
+        let start = line.time.map(|time| (line.number, time));
+        if is_header {
+            cursor.listing = start;
+        } else if let Some((name, value)) = listed {
+            cursor.listing = cursor.listing.or(start);
+            if cursor.listing.is_some() {
+                cursor.listed.insert(name, (line.number, value.to_owned()));
+                self.count_used(line.number);
+            }
+        }
+        Ok(())
+    }
+
+    fn end_listing(&mut self, cursor: &mut Cursor) -> io::Result<()> {
+        let listed = mem::take(&mut cursor.listed);
+        let Some((line, time)) = cursor.listing.take() else { return Ok(()) };
+        let values = |names: [&str; 2]| names.map(|name| listed.get(name).map(|(_, text)| text));
+        let mut ids = values(["node.id", "broker.id"]).into_iter().flatten();
+        let node = ids.find_map(|id| id.parse::<i32>().ok().filter(|id| *id >= 0));
+        let place = Place { stream: cursor.stream, line, time, node, hint: None, partition: None };
+        if let Some(id) = node {
+            let stream = &mut self.logs.streams[cursor.stream];
+            stream.ids.insert(id);
+            stream.has_broker |=
+                listed.get("process.roles").is_none_or(|it| it.1 != "[controller]");
+            let mut lists = values(["log.dirs", "log.dir"]).into_iter().flatten();
+            let list = lists.find(|list| *list != "null").map_or("", String::as_str);
+            let directories = list.split([',', ' ', '[', ']']).filter(|dir| !dir.is_empty());
+            stream.directories.extend(directories.map(|dir| (dir.to_owned(), id)));
+            self.logs.spool.push(place, Weight::Claim, &Change::Started)?;
+        }
+        for (name, (line, value)) in &listed {
+            if let Some(change) = configs::config(None, name, value) {
+                self.store(Place { line: *line, ..place }, &change, cursor)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Counts a row once, even if it holds several lines.
+    fn count_used(&mut self, number: u32) {
+        self.file.used += u64::from(mem::replace(&mut self.last_used, number) != number);
+    }
+
+    fn skip(&mut self, number: u32, reason: &str) {
+        let rows = self.file.skipped.entry(reason.to_owned()).or_default();
+        rows.count += 1;
+        rows.first_line.get_or_insert(number);
+    }
+}
+
+const fn weight(change: &Change) -> Weight {
+    match change {
+        Change::Truncated { high_watermark: Some(_), .. }
+        | Change::Elected { election: Election::Unclean | Election::LastKnownLeader, .. }
+        | Change::SegmentDeleted { largest_timestamp_ms: Some(0), .. }
+        | Change::LeaderRecovering
+        | Change::RecoveryTruncated
+        | Change::HighWatermarkDecreased { .. }
+        | Change::LogDirFailed { .. }
+        | Change::TruncationDetected { .. } => Weight::Severe,
+        Change::Truncated { .. }
+        | Change::LogReset { .. }
+        | Change::FetcherFailed
+        | Change::OffsetReset { from: Some(_), .. } => Weight::Truncation,
+        Change::LogStart { .. }
+        | Change::SegmentDeleted { .. }
+        | Change::Loaded { .. }
+        | Change::Config { .. }
+        | Change::OffsetReset { .. } => Weight::Minor,
+        _ => Weight::Routine,
+    }
 }

@@ -1,5 +1,5 @@
 use history::BatchMark;
-use history::broker::Election;
+use history::broker::BrokerChange;
 
 use super::*;
 
@@ -33,79 +33,6 @@ const DUMP: &str = "Dumping /var/kafka/t-0/00000000000000000003.log\nLog startin
     | offset: 3 keySize: -1 payload: baseOffset: 9\n";
 
 #[test]
-fn partition_messages_are_recognized() {
-    for (message, expected) in [
-        (
-            LEADER,
-            BrokerChange::Leader {
-                epoch: 1,
-                log_end: 20,
-                high_watermark: Some(19),
-                isr: Some(vec![2, 3]),
-            },
-        ),
-        (
-            "INFO [Partition t-0 broker=0] t-0 starts at Leader Epoch 4 from offset 7. Previous",
-            BrokerChange::Leader { epoch: 4, log_end: 7, high_watermark: None, isr: None },
-        ),
-        (
-            "INFO [Broker id=1] Follower t-0 starts at leader epoch 2 from offset 9 with partition \
-             epoch 2 and high watermark 5. Current leader is -1.",
-            BrokerChange::Follower { epoch: 2, log_end: 9, high_watermark: Some(5), leader: None },
-        ),
-        (
-            "INFO [Partition t-0 broker=1] ISR updated to 3,1  and version updated to 1",
-            BrokerChange::Isr { isr: vec![3, 1] },
-        ),
-        (
-            "WARN [UnifiedLog partition=t-0, dir=/d] Truncating t-0 to offset 0 below high watermark 10",
-            BrokerChange::Truncated { offset: 0, high_watermark: Some(10) },
-        ),
-        (
-            "INFO Completed load of Log(dir=/d/t-0, topic=t, partition=0, logEndOffset=2) with 1",
-            BrokerChange::Loaded { log_end: 2 },
-        ),
-        (
-            "WARN [ReplicaFetcher replicaId=1, leaderId=2] Partition t-0 marked as failed",
-            BrokerChange::FetcherFailed,
-        ),
-    ] {
-        assert_eq!(messages::parse(message), [(Some("t-0".to_owned()), expected)], "{message}");
-    }
-}
-
-#[test]
-fn routine_messages_and_other_configs_yield_no_event() {
-    for message in [
-        "INFO [UnifiedLog partition=t-0, dir=/d] Truncating to 0 has no effect as the largest",
-        "INFO [UnifiedLog partition=__cluster_metadata-0, dir=/d] Truncating to offset 219",
-        "INFO [ReplicaAlterLogDirsManager on broker 1] shutting down",
-        "INFO Replayed ConfigRecord for ConfigResource(type=BROKER, name='') which set \
-         configuration ssl.key.password to x",
-    ] {
-        assert_eq!(messages::parse(message), [], "{message}");
-    }
-}
-
-#[test]
-fn elections_from_the_elr_or_of_the_last_leader_are_not_unclean() {
-    for (fields, expected) in [
-        ("lastKnownElr: [1] -> []", Election::Unclean),
-        ("lastKnownElr: [2] -> []", Election::LastKnownLeader),
-        ("elr: [2, 3] -> [3]", Election::Elr),
-    ] {
-        let parsed = messages::parse(&format!(
-            "INFO [QuorumController id=4] UNCLEAN partition change for t-0 with topic ID x: \
-             isr: [] -> [2], leader: -1 -> 2, leaderEpoch: 3 -> 4, {fields}"
-        ));
-        let previous_isr = Some(Vec::new());
-        let elected =
-            BrokerChange::Elected { leader: 2, epoch: 4, previous_isr, election: expected };
-        assert_eq!(parsed[0].1, elected);
-    }
-}
-
-#[test]
 fn common_log_layouts_parse_to_same_timestamp() {
     for line in [
         format!("[2026-12-20 12:00:00,250] {LEADER}\r\n"),
@@ -116,6 +43,10 @@ fn common_log_layouts_parse_to_same_timestamp() {
         format!("kafka-2  | [2026-12-20T12:00:00,250] {LEADER}"),
         format!(r#"{{"log":"[2026-12-20 12:00:00,250] {LEADER}\n","stream":"stdout"}}"#),
         format!(r#"{{"message":"{LEADER}","@timestamp":"2026-12-20T12:00:00.250Z"}}"#),
+        format!("[2026-12-20 13:00:00,250 CET] {LEADER}"),
+        format!("2026-12-20T12:00:00.3Z stdout F [2026-12-20 21:00:00,250] {LEADER}"),
+        format!("\0\0\0[2026-12-20 12:00:00,250] {LEADER}"),
+        format!(r#"{{"timeMillis":1797768000250,"message":"{}"}}"#, LEADER.replace('=', "\\u003d")),
     ] {
         let evidence = read(&[input("out.txt", line.as_str())], None).unwrap();
         assert_eq!(times_ms(&evidence), [("n2", 250)], "{line}");
@@ -154,6 +85,173 @@ fn interleaved_containers_are_attributed_by_prefix() {
     let evidence = read(&[input("compose.txt", text)], None).unwrap();
     assert_eq!(times_ms(&evidence), [("n1", 0), ("n2", 1_000), ("n1", 2_000)]);
     assert_eq!((evidence.files[0].used, evidence.files[0].skipped), (3, 1));
+}
+
+/// The id, time and message of each line of a merged log. Node 1 truncates just after a line of
+/// node 2.
+const MERGED: [(u8, &str, &str); 3] = [
+    (1, "00", "INFO [ReplicaFetcher replicaId=1, leaderId=2, fetcherId=0] Starting"),
+    (2, "01", LEADER),
+    (1, "02", TRUNCATION),
+];
+
+#[test]
+fn every_container_identifies_the_source_of_a_line() {
+    for (start, row, end) in [
+        ("", "[pod/kafka-ID/kafka] LINE\n", ""),
+        ("", "[pod/kafka-ID/kafka] 2026-12-20T12:00:@@.1Z LINE\n", ""),
+        ("", "prod kafka-ID kafka LINE\n", ""),
+        ("", "Dec 20 12:00:@@ mqID kafka-server-start.sh[7@@]: LINE\n", ""),
+        ("", "2026-12-20T12:00:@@+00:00 mqID kafka[7@@]: LINE\n", ""),
+        ("", "<14>1 2026-12-20T12:00:@@Z 10.0.0.ID kafka 7@@ - - LINE\n", ""),
+        ("", "bID/server.log:1@@:LINE\n", ""),
+        ("", "2026-12-20T12:00:@@Z {pod=\"kafka-ID\"} LINE\n", ""),
+        ("@timestamp,@logStream,@message\n", "2026-12-20 12:00:@@,Broker-ID,\"LINE\"\n", ""),
+        ("Export\nTime;host.name;message\n", "Dec 20, 2026 @ 12:00:@@.000;mqID;TEXT\n", ""),
+        (
+            "",
+            r#"{"__REALTIME_TIMESTAMP":"17977680@@000000","_HOSTNAME":"mqID","MESSAGE":"LINE"}"#,
+            "",
+        ),
+        (
+            "",
+            r#"k-ID | {"instant":{"epochSecond":17977680@@,"nanoOfSecond":0},"message":"TEXT"}"#,
+            "",
+        ),
+        (
+            "",
+            r#"{"kubernetes":{"pod_name":"k-ID"},"log":"{\"ts\":17977680@@,\"msg\":\"TEXT\"}"}"#,
+            "",
+        ),
+        ("{\"events\":[\n", r#"{"logStreamName":"b-ID","message":"LINE"},"#, "{}]}"),
+    ] {
+        let rows = MERGED.map(|(id, second, text)| {
+            let row = row.replace("LINE", "[2026-12-20 12:00:@@,000] TEXT").replace("@@", second);
+            format!("{}\n", row.replace("ID", &id.to_string()).replace("TEXT", text).trim_end())
+        });
+        let text = format!("{start}{}{end}", rows.concat());
+        let evidence = read(&[input("merged", text.as_str())], Some(0));
+        let evidence = evidence.unwrap_or_else(|error| panic!("{error}\n{text}"));
+        assert_eq!(times_ms(&evidence), [("n2", 1_000), ("n1", 2_000)], "{text}");
+        assert_eq!(evidence.notes, [""; 0], "{text}");
+    }
+}
+
+/// Returns a log without prefixes, from the second and message of each line.
+fn log(lines: &[(&str, &str)]) -> String {
+    lines
+        .iter()
+        .map(|(second, text)| ["[2026-12-20 12:00:", second, ",000] ", text, "\n"].concat())
+        .collect()
+}
+
+/// Returns the node of the last event, and the notes.
+fn last_node(text: &str, rule: &str) -> Result<(String, String), ImportError> {
+    let mut reader = Reader::default();
+    reader.read(&input("logs/server.log", text), FileKind::ServerLog)?;
+    let nodes = rule.parse().into_iter().collect();
+    let mut evidence =
+        reader.finish(&Options { nodes, log_utc_offset_s: Some(0), ..Options::default() })?;
+    Ok((evidence.events.pop().unwrap().node, evidence.notes.concat()))
+}
+
+#[test]
+fn ambiguous_line_inherits_no_node_and_asks_for_a_mapping() {
+    let text = log(&MERGED.map(|(_, second, text)| (second, text)));
+    let (node, note) = last_node(&text, "").unwrap();
+    assert_eq!(node, "logs/server.log");
+    assert!(note.contains("mixes the lines of n1, n2") && note.contains("--node"), "{note}");
+    for rule in ["server.log:3=1", "/d=1"] {
+        assert_eq!(last_node(&text, rule).unwrap(), ("n1".into(), String::new()));
+    }
+    assert!(last_node(&text, "other=1").unwrap_err().reason.contains("no source `other`"));
+    assert!(last_node(&text, "logs=7").unwrap_err().reason.contains("name n1, n2"));
+    let controller = log(&[("00", "INFO [QuorumController id=9] idle"), ("02", TRUNCATION)]);
+    assert!(last_node(&controller, "").unwrap().1.contains("does not name its broker"));
+    assert_eq!(last_node(&controller, "logs=1").unwrap().0, "n1");
+}
+
+#[test]
+fn truncation_belongs_to_the_only_node_that_announced_it() {
+    let node = |announcements: &[(u8, &str, u8)]| {
+        let lines = announcements.iter().map(|(id, second, offset)| {
+            let text = format!(
+                "INFO [ReplicaFetcher replicaId={id}, leaderId=2] Truncating partition t-0 with \
+                 TruncationState(offset={offset}, completed=true)"
+            );
+            log(&[(second, &text)])
+        });
+        let text = lines.collect::<String>() + &log(&[("20", LEADER), ("21", TRUNCATION)]);
+        last_node(&text, "").unwrap().0
+    };
+    assert_eq!(node(&[(1, "20", 20), (3, "20", 19)]), "n1");
+    assert_eq!(node(&[(1, "20", 20), (3, "20", 20)]), "logs/server.log");
+    assert_eq!(node(&[(1, "01", 20)]), "logs/server.log");
+}
+
+#[test]
+fn brokers_that_share_a_file_are_identified_by_their_configs() {
+    let start = |second, id, dir| {
+        let listing = format!("INFO KafkaConfig values: \n\tbroker.id = {id}\n\tlog.dirs = {dir}");
+        log(&[(second, "INFO starting (kafka.server.KafkaServer)"), (second, &listing)])
+    };
+    let (first, end) = (start("00", 1, "/d"), log(&[("40", TRUNCATION)]));
+    let text = [first.clone(), start("20", 2, "/d2"), end.clone()].concat();
+    let evidence = read(&[input("server.log", text)], Some(0)).unwrap();
+    assert_eq!(times_ms(&evidence), [("n1", 0), ("n2", 20_000), ("n1", 40_000)]);
+    // The second broker has the same directory, or may have.
+    for second in [start("20", 2, "/d"), log(&[("20", LEADER)])] {
+        assert_eq!(last_node(&format!("{first}{second}{end}"), "").unwrap().0, "logs/server.log");
+    }
+}
+
+#[test]
+fn old_leader_gets_its_isr_from_the_request_for_its_epoch() {
+    let leader = "INFO [Partition t-0 broker=1] t-0 starts at Leader Epoch 4 from offset 7.";
+    for (state, expected) in [
+        (
+            "State(leader=1, leaderEpoch=4, isr=1,3, zkVersion=1) for partition t-0",
+            Some(vec![1, 3]),
+        ),
+        ("State(topicName='t', partitionIndex=0, leaderEpoch=4, isr=[1, 3])", Some(vec![1, 3])),
+        ("State(leader=1, leaderEpoch=3, isr=1,3, zkVersion=1) for partition t-0", None),
+    ] {
+        let request = format!("TRACE [Broker id=1] Received LeaderAndIsr request {state}");
+        let files =
+            [input("server.log", log(&[("01", leader)])), input("state", log(&[("00", &request)]))];
+        let change =
+            BrokerChange::Leader { epoch: 4, log_end: 7, high_watermark: None, isr: expected };
+        assert_eq!(read(&files, None).unwrap().events[0].change, change);
+    }
+}
+
+#[test]
+fn events_with_equal_times_keep_their_order_in_a_reversed_export() {
+    let isr = "INFO [Partition t-0 broker=2] ISR updated to 2";
+    let text = log(&[("09", isr), ("01", isr), ("01", LEADER)]);
+    let events = read(&[input("export", text)], Some(0)).unwrap().events;
+    assert_eq!(events.iter().filter_map(|event| event.line).collect::<Vec<_>>(), [3, 2, 1]);
+}
+
+#[test]
+fn unrecognized_and_undated_lines_are_reported() {
+    let unknown = "INFO [Partition t-0 broker=2] Replacing the ISR with 2";
+    let text = log(&[("00", LEADER), ("01", unknown)]) + TRUNCATION;
+    let notes = read(&[input("server.log", text)], Some(0)).unwrap().notes;
+    assert!(notes[0].ends_with("unknown message were skipped: 1, starting at server.log:2"));
+    assert!(notes[1].ends_with("date and time were skipped: 1, starting at server.log:3"));
+}
+
+#[test]
+fn events_near_a_truncation_and_the_latest_are_kept_beyond_the_limit() {
+    let isr = |partition| format!("INFO [Partition {partition} broker=2] ISR updated to 2");
+    let (own, other) = (isr("t-0"), isr("u-0"));
+    let lines = [("00", &*own), ("01", &other), ("02", TRUNCATION), ("03", &other), ("04", &other)];
+    let (mut logs, mut notes) = (Logs::default(), Vec::new());
+    logs.read(&input("server.log", log(&lines))).unwrap();
+    let events = merge::merge(logs, &Options::default(), 3, &mut notes).unwrap();
+    assert_eq!(events.iter().filter_map(|event| event.line).collect::<Vec<_>>(), [1, 3, 5]);
+    assert!(notes[0].starts_with("the logs have 5 events, of which 3 were kept"));
 }
 
 #[test]

@@ -8,10 +8,12 @@ use history::{Key, Kind, NameId};
 use rustc_hash::FxHashMap;
 
 use super::attempts::{Attempt, MAX_UNPLACED, Matcher, Read};
+use super::daylight_saving::may_repeat;
 use super::dumps::Dumps;
 use super::event_names::is_definite;
 use super::parser::skip;
 use super::row::{ABSENT, Row, RowKind, Rows};
+use super::runs::Runs;
 use super::timeline::{Action, Step, Timeline};
 use super::window::empty_windows;
 use crate::error::{ImportError, ParseError};
@@ -27,6 +29,8 @@ enum Remark {
     UnmatchedRead,
     BeyondLogEnd,
     FailedWithoutError,
+    OtherRun,
+    UnorderedTransaction,
 }
 
 impl Remark {
@@ -55,6 +59,14 @@ impl Remark {
                 "failed sends that were read and may have timed out (name the column that has \
                  their error with --map error=COLUMN)"
             }
+            Self::OtherRun => {
+                "copies of a verifiable producer's values outside the offsets in its log, which are \
+                 either duplicates or from another run (add that run's log, or exclude it with \
+                 --offsets)"
+            }
+            Self::UnorderedTransaction => {
+                "unread sends whose transaction cannot be identified, because local time repeats"
+            }
             Self::UnmatchedRead => {
                 "reads without a partition or offset that match no send that may have succeeded"
             }
@@ -71,6 +83,7 @@ struct Assembler<'a> {
     /// The highest offset of each record key, by topic, partition and key.
     latest: FxHashMap<(NameId, i32, NameId), i64>,
     dumps: Dumps,
+    runs: Runs,
     logs_commits: bool,
     attempts: u32,
     remarks: BTreeMap<Remark, (u64, Row)>,
@@ -108,6 +121,7 @@ pub(crate) fn assemble(
         rows: &rows,
         options,
         dumps: Dumps::new(&rows, &source.info.files),
+        runs: Runs::new(&rows, &source.info.files),
         source,
         timeline: Timeline { steps: Vec::with_capacity(rows.records.len()), ..Timeline::default() },
         partitions: FxHashMap::default(),
@@ -118,7 +132,8 @@ pub(crate) fn assemble(
     };
     let (mut matcher, mut values) = (Matcher::default(), Vec::new());
     for group in rows.records.chunk_by(|a, b| (a.id, a.topic) == (b.id, b.topic)) {
-        matcher.run(group).map_err(|_| assembler.not_an_id(&group[0]))?;
+        let matched = matcher.run(group, |send, read| assembler.runs.is_copy(send, read));
+        matched.map_err(|_| assembler.not_an_id(&group[0]))?;
         assembler.add(&mut matcher, &mut values);
     }
     assembler.report(notes);
@@ -155,6 +170,12 @@ impl Assembler<'_> {
     fn add(&mut self, matcher: &mut Matcher, values: &mut Vec<i64>) {
         for origin in &matcher.repeated {
             self.skip(*origin, "duplicate row");
+        }
+        for row in &matcher.foreign {
+            let step = self.step(row, 0, Action::Read);
+            if self.is_in_window(&step) {
+                self.remark(Remark::OtherRun, row);
+            }
         }
         values.clear();
         for attempt in &mut matcher.attempts {
@@ -198,6 +219,14 @@ impl Assembler<'_> {
     fn end_transaction(&mut self, attempt: &mut Attempt) {
         let state = attempt.state;
         if state.transaction == ABSENT {
+            return;
+        }
+        // In a repeated hour, times do not show which end follows the attempt.
+        if self.rows.repeats_hour && may_repeat(&state) && state.kind == RowKind::Acknowledged {
+            if !attempt.is_read {
+                attempt.state.kind = RowKind::Indeterminate;
+                self.remark(Remark::UnorderedTransaction, &state);
+            }
             return;
         }
         let ends = &self.rows.transaction_ends;
@@ -357,7 +386,9 @@ impl Assembler<'_> {
                 Remark::AbortedRead
                 | Remark::UnmatchedRead
                 | Remark::BeyondLogEnd
-                | Remark::FailedWithoutError => {
+                | Remark::FailedWithoutError
+                | Remark::OtherRun
+                | Remark::UnorderedTransaction => {
                     info.client_logs.get_or_insert_default().unresolved.push(text);
                 }
             }

@@ -38,6 +38,8 @@ pub(crate) struct Matcher {
     pub(crate) reads: Vec<Read>,
     /// Rows that repeat an earlier row.
     pub(crate) repeated: Vec<Origin>,
+    /// Reads that have the value of an attempt, but may come from a send that no log has.
+    pub(crate) foreign: Vec<Row>,
     by_position: FxHashMap<(i32, i64), usize>,
     /// Attempts whose position is unknown, oldest first.
     unplaced: Vec<usize>,
@@ -48,8 +50,14 @@ pub(crate) struct Matcher {
 pub(crate) struct TooManyAttempts;
 
 impl Matcher {
-    /// Matches `rows`, which share a topic and id and are in time order.
-    pub(crate) fn run(&mut self, rows: &[Row]) -> Result<(), TooManyAttempts> {
+    /// Matches `rows`, which share a topic and id and are in time order. `is_duplicate` decides
+    /// whether a read at an unacknowledged offset is a further copy of a send.
+    pub(crate) fn run(
+        &mut self,
+        rows: &[Row],
+        is_duplicate: impl Fn(&Row, &Row) -> bool,
+    ) -> Result<(), TooManyAttempts> {
+        self.foreign.clear();
         self.attempts.clear();
         self.reads.clear();
         self.repeated.clear();
@@ -81,7 +89,7 @@ impl Matcher {
         // the highest offset. Reads without a position come last.
         self.reads.sort_unstable_by_key(|read| std::cmp::Reverse(read.row.position()));
         for index in 0..self.reads.len() {
-            self.reads[index] = self.match_read(self.reads[index].row);
+            self.reads[index] = self.match_read(self.reads[index].row, &is_duplicate);
         }
         Ok(())
     }
@@ -129,9 +137,9 @@ impl Matcher {
         self.attempts[index].abort(row);
     }
 
-    fn match_read(&mut self, mut row: Row) -> Read {
+    fn match_read(&mut self, mut row: Row, is_duplicate: &impl Fn(&Row, &Row) -> bool) -> Read {
         let attempt = if row.position().is_some() {
-            self.at_position_of(&row).or_else(|| self.find_writer(&row))
+            self.at_position_of(&row).or_else(|| self.find_writer(&row, is_duplicate))
         } else {
             let candidates = self.recent().filter(|i| self.attempts[*i].state.agrees_with(&row));
             candidates.min_by_key(|index| {
@@ -152,12 +160,25 @@ impl Matcher {
     }
 
     /// Finds the attempt that wrote a record whose partition and offset match no acknowledgement.
-    fn find_writer(&self, row: &Row) -> Option<usize> {
+    fn find_writer(
+        &mut self,
+        row: &Row,
+        is_duplicate: &impl Fn(&Row, &Row) -> bool,
+    ) -> Option<usize> {
         let unplaced =
             self.best_unplaced(row, |state| Some((doubt(state.kind), state.partition < 0)));
+        if unplaced.is_some() {
+            return unplaced;
+        }
         // Otherwise the record is a second copy of an attempt in the same partition.
-        unplaced
-            .or_else(|| self.recent().find(|i| self.attempts[*i].state.partition == row.partition))
+        let mut candidates = self
+            .recent()
+            .filter(|index| self.attempts[*index].state.partition == row.partition)
+            .peekable();
+        candidates.peek()?;
+        let original = candidates.find(|index| is_duplicate(&self.attempts[*index].state, row));
+        self.foreign.extend(original.is_none().then_some(*row));
+        original
     }
 
     fn recent(&self) -> impl Iterator<Item = usize> + use<> {

@@ -2,15 +2,18 @@
 
 use history::source::ClientLogs;
 
+use super::daylight_saving::{Evidence, repeated_hour};
 use super::row::{Row, RowKind, Rows};
-use crate::times::DAY_NS;
+use crate::options::Options;
+use crate::times::{DAY_NS, HOUR_NS};
 
 /// The clock skew assumed between hosts unless the user states it.
 const DEFAULT_SKEW_NS: u64 = 1_000_000_000;
 
 /// Determines the clock skew to allow between clients. If times without a date cross midnight,
 /// moves those after midnight to the next day.
-pub(crate) fn align(rows: &mut Rows, stated_skew_ns: Option<u64>) -> ClientLogs {
+pub(crate) fn align(rows: &mut Rows, options: &Options, notes: &mut Vec<String>) -> ClientLogs {
+    let stated_skew_ns = options.max_skew_ns;
     let count_clients = |reads: bool| {
         let mut is_active = vec![false; rows.clients.len()];
         for row in rows.records.iter().filter(|row| (row.kind == RowKind::Read) == reads) {
@@ -22,13 +25,25 @@ pub(crate) fn align(rows: &mut Rows, stated_skew_ns: Option<u64>) -> ClientLogs 
     let is_one_clock = rows.clients.len() == 1 && !rows.has_unused_columns;
     let is_one_producer = producers == 1 && !rows.has_unused_columns;
     let is_day_certain = unwrap_midnight(rows);
-    ClientLogs {
+    let mut logs = ClientLogs {
         producers,
         consumers,
         max_skew_ns: stated_skew_ns.unwrap_or(if is_one_clock { 0 } else { DEFAULT_SKEW_NS }),
         skew_is_assumed: !is_day_certain || (stated_skew_ns.is_none() && !is_one_producer),
         unresolved: Vec::new(),
+    };
+    if let Some(evidence) = repeated_hour(rows, logs.max_skew_ns) {
+        rows.repeats_hour = true;
+        logs.max_skew_ns = logs.max_skew_ns.saturating_add(HOUR_NS.unsigned_abs());
+        let text = "times without a zone go back during a night in which daylight saving time may \
+                    end, so rows less than an hour apart count as concurrent; add the UTC offset \
+                    to each time to check their order";
+        match evidence {
+            Evidence::Lines => notes.push(text.to_owned()),
+            Evidence::Offsets => logs.unresolved.push(text.to_owned()),
+        }
     }
+    logs
 }
 
 /// Handles times of day that cross midnight, by assuming that the log starts after a gap of more

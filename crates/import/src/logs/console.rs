@@ -1,7 +1,7 @@
 //! Reads the output of `kafka-console-consumer` with `print.partition` and `print.offset`.
 
-use super::cells::Cells;
 use super::parser::{CONSOLE, RowParser};
+use crate::container::cells::Cells;
 use crate::error::{ImportError, Parsed};
 use crate::source::Lines;
 

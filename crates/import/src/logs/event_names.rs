@@ -4,6 +4,7 @@ use history::Kind;
 use history::internal::client_error::{Attempts, ErrorCode, send_outcome};
 
 use super::row::RowKind;
+use crate::text::normalize;
 
 /// An event name, before the row's offset and error are taken into account.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -124,11 +125,6 @@ pub(crate) fn is_definite(error: &str, attempts: Attempts) -> bool {
 /// Returns true for the text that clients log in place of an error after a success.
 pub(crate) fn is_no_error(text: &str) -> bool {
     ["", "0", "ok", "false", "success", "noerror"].contains(&normalize(text).as_str())
-}
-
-/// Removes case and punctuation from a name.
-pub(crate) fn normalize(name: &str) -> String {
-    name.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase).collect()
 }
 
 #[cfg(test)]

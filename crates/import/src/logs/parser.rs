@@ -8,21 +8,27 @@ use history::Names;
 use history::source::{Origin, SourceFile, printable};
 use rustc_hash::FxHashMap;
 
-use super::cells::Cells;
 use super::configs::LoggedConfigs;
-use super::event_names::{EventName, is_no_error, normalize};
+use super::event_names::{EventName, is_no_error};
 use super::field::Field;
 use super::mapping::{Mapping, ambiguous, is_named};
 use super::numbers::{position, reject_rounded};
 use super::row::{ABSENT, Row, RowKind, Rows};
+use crate::container::cells::Cells;
 use crate::error::{ImportError, ParseError, Parsed};
 use crate::options::{FieldRule, Options};
-use crate::times::{is_time_of_day, time};
+use crate::text::normalize;
+use crate::times::{Timestamp, is_time_of_day, timestamp};
 
 pub(crate) const RECORDS: &str = "records";
 pub(crate) const CONSOLE: &str = "console-consumer";
-const VERIFIABLE: &str = "verifiable";
+pub(crate) const VERIFIABLE: &str = "verifiable";
 pub(crate) const KCAT: &str = "kcat";
+
+const UNSTRUCTURED: &str = "unstructured text";
+const NOT_A_RECORD: &str = "not a send or read";
+/// The reasons for skipping rows that may be messages of a client library.
+pub(crate) const OTHER_OUTPUT: [&str; 2] = [UNSTRUCTURED, NOT_A_RECORD];
 
 /// Bounds the cache of mappings for logs whose field names vary without limit.
 const MAX_MAPPINGS: usize = 1024;
@@ -105,7 +111,7 @@ impl<'a> RowParser<'a> {
             *end = offset.max(*end);
             self.file.used += 1;
         } else if !text.trim().is_empty() {
-            skip(&mut self.file, line, "unstructured text");
+            skip(&mut self.file, line, UNSTRUCTURED);
         }
     }
 
@@ -230,7 +236,7 @@ impl<'a> RowParser<'a> {
                 let missing = required.into_iter().find(|field| !view.has(*field));
                 self.hint = missing.map(|field| view.mapping.missing(field));
             }
-            skip(&mut self.file, line, "not a send or read");
+            skip(&mut self.file, line, NOT_A_RECORD);
         }
         Ok(())
     }
@@ -261,7 +267,9 @@ impl<'a> RowParser<'a> {
             view.mapping.require(Field::Topic, topic)?;
         }
         // Ignore kcat's timestamp, which is the record's own and not the time of the read.
-        let time_ns = if view.mapping.is_kcat { None } else { view.time_ns()? };
+        let time = if view.mapping.is_kcat { None } else { view.time()? };
+        self.rows.has_local_times |= time.is_some_and(|time| time.offset_s.is_none());
+        let time_ns = time.map(|time| time.wall_ns(0));
         let flags = if time_ns.is_none() { Origin::UNTIMED } else { 0 };
         let client = view.joined(Field::Client, "/");
         let intern =
@@ -342,12 +350,12 @@ impl<'a> View<'a> {
         Ok((topic, position(Field::Partition, partition)?))
     }
 
-    fn time_ns(&self) -> Parsed<Option<i64>> {
+    fn time(&self) -> Parsed<Option<Timestamp>> {
         let parsed = match (self.get(Field::Date)?, self.get(Field::Time)?) {
             (Some(date), Some(clock)) if is_time_of_day(clock) => {
-                Some(time(&format!("{date} {clock}")))
+                Some(timestamp(&format!("{date} {clock}")))
             }
-            (date, timestamp) => timestamp.or(date).map(time),
+            (date, time) => time.or(date).map(timestamp),
         };
         parsed.transpose().map_err(ParseError)
     }

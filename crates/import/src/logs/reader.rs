@@ -7,13 +7,13 @@ use super::configs::LoggedConfigs;
 use super::mapping::is_named;
 use super::parser::RowParser;
 use super::row::{ABSENT, Row, RowKind, Rows};
-use super::table::Header;
 use super::timeline::Timeline;
 use super::{clocks, console, json, table};
+use crate::container::csv::Header;
+use crate::container::document;
 use crate::error::ImportError;
 use crate::options::Options;
-use crate::source::{Lines, Source, file_error, read_all};
-use crate::text::decode;
+use crate::source::{Lines, Source, file_error};
 
 /// The syntax of a client log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,37 +24,62 @@ pub(crate) enum Layout {
     Console,
 }
 
-/// Returns the operations in `files`, and describes the files in `source`.
-pub(crate) fn read(
-    files: &[(&dyn Source, Layout)],
-    options: &Options,
-    source: &mut Provenance,
-    notes: &mut Vec<String>,
-) -> Result<Timeline, ImportError> {
-    let (mut rows, mut configs) = (Rows::default(), LoggedConfigs::default());
-    let info = &mut source.info;
-    for &(file, layout) in files {
+/// Collects the rows of client logs.
+#[derive(Default)]
+pub(crate) struct Reader {
+    rows: Rows,
+    configs: LoggedConfigs,
+    files: Vec<SourceFile>,
+}
+
+impl Reader {
+    /// Returns the number of sends, reads and transaction ends so far.
+    pub(crate) const fn rows(&self) -> usize {
+        self.rows.records.len() + self.rows.transaction_ends.len()
+    }
+
+    /// Reads one file, and returns its summary.
+    pub(crate) fn read(
+        &mut self,
+        file: &dyn Source,
+        layout: Layout,
+        options: &Options,
+    ) -> Result<&SourceFile, ImportError> {
         let index =
-            u16::try_from(info.files.len()).map_err(|_| file_error(file, "too many files"))?;
-        let mut parser = RowParser::new(file.name(), index, options, &mut rows, &mut configs);
+            u16::try_from(self.files.len()).map_err(|_| file_error(file, "too many files"))?;
+        let Self { rows, configs, files } = self;
+        let mut parser = RowParser::new(file.name(), index, options, rows, configs);
         match layout {
             Layout::Table(header) => table::read(Lines::open(file)?, header, &mut parser)?,
             Layout::JsonLines => json::read_lines(Lines::open(file)?, &mut parser)?,
-            Layout::JsonDocument => json::read_document(&decode(&read_all(file)?), &mut parser)?,
+            Layout::JsonDocument => document::read(file, |line, cells| parser.add(line, cells))?,
             Layout::Console => console::read(Lines::open(file)?, &mut parser)?,
         }
-        info.files.push(parser.finish()?);
+        files.push(parser.finish()?);
+        Ok(&files[usize::from(index)])
     }
-    fill_topic(&mut rows, &info.files)?;
-    reject_whole_payloads(&rows, &info.files)?;
-    info.configs = configs.agreed(notes);
-    for config in &options.assume {
-        config.apply(info);
+
+    /// Returns the operations in all files, and describes the files in `source`.
+    pub(crate) fn finish(
+        self,
+        options: &Options,
+        source: &mut Provenance,
+        notes: &mut Vec<String>,
+    ) -> Result<Timeline, ImportError> {
+        let Self { mut rows, configs, files } = self;
+        let info = &mut source.info;
+        info.files = files;
+        fill_topic(&mut rows, &info.files)?;
+        reject_whole_payloads(&rows, &info.files)?;
+        info.configs = configs.agreed(notes);
+        for config in &options.assume {
+            config.apply(info);
+        }
+        info.client_logs = Some(clocks::align(&mut rows, options, notes));
+        let timeline = assemble(rows, options, source, notes)?;
+        reject_unused_options(options, &source.info.files, &timeline)?;
+        Ok(timeline)
     }
-    info.client_logs = Some(clocks::align(&mut rows, options.max_skew_ns));
-    let timeline = assemble(rows, options, source, notes)?;
-    reject_unused_options(options, &source.info.files, &timeline)?;
-    Ok(timeline)
 }
 
 /// Fills in the topic of console consumer rows, which have none. The other files must name exactly

@@ -77,4 +77,8 @@ pub(crate) struct Rows {
     pub(crate) labels: Names,
     /// True if some row has an unused column, which may distinguish hosts.
     pub(crate) has_unused_columns: bool,
+    /// True if some row has a time without a zone.
+    pub(crate) has_local_times: bool,
+    /// True if the local times may have gone back by an hour.
+    pub(crate) repeats_hour: bool,
 }

@@ -17,6 +17,7 @@ pub(super) struct InputFile {
     name: String,
     /// A temporary copy, if the input is a pipe.
     copy: Option<File>,
+    is_discovered: bool,
 }
 
 impl InputFile {
@@ -34,7 +35,12 @@ impl InputFile {
         };
         let is_pipe = is_stdin || fs::metadata(path).is_ok_and(|file| file.file_type().is_fifo());
         let copy = is_pipe.then(copy).transpose().map_err(|error| bad_data(&name, error))?;
-        Ok(Self { path: if is_stdin { name.as_str().into() } else { path.to_owned() }, name, copy })
+        let path = if is_stdin { name.as_str().into() } else { path.to_owned() };
+        Ok(Self { path, name, copy, is_discovered: false })
+    }
+
+    fn discovered(path: PathBuf) -> Self {
+        Self { name: path.display().to_string(), path, copy: None, is_discovered: true }
     }
 }
 
@@ -44,11 +50,24 @@ impl Source for InputFile {
     }
 
     fn open(&self) -> io::Result<Box<dyn Read + '_>> {
+        // Opening a pipe would block.
+        if self.is_discovered && !self.path.is_file() {
+            return Err(io::ErrorKind::Unsupported.into());
+        }
         let Some(mut copy) = self.copy.as_ref() else {
             return Ok(Box::new(File::open(&self.path)?));
         };
         copy.rewind()?;
         Ok(Box::new(copy))
+    }
+
+    fn is_discovered(&self) -> bool {
+        self.is_discovered
+    }
+
+    fn size(&self) -> u64 {
+        let metadata = self.copy.as_ref().map_or_else(|| self.path.metadata(), File::metadata);
+        metadata.map_or(0, |file| file.len())
     }
 }
 
@@ -68,17 +87,18 @@ pub(super) fn resolve(
         Err(error) => return Err(bad_data(&name, format!("no such file, and {error:#}"))),
     };
     let history = run.clone().unwrap_or_else(|| RunDir::open(path.to_owned())).history();
-    let mut paths = Vec::new();
     if history.exists() {
-        paths.push(history);
-    } else if run.is_none() {
+        return Ok((vec![InputFile::new(&history)?], run));
+    }
+    let mut paths = Vec::new();
+    if run.is_none() {
         walk(path, &mut paths).map_err(|error| bad_data(&name, error))?;
         paths.sort();
     }
     if paths.is_empty() {
         return Err(bad_data(&name, "the directory has no history.jsonl or history.jsonl.zst"));
     }
-    Ok((paths.iter().map(|path| InputFile::new(path)).collect::<Result<_, _>>()?, run))
+    Ok((paths.into_iter().map(InputFile::discovered).collect(), run))
 }
 
 /// Lists the files under `directory`, except hidden ones.

@@ -1,6 +1,7 @@
 //! Loads the history that a command works on: a stored run, a history file or imported files.
 
 mod files;
+mod progress;
 #[cfg(test)]
 mod tests;
 
@@ -8,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use checkers::Verdict;
 use history::{Event, History};
+use import::internal::convert_with_progress;
 use import::{Conversion, Options, Source};
 
 use self::files::{InputFile, bad_data};
@@ -118,7 +120,8 @@ impl HistoryFiles {
             return Err(bad_data(&self.name, "this is already a Highwater history"));
         }
         let files: Vec<&dyn Source> = self.files.iter().map(|file| file as &dyn Source).collect();
-        Ok(import::convert(&files, &self.options)?)
+        let bar = progress::Bar::new();
+        Ok(convert_with_progress(&files, &self.options, &|read, total| bar.update(read, total))?)
     }
 
     fn read_native<T>(

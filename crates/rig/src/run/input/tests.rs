@@ -170,6 +170,50 @@ fn rejected_send_that_was_read_is_an_aborted_read_only_if_no_attempt_was_appende
 }
 
 #[test]
+fn end_of_daylight_saving_time_is_not_a_reordering() {
+    let verdict = |date: &str, zone: &str, order: [usize; 4], read: usize| {
+        let times = ["02:58", "02:59", "02:00", "02:01"];
+        let rows = order.map(|n| {
+            let time = |second| format!("{date} {}:{second}{zone}", times[n]);
+            format!("{},send,t,0,,{n}\n{},ack,t,0,{n},{n}\n", time(10), time(11))
+        });
+        let reads = [0, read, 2, 3].map(|n| format!("{date} 09:00:00{zone},read,t,0,{n},{n}\n"));
+        let header = "time,event,topic,partition,offset,value";
+        summary(&check_files(
+            &[&format!("{header}\n{}{}", rows.concat(), reads.concat())],
+            &Options::default(),
+        ))
+    };
+    let (logged, sorted) = ([0, 1, 2, 3], [2, 3, 0, 1]);
+    assert_eq!(verdict("2025-10-26", "", logged, 1), "valid");
+    assert_eq!(verdict("2025-10-26", "", sorted, 1), "unknown");
+    assert_eq!(verdict("2025-10-26", "", logged, 0), LOST);
+    assert!(verdict("2025-10-26", " GMT", logged, 1).contains("invalid"));
+    assert!(verdict("2025-10-28", "", logged, 1).contains("invalid"));
+}
+
+#[test]
+fn values_of_an_earlier_verifiable_producer_are_not_duplicates() {
+    let verdict = |acknowledged: [u8; 2], topic: &[u8], window: &str| {
+        let row = |name, (value, offset): (u8, u8)| {
+            format!(
+                r#"{{"name":"{name}","topic":"t","partition":0,"offset":{offset},"value":"{value}"}}"#
+            )
+        };
+        let sent = (0..).zip(acknowledged).map(|it| row("producer_send_success", it));
+        let read = topic.iter().copied().zip(0..).map(|it| row("record_data", it));
+        let files = [sent.collect::<Vec<_>>().join("\n"), read.collect::<Vec<_>>().join("\n")];
+        let mut options = Options::default();
+        options.offsets.extend(window.parse().ok());
+        summary(&check_files(&[&files[0], &files[1]], &options))
+    };
+    assert_eq!(verdict([2, 3], &[0, 1, 0, 1], ""), "unknown no-writer:2");
+    assert_eq!(verdict([2, 3], &[0, 1, 0, 1], "t-0@2.."), "valid");
+    assert!(verdict([2, 3], &[0, 1, 0, 7], "").contains("lost-write:1"));
+    assert_eq!(verdict([0, 2], &[0, 1, 1], ""), "invalid duplicate:1");
+}
+
+#[test]
 fn consumer_may_rewind_but_not_skip_around_an_aborted_transaction() {
     let txn = |process: u8, kind: &str, invoked: &str, completed: &str| {
         let op = |kind, value| {

@@ -1,0 +1,182 @@
+//! The messages of a partition's replicas.
+
+use history::broker::BrokerChange as Change;
+
+use super::{Meaning, Message, Rule, of, of_node, partition, routine};
+use crate::broker::fields::{after, ids, name, number};
+
+pub(super) const RULES: &[Rule] = &[
+    // Leadership. Releases before 2.4 capitalize the phrase, and those before 2.6 log only leaders.
+    (" starts at leader epoch ", role),
+    (" starts at Leader Epoch ", role),
+    ("was marked as RECOVERING", |it| {
+        let changes = [Change::LeaderRecovering];
+        of(partition(it.text, "topic partition "), changes.clone()).or(it.in_context(changes))
+    }),
+    // The ISR. Releases before 2.4 log no line when a change is committed.
+    ("Shrinking ISR from ", shrink),
+    ("Expanding ISR from ", |it| it.in_context([Change::Isr { isr: ids(it.rest, " to ")? }])),
+    ("ISR updated to ", isr),
+    ("ISR updated from AlterIsr to ", isr),
+    ("skip updating ISR", |it| it.in_context([Change::IsrChangeRejected])),
+    ("Skipped the become-leader state change", skipped_transition),
+    ("Failed to update ISR", routine),
+    ("current ISR Set", routine),
+    ("current ISR :", routine),
+    // Truncation.
+    ("Truncating to offset ", |it| {
+        it.in_context([Change::Truncated { offset: number(it.rest, "")?, high_watermark: None }])
+    }),
+    (" below high watermark ", below_high_watermark),
+    ("Truncating partition ", announced_truncation),
+    ("has no effect as the largest offset", routine),
+    ("from Fetch response from leader", routine),
+    ("eset fetch offset for partition ", reset),
+    (" marked as failed", |it| of(partition(it.text, "Partition "), [Change::FetcherFailed])),
+    ("Non-monotonic update of high watermark from ", high_watermark_decrease),
+    // Loading and recovery.
+    ("Completed load of ", loaded),
+    ("Recovering unflushed segment ", |it| match it.in_context([])? {
+        Meaning::Changes(..) => of_node([Change::UncleanStart]),
+        other => Some(other),
+    }),
+    ("Found invalid offset during recovery", |it| it.in_context([Change::RecoveryTruncated])),
+    ("Corruption found in segment", |it| it.in_context([Change::RecoveryTruncated])),
+    // Deletion. Confluent Server calls a log with tiered storage merged.
+    ("Incremented log start offset to ", log_start),
+    ("Incrementing log start offset to ", log_start),
+    ("Incremented merged log start offset to ", log_start),
+    ("Incrementing merged log start offset to ", log_start),
+    ("local log start offset to", routine),
+    ("Deleting segment LogSegment(", deleted_segment),
+    ("Found deletable segments with base offsets ", deleted_segments),
+    (" and is scheduled for deletion", |it| {
+        of(partition(it.text, "Log for partition "), [Change::Deleted]).or(routine(it))
+    }),
+];
+
+fn role(it: Message<'_>) -> Option<Meaning> {
+    let (epoch, log_end) = (number(it.rest, "")?, number(it.rest, "from offset ")?);
+    let high_watermark = number(it.rest, "high watermark ");
+    if let Some(name) = partition(it.before, "Follower ") {
+        let stated: Option<i32> = number(it.rest, "Current leader is ");
+        let leader = stated.filter(|id| *id >= 0);
+        let mut changes = vec![Change::Follower { epoch, log_end, high_watermark, leader }];
+        changes.extend((stated != leader).then_some(Change::Offline { epoch: Some(epoch) }));
+        return of(Some(name), changes);
+    }
+    let changes = [Change::Leader { epoch, log_end, high_watermark, isr: ids(it.rest, " ISR ") }];
+    match partition(it.before, "Leader ") {
+        None => it.in_context(changes),
+        name => of(name, changes),
+    }
+}
+
+fn shrink(it: Message<'_>) -> Option<Meaning> {
+    it.in_context([Change::IsrShrinkRequested {
+        isr: ids(it.rest, " to ")?,
+        high_watermark: number(it.rest, "highWatermark: "),
+        log_end: number(it.rest, "endOffset: "),
+    }])
+}
+
+fn isr(it: Message<'_>) -> Option<Meaning> {
+    it.in_context([Change::Isr { isr: ids(it.rest, "").filter(|isr| !isr.is_empty())? }])
+}
+
+/// Parses the leader's only record of an ISR change that the controller made by itself.
+fn skipped_transition(it: Message<'_>) -> Option<Meaning> {
+    match ids(it.rest, ", ISR ").filter(|_| it.has("already the leader")) {
+        Some(isr) => of(partition(it.rest, " for "), [Change::Isr { isr }]),
+        None => routine(it),
+    }
+}
+
+fn below_high_watermark(it: Message<'_>) -> Option<Meaning> {
+    // A future replica is the copy that moves to another log directory.
+    if it.has("Truncating future ") {
+        return routine(it);
+    }
+    let (offset, high_watermark) = (number(it.before, " to offset ")?, number(it.rest, "")?);
+    let change = Change::Truncated { offset, high_watermark: Some(high_watermark) };
+    of(partition(it.before, "Truncating "), [change])
+}
+
+/// Parses the fetcher's announcement, which it also logs if there is nothing to remove.
+fn announced_truncation(it: Message<'_>) -> Option<Meaning> {
+    let partition = Some(partition(it.rest, "")?.to_owned());
+    let labels = ["TruncationState(offset=", "to local high watermark "];
+    Some(
+        labels.iter().find_map(|label| number(it.rest, label)).map_or(Meaning::Routine, |offset| {
+            Meaning::Claim(partition, Change::Truncated { offset, high_watermark: None })
+        }),
+    )
+}
+
+/// Parses the fetcher's response to an offset that is out of range. It discards the log only if
+/// the leader's log starts after its end.
+fn reset(it: Message<'_>) -> Option<Meaning> {
+    let from: i64 = number(it.rest, " from ")?;
+    match number(it.rest, "start offset ").filter(|offset| *offset > from) {
+        Some(offset) => it.of_next([Change::LogReset { offset }]),
+        None => routine(it),
+    }
+}
+
+fn high_watermark_decrease(it: Message<'_>) -> Option<Meaning> {
+    let (from, to) = it.rest.split_once(" to ")?;
+    let offset = |text| number(text, "offset=").or_else(|| number(text, ""));
+    it.in_context([Change::HighWatermarkDecreased { from: offset(from)?, to: offset(to)? }])
+}
+
+fn loaded(it: Message<'_>) -> Option<Meaning> {
+    if ["-delete,", "-future,", "-stray,"].iter().any(|suffix| it.has(suffix)) {
+        return routine(it);
+    }
+    let labels = ["logEndOffset=", "log end offset ", "log-end-offset "];
+    let changes = [Change::Loaded { log_end: labels.iter().find_map(|at| number(it.rest, at))? }];
+    match name(it.rest, " topic=").zip(number::<u32>(it.rest, " partition=")) {
+        Some((topic, index)) => of(Some(&format!("{topic}-{index}")), changes),
+        None => it.in_context(changes),
+    }
+}
+
+fn log_start(it: Message<'_>) -> Option<Meaning> {
+    let reason = after(it.rest, " due to ").and_then(|reason| reason.split(['(', '[', '"']).next());
+    let reason = reason.unwrap_or_default().trim().to_owned();
+    it.in_context([Change::LogStart { offset: number(it.rest, "")?, reason }])
+}
+
+/// Returns the topic config that a message blames for a deletion, and its value.
+fn breached_config(text: &str) -> Option<(&'static str, Option<i64>)> {
+    // With tiered storage, local retention removes only a copy.
+    let reason = after(text, " due to ").filter(|reason| !reason.starts_with("local "))?;
+    if let Some(limit) = after(reason, "retention time ") {
+        return Some(("retention.ms", number(limit, "")));
+    }
+    let limit = after(reason, "retention size ")?;
+    Some(("retention.bytes", number(limit.trim_start_matches("in bytes "), "")))
+}
+
+fn deleted_segment(it: Message<'_>) -> Option<Meaning> {
+    let Some((config, limit)) = breached_config(it.rest) else { return routine(it) };
+    let labels = ["largestRecordTimestamp=Some(", "largestRecordTimestamp=", "largestTime="];
+    let largest_timestamp_ms = labels.iter().find_map(|label| number(it.rest, label));
+    it.in_context([Change::SegmentDeleted {
+        base_offset: number(it.rest, "baseOffset=")?,
+        config: config.to_owned(),
+        limit,
+        largest_timestamp_ms: largest_timestamp_ms.filter(|ms| *ms >= 0),
+    }])
+}
+
+/// Parses the message of releases before 2.7.
+fn deleted_segments(it: Message<'_>) -> Option<Meaning> {
+    let Some((config, limit)) = breached_config(it.rest) else { return routine(it) };
+    let offsets = it.rest.strip_prefix('[')?.split(']').next()?.split(',');
+    let changes = offsets.map(|offset| {
+        let (base_offset, config) = (offset.trim().parse().ok()?, config.to_owned());
+        Some(Change::SegmentDeleted { base_offset, config, limit, largest_timestamp_ms: None })
+    });
+    it.in_context(changes.collect::<Option<Vec<_>>>()?)
+}

@@ -1,0 +1,18 @@
+//! Separates the containers in which logs arrive from their content.
+//!
+//! | layer | file |
+//! |---|---|
+//! | archives become files, whose progress is reported | `archive.rs`, `files.rs` |
+//! | CSV and JSON become rows of named cells | `csv.rs`, `document.rs`, `cells.rs` |
+//! | a row of a log platform becomes a message with a time and a source | `entries.rs` |
+//! | so does a line with the prefix of a collector | `prefix.rs` |
+//! | a file in any of these forms becomes a stream of [`lines::Line`]s | `lines.rs` |
+
+mod archive;
+pub(crate) mod cells;
+pub(crate) mod csv;
+pub(crate) mod document;
+mod entries;
+pub(crate) mod files;
+pub(crate) mod lines;
+mod prefix;

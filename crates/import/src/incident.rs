@@ -1,0 +1,132 @@
+//! Passes each file of an incident to its readers, and accounts for those that none can use.
+
+use std::mem;
+
+use history::broker::BrokerEvent;
+use history::source::{Provenance, SkippedRows, SourceFile, SourceInfo, printable};
+
+use crate::broker::{self, FileKind};
+use crate::detect::{ClientLog, Detected};
+use crate::error::ImportError;
+use crate::logs::parser::OTHER_OUTPUT;
+use crate::logs::reader::{self, Layout};
+use crate::logs::timeline::Timeline;
+use crate::options::Options;
+use crate::source::{Source, file_error};
+
+/// The format of a file that was skipped. Its only reason for skipped rows applies to the file.
+pub const SKIPPED: &str = "skipped";
+const CLIENT_TEXT: &str = "client log";
+
+pub(crate) struct Incident<'a> {
+    options: &'a Options,
+    records: reader::Reader,
+    has_records: bool,
+    events: broker::Reader,
+    /// The first file that only `events` read, and the summaries of all that it read.
+    first: Option<&'a dyn Source>,
+    summaries: Vec<SourceFile>,
+    skipped: Vec<ImportError>,
+}
+
+impl<'a> Incident<'a> {
+    pub(crate) fn new(options: &'a Options) -> Self {
+        let (records, events, summaries, skipped) = Default::default();
+        Self { options, records, has_records: false, events, first: None, summaries, skipped }
+    }
+
+    pub(crate) const fn has_files(&self) -> bool {
+        self.has_records || self.first.is_some()
+    }
+
+    pub(crate) fn read(
+        &mut self,
+        file: &'a dyn Source,
+        format: Detected,
+    ) -> Result<(), ImportError> {
+        let summary = match format {
+            Detected::Jepsen => return Err(file_error(file, "expected a log, found a history")),
+            Detected::Unrelated(reason) => return self.skip(file, file_error(file, reason)),
+            Detected::ClientLog(log) => return self.read_records(file, log),
+            Detected::Broker(kind) => self.events.read(file, kind)?,
+            Detected::ClientText => {
+                let summary = self.events.read(file, FileKind::ServerLog)?;
+                SourceFile { format: CLIENT_TEXT.to_owned(), ..summary }
+            }
+        };
+        self.first.get_or_insert(file);
+        self.summaries.push(summary);
+        Ok(())
+    }
+
+    fn read_records(&mut self, file: &'a dyn Source, log: ClientLog) -> Result<(), ImportError> {
+        let before = self.records.rows();
+        let read = self.records.read(file, log.layout, self.options);
+        match read
+            .map(|summary| summary.skipped.keys().any(|it| OTHER_OUTPUT.contains(&it.as_str())))
+        {
+            Ok(has_other_output) => {
+                self.has_records = true;
+                if has_other_output && log.layout != Layout::Console {
+                    let (name, format) = (file.name().to_owned(), "other messages".to_owned());
+                    let used = self.events.read_among_records(file)?;
+                    let summary = SourceFile { name, format, used, ..SourceFile::default() };
+                    self.summaries.extend((used > 0).then_some(summary));
+                }
+                Ok(())
+            }
+            Err(error) if log.has_records || self.records.rows() > before => Err(error),
+            Err(_) if log.has_messages => self.read(file, Detected::ClientText),
+            Err(error) => self.skip(file, error),
+        }
+    }
+
+    fn skip(&mut self, file: &dyn Source, error: ImportError) -> Result<(), ImportError> {
+        if !file.is_discovered() {
+            return Err(error);
+        }
+        self.skipped.push(error);
+        Ok(())
+    }
+
+    /// Returns the operations and the broker events, and describes the files in `source`.
+    pub(crate) fn finish(
+        mut self,
+        source: &mut Provenance,
+        notes: &mut Vec<String>,
+    ) -> Result<(Timeline, Vec<BrokerEvent>), ImportError> {
+        match (self.first, self.skipped.first()) {
+            _ if self.has_records => {}
+            (Some(file), _) => self.events.require_content(file)?,
+            (None, Some(error)) => return Err(error.clone()),
+            (None, None) => {}
+        }
+        let timeline = mem::take(&mut self.records).finish(self.options, source, notes)?;
+        let evidence = mem::take(&mut self.events).finish(self.options)?;
+        source.info.files.append(&mut self.summaries);
+        notes.extend(evidence.notes);
+        self.list_skipped(&mut source.info, notes);
+        Ok((timeline, evidence.events))
+    }
+
+    pub(crate) fn list_skipped(&self, info: &mut SourceInfo, notes: &mut Vec<String>) {
+        if let Some(first) = self.skipped.first() {
+            notes.push(format!(
+                "files that were skipped as unrelated: {}, starting with {}; name a file to \
+                 require it",
+                self.skipped.len(),
+                printable(&first.file)
+            ));
+        }
+        info.files.extend(self.skipped.iter().map(|error| {
+            // The rest of a reason is advice for a file that is related.
+            let reason = error.reason.split([';', ':']).next().unwrap_or_default();
+            SourceFile {
+                name: error.file.clone(),
+                format: SKIPPED.to_owned(),
+                skipped: [(reason.to_owned(), SkippedRows::default())].into(),
+                ..SourceFile::default()
+            }
+        }));
+    }
+}
