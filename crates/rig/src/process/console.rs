@@ -24,6 +24,7 @@ use workloads::LiveStats;
 use crate::process::exit::Failure;
 use crate::process::log_line::LogLine;
 use crate::process::output::{Format, OutputArgs};
+use crate::process::screen::{self, PanelTerminal};
 
 /// Refresh interval of the panel.
 const REDRAW_INTERVAL: Duration = Duration::from_millis(250);
@@ -83,9 +84,11 @@ impl Console {
     /// Starts logging to standard error and, if `run_dir` is given, to its `driver.log`.
     /// [`Console::log_into`] changes the file later.
     pub fn begin(output: &OutputArgs, run_dir: Option<&Path>) -> io::Result<Self> {
-        let on_terminal = io::stderr().is_terminal();
-        let panel = (on_terminal && !output.quiet && output.format == Format::Human)
-            .then(|| MultiProgress::with_draw_target(ProgressDrawTarget::stderr_with_hz(10)));
+        let can_draw = io::stderr().is_terminal() && !console::is_dumb();
+        let panel = (can_draw && !output.quiet && output.format == Format::Human).then(|| {
+            let terminal = Box::new(PanelTerminal::default());
+            MultiProgress::with_draw_target(ProgressDrawTarget::term_like_with_hz(terminal, 10))
+        });
         let level = match (output.quiet, output.verbose) {
             (true, _) => LevelFilter::ERROR,
             (false, 0) => LevelFilter::INFO,
@@ -106,7 +109,9 @@ impl Console {
             .with_filter(targets(LevelFilter::DEBUG));
         // Ignore the error if logging is already initialized, as in tests. The first subscriber
         // stays in effect.
-        let _ = tracing_subscriber::registry().with(screen).with(file).try_init();
+        if tracing_subscriber::registry().with(screen).with(file).try_init().is_ok() {
+            log_panics(log.clone());
+        }
         let console = Self { panel, quiet: output.quiet, log };
         if let Some(dir) = run_dir {
             console.log_into(dir)?;
@@ -122,8 +127,8 @@ impl Console {
     }
 
     /// Returns true if [`Console::show`] has a terminal to draw on.
-    pub fn has_panel(&self) -> bool {
-        self.panel.as_ref().is_some_and(|panel| !panel.is_hidden())
+    pub const fn has_panel(&self) -> bool {
+        self.panel.is_some()
     }
 
     /// Shows progress until dropped.
@@ -164,6 +169,15 @@ impl Console {
             None => print(text),
         }
     }
+}
+
+/// Copies panic messages to `log`, because standard error may be gone.
+fn log_panics(log: DriverLog) {
+    let previous = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        let _ = writeln!(log.clone(), "{panic}");
+        previous(panic);
+    }));
 }
 
 /// Returns true if `stream` is a terminal, subject to `NO_COLOR`, `CLICOLOR_FORCE` and `TERM`.
@@ -336,13 +350,14 @@ struct PanelWriter(Option<MultiProgress>);
 impl Write for PanelWriter {
     fn write(&mut self, buffer: &[u8]) -> io::Result<usize> {
         match &self.0 {
-            Some(panel) => panel.suspend(|| io::stderr().write(buffer)),
-            None => io::stderr().write(buffer),
+            Some(panel) => panel.suspend(|| screen::write(buffer)),
+            None => screen::write(buffer),
         }
+        Ok(buffer.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        io::stderr().flush()
+        Ok(())
     }
 }
 

@@ -1,6 +1,9 @@
 //! Signal handling. The first signal ends a run early with a verdict, and the second aborts it.
 
-use tokio::signal::unix::{SignalKind, signal};
+use std::fs;
+
+use nix::sys::signal::Signal;
+use tokio::signal::unix::{self, SignalKind};
 use tokio::sync::watch;
 use tracing::warn;
 
@@ -18,40 +21,32 @@ pub struct Interrupts {
 impl Interrupts {
     /// Installs the signal handlers. Must be called inside a tokio runtime.
     pub fn watch() -> Result<Self, Failure> {
-        let listen = |kind| {
-            signal(kind).map_err(|error| {
-                Failure::internal(format!("cannot install signal handlers: {error}"))
-            })
-        };
-        let mut signals = [
-            listen(SignalKind::interrupt())?,
-            listen(SignalKind::terminate())?,
-            listen(SignalKind::hangup())?,
-        ];
+        let (mut interrupt, mut terminate) = (listen(Signal::SIGINT)?, listen(Signal::SIGTERM)?);
+        // A handler would undo `nohup`.
+        let hangup = (!is_ignored(Signal::SIGHUP)).then(|| listen(Signal::SIGHUP));
+        let mut hangup = hangup.transpose()?;
         let (stop_sender, stop) = watch::channel(false);
         let (abort_sender, abort) = watch::channel(false);
         tokio::spawn(async move {
-            let [interrupt, terminate, hangup] = &mut signals;
-            let mut seen = 0_u32;
             loop {
-                let alive = tokio::select! {
+                let is_stopped = *stop_sender.borrow();
+                // Closing a terminal can send SIGHUP twice, which is no request to abort.
+                let hangup = async { hangup.as_mut().filter(|_| !is_stopped)?.recv().await };
+                tokio::select! {
                     biased;
-                    signal = interrupt.recv() => signal,
-                    signal = terminate.recv() => signal,
-                    signal = hangup.recv() => signal,
-                };
-                if alive.is_none() {
-                    return;
+                    Some(()) = interrupt.recv() => {}
+                    Some(()) = terminate.recv() => {}
+                    Some(()) = hangup => {}
+                    else => return,
                 }
-                seen += 1;
-                if seen == 1 {
+                if is_stopped {
+                    warn!("interrupted again: aborting; the history is kept");
+                    abort_sender.send_replace(true);
+                } else {
                     warn!(
                         "interrupted: finishing the run to get a verdict; interrupt again to abort"
                     );
                     stop_sender.send_replace(true);
-                } else {
-                    warn!("interrupted again: aborting; the history is kept");
-                    abort_sender.send_replace(true);
                 }
             }
         });
@@ -72,6 +67,20 @@ impl Interrupts {
     pub async fn aborted(&self) {
         until_true(self.abort.clone()).await;
     }
+}
+
+/// Replaces the default action of `signal` for the rest of this process's life, but not in programs
+/// that it starts. Must be called inside a tokio runtime.
+pub fn listen(signal: Signal) -> Result<unix::Signal, Failure> {
+    unix::signal(SignalKind::from_raw(signal as i32))
+        .map_err(|error| Failure::internal(format!("cannot install signal handlers: {error}")))
+}
+
+fn is_ignored(signal: Signal) -> bool {
+    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    let mask = mask.and_then(|digits| u64::from_str_radix(digits.trim(), 16).ok());
+    mask.is_some_and(|mask| mask & (1 << (signal as u32 - 1)) != 0)
 }
 
 async fn until_true(mut flag: watch::Receiver<bool>) {

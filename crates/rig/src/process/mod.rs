@@ -7,5 +7,6 @@ pub(crate) mod log_line;
 pub mod output;
 pub mod parent;
 pub mod quoting;
+pub mod screen;
 pub mod text_file;
 pub mod toml_error;
