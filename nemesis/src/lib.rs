@@ -64,6 +64,7 @@ pub mod internal {
     };
     pub use crate::generators::timed::{pause_track, timed_track, under_load};
     pub use crate::generators::upgrade::upgrade_track;
+    pub use crate::hooks::limits::Limits;
     pub use crate::program::condition::{Condition, OffsetKind};
     pub use crate::program::interpreter::{Interpreter, Logged, Mode, Workload};
     pub use crate::program::parse::{

@@ -19,7 +19,10 @@ pub(crate) fn progress(name: &str, value: &FaultValue) -> Option<String> {
         FaultOutcome::Installed => format!("{name} {}", format_targets(value)),
         FaultOutcome::Healed => format!("healed: {}", shorten(healed)),
         FaultOutcome::Failed => format!("heal failed: {healed}: {problems}"),
-        FaultOutcome::Skipped | FaultOutcome::Indeterminate => {
+        FaultOutcome::Skipped => {
+            format!("{name} {} was skipped: {problems}", format_targets(value))
+        }
+        FaultOutcome::Indeterminate => {
             format!("{name} {} was not confirmed: {problems}", format_targets(value))
         }
     })
@@ -91,6 +94,6 @@ mod tests {
         let healed = json!({ "of": "kill random: n1 n3", "phase": "done", "outcome": "healed" });
         assert_eq!(message("start", healed).unwrap(), "healed: kill n1, n3");
         let skipped = json!({ "nodes": [], "phase": "done", "outcome": "skipped", "problems": { "n1": "it is down" } });
-        assert_eq!(message("pause", skipped).unwrap(), "pause  was not confirmed: n1: it is down");
+        assert_eq!(message("pause", skipped).unwrap(), "pause  was skipped: n1: it is down");
     }
 }

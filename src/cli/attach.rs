@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
-use cluster::security::{self, is_secret, is_security_property};
+use cluster::security::{is_secret, is_security_property};
 use history::Key;
 use nemesis::{StepAction, Target};
 use rig::internal::plan::flag::GivenFlag;
@@ -12,7 +12,7 @@ use rig::internal::plan::{Plan, fresh_seed};
 use rig::internal::process::exit::Failure;
 use rig::internal::run::{Attachment, TopicSource};
 
-use super::command_config;
+use super::credentials::Credentials;
 
 const DEFAULT_RATE_PER_S: f64 = 100.0;
 /// A producer is replaced when a send is overdue, so this must cover its TLS and SASL handshakes
@@ -79,10 +79,8 @@ impl AttachArgs {
         // Not derived from the seed, so that runs with the same seed share no topics.
         let prefix = format!("{}{:08x}-", self.prefix, fresh_seed() & 0xffff_ffff);
         self.apply_defaults(&mut plan, given, &prefix);
-        if let Some(path) = &self.command_config
-            && !security::install(command_config::read(path)?)
-        {
-            return Err(Failure::internal("this process is already connected to a cluster"));
+        if let Some(path) = &self.command_config {
+            Credentials::read(path)?.install()?;
         }
         let source =
             if self.existing_topics.is_empty() { TopicSource::Created } else { TopicSource::Named };
@@ -181,7 +179,7 @@ fn prefix_topics(plan: &mut Plan, prefix: &str) {
 }
 
 /// Normalizes a list of servers. As in Kafka, a listener name such as `SSL://` has no effect.
-fn parse_bootstrap(text: &str) -> Result<String, Failure> {
+pub(super) fn parse_bootstrap(text: &str) -> Result<String, Failure> {
     if text.contains('@') {
         return Err(Failure::usage("--bootstrap-server: put credentials in --command-config"));
     }

@@ -1,14 +1,13 @@
-//! Reads the file of `--command-config`.
+//! Parses the file of `--command-config`.
 
 use std::path::Path;
 
 use cluster::security::{ClientProperties, PropertyError, Security};
 use rig::internal::process::console::print_notice;
 use rig::internal::process::exit::Failure;
-use rig::internal::process::text_file::written_text;
 
-pub(super) fn read(path: &Path) -> Result<Security, Failure> {
-    let text = written_text(path)?;
+/// Parses `text`, which was read from `path`.
+pub(super) fn parse(text: &str, path: &Path) -> Result<Security, Failure> {
     let invalid = |reason: String| Failure::bad_data(format!("{}: {reason}", path.display()));
     // The byte order mark tells the parser that the text is already decoded.
     let values = broker::config::properties::parse(format!("\u{feff}{text}").as_bytes());
@@ -17,7 +16,7 @@ pub(super) fn read(path: &Path) -> Result<Security, Failure> {
         let line = error.split(':').next().unwrap_or_default();
         invalid(format!(r"{line}: invalid \u escape; write a backslash as \\"))
     })?;
-    let located = |error: PropertyError| match error.line_in(&text) {
+    let located = |error: PropertyError| match error.line_in(text) {
         Some(line) => invalid(format!("line {line}: {error}")),
         None => invalid(error.to_string()),
     };
@@ -39,12 +38,14 @@ pub(super) fn read(path: &Path) -> Result<Security, Failure> {
 
 #[cfg(test)]
 mod tests {
+    use rig::internal::process::text_file::written_text;
+
     use super::*;
 
     fn read_bytes(bytes: &[u8]) -> Result<Security, Failure> {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, bytes).unwrap();
-        read(file.path())
+        parse(&written_text(file.path())?, file.path())
     }
 
     #[test]

@@ -7,8 +7,9 @@ use clap::Parser as _;
 use cluster::namespaces::sandbox;
 use rig::internal::process::exit::{Exit, Failure};
 use rig::internal::process::parent::end_with_parent;
+use rig::internal::process::screen;
 
-use super::{Cli, commands, help};
+use super::{Cli, commands, help, supervisor};
 
 /// Runs the command in the process arguments.
 pub fn main() -> ExitCode {
@@ -28,8 +29,14 @@ pub(super) fn run_process(program: impl FnOnce() -> Result<Exit, Failure>) -> Ex
     }
     cluster::internal::run_launcher_if_requested();
     cluster::serve_disk_image_if_requested();
-    end_with_parent();
-    match program() {
+    let result = if supervisor::is_requested() {
+        supervisor::supervise()
+    } else {
+        end_with_parent();
+        program()
+    };
+    screen::drain();
+    match result {
         Ok(exit) => exit.into(),
         Err(failure) => {
             let _ = writeln!(std::io::stderr(), "highwater: {failure}");

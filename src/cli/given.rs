@@ -5,6 +5,7 @@ use clap::parser::ValueSource;
 use clap::{ArgMatches, Command, CommandFactory as _};
 use cluster::security::hide_secret;
 use rig::internal::plan::flag::GivenFlag;
+use rig::internal::plan::secrets::parse_config;
 
 use super::Cli;
 
@@ -33,8 +34,12 @@ fn flags_of(command: &Command, matches: &ArgMatches) -> Vec<GivenFlag> {
             }
         }
         // These values end up in stored commands.
-        if matches!(flag.get_long()?, "producer-config" | "consumer-config") {
-            values = values.iter().map(|config| hide_secret(config)).collect();
+        match flag.get_long()? {
+            "system-config" => values = values.iter().flat_map(|it| parse_config(it)).collect(),
+            "producer-config" | "consumer-config" => {
+                values = values.iter().map(|config| hide_secret(config)).collect();
+            }
+            _ => {}
         }
         Some(GivenFlag { name: flag.get_long()?.to_owned(), values })
     };

@@ -3,13 +3,17 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use cluster::NodeSpec;
 use history::Effect;
 use nemesis::hooks::HookFile;
-use nemesis::{FaultKind, Needs, Rhythm, StepAction};
+use nemesis::internal::Limits;
+use nemesis::{FaultKind, Needs, PartitionKind, Rhythm, StepAction, Target};
 use rig::internal::plan::Plan;
 use rig::internal::plan::flag::GivenFlag;
+use rig::internal::plan::text::plan_text;
 use rig::internal::process::exit::Failure;
 use rig::internal::run::hooks::HookSource;
+use tracing::info;
 
 /// Options for faults on an existing cluster.
 #[derive(Debug, Args)]
@@ -17,7 +21,8 @@ use rig::internal::run::hooks::HookSource;
 pub(crate) struct HookArgs {
     /// TOML file with the commands or HTTP requests that inject faults into an existing cluster.
     ///
-    /// --nemesis then defaults to all faults in the file. See docs/hooks.md.
+    /// --nemesis then defaults to all faults in the file. They affect one broker at a time, unless
+    /// --target, --partition or --nemesis-script selects others. See docs/hooks.md.
     #[arg(long, value_name = "FILE", requires = "bootstrap_server")]
     hooks: Option<PathBuf>,
     /// Copy the output of hooks to standard error.
@@ -25,6 +30,9 @@ pub(crate) struct HookArgs {
     /// It is discarded by default, because it may contain secrets.
     #[arg(long, requires = "hooks")]
     show_hook_output: bool,
+    /// Inject faults even if a broker is down or a partition is under-replicated.
+    #[arg(long, requires = "hooks")]
+    ignore_health: bool,
 }
 
 /// Arguments of `heal`.
@@ -39,7 +47,18 @@ pub(crate) struct HealArgs {
     /// Hooks file to use, if the run's file has moved.
     #[arg(long, value_name = "FILE", requires = "run")]
     pub(crate) hooks: Option<PathBuf>,
-    /// List the faults that may be active, without healing them.
+    /// Also list and remove the topics and groups that the runs left.
+    #[arg(long)]
+    pub(crate) cleanup: bool,
+    /// Comma-separated brokers for --cleanup (default: those of each run).
+    #[arg(long, value_name = "HOST:PORT", requires = "cleanup")]
+    pub(crate) bootstrap_server: Option<String>,
+    /// Properties file with the TLS and SASL settings for --cleanup.
+    ///
+    /// Needs --bootstrap-server, so that a stored run cannot choose who receives the credentials.
+    #[arg(long, value_name = "FILE", requires = "bootstrap_server")]
+    pub(crate) command_config: Option<PathBuf>,
+    /// List what would be healed or removed, without changing anything.
     #[arg(long)]
     pub(crate) dry_run: bool,
     /// Copy the output of hooks to standard error.
@@ -48,8 +67,37 @@ pub(crate) struct HealArgs {
 }
 
 impl HookArgs {
-    pub(crate) fn read(&self) -> Result<Option<HookSource>, Failure> {
-        self.hooks.as_ref().map(|path| HookSource::read(path, self.show_hook_output)).transpose()
+    pub(crate) fn read(&self, given: &[GivenFlag]) -> Result<Option<HookSource>, Failure> {
+        let Some(path) = &self.hooks else { return Ok(None) };
+        let mut hooks = HookSource::read(path, self.show_hook_output)?;
+        hooks.limits =
+            Limits { one_at_a_time: !names_targets(given), needs_health: !self.ignore_health };
+        Ok(Some(hooks))
+    }
+}
+
+/// Returns true if the user chose the brokers that faults affect.
+fn names_targets(given: &[GivenFlag]) -> bool {
+    given.iter().any(|flag| matches!(flag.name.as_str(), "target" | "nemesis-script"))
+}
+
+/// Logs the planned faults. Unless the user chose their targets, fails if a topic does not tolerate
+/// the loss of a broker.
+pub(crate) async fn announce_faults(
+    plan: &Plan,
+    limits: Limits,
+    nodes: &[NodeSpec],
+) -> Result<(), Failure> {
+    info!("planned faults on the {}", plan_text(plan));
+    if !limits.one_at_a_time || plan.nemesis.faults.is_empty() {
+        return Ok(());
+    }
+    match cluster::internal::intolerance(nodes).await.map_err(Failure::unavailable)? {
+        Some(reason) => Err(Failure::usage(format!(
+            "--hooks: {reason}, so a fault on one broker can make data unavailable. To accept \
+             that, choose the brokers with --target, such as `--target one`"
+        ))),
+        None => Ok(()),
     }
 }
 
@@ -58,8 +106,8 @@ fn can_schedule(fault: FaultKind) -> bool {
     fault.spec().is_scheduled() && !fault.has_effect(Effect::DiskLoss)
 }
 
-/// Replaces the plan's default faults and shapes with those of `file`, and checks that the hooks
-/// can inject every planned fault on every broker.
+/// Replaces the plan's default faults, targets and shapes, and checks that the hooks of `file` can
+/// inject every planned fault on every broker.
 pub(crate) fn plan_faults(
     plan: &mut Plan,
     file: &HookFile,
@@ -104,8 +152,13 @@ pub(crate) fn plan_faults(
             supported.join(", ")
         )));
     }
+    let is_limited = !names_targets(given);
+    if is_limited {
+        nemesis.targets = vec![Target::One, Target::Leader(None)];
+    }
     if nemesis.partitions.is_empty() && nemesis.faults.iter().any(|fault| fault.has_shape()) {
-        nemesis.partitions.extend(file.shapes().iter().filter(|it| it.min_nodes() <= nodes.len()));
+        let shapes = if is_limited { &[PartitionKind::IsolateOne] } else { file.shapes() };
+        nemesis.partitions.extend(shapes.iter().filter(|it| it.min_nodes() <= nodes.len()));
     }
     plan.cluster.node_needs.clear();
     Ok(())
@@ -114,8 +167,6 @@ pub(crate) fn plan_faults(
 #[cfg(test)]
 mod tests {
     use std::path::Path;
-
-    use nemesis::PartitionKind;
 
     use super::*;
 
@@ -130,12 +181,20 @@ mod tests {
             [("docker-compose.toml", 4, 1), ("ssh-systemd.toml", 4, 5), ("strimzi.toml", 2, 0)]
         {
             let mut plan = Plan::default();
-            plan_faults(&mut plan, &example(name), &[]).unwrap();
+            plan_faults(&mut plan, &example(name), &[GivenFlag::new("target", "all")]).unwrap();
             assert_eq!(
                 (plan.nemesis.faults.len(), plan.nemesis.partitions.len()),
                 (faults, shapes)
             );
         }
+    }
+
+    #[test]
+    fn default_faults_affect_one_broker() {
+        let mut plan = Plan::default();
+        plan_faults(&mut plan, &example("ssh-systemd.toml"), &[]).unwrap();
+        assert_eq!(plan.nemesis.targets, [Target::One, Target::Leader(None)]);
+        assert_eq!(plan.nemesis.partitions, [PartitionKind::IsolateOne]);
     }
 
     #[test]

@@ -6,6 +6,7 @@ mod cluster;
 mod command_config;
 pub(crate) mod commands;
 mod compare;
+mod credentials;
 mod custom_test;
 mod entry;
 mod findings;
@@ -23,6 +24,7 @@ mod replay;
 mod report;
 mod scenario;
 mod size;
+mod supervisor;
 mod test;
 mod track_record;
 mod watch;
@@ -72,7 +74,8 @@ pub(crate) enum Command {
     Watch(Box<watch::WatchArgs>),
     /// Heal the faults that a killed run left on an existing cluster.
     ///
-    /// Runs the heal hook of each fault in the run's journal. See docs/hooks.md.
+    /// Runs the heal hook of each fault in the run's journal. With --cleanup, also removes the
+    /// run's topics and groups. See docs/hooks.md.
     Heal(hooks::HealArgs),
     /// Check a stored history.
     ///

@@ -50,11 +50,16 @@ impl Running {
 
     /// Starts any command that stores a run.
     pub(crate) fn spawn(results: &Path, arguments: &[&str]) -> Self {
+        Self::spawn_in(&[], results, arguments)
+    }
+
+    /// Like [`Self::spawn`], through a command such as `nohup` that executes its arguments.
+    pub(crate) fn spawn_in(wrapper: &[&str], results: &Path, arguments: &[&str]) -> Self {
         let results_text = results.to_string_lossy();
-        let arguments = [arguments, &["--results", &results_text]].concat();
-        started(PROGRAM, &arguments);
-        let mut child = Command::new(PROGRAM)
-            .args(arguments)
+        let words = [wrapper, &[PROGRAM], arguments, &["--results", &results_text]].concat();
+        started(words[0], &words[1..]);
+        let mut child = Command::new(words[0])
+            .args(&words[1..])
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
@@ -85,6 +90,10 @@ impl Running {
             );
             thread::sleep(Duration::from_millis(20));
         }
+    }
+
+    pub(crate) fn pid(&self) -> u32 {
+        self.child.id()
     }
 
     /// Sends a signal to the top-level process.
@@ -137,10 +146,14 @@ pub(crate) fn processes_naming(text: &str) -> Vec<String> {
 }
 
 /// Polls until `holds` returns true. `awaited` describes the condition in the timeout panic.
-pub(crate) fn eventually(awaited: &str, mut holds: impl FnMut() -> bool) {
+pub(crate) fn eventually(awaited: &str, holds: impl FnMut() -> bool) {
+    within(Duration::from_secs(30), awaited, holds);
+}
+
+pub(crate) fn within(timeout: Duration, awaited: &str, mut holds: impl FnMut() -> bool) {
     let begun = Instant::now();
     while !holds() {
-        assert!(begun.elapsed() < Duration::from_secs(30), "gave up waiting for {awaited}");
+        assert!(begun.elapsed() < timeout, "gave up waiting for {awaited}");
         thread::sleep(Duration::from_millis(50));
     }
 }

@@ -43,7 +43,7 @@ pub(crate) fn broker(settings: &str) -> Loopback {
     cluster
 }
 
-fn topics(cluster: &Loopback) -> Vec<String> {
+pub(crate) fn topics(cluster: &Loopback) -> Vec<String> {
     let all = call(cluster.clients[0], 12, &requests::metadata_of_all_topics()).unwrap().topics;
     all.into_iter().filter(|it| !it.is_internal).map(|it| it.name.unwrap().to_string()).collect()
 }

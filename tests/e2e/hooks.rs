@@ -1,12 +1,22 @@
-//! Tests `--hooks` and `heal` against a broker on the loopback interface.
+//! Tests `--hooks`, the supervisor and `heal` against brokers on the loopback interface.
 
 use std::fs;
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
 
-use nix::sys::signal::Signal;
+use kafka_protocol::messages::ListGroupsRequest;
+use libtest_mimic::Trial;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use wire::requests;
 
-use crate::driver::{Running, highwater, json, output_text};
+use crate::driver::{
+    PROGRAM, RUN_TIMEOUT, Running, eventually, highwater, json, output_text, send, within,
+};
 use crate::evidence::TestDir;
-use crate::existing_cluster::broker;
+use crate::existing_cluster::{broker, topics};
+use crate::loopback::{Loopback, call};
+use crate::needs::{Need, trial};
 
 const HOOKS: &str = r#"
 [faults.pause]
@@ -15,43 +25,193 @@ verify.command = ["cat", "/proc/${pid}/status"]
 verify.output-contains = "(stopped)"
 heal.command = ["sh", "-c", "test ! -e broken && kill -CONT ${pid}"]
 "#;
+/// The log message that follows the injection.
+const PAUSED: &str = r#""outcome":"installed""#;
 
-pub(crate) fn fault_is_healed_after_driver_is_killed() {
-    let (dir, cluster) = (TestDir::new(), broker(""));
-    let (pid, file) = (cluster.process(0).id(), dir.path().join("hooks.toml"));
-    fs::write(&file, format!("nodes.n1.pid = '{pid}'\n{HOOKS}")).unwrap();
-    let is_paused =
-        || fs::read_to_string(format!("/proc/{pid}/status")).unwrap().contains("(stopped)");
-    let test = |script, limit| {
-        let (server, file) = (cluster.clients[0].to_string(), file.to_string_lossy());
-        let test = ["test", "--bootstrap-server", &server, "--hooks", &file, "--time-limit", limit];
-        Running::spawn(dir.path(), &[&test[..], &["--nemesis-script", script]].concat())
-    };
-    let heal = |code, text| {
-        let output = highwater(&["heal", "--results", &dir.path().to_string_lossy()]);
+pub(crate) fn trials() -> Vec<Trial> {
+    let case =
+        |name: &str, needs: &[Need], case: fn()| trial(&format!("hooks::{name}"), needs, case);
+    vec![
+        case("closed_terminal_ends_the_run_cleanly", &[], closed_terminal_ends_the_run_cleanly),
+        case("supervisor_restores_after_sigkill", &[], supervisor_restores_after_sigkill),
+        case("full_disk_ends_the_run_cleanly", &[Need::Namespaces], full_disk_ends_the_run_cleanly),
+        case("heal_replaces_a_killed_supervisor", &[], heal_replaces_a_killed_supervisor),
+        case("nohup_keeps_a_run_going", &[], nohup_keeps_a_run_going),
+        case("fragile_or_unhealthy_cluster_is_spared", &[], fragile_or_unhealthy_cluster_is_spared),
+    ]
+}
+
+/// One broker, and a `pause` hook for it.
+struct Rig {
+    dir: TestDir,
+    cluster: Loopback,
+}
+
+impl Rig {
+    fn new() -> Self {
+        let (dir, cluster) = (TestDir::new(), broker(""));
+        let hooks = format!("nodes.n1.pid = '{}'\n{HOOKS}", cluster.process(0).id());
+        fs::write(dir.path().join("hooks.toml"), hooks).unwrap();
+        fs::create_dir(dir.path().join("results")).unwrap();
+        Self { dir, cluster }
+    }
+
+    fn results(&self) -> PathBuf {
+        self.dir.path().join("results")
+    }
+
+    /// Starts a run with `script`. The command `wrapper` receives the driver's as its arguments.
+    fn start(&self, wrapper: &[&str], script: &str, time_limit: &str) -> Running {
+        let server = format!("--bootstrap-server={}", self.cluster.clients[0]);
+        let hooks = format!("--hooks={}/hooks.toml", self.dir.path().display());
+        let test =
+            ["test", &server, &hooks, "--time-limit", time_limit, "--nemesis-script", script];
+        Running::spawn_in(wrapper, &self.results(), &test)
+    }
+
+    fn is_paused(&self) -> bool {
+        let status = fs::read_to_string(format!("/proc/{}/status", self.cluster.process(0).id()));
+        status.unwrap().contains("(stopped)")
+    }
+
+    fn assert_restored(&self) {
+        assert!(!self.is_paused());
+        eventually("topic deletion", || topics(&self.cluster) == ["mine"]);
+        let groups =
+            call(self.cluster.clients[0], 4, &ListGroupsRequest::default()).unwrap().groups;
+        assert_eq!(groups, []);
+    }
+
+    fn heal(&self, flags: &[&str], code: i32, text: &str) {
+        let results = self.results();
+        let output =
+            highwater(&[&["heal", "--results", &results.to_string_lossy()], flags].concat());
         let printed = output_text(&output);
         assert!(output.status.code() == Some(code) && printed.contains(text), "{printed}");
-    };
+    }
+}
 
-    let mut run = test("0s pause leader", "10min");
-    run.await_log("pause n1");
-    heal(69, "still in progress");
+fn closed_terminal_ends_the_run_cleanly() {
+    let rig = Rig::new();
+    let command = format!(
+        "exec '{PROGRAM}' test --bootstrap-server {} --hooks hooks.toml --time-limit 10min \
+         --delivery-timeout 10min --nemesis-script '0s pause leader'",
+        rig.cluster.clients[0]
+    );
+    let mut terminal = Command::new("script")
+        .args(["--quiet", "--command", &command, "/dev/null"])
+        .envs([("SHELL", "/bin/sh"), ("TERM", "xterm")])
+        .current_dir(rig.dir.path())
+        .stdin(Stdio::piped())
+        .stdout(Stdio::null())
+        .spawn()
+        .expect("`script` from util-linux starts");
+    let run = rig.results().join("latest");
+    let log = || fs::read_to_string(run.join("driver.log")).unwrap_or_default();
+    within(RUN_TIMEOUT, "the pause", || log().contains(PAUSED));
+    terminal.kill().unwrap();
+    terminal.wait().unwrap();
+    eventually("the heal", || !rig.is_paused());
+    within(RUN_TIMEOUT, "the report", || run.join("report.html").exists());
+    rig.assert_restored();
+    assert!(!log().contains("panicked") && !log().contains("unexpectedly"), "{}", log());
+}
+
+fn supervisor_restores_after_sigkill() {
+    let rig = Rig::new();
+    let mut run = rig.start(&[], "0s pause leader", "10min");
+    run.await_log(PAUSED);
+    // A service manager signals every process of the run before it kills the driver.
+    kill(supervisor(&run), Signal::SIGTERM).unwrap();
+    run.signal(Signal::SIGKILL);
+    let (code, stderr) = run.wait();
+    assert!(code.is_none() && stderr.contains("healed pause n1"), "{stderr}");
+    rig.assert_restored();
+    rig.heal(&["--cleanup"], 0, "no faults are active\nno topics or groups remain");
+}
+
+fn full_disk_ends_the_run_cleanly() {
+    let rig = Rig::new();
+    let results = rig.results().display().to_string();
+    let mount = r#"mount -t tmpfs -o size=8m tmpfs "$0" && exec "$@""#;
+    let wrapper = ["unshare", "--map-root-user", "--mount", "sh", "-c", mount, &results];
+    let mut run = rig.start(&wrapper, "0s pause leader", "10min");
+    run.results = format!("/proc/{}/root{results}", run.pid()).into();
+    run.await_log(PAUSED);
+    fs::write(run.results.join("filler"), vec![1; 8 << 20]).unwrap_err();
+    let (code, stderr) = run.wait();
+    assert!(code == Some(70) && stderr.contains("No space left"), "{stderr}");
+    rig.assert_restored();
+}
+
+fn heal_replaces_a_killed_supervisor() {
+    let rig = Rig::new();
+    let mut run = rig.start(&[], "0s pause leader", "10min");
+    run.await_log(PAUSED);
+    rig.heal(&["--cleanup"], 69, "still in progress");
+    kill(supervisor(&run), Signal::SIGKILL).unwrap();
     run.signal(Signal::SIGKILL);
     assert_eq!(run.wait().0, None);
-    let (code, stderr) = test("0s pause leader", "1s").wait();
+    let (code, stderr) = rig.start(&[], "0s pause leader", "1s").wait();
     assert!(code == Some(69) && stderr.contains("STILL BE ACTIVE: pause n1"), "{stderr}");
-    fs::write(dir.path().join("broken"), "").unwrap();
-    heal(69, "cannot heal pause n1: `heal` failed: exit code 1");
-    assert!(is_paused());
-    fs::remove_file(dir.path().join("broken")).unwrap();
-    heal(0, "healed pause n1");
-    assert!(!is_paused());
-    heal(0, "no faults are active");
+    let broken = rig.dir.path().join("broken");
+    fs::write(&broken, "").unwrap();
+    rig.heal(&[], 69, "cannot heal pause n1: `heal` failed: exit code 1");
+    assert!(rig.is_paused());
+    fs::remove_file(broken).unwrap();
+    rig.heal(&[], 0, "healed pause n1");
+    rig.heal(&["--cleanup", "--dry-run"], 0, "  topic highwater-");
+    assert_eq!(topics(&rig.cluster).len(), 3);
+    rig.heal(&["--cleanup"], 0, "removed them");
+    rig.assert_restored();
+}
 
-    let (code, stderr) = test("500ms pause n1 as p; 1s heal p", "2s").wait();
-    assert!(code == Some(0) && !stderr.contains("s3cret"), "{stderr}");
-    assert_eq!(json(dir.path(), "verdict.json")["stats"]["fault_windows"][0]["healed"], true);
-    for entry in fs::read_dir(dir.path().join("latest")).unwrap().flatten() {
-        assert!(!fs::read_to_string(entry.path()).unwrap().contains("s3cret"), "{entry:?}");
+fn nohup_keeps_a_run_going() {
+    let rig = Rig::new();
+    let mut run = rig.start(&["nohup"], "500ms pause n1 as p; 1s heal p", "2s");
+    run.await_log("planned faults");
+    run.signal(Signal::SIGHUP);
+    let (code, stderr) = run.wait();
+    assert!(code == Some(0) && !stderr.contains("interrupted"), "{stderr}");
+    assert_eq!(json(&rig.results(), "verdict.json")["stats"]["fault_windows"][0]["healed"], true);
+    let files = fs::read_dir(rig.results().join("latest")).unwrap().flatten();
+    for text in files.map(|file| fs::read_to_string(file.path()).unwrap()).chain([stderr]) {
+        assert!(!text.contains("s3cret"), "{text}");
     }
+}
+
+fn fragile_or_unhealthy_cluster_is_spared() {
+    let (dir, cluster) = (TestDir::new(), Loopback::up("offsets.topic.num.partitions=1"));
+    let request = requests::create_topics(vec![requests::new_topic("mine", 1, 1)], 10_000);
+    eventually("the topic", || {
+        call(cluster.clients[0], 7, &request).is_ok() && topics(&cluster) == ["mine"]
+    });
+    // The heal of `stop` reports success too early.
+    let hooks = format!(
+        "[faults.stop]\ninject.command = ['sh', '-c', 'kill -STOP {}']\nverify.command = ['true']\n\
+         heal.command = ['true']\nverify-heal.command = ['true']\n\
+         [faults.kill]\ninject.command = ['touch', 'killed']\nverify.command = ['true']\n\
+         heal.command = ['true']\nverify-heal.command = ['true']",
+        cluster.process(2).id()
+    );
+    fs::write(dir.path().join("hooks.toml"), hooks).unwrap();
+    let server = format!("--bootstrap-server={}", cluster.clients[0]);
+    let hooks = format!("--hooks={}/hooks.toml", dir.path().display());
+    let (code, stderr) = Running::spawn(dir.path(), &["test", &server, &hooks]).wait();
+    assert!(code == Some(64) && stderr.contains("mine has replication factor 1"), "{stderr}");
+
+    let script = "--nemesis-script=0s stop n3 as s; 100ms heal s; 200ms kill n2";
+    let mut run = Running::spawn(dir.path(), &["test", &server, &hooks, script]);
+    run.await_log("kill n2 was skipped: all: the cluster is not healthy");
+    send(Signal::SIGCONT, cluster.process(2));
+    kill(supervisor(&run), Signal::SIGKILL).unwrap();
+    run.signal(Signal::SIGKILL);
+    run.wait();
+    assert!(!dir.path().join("killed").exists());
+}
+
+fn supervisor(run: &Running) -> Pid {
+    let log = fs::read_to_string(run.results.join("latest/driver.log")).unwrap();
+    let pid = log.lines().find_map(|line| line.split_once("supervisor pid ")).unwrap().1;
+    Pid::from_raw(pid.parse().unwrap())
 }

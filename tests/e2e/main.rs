@@ -21,6 +21,7 @@ mod evidence;
 mod existing_cluster;
 mod failpoints;
 mod gateway;
+mod harmless;
 mod histories;
 mod hooks;
 mod host_network;
@@ -75,6 +76,8 @@ fn main() {
     .chain(client_drivers::trials())
     .chain(existing_cluster::trials())
     .chain(failpoints::trials())
+    .chain(harmless::trials())
+    .chain(hooks::trials())
     .chain(kafka_home::trials())
     .chain(ledger::trials())
     .chain(records::trials())
@@ -129,11 +132,6 @@ fn whole_runs() -> Vec<Trial> {
         "hunt::correct_broker_has_no_findings",
         &[Namespaces, Alone],
         hunt::correct_broker_has_no_findings,
-    ));
-    trials.push(trial(
-        "hooks::fault_is_healed_after_driver_is_killed",
-        &[],
-        hooks::fault_is_healed_after_driver_is_killed,
     ));
     trials.push(trial(
         "watch::outage_is_reported_and_verdict_is_valid",

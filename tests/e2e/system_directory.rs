@@ -5,7 +5,7 @@ use std::fs;
 use crate::driver::{PROGRAM, highwater, json, output_text};
 use crate::evidence::TestDir;
 
-const MANIFEST: &str = r#"
+pub(crate) const MANIFEST: &str = r#"
 args = ["broker", "--config", "{{properties}}"]
 max-brokers = 1
 first-id = 7

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use rig::internal::plan::secrets;
 use rig::internal::plan::system::BackendKind;
 use rig::internal::process::output::OutputArgs;
 
@@ -62,7 +63,7 @@ pub struct BenchArgs {
     #[arg(long, value_enum, default_value_t)]
     pub backend: BackendKind,
     /// Override a broker config on all systems (repeatable).
-    #[arg(long, value_name = "KEY=VALUE")]
+    #[arg(long, value_name = "KEY=VALUE", value_parser = secrets::parse_config)]
     pub system_config: Vec<String>,
     /// Keep each system's default timeouts.
     ///

@@ -21,6 +21,8 @@ const MAX_RETRY_AFTER: Duration = Duration::from_secs(30);
 const MAX_SLACK_FINDINGS: usize = 10;
 /// Slack rejects a section with more than 3,000 characters, and each has four lines.
 const MAX_SLACK_LINE: usize = 700;
+/// Users report that Slack rejects blocks with about 13,000 characters in total.
+const MAX_SLACK_BYTES: usize = 10_000;
 
 /// The format of a notification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -120,12 +122,15 @@ impl Webhook {
 /// Builds a message from `plain_text` sections, because Slack has no escape for `*` or `_`.
 fn slack_message(headline: &str, findings: &[NewFinding]) -> Value {
     let mut sections = vec![slack_line(headline)];
-    sections.extend(findings.iter().take(MAX_SLACK_FINDINGS).map(|finding| {
+    for (shown, finding) in findings.iter().enumerate() {
         let lines = [&finding.title(), &finding.example, &finding.explain(), &finding.command];
-        lines.map(|line| slack_line(line)).join("\n")
-    }));
-    if findings.len() > MAX_SLACK_FINDINGS {
-        sections.push(format!("and {} more", findings.len() - MAX_SLACK_FINDINGS));
+        let section = lines.map(|line| slack_line(line)).join("\n");
+        let bytes: usize = sections.iter().chain([&section]).map(String::len).sum();
+        if shown == MAX_SLACK_FINDINGS || bytes > MAX_SLACK_BYTES {
+            sections.push(format!("and {} more", findings.len() - shown));
+            break;
+        }
+        sections.push(section);
     }
     let blocks = sections.iter().map(|text| {
         json!({ "type": "section", "text": { "type": "plain_text", "text": text, "emoji": false } })
@@ -210,10 +215,12 @@ mod tests {
     #[test]
     fn slack_message_is_escaped_and_within_slack_limits() {
         let finding = NewFinding { example: "<!channel> &".repeat(500), ..findings().0.remove(0) };
-        let message = slack_message("<@U1>", &vec![finding; 60]);
+        let message = slack_message("<@U1>", &vec![finding.clone(); 60]);
         assert!(!message.to_string().contains(['<', '>']));
         let text = message["blocks"][1]["text"]["text"].as_str().unwrap();
         assert!(text.contains("&lt;!channel&gt; &amp;") && text.len() < 3000, "{text}");
         assert_eq!(message["blocks"][11]["text"]["text"], "and 50 more");
+        let long = NewFinding { command: "x".repeat(900), ..finding };
+        assert!(slack_message("", &vec![long; 10]).to_string().len() < 12_000);
     }
 }

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use rig::internal::plan::secrets;
 use rig::internal::process::exit::{Exit, Failure};
 use rig::internal::process::interrupt::Interrupts;
 use rig::internal::process::parent::PARENT;
@@ -141,6 +142,7 @@ fn spawn(args: &[String], dir: &Path) -> io::Result<Child> {
     let output = File::create(dir.join(OUTPUT_FILE))?;
     Command::new(std::env::current_exe()?)
         .env(PARENT, std::process::id().to_string())
+        .envs(secrets::environment())
         .env_remove(URL_VARIABLE)
         .args(args)
         .arg("--results")

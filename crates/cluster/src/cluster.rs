@@ -14,7 +14,8 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
-use tracing::{debug, info};
+use tracing::{debug, info, warn};
+use wire::security::{HIDDEN, is_secret};
 
 use crate::backend::{Backend, BackendError, Signal, Status};
 use crate::corruption::Corruption;
@@ -25,6 +26,7 @@ use crate::file_calls::{AtCall, AwaitedCalls, CallMet, CutPower, Side};
 use crate::log_excerpt::excerpt;
 use crate::network::Network;
 use crate::node::{CLIENT_PORT, NodeName, NodeSpec, OBSERVER_PORT, Role};
+use crate::node_secrets;
 use crate::probe::{self, RecoveryReport, RecoveryWait, Replication, View};
 use crate::relay::{ClientRules, Proxies, ProxyRule, Rule, Stopped, Traffic};
 use crate::system::{System, SystemError};
@@ -380,9 +382,16 @@ impl Cluster {
         Ok(self.sync(node.name)?)
     }
 
-    /// Returns every node's configuration.
+    /// Returns every node's configuration, with credentials masked.
     pub fn settings(&self) -> BTreeMap<NodeName, BTreeMap<String, String>> {
-        self.nodes.iter().map(|node| (node.name, self.system.settings(node, &self.nodes))).collect()
+        let masked = |node: &NodeSpec| {
+            let mut configs = self.system.settings(node, &self.nodes);
+            for (_, value) in configs.iter_mut().filter(|(name, _)| is_secret(name)) {
+                HIDDEN.clone_into(value);
+            }
+            (node.name, configs)
+        };
+        self.nodes.iter().map(masked).collect()
     }
 
     pub fn system(&self) -> &dyn System {
@@ -574,6 +583,12 @@ impl Cluster {
         }
         info!("shutting down the cluster");
         let destroyed = self.backend.destroy().await;
+        for node in &self.nodes {
+            if let Err(error) = node_secrets::erase(node, &self.system.settings(node, &self.nodes))
+            {
+                warn!("{}: its config files and logs may contain credentials: {error}", node.name);
+            }
+        }
         let unmounted = self.disks.as_ref().map_or(Ok(()), |disks| disks.unmount_all());
         destroyed.and(unmounted)
     }

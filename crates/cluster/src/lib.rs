@@ -28,6 +28,7 @@ mod netlink;
 mod netns;
 pub mod network;
 pub mod node;
+mod node_secrets;
 mod not_done;
 mod on_disk;
 mod operations;
@@ -87,6 +88,8 @@ pub use wire::security;
 pub mod internal {
     pub use crate::disk::isolate_mounts;
     pub use crate::docker::run_launcher_if_requested;
+    pub use crate::external::groups::list_groups;
+    pub use crate::external::health::{check_health, intolerance};
     pub use crate::file_calls::kind_of as file_kind;
     pub use crate::placeholders::{Part, Syntax};
 }

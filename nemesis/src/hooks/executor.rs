@@ -18,6 +18,7 @@ use super::action::{ActionError, Invoker};
 use super::file::{Action, Hook, HookFile};
 use super::injection::{Injection, UnresolvedPlaceholder};
 use super::journal::{Journal, Pending, Process};
+use super::limits::Limits;
 use crate::catalog::FaultKind;
 use crate::outcome::millis;
 
@@ -55,19 +56,27 @@ pub struct Hooks {
     /// Journal entries whose last heal failed.
     failed: Mutex<BTreeSet<u64>>,
     shows_output: bool,
+    pub(super) limits: Limits,
 }
 
 impl Hooks {
     /// Creates the executor for `file`. Commands run in the directory of its absolute `path`.
     pub fn new(file: HookFile, path: &Path, journal: Journal) -> Self {
         let (dir, journal) = (path.parent().unwrap_or(path).to_owned(), Mutex::new(journal));
-        Self { file, dir, journal, failed: Mutex::default(), shows_output: false }
+        let (failed, limits) = (Mutex::default(), Limits::default());
+        Self { file, dir, journal, failed, shows_output: false, limits }
     }
 
     /// Sets whether the hooks' output is copied to standard error. It is never stored.
     #[must_use]
     pub fn show_output(self, shows_output: bool) -> Self {
         Self { shows_output, ..self }
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_limits(self, limits: Limits) -> Self {
+        Self { limits, ..self }
     }
 
     /// Returns the faults that may still be active, oldest first.
@@ -111,6 +120,10 @@ impl Hooks {
             if !invoker.can_start(action)? {
                 return Err(HookError::MissingProgram(name));
             }
+        }
+        if let Some(precondition) = &hook.precondition {
+            let checked = invoker.run(precondition, &self.deadline(hook), drop).await;
+            checked.map_err(failed("precondition"))?;
         }
         let number = self.journal().injecting(injection)?;
         let on_spawn = |pid| {

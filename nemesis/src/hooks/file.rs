@@ -113,6 +113,8 @@ impl TryFrom<String> for Timeout {
 #[derive(Clone, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub(super) struct Hook {
+    /// Succeeds only if the fault is safe to inject. It must have no effect.
+    pub(super) precondition: Option<Action>,
     pub(super) inject: Action,
     /// Succeeds only while the fault is in effect.
     pub(super) verify: Action,
@@ -124,7 +126,8 @@ pub(super) struct Hook {
 
 impl Hook {
     pub(super) fn placeholders(&self) -> impl Iterator<Item = &str> {
-        let actions = [&self.inject, &self.verify, &self.heal].into_iter().chain(&self.verify_heal);
+        let optional = self.precondition.iter().chain(&self.verify_heal);
+        let actions = [&self.inject, &self.verify, &self.heal].into_iter().chain(optional);
         actions.flat_map(Action::templates).flat_map(Template::placeholders)
     }
 

@@ -120,6 +120,10 @@ impl Fault for Hooked {
             Ok(all) => all.into_iter().partition(|injection| self.conflicts(injection)),
             Err(error) => return Outcome::skipped(error.to_string()),
         };
+        let is_active = !self.hooks.unhealed().is_empty();
+        if let Err(reason) = self.hooks.limits.check(cluster.nodes(), is_active).await {
+            return Outcome::skipped(reason);
+        }
         let mut results = TargetResults::default();
         for injection in &taken {
             results.add(&injection.target(), Err("another fault is active on it"));

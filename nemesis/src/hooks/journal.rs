@@ -7,13 +7,15 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
 use nix::errno::Errno;
-use nix::fcntl::{Flock, FlockArg};
+use nix::fcntl::{FallocateFlags, Flock, FlockArg, fallocate};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::injection::Injection;
 
 const FORMAT: u32 = 1;
+/// Disk space for the entries that follow an injection, for a thousand concurrent ones.
+const RESERVED_BYTES: i64 = 128 << 10;
 
 #[derive(Serialize, Deserialize)]
 #[serde(tag = "entry", rename_all = "kebab-case")]
@@ -135,6 +137,7 @@ impl Journal {
     /// Records the intent to inject a fault, and returns the entry's number.
     pub(super) fn injecting(&mut self, injection: &Injection) -> io::Result<u64> {
         let number = self.next_number;
+        self.reserve()?;
         self.append(Entry::Inject { number, injection: injection.clone() }).map(|()| number)
     }
 
@@ -146,10 +149,23 @@ impl Journal {
         self.append(Entry::Healed { number })
     }
 
+    /// Allocates space beyond the end of the file, so that a heal can be recorded on a full disk.
+    fn reserve(&self) -> io::Result<()> {
+        let (flags, end) = (FallocateFlags::FALLOC_FL_KEEP_SIZE, self.len.cast_signed());
+        match fallocate(&*self.file, flags, end, RESERVED_BYTES) {
+            Err(errno @ (Errno::ENOSPC | Errno::EDQUOT)) => Err(errno.into()),
+            // Some file systems cannot reserve space.
+            _ => Ok(()),
+        }
+    }
+
     fn append(&mut self, entry: Entry) -> io::Result<()> {
         let mut line = serde_json::to_vec(&entry)?;
         line.push(b'\n');
-        self.file.set_len(self.len)?;
+        // Truncating releases the reserved space, even if the size does not change.
+        if self.file.metadata()?.len() > self.len {
+            self.file.set_len(self.len)?;
+        }
         self.file.write_all_at(&line, self.len)?;
         self.file.sync_data()?;
         self.len += line.len() as u64;

@@ -8,6 +8,7 @@
 //! | `injection.rs` | a fault on one node or link, and its placeholder values | reads the environment |
 //! | `action.rs` | runs one command or request | no |
 //! | `journal.rs` | the durable record of faults that may be active | no |
+//! | `limits.rs` | when a fault may be injected | no |
 //! | `executor.rs` | journals, injects, verifies and heals | no |
 //! | `hooked.rs` | adapts hooks to the runner | no |
 
@@ -17,6 +18,7 @@ mod file;
 mod hooked;
 mod injection;
 mod journal;
+pub(crate) mod limits;
 mod template;
 #[cfg(test)]
 mod tests;

@@ -97,6 +97,17 @@ async fn fault_is_not_injected_if_its_heal_program_cannot_run() {
 }
 
 #[tokio::test]
+async fn fault_is_injected_only_if_its_precondition_holds() {
+    for (program, is_injected) in [("false", false), ("true", true)] {
+        let dir = TempDir::new().unwrap();
+        let hooks = hooks(&dir, &json!({ "precondition": { "command": [program] } }));
+        assert_eq!(hooks.inject(&pause("a:1")).await.is_ok(), is_injected);
+        assert_eq!(hooks.unhealed().len(), usize::from(is_injected));
+        assert_eq!(dir.path().join("paused-2").exists(), is_injected);
+    }
+}
+
+#[tokio::test]
 async fn heal_counts_only_if_verified() {
     let (yes, no) = (json!({ "command": ["true"] }), json!({ "command": ["false"] }));
     let echo = |output| json!({ "command": ["cat"], "stdin": "up ${id}\n", "output": output });

@@ -7,30 +7,61 @@ use report::internal::plain_text::shell_path;
 use rig::internal::process::console::{print, print_notice};
 use rig::internal::process::exit::{Exit, Failure};
 use rig::internal::run::hooks::HookSource;
+use rig::internal::run::leftovers::Leftovers;
 use rig::internal::run::store::{self, RunDir, near};
 
+use crate::cli::attach::parse_bootstrap;
+use crate::cli::credentials::Credentials;
 use crate::cli::hooks::HealArgs;
 
-/// Heals the faults in the journals of the selected runs, newest first. Continues after a failure.
+/// Heals the faults in the journals of the selected runs, and then removes their topics and groups
+/// if asked to. Continues after a failure.
 pub(super) fn heal(args: &HealArgs) -> Result<Exit, Failure> {
-    let mut runs = match &args.run {
+    let runs = match &args.run {
         Some(run) => store::find(&args.results, run).map(|run| vec![run]),
         None => store::list(&args.results),
     }
     .map_err(|error| Failure::usage(format!("{error:#}")))?;
-    runs.retain(|run| run.path().join(Journal::FILE_NAME).exists());
-    if runs.is_empty() {
-        // Success would suggest a healthy cluster to a user who is in the wrong directory.
-        let searched = args.run.as_ref().map_or(args.results.as_path(), Path::new);
-        return Err(Failure::usage(format!(
-            "{} has no fault journal; give the directory of a run that used --hooks",
-            searched.display()
-        )));
+    let journaled: Vec<&RunDir> =
+        runs.iter().filter(|run| run.path().join(Journal::FILE_NAME).exists()).collect();
+    let unclean: Vec<&RunDir> = runs.iter().filter(|run| Leftovers::path(run).exists()).collect();
+    if !args.cleanup && !unclean.is_empty() {
+        print_notice("a run has not removed its topics and groups; --cleanup removes them");
     }
+    // Success would suggest a healthy cluster to a user who is in the wrong directory.
+    let searched = args.run.as_ref().map_or(args.results.as_path(), Path::new).display();
+    if !args.cleanup && journaled.is_empty() {
+        return Err(Failure::usage(format!(
+            "{searched} has no fault journal; give the directory of a run that used --hooks"
+        )));
+    } else if runs.is_empty() {
+        return Err(Failure::usage(format!("{searched} has no runs; give their directory")));
+    }
+    let healed = for_each(&journaled, "no faults are active", |run| heal_run(run, args));
+    if !args.cleanup {
+        return Ok(healed);
+    }
+    let bootstrap = args.bootstrap_server.as_deref().map(parse_bootstrap).transpose()?;
+    if let Some(path) = &args.command_config {
+        Credentials::read(path)?.install()?;
+    }
+    let runtime = super::runtime()?;
+    let cleaned = for_each(&unclean, "no topics or groups remain", |run| {
+        runtime.block_on(clean_up(run, bootstrap.as_deref(), args.dry_run))
+    });
+    Ok(if healed == Exit::Valid { cleaned } else { healed })
+}
+
+/// Applies `action` to `runs`, newest first. Prints `if_none` if it finds nothing to do in any.
+fn for_each(
+    runs: &[&RunDir],
+    if_none: &str,
+    action: impl Fn(&RunDir) -> Result<usize, Failure>,
+) -> Exit {
     let (mut exit, mut found) = (Exit::Valid, 0);
     for run in runs.iter().rev() {
-        match heal_run(run, args) {
-            Ok(faults) => found += faults,
+        match action(run) {
+            Ok(count) => found += count,
             Err(failure) => {
                 print_notice(&format!("{}: {failure}", near(run.path()).display()));
                 exit = failure.exit;
@@ -38,9 +69,36 @@ pub(super) fn heal(args: &HealArgs) -> Result<Exit, Failure> {
         }
     }
     if exit == Exit::Valid && found == 0 {
-        print("no faults are active")?;
+        report(if_none);
     }
-    Ok(exit)
+    exit
+}
+
+/// Prints a line. An unwritable standard output must not prevent a heal.
+fn report(line: &str) {
+    let _ = print(line);
+}
+
+/// Returns the number of topics and groups that the run had left.
+async fn clean_up(run: &RunDir, bootstrap: Option<&str>, dry_run: bool) -> Result<usize, Failure> {
+    let (leftovers, _lock) = Leftovers::open(run)?;
+    let nodes = leftovers.connect(bootstrap.unwrap_or(&leftovers.bootstrap)).await?;
+    let listed = leftovers.list(&nodes).await?;
+    if !listed.is_empty() {
+        report(&format!("{} left\n  {}", near(run.path()).display(), listed.join("\n  ")));
+    }
+    if dry_run {
+        return Ok(listed.len());
+    }
+    let problems = leftovers.remove(&nodes).await;
+    if !problems.is_empty() {
+        return Err(Failure::unavailable(problems.join("\n")));
+    }
+    Leftovers::forget(run);
+    if !listed.is_empty() {
+        report("  removed them");
+    }
+    Ok(listed.len())
 }
 
 /// Returns the number of faults that the run had left active.
@@ -53,10 +111,8 @@ fn heal_run(run: &RunDir, args: &HealArgs) -> Result<usize, Failure> {
     if unhealed.is_empty() {
         return Ok(0);
     }
-    // An unwritable standard output must not prevent the heal.
-    let report = |line: String| drop(print(&line));
     let path = args.hooks.as_deref().unwrap_or_else(|| journal.hooks());
-    report(format!("{}, with {}", near(run.path()).display(), shell_path(path)));
+    report(&format!("{}, with {}", near(run.path()).display(), shell_path(path)));
     if args.dry_run {
         unhealed.iter().try_for_each(|fault| print(&format!("  would heal {fault}")))?;
         return Ok(unhealed.len());
@@ -68,8 +124,8 @@ fn heal_run(run: &RunDir, args: &HealArgs) -> Result<usize, Failure> {
     }
     let hooks = HookSource::read(path, args.show_hook_output)?.resume(journal);
     super::runtime()?.block_on(hooks.heal_all(|fault, result| match result {
-        Ok(()) => report(format!("  healed {fault}")),
-        Err(error) => report(format!("  cannot heal {fault}: {error}")),
+        Ok(()) => report(&format!("  healed {fault}")),
+        Err(error) => report(&format!("  cannot heal {fault}: {error}")),
     }));
     if hooks.unhealed().is_empty() {
         return Ok(unhealed.len());

@@ -15,12 +15,14 @@ use rig::internal::process::exit::{Exit, Failure};
 use rig::internal::process::interrupt::Interrupts;
 use rig::internal::run::extensions::Extensions;
 use rig::internal::run::hooks::require_healed;
+use rig::internal::run::leftovers::Leftovers;
 use rig::internal::run::store::{self, RunDir, TestFile, can_store_in};
 use rig::internal::run::{Ended, Prepared, prepare, run_test};
 use serde_json::Value as Json;
 use tracing::{info, warn};
 
-use crate::cli::hooks::plan_faults;
+use crate::cli::hooks::{announce_faults, plan_faults};
+use crate::cli::supervisor::Supervised;
 use crate::cli::{Format, GivenFlag, OutputArgs, TestArgs, given_flags};
 
 /// Builds the plan, runs the test and returns the exit code for its verdict.
@@ -29,7 +31,7 @@ pub(crate) fn test(args: &TestArgs) -> Result<Exit, Failure> {
     let plan = match &args.plan {
         _ if args.attach.bootstrap_server.is_some() => {
             let given = given_flags(std::env::args_os());
-            extensions.hooks = args.hooks.read()?;
+            extensions.hooks = args.hooks.read(&given)?;
             if extensions.hooks.is_some() {
                 store::list(&args.results).iter().flatten().try_for_each(require_healed)?;
             }
@@ -95,7 +97,8 @@ async fn run(options: &RunOptions<'_>, plan: Plan) -> Result<Exit, Failure> {
         }
         return Err(unhealed);
     }
-    if ended.as_ref().is_err_and(|failure| failure.exit == Exit::Usage) {
+    let is_rejected = ended.as_ref().is_err_and(|failure| failure.exit == Exit::Usage);
+    if is_rejected && !Leftovers::path(&run_dir).exists() {
         run_dir.discard(options.results);
     }
     ended
@@ -118,11 +121,20 @@ async fn run_in(
     let mut test = TestFile::begin(plan, versions(&prepared));
     run_dir.write_test(&test)?;
     let attachment = options.extensions.attachment.as_deref();
+    let hooks = options.extensions.hooks.as_ref();
+    let supervised = attachment.map(|it| Supervised::start(run_dir, &test.plan, it, hooks));
+    let supervised = supervised.transpose()?;
     let ended = async {
         if let Some(attachment) = attachment {
+            let creating = async {
+                if let Some(hooks) = hooks {
+                    announce_faults(&test.plan, hooks.limits, attachment.nodes()).await?;
+                }
+                attachment.create_topics(&mut test.plan).await
+            };
             tokio::select! {
                 () = interrupts.stopped() => return Err(Failure::interrupted_before_start()),
-                created = attachment.create_topics(&mut test.plan) => created?,
+                created = creating => created?,
             }
             run_dir.write_test(&test)?;
         }
@@ -130,8 +142,8 @@ async fn run_in(
         run_test(&plan, prepared, run_dir, &mut test, &console, interrupts).await
     };
     let ended = Box::pin(ended).await;
-    if let Some(attachment) = attachment {
-        attachment.clean_up().await;
+    if let Some(supervised) = supervised {
+        supervised.finish().await;
     }
     let Ended::Judged(verdict) = ended? else {
         warn!(

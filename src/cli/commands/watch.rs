@@ -9,11 +9,13 @@ use rig::internal::process::console::Console;
 use rig::internal::process::exit::{Exit, Failure};
 use rig::internal::process::interrupt::Interrupts;
 use rig::internal::run::extensions::Extensions;
+use rig::internal::run::leftovers::Leftovers;
 use rig::internal::run::store::{RunDir, TestFile, can_store_in};
 use rig::internal::run::{Attachment, Prepared};
 use tracing::info;
 
 use super::test::versions;
+use crate::cli::supervisor::Supervised;
 use crate::cli::watch::WatchArgs;
 use crate::cli::{Format, given_flags};
 use crate::watch::{Session, bind_metrics, conclude};
@@ -43,18 +45,24 @@ async fn run(args: &WatchArgs, plan: Plan, attachment: Arc<Attachment>) -> Resul
         plan,
         versions(&Prepared { installation, upgrade: None, image: None, extensions }),
     );
+    run.write_test(&test)?;
+    let supervised = Supervised::start(&run, &test.plan, &attachment, None)?;
+    let created = tokio::select! {
+        () = interrupts.stopped() => Err(Failure::interrupted_before_start()),
+        created = Box::pin(attachment.create_topics(&mut test.plan)) => created,
+    };
+    let has_started = created.is_ok();
     let recorded = Box::pin(async {
-        let created = tokio::select! {
-            () = interrupts.stopped() => Err(Failure::interrupted_before_start()),
-            created = attachment.create_topics(&mut test.plan) => created,
-        };
-        created.inspect_err(|_| run.discard(&args.results))?;
+        created?;
         run.write_test(&test)?;
         let (plan, cluster) = (&test.plan, Arc::new(attachment.cluster(&test.plan, run.path())));
         Session { plan, cluster, console, interrupts, min_outage_ms }.run(&run, listener).await
     })
     .await;
-    attachment.clean_up().await;
+    supervised.finish().await;
+    if !has_started && !Leftovers::path(&run).exists() {
+        run.discard(&args.results);
+    }
     let (recorded, dir, window_bytes) = (recorded?, run.clone(), args.check_window);
     let check = tokio::task::spawn_blocking(move || conclude(&dir, test, recorded, window_bytes));
     let outcome = tokio::select! {

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use cluster::kafka::find_java;
+use rig::internal::plan::client::ClientChoice;
 use rig::internal::plan::system::BackendKind;
 use rig::internal::plan::{ClusterPlan, preflight};
 use rig::internal::process::exit::{Exit, Failure};
@@ -9,12 +11,12 @@ use rig::internal::run::{client_driver, prepare};
 
 use super::cell::{Cell, Kind};
 
-/// Returns the missing prerequisite and its remedy, by cell index. Downloads the systems that are
-/// not cached, and blocks the thread.
+/// Returns the missing prerequisite and its remedy, by cell index. Blocks the thread. Downloads the
+/// systems and clients that are not cached, except in a dry run.
 ///
 /// # Errors
 /// A cell could not run on any host, for example because its Kafka version does not exist.
-pub fn blocked_cells(cells: &[Cell]) -> Result<BTreeMap<usize, String>, Failure> {
+pub fn blocked_cells(cells: &[Cell], dry_run: bool) -> Result<BTreeMap<usize, String>, Failure> {
     if !cfg!(feature = "seeded-bugs") && cells.iter().any(|cell| cell.kind == Kind::Bug) {
         return Err(Failure::usage(
             "bugs: this build has no seeded bugs; rebuild with `cargo build --release --features \
@@ -27,7 +29,7 @@ pub fn blocked_cells(cells: &[Cell]) -> Result<BTreeMap<usize, String>, Failure>
         let ClusterPlan { backend, kafka_home, node_needs, .. } = &cell.cluster;
         let key = (&cell.info.system, backend, kafka_home, node_needs, &cell.client);
         let position = checked.iter().position(|(other, _)| *other == key).unwrap_or_else(|| {
-            checked.push((key, check(cell)));
+            checked.push((key, check(cell, dry_run)));
             checked.len() - 1
         });
         let Err(Failure { exit, message }) = &checked[position].1 else { continue };
@@ -39,10 +41,20 @@ pub fn blocked_cells(cells: &[Cell]) -> Result<BTreeMap<usize, String>, Failure>
     Ok(blocked)
 }
 
-fn check(Cell { cluster, client, .. }: &Cell) -> Result<(), Failure> {
-    client_driver::prepare(client)?;
+fn check(Cell { cluster, client, .. }: &Cell, dry_run: bool) -> Result<(), Failure> {
+    if dry_run && matches!(client, ClientChoice::Java(_)) {
+        find_java().map_err(|error| Failure::unavailable(format!("--client {client}: {error}")))?;
+    } else {
+        client_driver::prepare(client)?;
+    }
     if cluster.backend == BackendKind::Docker {
         preflight::docker()?;
+    }
+    if dry_run {
+        preflight::cluster(cluster)?;
+        if cluster.check_download()? {
+            return Ok(());
+        }
     }
     prepare(cluster).map(drop)
 }
@@ -56,6 +68,6 @@ mod tests {
     fn missing_client_driver_blocks_its_cell() {
         let cells =
             cells("systems = ['highwater']\nflags = '--client exec:./absent'", &[]).unwrap();
-        assert!(blocked_cells(&cells).unwrap()[&0].contains("`./absent` is missing"));
+        assert!(blocked_cells(&cells, false).unwrap()[&0].contains("`./absent` is missing"));
     }
 }

@@ -10,7 +10,7 @@ use rig::internal::plan::flag::GivenFlag;
 use rig::internal::plan::patch::options::Config;
 use rig::internal::plan::patch::{PlanPatch, resolve};
 use rig::internal::plan::system::parse_system;
-use rig::internal::plan::{ClusterPlan, Plan};
+use rig::internal::plan::{ClusterPlan, Plan, secrets};
 use rig::internal::process::exit::Failure;
 use rig::internal::process::toml_error;
 use rig::internal::scenario::{self, Expectation, Scenario};
@@ -49,6 +49,23 @@ impl Flags {
             Self::Line(line) => line.split_whitespace().map(str::to_owned).collect(),
             Self::Words(words) => words.clone(),
         }
+    }
+
+    /// Fails if a config has a credential, and not just a reference to one.
+    fn reject_credentials(&self) -> Result<(), Failure> {
+        let text = self.words().join(" ");
+        let configs = text.split("-config").skip(1).map(|it| it.trim_start_matches([' ', '=']));
+        for config in configs {
+            let value = config.split_once('=').and_then(|(_, rest)| rest.split(' ').next());
+            let hidden = hide_secret(config);
+            if hidden != config && value.and_then(secrets::variable).is_none() {
+                return Err(Failure::usage(format!(
+                    "remove the credential {hidden}; suites are stored with results. A broker \
+                     config can take its value from ${{env:HIGHWATER_SECRET_NAME}}"
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// Returns the value of `--client`, the only flag that also applies to scenarios.
@@ -107,6 +124,9 @@ impl Suite {
             let (line, what) = toml_error::describe(text, &error);
             Failure::bad_data(line.map_or(what.clone(), |line| format!("line {line}: {what}")))
         })?;
+        let choices = [&file.workloads, &file.faults, &file.settings].into_iter();
+        let mut flags = choices.flat_map(Choices::values).chain([&file.flags]);
+        flags.try_for_each(Flags::reject_credentials)?;
         let mut others = scenario_cells(&file)?;
         for system in file.systems.iter().filter(|_| file.experiments) {
             others.push(experiments_cell(system, &file.flags.client()?)?);
@@ -244,14 +264,6 @@ fn plan(
         return Err(Failure::usage(format!("--{flag} cannot be used in a suite")));
     }
     let mut listed = JobTemplate::read(flags)?;
-    let PlanPatch { producer, consumer, .. } = &listed.patch;
-    let of_clients = producer.producer_config.iter().chain(&consumer.consumer_config).flatten();
-    if let Some(secret) = of_clients.map(Config::as_ref).find(|it| hide_secret(it) != *it) {
-        let config = hide_secret(secret);
-        return Err(Failure::usage(format!(
-            "remove the credential {config}; suites are stored with results"
-        )));
-    }
     let mut of_night = PlanPatch::default();
     of_night.cluster.system = Some(system.to_owned());
     of_night.cluster.system_config = Some(configs(system_config));

@@ -51,15 +51,20 @@ pub async fn await_coordinator(
 
 /// Deletes the groups whose IDs start with `prefix`. Returns the requests that failed.
 pub async fn delete_groups(nodes: &[NodeSpec], prefix: &str) -> Vec<WireError> {
-    // Each broker lists only the groups that it coordinates.
     let on_broker = |node| async move {
-        let listed = send(node, 0..=4, &ListGroupsRequest::default(), TIMEOUT).await?;
-        check_code(&node.client_endpoint(), listed.error_code)?;
-        let own = listed.groups.iter().filter(|group| group.group_id.starts_with(prefix));
-        let deleted = join_all(own.map(|group| delete_group(node, &group.group_id))).await;
+        let own = list_groups(node, prefix).await?;
+        let deleted = join_all(own.iter().map(|group| delete_group(node, group))).await;
         deleted.into_iter().collect::<Result<(), WireError>>()
     };
     join_all(nodes.iter().map(on_broker)).await.into_iter().filter_map(Result::err).collect()
+}
+
+/// Returns the groups that `node` coordinates and whose IDs start with `prefix`.
+pub async fn list_groups(node: &NodeSpec, prefix: &str) -> Result<Vec<GroupId>, WireError> {
+    let listed = send(node, 0..=4, &ListGroupsRequest::default(), TIMEOUT).await?;
+    check_code(&node.client_endpoint(), listed.error_code)?;
+    let ids = listed.groups.into_iter().map(|group| group.group_id);
+    Ok(ids.filter(|id| id.starts_with(prefix)).collect())
 }
 
 async fn delete_group(coordinator: &NodeSpec, group: &GroupId) -> Result<(), WireError> {

@@ -1,7 +1,8 @@
 //! A cluster that the rig did not start, and reaches only through its client listeners.
 
 mod discovery;
-mod groups;
+pub(crate) mod groups;
+pub(crate) mod health;
 #[cfg(test)]
 mod tests;
 mod topics;

@@ -104,6 +104,11 @@ pub(super) fn jars(
     dependencies(cache, Project { name: "Kafka", prefix: "kafka", pom: POM }, version, progress)
 }
 
+/// Returns true if [`jars`] would run Maven.
+pub(super) fn would_download(version: &str) -> bool {
+    is_release(version) && dir().is_ok_and(|it| !it.join(format!("kafka-{version}/libs")).is_dir())
+}
+
 /// A Maven project whose dependencies vary with the property `kafka.version`.
 #[derive(Clone, Copy)]
 pub(super) struct Project<'a> {

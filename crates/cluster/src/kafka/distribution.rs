@@ -9,6 +9,7 @@ use super::cache::Missing;
 use super::error::DistributionError;
 use super::java::find_java;
 use crate::namespaces::sandbox;
+use crate::programs::is_executable;
 
 /// Classifiers of the jars that Kafka's build produces beside the broker's.
 const CLASSIFIERS: [&str; 6] = ["test", "tests", "fixtures", "sources", "javadoc", "scaladoc"];
@@ -61,6 +62,22 @@ impl Distribution {
             jvm_flags: jvm_flags.collect(),
             classpath,
             needs: std::iter::once(libs).chain(archive.clone()).collect(),
+        })
+    }
+
+    /// Like [`Self::resolve`], but only checks that Maven is installed if a download is needed.
+    #[doc(hidden)]
+    pub fn check_available(
+        version: &str,
+        kafka_home: Option<&Path>,
+    ) -> Result<(), DistributionError> {
+        find_java()?;
+        if kafka_home.is_some() || !cache::would_download(version) {
+            return Self::resolve_libs(version, kafka_home, &mut |_| {}).map(drop);
+        }
+        is_executable("mvn", Path::new(".")).then_some(()).ok_or_else(|| DistributionError::Kafka {
+            version: version.to_owned(),
+            reason: "it is not cached, and `mvn` is not on the PATH".to_owned(),
         })
     }
 

@@ -7,10 +7,10 @@
 use std::cmp::Reverse;
 use std::path::Path;
 
-use cluster::security::is_secret;
+use cluster::security::{Secret, is_secret};
 use rig::internal::plan::client::ClientChoice;
 use rig::internal::plan::system::{SystemKind, system_text};
-use rig::internal::plan::{Plan, is_portable_config};
+use rig::internal::plan::{Plan, is_portable_config, secrets};
 use rig::internal::run::store::TestFile;
 
 const HIDDEN: &str = "HIDDEN";
@@ -52,7 +52,8 @@ impl Redactor {
             [&cluster.system_config, topic_config, &queue.producer.extra, &queue.consumer.extra];
         for (name, value) in configs.into_iter().flatten() {
             if !is_portable_config(name, value) {
-                self.add_config(name, value);
+                let secret = secrets::resolve(value);
+                self.add_config(name, secret.as_ref().map_or(value.as_str(), Secret::expose));
             }
         }
         let upgrade = cluster.upgrade.iter().flat_map(|upgrade| &upgrade.path);

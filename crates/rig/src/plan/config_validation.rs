@@ -3,6 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use cluster::security::is_secret;
+
 use crate::systems::{SystemKind, kafka_configs};
 
 /// Validates topic configs for `system`, which is `None` if they apply to several systems.
@@ -13,6 +15,9 @@ pub(crate) fn check_topic_settings(
     system: Option<SystemKind>,
     settings: &BTreeMap<String, String>,
 ) -> Result<(), String> {
+    if let Some(name) = settings.keys().find(|name| is_secret(name)) {
+        return Err(format!("{name} is a credential, and topic configs are stored with results"));
+    }
     let checked = settings.iter().try_for_each(|(name, value)| match system {
         Some(system) => system.definition().check_topic_config(name, value),
         None => kafka_configs::check_topic_config(name, value),

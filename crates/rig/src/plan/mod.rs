@@ -16,6 +16,7 @@ mod portable;
 pub mod preflight;
 pub mod probing;
 pub mod run_config;
+pub mod secrets;
 pub(crate) mod slo;
 pub(crate) mod swarm;
 pub mod system;
@@ -28,7 +29,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use cluster::probe::{Placement, TopicSpec};
-use cluster::security::hide_secret;
+use cluster::security::{Secret, hide_secret};
 use cluster::{NodeName, Role, SystemOptions};
 use history::{NodeEvent, SloLimit};
 use nemesis::{FaultKind, Needs, NemesisPlan, Rhythm};
@@ -56,7 +57,9 @@ pub struct ClusterPlan {
     pub brokers: u32,
     /// Number of dedicated controllers. With 0, the brokers also act as controllers.
     pub controllers: u32,
-    /// Broker configs that override the rig's defaults.
+    /// Broker configs that override the rig's defaults. A credential is serialized as a reference to
+    /// an environment variable.
+    #[serde(serialize_with = "secrets::serialize")]
     pub system_config: BTreeMap<String, String>,
     /// Keep the system's default timeouts.
     pub stock_timeouts: bool,
@@ -231,13 +234,39 @@ impl ClusterPlan {
 
     pub(crate) fn system_options(&self) -> SystemOptions {
         let mut overrides = self.features.broker_configs();
-        overrides.extend(self.system_config.clone());
+        overrides.extend(self.system_config.iter().map(|(name, value)| {
+            let secret = secrets::resolve(value);
+            (name.clone(), secret.as_ref().map_or(value.as_str(), Secret::expose).to_owned())
+        }));
         SystemOptions {
             overrides,
             stock_timeouts: self.stock_timeouts,
             stock_jvm: self.stock_jvm,
             own_clocks: self.node_needs.contains(&Needs::Clocks),
         }
+    }
+
+    /// Fails if a config refers to a credential that is not available.
+    pub(crate) fn check_secrets(&self) -> Result<(), Failure> {
+        for (name, value) in self.system_config.iter().filter(|it| secrets::resolve(it.1).is_none())
+        {
+            if let Some(variable) = secrets::variable(value) {
+                return Err(Failure::usage(format!(
+                    "credentials are not stored; set {variable} to the value of {name}"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns true if installing the system may need a download, and fails if this host cannot do
+    /// that.
+    #[doc(hidden)]
+    pub fn check_download(&self) -> Result<bool, Failure> {
+        let own = self.system.definition().check_download(self.software())?;
+        let upgrade =
+            self.upgraded().map(|it| it.system.definition().check_download(it.software()));
+        Ok(upgrade.transpose()?.unwrap_or(false) || own)
     }
 
     fn software(&self) -> Software<'_> {

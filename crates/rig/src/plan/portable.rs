@@ -25,9 +25,8 @@ fn is_portable(config: &str) -> bool {
 
 /// Returns false if the config may hold a credential or belongs to one host.
 pub fn is_portable_config(name: &str, value: &str) -> bool {
-    let is_timeout = name.to_ascii_lowercase().ends_with(".ms");
     // A line break could inject another entry into a properties file.
-    is_portable(name) && (is_timeout || !is_secret(name)) && !value.contains(['\n', '\r', '/'])
+    is_portable(name) && !is_secret(name) && !value.contains(['\n', '\r', '/'])
 }
 
 impl Plan {

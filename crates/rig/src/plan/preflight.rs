@@ -4,8 +4,20 @@ use cluster::check_disk_support;
 use cluster::namespaces::sandbox;
 use nemesis::Needs;
 
+use super::ClusterPlan;
 use crate::plan::system::{BackendKind, SystemKind};
 use crate::process::exit::Failure;
+
+/// Checks what the cluster of `plan` needs, except for its software and a Docker engine.
+pub fn cluster(plan: &ClusterPlan) -> Result<(), Failure> {
+    plan.check_secrets()?;
+    if plan.backend == BackendKind::Namespaces {
+        namespaces()?;
+    }
+    plan.node_needs.iter().try_for_each(|needs| {
+        fault_prerequisite(*needs, plan.system, plan.backend, plan.kafka_image.as_deref())
+    })
+}
 
 /// Checks that the namespaces backend is available.
 pub fn namespaces() -> Result<(), Failure> {

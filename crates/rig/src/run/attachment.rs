@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use cluster::external::{self, ExternalSystem};
 use cluster::{Cluster, NodeSpec, NotDone, System, probe, security};
-use futures_util::future::join_all;
 use history::{Capability, Key};
 use tracing::{info, warn};
 
+use super::leftovers::{self, Leftovers};
 use super::topic_configs;
 use crate::plan::Plan;
 use crate::plan::existing::ExistingPlan;
@@ -20,7 +20,7 @@ use crate::systems::{Installation, Setup};
 
 /// Short enough that a bootstrap server and then an advertised address time out within 15 s.
 const MIN_CONNECT_TIMEOUT: Duration = Duration::from_secs(7);
-/// Timeout for creating or deleting one topic.
+/// Timeout for creating one topic.
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time without progress after which brokers are taken not to support replica probes.
 const REPLICA_PROBE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -173,24 +173,32 @@ impl Attachment {
         self.state().assignment.clone()
     }
 
-    /// Deletes the run's groups and the topics that it created. Warns about any that may remain.
-    pub async fn clean_up(&self) {
+    pub fn nodes(&self) -> &[NodeSpec] {
+        &self.nodes
+    }
+
+    /// Returns what a run of `plan` must remove, or `None` if it keeps everything.
+    pub fn leftovers(&self, plan: &Plan) -> Option<Leftovers> {
+        let existing = plan.cluster.existing.as_ref().filter(|_| !self.keeps_topics)?;
+        let topics = (self.source == TopicSource::Created).then(|| plan.queue.topics.clone());
+        Some(Leftovers {
+            bootstrap: existing.bootstrap.clone(),
+            cluster_id: existing.cluster_id.clone(),
+            prefix: self.prefix.clone(),
+            topics: topics.unwrap_or_default(),
+        })
+    }
+
+    /// Deletes the run's groups and the topics that it created. Returns a message for each that may
+    /// remain.
+    pub async fn clean_up(&self) -> Vec<String> {
         let Self { nodes, prefix, .. } = self;
         if self.keeps_topics {
             info!("keeping the topics and groups that start with {prefix}");
-            return;
-        }
-        for error in external::delete_groups(nodes, prefix).await {
-            warn!("groups that start with {prefix} may remain until their offsets expire: {error}");
+            return Vec::new();
         }
         let created = std::mem::take(&mut self.state().created);
-        let deletions = created.iter().map(|topic| async move {
-            match probe::delete_topic(nodes, topic, ADMIN_TIMEOUT).await {
-                Ok(()) => info!("deleted topic {topic}"),
-                Err(error) => warn!("delete topic {topic} manually; DeleteTopics failed: {error}"),
-            }
-        });
-        join_all(deletions).await;
+        leftovers::remove(nodes, prefix, &created).await
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

@@ -45,18 +45,8 @@ pub fn prepare(plan: &ClusterPlan) -> Result<Prepared, Failure> {
              cluster again, or `highwater replay` to repeat the run on a local one",
         ));
     }
+    preflight::cluster(plan)?;
     let in_namespaces = plan.backend == BackendKind::Namespaces;
-    if in_namespaces {
-        preflight::namespaces()?;
-    }
-    for needs in &plan.node_needs {
-        preflight::fault_prerequisite(
-            *needs,
-            plan.system,
-            plan.backend,
-            plan.kafka_image.as_deref(),
-        )?;
-    }
     let installation = plan.install()?;
     let image = installation.image().filter(|_| !in_namespaces);
     if !in_namespaces && image.is_none() {
@@ -146,6 +136,7 @@ async fn create(
         .await
         .map_err(|error| Failure::unavailable(error.to_string()))?;
     for (node, config) in cluster.settings() {
+        check_log_dirs(config.get("log.dirs").map_or("", String::as_str), dir)?;
         let checked = definition.check_node_config(config);
         checked.map_err(|error| Failure::usage(format!("{node}: {error}")))?;
     }
@@ -166,6 +157,18 @@ async fn create(
         cluster.install_client_proxies().await?;
     }
     Ok(cluster)
+}
+
+/// Rejects a directory that a node would split at a comma, and so write outside of.
+fn check_log_dirs(log_dirs: &str, dir: &Path) -> Result<(), Failure> {
+    let dir = dir.to_string_lossy();
+    if dir.contains(',') && log_dirs.contains(&*dir) {
+        return Err(Failure::usage(format!(
+            "{dir} has a comma, which separates the directories in log.dirs; use --results or \
+             --dir with a path that has none"
+        )));
+    }
+    Ok(())
 }
 
 async fn containers(

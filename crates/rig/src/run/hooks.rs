@@ -1,10 +1,13 @@
-//! Reads hooks files, and reports faults that a run left active.
+//! Reads hooks files, and heals or reports the faults that a run left active.
 
 use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
+use cluster::deadline::Deadline;
 use nemesis::hooks::{HookFile, Hooks, Journal, JournalError};
+use nemesis::internal::Limits;
 use tracing::{info, warn};
 
 use crate::process::exit::Failure;
@@ -13,12 +16,17 @@ use crate::process::text_file::written_text;
 use crate::process::toml_error::describe;
 use crate::run::store::{RunDir, near};
 
+/// Time for a driver that is exiting to release its journal.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(60);
+const LOCK_BACKOFF: Duration = Duration::from_millis(50);
+
 /// A parsed hooks file.
 #[derive(Clone)]
 pub struct HookSource {
     pub file: HookFile,
     /// Absolute, so that `heal` works from any directory.
-    path: PathBuf,
+    pub path: PathBuf,
+    pub limits: Limits,
     shows_output: bool,
 }
 
@@ -33,7 +41,7 @@ impl HookSource {
         let path = fs::canonicalize(path).map_err(|_| {
             Failure::usage("--hooks must be a regular file, which `highwater heal` can read again")
         })?;
-        Ok(Self { file, path, shows_output })
+        Ok(Self { file, path, limits: Limits::default(), shows_output })
     }
 
     /// Starts a new journal in `run`.
@@ -42,13 +50,24 @@ impl HookSource {
         let journal = journal.map_err(|error| {
             Failure::internal(format!("cannot create the fault journal: {error}"))
         })?;
-        Ok(self.resume(journal))
+        Ok(self.resume(journal).with_limits(self.limits))
     }
 
-    /// Heals the faults that `run` left active because it ended with an error.
-    pub(super) async fn heal_after_error(&self, run: &RunDir) {
-        let Ok(journal) = Journal::open(run.path()) else { return };
-        let hooks = self.resume(journal);
+    /// Heals the faults that `run` left active, whichever way it ended.
+    pub async fn heal_remaining(&self, run: &RunDir) {
+        let deadline = Deadline::after(LOCK_TIMEOUT);
+        let journal = loop {
+            match Journal::open(run.path()) {
+                Ok(journal) => break journal,
+                Err(JournalError::Locked) if deadline.expiry().is_none() => {
+                    tokio::time::sleep(LOCK_BACKOFF).await;
+                }
+                // The run has injected nothing, or `require_healed` reports the error.
+                Err(_) => return,
+            }
+        };
+        // A command can fail because it prints to a terminal that is gone.
+        let hooks = self.resume(journal).show_output(false);
         let healing = hooks.heal_all(|fault, result| match result {
             Ok(()) => info!("healed {fault}"),
             Err(error) => warn!("cannot heal {fault}: {error}"),
@@ -134,7 +153,7 @@ mod tests {
         let injection = r#"{"id":1,"fault":"pause","node":{"name":"n2","endpoint":null}}"#;
         let journal = format!("{{\"entry\":\"inject\",\"number\":0,\"injection\":{injection}}}\n");
         fs::write(dir.path().join(Journal::FILE_NAME), journal).unwrap();
-        HookSource::read(&path, false).unwrap().heal_after_error(&run).await;
+        HookSource::read(&path, false).unwrap().heal_remaining(&run).await;
         assert!(dir.path().join("healed-2").exists() && require_healed(&run).is_ok());
     }
 }

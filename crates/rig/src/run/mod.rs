@@ -10,6 +10,7 @@ pub mod hooks;
 mod host;
 pub mod input;
 pub mod judge;
+pub mod leftovers;
 mod node_logs;
 pub mod observer;
 mod phases;

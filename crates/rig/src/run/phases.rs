@@ -134,14 +134,6 @@ pub(super) async fn run_on(
         host.destroy(run_dir).await;
     }
     let closed = run.recorder.close();
-    if let (Some(hooks), Some(result)) = (&run.hooks, &outcome)
-        && (result.is_err() || closed.is_err())
-    {
-        tokio::select! {
-            () = interrupts.aborted() => {}
-            () = hooks.heal_after_error(run_dir) => {}
-        }
-    }
     match outcome {
         None => return Ok(Ended::Aborted),
         Some(result) => result?,
@@ -464,7 +456,13 @@ impl Run<'_> {
         };
         let interpreter = Interpreter::new(runner, &player, &logged, mode, plan.seed);
         let upgrade = interpreter.run(&plan.program()?, stopped).await;
-        player.finish(runner).await?;
+        // Stopping the load waits for pending sends, which must not prolong a user's outage.
+        let healing = async {
+            if self.hooks.is_some() {
+                runner.heal_all().await;
+            }
+        };
+        tokio::join!(player.finish(runner), Box::pin(healing)).0?;
         Ok(upgrade)
     }
 

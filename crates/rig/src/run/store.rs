@@ -3,6 +3,7 @@
 //! | file | contents | written |
 //! |---|---|---|
 //! | `test.json` | plan, versions and configs | before startup, and again once configs are known |
+//! | `cleanup.json` | what to remove from an existing cluster | before creating it; deleted after removing it |
 //! | `history.jsonl` | all events | during the run |
 //! | `nemesis.log` | nemesis events as text | during the run |
 //! | `driver.log` | the driver's log | during the run |
@@ -19,10 +20,12 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 use checkers::Verdict;
 use chrono::{DateTime, SecondsFormat, Utc};
+use cluster::security::is_secret;
 use cluster::{CallSeen, NodeName};
 use nix::unistd::{AccessFlags, access};
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
+use serde_json::{Map, Value};
 
 use crate::plan::Plan;
 use crate::process::exit::Failure;
@@ -38,13 +41,23 @@ pub struct TestFile {
     pub versions: BTreeMap<String, String>,
     /// The configs that the rig set, by node and name.
     #[serde(default)]
-    pub settings: serde_json::Value,
+    pub settings: Value,
     /// The effective configs that the nodes reported after startup, including defaults.
-    #[serde(default)]
-    pub effective_settings: serde_json::Value,
+    #[serde(default, serialize_with = "without_secrets")]
+    pub effective_settings: Value,
     /// Cluster startup time.
     #[serde(default)]
     pub(crate) ready_ms: Option<u64>,
+}
+
+/// Omits the credentials among each node's configs. Only some systems withhold them.
+fn without_secrets<S: Serializer>(nodes: &Value, serializer: S) -> Result<S::Ok, S::Error> {
+    let mut nodes = nodes.clone();
+    let configs = nodes.as_object_mut().into_iter().flat_map(Map::values_mut);
+    for configs in configs.filter_map(Value::as_object_mut) {
+        configs.retain(|name, _| !is_secret(name));
+    }
+    nodes.serialize(serializer)
 }
 
 impl TestFile {
@@ -54,8 +67,8 @@ impl TestFile {
             plan,
             started_at: now_text(),
             versions,
-            settings: serde_json::Value::Null,
-            effective_settings: serde_json::Value::Null,
+            settings: Value::Null,
+            effective_settings: Value::Null,
             ready_ms: None,
         }
     }

@@ -33,6 +33,12 @@ pub trait Definition: Sync {
     /// the sandbox, which has no network, so downloads must be cached.
     fn install(&self, software: Software<'_>) -> Result<Arc<dyn Installation>, Failure>;
 
+    /// Returns true if [`Self::install`] may download something, after checking what it can without
+    /// downloading.
+    fn check_download(&self, _software: Software<'_>) -> Result<bool, Failure> {
+        Ok(false)
+    }
+
     /// Returns the system-specific flags that apply.
     fn flags(&self) -> &'static [SystemFlag] {
         &[]

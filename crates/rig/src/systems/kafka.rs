@@ -66,11 +66,16 @@ impl Definition for ApacheKafka {
                 })?;
                 Ok(Arc::new(Installed { distribution, image: None, tiered_storage, agent }))
             }
-            Err(error @ DistributionError::NoRelease { .. }) => {
-                Err(Failure::usage(format!("--system: {error}")))
-            }
-            Err(error) => Err(Failure::unavailable(error.to_string())),
+            Err(error) => Err(failure(&error)),
         }
+    }
+
+    fn check_download(&self, software: Software<'_>) -> Result<bool, Failure> {
+        if software.backend == BackendKind::Namespaces {
+            let checked = Distribution::check_available(software.version, software.kafka_home);
+            checked.map_err(|error| failure(&error))?;
+        }
+        Ok(true)
     }
 
     fn flags(&self) -> &'static [SystemFlag] {
@@ -118,6 +123,13 @@ impl Definition for ApacheKafka {
             .map_err(|error| Failure::unavailable(error.to_string()))?;
         let engine = runtime.block_on(Engine::connect()).map_err(BackendError::from)?;
         Ok(runtime.block_on(build_images(&engine, &version, &libs, &print_notice))?)
+    }
+}
+
+fn failure(error: &DistributionError) -> Failure {
+    match error {
+        DistributionError::NoRelease { .. } => Failure::usage(format!("--system: {error}")),
+        _ => Failure::unavailable(error.to_string()),
     }
 }
 

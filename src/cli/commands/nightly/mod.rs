@@ -51,7 +51,7 @@ fn start(args: &NightlyArgs) -> Result<Exit, Failure> {
     done.retain(|entry| !entry.is_skipped());
     let night = Night {
         manifest: resumed.unwrap_or(manifest),
-        blocked: blocked_cells(&cells)?,
+        blocked: blocked_cells(&cells, args.dry_run)?,
         cells,
         nights: store.history(dir.as_deref()),
         done,

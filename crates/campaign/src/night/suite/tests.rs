@@ -116,6 +116,10 @@ fn invalid_suite_is_rejected_before_any_run() {
         ("systems=['kafka:4.1.1']\n[[without]]\nsystems='kafka:4.11'", "`kafka:4.1.1`"),
         ("systems=['kafka']\nflags='--print-plan'", "cannot be used in a suite"),
         ("systems=['kafka']\nflags='--producer-config sasl.password=x'", "remove the credential"),
+        (
+            "systems=['kafka']\nsettings.a='--broker-config=a.token=x'",
+            "credential a.token=[hidden]",
+        ),
         ("systems = [\"redpanda\"]", "unknown system `redpanda`"),
         ("systems = [\"highwater\"]\n[faults]\nx = \"--nemesis jump\"", "highwater x:"),
         ("systems = [\"highwater\"]\n[fault]\nx = \"\"", "fault"),

@@ -19,6 +19,7 @@ use super::value::{Slot, acks, merge, named, options};
 use crate::plan::client::ClientChoice;
 use crate::plan::durations::duration;
 use crate::plan::fault_schedule::TRIGGERS;
+use crate::plan::secrets;
 use crate::plan::slo;
 use crate::plan::system::BackendKind;
 
@@ -44,8 +45,8 @@ options! {
         controllers: u32,
         /// Override a config on every node (repeatable).
         ///
-        /// Example: unclean.leader.election.enable=true.
-        #[arg(long, alias = "broker-config", value_name = "KEY=VALUE")]
+        /// Example: unclean.leader.election.enable=true. Credentials are not stored.
+        #[arg(long, alias = "broker-config", value_name = "KEY=VALUE", value_parser = secrets::parse_config.map(Config))]
         system_config: Vec<Config>,
         /// Keep the system's default timeouts.
         ///

@@ -1,0 +1,153 @@
+//! Tests that commands store no secrets, write only inside their results, and download nothing in
+//! a dry run.
+
+use std::fs;
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::TcpListener;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+use std::process::Command;
+use std::thread::{self, JoinHandle};
+
+use libtest_mimic::Trial;
+
+use crate::driver::{PROGRAM, output_text};
+use crate::evidence::TestDir;
+use crate::needs::{Need, trial};
+use crate::system_directory::MANIFEST;
+
+const MARKER: &str = "marker-secret";
+
+pub(crate) fn trials() -> Vec<Trial> {
+    let case =
+        |name: &str, case: fn()| trial(&format!("harmless::{name}"), &[Need::Namespaces], case);
+    vec![
+        case(
+            "marker_secret_reaches_nodes_but_no_output",
+            marker_secret_reaches_nodes_but_no_output,
+        ),
+        case("results_with_a_comma_are_rejected", results_with_a_comma_are_rejected),
+        case("dry_run_does_not_run_maven", dry_run_does_not_run_maven),
+    ]
+}
+
+/// Returns a command with the space-separated `arguments` that runs in `dir`.
+fn command(dir: &TestDir, arguments: &str) -> Command {
+    let mut command = Command::new(PROGRAM);
+    command.current_dir(dir.path()).args(arguments.split(' '));
+    command
+}
+
+fn expect(command: &mut Command, code: i32, text: &str) {
+    let output = command.output().unwrap();
+    let printed = output_text(&output);
+    assert!(output.status.code() == Some(code) && printed.contains(text), "{command:?}: {printed}");
+    assert!(!printed.contains(MARKER), "{command:?}: {printed}");
+}
+
+/// Describes a system whose node logs its config, and starts only if that has the secret.
+fn write_system(dir: &Path) {
+    let start = format!(
+        r#"program = "sh"
+args = ["-c", 'grep -x ssl.key.password={MARKER} "$3" && grep -v password "$3" >"$3.rest" && exec "$0" "$1" "$2" "$3.rest"', '{PROGRAM}', "#
+    );
+    let manifest = MANIFEST.replace("args = [", &start).replace(r#""--version""#, r#""-c", ":""#);
+    fs::create_dir(dir).unwrap();
+    fs::write(dir.join("system.toml"), manifest).unwrap();
+}
+
+/// Returns a webhook's URL, and a thread that returns the body of its first request.
+fn webhook() -> (String, JoinHandle<String>) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}/{MARKER}", listener.local_addr().unwrap());
+    let server = thread::spawn(move || {
+        let (stream, _) = listener.accept().unwrap();
+        let (mut reader, mut body) = (BufReader::new(&stream), String::new());
+        let lines = (&mut reader).lines().map(Result::unwrap);
+        let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
+        let length = head.iter().find_map(|line| line.strip_prefix("content-length: ")).unwrap();
+        reader.take(length.parse().unwrap()).read_to_string(&mut body).unwrap();
+        (&stream).write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n").unwrap();
+        body
+    });
+    (url, server)
+}
+
+fn assert_no_marker(dir: &Path) {
+    for entry in fs::read_dir(dir).unwrap().flatten() {
+        let (path, kind) = (entry.path(), entry.file_type().unwrap());
+        if kind.is_dir() {
+            assert_no_marker(&path);
+        } else if kind.is_file() {
+            let mut bytes = fs::read(&path).unwrap();
+            if path.extension().is_some_and(|extension| extension == "zst") {
+                bytes = zstd::decode_all(bytes.as_slice()).unwrap();
+            }
+            assert!(!String::from_utf8_lossy(&bytes).contains(MARKER), "{}", path.display());
+        }
+    }
+}
+
+/// `existing_cluster` and `hooks` cover `--command-config` and `--hooks`.
+fn marker_secret_reaches_nodes_but_no_output() {
+    let dir = TestDir::new();
+    write_system(&dir.path().join("acme"));
+    let run = |arguments: &str, code, text| expect(&mut command(&dir, arguments), code, text);
+    let node = format!("--system-config=ssl.key.password={MARKER}");
+    let flags = format!(
+        "--system=./acme {node} --producer-config=sasl.password={MARKER} \
+         --consumer-config=ssl.key.password={MARKER} --nemesis=none --time-limit=2s --rate=100"
+    );
+    let reference = "${env:HIGHWATER_SECRET_SSL_KEY_PASSWORD}";
+    run(&format!("test {flags} --print-plan --format=json"), 0, reference);
+    run(&format!("test {flags} --print-scenario"), 0, reference);
+    run(&format!("test --system-config=ssl.key.password:{MARKER}"), 64, "KEY=VALUE");
+    run(&format!("test --topic-config=vendor.token={MARKER}"), 64, "credential");
+
+    let suite = dir.path().join("suite.toml");
+    fs::write(&suite, format!("systems = ['./acme']\nflags = '{node}'")).unwrap();
+    run("nightly suite.toml --budget=1s", 64, "remove the credential");
+    fs::write(&suite, "systems = ['./acme']\nflags = '--nemesis=none'").unwrap();
+    run(&format!("nightly suite.toml --budget=1s {node}"), 2, "did not fit");
+
+    let (url, server) = webhook();
+    let hunt =
+        "hunt --seed=1 --jobs=1 --budget=20m --stop-at=1 --slo=recovery<0ms --workload=queue";
+    run(&format!("{hunt} --client=librdkafka --notify={url} {flags}"), 1, reference);
+    let body = server.join().unwrap();
+    assert!(body.contains(reference) && !body.contains(MARKER), "{body}");
+
+    let scenario =
+        "title = 'a'\nabout = 'b'\nsteps = \"load on\\nsleep 1s\"\n[cluster]\nbrokers = 1";
+    let scenario = format!("{scenario}\nsettings.'ssl.key.password' = '{MARKER}'");
+    fs::write(dir.path().join("own.toml"), scenario).unwrap();
+    run("scenario run own.toml --system=./acme -v", 0, "");
+    let repeat = "test --plan=results/latest/test.json";
+    run(repeat, 64, "set HIGHWATER_SECRET_SSL_KEY_PASSWORD");
+    expect(command(&dir, repeat).env("HIGHWATER_SECRET_SSL_KEY_PASSWORD", MARKER), 0, "VALID");
+    assert_no_marker(&dir.path().join("results"));
+}
+
+fn results_with_a_comma_are_rejected() {
+    let dir = TestDir::new();
+    expect(&mut command(&dir, "test --results=a,b"), 64, "has a comma");
+    assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
+}
+
+fn dry_run_does_not_run_maven() {
+    let dir = TestDir::new();
+    let programs = [("java", "echo 'openjdk version \"17.0.1\"' >&2"), ("mvn", ": >ran-maven")];
+    for (name, script) in programs {
+        let path = dir.path().join(name);
+        fs::write(&path, format!("#!/bin/sh\n{script}\n")).unwrap();
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
+    }
+    let suite = "systems = ['kafka:4.1.1']\nflags = '--client=java --nemesis=kill'";
+    fs::write(dir.path().join("suite.toml"), suite).unwrap();
+    let mut nightly = command(&dir, "nightly suite.toml --dry-run --format=json");
+    nightly.env_clear().env("PATH", dir.path()).env("HOME", dir.path());
+    expect(&mut nightly, 0, r#""cell": "kafka:4.1.1""#);
+    assert!(!dir.path().join("ran-maven").exists());
+    fs::remove_file(dir.path().join("mvn")).unwrap();
+    expect(&mut nightly, 0, "`mvn` is not on the PATH");
+}
