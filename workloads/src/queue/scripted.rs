@@ -21,6 +21,8 @@ use crate::{Acks, ProducerPlan};
 /// First value of scripted sends. Far above the values that a workload sends to the same partition.
 const FIRST_VALUE: i64 = 1_000_000;
 
+const OUT_OF_SEQUENCE: &str = "out-of-order-sequence-number";
+
 /// A client that has lost all brokers for this long is assumed never to reconnect.
 const RECONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 /// Interval between checks of whether the client has lost all brokers.
@@ -78,8 +80,8 @@ impl ScriptedClient {
     }
 
     /// Sends `count` new values to partition `key` and waits up to `limit` for the outcomes. If
-    /// `must` is set, a client that has permanently lost its brokers is replaced once, and the
-    /// replacement sends new values.
+    /// `must` is set, a client that has permanently lost its brokers or its sequence is replaced
+    /// once, and the replacement sends new values.
     ///
     /// # Errors
     /// Fails if the driver rejects the config, or a thread cannot be spawned or panics. Broker
@@ -105,8 +107,18 @@ impl ScriptedClient {
             Deadline::with_hard_limit(limit, limit)
         });
         let mut sent = self.send_once(index, count, acks, Arc::clone(&until), must).await?;
-        if sent.unanswered > 0 && until.expiry().is_none() {
-            let again = self.send_once(index, sent.unanswered, acks, until, false).await?;
+        let mut missing = sent.unanswered;
+        // After its acknowledged records were lost, librdkafka's producer fails every send.
+        if must
+            && until.expiry().is_none()
+            && sent.refused.iter().any(|error| error == OUT_OF_SEQUENCE)
+        {
+            let failed = self.producers.pop_if(|(its, _)| *its == acks);
+            on_thread("scripted-close", move || drop(failed))?.joined().await?;
+            missing += sent.refused.drain(..).count();
+        }
+        if missing > 0 && until.expiry().is_none() {
+            let again = self.send_once(index, missing, acks, until, false).await?;
             sent.acknowledged += again.acknowledged;
             sent.refused.extend(again.refused);
             sent.unanswered = again.unanswered;

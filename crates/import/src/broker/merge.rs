@@ -22,7 +22,7 @@ pub(super) const MAX_EVENTS: usize = 300_000;
 /// The time zones of all streams.
 struct Clocks {
     stated_s: Option<i32>,
-    /// The node of each stream, or its origin if it has several or none.
+    /// The node of each stream, or its group if it has several or none.
     owners: Vec<String>,
     /// The index in `anchors` of each stream's owner.
     indices: Vec<usize>,
@@ -32,9 +32,13 @@ struct Clocks {
 
 impl Clocks {
     fn new(logs: &[Stream], nodes: &Attribution<'_>, stated_s: Option<i32>) -> Self {
+        let name = |stream: &Stream| match stream.group() {
+            "" => printable(stream.origin()),
+            group => printable(group),
+        };
         let owners: Vec<String> = logs
             .iter()
-            .map(|it| nodes.sole_node(it).map_or(printable(it.origin()), |id| format!("n{id}")))
+            .map(|it| nodes.sole_node(it).map_or_else(|| name(it), |id| format!("n{id}")))
             .collect();
         let mut by_owner: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
         for (stream, owner) in owners.iter().enumerate() {

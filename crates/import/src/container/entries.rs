@@ -83,7 +83,9 @@ impl Columns {
                 timestamp(time).ok()
             }
         });
-        let fraction_ns = first(&self.nanosecond).and_then(|ns| ns.parse().ok()).unwrap_or(0);
+        let fraction_ns = first(&self.nanosecond)
+            .and_then(|ns| ns.trim_end_matches(".0").parse().ok())
+            .unwrap_or(0);
         let time = time
             .map(|time| Timestamp { local_ns: time.local_ns.saturating_add(fraction_ns), ..time });
         let mut source: Vec<&str> = texts(cells, &self.source).collect();

@@ -156,7 +156,9 @@ impl<P: FnMut(Line<'_>) -> Parsed<()>> Unwrapper<P> {
 
     /// Returns the entry in a line that is a JSON object, possibly after a prefix.
     fn unwrap_json(&mut self, line: &str, source: &mut String) -> Parsed<Option<Entry>> {
-        let Some(json) = line.trim_end().ends_with('}').then(|| find_object(line)).flatten() else {
+        let Some(json) =
+            line.trim_end_matches([' ', ',']).ends_with('}').then(|| find_object(line)).flatten()
+        else {
             return Ok(None);
         };
         let prefix = &line[..line.len() - json.len()];
