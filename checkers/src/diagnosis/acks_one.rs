@@ -2,7 +2,7 @@
 
 use crate::expected_loss::ACKS_ONE;
 use history::Effect;
-use history::broker::{BrokerChange, Election};
+use history::broker::Election;
 
 use super::case::{Acks, Case};
 use super::failover::Replication;
@@ -55,10 +55,12 @@ fn reason_to_infer(case: &Case, has_fault: bool) -> Option<String> {
     let disk_effects = [Effect::UnsyncedDataLoss, Effect::DiskLoss, Effect::ReplicaCorruption];
     if failover.was_ineligible()
         || failover.election == Some(Election::LastKnownLeader)
-        || case.logged_by_new_leader(&BrokerChange::UncleanStart).is_some()
+        || failover.damage.is_any()
         || case.faults_on(failover.new_leader.as_deref(), &disk_effects).next().is_some()
     {
         None
+    } else if failover.was_in_elr() && failover.unlogged.is_some() {
+        Some(format!("because {} appears to have been in the ELR", case.new_leader()))
     } else if failover.was_in_isr() == Some(true) {
         Some(format!("because {} was in the ISR without the records", case.new_leader()))
     } else {

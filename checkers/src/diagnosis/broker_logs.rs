@@ -1,204 +1,171 @@
-//! Reconstructs a leader change from imported broker logs.
-//!
-//! Events of different nodes are related by epochs and offsets where possible, because their clocks
-//! and time zones may differ.
+//! Indexes imported broker events, so that no analysis scans the events of other partitions.
 
-use history::broker::{BrokerChange as Change, BrokerEvent, Election};
+use std::collections::BTreeMap;
+
+use history::broker::{BrokerChange as Change, BrokerEvent};
+use history::source::Provenance;
 use history::{At, History};
-
-use super::failover::{Failover, Replication};
-use super::losses::Loss;
 
 pub(super) type Event = At<BrokerEvent>;
 
 /// Returns the events of `partition` and those that concern whole nodes or topics.
 pub fn events_of<'a>(history: &'a History, partition: &str) -> Vec<&'a Event> {
-    let topic = partition.rsplit_once('-').map(|(topic, _)| topic);
     let is_relevant = |event: &&Event| match &event.value.change {
-        Change::Config { topic: Some(name), .. } => Some(name.as_str()) == topic,
+        Change::Config { topic: Some(name), .. } => name == topic_of(partition),
         _ => event.value.partition.as_ref().is_none_or(|name| name == partition),
     };
     history.broker_events.iter().filter(is_relevant).collect()
 }
 
-/// A logged truncation.
-pub(super) struct Truncation<'a> {
-    pub(super) event: &'a Event,
-    pub(super) offset: i64,
-    /// The log end offset before the truncation.
-    pub(super) log_end: Option<i64>,
-    /// The node's preceding transition to follower.
-    follower: Option<&'a Event>,
+pub(super) fn topic_of(partition: &str) -> &str {
+    partition.rsplit_once('-').map_or(partition, |(topic, _)| topic)
 }
 
-pub(super) fn truncations<'a>(events: &[&'a Event]) -> Vec<Truncation<'a>> {
-    let found = events.iter().enumerate().filter_map(|(position, event)| {
-        let Change::Truncated { offset, .. } = event.value.change else { return None };
-        let earlier =
-            events[..position].iter().rev().filter(|it| it.value.node == event.value.node);
-        let mut truncation = Truncation { event, offset, log_end: None, follower: None };
-        for earlier in earlier {
-            match earlier.value.change {
-                Change::Follower { log_end, .. } => {
-                    (truncation.log_end, truncation.follower) = (Some(log_end), Some(*earlier));
-                    break;
-                }
-                // Skip the duplicate message: Kafka logs a truncation below the high watermark
-                // twice.
-                Change::Truncated { offset: same, .. } if same == offset => return None,
-                Change::Leader { .. } => break,
-                _ => {}
-            }
-        }
-        Some(truncation)
-    });
-    found.collect()
+/// Returns the last of `events` that precedes the index `before`.
+fn last_before<'a>(events: &[&'a Event], before: u64) -> Option<&'a Event> {
+    events[..events.partition_point(|event| event.index < before)].last().copied()
 }
 
-/// The start of a leader epoch.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Scope<'a> {
+    Topic(&'a str),
+    Node(&'a str),
+    AnyNode,
+}
+
+/// A logged value of a config.
 #[derive(Clone, Copy)]
-struct Term<'a> {
-    event: &'a Event,
-    epoch: i32,
-    start: i64,
+pub(super) struct Config<'a> {
+    pub(super) name: &'a str,
+    pub(super) value: &'a str,
+    pub(super) event: &'a Event,
 }
 
-fn terms<'a>(events: &[&'a Event]) -> Vec<Term<'a>> {
-    let terms = events.iter().filter_map(|event| match event.value.change {
-        Change::Leader { epoch, log_end, .. } => Some(Term { event, epoch, start: log_end }),
-        _ => None,
-    });
-    let mut terms: Vec<_> = terms.collect();
-    terms.sort_by_key(|term| term.epoch);
-    terms
+impl<'a> Config<'a> {
+    fn of(event: &'a Event) -> Option<Self> {
+        let Change::Config { name, value, .. } = &event.value.change else { return None };
+        Some(Self { name, value, event })
+    }
 }
 
-/// Finds the leader epoch that started without the lost records.
-pub(super) fn failover(events: &[&Event], loss: &Loss) -> Option<Failover> {
-    let (first, last) = loss.offsets?;
-    let covering = truncations(events).into_iter().filter(|it| {
-        let is_later = it.event.time_ns >= loss.first_acked_ns;
-        it.offset <= first
-            && (is_later || it.offset == first)
-            && it.log_end.is_none_or(|end| end > first)
-    });
-    // Prefer the node that had all the records, which is the old leader.
-    let best = covering.min_by_key(|it| {
-        let is_partial = it.log_end.is_some_and(|end| end <= last);
-        (it.event.time_ns < loss.first_acked_ns, first.abs_diff(it.offset), is_partial)
-    });
-    best.and_then(|truncation| before_truncation(events, &truncation)).or_else(|| {
-        // The old leader never returned, or its log is missing.
-        let new = terms(events).into_iter().find(|term| {
-            term.epoch > 0 && term.start <= first && term.event.time_ns >= loss.first_acked_ns
-        })?;
-        Some(election(events, new, Some(new.event.value.node.clone())))
-    })
+/// The broker events of a history. Every list is in chronological order.
+#[derive(Default)]
+pub struct BrokerLogs<'a> {
+    pub(super) partitions: BTreeMap<&'a str, Vec<&'a Event>>,
+    starts: BTreeMap<&'a str, Vec<&'a Event>>,
+    crashes: BTreeMap<&'a str, Vec<&'a Event>>,
+    configs: BTreeMap<(Scope<'a>, &'a str), Vec<&'a Event>>,
+    versions: Vec<&'a Event>,
+    all_starts: Vec<u64>,
+    source: Option<&'a Provenance>,
 }
 
-/// Reconstructs the leader change that caused `truncation`.
-pub(super) fn before_truncation(events: &[&Event], truncation: &Truncation) -> Option<Failover> {
-    let Truncation { event, offset, follower, .. } = *truncation;
-    let is_own = |other: &Event| other.value.node == event.value.node && other.index < event.index;
-    let terms = terms(events);
-    let own_term = terms.iter().rfind(|term| is_own(term.event));
-    let (followed, leader, high_watermark) = match follower.map(|it| &it.value.change) {
-        Some(&Change::Follower { epoch, leader, high_watermark, .. }) => {
-            (Some(epoch), leader, high_watermark)
+impl<'a> BrokerLogs<'a> {
+    pub fn new(history: &'a History) -> Self {
+        let mut logs = Self { source: Some(&history.source), ..Self::default() };
+        for event in &history.broker_events {
+            let BrokerEvent { node, partition, change, .. } = &event.value;
+            let list = match (change, partition) {
+                (Change::Started, _) => {
+                    logs.all_starts.push(event.index);
+                    logs.starts.entry(node).or_default()
+                }
+                (Change::UncleanStart, _) => logs.crashes.entry(node).or_default(),
+                (Change::Version { .. }, _) => &mut logs.versions,
+                (Change::Config { topic: Some(topic), name, .. }, _) => {
+                    logs.configs.entry((Scope::Topic(topic), name)).or_default()
+                }
+                (Change::Config { name, .. }, _) => {
+                    logs.configs.entry((Scope::AnyNode, name)).or_default().push(event);
+                    logs.configs.entry((Scope::Node(node), name)).or_default()
+                }
+                (_, Some(partition)) => logs.partitions.entry(partition).or_default(),
+                (_, None) => continue,
+            };
+            list.push(event);
         }
-        _ => (None, None, None),
-    };
-    let epochs =
-        own_term.map_or(0, |term| term.epoch).saturating_add(1)..=followed.unwrap_or(i32::MAX);
-    let mut failover = if let Some(new) =
-        terms.iter().find(|it| it.start == offset && epochs.contains(&it.epoch))
-    {
-        election(events, *new, Some(new.event.value.node.clone()))
-    } else if let Some((event, epoch)) = follower.zip(followed) {
-        election(events, Term { event, epoch, start: offset }, leader.map(|id| format!("n{id}")))
-    } else {
-        // Without state-change.log, only the controller names the new leader. The election must be
-        // more recent than the node's previous truncation.
-        let earlier = events.iter().rev().filter(|it| it.index < event.index);
-        earlier
-            .take_while(|it| !(is_own(it) && matches!(it.value.change, Change::Truncated { .. })))
-            .find_map(|event| {
-                let Change::Elected { leader, epoch, .. } = event.value.change else { return None };
-                Some(election(
-                    events,
-                    Term { event, epoch, start: offset },
-                    Some(format!("n{leader}")),
-                ))
-            })?
-    };
-    // Treat the high watermark as stalled only if the node did not restart. After a restart it
-    // comes from a checkpoint, which may be seconds old.
-    let kept_running = own_term.is_some_and(|term| {
-        let mut since = events.iter().filter(|it| is_own(it) && it.index > term.event.index);
-        !since.any(|it| matches!(it.value.change, Change::Started | Change::Loaded { .. }))
-    });
-    if matches!(event.value.change, Change::Truncated { high_watermark: Some(_), .. })
-        || high_watermark > Some(offset)
-    {
-        failover.replication = Replication::Committed;
-    } else if let Some(high_watermark) = high_watermark.filter(|_| kept_running) {
-        failover.replication = Replication::StalledAt(high_watermark);
+        logs
     }
-    failover.truncated_by = Some(event.value.node.clone());
-    failover.events.extend(follower.into_iter().chain([event]).map(|event| event.index));
-    Some(failover)
-}
 
-/// Collects the facts about the election that started `new`.
-fn election(events: &[&Event], new: Term, new_leader: Option<String>) -> Failover {
-    let old = terms(events).into_iter().rfind(|term| term.epoch < new.epoch);
-    let mut failover = Failover {
-        old_leader: old.map(|term| term.event.value.node.clone()),
-        new_leader,
-        epoch: Some((new.epoch, new.start)),
-        seen_ns: Some(new.event.time_ns),
-        events: vec![new.event.index],
-        ..Failover::default()
-    };
-    let last_isr = old.into_iter().flat_map(|old| during(events, old)).filter_map(|event| {
-        match &event.value.change {
-            Change::Isr { isr } | Change::Leader { isr: Some(isr), .. } => Some((event.index, isr)),
-            _ => None,
-        }
-    });
-    if let Some((index, isr)) = last_isr.last() {
-        failover.isr = Some(isr.clone());
-        failover.events.push(index);
+    /// Returns the events of `partition` itself.
+    pub fn of(&self, partition: &str) -> &[&'a Event] {
+        self.partitions.get(partition).map_or(&[], Vec::as_slice)
     }
-    let recovering = during(events, new).find(|it| it.value.change == Change::LeaderRecovering);
-    if let Some(event) = recovering.filter(|_| failover.was_ineligible()) {
-        failover.election = Some(Election::Unclean);
-        failover.events.push(event.index);
-    }
-    for event in events {
-        if let Change::Elected { epoch, previous_isr, election, .. } = &event.value.change
-            && *epoch == new.epoch
-            && *election != Election::Unmarked
-        {
-            failover.election = Some(*election);
-            failover.isr = previous_isr.clone().filter(|isr| !isr.is_empty()).or(failover.isr);
-            failover.events.push(event.index);
-        }
-    }
-    failover
-}
 
-/// Returns the events that a leader logged from the start of `term` until its next role change.
-/// Kafka logs the `RECOVERING` state just before the start, so that event is included.
-fn during<'a>(events: &'a [&'a Event], term: Term<'a>) -> impl Iterator<Item = &'a Event> {
-    let own = events.iter().copied().filter(move |it| it.value.node == term.event.value.node);
-    let previous = own.clone().rfind(|event| event.index < term.event.index);
-    let later = own.filter(move |event| event.index > term.event.index).take_while(|event| {
-        !matches!(
-            event.value.change,
-            Change::Leader { .. } | Change::Follower { .. } | Change::LeaderRecovering
-        )
-    });
-    let recovering = previous.filter(|event| event.value.change == Change::LeaderRecovering);
-    recovering.into_iter().chain([term.event]).chain(later)
+    /// Returns the last start of `node` before the index `before`.
+    pub(super) fn start(&self, node: &str, before: u64) -> Option<u64> {
+        Some(last_before(self.starts.get(node)?, before)?.index)
+    }
+
+    /// Returns the first start of any node after the index `after`.
+    pub(super) fn first_start(&self, after: u64) -> Option<u64> {
+        self.all_starts.get(self.all_starts.partition_point(|index| *index <= after)).copied()
+    }
+
+    /// Returns true if the user stated, or the logs show, that the topic of `partition` is compacted.
+    pub(super) fn is_compacted(&self, partition: &'a str) -> bool {
+        const POLICY: &str = "cleanup.policy";
+        let stated = self.source.and_then(|it| it.topic_config(topic_of(partition), POLICY));
+        let policy = stated.or_else(|| Some(self.config(partition, None, POLICY, u64::MAX)?.value));
+        partition.starts_with("__") || policy.is_some_and(|it| it.contains("compact"))
+    }
+
+    /// Returns the last recovery of `node` from an unclean shutdown before the index `before`.
+    pub(super) fn crash(&self, node: &str, before: u64) -> Option<u64> {
+        Some(last_before(self.crashes.get(node)?, before)?.index)
+    }
+
+    /// Returns the Kafka release that was last logged before the index `before`, or else the first.
+    pub fn release(&self, before: u64) -> Option<&'a str> {
+        let event = last_before(&self.versions, before).or(self.versions.first().copied())?;
+        let Change::Version { version } = &event.value.change else { return None };
+        Some(version)
+    }
+
+    /// Returns the major and minor number of [`Self::release`].
+    pub(super) fn release_line(&self, before: u64) -> Option<(u32, u32)> {
+        let mut numbers = self.release(before)?.split('.').map(|part| part.parse().ok());
+        numbers.next()?.zip(numbers.next()?)
+    }
+
+    /// Returns the last override of `name` for the topic of `partition` before the index `before`.
+    pub(super) fn topic_config(
+        &self,
+        partition: &'a str,
+        name: &'a str,
+        before: u64,
+    ) -> Option<Config<'a>> {
+        let events = self.configs.get(&(Scope::Topic(topic_of(partition)), name))?;
+        Config::of(last_before(events, before)?)
+    }
+
+    /// Returns the broker config `name` of `node`, or else of any node, before the index `before`.
+    pub(super) fn broker_config(
+        &self,
+        node: Option<&'a str>,
+        name: &'a str,
+        before: u64,
+    ) -> Option<Config<'a>> {
+        let mut scopes = node.map(Scope::Node).into_iter().chain([Scope::AnyNode]);
+        scopes.find_map(|scope| Config::of(last_before(self.configs.get(&(scope, name))?, before)?))
+    }
+
+    /// Returns the topic's override of `name`, or else the brokers' default. That has the same name
+    /// or the prefix `log.`.
+    pub(super) fn config(
+        &self,
+        partition: &'a str,
+        node: Option<&'a str>,
+        name: &'a str,
+        before: u64,
+    ) -> Option<Config<'a>> {
+        let default = match name {
+            "cleanup.policy" => "log.cleanup.policy",
+            "flush.messages" => "log.flush.interval.messages",
+            "message.timestamp.type" => "log.message.timestamp.type",
+            same => same,
+        };
+        self.topic_config(partition, name, before)
+            .or_else(|| self.broker_config(node, default, before))
+    }
 }

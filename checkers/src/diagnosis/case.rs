@@ -1,9 +1,9 @@
 //! The evidence about one loss, gathered for the rules that determine its cause.
 
-use history::broker::BrokerChange;
 use history::{Effect, History, Probe};
 
-use super::broker_logs::{self, Event};
+use super::broker_logs::{BrokerLogs, topic_of};
+use super::epochs;
 use super::failover::{Failover, Replication};
 use super::faults::Fault;
 use super::finding::{Basis, offset_range};
@@ -11,6 +11,8 @@ use super::losses::Loss;
 use super::probes;
 
 const UNCLEAN_CONFIG: &str = "unclean.leader.election.enable";
+/// Only coordinators write to these, and they wait for the whole ISR.
+const COORDINATOR_TOPICS: [&str; 2] = ["__consumer_offsets", "__transaction_state"];
 
 /// The producer's `acks`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,21 +25,25 @@ pub(super) enum Acks {
 
 pub(super) struct Case<'a> {
     pub(super) history: &'a History,
+    pub(super) logs: &'a BrokerLogs<'a>,
     pub(super) faults: &'a [&'a Fault],
     pub(super) loss: &'a Loss<'a>,
     pub(super) probes: Vec<&'a Probe>,
-    pub(super) logged: Vec<&'a Event>,
     pub(super) failover: Failover,
 }
 
 impl<'a> Case<'a> {
-    pub(super) fn new(history: &'a History, faults: &'a [&'a Fault], loss: &'a Loss<'a>) -> Self {
+    pub(super) fn new(
+        history: &'a History,
+        logs: &'a BrokerLogs<'a>,
+        faults: &'a [&'a Fault],
+        loss: &'a Loss<'a>,
+    ) -> Self {
         let probes = probes::probes_of(history, loss.partition);
-        let logged = broker_logs::events_of(history, loss.partition);
-        let failover = broker_logs::failover(&logged, loss)
+        let failover = epochs::failover(logs, loss)
             .or_else(|| probes::failover(history, &probes, loss))
             .unwrap_or_default();
-        Self { history, faults, loss, probes, logged, failover }
+        Self { history, logs, faults, loss, probes, failover }
     }
 
     pub(super) fn acks(&self) -> Acks {
@@ -46,6 +52,7 @@ impl<'a> Case<'a> {
         let stated = history.run_config.as_ref().map(|config| config.acks.as_str());
         match stated.or_else(|| history.source.config("acks")) {
             _ if loss.is_transactional => Acks::All,
+            _ if COORDINATOR_TOPICS.contains(&topic_of(loss.partition)) => Acks::All,
             Some("0") => Acks::Zero,
             _ if exempt.any(|range| (range.first..=range.last).contains(&loss.values.0)) => {
                 Acks::One
@@ -79,16 +86,10 @@ impl<'a> Case<'a> {
                 break;
             }
         }
-        let logged = self.logged.iter().filter(|event| event.time_ns <= until_ns);
-        let logged = logged.filter_map(|event| match &event.value.change {
-            BrokerChange::Config { topic, name, value } if name == UNCLEAN_CONFIG => {
-                Some((topic.is_some(), event.index, value.as_str()))
-            }
-            _ => None,
-        });
-        let topic = partition.rsplit_once('-').map_or(partition, |(topic, _)| topic);
-        let stated = self.history.source.topic_config(topic, UNCLEAN_CONFIG);
-        allowed.or_else(|| stated.or(logged.max().map(|(.., value)| value))?.parse().ok())
+        let before = self.failover.events.first().copied().unwrap_or(u64::MAX);
+        let logged = self.logs.config(partition, None, UNCLEAN_CONFIG, before);
+        let stated = self.history.source.topic_config(topic_of(partition), UNCLEAN_CONFIG);
+        allowed.or_else(|| stated.or(logged.map(|it| it.value))?.parse().ok())
     }
 
     /// Returns the time by which the records are known to have been dropped.
@@ -110,23 +111,17 @@ impl<'a> Case<'a> {
         })
     }
 
-    /// Returns the index of `change` if the new leader logged it between the write and its election.
-    pub(super) fn logged_by_new_leader(&self, change: &BrokerChange) -> Option<u64> {
-        let found = self.logged.iter().find(|event| {
-            event.value.change == *change
-                && Some(&event.value.node) == self.failover.new_leader.as_ref()
-                && (self.loss.first_acked_ns..=self.lost_by_ns()).contains(&event.time_ns)
-        });
-        found.map(|event| event.index)
-    }
-
     /// Returns [`Basis::Observed`] if the leader change was recorded.
     pub(super) const fn basis(&self) -> Basis {
         if self.failover.epoch.is_some() { Basis::Observed } else { Basis::Inferred }
     }
 
     pub(super) fn records(&self) -> String {
-        self.loss.offsets.map_or_else(|| "the records".to_owned(), offset_range)
+        match (self.loss.offsets, self.failover.epoch) {
+            (Some(offsets), _) => offset_range(offsets),
+            (None, Some((_, start))) => format!("any records from offset {start} on"),
+            (None, None) => "the records".to_owned(),
+        }
     }
 
     pub(super) fn new_leader(&self) -> &str {

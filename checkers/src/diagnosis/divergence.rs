@@ -2,10 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use history::broker::BrokerChange;
 use history::{BatchMark, History, Probe};
 
-use super::broker_logs::Event;
 use super::finding::{Basis, Conclusion, Diagnosis};
 use super::probes::epoch_at;
 
@@ -45,25 +43,37 @@ pub(super) fn untruncated_follower(
 }
 
 /// A batch and the index of the event that lists it.
-type Listed = (BatchMark, u64);
+pub(super) type Listed = (BatchMark, u64);
+/// The sorted batches of each replica.
+type Replicas<'a> = BTreeMap<&'a str, Vec<Listed>>;
+
+/// Returns the pairs of replicas whose offset ranges overlap.
+fn overlapping<'a>(replicas: &'a Replicas) -> impl Iterator<Item = (&'a [Listed], &'a [Listed])> {
+    let lists = replicas.values().map(Vec::as_slice);
+    let pairs = lists
+        .clone()
+        .enumerate()
+        .flat_map(move |(position, a)| lists.clone().skip(position + 1).map(move |b| (a, b)));
+    let starts_before_end = |a: &[Listed], b: &[Listed]| {
+        a.first().zip(b.last()).is_some_and(|(a, b)| a.0.first <= b.0.last)
+    };
+    pairs.filter(move |(a, b)| starts_before_end(a, b) && starts_before_end(b, a))
+}
+
+/// Returns true if any offset can be compared between two replicas.
+pub(super) fn share_offsets(replicas: &Replicas) -> bool {
+    overlapping(replicas).any(|(a, b)| shared(a, b).next().is_some())
+}
 
 /// Compares the imported segments of one partition.
-pub(super) fn diverged_segments(partition: &str, events: &[&Event]) -> Option<Diagnosis> {
-    let mut replicas: BTreeMap<&str, Vec<Listed>> = BTreeMap::new();
-    for event in events {
-        if let BrokerChange::Contents { batches, .. } = &event.value.change {
-            let listed = batches.iter().map(|batch| (*batch, event.index));
-            replicas.entry(&event.value.node).or_default().extend(listed);
-        }
-    }
-    for batches in replicas.values_mut() {
-        batches.sort_unstable();
-    }
-    let pairs = replicas
-        .values()
-        .enumerate()
-        .flat_map(|(position, a)| replicas.values().skip(position + 1).map(move |b| (a, b)));
-    let conflicts: Vec<_> = pairs.flat_map(|(a, b)| conflicts(a, b)).collect();
+pub(super) fn diverged_segments(
+    partition: &str,
+    replicas: &Replicas,
+    is_compacted: bool,
+) -> Option<Diagnosis> {
+    let pairs = overlapping(replicas).flat_map(|(a, b)| shared(a, b));
+    let conflicts: Vec<_> =
+        pairs.filter(|(a, b)| if is_compacted { a.epoch != b.epoch } else { a != b }).collect();
     // Compaction changes checksums but never epochs, so differing epochs are the stronger evidence.
     let by_epoch = conflicts.iter().any(|(a, b)| a.epoch != b.epoch);
     let conflicts = conflicts.iter().filter(|(a, b)| !by_epoch || a.epoch != b.epoch);
@@ -73,8 +83,12 @@ pub(super) fn diverged_segments(partition: &str, events: &[&Event]) -> Option<Di
         .iter()
         .filter_map(|(node, batches)| {
             let (batch, index) = batch_at(batches, first)?;
-            let checksum = if by_epoch { String::new() } else { format!(" and CRC {}", batch.crc) };
-            Some((format!("{node} has leader epoch {}{checksum}", batch.epoch), *index))
+            let version = match batch.epoch {
+                ..0 => format!("checksum {}", batch.crc),
+                epoch if by_epoch => format!("leader epoch {epoch}"),
+                epoch => format!("leader epoch {epoch} and CRC {}", batch.crc),
+            };
+            Some((format!("{node} has {version}"), *index))
         })
         .unzip();
     let caveat = if by_epoch {
@@ -94,10 +108,11 @@ fn batch_at(batches: &[Listed], offset: i64) -> Option<&Listed> {
     batches.get(position).filter(|(batch, _)| batch.first <= offset)
 }
 
-/// Returns the pairs of different batches that share an offset.
-fn conflicts<'a>(a: &'a [Listed], b: &'a [Listed]) -> impl Iterator<Item = (BatchMark, BatchMark)> {
+/// Returns the pairs of batches that share an offset. A dump of single records has neither the
+/// epochs nor the CRCs of their batches, so it can be compared only with another such dump.
+fn shared<'a>(a: &'a [Listed], b: &'a [Listed]) -> impl Iterator<Item = (BatchMark, BatchMark)> {
     [(a, b), (b, a)].into_iter().flat_map(|(own, other)| {
         let pairs = own.iter().filter_map(move |(it, _)| Some((*it, batch_at(other, it.first)?.0)));
-        pairs.filter(|(own, other)| own != other)
+        pairs.filter(|(own, other)| (own.epoch < 0) == (other.epoch < 0))
     })
 }

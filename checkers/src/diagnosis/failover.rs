@@ -17,6 +17,25 @@ pub(super) enum Replication {
     Committed,
 }
 
+/// The events that show how a new leader may have lost records since it was last in sync.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Damage {
+    /// It recovered from an unclean shutdown.
+    pub(super) crash: Option<u64>,
+    /// Log recovery discarded part of its log, or of a replica that crashed with it.
+    pub(super) recovery: Option<u64>,
+    /// It deleted its replica.
+    pub(super) deletion: Option<u64>,
+    /// It had to create its replica after a restart.
+    pub(super) empty_log: Option<u64>,
+}
+
+impl Damage {
+    pub(super) fn is_any(self) -> bool {
+        self.crash.or(self.recovery).or(self.deletion).or(self.empty_log).is_some()
+    }
+}
+
 /// The facts that replica samples or broker logs give about a leader change. Each may be missing.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Failover {
@@ -36,6 +55,11 @@ pub(super) struct Failover {
     pub(super) had_records: bool,
     /// A node that logged the truncation of the records.
     pub(super) truncated_by: Option<String>,
+    pub(super) damage: Damage,
+    /// The event in which the old leader, with the records, proposed to drop lagging followers.
+    pub(super) isolation: Option<u64>,
+    /// A step of the leader change that no line of the broker logs shows.
+    pub(super) unlogged: Option<&'static str>,
     pub(super) events: Vec<u64>,
 }
 

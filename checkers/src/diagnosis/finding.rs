@@ -51,9 +51,22 @@ impl Diagnosis {
             && self.offsets.is_some_and(|(first, last)| (first..=last).contains(&offset))
     }
 
+    /// Returns the index of the last supporting event.
+    pub fn last_event(&self) -> u64 {
+        self.events.iter().copied().max().unwrap_or(u64::MAX)
+    }
+
+    /// Returns true if the cause id describes only what happened, and not why.
+    pub(super) fn is_symptom(&self) -> bool {
+        self.basis == Basis::Unknown || self.cause == "log.truncated"
+    }
+
     /// Returns true if the finding says more than the verdict's examples do.
     pub fn is_informative(&self) -> bool {
-        self.basis != Basis::Unknown || self.offsets.is_some() || self.ids.is_some()
+        self.basis != Basis::Unknown
+            || self.offsets.is_some()
+            || self.ids.is_some()
+            || self.new_leader.is_some()
     }
 
     /// Describes the affected records, as in `orders-0, offsets 5-9: 5 writes lost (ids 7 to 11)`.
@@ -73,6 +86,28 @@ impl Diagnosis {
         let separator = if range.is_empty() { "" } else { ": " };
         format!("{range}{separator}{effect}{ids}")
     }
+}
+
+/// How much harm broker files show, least first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Severity {
+    /// Leaders, ISRs or log start offsets changed, without a sign of harm.
+    Changed,
+    /// The partition had no leader, or a transaction blocks its consumers.
+    Unavailable,
+    /// Acknowledged records may be missing.
+    AtRisk,
+    /// Committed or acknowledged records were removed, or replicas are corrupt or differ.
+    Lost,
+}
+
+/// A finding from broker files.
+pub(super) struct Risk {
+    pub(super) severity: Severity,
+    /// The first affected offset, which may be known although the last is not.
+    pub(super) first: Option<i64>,
+    pub(super) diagnosis: Diagnosis,
 }
 
 /// The conclusion of one rule.

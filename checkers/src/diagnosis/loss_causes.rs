@@ -6,6 +6,8 @@ use history::broker::{BrokerChange, Election};
 use super::acks_one::unreplicated;
 use super::case::{Acks, Case};
 use super::client::early_ack;
+use super::early_deletions::logged_deletion;
+use super::failover::Failover;
 use super::faults::{STOPPING, reassignments, steps};
 use super::finding::{Basis, Conclusion, node_list};
 use super::logged_causes::undated_segment;
@@ -19,6 +21,7 @@ const RULES: &[fn(&Case) -> Option<Conclusion>] = &[
     early_ack,
     unclean_election,
     disk_lost_records,
+    damaged_log,
     truncated_by_recovery,
     unreplicated,
     elected_from_elr,
@@ -29,7 +32,19 @@ const RULES: &[fn(&Case) -> Option<Conclusion>] = &[
 pub(super) fn conclude(loss_case: &Case) -> Conclusion {
     let conclusion =
         RULES.iter().find_map(|rule| rule(loss_case)).unwrap_or_else(|| unexplained(loss_case));
+    let conclusion = qualified(conclusion, &loss_case.failover);
     conclusion.citing(loss_case.loss.events.iter().chain(&loss_case.failover.events).copied())
+}
+
+/// Marks an observed cause as inferred if a step of the leader change has no line in the logs.
+pub(super) fn qualified(conclusion: Conclusion, failover: &Failover) -> Conclusion {
+    match failover.unlogged {
+        Some(step) if conclusion.basis == Basis::Observed => {
+            let text = format!("{} No line shows {step}.", conclusion.text);
+            Conclusion { basis: Basis::Inferred, text, ..conclusion }
+        }
+        _ => conclusion,
+    }
 }
 
 fn log_start_advanced(loss_case: &Case) -> Option<Conclusion> {
@@ -38,13 +53,17 @@ fn log_start_advanced(loss_case: &Case) -> Option<Conclusion> {
         loss.offsets.filter(|_| loss_case.failover.epoch.is_none() && loss.reused_by.is_none())?;
     let sampled = loss_case.probes.iter().map(|probe| (probe.index, probe.state.log_start));
     let bounds = history.log_bounds.iter().filter(|it| it.value.partition == loss.partition);
-    let logged = loss_case.logged.iter().filter_map(|event| match event.value.change {
-        BrokerChange::LogStart { offset, .. } => Some((event.index, offset)),
-        _ => None,
-    });
+    let logged =
+        loss_case.logs.of(loss.partition).iter().filter_map(|event| match event.value.change {
+            BrokerChange::LogStart { offset, .. } => Some((event.index, offset)),
+            _ => None,
+        });
     let mut starts = sampled.chain(bounds.map(|it| (it.index, it.value.log_start))).chain(logged);
     let (index, start) = starts.find(|(_, start)| *start > last)?;
     if let Some(conclusion) = undated_segment(loss_case, last) {
+        return Some(conclusion.citing([index]));
+    }
+    if let Some(conclusion) = logged_deletion(loss_case.logs, loss.partition, last) {
         return Some(conclusion.citing([index]));
     }
     let text = format!("The log start offset advanced to {start}, past {}.", loss_case.records());
@@ -118,7 +137,8 @@ fn must_have_had_records(loss_case: &Case) -> bool {
     failover.had_records
         || was_reelected
         || loss_case.was_committed()
-        || loss_case.acks() == Acks::All
+        // Broker logs alone do not show that the records were acknowledged.
+        || (loss_case.acks() == Acks::All && loss_case.loss.count > 0)
 }
 
 fn disk_lost_records(loss_case: &Case) -> Option<Conclusion> {
@@ -151,11 +171,45 @@ fn disk_lost_records(loss_case: &Case) -> Option<Conclusion> {
     Some(Conclusion::new(cause, basis, text).citing([fault.injected().index]))
 }
 
-fn truncated_by_recovery(loss_case: &Case) -> Option<Conclusion> {
+/// Attributes the loss to the disk of an eligible leader that logged a crash or an empty replica.
+pub(super) fn damaged_log(loss_case: &Case) -> Option<Conclusion> {
+    let failover = &loss_case.failover;
+    let is_torn = failover.damage.recovery.is_some();
+    let is_implicated = must_have_had_records(loss_case) || (is_torn && loss_case.loss.count == 0);
+    if failover.was_ineligible() || !is_implicated {
+        return None;
+    }
+    let (node, records, outcome) =
+        (loss_case.new_leader(), loss_case.records(), loss_case.outcome());
+    let (cause, index, event, reason) = match (failover.damage.empty_log, failover.damage.crash) {
+        (Some(index), _) => (
+            "disk.replaced-or-corrupted",
+            index,
+            "restarted without its replica",
+            "Its disk appears to have been replaced or emptied",
+        ),
+        (None, crash) => (
+            "disk.unsynced-data-lost",
+            crash?,
+            "recovered from an unclean shutdown",
+            "Its host appears to have lost the data that was not yet flushed, as in a power loss",
+        ),
+    };
+    let torn = if is_torn { " Log recovery found a corrupt segment." } else { "" };
+    let text =
+        format!("{node} {event} and was elected without {records}.{torn} {reason}. {outcome}");
+    Some(
+        Conclusion::new(cause, Basis::Inferred, text)
+            .citing([index])
+            .citing(failover.damage.recovery),
+    )
+}
+
+pub(super) fn truncated_by_recovery(loss_case: &Case) -> Option<Conclusion> {
     let (records, outcome) = (loss_case.records(), loss_case.outcome());
     let node =
         loss_case.failover.new_leader.as_deref().filter(|_| must_have_had_records(loss_case))?;
-    if let Some(index) = loss_case.logged_by_new_leader(&BrokerChange::RecoveryTruncated) {
+    if let Some(index) = loss_case.failover.damage.recovery {
         let text = format!("Log recovery on {node} discarded {records}. {outcome}");
         return Some(
             Conclusion::new("recovery.truncated-log", Basis::Observed, text).citing([index]),
@@ -178,16 +232,14 @@ fn truncated_by_recovery(loss_case: &Case) -> Option<Conclusion> {
     )
 }
 
-fn elected_from_elr(loss_case: &Case) -> Option<Conclusion> {
+pub(super) fn elected_from_elr(loss_case: &Case) -> Option<Conclusion> {
     let (_, start) = loss_case.failover.epoch.filter(|_| loss_case.failover.was_in_elr())?;
     let node = loss_case.new_leader();
     let removal =
         reassignments(loss_case.history, loss_case.loss.partition).into_iter().rfind(|event| {
             event.time_ns < loss_case.lost_by_ns() && event.value.iter().all(|it| it != node)
         });
-    let removal = removal
-        .map(|it| it.index)
-        .or_else(|| loss_case.logged_by_new_leader(&BrokerChange::Deleted));
+    let removal = removal.map(|it| it.index).or(loss_case.failover.damage.deletion);
     let log = if start == 0 {
         "with an empty log".to_owned()
     } else {
@@ -203,7 +255,7 @@ fn elected_from_elr(loss_case: &Case) -> Option<Conclusion> {
     Some(Conclusion::new(cause, Basis::Observed, text).citing(removal))
 }
 
-fn elected_outside_isr(loss_case: &Case) -> Option<Conclusion> {
+pub(super) fn elected_outside_isr(loss_case: &Case) -> Option<Conclusion> {
     let failover = &loss_case.failover;
     let (node, records, outcome) =
         (loss_case.new_leader(), loss_case.records(), loss_case.outcome());
@@ -228,7 +280,7 @@ fn elected_outside_isr(loss_case: &Case) -> Option<Conclusion> {
     Some(Conclusion::new("election.outside-isr", Basis::Observed, text))
 }
 
-fn elected_from_isr(loss_case: &Case) -> Option<Conclusion> {
+pub(super) fn elected_from_isr(loss_case: &Case) -> Option<Conclusion> {
     let failover = &loss_case.failover;
     let isr = failover.isr.as_ref().filter(|_| failover.was_in_isr() == Some(true))?;
     let spoof = loss_case.faults.iter().find(|fault| {
@@ -260,11 +312,12 @@ fn elected_from_isr(loss_case: &Case) -> Option<Conclusion> {
 }
 
 fn unexplained(loss_case: &Case) -> Conclusion {
-    let missing = if loss_case.probes.is_empty() && loss_case.logged.is_empty() {
-        "the input has no broker logs or replica samples for this partition"
-    } else {
-        "the recorded replica state does not show why the records are missing"
-    };
+    let missing =
+        if loss_case.probes.is_empty() && loss_case.logs.of(loss_case.loss.partition).is_empty() {
+            "the input has no broker logs or replica samples for this partition"
+        } else {
+            "the recorded replica state does not show why the records are missing"
+        };
     if loss_case.failover.epoch.is_some() || loss_case.loss.reused_by.is_some() {
         let text = format!("{} Root cause unknown: {missing}.", loss_case.outcome());
         Conclusion::new("failover.offsets-reused", Basis::Unknown, text)

@@ -4,10 +4,12 @@
 //! | purpose | file |
 //! |---|---|
 //! | lost records to ranges | `losses.rs` |
-//! | evidence about one loss | `case.rs`, `failover.rs`, `probes.rs`, `broker_logs.rs`, `faults.rs` |
+//! | evidence about one loss | `case.rs`, `failover.rs`, `probes.rs`, `epochs.rs`, `faults.rs` |
 //! | causes of a loss | `loss_causes.rs`, `acks_one.rs` |
 //! | causes of other anomalies | `patterns.rs`, `divergence.rs`, `transactions.rs` |
 //! | causes that the nodes' logs show | `logged_causes.rs` |
+//! | findings from imported broker files alone | `broker_logs.rs`, `survey.rs`, `logged_losses.rs`, `early_deletions.rs`, `replica_files.rs` |
+//! | their summary | `overview/` |
 //! | ids for known issues | `signatures.rs` |
 
 mod acks_one;
@@ -16,6 +18,8 @@ mod broker_logs;
 mod case;
 mod client;
 mod divergence;
+mod early_deletions;
+mod epochs;
 mod failover;
 mod faults;
 mod finding;
@@ -24,12 +28,18 @@ mod finding;
 mod fixture;
 pub mod history_lines;
 mod logged_causes;
+mod logged_losses;
+#[cfg(test)]
+mod logged_tests;
 mod loss_causes;
 mod losses;
+pub mod overview;
 mod patterns;
 mod probes;
 mod record;
+mod replica_files;
 mod signatures;
+mod survey;
 #[cfg(test)]
 mod tests;
 pub mod transaction_log;
@@ -44,17 +54,16 @@ use crate::{Example, Validity, Verdict};
 use history::History;
 
 use anomaly_order::rank;
-pub use broker_logs::events_of;
+pub use broker_logs::{BrokerLogs, events_of};
 use case::Case;
-use failover::Replication;
 pub use faults::{Fault, faults};
-use finding::Conclusion;
-pub use finding::{Basis, Diagnosis, node_list, offset_range};
+pub use finding::{Basis, Diagnosis, Severity, node_list, offset_range};
+use finding::{Conclusion, Risk};
 use history_lines::{by_line, source_of};
-use losses::Loss;
 use patterns::Symptom;
 pub use probes::probes_of;
 pub use record::record_fate;
+pub use replica_files::{Comparison, OpenTransaction, ReplicaFiles};
 pub use signatures::violations;
 
 /// Anomalies that follow from a loss if they involve its offsets.
@@ -78,9 +87,10 @@ const CONSEQUENCES: &[&str] = &[
 /// with the cause that lost the most writes.
 pub fn diagnose(history: &History, verdict: &Verdict) -> Vec<Diagnosis> {
     let faults = faults(history);
-    let mut found = diagnose_losses(history, verdict, &faults);
+    let logs = BrokerLogs::new(history);
+    let mut found = diagnose_losses(history, &logs, verdict, &faults);
     add_other_anomalies(history, verdict, &faults, &mut found);
-    add_broker_findings(history, verdict, &mut found);
+    add_broker_findings(history, &logs, verdict, &mut found);
     for diagnosis in &mut found {
         if let Some(name) = &verdict.client {
             client::qualify(diagnosis, name);
@@ -95,9 +105,14 @@ pub fn diagnose(history: &History, verdict: &Verdict) -> Vec<Diagnosis> {
     found
 }
 
-fn diagnose_losses(history: &History, verdict: &Verdict, faults: &[&Fault]) -> Vec<Diagnosis> {
+fn diagnose_losses(
+    history: &History,
+    logs: &BrokerLogs,
+    verdict: &Verdict,
+    faults: &[&Fault],
+) -> Vec<Diagnosis> {
     let losses = losses::losses(history, verdict);
-    let cases = losses.iter().map(|loss| Case::new(history, faults, loss));
+    let cases = losses.iter().map(|loss| Case::new(history, logs, faults, loss));
     let mut found: Vec<_> = cases.map(|case| of_loss(&case)).collect();
     let mut totals: BTreeMap<String, u64> = BTreeMap::new();
     for diagnosis in &found {
@@ -192,65 +207,32 @@ fn add_other_anomalies(
     }
 }
 
-/// Adds the findings that are based only on imported broker logs and segments. Truncations are
-/// routine, so they are reported only if the verdict is unknown.
-fn add_broker_findings(history: &History, verdict: &Verdict, found: &mut Vec<Diagnosis>) {
-    use history::broker::BrokerChange::{Contents, Truncated};
-    let notable = history
-        .broker_events
-        .iter()
-        .filter(|it| matches!(it.value.change, Contents { .. } | Truncated { .. }));
-    let partitions: BTreeSet<&str> =
-        notable.filter_map(|it| it.value.partition.as_deref()).collect();
-    let mut added: Vec<Diagnosis> = Vec::new();
-    for partition in partitions {
-        let events = events_of(history, partition);
-        added.extend(divergence::diverged_segments(partition, &events));
-        if verdict.valid == Validity::Unknown {
-            let truncations = broker_logs::truncations(&events);
-            added.extend(
-                truncations.iter().map(|it| of_truncation(history, partition, &events, it)),
-            );
-        }
-    }
-    added.sort_by_cached_key(|it| (it.cause == "log.truncated", it.cause.clone()));
-    found.append(&mut added);
-}
-
-fn of_truncation(
+/// Adds the findings that are based only on imported broker logs and segments, worst cause first.
+/// Those from logs are added only if client records do not settle the verdict.
+fn add_broker_findings(
     history: &History,
-    partition: &str,
-    events: &[&broker_logs::Event],
-    truncation: &broker_logs::Truncation,
-) -> Diagnosis {
-    let broker_logs::Truncation { event, offset, log_end, .. } = *truncation;
-    let offsets = log_end.filter(|end| *end > offset).map(|end| (offset, end - 1));
-    let loss = Loss { partition, offsets, ..Loss::default() };
-    let failover = broker_logs::before_truncation(events, truncation).unwrap_or_default();
-    let case = Case {
-        history,
-        faults: &[],
-        loss: &loss,
-        probes: Vec::new(),
-        logged: events.to_vec(),
-        failover,
-    };
-    let conclusion = loss_causes::unclean_election(&case).unwrap_or_else(|| {
-        let action = case.failover.describe().unwrap_or_else(|| {
-            format!("{} truncated its log to offset {offset}.", event.value.node)
-        });
-        let meaning = if case.failover.replication == Replication::Committed {
-            "That is below its high watermark, so it discarded committed records."
-        } else {
-            "Any of the discarded records that were acknowledged, as with acks=1, are lost."
-        };
-        Conclusion::new("log.truncated", Basis::Observed, format!("{action} {meaning}"))
-    });
-    let conclusion = conclusion.citing(case.failover.events).citing([event.index]);
-    Diagnosis {
-        offsets,
-        old_leader: case.failover.old_leader,
-        new_leader: case.failover.new_leader,
-        ..conclusion.into_diagnosis("truncation", Some(partition))
+    logs: &BrokerLogs,
+    verdict: &Verdict,
+    found: &mut Vec<Diagnosis>,
+) {
+    let mut risks = Vec::new();
+    for partition in logs.partitions.keys() {
+        let survey = survey::survey(history, logs, partition);
+        let from_logs = survey.risks.len() - survey.from_segments;
+        let skipped = if verdict.valid == Validity::Unknown { 0 } else { from_logs };
+        risks.extend(survey.risks.into_iter().skip(skipped));
     }
+    let mut worst: BTreeMap<String, Severity> = BTreeMap::new();
+    for Risk { severity, diagnosis, .. } in &risks {
+        let known = worst.entry(diagnosis.cause.clone()).or_insert(*severity);
+        *known = (*severity).max(*known);
+    }
+    risks.sort_by_cached_key(|Risk { severity, diagnosis, .. }| {
+        let Diagnosis { cause, partition, offsets, .. } = diagnosis;
+        let is_symptom = diagnosis.is_symptom();
+        let is_internal = partition.as_ref().is_some_and(|name| name.starts_with("__"));
+        let size = offsets.map(|(first, last)| last.abs_diff(first));
+        (Reverse(worst[cause]), is_symptom, cause.clone(), Reverse((*severity, !is_internal, size)))
+    });
+    found.extend(risks.into_iter().map(|risk| risk.diagnosis));
 }

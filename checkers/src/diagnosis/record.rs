@@ -3,6 +3,7 @@
 use crate::LostRecord;
 use history::History;
 
+use super::broker_logs::BrokerLogs;
 use super::case::Case;
 use super::divergence::untruncated_follower;
 use super::finding::Diagnosis;
@@ -29,7 +30,8 @@ pub fn record_fate(
     });
     let losses = group(history, "", record.into_iter().collect());
     if let Some(loss) = losses.first().filter(|loss| loss.reused_by.is_some()) {
-        let case = Case::new(history, &[], loss);
+        let logs = BrokerLogs::new(history);
+        let case = Case::new(history, &logs, &[], loss);
         return fate(case.outcome(), [&loss.events[..], &case.failover.events].concat());
     }
     if let Some(logged) = logged_at(history, partition, offset) {

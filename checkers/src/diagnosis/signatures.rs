@@ -3,6 +3,7 @@
 use crate::{Example, MAX_OCCURRENCES, Verdict};
 use history::History;
 
+use super::broker_logs::BrokerLogs;
 use super::faults::faults;
 use super::finding::{Basis, Diagnosis};
 use super::patterns::Symptom;
@@ -38,7 +39,7 @@ pub(super) fn of_verdict(
     identify: impl Fn(&str, &Example) -> Option<String>,
 ) -> Vec<Violation> {
     let faults = faults(history);
-    let losses = diagnose_losses(history, verdict, &faults);
+    let losses = diagnose_losses(history, &BrokerLogs::new(history), verdict, &faults);
     let cause = |loss: &Diagnosis| (loss.basis != Basis::Unknown).then(|| loss.cause.clone());
     let mut found: Vec<Violation> = Vec::new();
     let mut add = |anomaly: &str, check: Option<String>, signature: Option<String>, text: &str| {

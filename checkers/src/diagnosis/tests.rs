@@ -2,6 +2,7 @@ use crate::Anomaly;
 use serde_json::{Value, json};
 
 use super::fixture::Fixture;
+use super::losses::Loss;
 use super::*;
 
 /// Starts a history in which n1 leads and offset 0 is committed.
@@ -433,8 +434,9 @@ fn early_retention_needs_an_undated_segment_and_its_trigger_on_the_same_node() {
         fixture.heal().log(node, "undated-segment-deletion", base);
         fixture.send(3, 13).leader(1, 0, 4, &[1, 2]).with("log_start", json!(3));
         let history = fixture.history();
+        let logs = BrokerLogs::new(&history);
         let loss = Loss { partition: "t-0", offsets: Some((0, 2)), ..Loss::default() };
-        let found = of_loss(&Case::new(&history, &super::faults(&history), &loss));
+        let found = of_loss(&Case::new(&history, &logs, &super::faults(&history), &loss));
         assert_eq!(found.cause, cause, "{faults:?} {node} {base}");
     }
 }

@@ -99,6 +99,21 @@ pub enum BrokerChange {
     OffsetReset { from: Option<i64>, to: String },
     /// A consumer at `position` found that the leader's log diverges from `offset` on.
     TruncationDetected { position: Option<i64>, offset: Option<i64> },
+    /// The transactional producers of one log segment, and its largest record timestamp.
+    Transactions { producers: Vec<SegmentProducer>, max_timestamp_ms: Option<i64> },
+}
+
+/// The state of a transactional producer at the end of a log segment.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct SegmentProducer {
+    pub id: i64,
+    pub epoch: i16,
+    /// The offset of its last commit or abort marker in the segment.
+    pub last_marker: Option<i64>,
+    /// The offset and timestamp of its first record in the segment after that marker.
+    pub open_from: Option<i64>,
+    pub timestamp_ms: Option<i64>,
 }
 
 impl BrokerChange {

@@ -26,13 +26,24 @@ pub(crate) struct Incident<'a> {
     /// The first file that only `events` read, and the summaries of all that it read.
     first: Option<&'a dyn Source>,
     summaries: Vec<SourceFile>,
+    /// The output of `kafka-dump-log`, whose payloads may be reads.
+    dumps: Vec<&'a dyn Source>,
     skipped: Vec<ImportError>,
 }
 
 impl<'a> Incident<'a> {
     pub(crate) fn new(options: &'a Options) -> Self {
-        let (records, events, summaries, skipped) = Default::default();
-        Self { options, records, has_records: false, events, first: None, summaries, skipped }
+        let (records, events, summaries, dumps, skipped) = Default::default();
+        Self {
+            options,
+            records,
+            has_records: false,
+            events,
+            first: None,
+            summaries,
+            dumps,
+            skipped,
+        }
     }
 
     pub(crate) const fn has_files(&self) -> bool {
@@ -48,7 +59,10 @@ impl<'a> Incident<'a> {
             Detected::Jepsen => return Err(file_error(file, "expected a log, found a history")),
             Detected::Unrelated(reason) => return self.skip(file, file_error(file, reason)),
             Detected::ClientLog(log) => return self.read_records(file, log),
-            Detected::Broker(kind) => self.events.read(file, kind)?,
+            Detected::Broker(kind) => {
+                self.dumps.extend((kind == FileKind::DumpLog).then_some(file));
+                self.events.read(file, kind)?
+            }
             Detected::ClientText => {
                 let summary = self.events.read(file, FileKind::ServerLog)?;
                 SourceFile { format: CLIENT_TEXT.to_owned(), ..summary }
@@ -101,7 +115,8 @@ impl<'a> Incident<'a> {
             (None, Some(error)) => return Err(error.clone()),
             (None, None) => {}
         }
-        let timeline = mem::take(&mut self.records).finish(self.options, source, notes)?;
+        let timeline =
+            mem::take(&mut self.records).finish(&self.dumps, self.options, source, notes)?;
         let evidence = mem::take(&mut self.events).finish(self.options)?;
         source.info.files.append(&mut self.summaries);
         notes.extend(evidence.notes);

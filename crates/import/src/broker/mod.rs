@@ -7,10 +7,13 @@
 //! | log lines to events, which wait in a temporary file | `server_log.rs`, `stream.rs`, `spool.rs` |
 //! | the node that logged an event, and its time zone | `attribution.rs`, `clock.rs` |
 //! | the events that are kept, in order | `selection.rs`, `merge.rs` |
-//! | log segments, binary or dumped | `segments.rs` |
+//! | log segments, binary or dumped | `segments.rs`, `dump_lines.rs` |
 
 mod attribution;
 mod clock;
+pub(crate) mod dump_lines;
+#[cfg(test)]
+mod dump_tests;
 mod fields;
 mod merge;
 mod messages;
@@ -31,6 +34,7 @@ use self::server_log::{IRRELEVANT, Logs, UNDATED, UNRECOGNIZED};
 use crate::source::{HEAD_BYTES, Source, file_error, read_all};
 use crate::{ImportError, Input, Options};
 pub use clock::parse_utc_offset;
+pub(crate) use segments::partition_of;
 
 const LEVELS: &[&str] = &[" TRACE ", " DEBUG ", " INFO ", " WARN ", " ERROR "];
 const NO_EVENTS: &str = "found no election, ISR change, truncation, restart or record batch; \

@@ -1,12 +1,13 @@
 //! Reads the batch headers of log segments and of their `kafka-dump-log` output.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use history::BatchMark;
-use history::broker::{BrokerChange, BrokerEvent};
+use history::broker::{BrokerChange, BrokerEvent, SegmentProducer};
 
 use super::Evidence;
-use super::fields::{is_partition, number, plain, split_path};
+use super::dump_lines::{self, Batch};
+use super::fields::{is_partition, plain, split_path};
 use crate::{ImportError, Input};
 
 /// The length of the zero-padded base offset in a segment's file name.
@@ -15,21 +16,22 @@ const OFFSET_DIGITS: usize = 20;
 const HEADER_BYTES: usize = 61;
 /// The position in a batch at which CRC coverage starts.
 const CRC_START: usize = 21;
+/// Bits in the low byte of a batch's attributes.
+const TRANSACTIONAL: u8 = 0x10;
+const CONTROL: u8 = 0x20;
 /// A segment with more batches is split across events, to keep the lines of the history short.
 const MAX_BATCHES_PER_EVENT: usize = 2_000;
 /// The partition of a segment whose path does not name one.
 const UNKNOWN_PARTITION: &str = "unknown-0";
 
-struct Batch {
-    mark: BatchMark,
-    is_valid: bool,
-    line: Option<u64>,
-}
+/// A batch, and its line in a dump.
+type Listed = (Batch, Option<u64>);
 
 pub(super) fn is_dump(head: &str) -> bool {
-    head.lines()
-        .take(20)
-        .any(|line| line.starts_with("Log starting offset: ") || parse_dumped_batch(line).is_some())
+    head.lines().take(20).map(str::trim_start).any(|line| {
+        ["Log starting offset: ", "Starting offset: "].iter().any(|it| line.starts_with(it))
+            || dump_lines::batch(line).is_some()
+    })
 }
 
 /// Returns true for the name of a segment, index or snapshot.
@@ -53,6 +55,11 @@ fn locate(segment: &str) -> (&str, &str) {
         .unwrap_or((directory, UNKNOWN_PARTITION))
 }
 
+/// Returns the partition that the path of a live segment names.
+pub(crate) fn partition_of(segment: &str) -> Option<&str> {
+    Some(locate(segment).1).filter(|name| *name != UNKNOWN_PARTITION && is_live_segment(segment))
+}
+
 /// Parses the batch at the start of `bytes`. Returns it and the remaining bytes.
 fn parse_batch(bytes: &[u8]) -> Option<(Batch, &[u8])> {
     let field = |at: usize| Some(u32::from_be_bytes(*bytes.get(at..)?.first_chunk()?));
@@ -65,7 +72,18 @@ fn parse_batch(bytes: &[u8]) -> Option<(Batch, &[u8])> {
     let last = first.checked_add(field(23)?.into())?;
     let mark = BatchMark { first, last, epoch: field(12)?.cast_signed(), crc: field(17)? };
     let is_valid = crc32c::crc32c(&batch[CRC_START..]) == mark.crc;
-    Some((Batch { mark, is_valid, line: None }, rest))
+    let long = |at: usize| Some(i64::from_be_bytes(*batch[at..].first_chunk()?));
+    let producer = (long(43)?, i16::from_be_bytes(*batch[51..].first_chunk()?));
+    let attributes = batch[22];
+    let batch = Batch {
+        mark,
+        is_valid,
+        timestamp_ms: long(35).filter(|timestamp| *timestamp >= 0),
+        producer: (is_valid && attributes & TRANSACTIONAL != 0).then_some(producer),
+        is_marker: attributes & CONTROL != 0,
+        is_wrapper: false,
+    };
+    Some((batch, rest))
 }
 
 /// Adds a binary segment to `evidence`. Returns the numbers of batches used and skipped.
@@ -75,7 +93,7 @@ pub(super) fn read_segment(
 ) -> Result<(u64, u64), ImportError> {
     let (mut batches, mut rest) = (Vec::new(), file.bytes.as_slice());
     while let Some((batch, remaining)) = parse_batch(rest) {
-        batches.push(batch);
+        batches.push((batch, None));
         rest = remaining;
     }
     // Trailing zeros are preallocated space, not a torn write.
@@ -94,35 +112,25 @@ pub(super) fn read_segment(
     Ok((batches.len() as u64, is_torn.into()))
 }
 
-fn parse_dumped_batch(line: &str) -> Option<BatchMark> {
-    line.starts_with("baseOffset: ").then_some(())?;
-    Some(BatchMark {
-        first: number(line, "baseOffset: ")?,
-        last: number(line, " lastOffset: ")?,
-        epoch: number(line, " partitionLeaderEpoch: ")?,
-        crc: number(line.split_once(" isvalid: ")?.0, " crc: ")?,
-    })
-}
-
 /// Adds `kafka-dump-log` output to `evidence`. Returns the numbers of lines used and skipped.
 pub(super) fn read_dump(file: &Input, evidence: &mut Evidence) -> Result<(u64, u64), ImportError> {
     let text = plain(&crate::decode(&file.bytes));
-    let mut segments: Vec<(&str, Vec<Batch>)> = vec![("", Vec::new())];
+    let mut segments: Vec<(&str, Vec<Listed>)> = vec![("", Vec::new())];
     let (mut used, mut skipped) = (0, 0);
     let mut lines = (1..).zip(text.lines()).peekable();
     while let Some((number, line)) = lines.next() {
-        if let Some(path) = line.strip_prefix("Dumping ") {
-            segments.push((path.trim(), Vec::new()));
+        if let Some(path) = dump_lines::segment_path(line) {
+            segments.push((path, Vec::new()));
             used += 1;
-        } else if let Some((mark, (_, batches))) = parse_dumped_batch(line).zip(segments.last_mut())
+        } else if let Some((mut batch, (_, batches))) =
+            dump_lines::batch(line).zip(segments.last_mut())
         {
-            batches.push(Batch {
-                mark,
-                is_valid: !line.contains("isvalid: f"),
-                line: Some(number),
-            });
+            if let Some((previous, _)) = batches.last().filter(|_| batch.is_wrapper) {
+                batch.mark.first = batch.mark.first.min(previous.mark.last.saturating_add(1));
+            }
+            batches.push((batch, Some(number)));
             used += 1;
-        } else if line.starts_with("baseOffset: ") && lines.peek().is_some() {
+        } else if dump_lines::starts_like_batch(line) && lines.peek().is_some() {
             let reason = "expected lastOffset, partitionLeaderEpoch, crc and isvalid in a batch";
             return Err(ImportError::new(&file.name, number, reason));
         } else {
@@ -143,25 +151,48 @@ pub(super) fn read_dump(file: &Input, evidence: &mut Evidence) -> Result<(u64, u
     Ok((used, skipped))
 }
 
-fn add(evidence: &mut Evidence, file: &str, node: &str, partition: &str, batches: &[Batch]) {
+fn add(evidence: &mut Evidence, file: &str, node: &str, partition: &str, batches: &[Listed]) {
     if partition == UNKNOWN_PARTITION {
         evidence.notes.push(format!(
             "{file}: the segment's path names no partition; treating it as a replica of {partition}"
         ));
     }
+    let mut push = |line, change| {
+        let (node, file, partition) =
+            (node.to_owned(), file.to_owned(), Some(partition.to_owned()));
+        evidence.events.push(BrokerEvent { node, file, line, wall_ns: None, partition, change });
+    };
     let empty = batches.is_empty().then_some(batches);
     for chunk in batches.chunks(MAX_BATCHES_PER_EVENT).chain(empty) {
-        let damaged = chunk.iter().filter(|batch| !batch.is_valid);
-        evidence.events.push(BrokerEvent {
-            node: node.to_owned(),
-            file: file.to_owned(),
-            line: chunk.first().and_then(|batch| batch.line),
-            wall_ns: None,
-            partition: Some(partition.to_owned()),
-            change: BrokerChange::Contents {
-                batches: chunk.iter().map(|batch| batch.mark).collect(),
-                damaged: damaged.map(|batch| batch.mark.first).collect(),
-            },
-        });
+        let headers = chunk.iter().map(|(batch, _)| batch);
+        let damaged = headers.clone().filter(|batch| !batch.is_valid);
+        let line = chunk.first().and_then(|(_, line)| *line);
+        let contents = BrokerChange::Contents {
+            batches: headers.clone().map(|batch| batch.mark).collect(),
+            damaged: damaged.map(|batch| batch.mark.first).collect(),
+        };
+        push(line, contents);
+        let producers = producers(headers.clone());
+        if !producers.is_empty() {
+            let max_timestamp_ms = headers.filter_map(|batch| batch.timestamp_ms).max();
+            push(line, BrokerChange::Transactions { producers, max_timestamp_ms });
+        }
     }
+}
+
+/// Returns the state of each transactional producer after `batches`.
+fn producers<'a>(batches: impl Iterator<Item = &'a Batch>) -> Vec<SegmentProducer> {
+    let mut producers: BTreeMap<i64, SegmentProducer> = BTreeMap::new();
+    for batch in batches {
+        let Some((id, epoch)) = batch.producer else { continue };
+        let state = producers.entry(id).or_default();
+        (state.id, state.epoch) = (id, epoch);
+        if batch.is_marker {
+            (state.last_marker, state.open_from, state.timestamp_ms) =
+                (Some(batch.mark.first), None, None);
+        } else if state.open_from.is_none() {
+            (state.open_from, state.timestamp_ms) = (Some(batch.mark.first), batch.timestamp_ms);
+        }
+    }
+    producers.into_values().collect()
 }

@@ -10,6 +10,7 @@ mod clocks;
 pub(crate) mod configs;
 pub(crate) mod console;
 mod daylight_saving;
+mod dumped_records;
 mod dumps;
 pub(crate) mod event_names;
 pub(crate) mod field;

@@ -8,7 +8,7 @@ use super::mapping::is_named;
 use super::parser::RowParser;
 use super::row::{ABSENT, Row, RowKind, Rows};
 use super::timeline::Timeline;
-use super::{clocks, console, json, table};
+use super::{clocks, console, dumped_records, json, table};
 use crate::container::csv::Header;
 use crate::container::document;
 use crate::error::ImportError;
@@ -59,9 +59,10 @@ impl Reader {
         Ok(&files[usize::from(index)])
     }
 
-    /// Returns the operations in all files, and describes the files in `source`.
+    /// Returns the operations in all files and in the payloads of `dumps`, and describes the files in `source`.
     pub(crate) fn finish(
         self,
+        dumps: &[&dyn Source],
         options: &Options,
         source: &mut Provenance,
         notes: &mut Vec<String>,
@@ -71,6 +72,7 @@ impl Reader {
         info.files = files;
         fill_topic(&mut rows, &info.files)?;
         reject_whole_payloads(&rows, &info.files)?;
+        dumped_records::add(dumps, options, &mut rows, &mut info.files, notes)?;
         info.configs = configs.agreed(notes);
         for config in &options.assume {
             config.apply(info);

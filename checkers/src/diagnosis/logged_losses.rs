@@ -1,0 +1,265 @@
+//! Finds the records that leader changes discarded, from broker logs alone.
+//!
+//! Each leader epoch yields at most one finding. Its evidence is a truncation to the epoch's start
+//! offset, a start below an earlier high watermark, or an election of a replica that may lack
+//! records. Broker logs do not show what was acknowledged, so no finding is a violation.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use history::History;
+use history::broker::{BrokerChange as Change, Election};
+
+use super::broker_logs::BrokerLogs;
+use super::case::{Acks, Case};
+use super::epochs::{Epochs, Term, Truncation};
+use super::failover::{Failover, Replication};
+use super::finding::{Basis, Conclusion, Diagnosis, Risk, Severity, offset_range};
+use super::loss_causes::{
+    damaged_log, elected_from_elr, elected_from_isr, elected_outside_isr, qualified,
+    truncated_by_recovery, unclean_election,
+};
+use super::losses::Loss;
+
+/// The evidence that a leader change discarded records.
+struct Discard<'a> {
+    failover: Failover,
+    first: i64,
+    /// The offset after the last record that is known to have existed.
+    end: Option<i64>,
+    truncation: Option<&'a Truncation<'a>>,
+    term: Option<&'a Term<'a>>,
+}
+
+pub(super) fn discarded_records(
+    history: &History,
+    logs: &BrokerLogs,
+    partition: &str,
+    epochs: &Epochs,
+) -> Vec<Risk> {
+    let conclude = |discard: Discard| {
+        let Discard { first, end, truncation, term, .. } = discard;
+        let offsets = end.map(|end| (first, end - 1));
+        let loss = Loss { partition, offsets, ..Loss::default() };
+        let failover = discard.failover;
+        let case = Case { history, logs, faults: &[], loss: &loss, probes: Vec::new(), failover };
+        let conclusion = cause(&case, truncation, term);
+        let severity = match conclusion.cause {
+            "follower.hw-adopted-before-truncation" => Severity::AtRisk,
+            "unclean-election" | "election.outside-isr" if end.is_some() => Severity::Lost,
+            _ if case.was_committed() => Severity::Lost,
+            "log.truncated" if conclusion.basis == Basis::Inferred => Severity::Changed,
+            _ => Severity::AtRisk,
+        };
+        let anomaly = if truncation.is_some() { "truncation" } else { "election" };
+        let conclusion = conclusion.citing(truncation.map(|it| it.event.index));
+        let diagnosis = Diagnosis {
+            offsets,
+            old_leader: case.failover.old_leader,
+            new_leader: case.failover.new_leader,
+            ..conclusion.citing(case.failover.events).into_diagnosis(anomaly, Some(partition))
+        };
+        Risk { severity, first: Some(first), diagnosis }
+    };
+    discards(logs, epochs).into_iter().map(conclude).collect()
+}
+
+fn discards<'a>(logs: &BrokerLogs, epochs: &'a Epochs<'a>) -> Vec<Discard<'a>> {
+    let mut by_epoch: BTreeMap<(i32, i64), Discard> = BTreeMap::new();
+    let mut others = Vec::new();
+    for truncation in &epochs.truncations {
+        let mut failover = epochs.before(logs, truncation).unwrap_or_default();
+        if truncation.high_watermark.is_some() {
+            failover.replication = Replication::Committed;
+        }
+        let (key, first) = (failover.epoch, truncation.offset);
+        let term =
+            key.and_then(|(epoch, _)| epochs.terms.get(&epoch)).filter(|it| it.start == first);
+        let committed = term.and_then(|term| Some(term.committed?.0));
+        let end = truncation.log_end.max(truncation.high_watermark).max(committed);
+        let end = end.filter(|end| *end > first);
+        let discard = Discard { failover, first, end, truncation: Some(truncation), term };
+        let Some(key) = key else {
+            others.push(discard);
+            continue;
+        };
+        // Several replicas may discard the same records. Keep the strongest evidence.
+        let rank = |it: &Discard| (it.failover.replication == Replication::Committed, it.end);
+        let previous = by_epoch.remove(&key);
+        let end = previous.as_ref().and_then(|it| it.end).max(end);
+        let best = previous.filter(|it| rank(it) >= rank(&discard)).unwrap_or(discard);
+        by_epoch.insert(key, Discard { end, ..best });
+    }
+    for term in epochs.terms.values().filter(|term| term.epoch > 0) {
+        let failover = epochs.starting(logs, term);
+        if term.committed.is_some() || may_lack_records(logs, term, &failover) {
+            let (first, end) = (term.start, term.committed.map(|(offset, _)| offset));
+            let discard = Discard { failover, first, end, truncation: None, term: Some(term) };
+            by_epoch.entry((term.epoch, first)).or_insert(discard);
+        }
+    }
+    by_epoch.into_values().chain(others).collect()
+}
+
+/// Returns true if the election of `term` can have dropped committed records that no line shows.
+fn may_lack_records(logs: &BrokerLogs, term: &Term, failover: &Failover) -> bool {
+    let was_reelected = failover.new_leader == failover.old_leader;
+    let is_alone =
+        term.isr.map_or(was_reelected || failover.was_ineligible(), |isr| isr.len() == 1);
+    // Later releases log RECOVERING after an unclean election.
+    let is_silent = logs.release_line(term.event.index) < Some((3, 2));
+    is_alone
+        && (term.recovering.is_some()
+            || failover.election == Some(Election::Unclean)
+            || term.damage.is_any()
+            || (is_silent && failover.was_ineligible()))
+}
+
+/// Returns the unclean elections that only a controller logged.
+pub(super) fn unclean_elections(partition: &str, epochs: &Epochs, found: &[Risk]) -> Vec<Risk> {
+    let cited: BTreeSet<u64> =
+        found.iter().flat_map(|risk| risk.diagnosis.events.iter().copied()).collect();
+    let uncited = epochs.elections.values().filter(|event| !cited.contains(&event.index));
+    let risks = uncited.filter_map(|event| {
+        let Change::Elected { leader, epoch, election: Election::Unclean, .. } = event.value.change
+        else {
+            return None;
+        };
+        let text = format!(
+            "The controller elected n{leader} for epoch {epoch} in an unclean election. The \
+             state-change.log of n{leader} shows the offset from which it lacked records."
+        );
+        let conclusion = Conclusion::new("unclean-election", Basis::Observed, text);
+        let diagnosis = Diagnosis {
+            new_leader: Some(format!("n{leader}")),
+            ..conclusion.citing([event.index]).into_diagnosis("election", Some(partition))
+        };
+        Some(Risk { severity: Severity::AtRisk, first: None, diagnosis })
+    });
+    risks.collect()
+}
+
+fn cause(case: &Case, truncation: Option<&Truncation>, term: Option<&Term>) -> Conclusion {
+    let is_evident = truncation.is_some() || case.was_committed();
+    let damage = case.failover.damage;
+    let found = unclean_election(case)
+        .or_else(|| {
+            damaged_log(case)
+                .filter(|_| is_evident || damage.empty_log.or(damage.recovery).is_some())
+        })
+        .or_else(|| truncated_by_recovery(case))
+        .or_else(|| adopted_high_watermark(case, truncation?, term?))
+        .or_else(|| uncommitted_tail(case).filter(|_| truncation.is_some()))
+        .or_else(|| recovering_leader(case, term?))
+        .or_else(|| crashed_leader(case))
+        .or_else(|| elected_from_elr(case))
+        .or_else(|| elected_outside_isr(case))
+        .or_else(|| elected_from_isr(case).filter(|_| is_evident));
+    found.map_or_else(|| unexplained(case, truncation), |found| qualified(found, &case.failover))
+}
+
+/// Matches if the high watermark passed the truncation offset only after the node began to follow.
+fn adopted_high_watermark(case: &Case, truncation: &Truncation, term: &Term) -> Option<Conclusion> {
+    let Change::Follower { high_watermark: Some(before), .. } = truncation.follower?.value.change
+    else {
+        return None;
+    };
+    let after = truncation.high_watermark.filter(|_| {
+        before <= truncation.offset
+            && term.committed.is_none()
+            && case.failover.was_in_isr() == Some(true)
+    })?;
+    let text = format!(
+        "{} began to follow with high watermark {before}, but truncated below high watermark \
+         {after}, which it appears to have taken from the new leader. {}",
+        truncation.event.value.node,
+        case.outcome()
+    );
+    Some(Conclusion::new("follower.hw-adopted-before-truncation", Basis::Inferred, text))
+}
+
+/// Matches if an intact, eligible replica took over, so that the records cannot have been committed.
+fn uncommitted_tail(case: &Case) -> Option<Conclusion> {
+    let failover = &case.failover;
+    let was_eligible = failover.was_in_isr() == Some(true) || failover.was_in_elr();
+    let is_stalled = matches!(failover.replication, Replication::StalledAt(_));
+    if case.was_committed()
+        || !(is_stalled || (was_eligible && !failover.damage.is_any()))
+        || (failover.new_leader.is_some() && failover.new_leader == failover.old_leader)
+    {
+        return None;
+    }
+    let leader = failover.old_leader.as_deref().unwrap_or("The old leader");
+    let (cause, reason) = match failover.isolation {
+        Some(_) => ("acks-1.isolated-leader", "while its followers were not fetching"),
+        None => ("acks-1.unreplicated-writes", "and lost leadership before they were replicated"),
+    };
+    let (cause, meaning) = match case.acks() {
+        Acks::All => ("log.truncated", "With acks=all they were never acknowledged."),
+        Acks::One | Acks::Zero => (cause, "The producers did not use acks=all, so they are lost."),
+        Acks::Unknown => (
+            cause,
+            "They are lost if a producer used acks=1 or acks=0, which broker logs do not show. \
+             With acks=all they were never acknowledged.",
+        ),
+    };
+    let text =
+        format!("{leader} appended {} {reason}. {} {meaning}", case.records(), case.outcome());
+    Some(Conclusion::new(cause, Basis::Inferred, text).citing(failover.isolation))
+}
+
+/// Matches a leader in the `RECOVERING` state whose predecessor's log is missing.
+fn recovering_leader(case: &Case, term: &Term) -> Option<Conclusion> {
+    let failover = &case.failover;
+    let index =
+        term.recovering.filter(|_| failover.isr.is_none() && failover.election.is_none())?;
+    let text = format!(
+        "{} took over in the RECOVERING state, which follows an unclean election, and lacked {}. {}",
+        case.new_leader(),
+        case.records(),
+        case.outcome()
+    );
+    Some(Conclusion::new("unclean-election", Basis::Inferred, text).citing([index]))
+}
+
+/// Matches a leader that had crashed, if no line shows that it lacks committed records.
+fn crashed_leader(case: &Case) -> Option<Conclusion> {
+    let failover = &case.failover;
+    let crash = failover.damage.crash.filter(|_| !failover.was_ineligible());
+    // A controller falls back to the last known leader only after unclean shutdowns.
+    if crash.is_none()
+        && (case.was_committed() || failover.election != Some(Election::LastKnownLeader))
+    {
+        return None;
+    }
+    let text = format!(
+        "{} was elected after an unclean shutdown, before it had caught up with any other replica. \
+         {} If its host lost power, it lacks the later records that it had not flushed \
+         (disk.unsynced-data-lost). If only the process died, it lost nothing. The logs do not \
+         show which.",
+        case.new_leader(),
+        case.outcome()
+    );
+    Some(Conclusion::new("failover.leader-crashed", Basis::Unknown, text).citing(crash))
+}
+
+fn unexplained(case: &Case, truncation: Option<&Truncation>) -> Conclusion {
+    let own = truncation
+        .map(|it| format!("{} truncated its log to offset {}.", it.event.value.node, it.offset));
+    let action = case.failover.describe().or(own).unwrap_or_default();
+    let committed =
+        truncation.and_then(|it| Some((it.offset, it.high_watermark?.saturating_sub(1))));
+    let (cause, basis) = match truncation {
+        Some(_) => ("log.truncated", Basis::Observed),
+        None => ("failover.offsets-reused", Basis::Unknown),
+    };
+    let meaning = if case.was_committed() {
+        let offsets = committed.map_or_else(|| case.records(), offset_range);
+        format!("That is below the high watermark: the committed {offsets} were discarded.")
+    } else {
+        format!("The logs do not show whether {} had been acknowledged.", case.records())
+    };
+    let text = format!(
+        "{action} {meaning} Add the other nodes' server.log and state-change.log to see why."
+    );
+    Conclusion::new(cause, basis, text)
+}

@@ -1,0 +1,202 @@
+//! Summarizes imported broker files for the person on call.
+//!
+//! | purpose | file |
+//! |---|---|
+//! | elections, ISR shrinks and offline periods | `activity.rs` |
+//! | configs that permitted a loss | `advice.rs` |
+
+mod activity;
+mod advice;
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use history::History;
+use history::broker::BrokerChange as Change;
+use serde::Serialize;
+
+pub use self::activity::Activity;
+pub use self::advice::Advice;
+use super::broker_logs::BrokerLogs;
+use super::finding::{Basis, Diagnosis, Risk, Severity};
+use super::replica_files::{Comparison, OpenTransaction};
+use super::survey::survey;
+
+/// Everything that the broker files of one incident show.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Overview {
+    pub examined: Examined,
+    /// The partitions with any finding or activity, worst first.
+    pub partitions: Vec<PartitionSummary>,
+    pub replicas: Vec<Comparison>,
+    pub open_transactions: Vec<OpenTransaction>,
+    pub configs: Vec<Advice>,
+    /// Known bugs that fit. The caller supplies them, since the checkers do not know any.
+    pub candidates: Vec<Candidate>,
+}
+
+/// The extent of the input.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Examined {
+    /// The nodes that logged an event.
+    pub nodes: BTreeSet<String>,
+    /// The brokers that are named as replicas, but logged no event.
+    pub missing_nodes: BTreeSet<String>,
+    pub releases: BTreeSet<String>,
+    pub partitions: usize,
+    pub has_logs: bool,
+    /// The number of events from logs.
+    pub events: usize,
+    /// The Unix times of the first and last event, in nanoseconds.
+    pub period_ns: Option<(i64, i64)>,
+    /// True if any node logged a change of its role, as in `state-change.log`.
+    pub has_role_changes: bool,
+    pub batches: usize,
+    pub crashes: usize,
+    pub failed_log_dirs: usize,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct PartitionSummary {
+    pub partition: String,
+    pub severity: Severity,
+    #[serde(flatten)]
+    pub activity: Activity,
+    /// Worst first.
+    pub at_risk: Vec<AtRisk>,
+}
+
+/// A range of offsets that a finding concerns.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct AtRisk {
+    pub severity: Severity,
+    pub cause: String,
+    pub basis: Basis,
+    pub first_offset: Option<i64>,
+    /// `None` if the files do not show where the range ends.
+    pub last_offset: Option<i64>,
+    /// The Kafka release at the time.
+    pub release: Option<String>,
+}
+
+/// A known Kafka bug whose symptom and release fit a finding. Only a reproduction can confirm it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Candidate {
+    pub cause: String,
+    /// The logged release, if any.
+    pub release: Option<String>,
+    pub title: Option<String>,
+    pub link: String,
+    /// The releases on which Highwater reproduces the bug.
+    pub seen_in: String,
+    pub fixed: Option<String>,
+}
+
+/// Returns `None` if `history` has no broker files. The losses among `diagnoses` replace what the
+/// logs alone suggest about the same offsets.
+pub fn overview(history: &History, diagnoses: &[Diagnosis]) -> Option<Overview> {
+    // The log of a healthy broker may have no event.
+    let has_log = history.source.info.files.iter().any(|file| file.format == "broker log");
+    if !has_log && history.broker_events.iter().all(|event| event.value.change.is_from_client()) {
+        return None;
+    }
+    let logs = BrokerLogs::new(history);
+    let mut losses: BTreeMap<&str, Vec<&Diagnosis>> = BTreeMap::new();
+    for loss in diagnoses.iter().filter(|it| it.ids.is_some()) {
+        losses.entry(loss.partition.as_deref().unwrap_or_default()).or_default().push(loss);
+    }
+    let mut overview = Overview { examined: examined(history, &logs), ..Overview::default() };
+    overview.examined.has_logs = has_log || overview.examined.events > 0;
+    let names: BTreeSet<&str> = logs.partitions.keys().chain(losses.keys()).copied().collect();
+    let mut advice = advice::Collector::default();
+    for partition in names {
+        let mut survey = survey(history, &logs, partition);
+        let risks = with_losses(std::mem::take(&mut survey.risks), losses.get(partition));
+        let activity = Activity::of(&logs, partition, &survey.incarnations, &risks);
+        advice.add(&logs, partition, &activity, &risks);
+        overview.replicas.extend(survey.comparison);
+        overview.open_transactions.extend(survey.transactions);
+        let Some(severity) = risks.iter().map(|it| it.severity).max().max(activity.severity())
+        else {
+            continue;
+        };
+        let at_risk = risks.into_iter().map(|Risk { severity, first, diagnosis }| AtRisk {
+            severity,
+            basis: diagnosis.basis,
+            first_offset: first,
+            last_offset: diagnosis.offsets.map(|(_, last)| last),
+            release: logs.release(diagnosis.last_event()).map(str::to_owned),
+            cause: diagnosis.cause,
+        });
+        let (partition, at_risk) = (partition.to_owned(), at_risk.collect());
+        overview.partitions.push(PartitionSummary { partition, severity, activity, at_risk });
+    }
+    overview.partitions.sort_by_cached_key(|it| {
+        let worst = it.at_risk.iter().filter(|risk| risk.severity == it.severity);
+        let ranges = worst.filter_map(|it| it.first_offset.zip(it.last_offset));
+        let offsets = ranges.map(|(first, last)| last.abs_diff(first).saturating_add(1));
+        let is_internal = it.partition.starts_with("__");
+        let offsets = offsets.fold(0, u64::saturating_add);
+        Reverse((it.severity, !is_internal, offsets, it.activity.offline_ms, it.activity.total()))
+    });
+    overview.open_transactions.sort_by_key(|it| Reverse(it.age_ms));
+    overview.configs = advice.finish(history);
+    Some(overview)
+}
+
+/// Adds the losses that client records prove, and sorts the result.
+fn with_losses(mut risks: Vec<Risk>, losses: Option<&Vec<&Diagnosis>>) -> Vec<Risk> {
+    let losses = losses.map_or(&[][..], Vec::as_slice);
+    let cited: BTreeSet<u64> = losses.iter().flat_map(|it| &it.events).copied().collect();
+    let firsts: BTreeSet<i64> = losses.iter().filter_map(|it| Some(it.offsets?.0)).collect();
+    risks.retain(|risk| {
+        let is_cited = cited.contains(&risk.diagnosis.last_event());
+        !is_cited && risk.first.is_none_or(|first| !firsts.contains(&first))
+    });
+    let proven = losses.iter().map(|&loss| Risk {
+        severity: Severity::Lost,
+        first: loss.offsets.map(|(first, _)| first),
+        diagnosis: loss.clone(),
+    });
+    risks.splice(..0, proven);
+    risks.sort_by_key(|it| (Reverse(it.severity), it.diagnosis.is_symptom()));
+    risks
+}
+
+fn examined(history: &History, logs: &BrokerLogs) -> Examined {
+    let mut examined = Examined { partitions: logs.partitions.len(), ..Examined::default() };
+    let (mut nodes, mut brokers) = (BTreeSet::new(), BTreeSet::new());
+    for event in history.broker_events.iter().map(|it| &it.value) {
+        match &event.change {
+            change if change.is_from_client() => continue,
+            Change::Contents { batches, .. } => {
+                examined.batches += batches.len();
+                continue;
+            }
+            Change::Transactions { .. } => continue,
+            Change::Version { version } => examined.releases.extend([version.clone()]),
+            Change::Leader { isr, .. } => {
+                examined.has_role_changes = true;
+                brokers.extend(isr.iter().flatten());
+            }
+            Change::Follower { leader, .. } => {
+                examined.has_role_changes = true;
+                brokers.extend(leader);
+            }
+            Change::Isr { isr: ids } | Change::Assigned { replicas: ids } => brokers.extend(ids),
+            Change::UncleanStart => examined.crashes += 1,
+            Change::LogDirFailed { .. } => examined.failed_log_dirs += 1,
+            _ => {}
+        }
+        examined.events += 1;
+        nodes.insert(event.node.as_str());
+        if let Some(time) = event.wall_ns {
+            let (first, last) = examined.period_ns.unwrap_or((time, time));
+            examined.period_ns = Some((first.min(time), last.max(time)));
+        }
+    }
+    let named = brokers.into_iter().map(|id: &i32| format!("n{id}"));
+    examined.missing_nodes = named.filter(|node| !nodes.contains(node.as_str())).collect();
+    examined.nodes = nodes.into_iter().map(str::to_owned).collect();
+    examined
+}

@@ -1,0 +1,44 @@
+//! Runs every analysis of imported broker files on one partition.
+
+use history::History;
+
+use super::broker_logs::BrokerLogs;
+use super::early_deletions::early_deletions;
+use super::epochs::{Epochs, incarnations};
+use super::finding::{Risk, Severity};
+use super::logged_losses::{discarded_records, unclean_elections};
+use super::replica_files::{Comparison, OpenTransaction, compare, open_transactions};
+
+/// What the broker files show about one partition.
+pub(super) struct Survey<'a> {
+    pub(super) incarnations: Vec<Epochs<'a>>,
+    /// The findings from logs, followed by `from_segments` findings from segments.
+    pub(super) risks: Vec<Risk>,
+    pub(super) from_segments: usize,
+    pub(super) comparison: Option<Comparison>,
+    pub(super) transactions: Vec<OpenTransaction>,
+}
+
+pub(super) fn survey<'a>(
+    history: &History,
+    logs: &BrokerLogs<'a>,
+    partition: &'a str,
+) -> Survey<'a> {
+    let incarnations = incarnations(logs, partition);
+    let mut risks = early_deletions(logs, partition, &incarnations);
+    for epochs in &incarnations {
+        let discarded = discarded_records(history, logs, partition, epochs);
+        risks.extend(unclean_elections(partition, epochs, &discarded));
+        risks.extend(discarded);
+    }
+    // A crash that may have lost nothing would only distract from a definite finding.
+    if risks.iter().any(|it| it.severity == Severity::Lost) {
+        risks.retain(|it| it.diagnosis.cause != "failover.leader-crashed");
+    }
+    let from_logs = risks.len();
+    let comparison = compare(logs, partition, &mut risks);
+    let transactions = open_transactions(partition, logs.of(partition));
+    risks.extend(transactions.iter().find_map(OpenTransaction::risk));
+    let from_segments = risks.len() - from_logs;
+    Survey { incarnations, risks, from_segments, comparison, transactions }
+}
