@@ -118,3 +118,24 @@ fn stored_broker_events_keep_their_timeline_and_citations() {
         assert!(lines.any(|line| line.contains(file) && line.ends_with(event)), "{event}: {text}");
     }
 }
+
+#[test]
+fn broker_logs_alone_give_an_overview_and_a_scenario() {
+    for (name, cause, step) in [
+        ("acks1", "acks-1.unreplicated-writes", "block L from"),
+        ("unclean", "unclean-election", "await isr of orders-0 lacks"),
+    ] {
+        let nodes = ["n1", "n2", "n3", "n4"].map(|node| incident(name).join(node));
+        let run = |arguments: &[&str]| {
+            let others = nodes[1..].iter().filter_map(|path| path.to_str());
+            let arguments: Vec<_> = arguments.iter().copied().chain(others).collect();
+            String::from_utf8(highwater(&arguments, &nodes[0]).stdout).expect("UTF-8")
+        };
+        let json: Value = serde_json::from_str(&run(&["explain", "--format=json"])).expect("JSON");
+        assert_eq!(json[0]["overview"]["partitions"][0]["at_risk"][0]["cause"], cause, "{json}");
+        assert_eq!(json[0]["diagnoses"][0]["cause"], cause);
+        assert!(run(&["explain"]).starts_with("Broker files show 1 partition"));
+        let scenario = run(&["replay", "--print-scenario", "--system=highwater"]);
+        assert!(scenario.contains(step) && scenario.contains("lost-write"), "{scenario}");
+    }
+}

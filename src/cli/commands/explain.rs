@@ -1,15 +1,57 @@
 //! `highwater explain`: the cause and timeline of a finding, record or partition.
 
+use campaign::internal::known::candidates;
 use checkers::Validity;
-use report::internal::explain::{self, Context, diagnose, explanation_report, subjects};
+use checkers::internal::diagnosis::overview::{Overview, overview};
+use report::internal::explain::{
+    self, Context, Diagnosis, Explanation, diagnose, explanation_report, overview_report, subjects,
+};
 use report::internal::terminal::{headline, warnings};
 use rig::internal::process::console::print;
 use rig::internal::process::exit::{Exit, Failure};
+use rig::internal::run::input::Input;
+use serde::Serialize;
 
 use super::stored::print_json;
 use crate::cli::{ExplainArgs, Format};
 
 const HINT: &str = "To see a timeline, add a partition (orders-0), an offset (orders-0@123) or a record id (orders-0:17).";
+
+const NO_VERDICT: &str =
+    "\nThe verdict is unknown: broker files do not show which writes were acknowledged.\n";
+
+/// An element of the JSON output. The first one carries the overview.
+#[derive(Serialize)]
+struct Entry {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    overview: Option<Overview>,
+    #[serde(flatten)]
+    explanation: Explanation,
+}
+
+fn entries(mut explanations: Vec<Explanation>, mut overview: Option<Overview>) -> Vec<Entry> {
+    if overview.is_some() && explanations.is_empty() {
+        explanations.push(Explanation::default());
+    }
+    explanations
+        .into_iter()
+        .map(|explanation| Entry { overview: overview.take(), explanation })
+        .collect()
+}
+
+/// Summarizes the broker files of `input`, if it has any. Diagnoses it unless `diagnoses` is given.
+pub(super) fn overview_of(
+    input: &Input,
+    diagnoses: Option<&[Diagnosis]>,
+) -> Result<Option<Overview>, Failure> {
+    let Input { history, verdict, .. } = input;
+    let found = match diagnoses {
+        _ if input.run_dir.is_some() => None,
+        Some(diagnoses) => overview(history, diagnoses),
+        None => overview(history, &diagnose(history, verdict)),
+    };
+    found.map(|it| Ok(Overview { candidates: candidates(&it)?, ..it })).transpose()
+}
 
 /// Prints an explanation of each selected subject.
 ///
@@ -20,15 +62,21 @@ pub(super) fn explain(args: &ExplainArgs) -> Result<Exit, Failure> {
     let input = input.load(&args.results)?;
     let context = Context::of(&input);
     let Context { history, verdict, .. } = context;
-    let subjects = subjects(history, verdict, &diagnose(history, verdict), selector.as_deref())
+    let diagnoses = diagnose(history, verdict);
+    let subjects = subjects(history, verdict, &diagnoses, selector.as_deref())
         .map_err(|error| Failure::bad_data(format!("{}: {error:#}", input.name)))?;
     let explanations: Vec<_> =
         subjects.into_iter().map(|it| explain::explain(&context, it)).collect();
+    let overview = if selector.is_none() { overview_of(&input, Some(&diagnoses))? } else { None };
     if args.format == Format::Json {
-        print_json(&explanations)?;
+        print_json(&entries(explanations, overview))?;
     } else {
-        let body = if !explanations.is_empty() {
+        let summary = overview.as_ref().map(overview_report).unwrap_or_default();
+        let has_only_broker_files = overview.is_some() && history.operations.is_empty();
+        let mut body = if !explanations.is_empty() {
             explanation_report(&explanations, history.source.info.started_ns)
+        } else if has_only_broker_files {
+            "\nTo see a timeline, add a partition (orders-0).\n".to_owned()
         } else if input.run_dir.is_some() && history.operations.is_empty() {
             "The workload never started; see driver.log in the run directory.\n".to_owned()
         } else if verdict.valid == Validity::Unknown {
@@ -36,7 +84,15 @@ pub(super) fn explain(args: &ExplainArgs) -> Result<Exit, Failure> {
         } else {
             format!("No violations found.\n{HINT}\n")
         };
-        print(format!("{}\n{body}\n{}", headline(verdict), warnings(verdict)).trim_end())?;
+        let head = if has_only_broker_files {
+            body.push_str(NO_VERDICT);
+            summary
+        } else if summary.is_empty() {
+            format!("{}\n", headline(verdict))
+        } else {
+            format!("{}\n\n{summary}", headline(verdict))
+        };
+        print(format!("{head}{body}\n{}", warnings(verdict)).trim_end())?;
     }
     // The process is about to exit, and dropping a million operations takes longer than the
     // explanation itself.

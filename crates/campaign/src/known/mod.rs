@@ -4,9 +4,11 @@
 //! |---|---|---|
 //! | `issue.rs` | one known issue, and the findings that it matches | yes |
 //! | `file.rs` | loads and validates known-issues files | reads files |
+//! | `candidates.rs` | the known bugs that fit imported broker files | yes |
 //! | `status.rs` | which issues reproduced | yes |
 //! | `new_finding.rs` | groups the findings that no issue matches | yes |
 
+mod candidates;
 mod file;
 mod issue;
 mod new_finding;
@@ -14,6 +16,8 @@ mod status;
 #[cfg(test)]
 pub(crate) mod tests;
 
+pub use candidates::candidates;
+pub(crate) use candidates::scenario_of;
 pub use file::{built_in, load};
 pub(crate) use issue::Issue;
 pub use issue::KnownIssues;

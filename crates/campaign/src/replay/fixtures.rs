@@ -1,5 +1,6 @@
 //! Builders for the histories of unit tests.
 
+use checkers::internal::diagnosis::Diagnosis;
 use clap::{Args, Command, FromArgMatches};
 use history::History;
 use rig::internal::plan::patch::PlanPatch;
@@ -45,6 +46,10 @@ pub(super) fn history(events: impl IntoIterator<Item = Value>) -> History {
         text += &(event.to_string() + "\n");
     }
     History::read(text.as_bytes()).unwrap()
+}
+
+pub(super) fn diagnosis(cause: &str) -> Diagnosis {
+    Diagnosis { cause: cause.to_owned(), ..Diagnosis::default() }
 }
 
 pub(super) fn scenario(steps: &str) -> Scenario {

@@ -4,15 +4,22 @@
 
 use std::time::Duration;
 
+use checkers::internal::diagnosis::{BrokerLogs, Diagnosis};
 use history::broker::BrokerChange;
 use history::{History, Key};
 use nemesis::internal::{Acks, Action, Condition, DEFAULT_TIMEOUT, Program, Step};
 use nemesis::{FaultStep, Selector};
 use rig::internal::plan::Plan;
+use rig::internal::plan::patch::PlanPatch;
+use rig::internal::plan::system::SystemKind;
+use rig::internal::process::exit::Failure;
 
 use super::convert::step_acks;
 use super::outages::outage_steps;
+use crate::known::scenario_of;
 
+const ELR: &str = "eligible.leader.replicas.enable";
+const LOST_WRITE: &str = "lost-write";
 /// Timeout for the writes that may be lost.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Timeout for a stopped follower to leave the ISR, or to respond after its restart.
@@ -26,33 +33,74 @@ pub enum Hypothesis {
     UncleanElection {
         stop: &'static str,
     },
+    /// The step `fault` removes records from the disks of all replicas, or of the last one in the ISR.
+    DiskLoss {
+        fault: &'static str,
+        is_total: bool,
+    },
+    /// The plan of the scenario that demonstrates a known bug, and the anomaly that it causes.
+    KnownBug {
+        plan: Box<Plan>,
+        anomaly: String,
+    },
     /// The steps that repeat the outages in the broker logs.
     Outages(Program),
 }
 
 impl Hypothesis {
-    /// Returns the hypothesis for the diagnosed `cause` in `partition`, if there is one.
-    pub fn new(history: &History, partition: &Key, cause: &str) -> Option<Self> {
+    /// Returns the hypothesis for `diagnosis`, if there is one. `partition` is the plan's
+    /// counterpart of the affected partition.
+    pub fn new(history: &History, partition: &Key, diagnosis: &Diagnosis) -> Option<Self> {
+        let cause = diagnosis.cause.as_str();
         let has_crash =
             history.broker_events.iter().any(|at| at.value.change == BrokerChange::UncleanStart);
-        let outages = outage_steps(history, partition);
+        let outages = outage_steps(history, partition, diagnosis);
         let has_shutdown = outages
             .iter()
             .flat_map(|it| &it.steps)
             .filter_map(Step::fault)
             .any(|it| it.spec().name == "stop");
+        let unclean = Self::UncleanElection {
+            stop: if has_shutdown && !has_crash { "stop" } else { "kill" },
+        };
+        // Another replica still had the records if one truncated them after a re-election.
+        let has_survivor = diagnosis.anomaly != "election"
+            && diagnosis.new_leader == diagnosis.old_leader
+            && history.broker_events.iter().any(|at| {
+                matches!(at.value.change, BrokerChange::Truncated { .. })
+                    && diagnosis.events.contains(&at.index)
+            });
+        let disk_loss = |fault| Some(Self::DiskLoss { fault, is_total: !has_survivor });
         match cause {
             "acks-1.isolated-leader" => Some(Self::IsolatedLeader),
-            "unclean-election" => Some(Self::UncleanElection {
-                stop: if has_shutdown && !has_crash { "stop" } else { "kill" },
-            }),
+            "unclean-election" => Some(unclean),
             // These losses need the leader to fail before replicating a write. Isolate the leader,
             // so that this does not depend on chance.
             _ if cause.starts_with("acks-1.") && history.nemesis.is_empty() => {
                 Some(Self::IsolatedLeader)
             }
-            _ => outages.map(Self::Outages),
+            // Recorded faults are better evidence than any of the following.
+            _ if !history.nemesis.is_empty() || history.broker_events.is_empty() => {
+                outages.map(Self::Outages)
+            }
+            "election.outside-isr" => Some(unclean),
+            "disk.unsynced-data-lost"
+            | "election.no-eligible-replica"
+            | "failover.leader-crashed"
+            | "recovery.truncated-log" => disk_loss("power-off"),
+            "disk.replaced-or-corrupted" => disk_loss("replace-disk"),
+            _ => Self::known_bug(history, diagnosis).or(outages.map(Self::Outages)),
         }
+    }
+
+    fn known_bug(history: &History, diagnosis: &Diagnosis) -> Option<Self> {
+        let release = BrokerLogs::new(history).release(diagnosis.last_event());
+        let scenario = scenario_of(&diagnosis.cause, release)?;
+        let mut flags = PlanPatch::default();
+        flags.cluster.system = Some("kafka".to_owned());
+        let plan = Box::new(scenario.plan(&flags).ok()?);
+        let anomaly = scenario.bug.map_or_else(|| LOST_WRITE.to_owned(), |bug| bug.anomaly);
+        Some(Self::KnownBug { plan, anomaly })
     }
 
     pub const fn description(&self) -> &'static str {
@@ -61,8 +109,36 @@ impl Hypothesis {
             Self::UncleanElection { .. } => {
                 "the last in-sync replica fails and an out-of-sync replica is elected"
             }
+            Self::DiskLoss { is_total: true, .. } => "all replicas lose records from their disks",
+            Self::DiskLoss { .. } => {
+                "the last in-sync replica loses records from its disk and, without an ELR, is elected again"
+            }
+            Self::KnownBug { .. } => {
+                "the steps and configs that trigger a known bug with this symptom"
+            }
             Self::Outages(_) => "the outages in the broker logs cause the anomaly",
         }
+    }
+
+    /// Returns the anomaly that clients see if the hypothesis holds.
+    pub fn anomaly(&self) -> &str {
+        match self {
+            Self::KnownBug { anomaly, .. } => anomaly,
+            _ => LOST_WRITE,
+        }
+    }
+
+    /// Returns the flags whose inferred values [`Self::prepare`] or the steps make irrelevant.
+    pub fn unused_flags(&self) -> Vec<&'static str> {
+        let mut unused = vec!["controllers", "time-limit", "nemesis", "nemesis-script"];
+        if !matches!(self, Self::Outages(_)) {
+            unused.extend(["brokers", "topics", "partitions"]);
+            unused.extend(["rate", "producers", "consumers", "consumer-mode"]);
+        }
+        if matches!(self, Self::KnownBug { .. }) {
+            unused.extend(["replication-factor", "acks"]);
+        }
+        unused
     }
 
     /// Adapts the cluster and topics of `plan` to the steps.
@@ -70,8 +146,22 @@ impl Hypothesis {
         // Use a dedicated controller, so that taking replicas down does not break the controller
         // quorum.
         plan.cluster.controllers = 1;
-        if matches!(self, Self::Outages(_)) {
-            return;
+        match self {
+            Self::Outages(_) => return,
+            Self::KnownBug { plan: known, .. } => {
+                (plan.cluster.brokers, plan.cluster.controllers) =
+                    (known.cluster.brokers, known.cluster.controllers);
+                plan.cluster.system_config.extend(known.cluster.system_config.clone());
+                plan.topic_config.extend(known.topic_config.clone());
+                plan.replication_factor = known.replication_factor;
+                plan.queue.topics.clone_from(&known.queue.topics);
+                plan.queue.partitions_per_topic = known.queue.partitions_per_topic;
+                return;
+            }
+            Self::DiskLoss { is_total: false, .. } if has_elr(plan) => {
+                plan.cluster.system_config.insert(ELR.to_owned(), "false".to_owned());
+            }
+            _ => {}
         }
         if let Some((topic, _)) = partition.split() {
             plan.queue.topics = vec![topic.to_owned()];
@@ -81,7 +171,10 @@ impl Hypothesis {
     }
 
     /// Returns the steps for a prepared plan.
-    pub fn program(&self, plan: &Plan, partition: &Key) -> Program {
+    pub fn program(&self, plan: &Plan, partition: &Key) -> Result<Program, Failure> {
+        let parse = |steps: &str| {
+            steps.parse::<Program>().map_err(|error| Failure::bad_data(error.to_string()))
+        };
         let key = || partition.clone();
         let send = |count, acks, limit, must| {
             Step::from(Action::Send { count, key: key(), acks, limit, must, record_key: None })
@@ -130,27 +223,75 @@ impl Hypothesis {
                     Action::Await(Condition::LeaderIs(key(), lagging), DEFAULT_TIMEOUT).may_fail(),
                 ]);
             }
-            Self::Outages(program) => return program.clone(),
+            Self::DiskLoss { fault, is_total } => {
+                return parse(&disk_loss_steps(
+                    partition,
+                    plan.replication_factor > 1,
+                    fault,
+                    *is_total,
+                ));
+            }
+            Self::KnownBug { plan, .. } => {
+                return parse(plan.scenario.as_ref().map_or("", |it| &it.steps));
+            }
+            Self::Outages(program) => return Ok(program.clone()),
         }
-        Program { steps }
+        Ok(Program { steps })
     }
+}
+
+/// Returns true unless the plan's Kafka release precedes 4.1, which enables the ELR by default.
+fn has_elr(plan: &Plan) -> bool {
+    plan.cluster.system != SystemKind::Kafka
+        || !["3.", "4.0."].iter().any(|line| plan.cluster.version.starts_with(line))
+}
+
+fn disk_loss_steps(partition: &Key, has_followers: bool, fault: &str, is_total: bool) -> String {
+    let (bind, all) = if has_followers {
+        (format!("let F = followers of {partition}\n"), "L,F")
+    } else {
+        (String::new(), "L")
+    };
+    let sync = if fault == "power-off" { "sync all\n" } else { "" };
+    let (before, victims, after) = if is_total || !has_followers {
+        (String::new(), all, "")
+    } else {
+        (format!("stop F\nawait isr of {partition} is L within 60s\n"), "L", "start F\n")
+    };
+    format!(
+        "send 10 to {partition} acks=all\nlet L = leader of {partition}\n{bind}\
+         await hw of {partition} on {all} reaches 10\n{sync}send 20 to {partition} acks=all\n\
+         {before}{fault} {victims}\nstart {victims}\nawait {victims} respond within 60s\n\
+         try await leader of {partition} is {victims} within 60s\n{after}"
+    )
 }
 
 #[cfg(test)]
 mod tests {
     use super::super::convert::to_scenario;
+    use super::super::fixtures::{diagnosis, history, logged};
     use super::*;
 
     #[test]
     fn hypotheses_are_valid_scenarios_for_any_replication_factor() {
-        for cause in ["acks-1.isolated-leader", "unclean-election"] {
+        let logs = history([logged(0, "n1", r#""kind":"started""#)]);
+        let causes = [
+            "acks-1.unreplicated-writes",
+            "election.outside-isr",
+            "disk.unsynced-data-lost",
+            "disk.replaced-or-corrupted",
+            "elr.reassigned-replica-elected",
+            "retention.index-not-closed",
+        ];
+        let derived = causes
+            .map(|cause| Hypothesis::new(&logs, &Key::from("a-b-7"), &diagnosis(cause)).unwrap());
+        let last_replica = Hypothesis::DiskLoss { fault: "power-off", is_total: false };
+        for hypothesis in derived.into_iter().chain([last_replica]) {
             for replication_factor in 2..=5 {
-                let hypothesis =
-                    Hypothesis::new(&History::default(), &Key::from("a-b-7"), cause).unwrap();
                 let mut plan = Plan::default();
                 plan.replication_factor = replication_factor;
                 hypothesis.prepare(&mut plan, &Key::from("a-b-7"));
-                let steps = hypothesis.program(&plan, &Key::from("a-b-0"));
+                let steps = hypothesis.program(&plan, &Key::from("a-b-0")).unwrap();
                 assert_eq!(to_scenario(&plan, &steps).validate(), Ok(()), "{steps}");
             }
         }
@@ -163,19 +304,28 @@ mod tests {
         assert!(
             hypothesis
                 .program(&plan, &Key::from("t-0"))
+                .unwrap()
                 .to_string()
                 .contains("kill L,F2\nstart F1\n")
         );
         plan.topic_config.insert("min.insync.replicas".into(), "1".into());
         assert!(
-            hypothesis.program(&plan, &Key::from("t-0")).to_string().contains("kill L\nstart F\n")
+            hypothesis
+                .program(&plan, &Key::from("t-0"))
+                .unwrap()
+                .to_string()
+                .contains("kill L\nstart F\n")
         );
     }
 
     #[test]
     fn unexplained_loss_without_broker_logs_has_no_hypothesis() {
         assert_eq!(
-            Hypothesis::new(&History::default(), &Key::from("t-0"), "lost-write.unexplained"),
+            Hypothesis::new(
+                &History::default(),
+                &Key::from("t-0"),
+                &diagnosis("lost-write.unexplained")
+            ),
             None
         );
     }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
+use checkers::internal::diagnosis::{BrokerLogs, Diagnosis};
 use history::broker::BrokerChange;
 use history::{Change, History};
 use rig::internal::plan::Plan;
@@ -14,9 +15,11 @@ use workloads::{ConsumerMode, QueuePlan};
 use super::aliases::Aliases;
 use super::faults::{fault_nodes, timeline, workload_start_ns};
 use super::outages::replicas;
+use crate::known::scenario_of;
 
 const MIN_ISR: &str = "min.insync.replicas";
 const UNCLEAN: &str = "unclean.leader.election.enable";
+const OLDEST_RELEASE: (u32, u32, u32) = (3, 3, 1);
 /// Limits that scale a production workload down to one host.
 const MAX_BROKERS: usize = 9;
 const MAX_CLIENTS: usize = 16;
@@ -41,24 +44,49 @@ pub struct Inference {
     pub parameters: Vec<Parameter>,
     /// The names of the faults that no step can repeat.
     pub unsupported: BTreeSet<String>,
+    /// How the plan differs from what the history shows, one sentence each.
+    pub notes: Vec<String>,
 }
 
 /// A candidate value and the name of its source. The value is `None` if the source lacks it.
 type Evidence<T> = (Option<T>, &'static str);
 
-/// Infers the plan of `history`. `cause` is the id of its diagnosis, and `defaults` supplies what
-/// the history does not show.
-pub fn infer(history: &History, cause: &str, defaults: Plan) -> Inference {
-    let mut inference =
-        Inference { plan: defaults, parameters: Vec::new(), unsupported: BTreeSet::new() };
-    inference.system(history);
-    inference.nodes(history);
-    inference.topics(history);
-    inference.topic_configs(history, cause);
-    inference.acks(history, cause);
+/// Infers the plan that repeats `diagnosis`. `defaults` supplies what `history` does not show.
+pub fn infer(history: &History, diagnosis: &Diagnosis, defaults: Plan) -> Inference {
+    let mut inference = Inference {
+        plan: defaults,
+        parameters: Vec::new(),
+        unsupported: BTreeSet::new(),
+        notes: Vec::new(),
+    };
+    // The partitions that clients used, or else the one in which broker logs show a loss.
+    let logs = history.names.iter().zip(&history.logs);
+    let mut used: Vec<&str> =
+        logs.filter(|(_, log)| !log.is_empty()).map(|(name, _)| name).collect();
+    if history.operations.is_empty() {
+        used.extend(diagnosis.partition.as_deref());
+    }
+    inference.system(history, diagnosis);
+    inference.nodes(history, &used);
+    inference.topics(history, &used);
+    inference.topic_configs(history, diagnosis);
+    inference.acks(history, &diagnosis.cause);
     inference.clients(history);
     inference.schedule(history);
     inference
+}
+
+/// Returns the release that the rig can start in place of `logged`. It cannot download vendor
+/// builds, and it requires `KRaft`.
+fn nearest_release(logged: &str) -> Option<String> {
+    let numbers = logged.split(['.', '-']).map_while(|part| part.parse().ok());
+    let (major, minor, patch) = match numbers.collect::<Vec<u32>>()[..] {
+        [major, minor] => (major, minor, 0),
+        [major, minor, patch, ..] => (major, minor, patch),
+        _ => return None,
+    }
+    .max(OLDEST_RELEASE);
+    Some(format!("{major}.{minor}.{patch}"))
 }
 
 /// Converts `len` to a count, or returns `None` if it is 0.
@@ -80,30 +108,32 @@ impl Inference {
         value
     }
 
-    fn system(&mut self, history: &History) {
-        let version = history.broker_events.iter().find_map(|at| match &at.value.change {
-            BrokerChange::Version { version } => Some(version),
-            _ => None,
-        });
-        // Accept only versions that the rig can run: it cannot download vendor builds, and it
-        // requires KRaft.
-        let is_runnable = |version: &&String| {
-            let parts: Result<Vec<u32>, _> = version.split('.').map(str::parse).collect();
-            parts.is_ok_and(|parts| parts >= vec![3, 3])
+    fn system(&mut self, history: &History, diagnosis: &Diagnosis) {
+        let logged = BrokerLogs::new(history).release(diagnosis.last_event());
+        let nearest = logged.and_then(nearest_release);
+        if let Some((logged, nearest)) = logged.zip(nearest.as_ref()).filter(|(a, b)| a != b) {
+            self.notes.push(format!(
+                "the logs are from Kafka {logged}; {nearest} is the nearest release that Highwater \
+                 can start, and it runs in KRaft mode"
+            ));
+        }
+        // The in-repo broker does not have Kafka's bugs.
+        let is_bug =
+            !history.broker_events.is_empty() && scenario_of(&diagnosis.cause, logged).is_some();
+        let assumed = if logged.is_some() || is_bug {
+            format!("kafka:{}", cluster::kafka::DEFAULT_VERSION)
+        } else {
+            self.plan.cluster.system.to_string()
         };
-        let logged = version.filter(is_runnable).map(|version| format!("kafka:{version}"));
-        let assumed = match version {
-            Some(_) => format!("kafka:{}", cluster::kafka::DEFAULT_VERSION),
-            None => self.plan.cluster.system.to_string(),
-        };
-        let system = self.choose("system", [(logged, "broker logs")], assumed);
+        let nearest = nearest.map(|version| format!("kafka:{version}"));
+        let system = self.choose("system", [(nearest, "broker logs")], assumed);
         if let Some(version) = system.strip_prefix("kafka:") {
             self.plan.cluster.system = SystemKind::Kafka;
             version.clone_into(&mut self.plan.cluster.version);
         }
     }
 
-    fn nodes(&mut self, history: &History) {
+    fn nodes(&mut self, history: &History, used: &[&str]) {
         let mut placement: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
         for probe in &history.probes {
             let nodes = placement.entry(history.probed.get(probe.key)).or_default();
@@ -125,8 +155,8 @@ impl Inference {
         self.plan.cluster.brokers = brokers;
         self.plan.cluster.controllers =
             self.choose("controllers", [(others, "fault targets without replicas")], 0);
-        let used = placement.iter().filter(|(name, _)| history.names.find(name).is_some());
-        let observed = used.filter_map(|(_, nodes)| count(nodes.len())).max();
+        let used = used.iter().filter_map(|name| placement.get(name));
+        let observed = used.filter_map(|nodes| count(nodes.len())).max();
         let stated = history.promises.first().and_then(|at| at.value.topics.values().next());
         let stated = stated.and_then(|topic| count(topic.replicas));
         let candidates = [(stated, "recorded configs"), (observed, source)]
@@ -135,11 +165,9 @@ impl Inference {
             self.choose("replication-factor", candidates, brokers.min(3));
     }
 
-    fn topics(&mut self, history: &History) {
-        let logs = history.names.iter().zip(&history.logs);
-        let used: Vec<&str> =
-            logs.filter(|(_, log)| !log.is_empty()).map(|(name, _)| name).collect();
-        let parsed = used.iter().filter_map(|name| {
+    fn topics(&mut self, history: &History, used: &[&str]) {
+        let source = if history.operations.is_empty() { "broker logs" } else { "operations" };
+        let parsed = used.iter().filter(|name| !name.starts_with("__")).filter_map(|name| {
             let (topic, number) = name.rsplit_once('-')?;
             Some((topic.to_owned(), u32::from(number.parse::<u16>().ok()?) + 1))
         });
@@ -155,15 +183,17 @@ impl Inference {
             .filter(|named| named.validate().is_ok() && named.keys().len() <= MAX_PARTITIONS);
         let (topics, partitions) =
             named.map(|named| (named.topics.join(","), named.partitions_per_topic)).unzip();
-        let topics = self.choose("topics", [(topics, "operations")], "t".to_owned());
+        let topics = self.choose("topics", [(topics, source)], "t".to_owned());
         self.plan.queue.topics = topics.split(',').map(str::to_owned).collect();
         let assumed = count(used.len().min(MAX_PARTITIONS)).unwrap_or(1);
         self.plan.queue.partitions_per_topic =
-            self.choose("partitions", [(partitions, "operations")], assumed);
+            self.choose("partitions", [(partitions, source)], assumed);
     }
 
-    fn topic_configs(&mut self, history: &History, cause: &str) {
-        let topics = self.plan.queue.topics.clone();
+    fn topic_configs(&mut self, history: &History, diagnosis: &Diagnosis) {
+        let mut topics = self.plan.queue.topics.clone();
+        let affected = diagnosis.partition.as_ref().and_then(|name| name.rsplit_once('-'));
+        topics.extend(affected.map(|(topic, _)| topic.to_owned()));
         let stated = history.promises.first().and_then(|at| at.value.topics.values().next());
         let mut probes = history.probes.iter();
         let sampled = probes
@@ -171,7 +201,8 @@ impl Inference {
             .and_then(|probe| probe.state.min_insync_replicas);
         let min_isr = stated.map(|topic| topic.min_isr).or(sampled).map(|min| min.to_string());
         let unclean = stated.map(|topic| topic.unclean.to_string());
-        let is_unclean = cause == "unclean-election";
+        let is_unclean = diagnosis.cause == "unclean-election"
+            || (diagnosis.cause == "election.outside-isr" && !history.broker_events.is_empty());
         let default_min_isr =
             if is_unclean || self.plan.replication_factor < 3 { "1" } else { "2" };
         for (name, recorded, diagnosed, assumed) in [
@@ -184,7 +215,7 @@ impl Inference {
                 (diagnosed, "the diagnosis"),
                 (recorded.as_deref(), "recorded configs"),
                 (imported, "imported configs"),
-                (logged_config(history, &topics, name), "broker logs"),
+                (logged_config(history, &topics, name, diagnosis.last_event()), "broker logs"),
             ]
             .map(|(value, source)| (value.map(|value| format!("{name}={value}")), source));
             let chosen = self.choose("topic-config", candidates, format!("{name}={assumed}"));
@@ -267,17 +298,23 @@ impl Inference {
     }
 }
 
-/// Returns the last logged value of a config. A topic's value overrides the broker default.
-fn logged_config<'a>(history: &'a History, topics: &[String], config: &str) -> Option<&'a str> {
+/// Returns the last value of a config that was logged up to the event `until`, or else after it. A
+/// topic's value overrides the broker default.
+fn logged_config<'a>(
+    history: &'a History,
+    topics: &[String],
+    config: &str,
+    until: u64,
+) -> Option<&'a str> {
     let values = history.broker_events.iter().filter_map(|at| match &at.value.change {
         BrokerChange::Config { topic, name, value }
             if name == config && topic.as_ref().is_none_or(|topic| topics.contains(topic)) =>
         {
-            Some((topic.is_some(), value.as_str()))
+            Some(((at.index <= until, topic.is_some()), value.as_str()))
         }
         _ => None,
     });
-    values.max_by_key(|(is_of_topic, _)| *is_of_topic).map(|(_, value)| value)
+    values.max_by_key(|(rank, _)| *rank).map(|(_, value)| value)
 }
 
 /// Counts the processes that poll both before and after the middle of the history. The total would
@@ -296,11 +333,11 @@ mod tests {
     use serde_json::Value;
     use workloads::Acks;
 
-    use super::super::fixtures::{fault, history, logged, probe, send};
+    use super::super::fixtures::{diagnosis, fault, history, logged, probe, send};
     use super::*;
 
     fn inferred(events: impl IntoIterator<Item = Value>, cause: &str) -> Inference {
-        let inference = infer(&history(events), cause, Plan::default());
+        let inference = infer(&history(events), &diagnosis(cause), Plan::default());
         inference.plan.clone().resolve().unwrap();
         inference
     }
@@ -343,6 +380,17 @@ mod tests {
             [version, config("\"t\"", 3), config("\"u\"", 2), config("null", 1), send(2, "t-0")];
         let plan = inferred(events, "").plan;
         assert_eq!((&*plan.cluster.version, &*plan.topic_config[MIN_ISR]), ("3.9.1", "3"));
+    }
+
+    #[test]
+    fn release_that_cannot_be_started_is_replaced_by_the_nearest_with_a_note() {
+        for (version, nearest, notes) in
+            [("2.1.1", "3.3.1", 1), ("3.6", "3.6.0", 1), ("3.9.1", "3.9.1", 0)]
+        {
+            let event = logged(1, "n0", &format!(r#""kind":"version","version":"{version}""#));
+            let inference = inferred([event], "");
+            assert_eq!((&*inference.plan.cluster.version, inference.notes.len()), (nearest, notes));
+        }
     }
 
     #[test]

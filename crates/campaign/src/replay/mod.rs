@@ -38,4 +38,4 @@ pub use recorded::recorded_steps;
 pub use reduce::is_fault;
 pub use search::{Criteria, Minimized, Trials, minimize};
 pub use shrink::ClusterTrials;
-pub use target::Target;
+pub use target::{Target, is_same_cause};

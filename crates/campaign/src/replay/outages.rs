@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use checkers::internal::diagnosis::Diagnosis;
 use history::broker::{BrokerChange, BrokerEvent};
 use history::{At, History, Key};
 use nemesis::FaultStep;
@@ -13,6 +14,8 @@ use super::faults::workload_start_ns;
 
 /// Longer gaps are shortened to this, which still exceeds the rig's session and lag timeouts.
 const MAX_GAP: Duration = Duration::from_secs(10);
+/// The number of restarts and fencings that are repeated from logs without client records.
+const MAX_OUTAGE_EVENTS: usize = 20;
 
 /// Returns the brokers that `event` shows to be replicas of its partition.
 pub(super) fn replicas(event: &BrokerEvent) -> Vec<String> {
@@ -36,13 +39,28 @@ fn subject(event: &BrokerEvent) -> String {
 }
 
 /// Returns the steps that repeat the outages of the replicas of `partition` under load, or `None`
-/// if the logs show none after the clients started.
-pub(super) fn outage_steps(history: &History, partition: &Key) -> Option<Program> {
-    let events = &history.broker_events;
+/// if the logs show none after the clients started. Without clients, only the outages between the
+/// first and last evidence of `diagnosis` count.
+pub(super) fn outage_steps(
+    history: &History,
+    partition: &Key,
+    diagnosis: &Diagnosis,
+) -> Option<Program> {
+    let mut events = history.broker_events.as_slice();
     let mut previous_ns = workload_start_ns(history);
+    let mut logged = partition.as_str();
+    if history.operations.is_empty() {
+        events = &events[..events.partition_point(|at| at.index <= diagnosis.last_event())];
+        let mut outages = events.iter().rev().filter(|at| {
+            matches!(at.value.change, BrokerChange::Started | BrokerChange::Fenced { .. })
+        });
+        let first = events.iter().find(|at| diagnosis.events.contains(&at.index));
+        previous_ns =
+            first.into_iter().chain(outages.nth(MAX_OUTAGE_EVENTS)).map(|at| at.time_ns).max()?;
+        logged = diagnosis.partition.as_deref()?;
+    }
     let (before, during) = events.split_at(events.partition_point(|at| at.time_ns < previous_ns));
-    let is_relevant =
-        |at: &&At<BrokerEvent>| at.value.partition.as_deref() == Some(partition.as_str());
+    let is_relevant = |at: &&At<BrokerEvent>| at.value.partition.as_deref() == Some(logged);
     let is_election = |at: &&At<BrokerEvent>| {
         is_relevant(at) && matches!(at.value.change, BrokerChange::Leader { .. })
     };
@@ -113,9 +131,13 @@ mod tests {
             logged(901_000, "n9", r#""kind":"unfenced","broker":102"#),
         ];
         let partition = &Key::new("t", 0);
-        assert_eq!(outage_steps(&history(events[..3].to_vec()), partition), None);
+        let diagnosis = &Diagnosis::default();
+        assert_eq!(outage_steps(&history(events[..3].to_vec()), partition, diagnosis), None);
         assert_eq!(
-            outage_steps(&history(events), partition).unwrap().to_string().replace('\n', "; "),
+            outage_steps(&history(events), partition, diagnosis)
+                .unwrap()
+                .to_string()
+                .replace('\n', "; "),
             "load on; let A = leader of t-0; let B = followers of t-0; sleep 1s; pause B; \
              sleep 1s; kill A; sleep 1s; resume B; sleep 10s; start A; sleep 2s"
         );

@@ -14,6 +14,21 @@ pub struct Target {
     pub cause: Option<String>,
 }
 
+/// Causes as broker logs show them, and the start of the id that a recorded run gives them.
+const REFINEMENTS: &[(&str, &str)] = &[
+    ("acks-1.unreplicated-writes", "acks-1."),
+    ("election.outside-isr", "unclean-election"),
+    ("failover.leader-crashed", "disk.unsynced-data-lost"),
+    ("recovery.truncated-log", "disk.unsynced-data-lost"),
+    ("retention.broker-config-ignored", "log.start-offset-advanced"),
+];
+
+/// Returns true if `rerun` is the cause `original`, or a more precise name for it.
+pub fn is_same_cause(original: &str, rerun: &str) -> bool {
+    original == rerun
+        || REFINEMENTS.iter().any(|(id, start)| *id == original && rerun.starts_with(start))
+}
+
 impl Target {
     /// Returns the first diagnosis that accounts for one of the anomalies.
     pub fn diagnosis<'a>(&self, diagnoses: &'a [Diagnosis]) -> Option<&'a Diagnosis> {
@@ -23,11 +38,13 @@ impl Target {
     /// Narrows the target to the anomaly of `diagnosis`, and to its cause if that is known.
     #[must_use]
     pub fn narrowed(&self, diagnosis: Option<&Diagnosis>) -> Self {
-        let anomaly = diagnosis.map(|diagnosis| &diagnosis.anomaly).or(self.anomalies.first());
+        let anomaly = diagnosis.map(|it| &it.anomaly).filter(|it| self.anomalies.contains(it));
+        let anomaly = anomaly.or(self.anomalies.first());
         // Do not require an `.unexplained` cause to match. A rerun records more evidence than an
         // imported history, so it may find the actual cause.
         let explained = diagnosis.filter(|diagnosis| {
-            diagnosis.basis != Basis::Unknown || !diagnosis.cause.ends_with(".unexplained")
+            diagnosis.cause != "log.truncated"
+                && (diagnosis.basis != Basis::Unknown || !diagnosis.cause.ends_with(".unexplained"))
         });
         Self {
             anomalies: anomaly.into_iter().cloned().collect(),
@@ -37,7 +54,10 @@ impl Target {
 
     pub(super) fn matches(&self, verdict: &Verdict, cause: Option<&str>) -> bool {
         verdict.broken().any(|name| self.anomalies.iter().any(|anomaly| anomaly == name))
-            && self.cause.as_deref().is_none_or(|required| cause == Some(required))
+            && self
+                .cause
+                .as_deref()
+                .is_none_or(|required| cause.is_some_and(|it| is_same_cause(required, it)))
     }
 }
 
@@ -67,6 +87,8 @@ mod tests {
         assert!(target.matches(&lost, isolated));
         assert!(!target.matches(&lost, race));
         assert!(!target.matches(&Verdict::default(), isolated));
+        let logged = Target { cause: Some("acks-1.unreplicated-writes".into()), ..target.clone() };
+        assert!(logged.matches(&lost, race) && !logged.matches(&lost, Some("unclean-election")));
         assert!(Target { cause: None, ..target }.matches(&lost, race));
     }
 }

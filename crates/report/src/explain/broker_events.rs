@@ -4,18 +4,25 @@ use checkers::internal::diagnosis::{node_list, offset_range};
 use history::BatchMark;
 use history::broker::{BrokerChange as Change, Election};
 
+/// Old releases log every config of a topic, not only its overrides.
+const SHOWN_CONFIGS: [&str; 3] =
+    ["min.insync.replicas", "retention.ms", "unclean.leader.election.enable"];
+/// A compacted segment can have a gap after every batch.
+const MAX_RUNS: usize = 8;
+
 /// Describes `change` for a timeline. Returns `None` for events that are too minor to show.
 pub(super) fn describe(change: &Change) -> Option<String> {
-    let field = |name: &str, value: &Option<i64>| {
-        value.map_or_else(String::new, |value| format!(", {name} {value}"))
-    };
     Some(match change {
         Change::Started => "starts".to_owned(),
         Change::UncleanStart => "recovers from an unclean shutdown".to_owned(),
         Change::ShuttingDown => "shuts down".to_owned(),
         Change::Fenced { broker } => format!("fences n{broker}: session expired"),
         Change::Unfenced { broker } => format!("unfences n{broker}"),
-        Change::Config { topic: Some(_), name, value } => format!("topic config {name}={value}"),
+        Change::Config { topic: Some(_), name, value }
+            if SHOWN_CONFIGS.contains(&name.as_str()) =>
+        {
+            format!("topic config {name}={value}")
+        }
         Change::Assigned { replicas } => {
             format!("creates the partition on {}", node_list(replicas))
         }
@@ -34,26 +41,32 @@ pub(super) fn describe(change: &Change) -> Option<String> {
             format!("becomes leader in epoch {epoch}: log end {log_end}{isr}")
         }
         Change::Follower { epoch, log_end, high_watermark, leader } => {
-            let role =
-                leader.map_or_else(|| "has no leader".to_owned(), |id| format!("follows n{id}"));
+            let role = leader
+                .map_or_else(|| "becomes a follower".to_owned(), |id| format!("follows n{id}"));
             format!(
                 "{role} in epoch {epoch}: log end {log_end}{}",
-                field("high watermark", high_watermark)
+                field("high watermark", *high_watermark)
             )
         }
         Change::LeaderRecovering => "takes over in the RECOVERING state".to_owned(),
         Change::IsrShrinkRequested { isr, high_watermark, log_end } => format!(
             "proposes ISR {}{}{}",
             node_list(isr),
-            field("log end", log_end),
-            field("high watermark", high_watermark)
+            field("log end", *log_end),
+            field("high watermark", *high_watermark)
         ),
         Change::Isr { isr } => format!("ISR is now {}", node_list(isr)),
         Change::Truncated { offset, high_watermark } => {
-            format!("truncates to offset {offset}{}", field("below high watermark", high_watermark))
+            format!(
+                "truncates to offset {offset}{}",
+                field("below high watermark", *high_watermark)
+            )
         }
         Change::Loaded { log_end } => format!("loads its log: log end {log_end}"),
         Change::RecoveryTruncated => "discards segments during log recovery".to_owned(),
+        Change::LogStart { offset, reason } if reason.is_empty() => {
+            format!("log start offset is now {offset}")
+        }
         Change::LogStart { offset, reason } => {
             format!("log start offset is now {offset} ({reason})")
         }
@@ -63,24 +76,63 @@ pub(super) fn describe(change: &Change) -> Option<String> {
             format!(
                 "has {}{}",
                 epochs(batches),
-                field("first bad CRC at offset", &damaged.first().copied())
+                field("first bad CRC at offset", damaged.first().copied())
             )
         }
+        _ => return describe_rare(change),
+    })
+}
+
+fn describe_rare(change: &Change) -> Option<String> {
+    Some(match change {
+        Change::Offline { epoch } => {
+            format!("sees no leader{}", field("epoch", epoch.map(i64::from)))
+        }
+        Change::IsrChangeRejected => "its ISR change is rejected".to_owned(),
+        Change::LogCreated => "creates an empty replica".to_owned(),
+        Change::LogReset { offset } => format!("discards its log and continues at offset {offset}"),
+        Change::SegmentDeleted { base_offset, config, limit, largest_timestamp_ms } => format!(
+            "deletes the segment at offset {base_offset}: {config}{}{}",
+            limit.map_or_else(String::new, |limit| format!("={limit}")),
+            field("largest timestamp", *largest_timestamp_ms)
+        ),
+        Change::HighWatermarkDecreased { from, to } => {
+            format!("high watermark falls from {from} to {to}")
+        }
+        Change::LogDirFailed { dir } => format!("log directory {dir} fails"),
+        Change::SessionExpired => "loses its ZooKeeper session".to_owned(),
+        Change::OffsetReset { from, to } => format!(
+            "consumer resets its offset{}{}",
+            from.map_or_else(String::new, |from| format!(" from {from}")),
+            if to.is_empty() { String::new() } else { format!(" to {to}") }
+        ),
+        Change::TruncationDetected { position, offset } => format!(
+            "consumer detects a truncation{}{}",
+            field("position", *position),
+            field("first divergent offset", *offset)
+        ),
         _ => return None,
     })
 }
 
+fn field(name: &str, value: Option<i64>) -> String {
+    value.map_or_else(String::new, |value| format!(", {name} {value}"))
+}
+
+/// Lists the contiguous offsets of each epoch.
 fn epochs(batches: &[BatchMark]) -> String {
-    let ranges = batches.chunk_by(|a, b| a.epoch == b.epoch).map(|run| {
-        format!(
-            "{} from epoch {}",
-            offset_range((run[0].first, run[run.len() - 1].last)),
-            run[0].epoch
-        )
+    let mut runs =
+        batches.chunk_by(|a, b| a.epoch == b.epoch && b.first <= a.last.saturating_add(1));
+    let listed = runs.by_ref().take(MAX_RUNS).map(|run| {
+        let offsets = offset_range((run[0].first, run[run.len() - 1].last));
+        if run[0].epoch < 0 { offsets } else { format!("{offsets} from epoch {}", run[0].epoch) }
     });
-    if batches.is_empty() {
-        "an empty segment".to_owned()
-    } else {
-        ranges.collect::<Vec<_>>().join(", ")
+    let listed = listed.collect::<Vec<_>>().join(", ");
+    match (batches.last(), runs.count()) {
+        (None, _) => "an empty segment".to_owned(),
+        (_, 0) => listed,
+        (Some(last), more) => {
+            format!("{listed}, and {more} more ranges up to offset {}", last.last)
+        }
     }
 }

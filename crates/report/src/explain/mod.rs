@@ -6,10 +6,12 @@
 //! | `timeline.rs` | merges client, fault and replica events | yes |
 //! | `broker_events.rs` | describes imported broker events | yes |
 //! | `node_logs.rs` | relevant lines of a run's node logs | reads files |
+//! | `overview.rs` | words the overview of broker files | yes |
 //! | `text.rs` | formats explanations for the terminal | yes |
 
 mod broker_events;
 mod node_logs;
+mod overview;
 mod subject;
 mod text;
 mod timeline;
@@ -20,6 +22,8 @@ use checkers::internal::diagnosis::record_fate;
 pub use checkers::internal::diagnosis::{Basis, Diagnosis, diagnose};
 use checkers::{Validity, Verdict};
 use history::History;
+pub use overview::overview_report;
+pub(crate) use overview::{Limits, Screen};
 use rig::internal::run::store::RunDir;
 use serde::Serialize;
 pub(crate) use subject::Subject;
@@ -62,7 +66,7 @@ pub struct Cause {
 }
 
 /// The explanation of one subject.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Explanation {
     #[serde(flatten)]
     pub subject: Subject,

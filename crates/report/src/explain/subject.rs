@@ -11,8 +11,9 @@ use serde::Serialize;
 
 use crate::offset_events::{has_partition, log};
 
-/// The maximum number of partitions whose timelines are shown without being selected.
+/// Timelines of whole partitions are shown without being selected only for input within these limits.
 const MAX_PARTITIONS: usize = 5;
+const MAX_EVENTS: usize = 200;
 
 /// A record of a partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -79,6 +80,7 @@ impl Resolver<'_> {
         if subjects.is_empty()
             && self.history.operations.is_empty()
             && partitions.len() <= MAX_PARTITIONS
+            && self.history.broker_events.len() <= MAX_EVENTS
         {
             subjects.extend(partitions.into_iter().map(|name| self.of_partition(name)));
         }

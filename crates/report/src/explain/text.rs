@@ -57,7 +57,9 @@ pub fn explanation_report(explanations: &[Explanation], started_ns: Option<i64>)
         if subject.anomaly.is_some() && reported.any(|it| subject.diagnoses.first() == Some(it)) {
             continue;
         }
-        let findings = diagnosis_report(&subject.diagnoses, true);
+        // Broker logs can show the same cause in thousands of partitions.
+        let has_records = subject.diagnoses.iter().any(|it| it.ids.is_some());
+        let findings = diagnosis_report(&subject.diagnoses, has_records);
         let sentence = cause.as_ref().map(|cause| &cause.sentence).or(missing.as_ref());
         if let Some(anomaly) = &subject.anomaly
             && (findings.is_empty() || subject.diagnoses[0].anomaly != *anomaly)

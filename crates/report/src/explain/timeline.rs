@@ -28,6 +28,9 @@ const AFTER_NS: u64 = 1_000_000_000;
 /// Extra time included for imported logs, which covers Kafka's default session and lag timeouts.
 const LOG_MARGIN_NS: u64 = 60_000_000_000;
 
+/// The number of imported events that the timeline of a finding shows before its last evidence.
+const MAX_LOGGED_EVENTS: usize = 80;
+
 /// A history, and the files and clock that its timelines refer to.
 pub struct Context<'a> {
     pub history: &'a History,
@@ -99,9 +102,14 @@ pub(super) fn timeline(context: &Context, subject: &Subject) -> Vec<Entry> {
     let log_window =
         window.start().saturating_sub(LOG_MARGIN_NS)..=window.end().saturating_add(LOG_MARGIN_NS);
     let mut untimed = BTreeSet::new();
-    for event in events_of(history, partition) {
-        let is_untimed = event.value.wall_ns.is_none() && untimed.insert(event.index);
-        if is_untimed || log_window.contains(&event.time_ns) {
+    let mut logged = events_of(history, partition);
+    logged.retain(|it| it.value.wall_ns.is_none() || log_window.contains(&it.time_ns));
+    // The evidence of a finding can span weeks, so keep only the events nearest to its end.
+    let end = logged.partition_point(|it| decisive.iter().any(|index| it.index <= *index));
+    let near = end.saturating_sub(MAX_LOGGED_EVENTS)..end + MAX_LOGGED_EVENTS / 4;
+    for (position, event) in logged.into_iter().enumerate() {
+        untimed.extend(event.value.wall_ns.is_none().then_some(event.index));
+        if subject.anomaly.is_none() || near.contains(&position) || cited.contains(&event.index) {
             let text = broker_events::describe(&event.value.change);
             events.extend(
                 text.map(|text| {

@@ -31,7 +31,7 @@ use partitions::{Partition, partitions};
 use rates::{Rates, rates, rounded};
 use serde::Serialize;
 
-use crate::explain::{Context, Diagnosis, Explanation, diagnose, explain, subjects};
+use crate::explain::{Context, Diagnosis, Explanation, Screen, diagnose, explain, subjects};
 use crate::fault_context::time_with_fault;
 use crate::verdict_summary::summary_rows;
 pub use stored::{leave_page, page_of_input, page_of_run};
@@ -46,8 +46,11 @@ const PLOTS_STYLE: &str = include_str!("uplot/uPlot.min.css");
 /// Maximum number of timelines. Each one scans the node logs.
 const MAX_EXPLANATIONS: usize = 6;
 
+/// Maximum number of ranges listed for one cause.
+const MAX_RANGES: usize = 1_000;
+
 /// The report's header.
-#[derive(Clone, Debug, Default)]
+#[derive(Debug, Default)]
 struct Header {
     title: String,
     /// Name-value pairs, such as the broker count and the seed.
@@ -58,6 +61,7 @@ struct Header {
     in_progress: bool,
     /// The command that prints the full details.
     command: String,
+    overview: Option<Screen>,
 }
 
 /// The JSON data embedded in the page.
@@ -66,6 +70,7 @@ struct Data<'a> {
     title: &'a str,
     valid: String,
     headline: String,
+    overview: &'a Option<Screen>,
     findings: Vec<Finding<'a>>,
     summary: Vec<(&'static str, String)>,
     checks: &'a BTreeMap<String, CheckReport>,
@@ -140,14 +145,18 @@ fn page(context: &Context, header: &Header) -> Result<String, serde_json::Error>
         explanations
             .extend(subjects.into_iter().take(MAX_EXPLANATIONS).map(|it| explain(context, it)));
     }
-    let findings = diagnoses.iter().filter(|it| it.is_informative()).map(|diagnosis| Finding {
+    let causes = diagnoses.chunk_by(|a, b| a.cause == b.cause);
+    let shown = causes.flat_map(|group| group.iter().take(MAX_RANGES));
+    let findings = shown.filter(|it| it.is_informative()).map(|diagnosis| Finding {
         diagnosis,
         extent: diagnosis.extent(),
         explanation: explanations.iter().find(|it| it.subject.diagnoses.first() == Some(diagnosis)),
     });
     let examples = || verdict.anomalies.values().flat_map(|found| &found.examples);
     let cited: BTreeSet<u64> = examples().flat_map(|example| example.ops.iter().copied()).collect();
-    let affected: BTreeSet<String> = examples().filter_map(|example| example.key.clone()).collect();
+    let diagnosed = diagnoses.iter().take(MAX_RANGES).filter_map(|it| it.partition.clone());
+    let affected: BTreeSet<String> =
+        examples().filter_map(|it| it.key.clone()).chain(diagnosed).collect();
     let evidence = diagnoses.iter().flat_map(|diagnosis| diagnosis.events.iter().copied());
     let times = times_of(history, cited.iter().copied().chain(evidence));
     let stats = &verdict.stats;
@@ -158,6 +167,7 @@ fn page(context: &Context, header: &Header) -> Result<String, serde_json::Error>
         title: &header.title,
         valid: verdict.valid.to_string(),
         headline: verdict.headline(),
+        overview: &header.overview,
         findings: findings.collect(),
         summary: summary_rows(verdict),
         checks: &verdict.checks,

@@ -478,7 +478,7 @@ function choose(found, example, button, box) {
 }
 
 function verdictDetails(parent) {
-  for (const reason of run.reasons) parent.append(element("p", {}, reason));
+  for (const reason of hasOnlyBrokerFiles() ? [] : run.reasons) parent.append(element("p", {}, reason));
   for (const warning of run.warnings) parent.append(element("p", { class: "small" }, "Warning: " + warning));
   anomalies(parent, run.anomalies.filter((found) => !isConsequence(found)));
 }
@@ -516,12 +516,36 @@ function anomalies(parent, list) {
 
 const VERDICTS = { valid: "\u2713 Valid", invalid: "\u2717 Invalid", unknown: "? Unknown" };
 
+/* Broker files alone have no operations, so their overview takes the place of the verdict. */
+const hasOnlyBrokerFiles = () => run.overview !== null && run.operations === 0;
+
+function brokerOverview() {
+  if (!run.overview) return [];
+  const { severity, headline, columns, rows, more, sections } = run.overview;
+  const tone = { lost: "invalid", "at-risk": "unknown", unavailable: "unknown" }[severity] || "valid";
+  const parts = [hasOnlyBrokerFiles() ? element("p", { class: "verdict " + tone }, headline) : element("h2", {}, headline)];
+  if (rows.length > 0) {
+    const row = (kind, cells) => element("tr", {}, ...cells.map((cell) => element(kind, {}, cell)));
+    const table = element("table", { class: "list" }, element("thead", {}, row("th", columns)), element("tbody", {}, ...rows.map((cells) => row("td", cells))));
+    parts.push(element("div", { class: "scroll overview", tabindex: "0" }, table));
+  }
+  if (more) parts.push(element("p", { class: "small" }, more));
+  const entries = sections.flatMap(([label, texts]) => [element("dt", {}, label), element("dd", {}, ...texts.map((text) => element("div", {}, text)))]);
+  return [...parts, element("dl", { class: "summary" }, ...entries)];
+}
+
 function head(parent) {
+  if (hasOnlyBrokerFiles()) {
+    const caveat = "The verdict is unknown: broker files do not show which writes were acknowledged.";
+    parent.append(element("h1", {}, run.title), ...brokerOverview(), ...findings(), element("p", { class: "small" }, caveat));
+    return;
+  }
   const facts = [...run.facts, ["Duration", seconds(run.duration_s)], ["Operations", run.operations.toLocaleString("en")]];
   if (run.gap) facts.push(["Longest time without an acknowledged send", seconds(run.gap[0]) + ", from " + seconds(run.gap[1])]);
   parent.append(
     element("h1", {}, run.title),
     element("p", { class: "verdict " + run.valid }, VERDICTS[run.valid] + ": " + run.headline),
+    ...brokerOverview(),
     ...findings(),
     element("dl", { class: "summary" }, ...run.summary.flatMap(([label, text]) => [element("dt", {}, label), element("dd", {}, text)])),
     element("ul", { class: "facts" }, ...facts.map(([name, value]) => element("li", {}, name + " ", element("b", {}, value)))),
@@ -555,7 +579,7 @@ function drawAll() {
   for (const old of plots.splice(0)) old.destroy();
   document.getElementById("plots").replaceChildren();
   document.getElementById("partition").replaceChildren();
-  overview(document.getElementById("plots"));
+  if (!hasOnlyBrokerFiles()) overview(document.getElementById("plots"));
   partitionView(document.getElementById("partition"));
 }
 

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use checkers::internal::diagnosis::{Fault, events_of, faults};
-use history::broker::BrokerChange;
-use history::{Effect, History, NameId, Probe};
+use checkers::internal::diagnosis::{BrokerLogs, Fault, faults};
+use history::broker::{BrokerChange, BrokerEvent};
+use history::{At, Effect, History, NameId, Probe};
 use serde::Serialize;
 
 use super::last_stable::{LastStable, last_stable};
@@ -16,6 +16,8 @@ const MAX_PROBES: usize = 60_000;
 const MAX_PROBES_PER_REPLICA: usize = 800;
 /// Maximum number of leader, ISR or consumer changes shown per partition.
 const MAX_CHANGES: usize = 2_000;
+/// The number of partitions that are charted from broker logs, which may cover a whole cluster.
+const MAX_LOGGED_PARTITIONS: usize = 1_000;
 
 /// The chart shows a gap between two samples if their distance exceeds both this many median
 /// sampling intervals and [`MIN_GAP_NS`].
@@ -73,6 +75,14 @@ pub(super) fn partitions(history: &History, first: &BTreeSet<String>) -> Vec<Par
     outages.retain(|fault| fault.has_any(&[Effect::Crash, Effect::Shutdown, Effect::Pause]));
     let mut names: Vec<&str> = names.into_iter().collect();
     names.sort_by_key(|name| (!first.contains(*name), name.starts_with("__"), natural(name)));
+    let logs = BrokerLogs::new(history);
+    let restarts = history.broker_events.iter().filter(|event| {
+        matches!(event.value.change, BrokerChange::Started | BrokerChange::Fenced { .. })
+    });
+    let restarts: Vec<_> = restarts.collect();
+    if !history.broker_events.is_empty() {
+        names.truncate(MAX_LOGGED_PARTITIONS);
+    }
     let mut left = MAX_PROBES;
     let mut partitions = Vec::new();
     for name in names {
@@ -102,7 +112,7 @@ pub(super) fn partitions(history: &History, first: &BTreeSet<String>) -> Vec<Par
             partition.observe(probe.answered_ns, leader, &probe.state.isr, is_gap);
         }
         if leaders.is_empty() {
-            partition.observe_logs(history);
+            partition.observe_logs(history, &logs, &restarts);
         }
         partition.readers = readers(history, name);
         partition.last_stable = last_stable(history, name);
@@ -180,9 +190,16 @@ impl Partition {
     }
 
     /// Adds the leaders in imported logs. Each lasts until it is fenced, restarted or replaced.
-    fn observe_logs(&mut self, history: &History) {
+    fn observe_logs(
+        &mut self,
+        history: &History,
+        logs: &BrokerLogs,
+        restarts: &[&At<BrokerEvent>],
+    ) {
+        let mut events = [logs.of(&self.key), restarts].concat();
+        events.sort_by_key(|event| event.index);
         let mut current: Option<((String, i32), &[i32])> = None;
-        for event in events_of(history, &self.key) {
+        for event in events {
             let node = &event.value.node;
             let leads =
                 |name: &str| current.as_ref().is_some_and(|((leader, _), _)| leader == name);

@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 
+use checkers::internal::diagnosis::overview::Overview;
 use checkers::{Validity, Verdict};
 use history::History;
 use rig::internal::process::exit::Failure;
@@ -12,7 +13,7 @@ use tracing::warn;
 use workloads::Acks;
 
 use super::{Header, page};
-use crate::explain::Context;
+use crate::explain::{Context, Limits, Screen};
 use crate::plain_text::shell_path;
 
 /// Renders the report of `run`. Set `in_progress` for a run in progress, to make the page refresh
@@ -34,6 +35,7 @@ pub fn page_of_run(
         started_at,
         in_progress,
         command: format!("highwater {command} {path}"),
+        overview: None,
     };
     let run_dir = Some(run.path());
     render(
@@ -42,16 +44,17 @@ pub fn page_of_run(
     )
 }
 
-/// Renders the report of any input.
-pub fn page_of_input(input: &Input) -> Result<String, Failure> {
+/// Renders the report of any input. `overview` summarizes its broker files.
+pub fn page_of_input(input: &Input, overview: Option<&Overview>) -> Result<String, Failure> {
     if let Some(run) = &input.run_dir {
         return page_of_run(run, &input.history, &input.verdict, false);
     }
     let started_at =
         input.started_ns().map(|ns| chrono::DateTime::from_timestamp_nanos(ns).to_rfc3339());
+    let overview = overview.map(|it| Screen::new(it, Limits::PAGE));
     render(
         &Context::of(input),
-        &Header { title: input.name.clone(), started_at, ..Header::default() },
+        &Header { title: input.name.clone(), started_at, overview, ..Header::default() },
     )
 }
 

@@ -31,6 +31,9 @@ const SCHEDULE_FLAGS: [&str; 7] = [
     "time-limit",
 ];
 
+/// The `anomaly` of a diagnosis of records that broker logs show to be lost or at risk.
+const LOGGED_LOSSES: [&str; 3] = ["truncation", "election", "early-deletion"];
+
 /// A history to reproduce.
 pub(super) struct Incident<'a> {
     pub(super) args: &'a IncidentArgs,
@@ -44,6 +47,8 @@ pub(super) struct Incident<'a> {
     parameters: Vec<Parameter>,
     /// The faults that an inferred plan omits.
     unsupported: BTreeSet<String>,
+    /// How the inferred plan differs from the input.
+    pub(super) notes: Vec<String>,
 }
 
 /// One way to reproduce an incident.
@@ -71,22 +76,34 @@ impl<'a> Incident<'a> {
         } else {
             args.anomaly.iter().map(|name| parse_anomaly(name)).collect::<Result<_, _>>()?
         };
-        if anomalies.is_empty() && !args.test.print_scenario && !args.test.print_plan {
+        let mut target = Target { anomalies, cause: None };
+        let findings = diagnose(&input.history, &input.verdict);
+        let logged = findings.iter().find(|it| LOGGED_LOSSES.contains(&it.anomaly.as_str()));
+        let diagnosis = target.diagnosis(&findings).or(logged).cloned();
+        let (mut original, parameters, unsupported, mut notes) =
+            if let Some(plan) = recorded_plan(&input)? {
+                (plan, Vec::new(), BTreeSet::new(), Vec::new())
+            } else {
+                let none = Diagnosis::default();
+                let found = diagnosis.as_ref().or(findings.first()).unwrap_or(&none);
+                let inferred = infer(&input.history, found, Plan::default());
+                (inferred.plan, inferred.parameters, inferred.unsupported, inferred.notes)
+            };
+        if let Some(logged) = logged.filter(|_| target.anomalies.is_empty()) {
+            let hypothesis = Hypothesis::new(&input.history, &Key::from("t-0"), logged);
+            target
+                .anomalies
+                .push(hypothesis.as_ref().map_or("lost-write", Hypothesis::anomaly).to_owned());
+        }
+        if target.anomalies.is_empty() && !args.test.print_scenario && !args.test.print_plan {
             return Err(Failure::usage(format!(
                 "{} has no violation to reproduce; select one with --anomaly NAME",
                 input.name
             )));
         }
-        let target = Target { anomalies, cause: None };
-        let findings = diagnose(&input.history, &input.verdict);
-        let diagnosis = target.diagnosis(&findings).cloned();
-        let (mut original, parameters, unsupported) = if let Some(plan) = recorded_plan(&input)? {
-            (plan, Vec::new(), BTreeSet::new())
-        } else {
-            let cause = diagnosis.as_ref().or(findings.first()).map_or("", |found| &found.cause);
-            let inferred = infer(&input.history, cause, Plan::default());
-            (inferred.plan, inferred.parameters, inferred.unsupported)
-        };
+        if args.test.patch.cluster.system.is_some() {
+            notes.clear();
+        }
         // The name of a scenario's run comes from its file, and may not be valid for `--name`.
         "replay".clone_into(&mut original.name);
         let cluster = &mut original.cluster;
@@ -120,7 +137,7 @@ impl<'a> Incident<'a> {
                 input.name
             )));
         }
-        Ok(Self { args, given, input, target, diagnosis, original, parameters, unsupported })
+        Ok(Self { args, given, input, target, diagnosis, original, parameters, unsupported, notes })
     }
 
     pub(super) fn jobs(&self, plan: &Plan) -> usize {
@@ -147,8 +164,8 @@ impl<'a> Incident<'a> {
     }
 
     pub(super) fn hypothesis(&self) -> Option<Hypothesis> {
-        let cause = self.diagnosis.as_ref().map_or("", |diagnosis| &diagnosis.cause);
-        Hypothesis::new(&self.input.history, &self.partition(&self.original), cause)
+        let diagnosis = self.diagnosis.clone().unwrap_or_default();
+        Hypothesis::new(&self.input.history, &self.partition(&self.original), &diagnosis)
     }
 
     pub(super) fn replay(&self, by: By) -> Result<Replay, Failure> {
@@ -212,15 +229,10 @@ impl<'a> Incident<'a> {
         plan.nemesis.faults.clear();
         hypothesis.prepare(&mut plan, &self.partition(&self.original));
         let plan = self.overridden(plan)?;
-        let program = hypothesis.program(&plan, &self.partition(&plan));
-        let mut unused = vec!["controllers", "time-limit", "nemesis", "nemesis-script"];
-        if !matches!(hypothesis, Hypothesis::Outages(_)) {
-            unused.extend(["brokers", "topics", "partitions"]);
-            unused.extend(["rate", "producers", "consumers", "consumer-mode"]);
-        }
+        let program = hypothesis.program(&plan, &self.partition(&plan))?;
         let description = hypothesis.description();
         let replay = self.with_program(plan, &program, format!("Hypothesis: {description}"))?;
-        let parameters = self.parameters_except(&unused);
+        let parameters = self.parameters_except(&hypothesis.unused_flags());
         Ok(Replay { hypothesis: Some(description), parameters, ..replay })
     }
 

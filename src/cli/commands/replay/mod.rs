@@ -7,7 +7,7 @@ use std::path::Path;
 
 use campaign::internal::replay::{
     Attempts, ClusterTrials, Criteria, Minimized, Parameter, Tally, Target, Trials as _, is_fault,
-    minimize,
+    is_same_cause, minimize,
 };
 use campaign::internal::write_file;
 use rig::internal::process::console::{Console, print, print_notice};
@@ -57,12 +57,14 @@ pub(super) fn replay(args: &ReplayArgs) -> Result<Exit, Failure> {
             "other_findings": results.other_findings,
             "hypothesis": replay.hypothesis,
             "parameters": replay.parameters,
+            "notes": incident.notes,
             "omitted_faults": replay.unsupported,
         }))?;
     } else {
         let mut text = rate_text(target, tally);
         for (cause, count) in &results.causes {
-            let is_same = incident.diagnosis.as_ref().is_some_and(|found| found.cause == *cause);
+            let is_same =
+                incident.diagnosis.as_ref().is_some_and(|it| is_same_cause(&it.cause, cause));
             let which = if is_same { "the same" } else { "another" };
             let _ = write!(text, "\n  {count} with {which} diagnosis: {cause}");
         }
@@ -192,6 +194,9 @@ fn origin_text(incident: &Incident<'_>, replay: &Replay) -> String {
     }
     if incident.is_inferred() {
         row("assumed", "the defaults of `highwater test` for all other configs and timeouts");
+    }
+    for note in &incident.notes {
+        row("note", note);
     }
     for fault in &replay.unsupported {
         row("omitted", &format!("`{fault}` events, which no step can repeat"));

@@ -1,0 +1,94 @@
+//! Matches the findings in broker files with the known bugs of their Kafka release.
+
+use std::collections::BTreeSet;
+
+use checkers::internal::diagnosis::overview::{Candidate, Overview};
+use rig::internal::process::exit::Failure;
+use rig::internal::scenario::{Scenario, find, track_record};
+
+use super::file::{built_in, parse};
+use super::issue::{Issue, numeric_version};
+
+/// The bugs without a signature of their own that broker files show as each cause. Other things
+/// produce these causes too, so the logged release must be known to lack the fix.
+const SYMPTOMS: &[(&str, &str)] = &[
+    ("isr.member-lacked-records", "KAFKA-14617"),
+    ("isr.member-lacked-records", "KAFKA-18991"),
+    ("recovery.truncated-log", "KAFKA-15375"),
+    ("recovery.truncated-log", "#an-io-error-during-log-recovery-truncates-the-log"),
+    ("replicas.diverged", "KAFKA-17076"),
+    ("retention.broker-config-ignored", "KAFKA-17584"),
+    ("transaction.missing-marker", "KAFKA-14884"),
+];
+
+fn kafka_issues() -> Result<Vec<Issue>, Failure> {
+    let mut issues = parse(&built_in()?, &[])?;
+    issues.retain(|issue| issue.system == "kafka");
+    Ok(issues)
+}
+
+/// Returns the known bugs that fit a finding of `overview`, in the order of the findings.
+pub fn candidates(overview: &Overview) -> Result<Vec<Candidate>, Failure> {
+    let issues = kafka_issues()?;
+    let (mut seen, mut found) = (BTreeSet::new(), Vec::<Candidate>::new());
+    for risk in overview.partitions.iter().flat_map(|it| &it.at_risk) {
+        if !seen.insert((&risk.cause, &risk.release)) {
+            continue;
+        }
+        for issue in issues.iter().filter(|it| fits(it, &risk.cause, risk.release.as_deref())) {
+            if found.iter().all(|known| known.link != issue.link) {
+                found.push(Candidate {
+                    cause: risk.cause.clone(),
+                    release: risk.release.clone(),
+                    title: issue.title.clone(),
+                    link: issue.link.clone(),
+                    seen_in: String::from(issue.versions.clone()).trim_start_matches('=').into(),
+                    fixed: issue.fixed.clone(),
+                });
+            }
+        }
+    }
+    Ok(found)
+}
+
+fn fits(issue: &Issue, cause: &str, release: Option<&str>) -> bool {
+    let (release, fixed) = (release.and_then(numeric_version), issue.fixed.as_deref());
+    let is_fixed =
+        fixed.and_then(numeric_version).zip(release.as_ref()).is_some_and(|(a, b)| a <= *b);
+    let is_listed = |(symptom, bug): &(&str, &str)| *symptom == cause && issue.link.ends_with(bug);
+    !is_fixed && (issue.signature == cause || (release.is_some() && SYMPTOMS.iter().any(is_listed)))
+}
+
+/// Returns the scenario of the first known bug that explains `cause`. A bug with that signature
+/// counts even if `release` has its fix, which the scenario can then confirm.
+pub(crate) fn scenario_of(cause: &str, release: Option<&str>) -> Option<Scenario> {
+    let mut issues = kafka_issues().ok().filter(|_| !cause.is_empty())?;
+    issues.retain(|issue| issue.signature == cause || fits(issue, cause, release));
+    let scenario = match issues.first()? {
+        Issue { scenario: Some(name), .. } => find(std::slice::from_ref(name)).ok()?.pop(),
+        Issue { link, .. } => track_record()
+            .ok()?
+            .into_iter()
+            .find(|scenario| scenario.source.first().is_some_and(|id| link.ends_with(id.as_str()))),
+    };
+    scenario.filter(|it| !it.needs_java_client)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn bug_is_a_candidate_only_for_its_cause_and_before_its_fix() {
+        let issues = kafka_issues().unwrap();
+        let count = |cause, release| issues.iter().filter(|it| fits(it, cause, release)).count();
+        let adopted = "follower.hw-adopted-before-truncation";
+        assert_eq!([Some("3.4.0"), Some("3.4.1"), None].map(|it| count(adopted, it)), [1, 0, 1]);
+        let hanging = "transaction.missing-marker";
+        assert_eq!([Some("2.8"), Some("3.6"), None].map(|it| count(hanging, it)), [1, 0, 0]);
+        assert_eq!(count("unclean-election", Some("3.4.0")), 0);
+        for (cause, bug) in SYMPTOMS {
+            assert!(issues.iter().any(|it| it.link.ends_with(bug)), "{cause}: {bug}");
+        }
+    }
+}

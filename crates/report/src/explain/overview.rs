@@ -1,0 +1,327 @@
+//! Words the overview of broker files, for a terminal and for the HTML page.
+
+use std::collections::BTreeSet;
+use std::fmt::Write as _;
+
+use checkers::internal::diagnosis::overview::{
+    Advice, AtRisk, Candidate, Examined, Overview, PartitionSummary,
+};
+use checkers::internal::diagnosis::{Basis, Comparison, OpenTransaction, Severity, offset_range};
+use chrono::DateTime;
+use serde::Serialize;
+
+use crate::plain_text::{sanitized, wrapped};
+use crate::table::{Format, Table};
+
+/// The width of a section's label in a terminal.
+const LABEL_WIDTH: usize = 12;
+/// The number of node names that are spelled out.
+const MAX_NODES: usize = 9;
+
+/// The numbers of partitions, and of entries in each section, that are shown.
+#[derive(Clone, Copy)]
+pub(crate) struct Limits(usize, usize);
+
+impl Limits {
+    const TERMINAL: Self = Self(6, 2);
+    pub(crate) const PAGE: Self = Self(1_000, 50);
+}
+
+/// The text of an overview.
+#[derive(Debug, Serialize)]
+pub(crate) struct Screen {
+    severity: Option<Severity>,
+    headline: String,
+    columns: Vec<&'static str>,
+    rows: Vec<Vec<String>>,
+    /// Counts the rows that are not shown.
+    more: Option<String>,
+    sections: Vec<(&'static str, Vec<String>)>,
+}
+
+/// Formats `overview` for one screen of a terminal.
+pub fn overview_report(overview: &Overview) -> String {
+    let screen = Screen::new(overview, Limits::TERMINAL);
+    let mut text = wrapped(&screen.headline, 0) + "\n\n";
+    let mut table = Table::default().columns(screen.columns);
+    screen.rows.into_iter().for_each(|row| table.row(row));
+    if !table.is_empty() {
+        for line in table.lines(Format::Terminal).iter().chain(&screen.more) {
+            let _ = writeln!(text, "  {}", sanitized(line));
+        }
+        text.push('\n');
+    }
+    for (mut label, entries) in screen.sections {
+        for entry in entries {
+            let lines = wrapped(&entry, LABEL_WIDTH + 3);
+            let _ = writeln!(
+                text,
+                "  {:<LABEL_WIDTH$} {}",
+                std::mem::take(&mut label),
+                lines.trim_start()
+            );
+        }
+    }
+    text
+}
+
+impl Screen {
+    pub(crate) fn new(overview: &Overview, Limits(max_rows, max_entries): Limits) -> Self {
+        let shown = &overview.partitions[..overview.partitions.len().min(max_rows)];
+        let mut columns = vec!["partition", "offsets at risk", "cause", "events"];
+        let mut rows: Vec<_> = shown.iter().map(row).collect();
+        if shown.iter().all(|it| it.at_risk.is_empty()) {
+            columns.drain(1..3);
+            rows.iter_mut().for_each(|row| drop(row.drain(1..3)));
+        }
+        let limited = |mut entries: Vec<String>| {
+            if entries.len() > max_entries + 1 {
+                let rest = entries.split_off(max_entries).len();
+                entries.push(more(rest));
+            }
+            entries
+        };
+        let mut sections = vec![
+            ("replicas", limited(replicas(&overview.replicas))),
+            ("transactions", limited(transactions(overview))),
+            ("configs", limited(overview.configs.iter().map(advice).collect())),
+            ("known bugs", limited(overview.candidates.iter().map(candidate).collect())),
+            ("examined", vec![examined(&overview.examined, overview.replicas.len())]),
+            ("not examined", missing(overview).into_iter().collect()),
+        ];
+        sections.retain(|(_, entries)| !entries.is_empty());
+        Self {
+            severity: overview.partitions.first().map(|it| it.severity),
+            headline: headline(overview),
+            columns,
+            rows,
+            more: Some(overview.partitions.len() - shown.len()).filter(|it| *it > 0).map(more),
+            sections,
+        }
+    }
+}
+
+fn more(count: usize) -> String {
+    format!("and {count} more; `highwater explain --format json` lists all")
+}
+
+fn counted(count: usize, noun: &str) -> String {
+    match count {
+        1 => format!("1 {noun}"),
+        _ if noun.ends_with("sh") || noun.ends_with("ch") => format!("{count} {noun}es"),
+        _ => format!("{count} {noun}s"),
+    }
+}
+
+fn headline(overview: &Overview) -> String {
+    let parts = [
+        (Severity::Lost, "with lost or damaged records"),
+        (Severity::AtRisk, "with records at risk"),
+        (Severity::Unavailable, "with an outage"),
+        (Severity::Changed, "with changes, but no sign of harm"),
+    ];
+    let parts = parts.into_iter().filter_map(|(severity, text)| {
+        let count = overview.partitions.iter().filter(|it| it.severity == severity).count();
+        (count > 0).then(|| format!("{} {text}", counted(count, "partition")))
+    });
+    let parts: Vec<_> = parts.collect();
+    if !parts.is_empty() {
+        format!("Broker files show {}.", parts.join("; "))
+    } else if !overview.open_transactions.is_empty() {
+        "Nothing found in the broker files, except transactions that may be in progress.".to_owned()
+    } else if !overview.examined.has_logs {
+        "Nothing found in the broker files: no divergence, hole, bad CRC or open transaction."
+            .to_owned()
+    } else {
+        "Nothing found in the broker files: no election, ISR shrink, truncation, offline period or \
+         early deletion."
+            .to_owned()
+    }
+}
+
+fn row(summary: &PartitionSummary) -> Vec<String> {
+    let activity = &summary.activity;
+    let routine = activity.truncations - activity.truncations_below_hw;
+    let counts = [
+        (activity.truncations_below_hw, "truncation", " below HW".to_owned()),
+        (routine, "truncation", String::new()),
+        (
+            activity.early_deletions,
+            "early deletion",
+            activity.deleted_before.map(|it| format!(" before offset {it}")).unwrap_or_default(),
+        ),
+        (activity.elections, "election", String::new()),
+        (activity.isr_shrinks, "ISR shrink", String::new()),
+        (activity.failed_fetchers, "failed fetcher", String::new()),
+        (activity.consumer_resets, "consumer reset", String::new()),
+    ];
+    let counts = counts.into_iter().filter(|(count, ..)| *count > 0);
+    let mut events: Vec<_> =
+        counts.map(|(count, noun, rest)| counted(count, noun) + &rest).collect();
+    if activity.offline_periods > usize::from(activity.is_offline) {
+        events.push(format!("offline for {}", duration(activity.offline_ms)));
+    }
+    events.extend(activity.is_offline.then(|| "offline at the end".to_owned()));
+    let (offsets, cause) =
+        summary.at_risk.split_first().map_or_else(Default::default, |(worst, others)| {
+            let others =
+                if others.is_empty() { String::new() } else { format!(" (+{})", others.len()) };
+            let basis = if worst.basis == Basis::Inferred { " (inferred)" } else { "" };
+            (range(worst) + &others, format!("{}{basis}", worst.cause))
+        });
+    vec![summary.partition.clone(), offsets, cause, events.join(", ")]
+}
+
+fn range(risk: &AtRisk) -> String {
+    match (risk.first_offset, risk.last_offset) {
+        (Some(first), Some(last)) if first == last => first.to_string(),
+        (Some(first), Some(last)) => format!("{first}-{last}"),
+        (Some(first), None) => format!("from {first}"),
+        (None, _) => "unknown".to_owned(),
+    }
+}
+
+fn duration(ms: u64) -> String {
+    match ms {
+        ..120_000 => format!("{:.1} s", ms as f64 / 1e3),
+        120_000..7_200_000 => format!("{} min", ms / 60_000),
+        _ => format!("{} h", ms / 3_600_000),
+    }
+}
+
+/// Describes the defects, and then the partitions whose replicas agree or cannot be compared.
+fn replicas(comparisons: &[Comparison]) -> Vec<String> {
+    let mut entries = Vec::new();
+    for Comparison { partition, diverge_at, .. } in comparisons {
+        entries
+            .extend(diverge_at.map(|offset| format!("{partition} diverges at offset {offset}.")));
+    }
+    for Comparison { partition, replicas, .. } in comparisons {
+        for files in replicas {
+            let replica = &files.replica;
+            if let Some((hole, others)) = files.holes.split_first() {
+                let others = if others.is_empty() { "" } else { " and later ones" };
+                entries.push(format!(
+                    "{partition} lacks {}{others} in {replica}.",
+                    offset_range(*hole)
+                ));
+            }
+            let damaged = files.damaged.first();
+            entries.extend(
+                damaged.map(|at| format!("{partition} has a bad CRC at offset {at} in {replica}.")),
+            );
+        }
+    }
+    let with = |agree| comparisons.iter().filter(move |it| it.agree == agree);
+    let subject = |agree| {
+        let mut found = with(agree);
+        match (found.next()?, found.count()) {
+            (only, 0) => Some(only.partition.clone()),
+            (_, others) => Some(counted(others + 1, "partition")),
+        }
+    };
+    entries.extend(subject(Some(true)).map(|subject| {
+        let lagging = with(Some(true)).find_map(|it| {
+            let ends =
+                it.replicas.iter().filter_map(|files| Some((files.offsets?.1, &files.replica)));
+            let ((low, short), (high, long)) = ends.clone().min().zip(ends.max())?;
+            let partition = &it.partition;
+            (low < high).then(|| {
+                format!(" {partition} ends at offset {low} in {short}, and at {high} in {long}.")
+            })
+        });
+        format!(
+            "The replicas of {subject} agree on all common offsets.{}",
+            lagging.unwrap_or_default()
+        )
+    }));
+    entries.extend(subject(None).map(|it| format!("No two replicas of {it} could be compared.")));
+    entries
+}
+
+fn transactions(overview: &Overview) -> Vec<String> {
+    let describe = |open: &OpenTransaction| {
+        let age = open.age_ms.filter(|_| open.is_hanging).map(|ms| duration(ms.unsigned_abs()));
+        format!(
+            "{}: producer {} (epoch {}) has an open transaction from offset {}. The last stable \
+             offset is held at {}. {}",
+            open.partition,
+            open.producer_id,
+            open.producer_epoch,
+            open.first_offset,
+            open.last_stable_offset,
+            age.map_or("It may still be in progress.".to_owned(), |age| {
+                format!("It is {age} old; see kafka-transactions.sh find-hanging.")
+            })
+        )
+    };
+    let none = overview.open_transactions.is_empty() && !overview.replicas.is_empty();
+    let none = none.then(|| "None is open.".to_owned());
+    overview.open_transactions.iter().map(describe).chain(none).collect()
+}
+
+fn advice(advice: &Advice) -> String {
+    let Advice { name, change, .. } = advice;
+    match (&advice.value, &advice.source) {
+        (Some(value), Some(source)) => format!("{name}={value} ({source}). {change}"),
+        _ => format!("{name}, which the logs do not show: {change}"),
+    }
+}
+
+fn candidate(candidate: &Candidate) -> String {
+    let Candidate { cause, link, seen_in, .. } = candidate;
+    let title = candidate.title.as_ref().map_or(String::new(), |title| format!("{title}, "));
+    let fixed = candidate.fixed.as_ref().map_or(String::new(), |it| format!("; fixed in {it}"));
+    let release = candidate.release.as_deref().unwrap_or("an unknown release");
+    format!("Candidate for {cause} on {release}: {title}{link} (reproduced on {seen_in}{fixed}).")
+}
+
+fn names(nodes: &BTreeSet<String>) -> String {
+    if nodes.len() > MAX_NODES {
+        return counted(nodes.len(), "node");
+    }
+    nodes.iter().map(String::as_str).collect::<Vec<_>>().join(", ")
+}
+
+fn examined(examined: &Examined, compared: usize) -> String {
+    let mut parts = vec![counted(examined.partitions, "partition")];
+    if examined.events > 0 {
+        let mut text =
+            format!("{} from {}", counted(examined.events, "event"), names(&examined.nodes));
+        if !examined.releases.is_empty() {
+            let _ = write!(text, " (Kafka {})", names(&examined.releases));
+        }
+        if let Some((first, last)) = examined.period_ns {
+            let [first, last] =
+                [first, last].map(|ns| DateTime::from_timestamp_nanos(ns).format("%F %T"));
+            let _ = write!(text, ", {first} to {last} UTC");
+        }
+        let counts = [
+            (examined.crashes, "unclean start"),
+            (examined.failed_log_dirs, "log directory failure"),
+        ];
+        for (count, noun) in counts.into_iter().filter(|(count, _)| *count > 0) {
+            let _ = write!(text, ", with {}", counted(count, noun));
+        }
+        parts.push(text);
+    } else if examined.has_logs {
+        parts.push("broker logs without any event about replication".to_owned());
+    }
+    parts.extend((compared > 0).then(|| counted(examined.batches, "batch")));
+    parts.join("; ") + "."
+}
+
+fn missing(overview: &Overview) -> Option<String> {
+    let Examined { has_logs, missing_nodes, has_role_changes, .. } = &overview.examined;
+    let parts = [
+        (!has_logs).then(|| "Broker logs".to_owned()),
+        (*has_logs && !has_role_changes).then(|| "Leader changes (state-change.log)".to_owned()),
+        (!missing_nodes.is_empty()).then(|| format!("The logs of {}", names(missing_nodes))),
+        overview
+            .replicas
+            .is_empty()
+            .then(|| "Replica contents and transactions (segments or dumps)".to_owned()),
+    ];
+    let parts: Vec<_> = parts.into_iter().flatten().collect();
+    (!parts.is_empty()).then(|| parts.join(". ") + ".")
+}
