@@ -12,7 +12,10 @@ use futures_util::future::BoxFuture;
 use kafka_protocol::messages::{self, RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable, Encodable as _, HeaderVersion, Request};
 
+use crate::backoff::Backoff;
+use crate::denials;
 use crate::error::WireError;
+use crate::pacing::{self, Peer};
 
 /// A request of any type.
 pub trait Message: Sync {
@@ -35,20 +38,40 @@ pub trait Api: Message {
 /// A response that has not been decoded yet.
 #[derive(Debug)]
 pub struct RawResponse {
-    pub(crate) address: Arc<str>,
+    pub(crate) peer: Arc<Peer>,
     pub(crate) version: i16,
     pub(crate) payload: Bytes,
+    /// The request's frame, or `None` if it was not sent because it had just been denied.
+    pub(crate) request: Option<Vec<u8>>,
 }
 
 impl RawResponse {
-    pub(crate) fn decode<T: Decodable + HeaderVersion>(mut self) -> Result<T, WireError> {
+    pub(crate) fn decode<T: Decodable + HeaderVersion>(self) -> Result<T, WireError> {
+        let Self { peer, version, mut payload, .. } = self;
         let mut decode = || {
-            ResponseHeader::decode(&mut self.payload, T::header_version(self.version))?;
-            let response = T::decode(&mut self.payload, self.version)?;
-            anyhow::ensure!(self.payload.is_empty(), "{} trailing bytes", self.payload.len());
+            ResponseHeader::decode(&mut payload, T::header_version(version))?;
+            let response = T::decode(&mut payload, version)?;
+            anyhow::ensure!(payload.is_empty(), "{} trailing bytes", payload.len());
             Ok(response)
         };
-        decode().map_err(|error| WireError::malformed(&self.address, &error))
+        decode().map_err(|error| WireError::malformed(&peer.address, &error))
+    }
+
+    /// Like [`Self::decode`], and paces later requests as the response requires.
+    fn decode_and_pace<T: Decodable + HeaderVersion>(
+        mut self,
+        api_key: i16,
+        throttle_ms: fn(&T) -> i32,
+        denial: fn(&T) -> Option<Backoff>,
+    ) -> Result<T, WireError> {
+        let Some(request) = self.request.take() else { return self.decode() };
+        let (peer, payload) = (Arc::clone(&self.peer), self.payload.clone());
+        let response = self.decode()?;
+        pacing::note_throttle(&peer, api_key, throttle_ms(&response));
+        if let Some(backoff) = denial(&response) {
+            pacing::note_denial(&peer, &request, payload, backoff);
+        }
+        Ok(response)
     }
 }
 
@@ -77,7 +100,12 @@ impl<T> Future for Call<'_, T> {
 }
 
 macro_rules! apis {
-    (read_only: $read_only:literal; $($request:ident),+ $(,)?) => {$(
+    (@denial) => { |_| None };
+    (@denial $denial:path) => { $denial };
+    (
+        read_only: $read_only:literal, throttle_ms: $throttle_ms:expr;
+        $($request:ident $(=> $denial:path)?),+ $(,)?
+    ) => {$(
         impl Message for messages::$request {
             fn api_key(&self) -> i16 {
                 Self::KEY
@@ -96,24 +124,36 @@ macro_rules! apis {
             type Response = <Self as Request>::Response;
 
             fn decode_response(response: RawResponse) -> Result<<Self as Api>::Response, WireError> {
-                response.decode()
+                response.decode_and_pace::<<Self as Api>::Response>(
+                    Self::KEY,
+                    $throttle_ms,
+                    apis!(@denial $($denial)?),
+                )
             }
         }
     )+};
 }
 
 apis! {
-    read_only: true;
-    ApiVersionsRequest, DescribeClusterRequest, DescribeConfigsRequest, DescribeGroupsRequest,
-    DescribeLogDirsRequest, DescribeProducersRequest, DescribeQuorumRequest,
-    DescribeTopicPartitionsRequest, DescribeUserScramCredentialsRequest, FetchRequest,
-    FindCoordinatorRequest, ListConfigResourcesRequest, ListGroupsRequest, ListOffsetsRequest,
-    ListPartitionReassignmentsRequest, MetadataRequest, OffsetFetchRequest,
-    OffsetForLeaderEpochRequest,
+    read_only: true, throttle_ms: |response| response.throttle_time_ms;
+    ApiVersionsRequest, DescribeClusterRequest, DescribeGroupsRequest, DescribeLogDirsRequest,
+    DescribeProducersRequest, DescribeUserScramCredentialsRequest, FindCoordinatorRequest,
+    ListConfigResourcesRequest, ListGroupsRequest, ListPartitionReassignmentsRequest,
+    OffsetFetchRequest, OffsetForLeaderEpochRequest,
+    DescribeConfigsRequest => denials::describe_configs,
+    DescribeTopicPartitionsRequest => denials::describe_topic_partitions,
+    FetchRequest => denials::fetch,
+    ListOffsetsRequest => denials::list_offsets,
+    MetadataRequest => denials::metadata,
 }
 
 apis! {
-    read_only: false;
+    read_only: true, throttle_ms: |_| 0;
+    DescribeQuorumRequest => denials::describe_quorum,
+}
+
+apis! {
+    read_only: false, throttle_ms: |response| response.throttle_time_ms;
     AlterConfigsRequest, AlterPartitionReassignmentsRequest, AlterUserScramCredentialsRequest,
     CreatePartitionsRequest, CreateTopicsRequest, DeleteGroupsRequest, DeleteRecordsRequest,
     DeleteTopicsRequest, ElectLeadersRequest, HeartbeatRequest, IncrementalAlterConfigsRequest,

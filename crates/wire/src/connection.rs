@@ -2,22 +2,18 @@
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use anyhow::{bail, ensure};
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 use futures_util::future::BoxFuture;
-use kafka_protocol::ResponseError;
-use kafka_protocol::messages::{
-    ApiVersionsRequest, ApiVersionsResponse, RequestHeader, SaslAuthenticateRequest,
-    SaslHandshakeRequest,
-};
+use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse, RequestHeader};
 use kafka_protocol::protocol::Request;
 use tokio::io::AsyncWriteExt as _;
-use tokio::time::sleep;
+use tokio::time::{sleep, sleep_until};
 
 use crate::api::{Api, Call, Exchange, Message, RawResponse};
 use crate::error::WireError;
+use crate::pacing::{self, Peer};
 use crate::security::sasl::Sasl;
 use crate::security::{self, Security};
 use crate::timeout::Timeout;
@@ -34,13 +30,27 @@ pub(crate) struct Outgoing {
     frame: Vec<u8>,
 }
 
+/// The state of a connection's SASL session.
+#[derive(Debug)]
+enum Session {
+    Unlimited,
+    /// The broker closes the connection unless it is reauthenticated (KIP-368).
+    Limited {
+        sasl: Sasl,
+        renew_at: Instant,
+    },
+    /// An authentication is in progress, has failed or was cancelled.
+    Incomplete,
+}
+
 /// A connection to a broker. It never reconnects, so all requests reach the same process.
 ///
 /// Drop it after a connection error, a timeout or a cancelled request.
 #[derive(Debug)]
 pub struct Connection {
     stream: transport::Stream,
-    address: Arc<str>,
+    peer: Arc<Peer>,
+    session: Session,
     /// Correlation ID of the last request.
     last_request: i32,
     /// Correlation ID of the last response.
@@ -70,10 +80,14 @@ impl Connection {
         security: &'a Security,
     ) -> BoxFuture<'a, Result<Self, WireError>> {
         Box::pin(async move {
+            if let Some(error) = security.sasl.as_ref().and_then(|sasl| sasl.rejection(address)) {
+                return Err(error);
+            }
             let stream = transport::connect(address, receive_buffer, security.tls.as_ref()).await;
             let mut connection = Self {
                 stream: stream.map_err(|error| WireError::disconnected(address, &error))?,
-                address: address.into(),
+                peer: Arc::new(Peer::new(address)),
+                session: Session::Unlimited,
                 last_request: 0,
                 last_response: 0,
                 supported: ApiVersionsResponse::default(),
@@ -83,53 +97,47 @@ impl Connection {
             let request = connection.encode_in(0, &ApiVersionsRequest::default())?;
             connection.supported = connection.round_trip(request).await?.decode()?;
             if let Some(sasl) = &security.sasl {
-                connection.authenticate(sasl).await.map_err(|error| {
-                    error.downcast().unwrap_or_else(|error| {
-                        let reason =
-                            format!("SASL {} authentication failed: {error}", sasl.mechanism);
-                        WireError::rejected(address, &reason)
-                    })
-                })?;
+                connection.start_session(sasl.clone()).await?;
             }
             Ok(connection)
         })
     }
 
-    async fn authenticate(&mut self, sasl: &Sasl) -> anyhow::Result<()> {
-        let request = SaslHandshakeRequest::default().with_mechanism(sasl.mechanism.into());
-        // After version 0, tokens would be sent without `SaslAuthenticate` framing.
-        let response = self.send_generic(1..=1, &request).await?;
-        match ResponseError::try_from_code(response.error_code) {
-            None => {}
-            Some(ResponseError::UnsupportedSaslMechanism) => {
-                let enabled: Vec<&str> = response.mechanisms.iter().map(|name| &**name).collect();
-                bail!("the listener accepts only {}; check sasl.mechanism", enabled.join(", "));
-            }
-            Some(error) => bail!("{error}; check that the listener uses SASL"),
+    async fn start_session(&mut self, sasl: Sasl) -> Result<(), WireError> {
+        self.session = Session::Incomplete;
+        let started_at = Instant::now();
+        let lifetime = self.authenticate(&sasl).await?;
+        // Leave a quarter of the lifetime for a request that is sent just before the renewal.
+        let renew_at = lifetime.and_then(|lifetime| started_at.checked_add(lifetime / 4 * 3));
+        self.session =
+            renew_at.map_or(Session::Unlimited, |renew_at| Session::Limited { sasl, renew_at });
+        Ok(())
+    }
+
+    /// Waits until a throttled API may be used again, and renews the session if that is due.
+    async fn prepare(&mut self, api_key: i16) -> Result<(), WireError> {
+        if let Some(until) = pacing::throttled_until(&self.peer, api_key) {
+            Box::pin(sleep_until(until.into())).await;
         }
-        let (mut session, mut challenge) = (sasl.start()?, None::<Bytes>);
-        loop {
-            let mut token = Vec::new();
-            let state = session.step(challenge.as_deref(), &mut token)?;
-            if state.has_sent_message() {
-                let request = SaslAuthenticateRequest::default().with_auth_bytes(token.into());
-                let response = self.send_generic(0..=2, &request).await?;
-                // The broker's message is omitted, because it may quote the token.
-                ensure!(
-                    response.error_code == 0,
-                    "the broker rejected the credentials; check the user name and password"
-                );
-                challenge = Some(response.auth_bytes);
-            }
-            if state.is_finished() {
-                return Ok(());
-            }
+        if let Session::Limited { sasl, renew_at } = &self.session
+            && Instant::now() >= *renew_at
+        {
+            let sasl = sasl.clone();
+            Box::pin(self.start_session(sasl)).await?;
         }
+        Ok(())
+    }
+
+    /// Returns the versions of an API that the broker supports.
+    #[doc(hidden)]
+    pub fn supported_versions(&self, api_key: i16) -> Option<Versions> {
+        let api = self.supported.api_keys.iter().find(|api| api.api_key == api_key)?;
+        Some(api.min_version..=api.max_version)
     }
 
     /// Returns the broker's `host:port`.
     pub fn address(&self) -> &str {
-        &self.address
+        &self.peer.address
     }
 
     /// Emulates an old client: each request is sent `older_by` versions below the newest that both
@@ -156,6 +164,7 @@ impl Connection {
         versions: Versions,
         request: &R,
     ) -> Result<R::Response, WireError> {
+        self.prepare(R::KEY).await?;
         let request = self.encode_any(&versions, request)?;
         self.round_trip(request).await?.decode()
     }
@@ -168,6 +177,12 @@ impl Connection {
         requests: &[R],
         timeout: Duration,
     ) -> (Vec<R::Response>, Result<(), WireError>) {
+        if let Some(first) = requests.first() {
+            let (peer, timeout) = (Arc::clone(&self.peer), Timeout::wall_clock(timeout));
+            if let Err(error) = timeout.run(&peer.address, self.prepare(first.api_key())).await {
+                return (Vec::new(), Err(error));
+            }
+        }
         let requests = requests.iter().map(|request| self.encode(&versions, request)).collect();
         self.pipeline_encoded(requests, timeout, R::decode_response).await
     }
@@ -181,6 +196,7 @@ impl Connection {
         splits: &[usize],
         pause: Duration,
     ) -> Result<R::Response, WireError> {
+        self.prepare(request.api_key()).await?;
         let request = self.encode(&versions, request)?;
         R::decode_response(self.fragmented_round_trip(request, splits, pause).await?)
     }
@@ -203,7 +219,12 @@ impl Connection {
     }
 
     pub(crate) const fn has_request_in_flight(&self) -> bool {
-        self.last_request != self.last_response
+        self.last_request != self.last_response || matches!(self.session, Session::Incomplete)
+    }
+
+    /// Returns true while the broker reads no request from this connection, after throttling it.
+    pub(crate) fn is_muted(&self) -> bool {
+        self.peer.is_muted()
     }
 
     /// Returns true unless the broker has closed the connection or sent unrequested data.
@@ -217,13 +238,21 @@ impl Connection {
         request: &'a dyn Message,
     ) -> Exchange<'a> {
         Box::pin(async move {
-            let request = self.encode(&versions, request)?;
-            self.round_trip(request).await
+            self.prepare(request.api_key()).await?;
+            let outgoing = self.encode(&versions, request)?;
+            if request.is_read_only()
+                && let Some(payload) = pacing::recent_denial(&self.peer, &outgoing.frame)
+            {
+                self.last_request = self.last_request.wrapping_sub(1);
+                let (peer, version) = (Arc::clone(&self.peer), outgoing.version);
+                return Ok(RawResponse { peer, version, payload, request: None });
+            }
+            self.round_trip(outgoing).await
         })
     }
 
     fn version(&self, api_key: i16, versions: &Versions) -> Result<i16, WireError> {
-        negotiate(&self.address, &self.supported, api_key, versions, self.older_by)
+        negotiate(self.address(), &self.supported, api_key, versions, self.older_by)
     }
 
     fn encode(
@@ -262,7 +291,7 @@ impl Connection {
             .with_client_id(Some(CLIENT_ID.into()));
         let frame = encode(&header)
             .and_then(|payload| Ok(frame::encode(&payload)?))
-            .map_err(|error| WireError::malformed(&self.address, &error))?;
+            .map_err(|error| WireError::malformed(self.address(), &error))?;
         Ok(Outgoing { version, correlation_id: self.last_request, frame })
     }
 
@@ -286,7 +315,7 @@ impl Connection {
                 }
             }
             self.write(&request.frame[start..]).await?;
-            self.read_response(&request).await
+            self.read_response(request).await
         })
     }
 
@@ -296,40 +325,41 @@ impl Connection {
         timeout: Duration,
         decode: fn(RawResponse) -> Result<T, WireError>,
     ) -> (Vec<T>, Result<(), WireError>) {
-        let (mut responses, address) = (Vec::new(), Arc::clone(&self.address));
+        let (mut responses, peer) = (Vec::new(), Arc::clone(&self.peer));
         let exchange = async {
             let requests = requests?;
             let frames: Vec<&[u8]> = requests.iter().map(|request| &request.frame[..]).collect();
             self.write(&frames.concat()).await?;
-            for request in &requests {
+            for request in requests {
                 responses.push(decode(self.read_response(request).await?)?);
             }
             Ok(())
         };
-        let result = Timeout::wall_clock(timeout).run(&address, exchange).await;
+        let result = Timeout::wall_clock(timeout).run(&peer.address, exchange).await;
         (responses, result)
     }
 
     async fn write(&mut self, bytes: &[u8]) -> Result<(), WireError> {
         let result = self.stream.write_all(bytes).await;
-        result.map_err(|error| WireError::disconnected(&self.address, &error))
+        result.map_err(|error| WireError::disconnected(self.address(), &error))
     }
 
-    async fn read_response(&mut self, request: &Outgoing) -> Result<RawResponse, WireError> {
-        let address = Arc::clone(&self.address);
+    async fn read_response(&mut self, request: Outgoing) -> Result<RawResponse, WireError> {
+        let address = &self.peer.address;
         let payload = frame::read(&mut self.stream, MAX_RESPONSE_BYTES)
             .await
-            .map_err(|error| WireError::disconnected(&address, &error))?
-            .ok_or_else(|| WireError::disconnected(&address, &"connection closed by the broker"))?;
+            .map_err(|error| WireError::disconnected(address, &error))?
+            .ok_or_else(|| WireError::disconnected(address, &"connection closed by the broker"))?;
         let Some(id) = payload.first_chunk().copied().map(i32::from_be_bytes) else {
-            return Err(WireError::malformed(&address, &"response has no correlation ID"));
+            return Err(WireError::malformed(address, &"response has no correlation ID"));
         };
         if id != request.correlation_id {
             let reason = format!("expected correlation ID {}, got {id}", request.correlation_id);
-            return Err(WireError::malformed(&address, &reason));
+            return Err(WireError::malformed(address, &reason));
         }
         self.last_response = id;
-        Ok(RawResponse { address, version: request.version, payload })
+        let (peer, version) = (Arc::clone(&self.peer), request.version);
+        Ok(RawResponse { peer, version, payload, request: Some(request.frame) })
     }
 }
 

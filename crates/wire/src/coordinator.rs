@@ -10,6 +10,7 @@ use crate::error::{WireError, check_code};
 use crate::pool::Pool;
 use crate::requests;
 use crate::router::Router;
+use crate::transport::endpoint;
 use crate::versions::{self, Versions};
 
 /// A group and the cached address of its coordinator.
@@ -65,7 +66,7 @@ impl Coordinator {
                 let lookup = requests::find_coordinator(&self.group);
                 let response = router.send_to_any(versions::FIND_COORDINATOR, &lookup).await?;
                 self.check_code(response.error_code)?;
-                self.address.insert(format!("{}:{}", response.host, response.port))
+                self.address.insert(endpoint(&response.host, response.port))
             };
             let exchange = Pool::shared().exchange(address, versions, 0, request);
             router.timeout.with_duration(timeout).bound(address, exchange).await

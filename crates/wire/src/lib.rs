@@ -10,17 +10,22 @@
 //! | [`Coordinator`] | a group's coordinator |
 //!
 //! A request that changes state is never resent after a connection error or timeout, so callers
-//! can record every indeterminate outcome.
+//! can record every indeterminate outcome. Requests that a broker throttles or denies are paced
+//! (`pacing.rs`).
 
 mod api;
+mod authentication;
+mod backoff;
 mod compat;
 mod compression;
 mod connection;
 mod coordinator;
+mod denials;
 mod error;
 pub mod frame;
 pub mod mock;
 mod mock_tls;
+mod pacing;
 mod pool;
 pub mod records;
 pub mod requests;
@@ -42,6 +47,8 @@ pub use timeout::Timeout;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::compression::decompress;
+    pub use crate::security::token::Token;
+    pub use crate::transport::endpoint;
 }
 
 /// A topic name and partition index.

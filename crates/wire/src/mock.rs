@@ -2,8 +2,8 @@
 
 use std::io;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use kafka_protocol::messages::api_versions_response::ApiVersion;
@@ -54,6 +54,7 @@ type Handler = dyn Fn(&Received) -> anyhow::Result<Reply> + Send + Sync;
 struct State {
     handler: Box<Handler>,
     tls: Option<SslAcceptor>,
+    apis: Mutex<Vec<ApiVersion>>,
     connections: AtomicUsize,
     requests: AtomicUsize,
 }
@@ -86,10 +87,24 @@ impl MockBroker {
     async fn listen(tls: Option<SslAcceptor>, handler: Box<Handler>) -> io::Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let address = listener.local_addr()?.to_string();
-        let state = Arc::new(State { handler, tls, connections: 0.into(), requests: 0.into() });
+        let all = ApiKey::iter()
+            .map(|api| ApiVersion::default().with_api_key(api as i16).with_max_version(i16::MAX));
+        let apis = Mutex::new(all.collect());
+        let state =
+            Arc::new(State { handler, tls, apis, connections: 0.into(), requests: 0.into() });
         let mut task = JoinSet::new();
         task.spawn(accept(listener, Arc::clone(&state)));
         Ok(Self { address, state, _task: task })
+    }
+
+    /// Advertises only these pairs of API key and highest version to later connections.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn advertising(self, apis: &[(i16, i16)]) -> Self {
+        let apis = (apis.iter())
+            .map(|(key, max)| ApiVersion::default().with_api_key(*key).with_max_version(*max));
+        *self.state.apis.lock().unwrap_or_else(PoisonError::into_inner) = apis.collect();
+        self
     }
 
     pub fn address(&self) -> &str {
@@ -130,10 +145,8 @@ async fn serve(tcp: TcpStream, state: Arc<State>) -> anyhow::Result<()> {
             RequestHeader::decode(&mut body, api.request_header_version(prefix.try_get_i16()?))?;
         let mut request = Received { api, number: 0, header, body };
         let reply = if api == ApiKey::ApiVersions {
-            let all = ApiKey::iter().map(|api| {
-                ApiVersion::default().with_api_key(api as i16).with_max_version(i16::MAX)
-            });
-            request.reply(&ApiVersionsResponse::default().with_api_keys(all.collect()))
+            let apis = state.apis.lock().unwrap_or_else(PoisonError::into_inner).clone();
+            request.reply(&ApiVersionsResponse::default().with_api_keys(apis))
         } else {
             request.number = state.requests.fetch_add(1, Ordering::Relaxed) + 1;
             (state.handler)(&request)

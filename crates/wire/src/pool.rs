@@ -96,7 +96,9 @@ impl Pool {
         idle.retain(|entry| now.duration_since(entry.opened_at) < self.max_age);
         loop {
             let index = idle.iter().rposition(|entry| {
-                entry.runtime == runtime && entry.connection.address() == address
+                entry.runtime == runtime
+                    && entry.connection.address() == address
+                    && !entry.connection.is_muted()
             })?;
             let mut entry = idle.remove(index);
             if entry.connection.is_healthy() {
@@ -151,7 +153,11 @@ impl Drop for Lease<'_> {
 
 #[cfg(test)]
 mod tests {
-    use kafka_protocol::messages::{ApiKey, InitProducerIdResponse, MetadataResponse};
+    use kafka_protocol::ResponseError;
+    use kafka_protocol::messages::{
+        ApiKey, DescribeQuorumRequest, DescribeQuorumResponse, InitProducerIdResponse,
+        ListGroupsRequest, ListGroupsResponse, MetadataResponse,
+    };
     use tokio::task::yield_now;
 
     use super::*;
@@ -202,6 +208,38 @@ mod tests {
             let result = pool.exchange(broker.address(), 4..=4, 0, request).await;
             assert_eq!((result.is_ok(), broker.requests()), expected);
         }
+    }
+
+    #[tokio::test]
+    async fn denied_request_is_not_repeated_but_a_failed_one_is() {
+        let pool = Pool::new(Duration::MAX);
+        let errors = [ResponseError::NotController, ResponseError::ClusterAuthorizationFailed];
+        for (error, sent) in errors.into_iter().zip([3, 1]) {
+            let response = DescribeQuorumResponse::default().with_error_code(error.code());
+            let broker = MockBroker::start(move |request| request.reply(&response)).await.unwrap();
+            for _ in 0..3 {
+                let request = DescribeQuorumRequest::default();
+                let response = pool.send(broker.address(), 0..=0, &request).await.unwrap();
+                assert_eq!(response.error_code, error.code());
+            }
+            assert_eq!((broker.requests(), broker.connections()), (sent, 1));
+        }
+    }
+
+    #[tokio::test]
+    async fn throttle_delays_its_api_and_other_apis_use_another_connection() {
+        let broker = MockBroker::start(|request| match request.api {
+            ApiKey::Metadata => request.reply(&MetadataResponse::default()),
+            _ => request.reply(&ListGroupsResponse::default().with_throttle_time_ms(i32::MAX)),
+        });
+        let (pool, broker) = (Pool::new(Duration::MAX), broker.await.unwrap());
+        let request = ListGroupsRequest::default();
+        pool.send(broker.address(), 4..=4, &request).await.unwrap();
+        read(&pool, &broker).await.unwrap();
+        let repeated = pool.send(broker.address(), 4..=4, &request);
+        tokio::time::timeout(Duration::from_millis(50), repeated).await.unwrap_err();
+        read(&pool, &broker).await.unwrap();
+        assert_eq!((broker.requests(), broker.connections()), (3, 2));
     }
 
     #[tokio::test]

@@ -14,13 +14,17 @@ use crate::error::{WireError, check_code};
 use crate::pool::Pool;
 use crate::records::ProducerId;
 use crate::timeout::Timeout;
+use crate::transport::endpoint;
 use crate::versions::{self, Versions};
 use crate::{TopicPartition, requests};
+
+/// The Metadata versions that report leader epochs.
+const METADATA: Versions = 7..=12;
 
 /// Returns each broker's `host:port` by ID.
 pub fn broker_addresses(metadata: &MetadataResponse) -> BTreeMap<i32, String> {
     let brokers = metadata.brokers.iter();
-    brokers.map(|broker| (broker.node_id.0, format!("{}:{}", broker.host, broker.port))).collect()
+    brokers.map(|broker| (broker.node_id.0, endpoint(&broker.host, broker.port))).collect()
 }
 
 /// One client's leader cache, leader connections and producer ID.
@@ -76,7 +80,7 @@ impl Router {
     pub async fn leaders(&mut self) -> Result<&BTreeMap<TopicPartition, String>, WireError> {
         if self.leaders.is_empty() {
             let request = self.metadata.clone();
-            let response = self.send_to_any(versions::METADATA, &request).await?;
+            let response = self.send_to_any(METADATA, &request).await?;
             self.cache_leaders(&response);
         }
         Ok(&self.leaders)

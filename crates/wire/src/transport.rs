@@ -31,6 +31,15 @@ impl Socket for SslStream<TcpStream> {
     }
 }
 
+/// Joins the host and port in a response. An IPv6 address gets brackets, which Kafka omits.
+pub fn endpoint(host: &str, port: i32) -> String {
+    if host.contains(':') && !host.starts_with('[') {
+        format!("[{host}]:{port}")
+    } else {
+        format!("{host}:{port}")
+    }
+}
+
 /// Connects to the first reachable address of `host:port`. `receive_buffer` sets `SO_RCVBUF`.
 pub(crate) async fn connect(
     address: &str,
@@ -70,4 +79,15 @@ pub(crate) fn is_quiet(stream: &Stream) -> bool {
     let flags = MsgFlags::MSG_PEEK | MsgFlags::MSG_DONTWAIT;
     stream.buffer().is_empty()
         && recv(stream.get_ref().tcp().as_raw_fd(), &mut [0], flags) == Err(Errno::EAGAIN)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_bare_ipv6_address_gets_brackets() {
+        let endpoints = ["::1", "[::1]", "10.0.0.1", "a"].map(|host| endpoint(host, 7));
+        assert_eq!(endpoints, ["[::1]:7", "[::1]:7", "10.0.0.1:7", "a:7"]);
+    }
 }

@@ -17,11 +17,15 @@ use crate::values::NextValues;
 const SLEEP_MIN: Duration = Duration::from_millis(1);
 /// Interval between checks for overdue sends.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
+/// Minimum time between two replacements after fatal errors, whose cause, such as a denied Produce
+/// request, may persist. Meanwhile, the broken client fails sends without a request.
+const FATAL_BACKOFF_NS: u64 = 500_000_000;
 
 /// A logical producer, which outlives the clients that it uses.
 struct Slot {
     config: ProducerSpec,
     producer: Producer,
+    backoff_until_ns: u64,
 }
 
 /// Drives all producers of the main workload.
@@ -58,7 +62,7 @@ impl Sender {
             let client_id = format!("highwater-producer-{number}");
             let config = context.producer_spec(plan.producer.clone(), &client_id);
             let producer = sender.start_producer(&config)?;
-            sender.slots.push(Slot { config, producer });
+            sender.slots.push(Slot { config, producer, backoff_until_ns: 0 });
         }
         Ok(sender)
     }
@@ -159,12 +163,13 @@ impl Sender {
             self.context.journal.live().late_sends.fetch_add(1, Relaxed);
         }
         self.values.used(send.key, send.value);
-        let Some(slot) = self.slots.get(send.producer) else {
+        let Some(slot) = self.slots.get_mut(send.producer) else {
             self.in_flight.leave();
             return;
         };
         let queued = slot.producer.send(send.key, send.value, Some(scheduled_ns));
-        if queued == Queued::Broken {
+        if queued == Queued::Broken && self.context.journal.now_ns() >= slot.backoff_until_ns {
+            slot.backoff_until_ns = self.context.journal.now_ns() + FATAL_BACKOFF_NS;
             self.replace(send.producer, "it had a fatal error");
         }
     }

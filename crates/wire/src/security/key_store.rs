@@ -10,8 +10,9 @@ use openssl::provider::Provider;
 use openssl::x509::X509;
 use thiserror::Error;
 
+use super::jks::{self, JksError};
+
 const PEM_START: &str = "-----BEGIN ";
-const JKS_MAGIC: [u8; 4] = [0xfe, 0xed, 0xfe, 0xed];
 const JCEKS_MAGIC: [u8; 4] = [0xce; 4];
 
 #[derive(Debug, Error)]
@@ -19,13 +20,15 @@ pub(super) enum StoreError {
     #[error("cannot read {}: {reason}", path.display())]
     Read { path: PathBuf, reason: io::Error },
     #[error(
-        "JKS is not supported. Convert the file to PKCS#12, and name the new file here:\n  \
+        "JCEKS is not supported. Convert the file to PKCS#12, and name the new file here:\n  \
          keytool -importkeystore -srckeystore {quoted} -destkeystore {quoted}.p12 -deststoretype PKCS12"
     )]
-    Jks { quoted: String },
+    Jceks { quoted: String },
+    #[error(transparent)]
+    Jks(#[from] JksError),
     #[error("expected a path, but found PEM text")]
     NotAPath,
-    #[error("the content is not valid PEM, DER or PKCS#12")]
+    #[error("the content is not valid PEM, DER, PKCS#12 or JKS")]
     Format,
     #[error("cannot decrypt the PKCS#12 file; its password is missing or wrong")]
     StorePassword,
@@ -42,10 +45,10 @@ pub(super) struct KeyStore {
 
 #[derive(Default)]
 pub(super) struct Passwords {
-    /// Decrypts a PKCS#12 file.
+    /// Decrypts a PKCS#12 file, or verifies a JKS file.
     pub(super) store: String,
-    /// Decrypts a private key in PEM format.
-    pub(super) key: String,
+    /// Decrypts a private key in PEM or JKS format. `None` if only certificates are needed.
+    pub(super) key: Option<String>,
 }
 
 impl KeyStore {
@@ -65,8 +68,12 @@ impl KeyStore {
         }
         let bytes = fs::read(path).map_err(unreadable)?;
         let text = String::from_utf8_lossy(&bytes);
-        if bytes.starts_with(&JKS_MAGIC) || bytes.starts_with(&JCEKS_MAGIC) {
-            Err(StoreError::Jks { quoted: format!("'{}'", name.replace('\'', r"'\''")) })
+        if bytes.starts_with(&jks::MAGIC) {
+            let (certificates, key) =
+                jks::read(&bytes, &passwords.store, passwords.key.as_deref())?;
+            Ok(Self { certificates, key })
+        } else if bytes.starts_with(&JCEKS_MAGIC) {
+            Err(StoreError::Jceks { quoted: format!("'{}'", name.replace('\'', r"'\''")) })
         } else if text.contains(PEM_START) {
             Self::from_pem(&text, passwords)
         } else if let Ok(certificate) = X509::from_der(&bytes) {
@@ -79,13 +86,14 @@ impl KeyStore {
     pub(super) fn from_pem(text: &str, passwords: &Passwords) -> Result<Self, StoreError> {
         let pem = restore_line_breaks(text);
         let certificates = X509::stack_from_pem(pem.as_bytes()).map_err(|_| StoreError::Format)?;
+        let Some(password) = &passwords.key else { return Ok(Self { certificates, key: None }) };
         // The bindings panic on a NUL.
-        if passwords.key.contains('\0') {
+        if password.contains('\0') {
             return Err(StoreError::KeyPassword);
         }
-        let key = pem.contains("PRIVATE KEY-----").then(|| {
-            PKey::private_key_from_pem_passphrase(pem.as_bytes(), passwords.key.as_bytes())
-        });
+        let key = pem
+            .contains("PRIVATE KEY-----")
+            .then(|| PKey::private_key_from_pem_passphrase(pem.as_bytes(), password.as_bytes()));
         Ok(Self { certificates, key: key.transpose().map_err(|_| StoreError::KeyPassword)? })
     }
 

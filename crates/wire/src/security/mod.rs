@@ -4,13 +4,21 @@
 //! stores are decoded once and passed to client libraries as PEM, so all clients trust the same CAs.
 
 mod jaas;
+mod jks;
 mod key_store;
+#[cfg(test)]
+mod oauth_tests;
+mod oidc;
 mod properties;
 pub(crate) mod sasl;
 mod secrets;
 #[cfg(test)]
 mod tests;
+mod text;
 pub(crate) mod tls;
+pub(crate) mod token;
+pub(crate) mod token_cache;
+mod token_source;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -22,6 +30,8 @@ pub use self::secrets::{HIDDEN, hide_secret, is_secret};
 #[doc(hidden)]
 pub use self::secrets::{Secret, redact};
 use self::tls::Tls;
+use self::token::Token;
+use self::token_cache::TokenCache;
 
 static INSTALLED: OnceLock<Security> = OnceLock::new();
 
@@ -104,11 +114,38 @@ impl Security {
         properties.chain(protocol).map(|(name, value)| (name.to_owned(), value)).collect()
     }
 
-    /// Masks the password and private key in the output of another program.
+    /// Masks passwords, private keys and tokens in the output of another program.
     pub fn redact(&self, text: &str) -> String {
-        let passwords = self.sasl.iter().flat_map(Sasl::password_spellings);
-        let key = self.tls.iter().flat_map(Tls::private_key_lines).map(str::to_owned);
-        key.chain(passwords).fold(text.to_owned(), |text, secret| text.replace(&secret, HIDDEN))
+        redact(text)
+    }
+
+    /// Returns true if the SASL mechanism is OAUTHBEARER.
+    #[doc(hidden)]
+    pub fn uses_tokens(&self) -> bool {
+        self.tokens().is_some()
+    }
+
+    /// Returns the current token without waiting, or the reason why there is none.
+    #[doc(hidden)]
+    pub fn token(&self) -> Result<Token, String> {
+        self.tokens().ok_or("sasl.mechanism is not OAUTHBEARER")?.current()
+    }
+
+    /// Waits for the first token, if the mechanism needs one.
+    #[doc(hidden)]
+    pub async fn await_token(&self) -> Result<(), String> {
+        let Some(tokens) = self.tokens() else { return Ok(()) };
+        tokens.get().await.map(drop)
+    }
+
+    /// Returns true if the broker's certificate must be valid for its host.
+    #[doc(hidden)]
+    pub fn verifies_host(&self) -> bool {
+        self.tls.as_ref().is_some_and(Tls::verifies_host)
+    }
+
+    fn tokens(&self) -> Option<&TokenCache> {
+        self.sasl.as_ref()?.tokens()
     }
 }
 

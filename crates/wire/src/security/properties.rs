@@ -11,14 +11,14 @@ const SUPPORTED: &str = "security.protocol sasl.mechanism sasl.mechanisms sasl.j
     ssl.ca.location ssl.ca.pem ssl.certificate.location ssl.certificate.pem ssl.key.location \
     ssl.key.pem ssl.endpoint.identification.algorithm enable.ssl.certificate.verification";
 
-/// Prefixes of properties that tune one TLS library, or belong to a mechanism that
-/// `sasl.mechanism` rejects with a better message.
-const UNUSED: &str = "ssl.protocol ssl.enabled.protocols ssl.cipher.suites ssl.provider \
+/// Prefixes of properties that tune one TLS library, or that only some mechanisms use.
+const OPTIONAL: &str = "ssl.protocol ssl.enabled.protocols ssl.cipher.suites ssl.provider \
     ssl.keymanager. ssl.trustmanager. ssl.secure.random. sasl.kerberos. sasl.login. \
     sasl.oauthbearer. sasl.client.callback.";
 
-/// The client properties whose names have no dot.
-const SINGLE_WORDS: [&str; 4] = ["acks", "debug", "partitioner", "retries"];
+pub(super) const JAAS: &str = "sasl.jaas.config";
+/// Length above which a word without a value is taken for a line of a key or certificate.
+const MAX_WORD_LENGTH: usize = 20;
 const MAX_TYPO_DISTANCE: usize = 2;
 
 /// Returns true if `name` configures TLS or SASL.
@@ -69,7 +69,10 @@ pub struct ClientProperties {
 impl ClientProperties {
     /// Checks the names in `values`, which come from a file in `directory`.
     pub fn new(values: BTreeMap<String, String>, directory: &Path) -> Result<Self, PropertyError> {
-        values.keys().try_for_each(|name| check_name(name))?;
+        let is_jaas_open = values.get(JAAS).is_some_and(|jaas| !jaas.trim_end().ends_with(';'));
+        for (name, value) in &values {
+            check_name(name, is_continuation(name, value.trim(), is_jaas_open))?;
+        }
         if values.contains_key("config.providers") {
             let reason = "is not supported; write the values into the file, or pass it as a pipe";
             return Err(PropertyError::new("config.providers", reason));
@@ -80,6 +83,22 @@ impl ClientProperties {
     /// Returns the names of the remaining properties.
     pub fn unused(&self) -> impl Iterator<Item = &str> {
         self.values.keys().map(String::as_str)
+    }
+
+    /// Wraps the options of a login module, whose paths are resolved like those of `self`.
+    pub(super) fn login_options(&self, values: BTreeMap<String, String>) -> Self {
+        Self { values, directory: self.directory.clone() }
+    }
+
+    /// Adds the remaining `options` of a login module to the unused properties.
+    pub(super) fn return_options(&mut self, options: Self) {
+        let names = options.values.into_keys().map(|name| format!("JAAS option {name}"));
+        self.values.extend(names.map(|name| (name, String::new())));
+    }
+
+    /// Removes a property without trimming its value, as for the options of a login module.
+    pub(super) fn take_verbatim(&mut self, name: &str) -> Option<String> {
+        self.values.remove(name).filter(|value| !value.is_empty())
     }
 
     /// Removes a property and trims its value, as Kafka does.
@@ -114,20 +133,33 @@ impl Property {
     }
 }
 
-fn check_name(name: &str) -> Result<(), PropertyError> {
-    if SINGLE_WORDS.contains(&name) || UNUSED.split(' ').any(|prefix| name.starts_with(prefix)) {
+/// Returns true if an entry looks like the rest of a value whose previous line lacks its `\`, and
+/// not like a property of an application. `is_jaas_open` means that the JAAS config has no end.
+fn is_continuation(name: &str, value: &str, is_jaas_open: bool) -> bool {
+    let is_name = name.starts_with(|c: char| c.is_alphanumeric() || c == '_')
+        && name.chars().all(|c| c.is_alphanumeric() || "._-[]".contains(c));
+    let is_base64 = !name.contains(['.', '_', '-'])
+        && value.trim_matches('=').is_empty()
+        && (name.len() > MAX_WORD_LENGTH || name.contains(char::is_numeric));
+    let is_jaas = is_jaas_open
+        && !is_security_property(name)
+        && (value.starts_with(['"', '\'']) || value.ends_with(';'));
+    !is_name || is_base64 || is_jaas
+}
+
+fn check_name(name: &str, is_continuation: bool) -> Result<(), PropertyError> {
+    if OPTIONAL.split(' ').any(|prefix| name.starts_with(prefix)) {
         return Ok(());
     }
     let normalized = name.to_ascii_lowercase().replace('_', ".");
     let distance = |known| (strsim::damerau_levenshtein(&normalized, known), known);
-    let is_legal = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "._-".contains(c);
     match SUPPORTED.split(' ').map(distance).min() {
         Some((_, known)) if known == name => Ok(()),
         Some((..=MAX_TYPO_DISTANCE, known)) if name != "ssl.crl.location" => {
             Err(PropertyError::new(name, format!("unknown property; did you mean {known}?")))
         }
         // The name may be a fragment of a password or key, so the message omits it.
-        _ if !name.contains('.') || !name.chars().all(is_legal) => Err(PropertyError {
+        _ if is_continuation => Err(PropertyError {
             name: name.to_owned(),
             message: "not a client property; to continue a value, end the previous line with `\\`"
                 .to_owned(),

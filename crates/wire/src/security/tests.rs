@@ -26,7 +26,7 @@ fn from_map(values: BTreeMap<String, String>, dir: &Path) -> Result<Security, Pr
 }
 
 /// Parses `name=value` pairs that are separated by `|`.
-fn parse(text: &str, dir: &Path) -> Result<Security, PropertyError> {
+pub(super) fn parse(text: &str, dir: &Path) -> Result<Security, PropertyError> {
     let pairs = text.split('|').filter_map(|pair| pair.split_once('='));
     from_map(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect(), dir)
 }
@@ -177,7 +177,7 @@ async fn sasl_needs_the_right_password_and_an_enabled_mechanism() {
 #[test]
 fn password_with_special_characters_survives_both_spellings_and_is_redacted() {
     let text = "security.protocol=sasl_plaintext|sasl.mechanisms=PLAIN|sasl.username=a b|\
-                sasl.password=hunter2\\n\"=é';";
+                sasl.password=hunter2\\nx\"=é';";
     let security = parse(text, Path::new("")).unwrap();
     let from_java = from_map(security.java_properties(), Path::new("")).unwrap();
     assert_eq!(from_java.librdkafka_properties(), security.librdkafka_properties());
@@ -193,6 +193,9 @@ fn password_with_special_characters_survives_both_spellings_and_is_redacted() {
 fn invalid_properties_give_the_cause_without_secrets() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("a.jks"), [0xfe, 0xed, 0xfe, 0xed, 0]).unwrap();
+    fs::write(dir.path().join("a.jceks"), [0xce; 5]).unwrap();
+    let oauth = "security.protocol=SASL_PLAINTEXT|sasl.mechanism=OAUTHBEARER";
+    let url = format!("{oauth}|sasl.oauthbearer.token.endpoint.url");
     let sasl = "security.protocol=SASL_PLAINTEXT|sasl.mechanism";
     for (text, expected) in [
         ("sasl.password=hunter2", "security.protocol: must be set"),
@@ -200,7 +203,15 @@ fn invalid_properties_give_the_cause_without_secrets() {
         ("hunter2=", "end the previous line"),
         ("ssl.crl.location=a", "unsupported"),
         ("security.protocol=TLS", "must be PLAINTEXT, SSL"),
-        ("security.protocol=SSL|ssl.truststore.location=a.jks", "keytool -importkeystore"),
+        ("security.protocol=SSL|ssl.truststore.location=a.jks", "truncated or damaged"),
+        ("security.protocol=SSL|ssl.truststore.location=a.jceks", "keytool -importkeystore"),
+        ("sasl.jaas.config=M required|password=\"hunter2\";", "end the previous line"),
+        ("a+hunter2=b", "end the previous line"),
+        (&format!("{oauth}|sasl.jaas.config=M required;"), "needs this or"),
+        (&format!("{url}=hunter2"), "expected an https:"),
+        (&format!("{url}=http://localhost|sasl.oauthbearer.client.secret=hunter2"), "clientId"),
+        (&format!("{oauth}|sasl.jaas.config=M required extension_a=hunter2;"), "extensions"),
+        (&format!("{sasl}=PLAIN|java.security.auth.login.config=missing"), "cannot read missing"),
         ("security.protocol=SSL|ssl.ca.location=missing", "cannot read missing"),
         ("security.protocol=SSL|ssl.ca.location=-----BEGIN hunter2", "expected a path"),
         ("security.protocol=SSL|ssl.ca.pem=hunter2", "no certificate"),
@@ -210,4 +221,39 @@ fn invalid_properties_give_the_cause_without_secrets() {
         let error = format!("{:?}", parse(text, dir.path()).unwrap_err());
         assert!(error.contains(expected) && !error.contains("hunter2"), "{text}: {error}");
     }
+}
+
+#[test]
+fn application_properties_and_unknown_login_options_are_unused() {
+    let values = [
+        ("security.protocol", "SASL_PLAINTEXT"),
+        ("sasl.mechanism", "PLAIN"),
+        ("sasl.jaas.config", "M required username=ab password=cd serviceName=ef;"),
+        ("topic", "payments"),
+        ("DB_URL", ""),
+        ("app.Queues[0]", "\"a\";"),
+    ];
+    let values = values.map(|(name, value)| (name.to_owned(), value.to_owned()));
+    let mut properties = ClientProperties::new(values.into(), Path::new("")).unwrap();
+    Security::from_properties(&mut properties).unwrap();
+    let unused: Vec<&str> = properties.unused().collect();
+    assert_eq!(unused, ["DB_URL", "JAAS option serviceName", "app.Queues[0]", "topic"]);
+}
+
+#[test]
+fn jaas_file_beside_the_properties_is_read_in_any_encoding() {
+    let dir = tempfile::tempdir().unwrap();
+    let text = "KafkaClient {\r\n M required username=\"a\" password=\"hunteré \";\r\n};\r\n";
+    let marked = format!("\u{feff}{text}");
+    let utf_16: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let latin_1: Vec<u8> = text.chars().map(|c| u8::try_from(c).unwrap()).collect();
+    for bytes in [text.as_bytes(), marked.as_bytes(), &utf_16, &latin_1] {
+        fs::write(dir.path().join("jaas.conf"), bytes).unwrap();
+        let properties = "security.protocol=SASL_PLAINTEXT|sasl.mechanism=PLAIN|\
+                          java.security.auth.login.config=jaas.conf";
+        let rendered = parse(properties, dir.path()).unwrap().librdkafka_properties();
+        assert_eq!(rendered["sasl.password"], "hunteré ");
+    }
+    let options = "-Djava.security.auth.login.config=a -Djava.security.auth.login.config==b -Xmx1g";
+    assert_eq!(sasl::jaas_file_in(options).as_deref(), Some("b"));
 }

@@ -12,6 +12,7 @@ use tokio_openssl::SslStream;
 
 use super::key_store::{KeyStore, Passwords};
 use super::properties::{ClientProperties, Property, PropertyError};
+use super::secrets::Secret;
 
 const CA: [&str; 4] =
     ["ssl.truststore.location", "ssl.truststore.certificates", "ssl.ca.location", "ssl.ca.pem"];
@@ -19,6 +20,7 @@ const KEY: [&str; 4] =
     ["ssl.keystore.location", "ssl.keystore.key", "ssl.key.location", "ssl.key.pem"];
 const CHAIN: [&str; 3] =
     ["ssl.keystore.certificate.chain", "ssl.certificate.location", "ssl.certificate.pem"];
+const TRUST_PASSWORD: &str = "ssl.truststore.password";
 const VERIFY_HOST: &str = "ssl.endpoint.identification.algorithm";
 const VERIFY_CHAIN: &str = "enable.ssl.certificate.verification";
 
@@ -39,7 +41,7 @@ enum Verification {
 /// A client certificate chain and its unencrypted PKCS#8 key.
 struct Identity {
     chain_pem: String,
-    key_pem: String,
+    key_pem: Secret,
 }
 
 impl Tls {
@@ -76,7 +78,7 @@ impl Tls {
             builder.set_certificate(leaf)?;
             builder.set_private_key(key)?;
             issuers.iter().try_for_each(|issuer| builder.add_extra_chain_cert(issuer.clone()))?;
-            let key_pem = String::from_utf8_lossy(&key.private_key_to_pem_pkcs8()?).into_owned();
+            let key_pem = Secret::new(String::from_utf8_lossy(&key.private_key_to_pem_pkcs8()?));
             identity = Some(Identity { chain_pem: to_pem(&own.certificates)?, key_pem });
         }
         Ok(Self { connector: builder.build(), verification, ca_pem: to_pem(trusted)?, identity })
@@ -108,7 +110,7 @@ impl Tls {
         Err(io::Error::other(format!("TLS handshake failed: {reason}")))
     }
 
-    fn verifies_host(&self) -> bool {
+    pub(super) fn verifies_host(&self) -> bool {
         self.verification == Verification::ChainAndHost
     }
 
@@ -122,7 +124,7 @@ impl Tls {
         }
         if let Some(identity) = &self.identity {
             properties.push(("ssl.certificate.pem", identity.chain_pem.clone()));
-            properties.push(("ssl.key.pem", identity.key_pem.clone()));
+            properties.push(("ssl.key.pem", identity.key_pem.expose().to_owned()));
         }
         properties
     }
@@ -136,14 +138,9 @@ impl Tls {
         if let Some(identity) = &self.identity {
             properties.push(("ssl.keystore.type", "PEM".to_owned()));
             properties.push(("ssl.keystore.certificate.chain", identity.chain_pem.clone()));
-            properties.push(("ssl.keystore.key", identity.key_pem.clone()));
+            properties.push(("ssl.keystore.key", identity.key_pem.expose().to_owned()));
         }
         properties
-    }
-
-    pub(super) fn private_key_lines(&self) -> impl Iterator<Item = &str> {
-        let lines = self.identity.iter().flat_map(|identity| identity.key_pem.lines());
-        lines.filter(|line| !line.starts_with('-'))
     }
 }
 
@@ -179,23 +176,35 @@ fn load(
     store.map_err(|error| source.error(error))
 }
 
-fn trusted_certificates(properties: &mut ClientProperties) -> Result<Vec<X509>, PropertyError> {
-    let store = properties.take("ssl.truststore.password").unwrap_or_default();
-    let passwords = Passwords { store, ..Passwords::default() };
-    let Some(source) = properties.take_any(&CA).filter(|source| source.value != "probe") else {
-        // The vendored OpenSSL has a built-in CA path that no distribution uses.
-        let system = openssl_probe::probe();
-        let paths = system.cert_file.iter().chain(&system.cert_dir);
-        let stores = paths.filter_map(|path| KeyStore::read(path, &passwords).ok());
-        let mut certificates: Vec<_> = stores.flat_map(|store| store.certificates).collect();
-        certificates.sort();
-        certificates.dedup();
-        return Ok(certificates);
+/// Takes the CAs from the first of the alternative properties `names`, if any is set.
+pub(super) fn named_certificates(
+    properties: &mut ClientProperties,
+    names: &[&'static str],
+) -> Result<Option<Vec<X509>>, PropertyError> {
+    let Some(source) = properties.take_any(names).filter(|source| source.value != "probe") else {
+        return Ok(None);
     };
+    let store =
+        if source.name.starts_with("ssl.") { properties.take(TRUST_PASSWORD) } else { None };
+    let passwords = Passwords { store: store.unwrap_or_default(), key: None };
     let certificates = load(&source, properties, &passwords)?.certificates;
     if certificates.is_empty() {
         return Err(source.error("contains no certificate"));
     }
+    Ok(Some(certificates))
+}
+
+fn trusted_certificates(properties: &mut ClientProperties) -> Result<Vec<X509>, PropertyError> {
+    if let Some(certificates) = named_certificates(properties, &CA)? {
+        return Ok(certificates);
+    }
+    // The vendored OpenSSL has a built-in CA path that no distribution uses.
+    let system = openssl_probe::probe();
+    let paths = system.cert_file.iter().chain(&system.cert_dir);
+    let stores = paths.filter_map(|path| KeyStore::read(path, &Passwords::default()).ok());
+    let mut certificates: Vec<_> = stores.flat_map(|store| store.certificates).collect();
+    certificates.sort();
+    certificates.dedup();
     Ok(certificates)
 }
 
@@ -207,7 +216,7 @@ fn key_store(properties: &mut ClientProperties) -> Result<KeyStore, PropertyErro
     };
     let passwords = Passwords {
         store: properties.take("ssl.keystore.password").unwrap_or_default(),
-        key: properties.take("ssl.key.password").unwrap_or_default(),
+        key: Some(properties.take("ssl.key.password").unwrap_or_default()),
     };
     let mut store = load(&source, properties, &passwords)?;
     if let Some(chain) = chain {

@@ -1,16 +1,15 @@
 //! The process of a client driver.
 
-use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Read, Write as _};
 use std::os::unix::process::CommandExt as _;
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
-use std::sync::{PoisonError, RwLock};
+use std::sync::{Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use cluster::deadline::Deadline;
-use wire::security;
+use wire::security::{Secret, is_secret, redact};
 
 use super::protocol::Config;
 
@@ -23,8 +22,8 @@ const MAX_LINE_BYTES: u64 = 64 << 20;
 const MAX_LOG_BYTES: usize = 64 << 20;
 const MAX_EXCERPT_CHARS: usize = 300;
 
-/// Secrets from config overrides, which `wire::security` does not know.
-static SECRETS: RwLock<BTreeSet<String>> = RwLock::new(BTreeSet::new());
+/// Keeps the secrets from config overrides registered with [`redact`].
+static SECRETS: Mutex<Vec<Secret>> = Mutex::new(Vec::new());
 
 /// A running driver. Dropping it kills the driver and its descendants.
 pub(super) struct Process {
@@ -144,18 +143,13 @@ fn copy_log(stderr: impl Read, mut log: File) -> String {
 
 /// Masks the secret values of `overrides` in all later output of drivers.
 pub(super) fn hide_secrets(overrides: &Config) {
-    let values = overrides.iter().filter(|(name, _)| security::is_secret(name));
-    // Split where a driver's log may have a line break or an escape sequence.
-    let parts = values.flat_map(|(_, value)| value.split(['\n', '\r', '"', '\'', '\\']));
-    let parts = parts.filter(|part| part.contains(char::is_alphanumeric)).map(str::to_owned);
-    SECRETS.write().unwrap_or_else(PoisonError::into_inner).extend(parts);
-}
-
-fn redact(text: &str) -> String {
-    let secrets = SECRETS.read().unwrap_or_else(PoisonError::into_inner);
-    let text = security::current().redact(text);
-    // In reverse order, so that a secret is replaced before its prefixes.
-    secrets.iter().rev().fold(text, |text, secret| text.replace(secret.as_str(), "[hidden]"))
+    let values = overrides.iter().filter(|(name, _)| is_secret(name));
+    let mut secrets = SECRETS.lock().unwrap_or_else(PoisonError::into_inner);
+    for secret in values.map(|(_, value)| Secret::new(value)) {
+        if !secrets.contains(&secret) {
+            secrets.push(secret);
+        }
+    }
 }
 
 /// Reduces a driver's text to one short line without secrets or control characters.

@@ -10,7 +10,7 @@ use rdkafka::consumer::{BaseConsumer, Consumer as _};
 use rdkafka::error::{KafkaError, KafkaResult};
 use rdkafka::message::{BorrowedHeaders, BorrowedMessage, Headers as _, Message as _};
 use rdkafka::{Offset, Timestamp, TopicPartitionList};
-use wire::TopicPartition;
+use wire::{TopicPartition, security};
 
 use super::group::{GroupContext, committed_by_key, fetch_committed, settle};
 use super::{config, outcome};
@@ -37,7 +37,12 @@ impl Client {
             config::consumer(plan, spec.bootstrap, spec.client_id, group, spec.instance_id);
         let context =
             GroupContext::new(group, journal, partitions, plan.commits, spec.from_beginning);
-        let consumer = Arc::new(config.create_with_context(context)?);
+        let consumer: Arc<BaseConsumer<_>> = Arc::new(config.create_with_context(context)?);
+        if security::current().uses_tokens() {
+            // Only a poll serves the first token callback, and some consumers never poll. Nothing
+            // is assigned yet, so no record is lost.
+            drop(consumer.poll(Duration::ZERO));
+        }
         let verifier = Arc::clone(spec.verifier);
         Ok(Self { consumer, keys: Arc::clone(partitions), verifier, pending: None })
     }

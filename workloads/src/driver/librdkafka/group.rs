@@ -1,6 +1,7 @@
 //! The consumer context: rebalance callbacks, offset commits and log forwarding.
 
 use std::collections::BTreeMap;
+use std::error::Error;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
@@ -8,13 +9,14 @@ use std::time::{Duration, Instant};
 
 use history::internal::ObserverEvent;
 use history::{CommitPhase, CommitValue, CommittedValue, Rebalance, RebalanceKind};
+use rdkafka::client::OAuthToken;
 use rdkafka::config::RDKafkaLogLevel;
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer, ConsumerContext, RebalanceProtocol};
 use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
 use rdkafka::types::RDKafkaRespErr;
 use rdkafka::{ClientContext, Offset, TopicPartitionList};
 
-use super::logs;
+use super::{logs, oauth};
 use crate::journal::Journal;
 use crate::partitions::PartitionTable;
 
@@ -280,6 +282,12 @@ pub(crate) fn settle(consumer: &BaseConsumer<GroupContext>) {
 }
 
 impl ClientContext for GroupContext {
+    const ENABLE_REFRESH_OAUTH_TOKEN: bool = true;
+
+    fn generate_oauth_token(&self, _: Option<&str>) -> Result<OAuthToken, Box<dyn Error>> {
+        oauth::token()
+    }
+
     fn log(&self, level: RDKafkaLogLevel, facility: &str, text: &str) {
         logs::line(level, facility, text);
     }

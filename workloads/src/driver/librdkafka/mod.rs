@@ -4,6 +4,7 @@ pub mod config;
 mod consumer;
 mod group;
 pub mod logs;
+mod oauth;
 pub mod outcome;
 mod producer;
 

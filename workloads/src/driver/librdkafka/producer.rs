@@ -1,18 +1,20 @@
 //! A librdkafka producer and the thread that serves its delivery reports.
 
+use std::error::Error;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use history::Kind;
+use rdkafka::client::OAuthToken;
 use rdkafka::config::RDKafkaLogLevel;
 use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
 use rdkafka::message::{DeliveryResult, Header, Message};
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _, ProducerContext};
 use rdkafka::{ClientContext, Offset, TopicPartitionList};
 
-use super::{config, logs, outcome};
+use super::{config, logs, oauth, outcome};
 use crate::driver::api::{
     DeliveryReports, DriverError, GroupMember, OpenSend, Outcome, Producer, ProducerRecord,
     ProducerSpec, Queued, TRANSACTION_CALL_TIMEOUT, TransactionCall,
@@ -26,6 +28,12 @@ struct DeliveryContext {
 }
 
 impl ClientContext for DeliveryContext {
+    const ENABLE_REFRESH_OAUTH_TOKEN: bool = true;
+
+    fn generate_oauth_token(&self, _: Option<&str>) -> Result<OAuthToken, Box<dyn Error>> {
+        oauth::token()
+    }
+
     fn log(&self, level: RDKafkaLogLevel, facility: &str, text: &str) {
         logs::line(level, facility, text);
     }
