@@ -1,5 +1,6 @@
 //! The flags that select an existing cluster, and the safe defaults that they imply.
 
+use std::net::Ipv6Addr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -185,10 +186,17 @@ pub(super) fn parse_bootstrap(text: &str) -> Result<String, Failure> {
     }
     let servers = text.trim_end_matches(',').split(',').map(|server| {
         let server = server.split_once("://").map_or(server, |(_, address)| address).trim();
-        match server.rsplit_once(':') {
-            Some((host, port)) if !host.is_empty() && port.parse::<u16>().is_ok() => Ok(server),
+        match server.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok()) {
+            // Without brackets, librdkafka would take the port for a part of the address.
+            Some((host, port)) if host.parse::<Ipv6Addr>().is_ok() => {
+                Ok(format!("[{host}]:{port}"))
+            }
+            Some((host, _)) if !host.is_empty() && host.contains(':') == host.ends_with(']') => {
+                Ok(server.to_owned())
+            }
             _ => Err(Failure::usage(format!(
-                "--bootstrap-server `{server}`: expected HOST:PORT, such as localhost:9092"
+                "--bootstrap-server `{server}`: expected HOST:PORT, such as localhost:9092 or \
+                 [::1]:9092"
             ))),
         }
     });
@@ -201,8 +209,8 @@ mod tests {
 
     #[test]
     fn bootstrap_servers_are_normalized_and_need_a_port() {
-        assert_eq!(parse_bootstrap("SSL://a:1, [::1]:2,").unwrap(), "a:1,[::1]:2");
-        for text in ["", "a", "a:65536", ":1", "user:hunter2@a:1"] {
+        assert_eq!(parse_bootstrap("SSL://a:1, [::1]:2,::1:3,").unwrap(), "a:1,[::1]:2,[::1]:3");
+        for text in ["", "a", "::1", "[::1]", "a:65536", ":1", "user:hunter2@a:1"] {
             assert!(!parse_bootstrap(text).unwrap_err().message.contains("hunter2"));
         }
     }

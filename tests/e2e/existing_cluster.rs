@@ -77,8 +77,15 @@ fn secured_run_leaves_no_topics_or_secrets() {
     let test = format!("{test} --command-config {}", file.display());
     fs::write(&file, format!("{properties}!")).unwrap();
     expect(&dir, &test, 69, "check the user name and password");
-    fs::write(&file, properties).unwrap();
+    fs::write(&file, &properties).unwrap();
     expect(&dir, &test, 0, "not checked  disks");
+    let oauth = format!(
+        "{properties}\nsasl.mechanism=OAUTHBEARER\ntopic=payments\n\
+         sasl.oauthbearer.token.command=echo {PASSWORD}"
+    );
+    fs::write(&file, oauth).unwrap();
+    expect(&dir, &format!("{test} --client exec:true"), 64, "only the built-in librdkafka");
+    expect(&dir, &test, 0, "sasl.password, sasl.username, topic.");
     let queue = &json(dir.path(), "test.json")["plan"]["queue"];
     assert_eq!(queue["rate_per_s"], 100.0);
     assert_eq!(queue["producer"]["delivery_timeout_ms"], 30_000);

@@ -1,4 +1,5 @@
-//! A proxy that puts mutual TLS and SASL PLAIN in front of the in-repo broker, which has neither.
+//! A proxy that puts mutual TLS and SASL in front of the in-repo broker, which has neither.
+//! [`PASSWORD`] is both the password for PLAIN and the token for OAUTHBEARER.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddrV4, TcpListener, TcpStream};
@@ -52,7 +53,9 @@ fn serve(mut client: impl Read + Write, mut broker: TcpStream) -> Result<()> {
                 SaslHandshakeResponse::default().encode(&mut response, version)?;
             }
             Ok(ApiKey::SaslAuthenticate) => {
-                is_authenticated = request.ends_with(format!("\0user\0{PASSWORD}").as_bytes());
+                is_authenticated = [format!("\0user\0{PASSWORD}"), format!("{PASSWORD}\x01\x01")]
+                    .iter()
+                    .any(|message| request.ends_with(message.as_bytes()));
                 let mut result = SaslAuthenticateResponse::default();
                 if !is_authenticated {
                     result.error_code = ResponseError::SaslAuthenticationFailed.code();

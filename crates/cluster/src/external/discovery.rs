@@ -6,11 +6,15 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::{join_all, select_ok};
 use kafka_protocol::messages::{ApiVersionsRequest, MetadataResponse};
-use wire::{Connection, Timeout, WireError, requests, security, versions};
+use wire::internal::endpoint;
+use wire::versions::Versions;
+use wire::{Connection, Timeout, WireError, requests, security};
 
+use super::features::SupportedApis;
 use crate::advertised;
 use crate::node::{NodeName, NodeSpec};
 use crate::not_done::NotDone;
+use crate::probe::versions;
 
 /// The live brokers of a cluster.
 #[derive(Clone, Debug)]
@@ -18,11 +22,17 @@ use crate::not_done::NotDone;
 pub struct Brokers {
     pub cluster_id: Option<String>,
     pub nodes: Vec<NodeSpec>,
+    #[doc(hidden)]
+    pub apis: SupportedApis,
 }
+
+/// Pairs of API key and supported versions.
+type Apis = Vec<(i16, Versions)>;
 
 /// Requests metadata from the first of the comma-separated `bootstrap` servers to respond, and then
 /// from every broker that it lists. `timeout` applies to each of the two steps.
 pub async fn discover(bootstrap: &str, timeout: Duration) -> Result<Brokers, NotDone> {
+    security::current().await_token().await.map_err(NotDone::InTime)?;
     let attempts = bootstrap.split(',').map(|address| {
         Box::pin(async move {
             match metadata(address, timeout).await {
@@ -33,17 +43,19 @@ pub async fn discover(bootstrap: &str, timeout: Duration) -> Result<Brokers, Not
         })
     });
     let listed = select_ok(attempts).await.and_then(|(first, _)| first);
-    let listed = listed.map_err(|error| NotDone::InTime(format!("cannot connect to {error}")))?;
+    let (listed, _) =
+        listed.map_err(|error| NotDone::InTime(format!("cannot connect to {error}")))?;
     let nodes = nodes_of(&listed)?;
     let checks = nodes.iter().map(|node| async {
         let (id, address) = (node.name.id(), node.client_endpoint());
         match metadata(&address, timeout).await {
-            Ok(own) if own.cluster_id == listed.cluster_id => None,
-            Ok(_) => Some(format!("broker {id} advertises {address}: it is in another cluster")),
-            Err(error) => Some(format!("broker {id} advertises {error}")),
+            Ok((own, apis)) if own.cluster_id == listed.cluster_id => Ok((node.name, apis)),
+            Ok(_) => Err(format!("broker {id} advertises {address}: it is in another cluster")),
+            Err(error) => Err(format!("broker {id} advertises {error}")),
         }
     });
-    let problems: Vec<String> = join_all(checks).await.into_iter().flatten().collect();
+    let results = join_all(checks).await;
+    let problems: Vec<String> = results.iter().filter_map(|it| it.clone().err()).collect();
     if !problems.is_empty() {
         return Err(NotDone::InTime(format!(
             "the bootstrap server responds, but not every broker is reachable from this host; \
@@ -51,15 +63,14 @@ pub async fn discover(bootstrap: &str, timeout: Duration) -> Result<Brokers, Not
             problems.join("\n  ")
         )));
     }
-    Ok(Brokers { cluster_id: listed.cluster_id.map(|id| id.to_string()), nodes })
+    let apis = results.into_iter().flatten().collect();
+    Ok(Brokers { cluster_id: listed.cluster_id.map(|id| id.to_string()), nodes, apis })
 }
 
 fn nodes_of(metadata: &MetadataResponse) -> Result<Vec<NodeSpec>, NotDone> {
     let mut by_address = BTreeMap::new();
     for broker in &metadata.brokers {
-        let (id, host, port) = (broker.node_id.0.cast_unsigned(), &*broker.host, broker.port);
-        let address =
-            if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
+        let (id, address) = (broker.node_id.0.cast_unsigned(), endpoint(&broker.host, broker.port));
         if let Some(other) = by_address.insert(address.clone(), id) {
             return Err(NotDone::InTime(format!(
                 "brokers {other} and {id} both advertise {address}; check advertised.listeners"
@@ -77,7 +88,7 @@ fn nodes_of(metadata: &MetadataResponse) -> Result<Vec<NodeSpec>, NotDone> {
     Ok(nodes)
 }
 
-async fn metadata(address: &str, timeout: Duration) -> Result<MetadataResponse, WireError> {
+async fn metadata(address: &str, timeout: Duration) -> Result<(MetadataResponse, Apis), WireError> {
     let exchange = async {
         let mut connection = Connection::open(address).await.map_err(explain_handshake)?;
         // A SASL listener serves `ApiVersions` to any client, and disconnects at the next request.
@@ -93,14 +104,15 @@ async fn metadata(address: &str, timeout: Duration) -> Result<MetadataResponse, 
             );
             WireError::rejected(address, &reason)
         })?;
-        let mut round_trip = Duration::MAX;
+        let (mut round_trip, mut apis) = (Duration::MAX, Vec::new());
         for _ in 0..2 {
             let sent_at = Instant::now();
-            connection.send(0..=0, &ApiVersionsRequest::default()).await?;
+            apis = connection.send(0..=0, &ApiVersionsRequest::default()).await?.api_keys;
             round_trip = round_trip.min(sent_at.elapsed());
         }
         advertised::note_round_trip(round_trip);
-        Ok(response)
+        let apis = apis.iter().map(|api| (api.api_key, api.min_version..=api.max_version));
+        Ok((response, apis.collect()))
     };
     Timeout::wall_clock(timeout).run(address, exchange).await
 }

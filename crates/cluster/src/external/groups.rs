@@ -4,14 +4,18 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::{DescribeGroupsRequest, GroupId, ListGroupsRequest};
+use kafka_protocol::messages::{
+    DescribeGroupsRequest, GroupId, LeaveGroupRequest, ListGroupsRequest,
+};
 use wire::requests::Member;
-use wire::{WireError, check_code, error_name, requests, versions};
+use wire::versions::{DELETE_GROUPS, FIND_COORDINATOR, LEAVE_GROUP};
+use wire::{WireError, check_code, error_name, requests};
 
 use crate::node::NodeSpec;
 use crate::not_done::NotDone;
 use crate::probe::client::send;
 use crate::probe::retries::Retries;
+use crate::probe::versions;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -29,7 +33,7 @@ pub async fn await_coordinator(
     while let Some(node) = retries.next_broker().await {
         let codes = async {
             let access = send(node, versions::HEARTBEAT, &heartbeat, TIMEOUT).await?.error_code;
-            let found = send(node, versions::FIND_COORDINATOR, &lookup, TIMEOUT).await?.error_code;
+            let found = send(node, FIND_COORDINATOR, &lookup, TIMEOUT).await?.error_code;
             Ok::<_, WireError>([access, found].map(ResponseError::try_from_code))
         };
         retries.last_error = match codes.await {
@@ -72,7 +76,7 @@ async fn delete_group(coordinator: &NodeSpec, group: &GroupId) -> Result<(), Wir
     let mut retries = Retries::new(std::slice::from_ref(coordinator), TIMEOUT);
     let mut code = 0;
     while let Some(node) = retries.next_broker().await {
-        let response = send(node, versions::DELETE_GROUPS, &request, TIMEOUT).await?;
+        let response = send(node, DELETE_GROUPS, &request, TIMEOUT).await?;
         code = response.results.first().map_or(0, |result| result.error_code);
         match ResponseError::try_from_code(code) {
             Some(ResponseError::GroupIdNotFound) => return Ok(()),
@@ -83,13 +87,27 @@ async fn delete_group(coordinator: &NodeSpec, group: &GroupId) -> Result<(), Wir
     check_code(group, code)
 }
 
-/// Removes static members, which otherwise stay until their sessions expire.
+/// Removes static members and those of a killed run, which otherwise stay until their sessions
+/// expire.
 async fn remove_members(coordinator: &NodeSpec, group: &GroupId) -> Result<(), WireError> {
     let request = DescribeGroupsRequest::default().with_groups(vec![group.clone()]);
-    let described = send(coordinator, 4..=5, &request, TIMEOUT).await?;
+    let described = send(coordinator, 0..=5, &request, TIMEOUT).await?;
     let members = described.groups.into_iter().flat_map(|group| group.members).map(|member| {
         Member { id: member.member_id, instance: member.group_instance_id, generation: -1 }
     });
-    let request = requests::leave_group(group, members.collect());
-    send(coordinator, versions::LEAVE_GROUP, &request, TIMEOUT).await.map(drop)
+    let members: Vec<Member> = members.collect();
+    let request = requests::leave_group(group, members.clone());
+    match send(coordinator, LEAVE_GROUP, &request, TIMEOUT).await {
+        // Before Kafka 2.4, a request removes one member.
+        Err(WireError::Unsupported { .. }) => {
+            for member in members {
+                let request = LeaveGroupRequest::default()
+                    .with_group_id(group.clone())
+                    .with_member_id(member.id);
+                send(coordinator, 0..=2, &request, TIMEOUT).await?;
+            }
+            Ok(())
+        }
+        result => result.map(drop),
+    }
 }

@@ -6,11 +6,13 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
+use wire::requests;
 use wire::requests::resource;
-use wire::{requests, versions};
+use wire::versions::DESCRIBE_CONFIGS;
 
 use crate::node::NodeSpec;
 use crate::probe::client::send;
+use crate::probe::versions;
 
 /// Timeout for a broker to show that it is responsive.
 const BROKER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -62,7 +64,7 @@ async fn min_isrs(node: &NodeSpec, topics: &[MetadataResponseTopic]) -> BTreeMap
         requests::config_resource(resource::TOPIC, name(topic), Some(vec![MIN_ISR.into()]))
     });
     let request = requests::describe_configs(resources.collect());
-    let response = send(node, versions::DESCRIBE_CONFIGS, &request, TOPICS_TIMEOUT).await;
+    let response = send(node, DESCRIBE_CONFIGS, &request, TOPICS_TIMEOUT).await;
     let results = response.into_iter().flat_map(|response| response.results);
     let values = results.filter_map(|result| {
         let config = result.configs.iter().find(|config| config.name.as_str() == MIN_ISR)?;

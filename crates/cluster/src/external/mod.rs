@@ -1,6 +1,7 @@
 //! A cluster that the rig did not start, and reaches only through its client listeners.
 
 mod discovery;
+mod features;
 pub(crate) mod groups;
 pub(crate) mod health;
 #[cfg(test)]
@@ -12,3 +13,10 @@ pub use discovery::{Brokers, discover};
 pub use groups::{await_coordinator, delete_groups};
 pub use topics::{TopicDescription, describe_topic, require_empty, topic_configs};
 pub use unmanaged::ExternalSystem;
+
+/// Items that only Highwater's own crates use. They may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use super::features::{Feature, SupportedApis};
+    pub use super::unmanaged::DiscoveredSystem;
+}

@@ -1,17 +1,19 @@
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
 use kafka_protocol::messages::list_groups_response::ListedGroup;
 use kafka_protocol::messages::metadata_response::{MetadataResponseBroker, MetadataResponseTopic};
 use kafka_protocol::messages::{
-    ApiKey, DeleteGroupsRequest, DeleteGroupsResponse, GroupId, ListGroupsResponse,
-    MetadataResponse,
+    ApiKey, CreateTopicsResponse, DeleteGroupsRequest, DeleteGroupsResponse, DeleteTopicsRequest,
+    DeleteTopicsResponse, GroupId, ListGroupsResponse, MetadataResponse,
 };
 use tokio::net::TcpSocket;
 use wire::mock::MockBroker;
 
 use super::*;
 use crate::node::{NodeName, NodeSpec};
+use crate::probe::{TopicSpec, create_topics, delete_topic};
 
 async fn serving(metadata: MetadataResponse) -> MockBroker {
     MockBroker::start(move |request| request.reply(&metadata)).await.unwrap()
@@ -70,4 +72,30 @@ async fn only_groups_with_the_prefix_are_deleted() {
     let broker = broker.await.unwrap();
     assert_eq!(delete_groups(&nodes(&broker), "run1-").await, []);
     assert_eq!(broker.requests(), 2);
+}
+
+#[tokio::test]
+async fn topics_of_an_old_cluster_are_managed_through_its_controller() {
+    let (timeout, apis) = (Duration::from_secs(600), [(3, 7), (19, 3), (20, 3)]);
+    let topics = vec![MetadataResponseTopic::default()];
+    let metadata = MetadataResponse::default().with_controller_id(9.into()).with_topics(topics);
+    let other = serving(metadata.clone()).await.advertising(&apis);
+    let controller = MockBroker::start(move |request| match request.api {
+        ApiKey::Metadata => request.reply(&metadata),
+        ApiKey::CreateTopics => request.reply(&CreateTopicsResponse::default()),
+        _ => {
+            assert_eq!(request.decode::<DeleteTopicsRequest>()?.topic_names[0].as_str(), "t");
+            request.reply(&DeleteTopicsResponse::default())
+        }
+    });
+    let controller = controller.await.unwrap().advertising(&apis);
+    let nodes = [(0, &other), (9, &controller)]
+        .map(|(id, broker)| NodeSpec::external(NodeName::new(id), broker.address(), Path::new("")));
+    let (name, config) = ("t".to_owned(), BTreeMap::new());
+    let topic = TopicSpec { name, partitions: 1, replication_factor: 1, config };
+    create_topics(&nodes, &[topic], timeout).await.unwrap();
+    describe_topic(&nodes, "t", timeout).await.unwrap();
+    delete_topic(&nodes, "t", timeout).await.unwrap();
+    // The other broker gets only the three Metadata requests.
+    assert_eq!((other.requests(), controller.requests()), (3, 3));
 }

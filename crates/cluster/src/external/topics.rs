@@ -7,13 +7,14 @@ use std::time::Duration;
 use history::Key;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
-use wire::{WireError, error_name, requests, versions};
+use wire::versions::DESCRIBE_CONFIGS;
+use wire::{WireError, error_name, requests};
 
 use crate::node::NodeSpec;
 use crate::not_done::NotDone;
 use crate::probe::client::send;
 use crate::probe::retries::Retries;
-use crate::probe::{LogOffset, cluster_view, offsets};
+use crate::probe::{LogOffset, cluster_view, offsets, versions};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 // Bits of `topic_authorized_operations`, numbered as in Kafka's `AclOperation`.
@@ -35,10 +36,15 @@ pub async fn describe_topic(
     name: &str,
     timeout: Duration,
 ) -> Result<TopicDescription, NotDone> {
-    let request = requests::metadata(&[name]).with_include_topic_authorized_operations(true);
+    let plain = requests::metadata(&[name]);
+    let request = plain.clone().with_include_topic_authorized_operations(true);
     let mut retries = Retries::new(nodes, timeout);
     while let Some(node) = retries.next_broker().await {
-        retries.last_error = match send(node, versions::METADATA, &request, TIMEOUT).await {
+        let mut result = send(node, versions::METADATA_WITH_OPERATIONS, &request, TIMEOUT).await;
+        if matches!(result, Err(WireError::Unsupported { .. })) {
+            result = send(node, versions::METADATA, &plain, TIMEOUT).await;
+        }
+        retries.last_error = match result {
             Err(error) => error.to_string(),
             Ok(response) => {
                 let Some(topic) = response.topics.first() else { continue };
@@ -89,7 +95,7 @@ pub async fn topic_configs(
     let request = requests::describe_topic_configs(name, None);
     let mut retries = Retries::new(nodes, TIMEOUT);
     while let Some(node) = retries.next_broker().await {
-        retries.last_error = match send(node, versions::DESCRIBE_CONFIGS, &request, TIMEOUT).await {
+        retries.last_error = match send(node, DESCRIBE_CONFIGS, &request, TIMEOUT).await {
             Err(WireError::Unsupported { .. }) => return Ok(None),
             Err(error) => error.to_string(),
             Ok(response) => {

@@ -59,6 +59,57 @@ impl System for ExternalSystem {
     }
 }
 
+/// An [`ExternalSystem`] whose brokers may lack the API versions that some checkers need.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct DiscoveredSystem {
+    pub base: ExternalSystem,
+    /// The reason why each of those checkers has no evidence.
+    pub skipped: BTreeMap<String, String>,
+}
+
+impl System for DiscoveredSystem {
+    fn name(&self) -> &'static str {
+        self.base.name()
+    }
+
+    fn version(&self) -> &str {
+        self.base.version()
+    }
+
+    fn settings(&self, node: &NodeSpec, all: &[NodeSpec]) -> BTreeMap<String, String> {
+        self.base.settings(node, all)
+    }
+
+    fn write_config(&self, node: &NodeSpec, all: &[NodeSpec]) -> Result<(), SystemError> {
+        self.base.write_config(node, all)
+    }
+
+    fn prepare(&self, node: &NodeSpec, all: &[NodeSpec]) -> Vec<Launch> {
+        self.base.prepare(node, all)
+    }
+
+    fn clock(&self) -> ClockSource {
+        self.base.clock()
+    }
+
+    fn launch(&self, node: &NodeSpec, all: &[NodeSpec]) -> Launch {
+        self.base.launch(node, all)
+    }
+
+    fn capabilities(&self) -> &[Capability] {
+        self.base.capabilities()
+    }
+
+    fn unobserved(&self) -> BTreeMap<String, String> {
+        self.base.unobserved().into_iter().chain(self.skipped.clone()).collect()
+    }
+
+    fn log_patterns(&self) -> Vec<LogPattern> {
+        self.base.log_patterns()
+    }
+}
+
 /// A backend that assumes that its nodes are running, and rejects every change.
 pub(crate) struct Unmanaged;
 

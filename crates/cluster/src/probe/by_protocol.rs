@@ -18,15 +18,15 @@ use std::time::Duration;
 
 use history::{Key, ReplicaState};
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::{FetchRequest, FetchResponse};
-use wire::{Connection, Pool, WireError, requests, versions};
+use kafka_protocol::messages::{ApiKey, FetchRequest, FetchResponse};
+use wire::{Connection, Pool, WireError, requests};
 
 use super::client::{fetched_partitions, observer_address, request_timeout, target};
 use super::leader_epoch_caches::leader_epoch_caches;
 use super::offsets::LogOffset;
 use super::partition_metadata::PartitionMetadata;
 use super::replicas::Replica;
-use super::{offsets, partition_metadata};
+use super::{offsets, partition_metadata, versions};
 use crate::node::{NodeName, NodeSpec};
 
 /// Returns the state of the node's replicas of these partitions. Omits replicas that are missing or
@@ -48,8 +48,13 @@ pub async fn replicas_by_protocol(
         if before.is_empty() {
             return Ok(Vec::new());
         }
-        let fetch_offsets = connection.send(versions::FETCH, &fetch(&metadata, &before)).await?;
-        let fetch_offsets = read_fetch(&fetch_offsets);
+        let mut request = fetch(&metadata, &before);
+        // Before Kafka 2.4, a follower serves only the debugging replica ID.
+        let served = connection.supported_versions(ApiKey::Fetch as i16);
+        if served.is_some_and(|served| served.end() < versions::FETCH.end()) {
+            request.replica_id = LogOffset::End.replica_id();
+        }
+        let fetch_offsets = read_fetch(&connection.send(versions::FENCED_FETCH, &request).await?);
         let epochs = fetch_offsets
             .keys()
             .filter_map(|key| Some((key, metadata.get(key)?.view.leader_epoch)));
@@ -80,7 +85,7 @@ async fn log_ends(
     }
     let epochs = metadata.iter().map(|(key, entry)| (key, entry.view.leader_epoch));
     let request = offsets::request(epochs, LogOffset::End);
-    let response = connection.send(versions::LIST_OFFSETS, &request).await?;
+    let response = connection.send(versions::FENCED_LIST_OFFSETS, &request).await?;
     let ends = offsets::read(&response).into_iter();
     Ok(ends.filter_map(|(key, end)| Some((key, end.ok()?))).collect())
 }

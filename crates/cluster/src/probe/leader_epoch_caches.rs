@@ -14,15 +14,12 @@ use history::Key;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::FetchResponse;
 use wire::requests::FetchPosition;
-use wire::versions::Versions;
 use wire::{Connection, WireError, requests};
 
 use super::client::{fetched_partitions, target};
 use super::replicas::EpochStart;
+use super::versions;
 
-/// The only usable Fetch version: 12 added the last fetched epoch, and 13 replaces topic names with
-/// ids.
-const VERSIONS: Versions = 12..=12;
 /// Maximum requests per probe, to limit the load on the node. Each covers all partitions.
 const MAX_REQUESTS: usize = 8;
 const PAST_LOG_END: i64 = i64::MAX;
@@ -48,7 +45,7 @@ pub(super) async fn leader_epoch_caches(
             break;
         }
         let request = requests::fetch(&positions, 1);
-        let response = match connection.send(VERSIONS, &request).await {
+        let response = match connection.send(versions::DIVERGING_FETCH, &request).await {
             Err(WireError::Unsupported { .. }) => return Ok(BTreeMap::new()),
             response => response?,
         };

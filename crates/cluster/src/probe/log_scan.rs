@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use history::{Key, LogBoundsValue};
 use tokio::time::sleep;
+use wire::requests;
 use wire::requests::NO_EPOCH;
-use wire::{requests, versions};
 
 use super::client::{fetched_partitions, send, target};
+use super::versions;
 use crate::batches::read_header;
 use crate::deadline::Deadline;
 use crate::node::NodeSpec;

@@ -24,7 +24,9 @@ mod replicas;
 pub(crate) mod retries;
 mod topics;
 mod transactions;
+pub(crate) mod versions;
 mod view;
+mod zookeeper;
 
 pub(crate) use admin_page::admin_page;
 pub use by_protocol::replicas_by_protocol;

@@ -7,14 +7,12 @@ use history::Key;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{BrokerId, ListOffsetsRequest, ListOffsetsResponse};
 use wire::requests::{LATEST, NO_EPOCH};
-use wire::versions::Versions;
 use wire::{WireError, requests};
 
 use super::client::{send, target};
+use super::versions;
 use super::view::{REQUEST_TIMEOUT, Replication, View};
 use crate::node::{NodeName, NodeSpec};
-
-const VERSIONS: Versions = 1..=7;
 
 /// The offset to query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,7 +28,7 @@ pub enum LogOffset {
 }
 
 impl LogOffset {
-    const fn replica_id(self) -> BrokerId {
+    pub(super) const fn replica_id(self) -> BrokerId {
         match self {
             Self::End => BrokerId(-2),
             Self::HighWatermark | Self::Since(_) => BrokerId(-1),
@@ -63,11 +61,13 @@ pub(super) async fn offsets_in_epochs(
     partitions: Vec<(&Key, i32)>,
     offset: LogOffset,
 ) -> Result<Offsets, WireError> {
+    let is_fenced = partitions.iter().any(|(_, epoch)| *epoch != NO_EPOCH);
+    let versions = if is_fenced { versions::FENCED_LIST_OFFSETS } else { versions::LIST_OFFSETS };
     let request = request(partitions, offset);
     if request.topics.is_empty() {
         return Ok(Offsets::new());
     }
-    let response = send(node, VERSIONS, &request, REQUEST_TIMEOUT).await?;
+    let response = send(node, versions, &request, REQUEST_TIMEOUT).await?;
     Ok(read(&response))
 }
 

@@ -7,8 +7,10 @@ use history::Key;
 use kafka_protocol::messages::{
     DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse, MetadataResponse,
 };
-use wire::{Connection, WireError, requests, versions};
+use wire::versions::DESCRIBE_TOPIC_PARTITIONS;
+use wire::{Connection, WireError, requests};
 
+use super::versions;
 use super::view::{PartitionView, metadata_request, read_metadata};
 
 /// Page size. The broker may enforce a lower limit.
@@ -32,7 +34,7 @@ pub(super) async fn partitions(
     let mut request = describe(keys);
     let mut metadata = BTreeMap::new();
     loop {
-        let response = match connection.send(versions::DESCRIBE_TOPIC_PARTITIONS, &request).await {
+        let response = match connection.send(DESCRIBE_TOPIC_PARTITIONS, &request).await {
             Err(WireError::Unsupported { .. }) => return without_elr(connection, keys).await,
             response => response?,
         };
@@ -46,7 +48,7 @@ async fn without_elr(
     connection: &mut Connection,
     keys: &[Key],
 ) -> Result<BTreeMap<Key, PartitionMetadata>, WireError> {
-    let response = connection.send(versions::METADATA, &metadata_request(keys)).await?;
+    let response = connection.send(versions::METADATA_WITH_EPOCHS, &metadata_request(keys)).await?;
     Ok(read_without_elr(&response))
 }
 

@@ -20,12 +20,12 @@ use history::{Edges, FetchValue, Key, SERVED};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::FetchResponse;
 use wire::requests::FetchPosition;
-use wire::{Connection, Pool, WireError, error_name, requests, versions};
+use wire::{Connection, Pool, WireError, error_name, requests};
 
 use super::client::{fetched_partitions, observer_address, request_timeout, target};
-use super::offsets;
 use super::offsets::LogOffset;
 use super::view::{metadata_request, read_metadata};
+use super::{offsets, versions};
 use crate::batches::read_batches;
 use crate::node::NodeSpec;
 
@@ -163,7 +163,8 @@ impl RawConsumer {
         // A follower does not report its high watermark in `ListOffsets`.
         let latest = if self.reads_followers { LogOffset::End } else { LogOffset::HighWatermark };
         let request = offsets::request(out_of_range, latest);
-        let latest = offsets::read(&connection.send(versions::LIST_OFFSETS, &request).await?);
+        let latest =
+            offsets::read(&connection.send(versions::FENCED_LIST_OFFSETS, &request).await?);
         self.positions
             .extend(latest.into_iter().filter_map(|(key, offset)| Some((key, offset.ok()?))));
         Ok(true)
@@ -217,7 +218,7 @@ async fn send_fetch(
     let positions: Vec<_> = positions.values().copied().collect();
     let max_bytes = partition_max_bytes.saturating_mul(i32::try_from(positions.len()).unwrap_or(1));
     let request = requests::fetch(&positions, partition_max_bytes).with_max_bytes(max_bytes);
-    connection.send(versions::FETCH, &request).await
+    connection.send(versions::FENCED_FETCH, &request).await
 }
 
 /// Converts each successful partition of a Fetch response to a history value. The request time is

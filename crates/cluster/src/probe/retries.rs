@@ -3,12 +3,16 @@
 use std::time::Duration;
 
 use tokio::time::sleep;
+use wire::requests;
 
+use super::client::send;
+use super::versions;
 use crate::deadline::Deadline;
 use crate::node::NodeSpec;
 use crate::not_done::NotDone;
 
 const BACKOFF: Duration = Duration::from_millis(200);
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(crate) struct Retries<'a> {
     brokers: Vec<&'a NodeSpec>,
@@ -38,6 +42,25 @@ impl<'a> Retries<'a> {
         }
         self.attempts += 1;
         Some(broker)
+    }
+
+    /// Like [`Self::next_broker`], but on an existing cluster returns the controller that the
+    /// broker names. In `ZooKeeper` mode, the other brokers reject changes to topics.
+    pub(crate) async fn next_controller(&mut self) -> Option<&'a NodeSpec> {
+        loop {
+            let broker = self.next_broker().await?;
+            if !broker.is_external() {
+                return Some(broker);
+            }
+            match send(broker, versions::METADATA, &requests::metadata(&[]), LOOKUP_TIMEOUT).await {
+                Ok(metadata) => {
+                    let id = metadata.controller_id.0;
+                    let named = self.brokers.iter().find(|it| it.name.id().cast_signed() == id);
+                    return Some(named.copied().unwrap_or(broker));
+                }
+                Err(error) => self.last_error = error.to_string(),
+            }
+        }
     }
 
     pub(crate) fn timed_out(&self, action: &str) -> NotDone {

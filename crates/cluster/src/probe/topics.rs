@@ -7,10 +7,11 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::ResponseError::UnknownTopicId;
 use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest, MetadataResponse};
 use wire::requests::topic_name;
-use wire::{requests, versions};
+use wire::{WireError, requests};
 
 use super::client::send;
 use super::retries::Retries;
+use super::versions;
 use super::view::REQUEST_TIMEOUT;
 use crate::node::NodeSpec;
 use crate::not_done::NotDone;
@@ -62,7 +63,7 @@ pub async fn create_topics_with(
     let brokers: Vec<i32> = brokers.filter_map(|node| node.name.id().try_into().ok()).collect();
     let request = request(topics, placement, &brokers);
     let mut retries = Retries::new(nodes, timeout);
-    while let Some(node) = retries.next_broker().await {
+    while let Some(node) = retries.next_controller().await {
         match send(node, versions::CREATE_TOPICS, &request, ATTEMPT_TIMEOUT).await {
             Ok(response) => {
                 let mut wait = false;
@@ -125,11 +126,17 @@ fn request(topics: &[TopicSpec], placement: Placement, brokers: &[i32]) -> Creat
 pub async fn delete_topic(nodes: &[NodeSpec], name: &str, timeout: Duration) -> Result<(), String> {
     let lookup = requests::metadata(&[name]);
     let mut retries = Retries::new(nodes, timeout);
-    while let Some(node) = retries.next_broker().await {
+    while let Some(node) = retries.next_controller().await {
         let deleted = async {
             let known = send(node, versions::METADATA, &lookup, REQUEST_TIMEOUT).await?;
-            send(node, versions::DELETE_TOPICS_BY_ID, &deletion(&known, name), ATTEMPT_TIMEOUT)
-                .await
+            let request = deletion(&known, name);
+            match send(node, versions::DELETE_TOPICS_BY_ID, &request, ATTEMPT_TIMEOUT).await {
+                Err(WireError::Unsupported { .. }) => {
+                    let request = requests::delete_topics_by_name(&[name], TIMEOUT_MS);
+                    send(node, versions::DELETE_TOPICS_BY_NAME, &request, ATTEMPT_TIMEOUT).await
+                }
+                result => result,
+            }
         };
         match deleted.await {
             Ok(response) => {

@@ -9,10 +9,11 @@ use history::wait::{ObservedState, PartitionState};
 use history::{Capability, Key};
 use kafka_protocol::messages::{BrokerId, MetadataRequest, MetadataResponse};
 use serde::Serialize;
-use wire::{WireError, requests, versions};
+use wire::{WireError, requests};
 
 use super::client::send;
 use super::quorum::quorum_within;
+use super::{versions, zookeeper};
 use crate::node::{NodeName, NodeSpec};
 
 /// Timeout after which a broker counts as unresponsive. A healthy one responds in milliseconds.
@@ -142,8 +143,9 @@ pub async fn partition_view(nodes: &[NodeSpec], keys: &[Key]) -> View {
 
 async fn view_within(nodes: &[NodeSpec], keys: &[Key], timeout: Duration) -> View {
     let queries = query_brokers(nodes, keys, timeout);
-    let (view, quorum) = tokio::join!(queries, quorum_within(nodes, timeout));
-    View { controller: quorum.and_then(|quorum| quorum.leader), ..view }
+    let (view, quorum, elected) =
+        tokio::join!(queries, quorum_within(nodes, timeout), zookeeper::controller(nodes, timeout));
+    View { controller: quorum.and_then(|quorum| quorum.leader).or(elected), ..view }
 }
 
 async fn query_brokers(nodes: &[NodeSpec], keys: &[Key], timeout: Duration) -> View {

@@ -5,16 +5,18 @@ use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use cluster::external::internal::{DiscoveredSystem, Feature, SupportedApis};
 use cluster::external::{self, ExternalSystem};
 use cluster::{Cluster, NodeSpec, NotDone, System, probe, security};
 use history::{Capability, Key};
 use tracing::{info, warn};
 
 use super::leftovers::{self, Leftovers};
-use super::topic_configs;
+use super::{compatibility, topic_configs};
 use crate::plan::Plan;
 use crate::plan::existing::ExistingPlan;
 use crate::plan::system::SystemKind;
+use crate::process::console::print_notice;
 use crate::process::exit::Failure;
 use crate::systems::{Installation, Setup};
 
@@ -38,6 +40,7 @@ pub enum TopicSource {
 #[derive(Debug)]
 pub struct Attachment {
     nodes: Vec<NodeSpec>,
+    apis: SupportedApis,
     /// The start of the name of everything that this run creates.
     prefix: String,
     source: TopicSource,
@@ -50,7 +53,8 @@ struct State {
     /// Topics whose creation was requested and not rejected.
     created: Vec<String>,
     assignment: Assignment,
-    system: ExternalSystem,
+    has_observers: bool,
+    system: DiscoveredSystem,
 }
 
 impl Attachment {
@@ -63,8 +67,18 @@ impl Attachment {
     ) -> Result<Self, Failure> {
         let timeout =
             MIN_CONNECT_TIMEOUT.max(Duration::from_millis(plan.cluster.ready_limit_ms / 5));
-        let external::Brokers { cluster_id, nodes, .. } =
+        let external::Brokers { cluster_id, nodes, apis, .. } =
             external::discover(bootstrap, timeout).await?;
+        compatibility::check_client(&plan.client, security::current(), &nodes)?;
+        compatibility::check_plan(&apis, plan)?;
+        if source == TopicSource::Created {
+            compatibility::require(&apis, Feature::TopicCreation, "use --existing-topics")?;
+        }
+        if let Some(reason) = apis.missing(Feature::StaticMembers)
+            && std::mem::take(&mut plan.queue.consumer.static_membership)
+        {
+            print_notice(&format!("{reason}, so the consumers are not static members"));
+        }
         // This selects Kafka's topic configs for validation, and the system that a replay starts.
         plan.cluster.system = SystemKind::Kafka;
         SystemKind::Kafka.definition().default_version().clone_into(&mut plan.cluster.version);
@@ -76,7 +90,8 @@ impl Attachment {
             security_protocol: security::current().protocol().to_owned(),
             brokers: nodes.iter().map(|node| (node.name, node.client_endpoint())).collect(),
         });
-        let this = Self { nodes, prefix, source, keeps_topics: false, state: Mutex::default() };
+        let this =
+            Self { nodes, apis, prefix, source, keeps_topics: false, state: Mutex::default() };
         if source == TopicSource::Named {
             this.inspect_topics(plan, Duration::ZERO).await?;
             external::require_empty(&this.nodes, &plan.queue.keys()).await?;
@@ -99,6 +114,10 @@ impl Attachment {
         let (nodes, timeout) = (&self.nodes, Duration::from_millis(plan.cluster.ready_limit_ms));
         info!("connected to {} brokers; this run's prefix is {}", nodes.len(), self.prefix);
         if self.source == TopicSource::Created {
+            if !self.keeps_topics {
+                let remedy = "use --keep-topics or --existing-topics";
+                compatibility::require(&self.apis, Feature::TopicDeletion, remedy)?;
+            }
             for topic in plan.topics() {
                 self.create_topic(topic).await?;
             }
@@ -107,10 +126,22 @@ impl Attachment {
         check_min_isr(plan)?;
         external::await_coordinator(nodes, &plan.queue.consumer.group, timeout).await?;
         let keys = plan.queue.keys();
-        // A replica that is out of sync from the start would be reported as stuck at the end.
-        probe::await_full_isr(nodes, &keys, timeout).await.map_err(Failure::unavailable)?;
-        match probe::await_open_replicas(nodes, &keys, REPLICA_PROBE_TIMEOUT).await {
-            Ok(()) => self.state().system = ExternalSystem(vec![Capability::ReplicaProbes]),
+        self.state().system.skipped = compatibility::skipped_checkers(&self.apis);
+        let has_observers = self.state().has_observers;
+        let obstacle = if has_observers {
+            probe::await_leaders(nodes, &keys, timeout).await.map_err(Failure::unavailable)?;
+            Some("the topics have observers, which stay outside the ISR".to_owned())
+        } else {
+            // A replica that is out of sync from the start would be reported as stuck at the end.
+            probe::await_full_isr(nodes, &keys, timeout).await.map_err(Failure::unavailable)?;
+            compatibility::unfenced_probes(&self.apis)
+        };
+        let probed = match obstacle {
+            None => probe::await_open_replicas(nodes, &keys, REPLICA_PROBE_TIMEOUT).await,
+            Some(reason) => Err(reason),
+        };
+        match probed {
+            Ok(()) => self.state().system.base = ExternalSystem(vec![Capability::ReplicaProbes]),
             Err(reason) => warn!("replica state will not be checked: {reason}"),
         }
         Ok(())
@@ -143,6 +174,7 @@ impl Attachment {
             factors.extend(replicas.values().map(Vec::len));
             self.state().assignment.extend(replicas);
             let reported = external::topic_configs(&self.nodes, topic).await?.unwrap_or_default();
+            self.state().has_observers |= compatibility::has_observers(&reported);
             if self.source == TopicSource::Created {
                 // Brokers normalize requested values, and some override them.
                 for (name, value) in &mut plan.topic_config {

@@ -3,6 +3,7 @@
 mod attachment;
 mod bring_up;
 pub mod client_driver;
+mod compatibility;
 mod disks;
 pub mod extensions;
 mod hidden_losses;

@@ -1,0 +1,141 @@
+//! Decides what a run can do on an existing cluster, from what its brokers support.
+
+use std::collections::BTreeMap;
+
+use cluster::NodeSpec;
+use cluster::external::internal::{Feature, SupportedApis};
+use cluster::security::Security;
+use serde_json::Value;
+use workloads::internal::{Codec, take_codec};
+
+use crate::plan::Plan;
+use crate::plan::client::ClientChoice;
+use crate::process::exit::Failure;
+
+/// Fails if the brokers lack an API that `plan` needs.
+pub(super) fn check_plan(apis: &SupportedApis, plan: &Plan) -> Result<(), Failure> {
+    let (queue, mut producer) = (&plan.queue, plan.queue.producer.clone().settled());
+    let has_epochs = apis.missing(Feature::LeaderEpochs).is_none();
+    let too_old = "Highwater cannot test this cluster";
+    for (feature, is_needed, remedy) in [
+        (Feature::Basics, true, too_old),
+        (Feature::FencedOffsets, has_epochs, too_old),
+        (Feature::Idempotence, producer.is_idempotent(), "use --idempotence false"),
+        (Feature::Zstd, take_codec(&mut producer) == Codec::Zstd, "choose another --compression"),
+        (Feature::PipelinedProducers, queue.pipelined_producers > 0, "omit --pipelined-producers"),
+        (
+            Feature::ConsumerProtocol,
+            queue.consumer.uses_consumer_protocol(),
+            "use the classic group protocol",
+        ),
+    ] {
+        if is_needed {
+            require(apis, feature, remedy)?;
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn require(apis: &SupportedApis, feature: Feature, remedy: &str) -> Result<(), Failure> {
+    let Some(reason) = apis.missing(feature) else { return Ok(()) };
+    Err(Failure::usage(format!("{reason}; {remedy}")))
+}
+
+/// Fails if the workload's clients could not connect, although the probes can.
+pub(super) fn check_client(
+    client: &ClientChoice,
+    security: &Security,
+    nodes: &[NodeSpec],
+) -> Result<(), Failure> {
+    let is_built_in = *client == ClientChoice::Librdkafka;
+    if security.uses_tokens() && !is_built_in {
+        return Err(Failure::usage("--client: only the built-in librdkafka supports OAUTHBEARER"));
+    }
+    // librdkafka 2.12 compares a bootstrap address with the certificate including its brackets.
+    let is_ipv6 = |node: &NodeSpec| node.client_endpoint().starts_with('[');
+    if is_built_in && security.verifies_host() && nodes.iter().all(is_ipv6) {
+        return Err(Failure::usage(
+            "librdkafka cannot verify a certificate for an IPv6 address; advertise host names, use \
+             --client java, or leave ssl.endpoint.identification.algorithm empty",
+        ));
+    }
+    Ok(())
+}
+
+/// Returns the checkers for which the probes get no evidence, each with the reason.
+pub(super) fn skipped_checkers(apis: &SupportedApis) -> BTreeMap<String, String> {
+    let needs = [
+        ("raw-fetch", Feature::FencedFetches),
+        ("served-batches", Feature::FencedFetches),
+        ("epoch-vectors", Feature::EpochCaches),
+    ];
+    let skipped = |(name, feature): (&str, _)| Some((name.to_owned(), apis.missing(feature)?));
+    needs.into_iter().filter_map(skipped).collect()
+}
+
+/// Returns the reason why replica probes would not be fenced by a leader epoch, if any.
+pub(super) fn unfenced_probes(apis: &SupportedApis) -> Option<String> {
+    apis.missing(Feature::LeaderEpochs).or_else(|| apis.missing(Feature::FencedFetches))
+}
+
+/// Returns true if a topic of Confluent Server has observers, which stay outside the ISR by design.
+pub(super) fn has_observers(topic_configs: &BTreeMap<String, String>) -> bool {
+    let constraints = topic_configs.get("confluent.placement.constraints");
+    let constraints: Value =
+        constraints.and_then(|json| serde_json::from_str(json).ok()).unwrap_or_default();
+    constraints["observers"].as_array().is_some_and(|observers| !observers.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use cluster::NodeName;
+
+    use super::*;
+
+    /// The highest versions of API keys 0 to 22 in Kafka 2.1.
+    const KAFKA_2_1: [i16; 23] =
+        [7, 10, 4, 7, 1, 0, 4, 1, 6, 5, 2, 3, 2, 2, 2, 2, 2, 1, 2, 3, 3, 1, 1];
+
+    /// Returns a broker of Kafka 2.1, and one in which `changes` replace some highest versions.
+    fn apis(changes: &[(i16, i16)]) -> SupportedApis {
+        let broker = |id, changes: &[(i16, i16)]| {
+            let all = (0..).zip(KAFKA_2_1).chain(changes.iter().copied());
+            (NodeName::new(id), all.map(|(key, max)| (key, 0..=max)).collect())
+        };
+        [broker(1, &[]), broker(2, changes)].into_iter().collect()
+    }
+
+    #[test]
+    fn default_plan_runs_on_kafka_2_1_without_epoch_caches() {
+        check_plan(&apis(&[]), &Plan::default()).unwrap();
+        assert_eq!(unfenced_probes(&apis(&[])), None);
+        assert!(skipped_checkers(&apis(&[])).keys().eq(["epoch-vectors"]));
+    }
+
+    #[test]
+    fn broker_without_leader_epochs_is_accepted_but_not_probed() {
+        let apis = apis(&[(1, 6), (2, 2), (3, 5)]);
+        check_plan(&apis, &Plan::default()).unwrap();
+        assert!(unfenced_probes(&apis).is_some() && skipped_checkers(&apis).len() == 3);
+    }
+
+    #[test]
+    fn missing_api_of_any_broker_is_named() {
+        for (change, expected) in [
+            ((3, 4), "broker 2 supports Metadata up to version 4, not 5;"),
+            ((2, 3), "ListOffsets up to version 3, not 4;"),
+            ((22, -1), "--idempotence false"),
+        ] {
+            let error = check_plan(&apis(&[change]), &Plan::default()).unwrap_err();
+            assert!(error.message.contains(expected), "{error}");
+        }
+    }
+
+    #[test]
+    fn placement_has_observers_only_if_it_lists_some() {
+        let found = [r#"{"observers":[{"count":1}]}"#, r#"{"observers":[]}"#, ""].map(|json| {
+            has_observers(&[("confluent.placement.constraints".into(), json.into())].into())
+        });
+        assert_eq!(found, [true, false, false]);
+    }
+}
