@@ -1,4 +1,4 @@
-//! Checks the errors of client operations. Reports `corrupt-record` and `false-out-of-range`.
+//! Checks the errors of client operations. Reports `corrupt-record`, `false-out-of-range` and `G1a`.
 //!
 //! `treatment.rs` says for every error of every operation which checker reads it, or why it is
 //! harmless. In a run of our own, any other error makes the verdict unknown. Imported histories are
@@ -10,6 +10,7 @@
 mod corruption;
 mod lost_position;
 mod positions;
+mod rejections;
 mod treatment;
 
 use std::collections::BTreeMap;
@@ -21,7 +22,7 @@ use history::{Function, History};
 use self::positions::failed_polls;
 use self::treatment::{Treatment, treatment};
 use super::checker::{Checker, overall};
-use crate::anomaly::AnomalyKind::{self, CorruptRecord, FalseOutOfRange};
+use crate::anomaly::AnomalyKind::{self, CorruptRecord, FalseOutOfRange, G1a};
 use crate::class::Class;
 use crate::findings::Findings;
 use crate::ledger::counted;
@@ -31,7 +32,7 @@ use crate::order::Orders;
 const MAX_NAMED: usize = 8;
 
 pub(super) const CHECKER: Checker =
-    overall("client-errors", &[CorruptRecord, FalseOutOfRange], check);
+    overall("client-errors", &[CorruptRecord, FalseOutOfRange, G1a], check);
 
 fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     if history.source.is_imported() {
@@ -53,6 +54,7 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     // Early releases recorded no configs, so nothing could excuse their lost positions.
     if history.run_config.is_some() {
         lost_position::check(orders, history, &failed_polls(history, &lost), findings);
+        rejections::check(orders, history, &codes, findings);
         report_unclassified(history, &unclassified, findings);
     }
 }

@@ -11,11 +11,14 @@ use crate::class::Class;
 use crate::compaction::may_rewrite;
 use crate::findings::Findings;
 use crate::order::Orders;
+use crate::permissions::{Act, Subject};
 use crate::topic_ids::TopicIds;
 use crate::verdict::{Example, Validity};
 
 /// The name under which a verdict counts the replicas that were not compared with the others.
 const UNCOMPARED_DISKS: &str = "uncompared-disks";
+/// The same for the gaps in sequence numbers that compaction explains.
+const SEQUENCE_GAPS: &str = "sequence-gaps";
 
 #[derive(Clone, Copy)]
 struct StoredBatch<'a> {
@@ -52,19 +55,9 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
             Some(permission) => findings.waivers.add(permission, UNCOMPARED_DISKS, 1),
             None => replicas.push(replica),
         }
-        let OnDisk { value, .. } = replica;
-        // The cleaner removes whole batches, which leaves gaps in a producer's sequence numbers.
-        let is_compacted = may_rewrite(history, history.probed.get(replica.key));
-        for defect in [
-            (AnomalyKind::DamagedBatch, &value.damaged[..], "has a CRC mismatch"),
-            (
-                AnomalyKind::MisnumberedBatch,
-                if is_compacted { &[] } else { &value.misnumbered[..] },
-                "has an out-of-order producer sequence number",
-            ),
-        ] {
-            batches(history, replica, defect, findings);
-        }
+        let damaged = (AnomalyKind::DamagedBatch, &replica.value.damaged[..], "has a CRC mismatch");
+        batches(history, replica, damaged, findings);
+        check_sequences(orders, history, replica, findings);
     }
     keys.retain(|partition, _| {
         let name = history.probed.get(*partition);
@@ -99,6 +92,40 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
             check_served_batches(history, fetched, replicas, starts, findings);
         }
     }
+}
+
+/// Reports the batches that do not continue their producer's sequence numbers. The cleaner leaves
+/// such a gap when it removes whole batches, so offsets must then be missing before it.
+fn check_sequences(
+    orders: &Orders<'_>,
+    history: &History,
+    replica: &OnDisk,
+    findings: &mut Findings,
+) {
+    let mut misnumbered = replica.value.misnumbered.clone();
+    let partition = Subject::Partition(history.probed.get(replica.key));
+    let compaction = orders.permissions.all(Act::Compact, partition).next();
+    if let Some(permission) = compaction.filter(|_| !misnumbered.is_empty()) {
+        let complete_below = first_missing_offset(history, replica);
+        misnumbered.retain(|first| *first < complete_below);
+        for _ in misnumbered.len()..replica.value.misnumbered.len() {
+            findings.waivers.add(permission, SEQUENCE_GAPS, 1);
+        }
+    }
+    let problem = "has an out-of-order producer sequence number";
+    batches(history, replica, (AnomalyKind::MisnumberedBatch, &misnumbered, problem), findings);
+}
+
+/// Returns the lowest offset from the log start on that no batch of the replica covers.
+fn first_missing_offset(history: &History, replica: &OnDisk) -> i64 {
+    let is_own = |it: &&Stored| it.key == replica.key && it.nodes.contains(&replica.node);
+    let mut marks: Vec<_> =
+        history.stored.iter().filter(is_own).flat_map(|it| &it.batches).collect();
+    marks.sort_by_key(|mark| mark.first);
+    let cover = |end: i64, mark: &&BatchMark| {
+        if mark.first <= end { end.max(mark.last.saturating_add(1)) } else { end }
+    };
+    marks.iter().fold(replica.value.log_start, cover)
 }
 
 /// Returns true if the replica's node never came back. If the partition lost committed records, such
