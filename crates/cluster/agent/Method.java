@@ -31,6 +31,10 @@ record Method(String owner, String name, String descriptor, boolean declaresIoEx
         }
     }
 
+    static boolean listsIoException(String[] thrown) {
+        return thrown != null && List.of(thrown).contains("java/io/IOException");
+    }
+
     String qualifiedName() {
         return owner + "." + name;
     }
@@ -71,8 +75,7 @@ record Method(String owner, String name, String descriptor, boolean declaresIoEx
             public MethodVisitor visitMethod(
                     int access, String name, String descriptor, String signature, String[] thrown) {
                 if ((access & IGNORED) == 0) {
-                    boolean declares = thrown != null && List.of(thrown).contains("java/io/IOException");
-                    methods.add(new Method(owner, name, descriptor, declares));
+                    methods.add(new Method(owner, name, descriptor, listsIoException(thrown)));
                 }
                 return null;
             }

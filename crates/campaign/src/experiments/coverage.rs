@@ -30,6 +30,13 @@ impl Tally {
     }
 }
 
+impl fmt::Display for Tally {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { judged, unreached, unknown } = self;
+        write!(f, "{judged} judged, {unreached} not reached, {unknown} unknown")
+    }
+}
+
 /// The results of some series, and the state of the search after them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -70,13 +77,9 @@ impl Coverage {
 
 impl fmt::Display for Coverage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { tally: Tally { judged, unreached, unknown }, covered, enumerated, .. } = self;
+        let Self { tally, covered, enumerated, .. } = self;
         let percent = 100.0 * *covered as f64 / (*enumerated).max(1) as f64;
-        write!(
-            f,
-            "{judged} judged, {unreached} not reached, {unknown} unknown; {covered} of \
-             {enumerated} covered so far ({percent:.1}%)"
-        )?;
+        write!(f, "{tally}; {covered} of {enumerated} covered so far ({percent:.1}%)")?;
         if !self.untraced.is_empty() {
             write!(f, "; not traced: {}", Vec::from_iter(self.untraced.clone()).join(", "))?;
         }

@@ -5,8 +5,11 @@
 //! | message | drop, reject, deliver after the retry, kill or power off either end | deliver one phase later; hold it across a restart or a handover; a second crash |
 //! | file system call | kill, power off, `EIO` | delay it across a restart or a handover; a second crash |
 //! | logged event | kill or power off the node | a second crash |
+//! | method | delay its entry, halt at its exit, throw | hold its entry across a restart or a handover |
 //!
 //! Fault 1 is the rule or delay at the point, fault 2 acts on a node, and fault 3 is the second crash.
+
+use std::collections::BTreeSet;
 
 use cluster::FileCall;
 use cluster::relay::{ClientApi, ErrorCode, Message, Side};
@@ -19,7 +22,7 @@ const LEADER: &str = "L";
 const CONTROLLER: &str = "C";
 /// Time beyond twice a phase's traced duration for which an experiment waits for its point.
 const POINT_MARGIN_MS: u64 = 1_500;
-/// The delay of a file system call. It outlasts a broker's session.
+/// The delay of a file system call or a thread. It outlasts a broker's session.
 const CALL_DELAY: &str = "3s";
 /// The requests that carry no admin change. Any other one, delivered after the next admin request,
 /// could rightly undo it, or write to a recreated topic.
@@ -40,7 +43,7 @@ pub(super) struct Experiment {
     pub(super) injection: Injection,
 }
 
-/// What an experiment does at its point. Single faults precede pairs.
+/// What an experiment does at its point.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Action {
     Kill,
@@ -48,6 +51,7 @@ pub(super) enum Action {
     Fail,
     Drop,
     Reject,
+    Delay,
     AfterRetry,
     AfterNextPhase,
     AcrossRestart,
@@ -56,10 +60,6 @@ pub(super) enum Action {
 }
 
 impl Action {
-    pub(super) fn is_pair(self) -> bool {
-        self >= Self::AfterNextPhase
-    }
-
     const fn name(self) -> &'static str {
         match self {
             Self::Kill => "kill",
@@ -67,6 +67,7 @@ impl Action {
             Self::Fail => "fail",
             Self::Drop => "drop",
             Self::Reject => "reject",
+            Self::Delay => "delay",
             Self::AfterRetry => "deliver after the retry",
             Self::AfterNextPhase => "deliver after the next phase",
             Self::AcrossRestart => "hold across a restart of",
@@ -82,11 +83,15 @@ type Choice = (Action, String, Injection);
 /// Returns the experiments of operation number `index`, given the trace of each phase.
 pub(super) fn enumerate(index: usize, operation: &Operation, traces: &[Trace]) -> Vec<Experiment> {
     let mut experiments = Vec::new();
+    let mut methods = BTreeSet::new();
     for (number, (phase, trace)) in operation.phases.iter().zip(traces).enumerate() {
         let limit =
             format!("{}ms", trace.took_ms.saturating_mul(2).saturating_add(POINT_MARGIN_MS));
         let site = Site { operation, phase, limit };
-        for point in &trace.points {
+        // Methods far outnumber the other points, so only their first phase counts.
+        let points = trace.points.iter();
+        for point in points.filter(|it| !matches!(it, Point::Method { .. }) || methods.insert(*it))
+        {
             for (action, object, injection) in site.choices(point) {
                 let (operation, phase, verb) = (&operation.name, &phase.name, action.name());
                 experiments.push(Experiment {
@@ -122,6 +127,9 @@ impl Site<'_> {
                 choices
             }
             Point::FileCall { node, call, .. } => self.at_call(&point.kind(), node, *call),
+            Point::Method { node, name, declares_io_exception } => {
+                self.at_method(name, node, *declares_io_exception)
+            }
             Point::Logged { event } => {
                 let on = |verb| vec![format!("on {event} within {limit}: try {verb} Logger as 2")];
                 let choices = crashes("Logger", on("kill"), on("power-off")).into_iter();
@@ -206,6 +214,28 @@ impl Site<'_> {
         let pairs = pairs
             .map(|(action, node, steps)| (action, node, [vec![delay.clone()], steps].concat()));
         singles.chain(pairs).map(|(action, object, steps)| (action, object, place(steps))).collect()
+    }
+
+    fn at_method(&self, method: &str, node: &str, may_throw: bool) -> Vec<Choice> {
+        let at = |verb: &str, edge: &str, selection: &str, steps: Vec<String>| {
+            let point = format!("{node} at {edge} of {method}");
+            let wait = format!("try await {point} intercepted within {}", self.limit);
+            let before = vec![format!("try {verb} {point} {selection}")];
+            Injection { before, ..beside([vec![wait], steps].concat()) }
+        };
+        let holding = |steps| at("hold-thread", "entry", "first 1 as 1", steps);
+        let ending = |verb, edge| at(verb, edge, "as 2", vec!["try heal 2".to_owned()]);
+        let delay = vec![format!("then sleep {CALL_DELAY}"), "try heal 1".to_owned()];
+        let mut choices = vec![
+            (Action::Delay, String::new(), holding(delay)),
+            (Action::Kill, String::new(), ending("halt", "exit")),
+        ];
+        choices.extend(may_throw.then(|| (Action::Fail, String::new(), ending("throw", "entry"))));
+        // A node that shuts down hands over its duties while the thread is still held.
+        let pairs = self.disturbances("", None).into_iter();
+        let pairs = pairs.filter(|(action, it, _)| it != node || *action == Action::AcrossHandover);
+        choices.extend(pairs.map(|(action, node, steps)| (action, node, holding(steps))));
+        choices
     }
 
     /// Returns the steps that change a leader or coordinator, or restart a node, and then heal

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use checkers::Validity;
 use chrono::Utc;
+use cluster::kafka::internal::FailpointAgent;
 use nemesis::Needs;
 use rig::internal::plan::durations::as_millis;
 use rig::internal::plan::patch::PlanPatch;
@@ -14,8 +15,8 @@ use rig::internal::plan::{ClusterPlan, Expectation, Plan, preflight};
 use rig::internal::process::exit::Failure;
 use rig::internal::run::series::{Member, MemberResult, Series, read_results};
 use rig::internal::run::store::newest;
-use rig::internal::run::trace::Trace;
-use tracing::{debug, warn};
+use rig::internal::run::trace::{Point, Trace};
+use tracing::{debug, info, warn};
 
 use super::coverage::{Coverage, Tally};
 use super::enumerate::{Action, Experiment, enumerate};
@@ -82,6 +83,7 @@ pub struct Search {
     flags: PlanPatch,
     cluster: ClusterPlan,
     has_disks: bool,
+    has_agent: bool,
     shard: Option<Shard>,
     operations: Vec<Operation>,
     /// This shard's experiments of the traced operations.
@@ -92,6 +94,8 @@ pub struct Search {
     to_trace: BTreeMap<usize, u32>,
     /// The experiments that failed in earlier campaigns, and have not run since.
     to_repeat: BTreeSet<String>,
+    /// The kinds of point and actions that led to a confirmed or known finding in this campaign.
+    exhausted: BTreeSet<(String, Action)>,
     /// The members and the results file of each series in progress, by its seed.
     running: BTreeMap<u64, (Vec<Task>, PathBuf)>,
 }
@@ -131,6 +135,10 @@ impl Search {
         let (system, image) = (cluster.system, cluster.kafka_image.as_deref());
         let has_disks = unsupported(&supported[0], "power-off L").is_none()
             && preflight::fault_prerequisite(Needs::Disks, system, cluster.backend, image).is_ok();
+        let has_agent = unsupported(&supported[0], "halt L at exit of A.b").is_none()
+            && FailpointAgent::resolve(&mut |text| info!("{text}"))
+                .inspect_err(|error| warn!("no experiments at methods: {error}"))
+                .is_ok();
         let release = format!("{} {}", cluster.system.portable_name(), cluster.version);
         let path = store::path(results, &release, shard);
         let store = Store::read(&path)?;
@@ -142,8 +150,10 @@ impl Search {
             to_trace: to_trace.map(|index| (index, 0)).collect(),
             to_repeat: store.failed.values().cloned().collect(),
             has_disks,
+            has_agent,
             operations: supported,
             experiments: Vec::new(),
+            exhausted: BTreeSet::new(),
             running: BTreeMap::new(),
             flags,
             cluster,
@@ -161,7 +171,8 @@ impl Search {
             enumerate(index, operation, phases.unwrap_or_default())
         });
         let own = all.filter(|it| belongs_to(it, self.shard.unwrap_or(Shard::WHOLE)));
-        self.experiments = own.filter(|it| self.has_disks || !needs_disks(it)).collect();
+        let own = own.filter(|it| self.has_disks || !needs_disks(it));
+        self.experiments = own.filter(|it| self.has_agent || !needs_agent(it)).collect();
     }
 
     /// Returns the next series, for a campaign that runs `jobs` at a time and has `left` of its
@@ -212,7 +223,8 @@ impl Search {
         alike.take(self.operations.len().div_ceil(jobs)).map(Task::Trace).collect()
     }
 
-    /// Returns the first experiments that can share a cluster. Earlier failures go first.
+    /// Returns the first experiments that can share a cluster. Earlier failures go first, and
+    /// those that would probably repeat a finding go last.
     fn next_experiments(&self, seed: u64) -> Vec<Task> {
         let taken = self.taken();
         let is_taken = |it: &Experiment| taken.contains(&Task::Experiment(it.id.clone()));
@@ -221,9 +233,15 @@ impl Search {
         };
         let mut queue = order(&self.experiments, attempts, seed);
         queue.retain(|it| !is_taken(it));
-        queue.sort_by_key(|it| !self.to_repeat.contains(&it.id));
-        let shape =
-            |it: &Experiment| (&self.operations[it.operation].tables.cluster, needs_disks(it));
+        queue.sort_by_cached_key(|it| {
+            (
+                !self.to_repeat.contains(&it.id),
+                self.exhausted.contains(&(it.kind.clone(), it.action)),
+            )
+        });
+        let shape = |it: &Experiment| {
+            (&self.operations[it.operation].tables.cluster, needs_disks(it), needs_agent(it))
+        };
         let first = queue.first().map(|it| shape(it));
         let alike = queue.into_iter().filter(|it| Some(shape(it)) == first);
         let is_tracing = taken.iter().any(|task| matches!(task, Task::Trace(_)));
@@ -255,6 +273,8 @@ impl Search {
         // All members of a series need the same cluster.
         plan.cluster.node_needs = [Needs::Relays, Needs::FileCalls].into();
         plan.cluster.client_proxies = true;
+        let is_traced = matches!(task, Task::Trace(_));
+        plan.cluster.failpoints |= is_traced && self.has_agent;
         if has_disks {
             plan.cluster.node_needs.insert(Needs::Disks);
             let fsync = plan.cluster.system.tuning().config_for_power_off();
@@ -262,7 +282,7 @@ impl Search {
                 plan.cluster.add_default_config(name, value);
             }
         }
-        Ok(Member { plan, is_traced: matches!(task, Task::Trace(_)) })
+        Ok(Member { plan, is_traced })
     }
 
     /// Stores the results of the series with `seed`, if there is one.
@@ -315,12 +335,16 @@ impl Search {
             Validity::False if !record.outcome.is_judged() => tally.unknown = 1,
             _ => tally.judged = 1,
         }
-        debug!("{id}: {tally:?} after {} ms", result.took_ms);
+        debug!("{id}: {tally} after {} ms", result.took_ms);
         self.store.tried.entry(id.to_owned()).or_default().add(tally);
         self.store.failed.retain(|_, failed| failed != id);
         self.to_repeat.remove(id);
         if result.valid == Validity::False && record.outcome == Outcome::Failed {
             self.store.failed.insert(labels(&record.assessment.findings), id.to_owned());
+        }
+        if result.valid == Validity::False && record.outcome.is_judged() {
+            let found = self.experiments.iter().filter(|it| it.id == id);
+            self.exhausted.extend(found.map(|it| (it.kind.clone(), it.action)));
         }
         tally
     }
@@ -348,6 +372,10 @@ impl Search {
 
 fn needs_disks(experiment: &Experiment) -> bool {
     experiment.action == Action::PowerOff
+}
+
+fn needs_agent(experiment: &Experiment) -> bool {
+    matches!(experiment.point, Point::Method { .. })
 }
 
 fn checksum(operation: &Operation) -> u32 {

@@ -1,4 +1,4 @@
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
@@ -36,6 +36,7 @@ fn trace() -> Trace {
         message(false, "Produce", "L", "clients"),
         Point::FileCall { node: "L".into(), call: FileCall::Sync, file: "{t}-0/*.log".into() },
         Point::Logged { event: NodeEvent::Election },
+        Point::Method { node: "L".into(), name: "Log.roll".into(), declares_io_exception: true },
     ];
     Trace { took_ms: 500, points: points.into() }
 }
@@ -98,7 +99,7 @@ fn write_is_not_delivered_to_a_recreated_topic() {
 }
 
 #[test]
-fn untried_kinds_come_first_and_single_faults_precede_pairs() {
+fn untried_kinds_come_first_and_actions_take_turns() {
     let (_, experiments) = experiments_of("failover");
     let attempts = |it: &Experiment| u64::from(it.kind == "election" && it.phase == 0);
     let queue = order(&experiments, attempts, 7);
@@ -107,7 +108,6 @@ fn untried_kinds_come_first_and_single_faults_precede_pairs() {
     let of_kind = queue.iter().filter(|it| it.kind == "requests AlterPartition");
     let actions: Vec<_> = of_kind.map(|it| it.action).take(9).collect();
     assert_eq!(BTreeSet::from_iter(&actions).len(), 9, "{actions:?}");
-    assert!(actions.is_sorted_by_key(|action| action.is_pair()), "{actions:?}");
     assert!(queue.is_sorted_by_key(|it| attempts(it)));
 }
 
@@ -166,6 +166,48 @@ fn next_campaign_repeats_a_failure_and_continues_with_untried_experiments() {
     assert_eq!(second[0], first[2]);
     assert!(!second.contains(&first[0]) && !second.contains(&first[1]));
     assert!(summary.starts_with("1 judged, 0 not reached, 0 unknown; 2 of "), "{summary}");
+}
+
+#[test]
+fn action_that_led_to_a_finding_is_not_applied_to_that_kind_of_point_again() {
+    let results = tempfile::tempdir().unwrap();
+    let (search, passed) = (&mut open(results.path()), &record(&[]));
+    let all_valid = [(Validity::True, true); 40];
+    while play(search, &all_valid, passed).1.contains("not traced") {}
+    let failed = play(search, &[(Validity::False, true)], &record(&["lost-write"])).0.remove(0);
+    let operations = operations().unwrap();
+    let all = operations.iter().flat_map(|it| experiments_of(&it.name).1);
+    let kinds: BTreeMap<_, _> = all.map(|it| (it.id, (it.kind, it.action))).collect();
+    for name in (0..6).flat_map(|_| play(search, &all_valid, passed).0) {
+        assert_ne!(kinds[&name], kinds[&failed], "{name}");
+    }
+}
+
+#[test]
+fn method_is_tried_only_in_the_first_phase_that_calls_it() {
+    let (_, experiments) = experiments_of("failover");
+    let at_method = experiments.iter().filter(|it| it.kind == "Log.roll");
+    assert_eq!(at_method.map(|it| it.phase).collect::<BTreeSet<_>>(), [0].into());
+    let steps = steps_of("failover", "crash: Log.roll on L: hold across a shutdown of L");
+    assert!(
+        steps.contains("try hold-thread L at entry of Log.roll first 1 as 1\ntrack"),
+        "{steps}"
+    );
+}
+
+#[test]
+fn messages_keep_their_share_however_many_methods_there_are() {
+    let operation = &operations().unwrap()[0];
+    let mut trace = trace();
+    trace.points.extend((0..300).map(|number| Point::Method {
+        node: "L".into(),
+        name: format!("A.b{number}"),
+        declares_io_exception: false,
+    }));
+    let experiments = enumerate(0, operation, &[trace]);
+    let queue = order(&experiments, |_| 0, 7);
+    let messages = queue[..30].iter().filter(|it| matches!(it.point, Point::Message { .. }));
+    assert!((12..=18).contains(&messages.count()));
 }
 
 #[test]

@@ -90,7 +90,8 @@ pub struct ClusterPlan {
     pub client_proxies: bool,
     /// Load the agent that implements failpoints into every node.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) failpoints: bool,
+    #[doc(hidden)]
+    pub failpoints: bool,
     /// Set if the run used `--bootstrap-server`. The other fields then describe the cluster that a
     /// replay starts.
     #[serde(default, skip_serializing_if = "Option::is_none")]

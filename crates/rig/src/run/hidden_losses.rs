@@ -13,6 +13,7 @@ use cluster::probe::{Replication, committed_offsets, log_bounds, partition_view}
 use futures_util::future::join_all;
 use history::internal::ObserverEvent;
 use history::{CommittedValue, Key, Record};
+use nemesis::internal::{Action, Step};
 use tokio::time::sleep;
 use tracing::warn;
 use workloads::{QueueClients, Stop};
@@ -28,8 +29,8 @@ const READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// Returns the groups whose offsets can be sampled at any time.
 pub(super) fn sampled_groups(plan: &Plan, cluster: &Cluster) -> Vec<String> {
     // Deleting a topic deletes its offsets, at a time that the history does not show.
-    let mut words = plan.scenario.iter().flat_map(|scenario| scenario.steps.split_whitespace());
-    let deletes_topics = words.any(|word| word == "delete");
+    let deletes = |step: &Step| matches!(step.action, Action::Delete(_));
+    let deletes_topics = plan.program().is_ok_and(|program| program.steps.iter().any(deletes));
     let is_possible = cluster.replication() == Replication::Isr && !cluster.is_external();
     if is_possible && !deletes_topics { plan.groups() } else { Vec::new() }
 }

@@ -153,9 +153,10 @@ fn result_of(
     host: &Host,
     start: Instant,
 ) -> Result<MemberResult, Failure> {
-    let since_start = |at: Instant| u64::try_from((at - start).as_nanos()).unwrap_or(u64::MAX);
-    let traced = cluster::trace::finish().into_iter();
-    let traced: Vec<_> = traced.map(|(at, traced)| (since_start(at), traced)).collect();
+    let since_start =
+        |at: Instant| u64::try_from(at.checked_duration_since(start)?.as_nanos()).ok();
+    let traced = cluster::trace::finish(host.nodes()).into_iter();
+    let traced: Vec<_> = traced.filter_map(|(at, it)| Some((since_start(at)?, it))).collect();
     let history = File::open(run_dir.history()).map_err(Into::into).and_then(History::read);
     let history = history.context("cannot read the history")?;
     let steps = plan.program()?.steps;

@@ -38,6 +38,7 @@ pub enum Point {
     Message { is_request: bool, api: String, from: String, to: String },
     FileCall { node: String, call: FileCall, file: String },
     Logged { event: NodeEvent },
+    Method { node: String, name: String, declares_io_exception: bool },
 }
 
 impl Point {
@@ -48,6 +49,7 @@ impl Point {
             Self::Message { api, .. } => format!("responses {api}"),
             Self::FileCall { call, file, .. } => format!("{call} of {file}"),
             Self::Logged { event } => event.to_string(),
+            Self::Method { name, .. } => name.clone(),
         }
     }
 }
@@ -57,7 +59,9 @@ impl fmt::Display for Point {
         let kind = self.kind();
         match self {
             Self::Message { from, to, .. } => write!(f, "{kind} from {from} to {to}"),
-            Self::FileCall { node, .. } => write!(f, "{kind} on {node}"),
+            Self::FileCall { node, .. } | Self::Method { node, .. } => {
+                write!(f, "{kind} on {node}")
+            }
             Self::Logged { .. } => f.write_str(&kind),
         }
     }
@@ -137,6 +141,15 @@ impl Roles {
                     file,
                 })
             }),
+            Traced::Method { node, name, declares_io_exception } => {
+                // Classes move between packages, and a step may omit them.
+                let class_start = name.rmatch_indices('.').nth(1)?.0 + 1;
+                Some(Point::Method {
+                    node: self.of(*node, duty_of_package(&name[..class_start]))?,
+                    name: name[class_start..].to_owned(),
+                    declares_io_exception: *declares_io_exception,
+                })
+            }
         }
     }
 }
@@ -160,6 +173,17 @@ fn duties(api: &str, is_for_controller: bool) -> (Duty, Duty) {
         | "OffsetFetch"
         | "TxnOffsetCommit" => (Duty::Replica, Duty::Coordinator(CoordinatorKind::Group)),
         _ => (Duty::Replica, Duty::Replica),
+    }
+}
+
+/// Returns the duty in which a node runs the code of `package`.
+fn duty_of_package(package: &str) -> Duty {
+    let has = |name| package.split('.').any(|part| part == name);
+    match (has("coordinator"), has("transaction")) {
+        (true, true) => Duty::Coordinator(CoordinatorKind::Transaction),
+        (true, false) => Duty::Coordinator(CoordinatorKind::Group),
+        _ if has("controller") => Duty::Controller,
+        _ => Duty::Replica,
     }
 }
 
@@ -227,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn message_takes_the_role_whose_duty_it_concerns() {
+    fn message_or_method_takes_the_role_whose_duty_it_concerns() {
         let (mut roles, node) = (Roles::default(), NodeName::new(1));
         for step in ["let L = leader of t-0", "let X = txn-coordinator of A"] {
             roles.bind(&step.parse::<Step>().unwrap().action, &[node]);
@@ -241,5 +265,12 @@ mod tests {
         assert_eq!(point("Produce").unwrap(), "responses Produce from L to clients");
         assert_eq!(point("EndTxn").unwrap(), "responses EndTxn from X to clients");
         assert_eq!([point("OffsetCommit"), point("Metadata")], [None, None]);
+        let point = |name: &str| {
+            let traced = Traced::Method { node, name: name.into(), declares_io_exception: false };
+            roles.point(&traced, &[], "t").map(|point| point.to_string())
+        };
+        assert_eq!(point("kafka.log.Log.roll").unwrap(), "Log.roll on L");
+        assert_eq!(point("kafka.coordinator.transaction.A.b").unwrap(), "A.b on X");
+        assert_eq!(point("kafka.coordinator.group.A.b"), None);
     }
 }
