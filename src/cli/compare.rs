@@ -35,10 +35,15 @@ pub(crate) struct CompareArgs {
     pub(crate) markdown: bool,
     /// Play scenarios and list the steps at which the systems differ.
     ///
-    /// Compares leader, ISR, high watermark and error code. Exits with 1 for an undocumented
-    /// difference, and with 2 if a run is missing or inconclusive.
+    /// Compares leader, ISR, high watermark, last stable offset and error code. Exits with 1 for an
+    /// undocumented difference, and with 2 if a run is missing or inconclusive.
     #[arg(long, help_heading = "Scenarios")]
     pub(crate) scenarios: bool,
+    /// Play this many of the experiments that `hunt` enumerates, instead of the library.
+    ///
+    /// --seed selects another sample.
+    #[arg(long, requires = "scenarios", conflicts_with = "runs", value_name = "N", help_heading = "Scenarios", value_parser = clap::value_parser!(u16).range(1..))]
+    pub(crate) experiments: Option<u16>,
     /// Continue the latest comparison, playing only missing or inconclusive runs.
     #[arg(long, requires = "scenarios", help_heading = "Scenarios")]
     pub(crate) resume: bool,

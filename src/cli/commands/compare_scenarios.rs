@@ -5,26 +5,34 @@ use std::path::PathBuf;
 
 use campaign::internal::comparison::behavior::{Side, compare_stored, page, play_missing};
 use campaign::internal::comparison::directory_names;
+use campaign::internal::experiments::{Search, common_scenarios};
 use campaign::internal::write_file;
 use rig::internal::plan::{ClusterPlan, Plan, fresh_seed};
 use rig::internal::process::console::Console;
 use rig::internal::process::exit::{Exit, Failure};
+use rig::internal::process::interrupt::Interrupts;
 use rig::internal::run::prepare;
 use rig::internal::run::store::{RunDir, can_store_in, near, write_json};
 use rig::internal::scenario::{Scenario, find};
-use tracing::info;
+use tracing::{info, warn};
 
 use crate::cli::{CompareArgs, Format, given_flags};
 
 /// The flags that apply. A scenario defines its own cluster, workload and faults.
-const FLAGS: &str = "scenarios systems resume stored jobs markdown backend system-config \
-    kafka-home probe-interval probe-jitter recovery-limit keep-data seed name results format quiet \
-    verbose";
+const FLAGS: &str = "scenarios experiments systems resume stored jobs markdown backend \
+    system-config kafka-home probe-interval probe-jitter recovery-limit keep-data seed name results \
+    format quiet verbose";
 
 pub(super) fn compare_scenarios(args: &CompareArgs) -> Result<Exit, Failure> {
     validate(args)?;
     let all = ["all".to_owned()];
-    let scenarios = find(if args.runs.is_empty() { &all } else { &args.runs })?;
+    let console = Console::begin(&args.test.output, None)
+        .map_err(|error| Failure::internal(format!("failed to set up logging: {error}")))?;
+    let runtime = super::runtime()?;
+    let scenarios = match args.experiments {
+        Some(count) => runtime.block_on(experiments(args, count.into()))?,
+        None => find(if args.runs.is_empty() { &all } else { &args.runs })?,
+    };
     let mut names = BTreeSet::new();
     if let Some(repeated) = scenarios.iter().find(|it| !names.insert(it.name.replace('/', "-"))) {
         return Err(Failure::usage(format!("scenario {} is given twice", repeated.name)));
@@ -37,12 +45,10 @@ pub(super) fn compare_scenarios(args: &CompareArgs) -> Result<Exit, Failure> {
     let sides: Vec<Side> = systems
         .map(|((name, own), plans)| Side { name: name.clone(), dir: dir.join(own), plans })
         .collect();
-    let console = Console::begin(&args.test.output, None)
-        .map_err(|error| Failure::internal(format!("failed to set up logging: {error}")))?;
     let mut unavailable = None;
     if !args.stored {
         info!("seed {seed}; the runs are stored in {}", dir.display());
-        unavailable = super::runtime()?.block_on(play_missing(&sides, args.jobs.into()))?;
+        unavailable = runtime.block_on(play_missing(&sides, args.jobs.into()))?;
     }
     let report = compare_stored(&sides)?;
     let html = dir.join("scenarios.html");
@@ -56,6 +62,28 @@ pub(super) fn compare_scenarios(args: &CompareArgs) -> Result<Exit, Failure> {
         }
     }
     unavailable.filter(|_| report.exit() != Exit::Invalid).map_or(Ok(report.exit()), Err)
+}
+
+/// Traces the systems if necessary, and returns experiments that all of them can play.
+async fn experiments(args: &CompareArgs, count: usize) -> Result<Vec<Scenario>, Failure> {
+    let (results, interrupts) = (&args.test.results, Interrupts::watch()?);
+    let mut searches = Vec::new();
+    for (system, name) in args.systems.iter().zip(directory_names(&args.systems)) {
+        let mut flags = args.test.campaign_patch()?;
+        flags.cluster.system = Some(system.clone());
+        let mut search = Search::open(&flags, results, None)?.map_err(|reason| {
+            Failure::usage(format!("--experiments: {system} cannot play them: {reason}"))
+        })?;
+        if !args.stored {
+            search.trace(&results.join("experiments").join(name), &interrupts).await?;
+        }
+        searches.push(search);
+    }
+    let scenarios = common_scenarios(&searches, count, args.test.patch.run.seed.unwrap_or(0));
+    if scenarios.len() < count {
+        warn!("the traces of these systems have only {} experiments in common", scenarios.len());
+    }
+    Ok(scenarios)
 }
 
 fn validate(args: &CompareArgs) -> Result<(), Failure> {

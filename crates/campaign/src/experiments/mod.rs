@@ -20,10 +20,12 @@
 //! | `enumerate.rs` | the experiments of a trace | yes |
 //! | `order.rs` | which experiments run first, and on which shard | yes |
 //! | `coverage.rs` | counts for summaries | yes |
+//! | `differential.rs` | the experiments that `compare` plays | yes |
 //! | `store.rs` | traces and tried experiments, by release | no |
 //! | `search.rs` | generates series and stores their results | no |
 
 mod coverage;
+mod differential;
 mod enumerate;
 mod operation;
 mod order;
@@ -33,5 +35,6 @@ mod store;
 mod tests;
 
 pub use coverage::Coverage;
+pub use differential::common_scenarios;
 pub(crate) use search::series_duration;
 pub use search::{Search, conflicting_option};

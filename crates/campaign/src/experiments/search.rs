@@ -13,9 +13,11 @@ use rig::internal::plan::patch::PlanPatch;
 use rig::internal::plan::system::SystemKind;
 use rig::internal::plan::{ClusterPlan, Expectation, Plan, preflight};
 use rig::internal::process::exit::Failure;
+use rig::internal::process::interrupt::Interrupts;
 use rig::internal::run::series::{Member, MemberResult, Series, read_results};
 use rig::internal::run::store::newest;
 use rig::internal::run::trace::{Point, Trace};
+use rig::internal::scenario::Scenario;
 use tracing::{debug, info, warn};
 
 use super::coverage::{Coverage, Tally};
@@ -24,7 +26,7 @@ use super::operation::{Operation, operations};
 use super::order::{belongs_to, order};
 use super::store::{self, Store, StoredTrace};
 use crate::plan_job::write_file;
-use crate::{Job, Outcome, RunRecord, Shard, Timeout, command_line, labels, run_flags};
+use crate::{Job, Outcome, RunRecord, Shard, Timeout, command_line, labels, run_flags, run_one};
 
 /// The options that an experiment can take from its campaign. All others choose a workload, faults
 /// or a cluster shape, which the operations do themselves.
@@ -188,6 +190,31 @@ impl Search {
         if tasks.is_empty() {
             tasks = self.next_experiments(seed);
         }
+        self.job(tasks, seed, dir, left)
+    }
+
+    /// Traces the operations that have no recent trace, in runs below `dir`.
+    ///
+    /// # Errors
+    /// Fails if the cluster cannot be started, or after an interrupt.
+    pub async fn trace(&mut self, dir: &Path, interrupts: &Interrupts) -> Result<(), Failure> {
+        for seed in 0.. {
+            let (tasks, dir) = (self.next_traces(1), dir.join(seed.to_string()));
+            let Some(job) = self.job(tasks, seed, dir, Duration::MAX) else { break };
+            info!("tracing operations on {}", self.cluster.system);
+            let record = run_one(&job, interrupts).await?;
+            self.finish(seed, &record);
+            match record.outcome {
+                _ if interrupts.is_stopped() => return Err(Failure::interrupted_before_start()),
+                Outcome::Unavailable => return Err(Failure::unavailable(record.last_line)),
+                Outcome::Passed => drop(std::fs::remove_dir_all(&record.dir)),
+                _ => warn!("a trace in {} ended as {record}", record.dir.display()),
+            }
+        }
+        Ok(())
+    }
+
+    fn job(&mut self, tasks: Vec<Task>, seed: u64, dir: PathBuf, left: Duration) -> Option<Job> {
         let results = PathBuf::from(format!("{}.series.jsonl", dir.display()));
         let members =
             tasks.iter().enumerate().map(|(number, task)| self.member(task, seed, number));
@@ -249,25 +276,32 @@ impl Search {
         alike.take(length).map(|it| Task::Experiment(it.id.clone())).collect()
     }
 
+    pub(super) fn experiments(&self) -> &[Experiment] {
+        &self.experiments
+    }
+
+    pub(super) fn scenario(&self, experiment: &Experiment, name: &str, topic: &str) -> Scenario {
+        let (operation, flags) = (&self.operations[experiment.operation], self.flags.entries());
+        let limit = flags.get("recovery-limit").and_then(toml::Value::as_str).unwrap_or("1m");
+        let steps = operation.experiment_steps(experiment.phase, &experiment.injection, limit);
+        operation.scenario(name, &steps, topic)
+    }
+
     /// Plans member `number` of a series.
     fn member(&self, task: &Task, seed: u64, number: usize) -> Result<Member, Failure> {
-        let (operation, name, steps, has_disks) = match task {
+        let topic = format!("t{number}");
+        let (scenario, has_disks) = match task {
             Task::Trace(index) => {
                 let operation = &self.operations[*index];
-                (operation, &operation.name, operation.trace_steps().0, false)
+                (operation.scenario(&operation.name, &operation.trace_steps().0, &topic), false)
             }
             Task::Experiment(id) => {
                 let found = self.experiments.iter().find(|it| it.id == *id);
                 let it = found.ok_or_else(|| Failure::internal(format!("no experiment `{id}`")))?;
-                let (operation, flags) = (&self.operations[it.operation], self.flags.entries());
-                let limit = flags.get("recovery-limit").and_then(toml::Value::as_str);
-                let steps =
-                    operation.experiment_steps(it.phase, &it.injection, limit.unwrap_or("1m"));
-                (operation, id, steps, needs_disks(it))
+                (self.scenario(it, id, &topic), needs_disks(it))
             }
         };
-        let topic = format!("t{number}");
-        let mut plan = operation.scenario(name, &steps, &topic).plan(&self.flags)?;
+        let mut plan = scenario.plan(&self.flags)?;
         "experiment".clone_into(&mut plan.name);
         plan.seed = seed;
         // All members of a series need the same cluster.

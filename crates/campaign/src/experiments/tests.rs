@@ -5,6 +5,7 @@ use std::time::Duration;
 use checkers::Validity;
 use cluster::FileCall;
 use history::NodeEvent;
+use rig::internal::plan::Plan;
 use rig::internal::plan::patch::PlanPatch;
 use rig::internal::run::series::{MemberResult, Series};
 use rig::internal::run::trace::{Point, Trace};
@@ -13,7 +14,7 @@ use super::enumerate::{Action, Experiment, enumerate};
 use super::operation::{Operation, operations};
 use super::order::{belongs_to, order};
 use super::store::Store;
-use super::{Search, conflicting_option};
+use super::{Search, common_scenarios, conflicting_option};
 use crate::fixtures::record;
 use crate::{JobTemplate, Outcome, RunRecord, Shard};
 
@@ -208,6 +209,21 @@ fn messages_keep_their_share_however_many_methods_there_are() {
     let queue = order(&experiments, |_| 0, 7);
     let messages = queue[..30].iter().filter(|it| matches!(it.point, Point::Message { .. }));
     assert!((12..=18).contains(&messages.count()));
+}
+
+#[test]
+fn only_sequential_experiments_that_every_system_has_are_compared() {
+    let [traced, untraced] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let search = &mut open(traced.path());
+    while play(search, &[(Validity::True, true); 40], &record(&[])).1.contains("not traced") {}
+    let common = |other: &Path| common_scenarios(&[open(traced.path()), open(other)], 20, 1);
+    let scenarios = common(traced.path());
+    assert_eq!(scenarios.iter().map(|it| &it.name).collect::<BTreeSet<_>>().len(), 20);
+    for it in scenarios {
+        assert!(it.steps.contains(" first 1 as 1") && !it.steps.contains("track"), "{}", it.steps);
+        it.plan(&PlanPatch::default()).and_then(Plan::resolve).unwrap();
+    }
+    assert!(common(untraced.path()).is_empty());
 }
 
 #[test]

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use cluster::NodeName;
+use history::LsoValue;
 use nemesis::internal::{Action, Step};
 use rig::internal::scenario::states::PartitionState;
 use serde::{Deserialize, Serialize};
@@ -20,6 +22,7 @@ pub(super) enum Field {
     Leader,
     Isr,
     HighWatermark,
+    LastStableOffset,
     /// The step's error code, or whether its condition held.
     Result,
     Verdict,
@@ -31,13 +34,15 @@ impl Field {
             Self::Leader => "leader",
             Self::Isr => "ISR",
             Self::HighWatermark => "high watermark",
+            Self::LastStableOffset => "last stable offset",
             Self::Result => "result",
             Self::Verdict => "verdict",
         }
     }
 
     /// Returns the time within which a step's effect on the field must show. Leaders and ISRs wait
-    /// for session and lag timeouts, but the high watermark only for a Fetch request.
+    /// for session and lag timeouts, and the last stable offset for a retried marker, but the high
+    /// watermark only for a Fetch request.
     const fn settle_ns(self) -> u64 {
         if matches!(self, Self::HighWatermark) { 2_000_000_000 } else { 10_000_000_000 }
     }
@@ -141,7 +146,9 @@ impl<'a> Aligner<'a> {
         for partition in partitions {
             self.merge_elected_roles(partition, index);
             let mut is_changing = false;
-            for field in [Field::Leader, Field::Isr, Field::HighWatermark] {
+            let has_transactions = runs.iter().any(|run| !run.stable_offsets.is_empty());
+            let fields = [Field::Leader, Field::Isr, Field::HighWatermark].into_iter();
+            for field in fields.chain(has_transactions.then_some(Field::LastStableOffset)) {
                 // Each field depends on those before it, and so inherits their timing.
                 let cell = self.cell(partition, field, index, is_changing);
                 is_changing |= cell.status == Status::Timing;
@@ -213,6 +220,18 @@ impl<'a> Aligner<'a> {
     fn points(&self, side: usize, partition: &str, field: Field, index: usize) -> Vec<Point> {
         let roles = &self.roles[side];
         let offsets = self.offsets(index);
+        if field == Field::LastStableOffset {
+            let samples = self.runs[side].stable_offsets.get(partition).into_iter().flatten();
+            let points = samples.filter_map(|(received_ns, it)| {
+                Some(Point {
+                    requested_ns: it.requested_ns,
+                    received_ns: *received_ns,
+                    value: last_stable_offset(it, offsets)?,
+                    leader: roles.list(NodeName::try_from(it.node.clone())),
+                })
+            });
+            return points.collect();
+        }
         let observations = self.runs[side].partitions.get(partition).into_iter().flatten();
         let points = observations.filter_map(|it| {
             let leader = roles.list(it.state.leader);
@@ -252,5 +271,16 @@ fn high_watermark(state: &PartitionState, offsets: Offsets) -> Option<String> {
         (Offsets::Relative, Some(offset)) => {
             Some(if offset < state.log_end? { "below log end" } else { "at log end" }.to_owned())
         }
+    }
+}
+
+fn last_stable_offset(sample: &LsoValue, offsets: Offsets) -> Option<String> {
+    match offsets {
+        Offsets::Moving => None,
+        Offsets::Exact => Some(sample.last_stable.to_string()),
+        Offsets::Relative if sample.last_stable < sample.high_watermark => {
+            Some("below high watermark".to_owned())
+        }
+        Offsets::Relative => Some("at high watermark".to_owned()),
     }
 }

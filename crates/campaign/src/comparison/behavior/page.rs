@@ -6,7 +6,8 @@ use report::internal::table::Text;
 use super::align::{AlignedStep, Field, Status};
 use super::report::{Compared, Outcome, Report};
 
-const COLUMNS: [Field; 4] = [Field::Leader, Field::Isr, Field::HighWatermark, Field::Result];
+const COLUMNS: [Field; 5] =
+    [Field::Leader, Field::Isr, Field::HighWatermark, Field::LastStableOffset, Field::Result];
 
 pub fn page(report: &Report) -> String {
     let page = html! {
@@ -43,7 +44,7 @@ fn section(scenario: &Compared) -> Markup {
                 thead {
                     tr {
                         th rowspan="2" colspan="2" { "step" }
-                        @for system in &scenario.systems { th.side colspan="5" { (system) } }
+                        @for system in &scenario.systems { th.side colspan=(COLUMNS.len() + 1) { (system) } }
                     }
                     tr { @for _ in 0..2 {
                         th.side { "time" }

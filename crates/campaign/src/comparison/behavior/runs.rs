@@ -4,7 +4,7 @@ use std::fs::File;
 use std::ops::ControlFlow::Continue;
 use std::path::PathBuf;
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, bail, ensure};
 use checkers::Validity;
 use checkers::internal::diagnosis::history_lines::by_line;
 use history::Event;
@@ -167,6 +167,9 @@ fn load(run: Option<&RunDir>, steps: &[Step], timeline: &mut Timeline) -> anyhow
     *timeline = read().with_context(|| format!("cannot read {}", run.history().display()))?;
     let verdict = run.read_verdict()?.context("the run ended without a verdict")?;
     ensure!(verdict.valid != Validity::Unknown, "{}", by_line(&verdict.reasons().join("; ")));
+    if let Some(step) = timeline.missed_interception(steps) {
+        bail!("`{step}` saw no such message");
+    }
     let anomalies = verdict.broken().collect::<Vec<_>>().join(", ");
     timeline.verdict = Some(if anomalies.is_empty() { "valid".to_owned() } else { anomalies });
     ensure!(!timeline.partitions.is_empty(), "no broker reported a partition state");

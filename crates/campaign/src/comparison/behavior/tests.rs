@@ -1,4 +1,4 @@
-use history::Event;
+use history::{Event, LsoValue};
 use nemesis::internal::parse_steps;
 use rig::internal::process::exit::Exit;
 use rig::internal::scenario::find;
@@ -99,6 +99,33 @@ fn changing_value_differs_if_the_runs_never_meet() {
     }
     let aligned = align(&parse_steps(STEPS).unwrap(), [&timeline(FAILOVER), &lossy]);
     assert_eq!(Difference::find_all(&aligned)[0].cell.field, Field::HighWatermark);
+}
+
+#[test]
+fn last_stable_offset_differs_only_if_it_never_catches_up() {
+    let with_stable = |offsets: [i64; 6]| {
+        let mut run = timeline(FAILOVER);
+        let samples = run.partitions["t-0"].iter().enumerate().map(|(index, it)| {
+            let sample = LsoValue {
+                partition: "t-0".into(),
+                node: it.state.leader.unwrap().to_string(),
+                leader_epoch: it.state.leader_epoch,
+                requested_ns: it.requested_ns,
+                last_stable: offsets[index / 2],
+                high_watermark: it.state.high_watermark.unwrap(),
+            };
+            (it.received_ns, sample)
+        });
+        run.stable_offsets = [("t-0".to_owned(), samples.collect())].into();
+        run
+    };
+    let fields = |offsets| {
+        let runs = [&with_stable([5, 5, 5, 5, 6, 6]), &with_stable(offsets)];
+        let found = Difference::find_all(&align(&parse_steps(STEPS).unwrap(), runs));
+        found.into_iter().map(|it| it.cell.field).collect::<Vec<_>>()
+    };
+    assert_eq!(fields([5, 5, 5, 5, 5, 6]), []);
+    assert_eq!(fields([5; 6]), [Field::LastStableOffset]);
 }
 
 #[test]
