@@ -204,7 +204,7 @@ impl Run<'_> {
         let load = (&clients, &workloads, Duration::from_millis(self.queue_plan().time_limit_ms));
         let player = Player::new(self.plan, &cluster, load, recorder, promise, &await_progress);
         if self.plan.record_states {
-            player.record_states(&mut watching);
+            player.record_states(&mut watching, self.plan.has_transactions());
         }
         let upgrade = Box::pin(self.run_program(player, &nemesis_runner, &node_logs)).await?;
         if self.interrupts.is_stopped() {

@@ -115,8 +115,14 @@ impl<'a> Player<'a> {
     }
 
     /// Adds tasks that record each broker's partition states until `tasks` is dropped.
-    pub(crate) fn record_states(&self, tasks: &mut JoinSet<()>) {
-        sample_states(tasks, self.cluster, &self.recorder, &self.step_ends.subscribe());
+    pub(crate) fn record_states(&self, tasks: &mut JoinSet<()>, has_transactions: bool) {
+        sample_states(
+            tasks,
+            self.cluster,
+            &self.recorder,
+            &self.step_ends.subscribe(),
+            has_transactions,
+        );
     }
 
     /// Waits until a load has ended, for any reason.

@@ -8,7 +8,7 @@ use std::slice;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::probe::{LogOffset, offsets, partition_view};
+use cluster::probe::{LogOffset, offsets, partition_view, stable_offsets};
 use cluster::{Cluster, NodeName, NodeSpec};
 use history::internal::ObserverEvent;
 use history::{Key, Record};
@@ -47,6 +47,9 @@ pub struct PartitionState {
     pub high_watermark: Option<i64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub log_end: Option<i64>,
+    /// Sampled only in runs with transactions.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_stable: Option<i64>,
     /// The error that `ListOffsets` returned in place of the high watermark.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
@@ -58,13 +61,14 @@ pub(crate) fn sample_states(
     cluster: &Cluster,
     recorder: &Arc<dyn Record>,
     step_ends: &watch::Receiver<()>,
+    has_transactions: bool,
 ) {
     for node in cluster.nodes().iter().filter(|node| node.role.is_broker()) {
         let (node, keys) = (node.clone(), cluster.keys().to_vec());
         let (recorder, mut step_ends) = (Arc::clone(recorder), step_ends.clone());
         tasks.spawn(async move {
             loop {
-                let state = query(&node, &keys, recorder.now_ns()).await;
+                let state = query(&node, &keys, recorder.now_ns(), has_transactions).await;
                 recorder.record(ObserverEvent::BrokerState(json!(state)).into());
                 tokio::select! {
                     Ok(()) = step_ends.changed() => {}
@@ -75,13 +79,24 @@ pub(crate) fn sample_states(
     }
 }
 
-async fn query(node: &NodeSpec, keys: &[Key], requested_ns: u64) -> BrokerState {
+async fn query(
+    node: &NodeSpec,
+    keys: &[Key],
+    requested_ns: u64,
+    has_transactions: bool,
+) -> BrokerState {
     let silent =
         BrokerState { node: node.name, requested_ns, brokers: BTreeSet::new(), partitions: None };
     let mut view = partition_view(slice::from_ref(node), keys).await;
     let Some(Ok(metadata)) = view.answers.remove(&node.name) else { return silent };
     let mut led = keys.to_vec();
     led.retain(|key| metadata.keys.get(key).is_some_and(|view| view.leader == Some(node.name)));
+    let mut stable = Vec::new();
+    if has_transactions {
+        stable = stable_offsets(slice::from_ref(node), &led, requested_ns).await;
+    }
+    let stable: BTreeMap<_, _> =
+        stable.into_iter().map(|it| (it.partition, it.last_stable)).collect();
     let high_watermarks = offsets(node, &led, LogOffset::HighWatermark).await.unwrap_or_default();
     let log_ends = offsets(node, &led, LogOffset::End).await.unwrap_or_default();
     let partitions = metadata.keys.into_iter().map(|(key, view)| {
@@ -93,6 +108,7 @@ async fn query(node: &NodeSpec, keys: &[Key], requested_ns: u64) -> BrokerState 
             replicas: view.replicas,
             high_watermark: high_watermark.cloned().and_then(Result::ok),
             log_end: log_ends.get(&key).cloned().and_then(Result::ok),
+            last_stable: stable.get(key.as_str()).copied(),
             error: high_watermark.cloned().and_then(Result::err),
         };
         (key.to_string(), state)

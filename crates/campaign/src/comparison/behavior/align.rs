@@ -3,8 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cluster::NodeName;
-use history::LsoValue;
 use nemesis::internal::{Action, Step};
 use rig::internal::scenario::states::PartitionState;
 use serde::{Deserialize, Serialize};
@@ -146,7 +144,8 @@ impl<'a> Aligner<'a> {
         for partition in partitions {
             self.merge_elected_roles(partition, index);
             let mut is_changing = false;
-            let has_transactions = runs.iter().any(|run| !run.stable_offsets.is_empty());
+            let mut states = runs.iter().filter_map(|run| run.partitions.get(partition)).flatten();
+            let has_transactions = states.any(|it| it.state.last_stable.is_some());
             let fields = [Field::Leader, Field::Isr, Field::HighWatermark].into_iter();
             for field in fields.chain(has_transactions.then_some(Field::LastStableOffset)) {
                 // Each field depends on those before it, and so inherits their timing.
@@ -220,24 +219,13 @@ impl<'a> Aligner<'a> {
     fn points(&self, side: usize, partition: &str, field: Field, index: usize) -> Vec<Point> {
         let roles = &self.roles[side];
         let offsets = self.offsets(index);
-        if field == Field::LastStableOffset {
-            let samples = self.runs[side].stable_offsets.get(partition).into_iter().flatten();
-            let points = samples.filter_map(|(received_ns, it)| {
-                Some(Point {
-                    requested_ns: it.requested_ns,
-                    received_ns: *received_ns,
-                    value: last_stable_offset(it, offsets)?,
-                    leader: roles.list(NodeName::try_from(it.node.clone())),
-                })
-            });
-            return points.collect();
-        }
         let observations = self.runs[side].partitions.get(partition).into_iter().flatten();
         let points = observations.filter_map(|it| {
             let leader = roles.list(it.state.leader);
             let value = match field {
                 Field::Leader => leader.clone(),
                 Field::Isr => roles.list(it.state.isr.iter().copied()),
+                Field::LastStableOffset => last_stable_offset(&it.state, offsets)?,
                 _ => high_watermark(&it.state, offsets)?,
             };
             Some(Point {
@@ -274,13 +262,12 @@ fn high_watermark(state: &PartitionState, offsets: Offsets) -> Option<String> {
     }
 }
 
-fn last_stable_offset(sample: &LsoValue, offsets: Offsets) -> Option<String> {
+fn last_stable_offset(state: &PartitionState, offsets: Offsets) -> Option<String> {
+    let offset = state.last_stable?;
     match offsets {
         Offsets::Moving => None,
-        Offsets::Exact => Some(sample.last_stable.to_string()),
-        Offsets::Relative if sample.last_stable < sample.high_watermark => {
-            Some("below high watermark".to_owned())
-        }
+        Offsets::Exact => Some(offset.to_string()),
+        Offsets::Relative if offset < state.high_watermark? => Some("held back".to_owned()),
         Offsets::Relative => Some("at high watermark".to_owned()),
     }
 }

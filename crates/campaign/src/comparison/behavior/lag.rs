@@ -33,7 +33,7 @@ pub(super) struct Window<'a> {
     later: &'a [Point],
     /// The last value before the next step that acts on the cluster.
     settled: &'a Point,
-    /// The time between the surrounding steps that act on the cluster.
+    /// The time from the last step that acts on the cluster, or a later election, to the next such step.
     undisturbed_ns: u64,
 }
 
@@ -82,13 +82,16 @@ impl<'a> Window<'a> {
         let from_ns = start_of(previous(previous(last_action, waits), acts));
         let until_ns =
             next(index + 1, waits).and_then(|wait| next(wait, acts)).map_or(u64::MAX, start_of);
+        let last_under_other_leader =
+            points[..current].iter().rposition(|it| it.leader != points[current].leader);
+        let elected_ns = last_under_other_leader.map_or(0, |it| points[it + 1].requested_ns);
         Some(Self {
             current: &points[current],
             is_stable: around.all(|it| points[it].value == points[current].value),
             earlier: &points[before(from_ns).min(current)..=current],
             later: &points[current..=after(until_ns).max(current)],
             settled: &points[after(next_action_ns)],
-            undisturbed_ns: next_action_ns.saturating_sub(end_of(last_action)),
+            undisturbed_ns: next_action_ns.saturating_sub(end_of(last_action).max(elected_ns)),
         })
     }
 

@@ -1,4 +1,4 @@
-use history::{Event, LsoValue};
+use history::Event;
 use nemesis::internal::parse_steps;
 use rig::internal::process::exit::Exit;
 use rig::internal::scenario::find;
@@ -91,6 +91,11 @@ fn lagging_state_differs_only_if_it_never_catches_up() {
 }
 
 #[test]
+fn high_watermark_may_lag_after_an_election_that_took_long() {
+    assert_eq!(differences(&["2 23 4", "2 23 5", "2 23 6"]), []);
+}
+
+#[test]
 fn changing_value_differs_if_the_runs_never_meet() {
     let mut lossy = timeline(FAILOVER);
     let last = lossy.partitions.get_mut("t-0").unwrap().iter_mut().rev();
@@ -105,18 +110,9 @@ fn changing_value_differs_if_the_runs_never_meet() {
 fn last_stable_offset_differs_only_if_it_never_catches_up() {
     let with_stable = |offsets: [i64; 6]| {
         let mut run = timeline(FAILOVER);
-        let samples = run.partitions["t-0"].iter().enumerate().map(|(index, it)| {
-            let sample = LsoValue {
-                partition: "t-0".into(),
-                node: it.state.leader.unwrap().to_string(),
-                leader_epoch: it.state.leader_epoch,
-                requested_ns: it.requested_ns,
-                last_stable: offsets[index / 2],
-                high_watermark: it.state.high_watermark.unwrap(),
-            };
-            (it.received_ns, sample)
-        });
-        run.stable_offsets = [("t-0".to_owned(), samples.collect())].into();
+        for (index, it) in run.partitions.get_mut("t-0").unwrap().iter_mut().enumerate() {
+            it.state.last_stable = Some(offsets[index / 2]);
+        }
         run
     };
     let fields = |offsets| {

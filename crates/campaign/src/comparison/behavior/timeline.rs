@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::NodeName;
-use history::{Event, LSO, LsoValue, Value};
+use history::{Event, Value};
 use nemesis::internal::{Action, Condition, Step};
 use rig::internal::scenario::states::{BROKER_STATE, BrokerState, PartitionState};
 use serde::Deserialize;
@@ -37,9 +37,6 @@ pub(super) struct Timeline {
     /// The scenario's steps, up to and including the first that could not be completed.
     pub(super) steps: Vec<Played>,
     pub(super) partitions: BTreeMap<String, Vec<Observation>>,
-    /// The samples of each partition's last stable offset, with the times of their responses. Only
-    /// a run with transactions has any.
-    pub(super) stable_offsets: BTreeMap<String, Vec<(u64, LsoValue)>>,
     /// `valid`, or the names of the anomalies. `None` if the verdict is unknown.
     pub(super) verdict: Option<String>,
 }
@@ -59,11 +56,6 @@ impl Timeline {
                         let observation = Observation { requested_ns, received_ns, state };
                         timeline.partitions.entry(name).or_default().push(observation);
                     }
-                }
-                LSO => {
-                    let sample = LsoValue::deserialize(value)?;
-                    let samples = timeline.stable_offsets.entry(sample.partition.clone());
-                    samples.or_default().push((event.time_ns, sample));
                 }
                 "step" if value["phase"] == "done" => {
                     let index = usize::deserialize(&value["number"])?.saturating_sub(1);
