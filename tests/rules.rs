@@ -33,7 +33,7 @@ fn places(cell: &str) -> Vec<Place> {
 fn rows() -> Vec<Row> {
     let text = fs::read_to_string(root().join("docs/rules.md")).expect("docs/rules.md");
     text.lines()
-        .filter(|line| line.starts_with("| R") || line.starts_with("| T"))
+        .filter(|line| ["| R", "| T", "| G"].iter().any(|prefix| line.starts_with(prefix)))
         .map(|line| {
             let cells: Vec<&str> = line.trim_matches('|').split('|').map(str::trim).collect();
             assert_eq!(cells.len(), 4, "a row has four cells: {line}");
@@ -62,7 +62,8 @@ fn every_rule_has_a_row_with_code_and_tests() {
     let rules: Vec<&str> = rows.iter().map(|row| row.rule.as_str()).collect();
     let replication = (1..=36).map(|number| format!("R{number}"));
     let transactions = (1..=16).map(|number| format!("T{number}"));
-    let expected: Vec<String> = replication.chain(transactions).collect();
+    let groups = (1..=9).map(|number| format!("G{number}"));
+    let expected: Vec<String> = replication.chain(transactions).chain(groups).collect();
     assert_eq!(rules, expected, "one row per rule, in order");
     for row in &rows {
         assert!(!row.held.is_empty(), "{}: no code", row.rule);

@@ -50,16 +50,16 @@ use kafka_protocol::messages::offset_for_leader_epoch_request::{
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{
     AlterConfigsRequest, AlterPartitionReassignmentsRequest, AlterUserScramCredentialsRequest,
-    ApiKey, ApiVersionsRequest, BrokerId, ConsumerGroupHeartbeatRequest, CreatePartitionsRequest,
-    CreateTopicsRequest, DeleteGroupsRequest, DeleteRecordsRequest, DeleteTopicsRequest,
-    DescribeConfigsRequest, DescribeGroupsRequest, DescribeLogDirsRequest,
-    DescribeProducersRequest, DescribeQuorumRequest, DescribeTopicPartitionsRequest,
-    DescribeUserScramCredentialsRequest, ElectLeadersRequest, FetchRequest, FindCoordinatorRequest,
-    GroupId, HeartbeatRequest, IncrementalAlterConfigsRequest, InitProducerIdRequest,
-    JoinGroupRequest, LeaveGroupRequest, ListGroupsRequest, ListOffsetsRequest,
-    ListPartitionReassignmentsRequest, MetadataRequest, OffsetCommitRequest, OffsetDeleteRequest,
-    OffsetFetchRequest, OffsetForLeaderEpochRequest, ProduceRequest, RequestHeader,
-    SyncGroupRequest, TopicName, UnregisterBrokerRequest,
+    ApiKey, ApiVersionsRequest, BrokerId, ConsumerGroupDescribeRequest,
+    ConsumerGroupHeartbeatRequest, CreatePartitionsRequest, CreateTopicsRequest,
+    DeleteGroupsRequest, DeleteRecordsRequest, DeleteTopicsRequest, DescribeConfigsRequest,
+    DescribeGroupsRequest, DescribeLogDirsRequest, DescribeProducersRequest, DescribeQuorumRequest,
+    DescribeTopicPartitionsRequest, DescribeUserScramCredentialsRequest, ElectLeadersRequest,
+    FetchRequest, FindCoordinatorRequest, GroupId, HeartbeatRequest,
+    IncrementalAlterConfigsRequest, InitProducerIdRequest, JoinGroupRequest, LeaveGroupRequest,
+    ListGroupsRequest, ListOffsetsRequest, ListPartitionReassignmentsRequest, MetadataRequest,
+    OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest, OffsetForLeaderEpochRequest,
+    ProduceRequest, RequestHeader, SyncGroupRequest, TopicName, UnregisterBrokerRequest,
 };
 use kafka_protocol::protocol::{Encodable as _, Request, StrBytes};
 use kafka_protocol::records::{
@@ -75,6 +75,7 @@ const TOPIC: &str = "t";
 /// A topic that does not exist.
 const NONE: &str = "none";
 const GROUP: &str = "g";
+const CONSUMER_GROUP: &str = "consumers";
 
 /// A client for one node that tracks the API versions sent and the requests that got no valid
 /// response.
@@ -209,6 +210,7 @@ impl Requester {
             | ApiKey::SyncGroup
             | ApiKey::Heartbeat
             | ApiKey::LeaveGroup
+            | ApiKey::ConsumerGroupDescribe
             | ApiKey::ConsumerGroupHeartbeat => self.membership_apis(key, version),
             ApiKey::CreateTopics
             | ApiKey::DeleteTopics
@@ -330,12 +332,16 @@ impl Requester {
         match key {
             ApiKey::ConsumerGroupHeartbeat => {
                 let joins = ConsumerGroupHeartbeatRequest::default()
-                    .with_group_id(group())
+                    .with_group_id(GroupId(text(CONSUMER_GROUP)))
                     .with_member_id(text("m"))
                     .with_rebalance_timeout_ms(10_000)
                     .with_subscribed_topic_names(Some(vec![topic(TOPIC)]))
                     .with_topic_partitions(Some(Vec::new()));
                 self.call(version, &joins);
+            }
+            ApiKey::ConsumerGroupDescribe => {
+                let groups = vec![GroupId(text(CONSUMER_GROUP)), group(), GroupId(text(NONE))];
+                self.call(version, &ConsumerGroupDescribeRequest::default().with_group_ids(groups));
             }
             ApiKey::JoinGroup => {
                 let protocol = JoinGroupRequestProtocol::default().with_name(text("range"));

@@ -29,11 +29,11 @@ use thiserror::Error;
 
 pub use listeners::{HostPort, Listener};
 use reader::Reader;
-pub(crate) use settings::NodeConfig;
 pub use settings::{
     Config, Durability, Fetching, GroupSettings, Limits, RackSettings, Roles, Times,
     TransactionSettings,
 };
+pub(crate) use settings::{ConsumerGroupSettings, NodeConfig};
 
 /// An error from loading the configuration.
 #[derive(Debug, Error)]

@@ -194,7 +194,7 @@ settings! {
         min_session: Duration = "group.min.session.timeout.ms", millis(6_000, 1);
         /// maximum session timeout of a group member
         max_session: Duration = "group.max.session.timeout.ms", millis(1_800_000, 1);
-        /// maximum number of members in a group
+        /// maximum number of members in a classic group
         max_size: usize = "group.max.size", number(i32::MAX as usize, 1);
         /// maximum size of the metadata in an offset commit
         metadata_max_bytes: usize = "offset.metadata.max.bytes", number(4096, 0);
@@ -203,6 +203,47 @@ settings! {
         /// interval between checks for expired offsets
         retention_check: Duration = "offsets.retention.check.interval.ms", millis(600_000, 1);
     }
+}
+
+settings! {
+    /// Configs of consumer groups (KIP-848).
+    #[doc(hidden)]
+    #[non_exhaustive]
+    ConsumerGroupSettings {
+        /// session timeout in a consumer group without the group config `consumer.session.timeout.ms`
+        session: Duration = "group.consumer.session.timeout.ms", millis(45_000, 1);
+        /// lower bound of a group's `consumer.session.timeout.ms`
+        min_session: Duration = "group.consumer.min.session.timeout.ms", millis(45_000, 1);
+        /// upper bound of a group's `consumer.session.timeout.ms`
+        max_session: Duration = "group.consumer.max.session.timeout.ms", millis(60_000, 1);
+        /// heartbeat interval in a consumer group without the group config `consumer.heartbeat.interval.ms`
+        heartbeat: Duration = "group.consumer.heartbeat.interval.ms", millis(5_000, 1);
+        /// lower bound of a group's `consumer.heartbeat.interval.ms`
+        min_heartbeat: Duration = "group.consumer.min.heartbeat.interval.ms", millis(5_000, 1);
+        /// upper bound of a group's `consumer.heartbeat.interval.ms`
+        max_heartbeat: Duration = "group.consumer.max.heartbeat.interval.ms", millis(15_000, 1);
+        /// maximum number of members in a consumer group
+        max_size: usize = "group.consumer.max.size", number(i32::MAX as usize, 1);
+        /// assignors that members may request; the first is the default
+        assignors: Vec<&'static str> = "group.consumer.assignors", parsed("uniform,range", vec!["uniform", "range"], assignors);
+    }
+}
+
+impl Default for ConsumerGroupSettings {
+    fn default() -> Self {
+        Self::take(&mut Reader::new(BTreeMap::new()))
+    }
+}
+
+/// Parses the names of assignors, or the names of Kafka's classes for them.
+fn assignors(text: &str) -> Result<Vec<&'static str>, &'static str> {
+    const PACKAGE: &str = "org.apache.kafka.coordinator.group.assignor.";
+    let assignor = |name: &str| match name.trim().trim_start_matches(PACKAGE) {
+        "uniform" | "UniformAssignor" => Ok("uniform"),
+        "range" | "RangeAssignor" => Ok("range"),
+        _ => Err("uniform, range, or both separated by a comma"),
+    };
+    text.split(',').map(assignor).collect()
 }
 
 settings! {
@@ -276,6 +317,7 @@ pub fn described() -> impl Iterator<Item = (Described, Option<String>)> {
         Limits::DESCRIBED,
         Fetching::DESCRIBED,
         GroupSettings::DESCRIBED,
+        ConsumerGroupSettings::DESCRIBED,
         TransactionSettings::DESCRIBED,
         RackSettings::DESCRIBED,
     ]
@@ -291,6 +333,7 @@ pub fn described() -> impl Iterator<Item = (Described, Option<String>)> {
 #[derive(Debug)]
 pub(crate) struct NodeConfig {
     pub(crate) base: Arc<Config>,
+    pub(crate) consumer_groups: ConsumerGroupSettings,
     pub(crate) transactions: TransactionSettings,
     pub(crate) racks: RackSettings,
 }
@@ -300,7 +343,8 @@ impl NodeConfig {
     pub(crate) fn new(base: Arc<Config>) -> Self {
         let reader = &mut Reader::new(base.in_file.clone());
         let transactions = TransactionSettings::take(reader);
-        Self { base, transactions, racks: RackSettings::take(reader) }
+        let consumer_groups = ConsumerGroupSettings::take(reader);
+        Self { base, consumer_groups, transactions, racks: RackSettings::take(reader) }
     }
 }
 
@@ -316,6 +360,7 @@ impl Config {
     /// Consumes all broker configs from `reader`, which records invalid and missing ones.
     pub(super) fn taken_from(reader: &mut Reader) -> Self {
         let mut config = Self::take(reader);
+        ConsumerGroupSettings::take(reader);
         TransactionSettings::take(reader);
         RackSettings::take(reader);
         if config.advertised.is_empty() {

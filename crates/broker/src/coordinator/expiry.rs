@@ -24,12 +24,13 @@ pub(super) struct ExpiryClock {
 }
 
 /// Returns tombstones for the expired offsets of empty groups, and for empty groups left without
-/// offsets. Retention counts from when the last member left or, if the group never had members,
-/// from each commit. Skips groups with pending writes or open transactions.
+/// offsets. Retention counts from when the last member left or, if the group never had members
+/// or is a consumer group, from each commit. Skips groups with pending writes or open transactions.
 pub(super) fn expired(shard: &Shard, when: ExpiryClock) -> Vec<Change> {
     let mut changes = Vec::new();
     for (name, group) in &shard.groups {
-        let is_in_use = group.state != GroupState::Empty || !group.is_abandoned();
+        let is_in_use =
+            group.state != GroupState::Empty || !group.is_abandoned() || shard.has_consumers(name);
         if is_in_use || shard.is_changing(name) || !shard.unstable(name).is_empty() {
             continue;
         }

@@ -11,7 +11,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use super::group::{Group, GroupState};
-use super::shard::Change;
+use super::shard::{Change, Shard};
 use super::{Caller, Coordinator, text};
 
 /// First `DescribeGroups` version that returns an error for an unknown group (KIP-1043).
@@ -26,7 +26,9 @@ impl Coordinator {
         let groups = request.groups.iter().map(|name| {
             let response = DescribedGroup::default().with_group_id(name.clone());
             let found = self.with_shard(name, |_, shard| {
-                Ok(shard.groups.get(name.as_str()).map(|group| described(response.clone(), group)))
+                let is_classic = !shard.consumer_groups.contains_key(name.as_str());
+                let group = shard.groups.get(name.as_str()).filter(|_| is_classic);
+                Ok(group.map(|group| described(response.clone(), group)))
             });
             match found {
                 Ok(Some(group)) => group,
@@ -37,7 +39,7 @@ impl Coordinator {
                     .with_group_state(text("Dead"))
                     .with_error_code(ResponseError::GroupIdNotFound.code())
                     .with_error_message(Some(text(format!(
-                        "group {} does not exist",
+                        "classic group {} does not exist",
                         name.as_str()
                     )))),
                 Err(error) => response.with_error_code(error.code()),
@@ -62,16 +64,9 @@ impl Coordinator {
         };
         let groups = shards
             .values()
-            .flat_map(|shard| &shard.groups)
-            .filter(|(_, group)| requested(&request.states_filter, group.state.name()))
-            .filter(|_| requested(&request.types_filter, "classic"))
-            .map(|(name, group)| {
-                ListedGroup::default()
-                    .with_group_id(GroupId(text(name.clone())))
-                    .with_protocol_type(text(group.protocol_type.clone()))
-                    .with_group_state(text(group.state.name()))
-                    .with_group_type(text("classic"))
-            });
+            .flat_map(|shard| shard.groups.iter().map(|(name, group)| listed(shard, name, group)))
+            .filter(|group| requested(&request.states_filter, &group.group_state))
+            .filter(|group| requested(&request.types_filter, &group.group_type));
         ListGroupsResponse::default().with_groups(groups.collect())
     }
 
@@ -96,7 +91,7 @@ impl Coordinator {
     async fn delete_group(&self, name: &str) -> Result<(), ResponseError> {
         let written = self.with_shard(name, |partition, shard| {
             let group = shard.groups.get(name).ok_or(ResponseError::GroupIdNotFound)?;
-            if group.state != GroupState::Empty {
+            if group.state != GroupState::Empty || shard.has_consumers(name) {
                 return Err(ResponseError::NonEmptyGroup);
             }
             let offset = |topic_partition| Change::Offset {
@@ -114,6 +109,18 @@ impl Coordinator {
             None => Ok(()),
         }
     }
+}
+
+fn listed(shard: &Shard, name: &str, classic: &Group) -> ListedGroup {
+    let (group_type, protocol_type, state) = match shard.consumer_groups.get(name) {
+        Some(group) => ("consumer", "consumer", group.state()),
+        None => ("classic", classic.protocol_type.as_str(), classic.state.name()),
+    };
+    ListedGroup::default()
+        .with_group_id(GroupId(text(name)))
+        .with_protocol_type(text(protocol_type))
+        .with_group_state(text(state))
+        .with_group_type(text(group_type))
 }
 
 fn described(response: DescribedGroup, group: &Group) -> DescribedGroup {

@@ -8,6 +8,7 @@ use replication::types::{LeaderEpoch, Offset};
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
+use super::consumer::records::Replay;
 use super::group::{Group, GroupState, NewMember};
 use super::pending_offsets::{PendingOffset, PendingOffsets};
 use super::records::{Key, StoredGroup, read_group, read_key, read_offset};
@@ -91,6 +92,10 @@ impl Coordinator {
         for group in shard.offsets.groups() {
             shard.groups.entry(group.clone()).or_default();
         }
+        shard.consumer_groups =
+            read.consumer_groups.into_groups(now, |name| self.session_timeout(name));
+        let entries = shard.consumer_groups.keys().map(|name| (name.clone(), Group::default()));
+        shard.groups.extend(entries);
         shard.loaded = true;
         info!(
             partition,
@@ -108,6 +113,7 @@ impl Coordinator {
 #[derive(Debug, Default)]
 struct Read {
     groups: BTreeMap<String, StoredGroup>,
+    consumer_groups: Replay,
     offsets: Offsets,
     in_transactions: PendingOffsets,
 }
@@ -124,7 +130,8 @@ impl Read {
             Some(TransactionalRecord::Data(producer_id)) => Some(producer_id),
             None => None,
         };
-        match record.key.and_then(read_key) {
+        let Some(key) = record.key else { return };
+        match read_key(key.clone()) {
             Some(Key::Offset { group, topic, partition }) => match record.value.map(read_offset) {
                 Some(None) => {
                     warn!(offset = %record.offset, "unreadable offset commit in __consumer_offsets");
@@ -146,7 +153,13 @@ impl Read {
                 }
                 None => drop(self.groups.remove(&group)),
             },
-            Some(Key::Unknown(_)) | None => {}
+            Some(Key::Unknown(_)) => {
+                let applied = self.consumer_groups.apply(key, record.value);
+                if applied.is_none() {
+                    warn!(offset = %record.offset, "unreadable consumer group record in __consumer_offsets");
+                }
+            }
+            None => {}
         }
     }
 }

@@ -19,13 +19,11 @@ use uuid::Uuid;
 use super::group::{Group, GroupState, Joined, NewMember};
 use super::records::group_value;
 use super::shard::{Change, Shard};
-use super::{Caller, Coordinator, Written, text};
+use super::{Caller, Coordinator, MAX_NAME_LEN, Written, text};
 use crate::clock;
 
 /// First version in which a new member is assigned an ID and must rejoin with it (KIP-394).
 const FIRST_WITH_GIVEN_IDS: i16 = 4;
-/// Maximum length of a member ID or instance ID.
-const MAX_NAME_LEN: usize = 1024;
 
 fn optional(text: Option<&StrBytes>) -> Option<String> {
     text.map(ToString::to_string)
@@ -127,6 +125,7 @@ impl Coordinator {
         if !requested.is_empty() && !shard.groups.contains_key(&name) {
             return Err(ResponseError::UnknownMemberId);
         }
+        self.convert_to_classic((partition, shard), &name)?;
         let group = shard.groups.entry(name.clone()).or_default();
         let protocols: Vec<(String, Bytes)> = request
             .protocols
@@ -459,6 +458,8 @@ pub(super) async fn watch_deadlines(coordinator: Weak<Coordinator>) {
             }
             if shard.loaded {
                 this.persist_empty_groups(*partition, shard);
+                let of_consumers = this.expire_consumers((*partition, shard), now);
+                next = [next, of_consumers].into_iter().flatten().min();
             }
         }
         // Bound the sleep, so that the task notices when the coordinator is dropped.

@@ -1,13 +1,14 @@
-//! The group coordinator, for the classic protocol: members, assignments, committed offsets.
+//! The group coordinator: members, assignments, committed offsets.
 //!
 //! Each group hashes to a partition of `__consumer_offsets`. That partition's leader replays it
 //! into a shard, and then serves its groups. A request that changes stored state validates and
 //! appends under the lock, releases the lock, and waits for the high watermark to pass its records.
 //! Any request that finds records below the high watermark applies their changes.
 //!
-//! A rebalance has two rounds. JoinGroup collects the members until all have rejoined or the
+//! A classic rebalance has two rounds. JoinGroup collects the members until all have rejoined or the
 //! rebalance timeout expires, and starts a new generation. SyncGroup stores the assignment that the
-//! group's leader computed, and returns each member's part.
+//! group's leader computed, and returns each member's part. `consumer` describes the protocol of
+//! KIP-848. A group ID belongs to one protocol at a time, and its offsets are shared by both.
 //!
 //! # Invariants
 //!
@@ -20,7 +21,10 @@
 //!
 //! | subject | module |
 //! |---|---|
-//! | a group: members, generations, rebalances | [`group`] |
+//! | a classic group: members, generations, rebalances | [`group`] |
+//! | a consumer group: epochs, assignors, reconciliation, records | `consumer` |
+//! | ConsumerGroupHeartbeat; storing, expiring and converting consumer groups | `consumer_groups` |
+//! | ConsumerGroupDescribe | `consumer_describe` |
 //! | the records of `__consumer_offsets`, in Kafka's formats | [`records`] |
 //! | committed and pending group state of one partition | `shard` |
 //! | JoinGroup, SyncGroup, Heartbeat, LeaveGroup | `membership` |
@@ -35,6 +39,9 @@
 //! | loading and unloading group metadata | `loading` |
 #![allow(clippy::unused_async, reason = "all handlers share one signature")]
 
+mod consumer;
+mod consumer_describe;
+mod consumer_groups;
 mod deleted_topics;
 mod expiry;
 pub mod group;
@@ -51,6 +58,7 @@ mod transactional;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use async_trait::async_trait;
@@ -61,12 +69,16 @@ use replication::types::{LeaderEpoch, Offset, TopicId};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use crate::config::ConsumerGroupSettings;
 use crate::log::{Marker, ProducerEpoch};
 use crate::producers::Guard;
 use shard::{Change, Record, Shard};
 
 #[doc(hidden)]
 pub use crate::config::GroupSettings;
+
+/// Maximum length of a member ID or instance ID.
+const MAX_NAME_LEN: usize = 1024;
 
 /// The replicated topic that stores a coordinator's state, such as group metadata and offsets.
 #[async_trait]
@@ -76,6 +88,27 @@ pub trait OffsetsTopic: Send + Sync + 'static {
 
     /// Returns the topic's ID if the partition exists in this node's metadata.
     fn topic_id(&self, name: &str, partition: i32) -> Option<TopicId>;
+
+    /// Returns the names of all topics in this node's metadata. This and the next three methods
+    /// serve consumer groups, and find nothing by default.
+    fn topic_names(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Returns the name of the topic with this ID.
+    fn topic_name(&self, _id: TopicId) -> Option<String> {
+        None
+    }
+
+    /// Returns a topic's ID and partition count.
+    fn topic_size(&self, _name: &str) -> Option<(TopicId, i32)> {
+        None
+    }
+
+    /// Returns a config that is set for `group`.
+    fn group_config(&self, _group: &str, _name: &str) -> Option<String> {
+        None
+    }
 
     /// Appends records if this node leads in `leader_epoch`. Returns the new log end offset without
     /// waiting for the commit. Nothing is appended on error.
@@ -219,7 +252,10 @@ type TopicPartition = (String, i32);
 /// Coordinates the groups whose partitions this node leads.
 pub struct Coordinator {
     settings: GroupSettings,
+    consumer_settings: ConsumerGroupSettings,
     store: Arc<dyn OffsetsTopic>,
+    /// Counts the changes of cluster metadata.
+    metadata_version: AtomicU64,
     shards: Mutex<BTreeMap<i32, Shard>>,
     /// Wakes the timer task when a session or rebalance deadline changes.
     changed: Notify,
@@ -246,8 +282,22 @@ pub fn partition_for(group: &str, partitions: i32) -> i32 {
 impl Coordinator {
     /// Creates an empty coordinator and starts its session and rebalance timer.
     pub fn new(settings: GroupSettings, store: Arc<dyn OffsetsTopic>) -> Arc<Self> {
-        let coordinator =
-            Arc::new(Self { settings, store, shards: Mutex::default(), changed: Notify::new() });
+        Self::with_consumer_settings(settings, ConsumerGroupSettings::default(), store)
+    }
+
+    pub(crate) fn with_consumer_settings(
+        settings: GroupSettings,
+        consumer_settings: ConsumerGroupSettings,
+        store: Arc<dyn OffsetsTopic>,
+    ) -> Arc<Self> {
+        let coordinator = Arc::new(Self {
+            settings,
+            consumer_settings,
+            store,
+            metadata_version: AtomicU64::new(0),
+            shards: Mutex::default(),
+            changed: Notify::new(),
+        });
         tokio::spawn(membership::watch_deadlines(Arc::downgrade(&coordinator)));
         let check = coordinator.settings.retention_check;
         tokio::spawn(expiry::run(Arc::downgrade(&coordinator), check));
@@ -319,6 +369,11 @@ impl Coordinator {
         shard: &mut Shard,
         changes: &[Change],
     ) -> Result<Option<Written>, ResponseError> {
+        for change in changes {
+            if let Change::GroupGone(name) = change {
+                self.store_consumer_group((partition, shard), name, None)?;
+            }
+        }
         let mut last = None;
         for some in changes.chunks(expiry::MAX_BATCH_RECORDS) {
             let records = some.iter().map(|change| change.record(None)).collect();

@@ -11,6 +11,7 @@ use kafka_protocol::messages::offset_delete_request::OffsetDeleteRequestTopic;
 use kafka_protocol::messages::offset_delete_response::{
     OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
 };
+use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use kafka_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
     OffsetFetchResponseTopic, OffsetFetchResponseTopics,
@@ -35,6 +36,8 @@ const CONSUMERS: &str = "consumer";
 const FIRST_WITH_GROUPS: i16 = 8;
 /// The first version of OffsetCommit in which an unknown group is `GROUP_ID_NOT_FOUND`, and not `ILLEGAL_GENERATION` (KIP-848).
 const FIRST_WITH_UNKNOWN_GROUP: i16 = 9;
+/// First `OffsetCommit` version that members of a consumer group may use.
+const FIRST_WITH_MEMBER_EPOCH: i16 = 9;
 
 impl Coordinator {
     /// Handles `OffsetCommit`. The response and the offsets' visibility both wait for replication.
@@ -128,8 +131,10 @@ impl Coordinator {
                 });
                 let response =
                     OffsetFetchResponseGroup::default().with_group_id(group.group_id.clone());
-                match self.fetch_stable(&group.group_id, topics.as_deref(), request.require_stable)
-                {
+                let fetched = self.may_fetch(group).and_then(|()| {
+                    self.fetch_stable(&group.group_id, topics.as_deref(), request.require_stable)
+                });
+                match fetched {
                     Err(error) => response.with_error_code(error.code()),
                     Ok(topics) => response.with_topics(topics.into_iter().map(of_group).collect()),
                 }
@@ -154,6 +159,18 @@ impl Coordinator {
                 OffsetFetchResponse::default().with_topics(topics.into_iter().map(alone).collect())
             }
         }
+    }
+
+    /// G7: checks the member epoch, if the request names a member of a consumer group.
+    fn may_fetch(&self, request: &OffsetFetchRequestGroup) -> Result<(), ResponseError> {
+        let member_id = request.member_id.as_deref().unwrap_or_default();
+        if member_id.is_empty() && request.member_epoch < 0 {
+            return Ok(());
+        }
+        self.with_shard(&request.group_id, |_, shard| {
+            let group = shard.consumer_groups.get(request.group_id.as_str());
+            group.map_or(Ok(()), |group| group.check_member(member_id, request.member_epoch))
+        })
     }
 
     /// T15: with `require_stable`, reports `UNSTABLE_OFFSET_COMMIT` for offsets that an open
@@ -235,8 +252,13 @@ impl Coordinator {
                 // are in use.
                 return Err(ResponseError::NonEmptyGroup);
             }
-            let errors: Vec<Option<ResponseError>> =
-                request.topics.iter().flat_map(|topic| self.not_deleted(group, topic)).collect();
+            let consumers = shard.consumer_groups.get(request.group_id.as_str());
+            let errors = request.topics.iter().flat_map(|topic| {
+                let is_subscribed = group.reads(&topic.name)
+                    || consumers.is_some_and(|group| group.subscribes_to(&topic.name));
+                self.not_deleted(topic, is_subscribed)
+            });
+            let errors: Vec<Option<ResponseError>> = errors.collect();
             let changes = deletions(&request, &errors);
             Ok((errors, self.write_all(partition, shard, &changes)?))
         });
@@ -266,10 +288,10 @@ impl Coordinator {
     /// Returns the error for each partition, or `None` if its offset can be deleted.
     fn not_deleted(
         &self,
-        group: &Group,
         topic: &OffsetDeleteRequestTopic,
+        is_subscribed: bool,
     ) -> Vec<Option<ResponseError>> {
-        let in_use = group.reads(&topic.name).then_some(ResponseError::GroupSubscribedToTopic);
+        let in_use = is_subscribed.then_some(ResponseError::GroupSubscribedToTopic);
         let partitions = topic.partitions.iter().map(|partition| {
             match self.store.topic_id(&topic.name, partition.partition_index) {
                 None => Some(ResponseError::UnknownTopicOrPartition),
@@ -356,14 +378,19 @@ fn of_group((name, partitions): FetchResult) -> OffsetFetchResponseTopics {
         .with_partitions(partitions.collect())
 }
 
-/// Accepts commits from members of the current generation, or from any client if the group is
-/// empty.
+/// Accepts commits from members of the current generation or member epoch (G7), or from any client
+/// if the group is empty.
 fn may_commit(
     shard: &mut Shard,
     request: &OffsetCommitRequest,
     api_version: i16,
 ) -> Result<(), ResponseError> {
     let generation = request.generation_id_or_member_epoch;
+    if let Some(group) = shard.consumer_groups.get(request.group_id.as_str()) {
+        group.check_commit(&request.member_id, generation)?;
+        let is_supported = generation < 0 || api_version >= FIRST_WITH_MEMBER_EPOCH;
+        return if is_supported { Ok(()) } else { Err(ResponseError::UnsupportedVersion) };
+    }
     let group: Option<&mut Group> = shard.groups.get_mut(request.group_id.as_str());
     if generation < 0 {
         return match group {

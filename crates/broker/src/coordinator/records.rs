@@ -24,7 +24,7 @@ pub enum Key {
     Offset { group: String, topic: String, partition: i32 },
     /// Group metadata.
     Group(String),
-    /// An unknown key version.
+    /// Any other record type, such as those of consumer groups.
     Unknown(i16),
 }
 

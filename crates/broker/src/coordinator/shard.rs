@@ -2,7 +2,8 @@
 //!
 //! Changes are appended under the shard's lock, so log order matches decision order. They are
 //! applied in that order once committed, whether or not a request still awaits them. The state
-//! therefore always reflects the committed log.
+//! therefore always reflects the committed log. Consumer groups are the exception: they change when
+//! their records are appended, and responses wait instead.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -11,6 +12,7 @@ use kafka_protocol::ResponseError;
 use replication::types::{LeaderEpoch, Offset, TopicId};
 use tokio::time::Instant;
 
+use super::consumer::group::ConsumerGroup;
 use super::group::{Group, GroupState};
 use super::pending_offsets::{PendingOffset, PendingOffsets};
 use super::records::{group_key, offset_key, offset_value};
@@ -27,7 +29,7 @@ pub(super) enum Change {
     Offset { group: String, topic_partition: TopicPartition, committed: Option<Committed> },
     /// A group tombstone.
     GroupGone(String),
-    /// A snapshot of the group's metadata.
+    /// A snapshot of a classic group's metadata, or a change of a consumer group.
     Stored(String),
     /// The leader's assignment for a generation.
     Assigned { group: String, generation: i32, assignments: Vec<(String, Bytes)> },
@@ -120,7 +122,9 @@ pub(super) struct Shard {
     pub(super) epoch: LeaderEpoch,
     /// True once the partition's log has been replayed.
     pub(super) loaded: bool,
+    /// The classic groups, and an empty entry for each consumer group.
     pub(super) groups: BTreeMap<String, Group>,
+    pub(super) consumer_groups: BTreeMap<String, ConsumerGroup>,
     pub(super) offsets: Offsets,
     pub(super) in_transactions: PendingOffsets,
     pending: VecDeque<Pending>,
@@ -133,6 +137,7 @@ impl Shard {
             epoch,
             loaded: false,
             groups: BTreeMap::new(),
+            consumer_groups: BTreeMap::new(),
             offsets: Offsets::default(),
             in_transactions: PendingOffsets::default(),
             pending: VecDeque::new(),
@@ -184,7 +189,9 @@ impl Shard {
             }
             // Keep the group if a member has joined since. Its metadata is written later.
             Change::GroupGone(group) => {
-                if self.groups.get(&group).is_some_and(Group::is_abandoned) {
+                if self.groups.get(&group).is_some_and(Group::is_abandoned)
+                    && !self.consumer_groups.contains_key(&group)
+                {
                     self.groups.remove(&group);
                 }
             }
@@ -248,6 +255,17 @@ impl Shard {
             | Change::Assigned { group: of, .. }) = change;
             of == group
         })
+    }
+
+    /// Returns the end of the last write of `group`'s metadata, unless it is committed.
+    pub(super) fn uncommitted_end(&self, group: &str) -> Option<Offset> {
+        let is_of_group = |change: &Change| matches!(change, Change::Stored(of) if of == group);
+        self.pending.iter().rfind(|it| it.changes.iter().any(is_of_group)).map(|it| it.end)
+    }
+
+    /// Returns true if `group` is a consumer group with members.
+    pub(super) fn has_consumers(&self, group: &str) -> bool {
+        self.consumer_groups.get(group).is_some_and(|group| !group.members.is_empty())
     }
 
     /// Returns true if `group` has a pending tombstone.

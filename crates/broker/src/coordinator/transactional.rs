@@ -113,6 +113,14 @@ pub(super) fn check_member(
     let (generation, instance) = (request.generation_id, request.group_instance_id.as_deref());
     let state = shard.groups.get(request.group_id.as_str()).map(|group| group.state);
     let is_anonymous = request.member_id.is_empty() && instance.is_none();
+    if let Some(group) = shard.consumer_groups.get(request.group_id.as_str()) {
+        return match group.check_commit(&request.member_id, generation) {
+            _ if generation < 0 && is_anonymous => Ok(()),
+            // G7: producers know only the classic protocol's error.
+            Err(ResponseError::StaleMemberEpoch) => Err(ResponseError::IllegalGeneration),
+            checked => checked,
+        };
+    }
     if generation < 0 && (is_anonymous || state.is_none_or(|state| state == GroupState::Empty)) {
         return Ok(());
     }

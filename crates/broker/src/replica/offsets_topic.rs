@@ -10,6 +10,7 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::records::{
     Compression, Record, RecordBatchDecoder, RecordBatchEncoder, RecordEncodeOptions, TimestampType,
 };
+use replication::metadata::Resource;
 use replication::types::{LeaderEpoch, Offset, TopicId};
 use tokio::time::Instant;
 
@@ -64,6 +65,24 @@ impl OffsetsTopic for ReplicatedOffsets {
 
     fn topic_id(&self, name: &str, partition: i32) -> Option<TopicId> {
         self.replicas.topic_id(name, partition)
+    }
+
+    fn topic_names(&self) -> Vec<String> {
+        self.replicas.image().0.topics().map(|topic| topic.name.clone()).collect()
+    }
+
+    fn topic_name(&self, id: TopicId) -> Option<String> {
+        self.replicas.image().0.topic(id).map(|topic| topic.name.clone())
+    }
+
+    fn topic_size(&self, name: &str) -> Option<(TopicId, i32)> {
+        let metadata = self.replicas.image();
+        let topic = metadata.0.topic_by_name(name)?;
+        Some((topic.id, i32::try_from(topic.partitions.len()).ok()?))
+    }
+
+    fn group_config(&self, group: &str, name: &str) -> Option<String> {
+        self.replicas.image().0.setting(&Resource::Group(group.to_owned()), name).map(str::to_owned)
     }
 
     fn append(

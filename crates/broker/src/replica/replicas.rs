@@ -164,7 +164,7 @@ impl Replicas {
         self.partitions.write().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn image(&self) -> Arc<Metadata> {
+    pub(super) fn image(&self) -> Arc<Metadata> {
         Arc::clone(&self.seen.lock().unwrap_or_else(PoisonError::into_inner).image)
     }
 

@@ -66,6 +66,7 @@ pub static SERVED_APIS: &[&ServedApi] = &[
     &api::transaction_listing::LIST_TRANSACTIONS,
     &api::controllers::ALLOCATE_PRODUCER_IDS,
     &api::groups::CONSUMER_GROUP_HEARTBEAT,
+    &api::groups::CONSUMER_GROUP_DESCRIBE,
     &api::configs::LIST_CONFIG_RESOURCES,
     &api::topic_partitions::DESCRIBE_TOPIC_PARTITIONS,
 ];

@@ -124,7 +124,11 @@ impl NodeServices {
     ) -> Self {
         let commit_timeout = config.offsets_commit_limit;
         let offsets = ReplicatedOffsets::new(Arc::clone(&replicas), commit_timeout);
-        let coordinator = Coordinator::new(config.groups.clone(), Arc::new(offsets));
+        let coordinator = Coordinator::with_consumer_settings(
+            config.groups.clone(),
+            config.consumer_groups.clone(),
+            Arc::new(offsets),
+        );
         let blocks = ControllerBlocks {
             node: config.node,
             epoch,
@@ -208,6 +212,7 @@ impl NodeServices {
                 _ => {}
             }
         }
+        self.coordinator.metadata_changed();
         self.coordinator.topics_deleted(&changes.topics_deleted);
     }
 

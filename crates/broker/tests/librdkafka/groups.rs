@@ -151,17 +151,23 @@ pub(crate) fn commit_for_unknown_topic_is_rejected() {
     assert_eq!(result.rdkafka_error_code(), Some(RDKafkaErrorCode::UnknownTopicOrPartition));
 }
 
-/// Regression: librdkafka searched forever for a coordinator that supports the new protocol.
-pub(crate) fn kip_848_protocol_is_rejected() {
-    let cluster = Cluster::start(1, &[]);
+pub(crate) fn consumer_group_rebalances_and_survives_coordinator_crash() {
+    let mut cluster = Cluster::start(1, &[("group.consumer.heartbeat.interval.ms", "100")]);
     let client = Client::of(&cluster);
-    client.create_with_retry("t", 1, &[]);
-    let consumer = client.consumer("g", &[("group.protocol", "consumer")]);
-    consumer.subscribe(&["t"]).unwrap();
-    eventually("an error", || {
-        let _ = consumer.poll(Duration::from_millis(100));
-        let (code, _) = consumer.client().fatal_error()?;
-        assert_eq!(code, RDKafkaErrorCode::UnsupportedVersion);
-        Some(())
+    eventually("topic creation", || client.create_wide("t", 4).ok());
+    let protocol = ("group.protocol", "consumer");
+    let first = member(&client, &[protocol, ("group.instance.id", "i")]);
+    shares(&[&first], &[4]);
+    let second = client.consumer("g", &[protocol]);
+    second.subscribe(&["^[tu]"]).unwrap();
+    shares(&[&first, &second], &[2, 2]);
+    cluster.kill(1);
+    cluster.begin(1);
+    // Only the second member's expression matches the new topic.
+    eventually("topic creation", || client.create_wide("u", 4).ok());
+    shares(&[&first, &second], &[4, 4]);
+    eventually("a commit", || {
+        let _ = first.poll(Duration::from_millis(50));
+        first.commit(&committed("t", 0), CommitMode::Sync).ok()
     });
 }

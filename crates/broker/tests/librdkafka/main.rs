@@ -44,7 +44,7 @@ fn main() {
         groups::the_first_rebalance_waits_for_late_members,
         groups::empty_group_can_be_deleted_after_restart,
         groups::commit_for_unknown_topic_is_rejected,
-        groups::kip_848_protocol_is_rejected,
+        groups::consumer_group_rebalances_and_survives_coordinator_crash,
         transactions::aborted_and_fenced_transactions_are_invisible,
         transactions::open_transaction_survives_killing_every_broker,
         transactions::transactions_written_by_8b6e0c5_are_readable,

@@ -60,6 +60,7 @@ impl Highwater {
         Capability::ShutdownWithoutController,
         Capability::Transactions,
         Capability::DynamicBrokerConfigs,
+        Capability::ConsumerGroupProtocol,
     ];
 
     /// Creates the system. The cluster id is derived from `seed`.

@@ -262,21 +262,21 @@ pub const SETTINGS: &[Setting] = &[
     },
 ];
 
-/// Group configs. They apply to the KIP-848 protocol, which is not implemented.
+/// Group configs. They apply to consumer groups (KIP-848).
 pub const GROUP_SETTINGS: &[Setting] = &[
     int(
         "consumer.heartbeat.interval.ms",
         NO_NAME,
         "5000",
         1,
-        "heartbeat interval of KIP-848 group members; ignored by this broker",
+        "heartbeat interval of the members of a consumer group",
     ),
     int(
         "consumer.session.timeout.ms",
         NO_NAME,
         "45000",
         1,
-        "session timeout of KIP-848 group members; ignored by this broker",
+        "session timeout of the members of a consumer group",
     ),
 ];
 

@@ -50,6 +50,14 @@ const WITHOUT_EFFECT: &[&str] = &[
 
 /// Configs that match a prefix in [`WITHOUT_EFFECT`] but are implemented.
 const IMPLEMENTED: &[&str] = &[
+    "group.consumer.assignors",
+    "group.consumer.heartbeat.interval.ms",
+    "group.consumer.max.heartbeat.interval.ms",
+    "group.consumer.max.session.timeout.ms",
+    "group.consumer.max.size",
+    "group.consumer.min.heartbeat.interval.ms",
+    "group.consumer.min.session.timeout.ms",
+    "group.consumer.session.timeout.ms",
     "transaction.abort.timed.out.transaction.cleanup.interval.ms",
     "transaction.max.timeout.ms",
     "transaction.state.log.min.isr",

@@ -97,10 +97,10 @@ mod tests {
     fn consumer_protocol_gets_short_sessions_or_is_rejected() {
         let mut plan = Plan::default();
         plan.queue.consumer.extra.insert("group.protocol".into(), "consumer".into());
-        let error = plan.clone().resolve().unwrap_err().message;
-        assert!(error.contains("capability consumer-group-protocol"), "{error}");
-        (plan.cluster.system, plan.cluster.version) = (SystemKind::Kafka, "4.0.0".to_owned());
-        let configs = plan.resolve().unwrap().cluster.system_config;
+        let configs = plan.clone().resolve().unwrap().cluster.system_config;
         assert_eq!(configs["group.consumer.session.timeout.ms"], "6000");
+        (plan.cluster.system, plan.cluster.version) = (SystemKind::Kafka, "3.9.1".to_owned());
+        let error = plan.resolve().unwrap_err().message;
+        assert!(error.contains("capability consumer-group-protocol"), "{error}");
     }
 }

@@ -1,5 +1,6 @@
 //! Coordinator tests with an in-memory offsets topic and paused time.
 
+mod consumer_groups;
 mod deleted_topics;
 mod edge_cases;
 mod kept;
@@ -33,6 +34,7 @@ pub(crate) struct Memory {
     /// Each leader epoch and its start offset.
     epochs: Mutex<Vec<(LeaderEpoch, Offset)>>,
     refuses: AtomicBool,
+    group_configs: Mutex<BTreeMap<&'static str, &'static str>>,
     /// Number of times topic `t` was recreated.
     recreated: AtomicU64,
     /// If set, appends are not committed automatically.
@@ -75,6 +77,18 @@ impl OffsetsTopic for Memory {
         let id = u128::from(self.recreated.load(Ordering::Relaxed)) + 1;
         (["t", "old"].contains(&name) && (0..10).contains(&partition))
             .then(|| TopicId(Uuid::from_u128(id)))
+    }
+
+    fn topic_name(&self, id: TopicId) -> Option<String> {
+        (self.topic_id("t", 0) == Some(id)).then(|| "t".to_owned())
+    }
+
+    fn topic_size(&self, name: &str) -> Option<(TopicId, i32)> {
+        Some((self.topic_id(name, 0)?, 10))
+    }
+
+    fn group_config(&self, _group: &str, name: &str) -> Option<String> {
+        self.group_configs.lock().unwrap().get(name).map(ToString::to_string)
     }
 
     fn append(

@@ -131,7 +131,8 @@ fn describe_one(
             return Err((ResponseError::InvalidRequest, reason));
         }
         GROUP => {
-            return Ok(settings_of_group(image, &resource_of(GROUP, name)?, requested, desired));
+            let group = resource_of(GROUP, name)?;
+            return Ok(settings_of_group(image, &config.in_file, &group, requested, desired));
         }
         other => {
             return Err((
@@ -179,17 +180,22 @@ fn describe_one(
 
 fn settings_of_group(
     image: &Image,
+    in_file: &BTreeMap<String, String>,
     group: &Resource,
     requested: &DescribeConfigsRequest,
     is_requested: impl Fn(&str) -> bool,
 ) -> Vec<DescribeConfigsResourceResult> {
     let desired = settings::GROUP_SETTINGS.iter().filter(|setting| is_requested(setting.name));
     let described = desired.map(|setting| {
-        let set = image.setting(group, setting.name);
-        let source = if set.is_some() { Source::Group } else { Source::Default };
+        let of_broker = in_file.get(&format!("group.{}", setting.name));
+        let (value, source) = match (image.setting(group, setting.name), of_broker) {
+            (Some(value), _) => (value, Source::Group),
+            (None, Some(value)) => (value.trim(), Source::File),
+            (None, None) => (setting.default, Source::Default),
+        };
         DescribeConfigsResourceResult::default()
             .with_name(text(setting.name))
-            .with_value(Some(text(set.unwrap_or(setting.default))))
+            .with_value(Some(text(value)))
             .with_config_source(source_number(source))
             .with_config_type(kind_number(setting.kind))
             .with_documentation(requested.include_documentation.then(|| text(setting.doc)))

@@ -2,19 +2,16 @@
 
 use std::sync::Arc;
 
-use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{
-    ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, DeleteGroupsRequest,
-    DeleteGroupsResponse, DescribeGroupsRequest, DescribeGroupsResponse, HeartbeatRequest,
-    HeartbeatResponse, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse,
-    ListGroupsRequest, ListGroupsResponse, OffsetCommitRequest, OffsetCommitResponse,
-    OffsetDeleteRequest, OffsetDeleteResponse, OffsetFetchRequest, OffsetFetchResponse,
-    SyncGroupRequest, SyncGroupResponse, consumer_group_heartbeat_request, join_group_request,
-    leave_group_request, offset_commit_request, offset_delete_request, offset_fetch_request,
-    sync_group_request,
+    ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, ConsumerGroupHeartbeatRequest,
+    ConsumerGroupHeartbeatResponse, DeleteGroupsRequest, DeleteGroupsResponse,
+    DescribeGroupsRequest, DescribeGroupsResponse, HeartbeatRequest, HeartbeatResponse,
+    JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse, ListGroupsRequest,
+    ListGroupsResponse, OffsetCommitRequest, OffsetCommitResponse, OffsetDeleteRequest,
+    OffsetDeleteResponse, OffsetFetchRequest, OffsetFetchResponse, SyncGroupRequest,
+    SyncGroupResponse, consumer_group_heartbeat_request, join_group_request, leave_group_request,
+    offset_commit_request, offset_delete_request, offset_fetch_request, sync_group_request,
 };
-
-use kafka_protocol::protocol::StrBytes;
 
 use super::authorized;
 use crate::coordinator::Caller;
@@ -224,26 +221,38 @@ pub(in crate::server) static CONSUMER_GROUP_HEARTBEAT: ServedApi = ServedApi::by
                 int32s("partitions"),
             ]),
     ]),
-    handled_by!(reject_consumer_protocol),
+    handled_by!(consumer_heartbeat),
 );
 
-/// Rejects `ConsumerGroupHeartbeat` (KIP-848). The API is advertised so that clients fail fast with
-/// a reason. Otherwise librdkafka would search forever for a coordinator that supports it.
-async fn reject_consumer_protocol(
-    _request: ConsumerGroupHeartbeatRequest,
+pub(in crate::server) static CONSUMER_GROUP_DESCRIBE: ServedApi = ServedApi::by_brokers(
+    (0, 1),
+    Request::of::<ConsumerGroupDescribeRequest>(&[
+        strings("group_ids"),
+        boolean("include_authorized_operations"),
+    ]),
+    handled_by!(consumer_describe),
+);
+
+async fn consumer_describe(
+    request: ConsumerGroupDescribeRequest,
     _incoming: &IncomingRequest,
-    _services: &Arc<NodeServices>,
-) -> ConsumerGroupHeartbeatResponse {
-    let reason = "this broker does not support group.protocol=consumer; set group.protocol=classic";
-    ConsumerGroupHeartbeatResponse::default()
-        .with_error_code(ResponseError::UnsupportedVersion.code())
-        .with_error_message(Some(StrBytes::from_static_str(reason)))
+    services: &Arc<NodeServices>,
+) -> ConsumerGroupDescribeResponse {
+    let operations =
+        authorized::if_requested(request.include_authorized_operations, authorized::ON_GROUPS);
+    let mut response = services.coordinator.consumer_group_describe(&request).await;
+    for group in &mut response.groups {
+        group.authorized_operations = operations;
+    }
+    response
 }
 
 delegate! {
     join(JoinGroupRequest) -> JoinGroupResponse = join_group;
     sync(SyncGroupRequest) -> SyncGroupResponse = sync_group;
     heartbeat(HeartbeatRequest) -> HeartbeatResponse = heartbeat;
+    consumer_heartbeat(ConsumerGroupHeartbeatRequest) -> ConsumerGroupHeartbeatResponse =
+        consumer_group_heartbeat;
     leave(LeaveGroupRequest) -> LeaveGroupResponse = leave_group;
     offset_commit(OffsetCommitRequest) -> OffsetCommitResponse = offset_commit;
     offset_fetch(OffsetFetchRequest) -> OffsetFetchResponse = offset_fetch;

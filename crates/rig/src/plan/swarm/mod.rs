@@ -414,8 +414,7 @@ impl Draw {
         }
     }
 
-    /// Samples static membership and the group protocol. The in-repo broker does not support
-    /// KIP-848.
+    /// Samples static membership and the group protocol.
     fn groups(&mut self, seed: u64) {
         let mut rng = stream(seed, "swarm, groups");
         if rng.random_bool(0.5) {
