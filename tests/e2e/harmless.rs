@@ -13,21 +13,25 @@ use libtest_mimic::Trial;
 
 use crate::driver::{PROGRAM, output_text};
 use crate::evidence::TestDir;
-use crate::needs::{Need, trial};
+use crate::needs::Need::{Alone, Namespaces};
+use crate::needs::trial;
 use crate::system_directory::MANIFEST;
 
 const MARKER: &str = "marker-secret";
 
 pub(crate) fn trials() -> Vec<Trial> {
-    let case =
-        |name: &str, case: fn()| trial(&format!("harmless::{name}"), &[Need::Namespaces], case);
     vec![
-        case(
-            "marker_secret_reaches_nodes_but_no_output",
+        trial(
+            "harmless::marker_secret_reaches_nodes_but_no_output",
+            &[Namespaces, Alone],
             marker_secret_reaches_nodes_but_no_output,
         ),
-        case("results_with_a_comma_are_rejected", results_with_a_comma_are_rejected),
-        case("dry_run_does_not_run_maven", dry_run_does_not_run_maven),
+        trial(
+            "harmless::comma_in_results_is_rejected",
+            &[Namespaces],
+            comma_in_results_is_rejected,
+        ),
+        trial("harmless::dry_run_does_not_run_maven", &[Namespaces], dry_run_does_not_run_maven),
     ]
 }
 
@@ -117,9 +121,11 @@ fn marker_secret_reaches_nodes_but_no_output() {
     let body = server.join().unwrap();
     assert!(body.contains(reference) && !body.contains(MARKER), "{body}");
 
-    let scenario =
-        "title = 'a'\nabout = 'b'\nsteps = \"load on\\nsleep 1s\"\n[cluster]\nbrokers = 1";
-    let scenario = format!("{scenario}\nsettings.'ssl.key.password' = '{MARKER}'");
+    let steps = r"load on\nawait leo of t-0 on leader of t-0 reaches 20 within 30s\nload off";
+    let scenario = format!(
+        "title = 'a'\nabout = 'b'\nsteps = \"{steps}\"\n\
+         [cluster]\nbrokers = 1\nsettings.'ssl.key.password' = '{MARKER}'"
+    );
     fs::write(dir.path().join("own.toml"), scenario).unwrap();
     run("scenario run own.toml --system=./acme -v", 0, "");
     let repeat = "test --plan=results/latest/test.json";
@@ -128,7 +134,7 @@ fn marker_secret_reaches_nodes_but_no_output() {
     assert_no_marker(&dir.path().join("results"));
 }
 
-fn results_with_a_comma_are_rejected() {
+fn comma_in_results_is_rejected() {
     let dir = TestDir::new();
     expect(&mut command(&dir, "test --results=a,b"), 64, "has a comma");
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);

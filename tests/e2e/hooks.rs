@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use kafka_protocol::messages::ListGroupsRequest;
 use libtest_mimic::Trial;
 use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use nix::unistd::{Pid, geteuid};
 use wire::requests;
 
 use crate::driver::{
@@ -93,9 +93,10 @@ impl Rig {
 
 fn closed_terminal_ends_the_run_cleanly() {
     let rig = Rig::new();
+    // The tests themselves may run under `nohup`.
     let command = format!(
-        "exec '{PROGRAM}' test --bootstrap-server {} --hooks hooks.toml --time-limit 10min \
-         --delivery-timeout 10min --nemesis-script '0s pause leader'",
+        "exec env --default-signal=HUP '{PROGRAM}' test --bootstrap-server {} --hooks hooks.toml \
+         --time-limit 10min --delivery-timeout 10min --nemesis-script '0s pause leader'",
         rig.cluster.clients[0]
     );
     let mut terminal = Command::new("script")
@@ -134,7 +135,8 @@ fn full_disk_ends_the_run_cleanly() {
     let rig = Rig::new();
     let results = rig.results().display().to_string();
     let mount = r#"mount -t tmpfs -o size=8m tmpfs "$0" && exec "$@""#;
-    let wrapper = ["unshare", "--map-root-user", "--mount", "sh", "-c", mount, &results];
+    let namespaces = if geteuid().is_root() { "-m" } else { "-rm" };
+    let wrapper = ["unshare", namespaces, "sh", "-c", mount, &results];
     let mut run = rig.start(&wrapper, "0s pause leader", "10min");
     run.results = format!("/proc/{}/root{results}", run.pid()).into();
     run.await_log(PAUSED);
@@ -182,6 +184,10 @@ fn nohup_keeps_a_run_going() {
 
 fn fragile_or_unhealthy_cluster_is_spared() {
     let (dir, cluster) = (TestDir::new(), Loopback::up("offsets.topic.num.partitions=1"));
+    eventually("three brokers", || {
+        let metadata = call(cluster.clients[0], 12, &requests::metadata(&[]));
+        metadata.is_ok_and(|metadata| metadata.brokers.len() == 3)
+    });
     let request = requests::create_topics(vec![requests::new_topic("mine", 1, 1)], 10_000);
     eventually("the topic", || {
         call(cluster.clients[0], 7, &request).is_ok() && topics(&cluster) == ["mine"]
