@@ -121,9 +121,8 @@ fn marker_secret_reaches_nodes_but_no_output() {
     let body = server.join().unwrap();
     assert!(body.contains(reference) && !body.contains(MARKER), "{body}");
 
-    let steps = r"load on\nawait leo of t-0 on leader of t-0 reaches 20 within 30s\nload off";
     let scenario = format!(
-        "title = 'a'\nabout = 'b'\nsteps = \"{steps}\"\n\
+        "title = 'a'\nabout = 'b'\nsteps = 'send 20 to t-0'\n\
          [cluster]\nbrokers = 1\nsettings.'ssl.key.password' = '{MARKER}'"
     );
     fs::write(dir.path().join("own.toml"), scenario).unwrap();
