@@ -39,14 +39,17 @@ struct Group<'a> {
     directories: BTreeSet<&'a (String, i32)>,
 }
 
+/// A group, a partition and a change.
+type ClaimKey<'a> = (&'a str, Option<NameId>, Change);
+
 pub(super) struct Attribution<'a> {
     streams: &'a [Stream],
     names: &'a Names,
     rules: &'a [NodeRule],
     is_rule_used: Vec<bool>,
     groups: BTreeMap<&'a str, Group<'a>>,
-    /// The times and nodes of the claims in mixed groups, sorted, by group, partition and change.
-    claims: FxHashMap<(&'a str, Option<NameId>, Change), Vec<(i64, i32)>>,
+    /// The times and nodes of the claims in mixed groups, sorted.
+    claims: FxHashMap<ClaimKey<'a>, Vec<(i64, i32)>>,
     /// The number of events without a node and the first of their lines, by stream.
     unresolved: BTreeMap<usize, (u64, u32)>,
 }

@@ -77,9 +77,9 @@ pub(super) fn merge(
 ) -> Result<Vec<BrokerEvent>, ImportError> {
     let failed = |error: io::Error| ImportError::new("a temporary file", None, error.to_string());
     let Logs { streams, mut spool, names } = logs;
-    let mut nodes = Attribution::new(&streams, &names, &options.nodes)?;
-    nodes.read_claims(&mut spool).map_err(failed)?;
-    let clocks = Clocks::new(&streams, &nodes, options.log_utc_offset_s);
+    let mut authors = Attribution::new(&streams, &names, &options.nodes)?;
+    authors.read_claims(&mut spool).map_err(failed)?;
+    let clocks = Clocks::new(&streams, &authors, options.log_utc_offset_s);
     let mut kept = None;
     if spool.events > limit {
         notes.push(format!(
@@ -104,7 +104,7 @@ pub(super) fn merge(
             return Ok(());
         }
         let change = entry.change()?;
-        let Some(node) = nodes.author(place, &change) else { return Ok(()) };
+        let Some(node) = authors.author(place, &change) else { return Ok(()) };
         let (stream, (offset_s, reason)) = (&streams[place.stream], clocks.zone(place));
         if let Some(reason) = reason {
             zones.entry((offset_s, reason)).or_default().insert(&clocks.owners[place.stream]);
@@ -124,14 +124,14 @@ pub(super) fn merge(
         Ok(())
     });
     read.map_err(failed)?;
-    notes.extend(zones.into_iter().map(|((offset_s, reason), nodes)| {
+    notes.extend(zones.into_iter().map(|((offset_s, reason), owners)| {
         format!(
             "the logs of {} state no time zone; {} was {reason} (override with --log-timezone)",
-            Vec::from_iter(nodes).join(", "),
+            Vec::from_iter(owners).join(", "),
             zone_name(offset_s)
         )
     }));
-    nodes.finish(notes)?;
+    authors.finish(notes)?;
     events.iter_mut().flatten().for_each(|event| first_isrs.complete(event));
     let mut indices: Vec<usize> = (0..events.len()).collect();
     indices.sort_by_key(|index| order[*index]);
@@ -170,11 +170,14 @@ impl<'a> FirstIsrs<'a> {
     }
 }
 
+/// The node and time of an event unless it may be replayed, its partition, and its change.
+type EventKey<'a> = (Option<(&'a str, Option<i64>)>, Option<&'a str>, &'a Change);
+
 /// Detects repeated events. A message can be in several files, every controller logs a metadata
 /// record again whenever it replays it, and every replica logs its topic's configs.
 #[derive(Default)]
 struct Repeats<'a> {
-    seen: FxHashSet<(Option<(&'a str, Option<i64>)>, Option<&'a str>, &'a Change)>,
+    seen: FxHashSet<EventKey<'a>>,
     /// The latest value of each config, by topic or node and name.
     configs: FxHashMap<(Result<&'a str, &'a str>, &'a str), &'a str>,
 }

@@ -22,17 +22,17 @@ struct Marks(FxHashMap<Option<NameId>, Vec<i64>>);
 impl Marks {
     fn add(&mut self, partition: Option<NameId>, time_s: i64) {
         for key in [partition, None] {
-            let times = self.0.entry(key).or_default();
-            if times.last() != Some(&time_s) {
-                times.push(time_s);
+            let marks = self.0.entry(key).or_default();
+            if marks.last() != Some(&time_s) {
+                marks.push(time_s);
             }
         }
     }
 
     fn distance_s(&self, partition: Option<NameId>, time_s: i64) -> Option<i64> {
-        let times = self.0.get(&partition)?;
-        let next = times.partition_point(|mark| *mark < time_s);
-        times.iter().skip(next.saturating_sub(1)).take(2).map(|mark| (mark - time_s).abs()).min()
+        let marks = self.0.get(&partition)?;
+        let next = marks.partition_point(|mark| *mark < time_s);
+        marks.iter().skip(next.saturating_sub(1)).take(2).map(|mark| (mark - time_s).abs()).min()
     }
 }
 
@@ -55,8 +55,8 @@ pub(super) fn select(
         }
         Ok(())
     })?;
-    for times in severe.0.values_mut().chain(truncations.0.values_mut()) {
-        times.sort_unstable();
+    for marks in severe.0.values_mut().chain(truncations.0.values_mut()) {
+        marks.sort_unstable();
     }
     let mut kept = BinaryHeap::with_capacity(limit + 1);
     spool.for_each(|index, entry| {

@@ -158,8 +158,8 @@ fn last_node(text: &str, rule: &str) -> Result<(String, String), ImportError> {
 #[test]
 fn ambiguous_line_inherits_no_node_and_asks_for_a_mapping() {
     let text = log(&MERGED.map(|(_, second, text)| (second, text)));
-    let (node, note) = last_node(&text, "").unwrap();
-    assert_eq!(node, "logs/server.log");
+    let (author, note) = last_node(&text, "").unwrap();
+    assert_eq!(author, "logs/server.log");
     assert!(note.contains("mixes the lines of n1, n2") && note.contains("--node"), "{note}");
     for rule in ["server.log:3=1", "/d=1"] {
         assert_eq!(last_node(&text, rule).unwrap(), ("n1".into(), String::new()));

@@ -95,10 +95,10 @@ pub(crate) fn unpack<'a>(
 ) -> Result<Vec<MeteredFile<'a>>, ImportError> {
     let given = files.iter().map(|file| (MeteredFile::new(Content::Given(*file), progress), 0));
     let mut pending: Vec<_> = given.rev().collect();
-    let (mut unpacker, mut unpacked) = (Unpacker::default(), Vec::new());
+    let (mut unpacker, mut plain) = (Unpacker::default(), Vec::new());
     while let Some((file, nesting)) = pending.pop() {
         match unpacker.unpack(&file).map_err(|error| file_error(&file, error))? {
-            None => unpacked.push(file),
+            None => plain.push(file),
             Some(_) if nesting == MAX_NESTING => {
                 let reason =
                     format!("archives are nested beyond the limit of {MAX_NESTING} levels");
@@ -110,9 +110,9 @@ pub(crate) fn unpack<'a>(
             Some(members) => {
                 pending.extend(members.into_iter().rev().map(|member| {
                     (MeteredFile::new(Content::Member(member), progress), nesting + 1)
-                }))
+                }));
             }
         }
     }
-    Ok(unpacked)
+    Ok(plain)
 }

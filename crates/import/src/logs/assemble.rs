@@ -132,8 +132,8 @@ pub(crate) fn assemble(
     };
     let (mut matcher, mut values) = (Matcher::default(), Vec::new());
     for group in rows.records.chunk_by(|a, b| (a.id, a.topic) == (b.id, b.topic)) {
-        let matched = matcher.run(group, |send, read| assembler.runs.is_copy(send, read));
-        matched.map_err(|_| assembler.not_an_id(&group[0]))?;
+        let result = matcher.run(group, |send, read| assembler.runs.is_copy(send, read));
+        result.map_err(|_| assembler.not_an_id(&group[0]))?;
         assembler.add(&mut matcher, &mut values);
     }
     assembler.report(notes);
