@@ -87,7 +87,7 @@ pub(crate) struct ImportFlags {
     log_timezone: Option<i32>,
     /// State the node that wrote log lines without an id, e.g. kafka-1=1 (repeatable).
     ///
-    /// The source is a pod, host, file or directory, a log directory in the message, or FILE:LINE.
+    /// The source is a pod, host, file or directory, a log directory in the message, or `FILE:LINE`.
     #[arg(long, value_name = "SOURCE=ID", help_heading = HEADING)]
     node: Vec<NodeRule>,
 }

@@ -198,7 +198,7 @@ impl<'a> Epochs<'a> {
                 (replica.follower, replica.truncation, replica.is_leader) = (None, None, false);
             }
             Change::RecoveryTruncated => {
-                (replica.damage.recovery, self.recovered_at) = (Some(index), Some(index))
+                (replica.damage.recovery, self.recovered_at) = (Some(index), Some(index));
             }
             Change::LogCreated => replica.damage.empty_log = Some(index),
             Change::Deleted if replica.role.is_some() || self.latest_epoch != Some(0) => {

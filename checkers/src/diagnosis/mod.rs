@@ -11,6 +11,10 @@
 //! | findings from imported broker files alone | `broker_logs.rs`, `survey.rs`, `logged_losses.rs`, `early_deletions.rs`, `replica_files.rs` |
 //! | their summary | `overview/` |
 //! | ids for known issues | `signatures.rs` |
+#![allow(
+    clippy::similar_names,
+    reason = "`logs` and `loss`, `case` and `cause` are the terms here"
+)]
 
 mod acks_one;
 pub mod anomaly_order;

@@ -69,20 +69,26 @@ pub(super) fn compare<'a>(
             damage.entry(node).or_default().extend(damaged.iter().map(|it| (*it, event.index)));
         }
     }
-    batches.values_mut().for_each(|batches| batches.sort_unstable());
+    for batches in batches.values_mut() {
+        batches.sort_unstable();
+    }
     let is_compacted = logs.is_compacted(partition);
     let diverged = diverged_segments(partition, &batches, is_compacted);
     let diverge_at = diverged.as_ref().and_then(|it| Some(it.offsets?.0));
-    let mut add = |severity, diagnosis: Diagnosis| {
-        risks.push(Risk { severity, first: diagnosis.offsets.map(|it| it.0), diagnosis });
+    let risk = |severity| {
+        move |diagnosis: Diagnosis| Risk {
+            severity,
+            first: diagnosis.offsets.map(|it| it.0),
+            diagnosis,
+        }
     };
-    diverged.into_iter().for_each(|it| add(Severity::Lost, it));
+    risks.extend(diverged.map(risk(Severity::Lost)));
     let mut replicas = Vec::new();
     for (node, batches) in &batches {
         let holes = if is_compacted { Vec::new() } else { holes(batches) };
         let damaged = damage.remove(node).unwrap_or_default();
-        of_holes(partition, node, &holes).into_iter().for_each(|it| add(Severity::AtRisk, it));
-        of_damage(partition, node, &damaged).into_iter().for_each(|it| add(Severity::Lost, it));
+        risks.extend(of_holes(partition, node, &holes).into_iter().map(risk(Severity::AtRisk)));
+        risks.extend(of_damage(partition, node, &damaged).into_iter().map(risk(Severity::Lost)));
         replicas.push(ReplicaFiles {
             replica: (*node).to_owned(),
             offsets: batches.first().zip(batches.last()).map(|(a, b)| (a.0.first, b.0.last)),

@@ -78,7 +78,7 @@ impl Collector {
                         "Check that it is false for the topic, and that nobody forced an unclean election.",
                     ),
                     logged => {
-                        add(UNCLEAN, logged, "Set it to false to wait for an in-sync replica.")
+                        add(UNCLEAN, logged, "Set it to false to wait for an in-sync replica.");
                     }
                 }
             }

@@ -172,9 +172,7 @@ impl Hypothesis {
 
     /// Returns the steps for a prepared plan.
     pub fn program(&self, plan: &Plan, partition: &Key) -> Result<Program, Failure> {
-        let parse = |steps: &str| {
-            steps.parse::<Program>().map_err(|error| Failure::bad_data(error.to_string()))
-        };
+        let parse = |steps: &str| steps.parse::<Program>().map_err(Failure::bad_data);
         let key = || partition.clone();
         let send = |count, acks, limit, must| {
             Step::from(Action::Send { count, key: key(), acks, limit, must, record_key: None })

@@ -72,7 +72,9 @@ impl Screen {
         let mut rows: Vec<_> = shown.iter().map(row).collect();
         if shown.iter().all(|it| it.at_risk.is_empty()) {
             columns.drain(1..3);
-            rows.iter_mut().for_each(|row| drop(row.drain(1..3)));
+            for row in &mut rows {
+                row.drain(1..3);
+            }
         }
         let limited = |mut entries: Vec<String>| {
             if entries.len() > max_entries + 1 {

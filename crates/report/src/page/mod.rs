@@ -154,9 +154,9 @@ fn page(context: &Context, header: &Header) -> Result<String, serde_json::Error>
     });
     let examples = || verdict.anomalies.values().flat_map(|found| &found.examples);
     let cited: BTreeSet<u64> = examples().flat_map(|example| example.ops.iter().copied()).collect();
-    let diagnosed = diagnoses.iter().take(MAX_RANGES).filter_map(|it| it.partition.clone());
+    let explained = diagnoses.iter().take(MAX_RANGES).filter_map(|it| it.partition.clone());
     let affected: BTreeSet<String> =
-        examples().filter_map(|it| it.key.clone()).chain(diagnosed).collect();
+        examples().filter_map(|it| it.key.clone()).chain(explained).collect();
     let evidence = diagnoses.iter().flat_map(|diagnosis| diagnosis.events.iter().copied());
     let times = times_of(history, cited.iter().copied().chain(evidence));
     let stats = &verdict.stats;
