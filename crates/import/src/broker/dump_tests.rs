@@ -109,4 +109,5 @@ fn payloads_are_reads_only_if_all_are_legible_and_one_was_sent() {
 fn untruncated_tail_of_a_replica_is_not_read() {
     let stale: &[_] = &[(0, "a"), (0, "x"), (0, "y")];
     assert_eq!(reads(&[stale, &[(0, "a"), (1, "b")]]), (2, false));
+    assert_eq!(reads(&[stale, &[(0, "a"), (0, "b")]]), (0, true));
 }

@@ -33,10 +33,15 @@ struct Record {
     value: Value,
 }
 
+#[derive(PartialEq, Eq)]
 enum Value {
     Text(String),
     Unavailable,
-    Marker { is_abort: bool },
+    /// Replicas differ, and no epoch shows which is right.
+    Disputed,
+    Marker {
+        is_abort: bool,
+    },
 }
 
 /// The records of one partition, by offset.
@@ -150,6 +155,11 @@ fn scan(
             let key = record.key.map(str::to_owned);
             let line = lines.number;
             log.records.insert(record.offset, Record { file, line, epoch, producer, key, value });
+        } else if let Some(known) = log.records.get_mut(&record.offset)
+            && known.epoch == epoch
+            && ![&known.value, &Value::Unavailable].contains(&&value)
+        {
+            known.value = Value::Disputed;
         }
     }
     Ok(())
@@ -173,14 +183,15 @@ impl Log {
         let (mut open, mut aborted) = (BTreeMap::<i64, Vec<i64>>::new(), BTreeSet::new());
         for (&offset, record) in &self.records {
             // This is the tail of a replica that has yet to truncate it.
-            if record.epoch < epoch {
+            if (0..epoch).contains(&record.epoch) {
                 continue;
             }
-            epoch = record.epoch;
+            epoch = epoch.max(record.epoch);
             match (&record.value, record.producer) {
                 (Value::Unavailable, _) => {
                     return Err(format!("the one at offset {offset} is not a single line of text"));
                 }
+                (Value::Disputed, _) => return Err(format!("the dumps differ at offset {offset}")),
                 (Value::Marker { is_abort }, producer) => {
                     let ended = producer.and_then(|id| open.remove(&id));
                     aborted.extend(ended.filter(|_| *is_abort).into_iter().flatten());
