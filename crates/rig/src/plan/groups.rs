@@ -5,12 +5,8 @@ use std::collections::BTreeSet;
 use history::Capability;
 use nemesis::internal::offset_groups;
 
-use super::swarm::CONSUMER_PROTOCOL_CONFIGS;
+use super::swarm::{CLASSIC_CONFIGS, CONSUMER_PROTOCOL_CONFIGS};
 use super::{ClusterPlan, Plan};
-
-/// Consumer configs that the coordinator replaces in KIP-848, and that both libraries reject there.
-const CLASSIC_CONFIGS: [&str; 3] =
-    ["session.timeout.ms", "heartbeat.interval.ms", "partition.assignment.strategy"];
 
 /// The config that enables the preview of KIP-848 in Kafka 3.
 const REBALANCE_PROTOCOLS: &str = "group.coordinator.rebalance.protocols";

@@ -20,7 +20,7 @@ use rand::seq::IndexedRandom as _;
 use workloads::rng::{Stream, stream};
 
 use self::support::is_supported;
-pub(super) use self::timeouts::CONSUMER_PROTOCOL_CONFIGS;
+pub(super) use self::timeouts::{CLASSIC_CONFIGS, CONSUMER_PROTOCOL_CONFIGS};
 use self::timeouts::{SHORT_JVM_TIMEOUTS, SHORT_SESSIONS, SHORT_TIMEOUTS};
 use crate::plan::fault_schedule::FETCH_SIZE_CONFIGS;
 use crate::plan::flag::GivenFlag;
@@ -220,7 +220,7 @@ fn draw_with(
             }
         }
     }
-    draw.groups(seed);
+    draw.groups(seed, given);
     draw.restart(seed);
     draw.election(seed);
     draw.comparison(seed);
@@ -415,15 +415,27 @@ impl Draw {
     }
 
     /// Samples static membership and the group protocol.
-    fn groups(&mut self, seed: u64) {
+    fn groups(&mut self, seed: u64, given: &[GivenFlag]) {
         let mut rng = stream(seed, "swarm, groups");
         if rng.random_bool(0.5) {
             self.flag("static-members", "false");
         }
-        if rng.random_bool(0.3) && self.capabilities.contains(&Capability::ConsumerGroupProtocol) {
+        let sets = |flag: &GivenFlag, matches: fn((&str, &str)) -> bool| {
+            let mut configs = flag.values.iter().filter_map(|value| value.split_once('='));
+            flag.name == "consumer-config" && configs.any(matches)
+        };
+        let is_classic = |flag: &GivenFlag| sets(flag, |(name, _)| CLASSIC_CONFIGS.contains(&name));
+        if rng.random_bool(0.3)
+            && self.capabilities.contains(&Capability::ConsumerGroupProtocol)
+            && !given.iter().any(is_classic)
+        {
             for (flag, setting) in CONSUMER_PROTOCOL_CONFIGS {
                 self.flag(flag, setting);
             }
+        }
+        let mut flags = given.iter().chain(&self.drawn);
+        if flags.any(|flag| sets(flag, |config| config == ("group.protocol", "consumer"))) {
+            self.drawn.retain(|flag| !is_classic(flag));
         }
     }
 

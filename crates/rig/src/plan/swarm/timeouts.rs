@@ -37,6 +37,10 @@ pub(super) const SHORT_SESSIONS: [(&str, &str); 3] = [
     ("consumer-config", "heartbeat.interval.ms=300"),
 ];
 
+/// Consumer configs that the coordinator replaces in KIP-848, and that both libraries reject there.
+pub(crate) const CLASSIC_CONFIGS: [&str; 3] =
+    ["session.timeout.ms", "heartbeat.interval.ms", "partition.assignment.strategy"];
+
 /// Configs for KIP-848 consumer groups. The coordinator sets their session timeout, here to match
 /// that of classic groups.
 pub(crate) const CONSUMER_PROTOCOL_CONFIGS: [(&str, &str); 5] = [
