@@ -145,7 +145,7 @@ const NAMES: &[(ErrorCode, &str)] = &[
 
 /// Phrases of franz-go's errors and of Java's plain `KafkaException`, in lower case.
 const PHRASES: &[(ErrorCode, &[&str])] = &[
-    (E::Closed, &["producer was closed", "producer closed while"]),
+    (E::Closed, &["producer was closed", "producer closed while", "metadata update after close"]),
     (
         E::Abandoned,
         &[
@@ -269,6 +269,7 @@ mod tests {
             ),
             ("encoded crc 1 does not match calculated crc 2", Some(E::UndecodableBatch)),
             ("1 shard error, first: NOT_COORDINATOR: wrong broker", Some(E::Coordinator)),
+            ("KafkaException: Requested metadata update after close", Some(E::Closed)),
             ("KafkaException: something new", None),
             ("", None),
         ] {
