@@ -70,6 +70,7 @@ fn damaged_or_excessive_archive_is_rejected() {
         (nested(5), "limit of 4 levels"),
         (header("big", 17 << 30).as_bytes().to_vec(), "limit of 16 GiB"),
         (cut, "truncated"),
+        ([header("a", 512).as_bytes().as_slice(), &[b'a'; 512]].concat(), "truncated"),
         (tar_gz(&[(".hidden", LOG)]), "empty"),
         (b"BZh91AY".to_vec(), "unsupported compression"),
     ] {

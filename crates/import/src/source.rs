@@ -177,6 +177,11 @@ impl<'a> Lines<'a> {
         Ok(count > 0)
     }
 
+    /// Returns true if the file ends without a terminator in what may be part of a number.
+    pub(crate) fn ends_within_number(&self) -> bool {
+        self.bytes.last().is_some_and(u8::is_ascii_digit)
+    }
+
     pub(crate) fn is_last(&mut self) -> bool {
         self.input.fill_buf().is_ok_and(<[u8]>::is_empty)
     }

@@ -30,13 +30,15 @@ use std::fmt;
 use history::broker::BrokerEvent;
 use history::source::{SkippedRows, SourceFile, printable};
 
-use self::server_log::{IRRELEVANT, Logs, UNDATED, UNRECOGNIZED};
+use self::server_log::{IRRELEVANT, Logs, PARTIAL, UNDATED, UNRECOGNIZED};
 use crate::source::{HEAD_BYTES, Source, file_error, read_all};
 use crate::{ImportError, Input, Options};
 pub use clock::parse_utc_offset;
 pub(crate) use segments::partition_of;
 
 const LEVELS: &[&str] = &[" TRACE ", " DEBUG ", " INFO ", " WARN ", " ERROR "];
+/// The reasons for skipping a line that may have been an event.
+const MISSED: [&str; 3] = [UNRECOGNIZED, UNDATED, PARTIAL];
 const NO_EVENTS: &str = "found no election, ISR change, truncation, restart or record batch; \
                          include state-change.log, at level INFO";
 
@@ -172,7 +174,7 @@ pub(crate) struct Reader {
     logs: Logs,
     evidence: Evidence,
     /// The count and first location of the lines that were skipped for each notable reason.
-    missed: [(u64, String); 2],
+    missed: [(u64, String); MISSED.len()],
 }
 
 impl Reader {
@@ -196,7 +198,7 @@ impl Reader {
 
     fn read_log(&mut self, file: &dyn Source) -> Result<SourceFile, ImportError> {
         let summary = self.logs.read(file)?;
-        for (reason, (count, first)) in [UNRECOGNIZED, UNDATED].iter().zip(&mut self.missed) {
+        for (reason, (count, first)) in MISSED.iter().zip(&mut self.missed) {
             let Some(rows) = summary.skipped.get(*reason) else { continue };
             if *count == 0 {
                 *first = format!("{}:{}", printable(file.name()), rows.first_line.unwrap_or(1));
@@ -229,7 +231,7 @@ impl Reader {
         let Self { logs, mut evidence, missed } = self;
         let mut events = merge::merge(logs, options, merge::MAX_EVENTS, &mut evidence.notes)?;
         events.append(&mut evidence.events);
-        for (reason, (count, first)) in [UNRECOGNIZED, UNDATED].iter().zip(missed) {
+        for (reason, (count, first)) in MISSED.iter().zip(missed) {
             if count > 0 {
                 evidence.notes.push(format!(
                     "events may be missing, because lines with {reason} were skipped: {count}, \

@@ -20,6 +20,7 @@ use crate::times::{DAY_NS, SECOND_NS, Timestamp};
 pub(super) const IRRELEVANT: &str = "not about replication";
 pub(super) const UNRECOGNIZED: &str = "relevant words in an unknown message";
 pub(super) const UNDATED: &str = "a known message without a date and time";
+pub(super) const PARTIAL: &str = "an incomplete message at the end of the file";
 
 /// The maximum number of sources in one file.
 const MAX_SOURCES: usize = 10_000;
@@ -96,6 +97,10 @@ impl Scanner<'_> {
     }
 
     fn scan(&mut self, line: Line<'_>, cursor: &mut Cursor) -> io::Result<()> {
+        if line.is_partial {
+            self.skip(line.number, PARTIAL);
+            return Ok(());
+        }
         let (author, stream) = (node::author(line.text), &mut self.logs.streams[cursor.stream]);
         if let Some(author) = author {
             stream.ids.insert(author.id);

@@ -54,6 +54,17 @@ fn common_log_layouts_parse_to_same_timestamp() {
 }
 
 #[test]
+fn line_that_ends_within_a_number_is_skipped_only_if_its_layout_continues() {
+    for (logger, events) in [("", 2), (" (Partition)", 1)] {
+        let time = "[2026-12-20 12:00:00,250]";
+        let log = input("server.log", format!("{time} {LEADER}{logger}\n{time} {TRUNCATION}"));
+        let evidence = read(&[log], Some(0)).unwrap();
+        assert_eq!(evidence.events.len(), events);
+        assert_eq!(evidence.notes.concat().contains("incomplete message"), events == 1);
+    }
+}
+
+#[test]
 fn rotated_files_share_their_nodes_id_and_time_zone() {
     let start = |hour, id| {
         format!(

@@ -16,6 +16,8 @@ const MAX_UNPACKED_BYTES: u64 = 16 << 30;
 const MAX_MEMBERS: usize = 60_000;
 /// The maximum size of a tar member's headers, which are held in memory.
 const MAX_HEADER_BYTES: u64 = 1 << 20;
+const TAR_BLOCK_BYTES: u64 = 512;
+const DAMAGED: &str = "the archive is truncated or damaged";
 /// Formats that are zip files, but hold no logs.
 const OTHER_ZIP_FORMATS: &[&str] = &["jar", "war", "xlsx", "ods", "docx", "pptx"];
 /// Kafka preallocates these files, and they are never read.
@@ -92,7 +94,7 @@ impl Unpacker {
         // Leave errors to the reader of the format, which may tolerate them.
         let Ok((head, input)) = decompressed(file) else { return Ok(None) };
         let mut members = if head.get(257..262) == Some(b"ustar") {
-            self.unpack_tar(file.name(), input)?
+            self.unpack_tar(file.name(), input).map_err(explain_early_end)?
         } else if head.starts_with(b"PK\x03\x04") && !has_extension(file.name(), OTHER_ZIP_FORMATS)
         {
             self.unpack_zip(file.name(), input)?
@@ -118,6 +120,10 @@ impl Unpacker {
             members.extend(member.filter(|_| !kind.is_dir() && !kind.is_pax_global_extensions()));
             allowance.set(MAX_HEADER_BYTES);
         }
+        // An end marker must follow the padding of the last member.
+        if MAX_HEADER_BYTES - allowance.get() < TAR_BLOCK_BYTES {
+            return Err(invalid(DAMAGED));
+        }
         Ok(members)
     }
 
@@ -127,7 +133,8 @@ impl Unpacker {
         if io::copy(&mut input.take(MAX_UNPACKED_BYTES + 1), &mut copy)? > MAX_UNPACKED_BYTES {
             return Err(too_large());
         }
-        let mut archive = zip::ZipArchive::new(BufReader::new(copy))?;
+        let mut archive = zip::ZipArchive::new(BufReader::new(copy))
+            .map_err(|error| invalid(&format!("{DAMAGED}: {error}")))?;
         let mut members = Vec::new();
         for index in 0..archive.len() {
             let mut entry = archive.by_index(index)?;
@@ -173,7 +180,7 @@ impl Unpacker {
             io::copy(&mut content, &mut io::sink())?
         };
         if count != size {
-            return Err(invalid("the archive is truncated or damaged"));
+            return Err(invalid(DAMAGED));
         }
         Ok((!is_hidden).then(|| Member {
             name: format!("{archive}/{}", parts.join("/")),
@@ -206,6 +213,10 @@ fn has_extension(name: &str, known: &[&str]) -> bool {
 
 fn invalid(reason: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason)
+}
+
+fn explain_early_end(error: io::Error) -> io::Error {
+    if error.kind() == io::ErrorKind::UnexpectedEof { invalid(DAMAGED) } else { error }
 }
 
 fn too_large() -> io::Error {

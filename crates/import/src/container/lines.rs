@@ -34,9 +34,13 @@ pub(crate) struct Line<'a> {
     pub(crate) time: Option<Timestamp>,
     /// The text after the timestamp.
     pub(crate) text: &'a str,
+    /// True if the file was truncated in what may be the middle of this line's last number.
+    pub(crate) is_partial: bool,
 }
 
-type Batch = Vec<(u32, Entry)>;
+/// The line on which a row starts, and [`Line::is_partial`].
+type Position = (u32, bool);
+type Batch = Vec<(Position, Entry)>;
 
 /// Calls `parse` with the lines of each row whose raw text passes `filter`, which must accept
 /// [`DISGUISES`]. Returns the number of all rows that are not blank.
@@ -64,9 +68,9 @@ struct Batches {
 }
 
 impl Batches {
-    fn push(&mut self, number: u32, entry: Entry) -> Parsed<()> {
+    fn push(&mut self, position: Position, entry: Entry) -> Parsed<()> {
         self.bytes += entry.text.len() + size_of::<Entry>();
-        self.batch.push((number, entry));
+        self.batch.push((position, entry));
         if self.bytes >= BATCH_BYTES { self.flush() } else { Ok(()) }
     }
 
@@ -87,7 +91,7 @@ fn split_rows(
         document::read(file, |number, cells| {
             rows += 1;
             if cells.texts().any(filter) {
-                batches.push(number, entries.entry(cells))
+                batches.push((number, false), entries.entry(cells))
             } else {
                 Ok(())
             }
@@ -99,19 +103,24 @@ fn split_rows(
             match part {
                 Part::Row(row) if filter(row.text()) => {
                     row.name_cells(&mut cells)?;
-                    batches.push(number, entries.entry(&cells))
+                    batches.push((number, false), entries.entry(&cells))
                 }
                 _ => Ok(()),
             }
         })?;
     } else {
         let mut lines = Lines::open(file)?;
+        // Editors also omit the last terminator, but a layout that ends with `(LOGGER)` is evidence.
+        let ends_with_logger = 2 * head.iter().filter(|it| it.ends_with(')')).count() >= head.len();
         while lines.advance()? {
             rows += u64::from(!lines.text.trim_start().is_empty());
             if filter(&lines.text) {
                 let time = lines.docker_time.as_deref().and_then(|time| timestamp(time).ok());
                 let entry = Entry { source: String::new(), time, text: lines.text.clone() };
-                batches.push(lines.number, entry).map_err(|error| lines.error(error))?;
+                let is_partial = ends_with_logger && lines.ends_within_number();
+                batches
+                    .push((lines.number, is_partial), entry)
+                    .map_err(|error| lines.error(error))?;
             }
         }
     }
@@ -127,13 +136,13 @@ struct Unwrapper<P> {
 
 impl<P: FnMut(Line<'_>) -> Parsed<()>> Unwrapper<P> {
     fn run(mut self, file: &str, batches: &Receiver<Batch>) -> Result<(), ImportError> {
-        for (number, entry) in batches.iter().flatten() {
-            self.add(number, entry, 0).map_err(|error| error.at(file, number))?;
+        for (position, entry) in batches.iter().flatten() {
+            self.add(position, entry, 0).map_err(|error| error.at(file, position.0))?;
         }
         Ok(())
     }
 
-    fn add(&mut self, number: u32, entry: Entry, depth: usize) -> Parsed<()> {
+    fn add(&mut self, position: Position, entry: Entry, depth: usize) -> Parsed<()> {
         check_depth(depth)?;
         let Entry { mut source, mut time, text } = entry;
         let (known, mut start) = (source.len(), 0);
@@ -143,12 +152,13 @@ impl<P: FnMut(Line<'_>) -> Parsed<()>> Unwrapper<P> {
             source.truncate(known);
             if let Some(inner) = self.unwrap_json(&line, &mut source)? {
                 let entry = Entry { source: source.clone(), time: inner.time.or(time), ..inner };
-                self.add(number, entry, depth + 1)?;
+                self.add(position, entry, depth + 1)?;
             } else if !line.is_empty() {
                 let (own, text) = split(&line, time, &mut source);
                 // The later lines of a message have the time of its first.
                 time = own;
-                (self.parse)(Line { number, source: &source, time, text })?;
+                let (number, is_partial) = position;
+                (self.parse)(Line { number, source: &source, time, text, is_partial })?;
             }
         }
         Ok(())
