@@ -224,6 +224,9 @@ impl TryFrom<ActionFields> for Action {
                 Call::Command { program, arguments: words.collect() }
             }
             (None, Some(_)) if stdin.is_some() => return Err("use `body` with `url`, not `stdin`"),
+            (None, Some(url)) if !url.may_be_url() => {
+                return Err("`url` must start with http:// or https://");
+            }
             (None, Some(url)) => {
                 let default = if body.is_some() { "POST" } else { "GET" };
                 let method = method.as_deref().unwrap_or(default).to_ascii_uppercase();

@@ -15,6 +15,15 @@ impl Template {
         Syntax::DOLLAR.names(&self.0)
     }
 
+    /// Returns false if no values of the placeholders can make this an HTTP URL.
+    pub(super) fn may_be_url(&self) -> bool {
+        let start = self.0.split("${").next().unwrap_or_default().to_ascii_lowercase();
+        let is_open = start.len() < self.0.len();
+        let fits =
+            |scheme: &str| start.starts_with(scheme) || (is_open && scheme.starts_with(&start));
+        fits("http://") || fits("https://")
+    }
+
     /// Substitutes every placeholder. Substituted values are not scanned again.
     pub(super) fn render<E>(&self, value: impl Fn(&str) -> Result<String, E>) -> Result<String, E> {
         let values = self.placeholders().map(|name| Ok((name, value(name)?)));
@@ -36,5 +45,17 @@ impl TryFrom<String> for Template {
         });
         let error = "`${` must start a placeholder such as `${id}`; write `$${` for a literal `${`";
         is_valid.then_some(Self(text)).ok_or(error)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn url_needs_a_scheme_unless_a_placeholder_can_supply_it() {
+        let may_be_url = |text: &str| Template(text.to_owned()).may_be_url();
+        assert!(["HTTP://a", "https://${host}", "${env:API}/a"].into_iter().all(may_be_url));
+        assert!(!["a:1/b", "host-${id}", "http", ""].into_iter().any(may_be_url));
     }
 }

@@ -161,8 +161,10 @@ fn check_name(name: &str, is_continuation: bool) -> Result<(), PropertyError> {
         // The name may be a fragment of a password or key, so the message omits it.
         _ if is_continuation => Err(PropertyError {
             name: name.to_owned(),
-            message: "not a client property; to continue a value, end the previous line with `\\`"
-                .to_owned(),
+            message:
+                "not a client property; check that this is a .properties file, or to continue \
+                      a value, end the previous line with `\\`"
+                    .to_owned(),
         }),
         _ if is_security_property(name) => {
             Err(PropertyError::new(name, "unknown or unsupported security property"))
