@@ -259,11 +259,11 @@ impl Consumer {
     }
 
     fn heartbeat(&mut self, world: &mut World, releases: bool, loses_response: bool) {
-        let released = releases && self.owned != self.assignment;
-        if released {
+        let has_released = releases && self.owned != self.assignment;
+        if has_released {
             self.owned.clone_from(&self.assignment);
         }
-        let request = if self.must_send_all || released {
+        let request = if self.must_send_all || has_released {
             Heartbeat { owned: Some(self.owned.clone()), ..self.full.clone() }
         } else {
             beat(&self.full.member_id, self.full.epoch, None)
