@@ -23,7 +23,7 @@ pub(super) fn all(history: &History) -> Vec<Permission> {
         let grant = Grant { fault, faults };
         fault.effects.iter().for_each(|effect| grant.of_effect(*effect, &mut permissions));
         permissions.push(grant.permit(Act::Reorder, Scope::All).until(grant.after_end(SETTLE_NS)));
-        if fault.targets.reorders_requests == Some(true) {
+        if may_delay_client_requests(fault) {
             permissions.push(grant.permit(Act::RepeatCommit, Scope::All).until(grant.after_end(0)));
         }
     }
@@ -33,6 +33,15 @@ pub(super) fn all(history: &History) -> Vec<Permission> {
     retention(history, &mut permissions);
     deletions(history, &mut permissions);
     permissions
+}
+
+/// Returns true if a request can arrive after its retry. TCP keeps retransmitting what a client
+/// wrote to a connection, even after the client has closed it and retried on another.
+fn may_delay_client_requests(fault: &Fault) -> bool {
+    let links = fault.targets.links.as_ref();
+    let affects_clients = links.is_none_or(|links| links.iter().any(|it| it.contains("clients")));
+    fault.targets.reorders_requests == Some(true)
+        || (affects_clients && fault.has_any(&[Effect::NetworkPartition, Effect::DegradedNetwork]))
 }
 
 struct Grant<'a> {
