@@ -75,7 +75,7 @@ impl Collector {
                     None => add(
                         UNCLEAN,
                         None,
-                        "Check that it is false for the topic, and that nobody forced an unclean election.",
+                        "Check that it is false for the topic, and that no operator forced an unclean election.",
                     ),
                     logged => {
                         add(UNCLEAN, logged, "Set it to false to wait for an in-sync replica.");

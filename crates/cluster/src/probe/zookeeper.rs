@@ -1,7 +1,7 @@
 //! Finds the controller of an existing cluster in ZooKeeper mode.
 //!
 //! Only there does Metadata name the controller: a KRaft broker names a random broker. The modes
-//! are told apart by `LeaderAndIsr`, which only brokers in ZooKeeper mode serve.
+//! are distinguished by `LeaderAndIsr`, which only brokers in ZooKeeper mode serve.
 
 use std::time::Duration;
 

@@ -165,7 +165,7 @@ impl<'a> Attribution<'a> {
         let stream = &self.streams[place.stream];
         let group = &self.groups[stream.group()];
         if !group.is_mixed {
-            // A controller's id does not tell which replica logged an event.
+            // A controller's id does not identify which replica logged an event.
             return self
                 .sole_node(stream)
                 .filter(|_| group.has_broker || place.partition.is_none());

@@ -79,7 +79,7 @@ pub(crate) fn batch(line: &str) -> Option<Batch> {
     } else {
         let offset = number(line.strip_prefix("offset: ").map(|_| line)?, "offset: ")?;
         let magic: u8 = number(line, " magic: ")?;
-        // A record in format 2 has no CRC of its own, so its metadata stands in for one.
+        // A record in format 2 has no CRC of its own, so its metadata is used instead.
         let metadata =
             (timestamp_ms, value_size(line), producer, number::<i32>(line, " sequence: "));
         let crc = number(line, " crc: ")

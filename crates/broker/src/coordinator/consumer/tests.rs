@@ -128,7 +128,7 @@ fn assigned(epoch: i32, indexes: &[i32]) -> Accepted {
     Accepted { epoch, assignment: Some(partitions(indexes)) }
 }
 
-/// Returns a group in which `x` has been told to release partition 1 to `y`.
+/// Returns a group in which `x` must release partition 1 to `y`.
 fn revoking() -> World {
     let mut world = World::new();
     assert_eq!(world.send(&join("x")), Ok(assigned(1, &[0, 1])));

@@ -67,7 +67,7 @@ fn partition_change(it: Message<'_>) -> Option<Meaning> {
 fn changed_state(it: Message<'_>) -> Option<Meaning> {
     if let Some(state) = after(it.rest, "LeaderAndIsr(") {
         let (leader, epoch) = (number(state, "leader=")?, number(state, "leaderEpoch=")?);
-        // The message does not tell whether the election was clean.
+        // The message does not state whether the election was clean.
         let elected =
             Change::Elected { leader, epoch, previous_isr: None, election: Election::Unmarked };
         let isr = ids(state, " isr=").filter(|isr| !isr.is_empty()).map(|isr| Change::Isr { isr });
