@@ -22,3 +22,8 @@ play name *flags:
 # all of CI, or some of its steps by name, as in `just ci format clippy`
 ci *steps:
     .ci/run {{steps}}
+
+# measure the published claims and regenerate docs/data, as in `just evidence 'findings/*'`
+[positional-arguments]
+evidence *arguments:
+    @python3 -B .ci/evidence "$@"

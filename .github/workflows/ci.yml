@@ -57,5 +57,5 @@ jobs:
         run: |
           sudo chown -R "$(id -u):$(id -g)" "$RUNNER_TEMP/build"
           cd "$RUNNER_TEMP/build/target"
-          rm -rf drivers tmp
+          rm -rf drivers evidence tmp
           find . -path '*/deps/*' -type f ! -name '*.*' -delete

@@ -98,7 +98,7 @@ mod tests {
     fn every_built_in_bug_can_be_planned_and_is_in_the_documented_table() {
         let scenarios = track_record().unwrap();
         assert!(!scenarios.is_empty());
-        let page = include_str!("../../../../docs/track-record.md");
+        let page = include_str!("../../../../docs/data/track-record.md");
         for scenario in scenarios {
             let Case { row, .. } = Case::new(&scenario).unwrap();
             assert!(page.contains(&format!("| {} |", row.bug)), "{}", row.bug);

@@ -1,0 +1,131 @@
+"""Converts the output of each command to table rows, and decides whether its claim holds."""
+import dataclasses
+import json
+import statistics
+from typing import Any
+
+from records import Row
+
+
+@dataclasses.dataclass(frozen=True)
+class Output:
+    text: str
+    exit_code: int
+    seconds: float
+    peak_mib: float
+
+    def json(self) -> Any:
+        return json.loads(self.text)
+
+
+@dataclasses.dataclass(frozen=True)
+class Result:
+    holds: bool
+    rows: list[Row]
+    # The number of runs that reproduced the claim.
+    runs: int = 1
+    summary: str = ""
+
+
+def names(items: list[str]) -> str:
+    return ", ".join(f"`{item}`" for item in items)
+
+
+def control(line: Any) -> str:
+    if not line["control"]:
+        return ""
+    return "valid" if line["control"]["clean"] else line["control"]["found"]
+
+
+def is_detected(line: Any) -> bool:
+    """An anomaly counts only if the same plan is valid without the bug."""
+    return bool(line["caught"]) and control(line) == "valid"
+
+
+def random_detection(output: Output) -> Result:
+    lines = output.json()["lines"]
+    rows, completed = [], []
+    for line in lines:
+        caught = line["caught"]
+        completed.append(sum(not it["found"].startswith("no verdict") for it in line["tries"]))
+        found = names(caught["anomalies"][:3]) if caught else "missed"
+        time = f"{caught['after_ms'] / 1000:.0f} s" if caught else ""
+        rows.append([f"`{line['bug']}`", found, time, str(completed[-1]), control(line)])
+    detected = [line["caught"]["after_ms"] / 1000 for line in lines if is_detected(line)]
+    doubtful = sum(bool(line["caught"]) for line in lines) - len(detected)
+    summary = f"**{len(detected)} of {len(lines)}** bugs were detected"
+    if detected:
+        summary += f", in a median of {statistics.median(detected):.0f} s"
+    if doubtful:
+        summary += f". Another {doubtful} gave an anomaly, but their control run was not valid"
+    summary += f". A bug had {statistics.mean(completed):.1f} completed runs on average."
+    return Result(not any(line["cut_short"] for line in lines), rows, summary=summary)
+
+
+def targeted_detection(output: Output) -> Result:
+    (line,) = output.json()["lines"]
+    found = names(line["caught"]["anomalies"][:3]) if line["caught"] else "missed"
+    return Result(is_detected(line), [[f"`{line['bug']}`", line["mistake"], found, control(line)]])
+
+
+def track_record(output: Output) -> Result:
+    (bug,) = output.json()
+    releases = [bug["affected"], bug["fixed"]]
+    rates = [f"{it['as_expected']} of {len(it['runs'])}" for it in releases]
+    checker = "a general checker" if bug["by_general_checker"] else "the scenario's `expect`"
+    row = [bug["bug"], bug["title"], *(it["version"] for it in releases), names([bug["anomaly"]])]
+    row += [*rates, checker if bug["affected"]["as_expected"] else "nothing"]
+    holds = all(it["as_expected"] == len(it["runs"]) > 0 for it in releases)
+    return Result(holds, [row], runs=len(bug["affected"]["runs"]))
+
+
+def scenario(output: Output) -> Result:
+    (line,) = output.json()
+    expected = line["expected"]
+    holds = line["outcome"] == "as-expected"
+    found = "as expected" if holds else "; ".join(line["outcome"].values())
+    anomalies = expected if expected == "valid" else names(expected["anomalies"])
+    return Result(holds, [[f"`{line['scenario']}`", anomalies, found]])
+
+
+def comparison(output: Output) -> Result:
+    (line,) = output.json()["scenarios"]
+    reasons = [
+        it["deliberate"] or f"{it['field']} after `{it['first_step']}`" for it in line["differences"]
+    ]
+    notes = "; ".join(dict.fromkeys(reasons + line["problems"]))
+    holds = line["outcome"] in ("same", "deliberate", "unsupported")
+    return Result(holds, [[f"`{line['scenario']}`", line["outcome"], notes]])
+
+
+def search(system: str, output: Output) -> Result:
+    hunt = output.json()
+    experiments = hunt["experiments"]
+    per_hour = experiments["judged"] * 3_600_000 / hunt["took_ms"]
+    counts = [experiments[name] for name in ("judged", "unreached", "unknown", "enumerated")]
+    found = [names(list(hunt[name])) for name in ("anomalies", "known")]
+    row = [system, f"{hunt['took_ms'] / 60_000:.0f}", f"{per_hour:.0f}", *map(str, counts), *found]
+    return Result(experiments["judged"] > 0, [row])
+
+
+def number(value: float) -> str:
+    return f"{value:,.0f}" if value >= 100 else f"{value:.3g}"
+
+
+def bench(output: Output) -> Result:
+    rows = []
+    for line in output.json()["summary"]:
+        spreads = [system["spread"] for system in line["systems"]]
+        cells = [
+            f"{number(it['median'])} ({number(it['min'])} to {number(it['max'])})" if it else "failed"
+            for it in spreads
+        ]
+        has_ratio = all(spreads) and spreads[1]["median"] > 0
+        ratio = number(spreads[0]["median"] / spreads[1]["median"]) if has_ratio else ""
+        rows.append([line["measure"], line["case"], f"`{line['metric']}`", *cells, ratio])
+    return Result(output.exit_code == 0, rows)
+
+
+def checker_speed(operations: int, output: Output) -> Result:
+    row = [f"{operations:,}", f"{output.seconds:.1f} s", f"{output.peak_mib:.0f} MiB"]
+    return Result(output.exit_code == 0, [row])
