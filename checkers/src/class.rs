@@ -1,4 +1,8 @@
 //! Anomaly classes: the kind of guarantee that an anomaly violates.
+//!
+//! The evidence can change the class of one occurrence. A finding that depends on a timeout, such
+//! as `wrong-deletion` for overdue retention, is liveness. A `wrong-lookup` that returns another
+//! record at an acknowledged offset is safety.
 
 use std::fmt;
 

@@ -69,6 +69,7 @@ pub fn times_of(history: &History, indices: impl IntoIterator<Item = u64>) -> BT
         .chain(at(&transactions.lso_samples))
         .chain(at(&transactions.lso_waits))
         .chain(at(&transactions.closing))
+        .chain(at(&history.application))
         .chain(at(&history.answers));
     others.for_each(|(index, time_ns)| visit(index, time_ns));
     times

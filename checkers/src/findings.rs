@@ -83,6 +83,11 @@ impl Findings {
         }
     }
 
+    /// Counts further occurrences that the last example of `anomaly` covers.
+    pub(crate) fn count_more(&mut self, anomaly: AnomalyKind, count: u64) {
+        self.found.entry((anomaly.name(), anomaly.class())).or_default().count += count;
+    }
+
     /// Records that `permission` excuses what would otherwise be one occurrence of `anomaly`.
     pub(crate) fn waive(&mut self, permission: &Arc<Permission>, anomaly: AnomalyKind) {
         self.waivers.add(permission, anomaly.name(), 1);

@@ -1,5 +1,7 @@
 //! The one-line summary of a verdict.
 
+use crate::application::ledger::ApplicationLedger;
+use crate::checks::application::{NAME as APPLICATION, NOTHING_PROCESSED};
 use crate::checks::{EXPOSURE, NO_FAULT};
 use crate::class::Class;
 use crate::ledger::{Ledger, counted};
@@ -11,12 +13,84 @@ const MAX_NAMES: usize = 3;
 impl Verdict {
     /// Summarizes the result, for display after `VALID`, `INVALID` or `UNKNOWN`.
     pub fn headline(&self) -> String {
+        let application = self.ledger.as_ref().and_then(|ledger| ledger.application.as_ref());
+        if let Some(summary) = application.and_then(|ledger| self.application_summary(ledger)) {
+            return summary;
+        }
         match &self.client {
             Some(client) if self.valid == Validity::False => {
                 format!("{}, caused by the cluster or by the client ({client})", self.summary())
             }
             _ => self.summary(),
         }
+    }
+
+    /// Returns `None` if the result is not due to the application.
+    fn application_summary(&self, ledger: &ApplicationLedger) -> Option<String> {
+        let report = self.checkers.get(APPLICATION).filter(|it| it.valid == self.valid)?;
+        let order = if ledger.ordered { " with order per key" } else { "" };
+        let (guarantee, records) = (&ledger.guarantee, counted(ledger.ids, "record"));
+        let found = |name: &str| report.anomalies.iter().any(|anomaly| anomaly == name);
+        let is_broken = |name: &str| found(name) && self.broken().any(|broken| broken == name);
+        // A loss in the cluster's own workload comes first.
+        let is_cluster_loss = self.broken().any(|name| name == "lost-write")
+            && self.ledger.as_ref().is_some_and(|ledger| ledger.lost > 0);
+        Some(match self.valid {
+            Validity::True if !report.anomalies.is_empty() => {
+                format!("{} in the application, accepted by --allow", report.anomalies.join(", "))
+            }
+            Validity::True if self.anomalies.keys().any(|it| self.allowed.contains(it)) => {
+                format!("{guarantee}{order} held for {records}; the cluster had {}", self.summary())
+            }
+            Validity::True => format!("{guarantee}{order} held for the application's {records}"),
+            Validity::Unknown
+                if self.checkers.get(SHORTAGE).is_some_and(|it| it.valid != Validity::True) =>
+            {
+                return None;
+            }
+            Validity::Unknown
+                if report.reasons.iter().any(|it| it.starts_with(NOTHING_PROCESSED)) =>
+            {
+                format!("nothing was tested ({NOTHING_PROCESSED})")
+            }
+            Validity::Unknown if ledger.unverified > 0 => {
+                format!(
+                    "{} of the application's {records} could not be verified",
+                    ledger.unverified
+                )
+            }
+            Validity::Unknown => "the application's guarantee could not be verified".to_owned(),
+            Validity::False if is_cluster_loss => return None,
+            Validity::False if is_broken("lost-write") => {
+                format!(
+                    "the cluster lost {} of the application's {records}",
+                    ledger.lost_by_cluster
+                )
+            }
+            Validity::False if is_broken("missing-output") => {
+                let is_certain = ledger.lost() == ledger.lost_by_application;
+                let who =
+                    if is_certain { "the application" } else { "the application or the cluster" };
+                format!("{who} lost {} of {records} ({guarantee})", ledger.lost())
+            }
+            Validity::False if is_broken("duplicate-output") => {
+                format!("the application repeated {} of {records} ({guarantee})", ledger.repeated)
+            }
+            Validity::False if is_broken("reordered-output") => {
+                "the application reordered records with the same key".to_owned()
+            }
+            Validity::False if is_broken("translated-offset-skip") => {
+                let skipped = ledger.failover.map_or(0, |failover| failover.skipped);
+                format!("a consumer group skips {} after the failover", counted(skipped, "record"))
+            }
+            Validity::False if self.classes.get(&Class::Safety) == Some(&Validity::False) => {
+                return None;
+            }
+            Validity::False if ledger.pending == 0 => "the application stalled".to_owned(),
+            Validity::False => {
+                format!("the application stalled with {} of {records} unprocessed", ledger.pending)
+            }
+        })
     }
 
     fn summary(&self) -> String {

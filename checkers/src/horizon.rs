@@ -21,7 +21,7 @@ impl Horizon {
             // horizon after every event.
             None => history.run_config.is_some().then_some(u64::from(NEVER)),
         };
-        let last = history.nemesis.last().map(|note| note.index).max(final_reads);
+        let last = history.faults().last_event.max(final_reads);
         let index = last.map_or(0, |last| last + 1);
         let earlier = history.operations.iter().filter(|op| u64::from(op.invoked) < index);
         Self {

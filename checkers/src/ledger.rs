@@ -1,8 +1,25 @@
 //! The ledger: the final state of every acknowledged record.
+//!
+//! After the cluster has recovered, the driver sends one closing write to each partition, requests
+//! each leader's offsets, and reads from the log start offset to the high watermark. The reads do
+//! not depend on the closing write.
+//!
+//! - A record is read back only by a read that started after the last fault. A consumer that was
+//!   already running does not count, because it may have prefetched the record.
+//! - The leader's offsets prove a loss only if every broker responded to the leader lookup, because
+//!   a deposed leader reports an outdated log end.
+//! - A later write, commit or restart could hide a loss. After each recovery the driver therefore
+//!   records the leaders' offsets, the replicas' states, the groups' offsets and the LSOs, and
+//!   reads every partition before it disturbs the cluster again. That evidence can prove a loss,
+//!   but only the final reads count as a read back.
+//! - A transaction counts as aborted only if the final reads skipped all of its records. If one
+//!   record of an indeterminate transaction was read, all must be present.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+
+use crate::application::ledger::ApplicationLedger;
 
 /// The final state of an acknowledged record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,6 +55,9 @@ pub struct Ledger {
     /// Absent unless Highwater's own clients ran transactions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transactions: Option<TransactionLedger>,
+    /// The records of the application under test, which the other counts do not include.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub application: Option<ApplicationLedger>,
 }
 
 /// Counts of transactions by outcome, without those that sent no record.
@@ -77,8 +97,9 @@ impl Ledger {
         self.unverified += other.unverified;
         self.exposed_to_faults += other.exposed_to_faults;
         self.exposed_unacknowledged += other.exposed_unacknowledged;
-        // Only one checker counts transactions.
+        // Only one checker fills in each of these.
         self.transactions = self.transactions.or(other.transactions);
+        self.application = self.application.take().or(other.application);
         for (config, count) in other.expected_losses {
             *self.expected_losses.entry(config).or_default() += count;
         }

@@ -2,6 +2,7 @@
 #![forbid(unsafe_code)]
 
 mod anomaly;
+mod application;
 mod check_report;
 mod checks;
 mod citations;
@@ -10,6 +11,7 @@ mod compaction;
 mod compat;
 mod cursor;
 mod custom;
+mod delivery;
 mod diagnosis;
 mod epoch_bumps;
 mod event_times;
@@ -40,6 +42,7 @@ mod topic_ids;
 mod verdict;
 mod windows;
 
+pub use application::ledger::{ApplicationLedger, FailoverLedger};
 pub use check_report::{CheckReport, CheckStatus};
 #[allow(deprecated, reason = "kept for compatibility")]
 pub use checks::asked_in;
@@ -61,6 +64,7 @@ pub use windows::{CheckedWindow, Windowing, check_in_windows};
 /// Items that only Highwater's own crates use. They may change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::anomaly::definition_of;
     pub use crate::checks::reader_of;
 
     pub mod diagnosis {

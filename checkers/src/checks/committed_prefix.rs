@@ -2,6 +2,8 @@
 //!
 //! Clients miss such a loss if the records were never acknowledged or read, or if a retry writes
 //! them again. The leader epoch cache still shows that they were replaced.
+//!
+//! Where compaction may rewrite batches, only log end offsets are compared.
 
 use std::collections::BTreeMap;
 

@@ -3,6 +3,23 @@
 //! `wrong-answer` requires a definite response that differs from the expected one. Timeouts and
 //! retriable errors are inconclusive, or `unavailable` if they persist on a stable cluster that
 //! has enough CPU.
+//!
+//! - A check passes if the last attempt got the expected response. A mismatch in an earlier attempt
+//!   is reported as intermittent.
+//! - It fails as `wrong-answer` if three undisturbed attempts got a different value, a different
+//!   non-retriable error code or a malformed response.
+//! - It fails as `unavailable` if the retry time ran out, and the last three attempts were
+//!   undisturbed and stopped at this check with a timeout, a connection failure or a retriable
+//!   error.
+//! - Any other unexpected outcome of the last attempt is inconclusive.
+//! - `interrupted-session`, `restart` and `failover` cannot be repeated, so one undisturbed attempt
+//!   decides them.
+//!
+//! An attempt is disturbed, and no evidence against the cluster, if a leader epoch of the canary
+//! topic changed (`broker-fenced`) or that topic was unavailable (`unverified`); if a response took
+//! 1 s or more, a member's session may have expired, or an ISR changed between two compared
+//! requests (`stall`); or if a step of a session may or may not have been applied
+//! (`indeterminate-request`).
 
 use std::collections::BTreeMap;
 

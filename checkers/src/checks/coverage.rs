@@ -32,7 +32,7 @@ fn missing_evidence(orders: &Orders<'_>, history: &History) -> Vec<String> {
     // reads.
     // Require healed faults only in Highwater runs, where an unhealed fault means that the run
     // stopped early. Jepsen tests need not heal theirs.
-    let faults = &history.faults().attempts;
+    let faults = &history.all_faults().attempts;
     let must_heal = faults.iter().all(|fault| !fault.targets.details.contains_key("jepsen"));
     let installed = faults.iter().filter(|fault| fault.outcome() == Some(FaultOutcome::Installed));
     for fault in installed.filter(|fault| must_heal && fault.heals.is_empty()) {
@@ -42,7 +42,7 @@ fn missing_evidence(orders: &Orders<'_>, history: &History) -> Vec<String> {
     reasons.extend(unmet_steps(history));
     reasons.extend(unconfirmed_hooks(history));
     // Reads must continue after the last nemesis event, even one in another tool's format.
-    let last_fault = history.nemesis.last().map(|note| note.index);
+    let last_fault = history.faults().last_event;
     reasons.extend(no_poll(history, last_fault));
     reasons.extend(
         orders.partitions.iter().filter_map(|partition| not_read_since(partition, last_fault)),

@@ -4,6 +4,9 @@
 //! A broker updates its metadata cache before its replicas, and may take any time in between. It
 //! applies metadata records in order, though, so a later record in the cache (the barrier) proves
 //! that it has finished with the election.
+//!
+//! The observer writes the barrier as a quota for the client ID `highwater-barrier-NODE`. That
+//! needs KRaft and the quota APIs, so the in-repo broker cannot fail this check.
 
 use history::internal::DeposedLeaderValue;
 use history::{At, History};

@@ -73,6 +73,7 @@ const fn use_of(kind: Kind) -> Use {
         Kind::Producer => Use::Checked(&super::producer_order::CHECKER),
         Kind::RecordCheck => Use::Checked(&super::record_integrity::CHECKER),
         Kind::ConsumerGroup => Use::Checked(&super::start_position::CHECKER),
+        Kind::Application => Use::Checked(&super::application::CHECKER),
         Kind::System => Use::Harmless("it selects the checkers that apply"),
         Kind::Plan => Use::Harmless("it repeats the options of the run, for `replay`"),
         Kind::Interrupted => Use::Harmless("it is a warning; the ledger shows what is unverified"),

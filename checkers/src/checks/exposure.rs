@@ -22,10 +22,12 @@ pub(super) const CHECKER: Checker = Checker {
 };
 
 fn check(ledger: &Ledger, history: &History, findings: &mut Findings) {
-    let faults = history.faults();
-    let reason = match faults.last_verified() {
+    let all = history.all_faults();
+    let reason = match history.faults().last_verified() {
+        // The application's checker requires exposure to its own faults.
+        None if all.last_verified().is_some() => return,
         None => {
-            let mut results = faults.attempts.iter().rev();
+            let mut results = all.attempts.iter().rev();
             let last = results.find_map(|fault| Some((&fault.name, fault.injection.as_ref()?)));
             let Some((name, result)) = last else { return };
             format!(

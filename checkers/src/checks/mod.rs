@@ -1,11 +1,12 @@
 //! The checkers, one file per anomaly or family of anomalies.
 //!
-//! Each `CHECKER` lists the anomalies that it can report, and `docs/anomalies.md` defines them. A
+//! Each `CHECKER` lists the anomalies that it can report, and `anomaly.rs` defines them. A
 //! checker that panics has an unknown result, and the others still run.
 
 mod aborted_read;
 mod admin;
 mod after_recovery;
+pub(crate) mod application;
 mod checker;
 mod client_driver;
 mod client_errors;
@@ -128,6 +129,7 @@ const CHECKERS: &[&Checker] = &[
     &transactions::read_uncommitted::CHECKER,
     &transactions::hanging::CHECKER,
     &transactions::closing::CHECKER,
+    &application::CHECKER,
     &recovery::CHECKER,
     &replica_state::CHECKER,
     &committed_prefix::CHECKER,
@@ -161,7 +163,7 @@ const CHECKERS: &[&Checker] = &[
     &shortage::CHECKER,
 ];
 
-/// The sorted names of all anomalies. `docs/anomalies.md` defines them.
+/// The sorted names of all anomalies. `docs/reference/anomalies.md` defines them.
 pub static ANOMALIES: LazyLock<Vec<&'static str>> = LazyLock::new(|| {
     let all: BTreeSet<&str> =
         CHECKERS.iter().flat_map(|checker| checker.anomalies).map(|kind| kind.name()).collect();

@@ -1,5 +1,8 @@
 //! Reports the broken invariants that nodes log themselves: `truncation-below-hw`, `dead-thread`
 //! and `fatal-fault`. Messages that an injected fault explains are allowed.
+//!
+//! A decrease of the high watermark counts only if the replica truncated to that offset in the same
+//! leader epoch, because a follower also adopts the lower high watermark of a new leader.
 
 use std::collections::BTreeMap;
 

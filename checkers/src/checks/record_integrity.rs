@@ -4,6 +4,11 @@
 //! and their totals. No fault or config permits a difference. On topics that existed before the
 //! run, an unknown record may be another application's, unless its offset was acknowledged to this
 //! run. The poll of a record without any number fails, and `client_errors.rs` reports that.
+//!
+//! Each kind of reader has a check under `records.`. `timestamp-type` requires the topic's
+//! `message.timestamp.type`, if the rig knows it. `log-append-time` requires each such timestamp to
+//! lie between the send and the read, within 5 s plus the largest clock fault. It is skipped on an
+//! existing cluster and with Docker, where the brokers may have other clocks.
 
 use std::collections::BTreeMap;
 

@@ -53,7 +53,8 @@ fn fault_free(history: &History) -> Vec<(u64, u64)> {
         times.fold((time_ns, time_ns), |(min, max), ns| (min.min(ns), max.max(ns)));
     let mut fault_free = Vec::new();
     let mut since_ns = first_ns + WARM_UP_NS;
-    for fault in history.faults().possible() {
+    // An application that restarts competes with the cluster for the host.
+    for fault in history.all_faults().possible() {
         if since_ns < fault.requested.time_ns {
             fault_free.push((since_ns, fault.requested.time_ns));
         }
@@ -65,7 +66,7 @@ fn fault_free(history: &History) -> Vec<(u64, u64)> {
         since_ns = since_ns.max(end_ns.saturating_add(SETTLE_NS));
     }
     // A node that exited by itself is reported as such. It is down until it is started again.
-    let crash = history.faults().crashes.last();
+    let crash = history.all_faults().crashes.last();
     since_ns = since_ns.max(crash.map_or(0, |crash| crash.time_ns.saturating_add(SETTLE_NS)));
     if since_ns < last_ns {
         fault_free.push((since_ns, last_ns));
@@ -250,7 +251,7 @@ fn recoveries(history: &History) -> Vec<Sample> {
 /// Compares the median send latency of each later fault-free interval with the baseline before the
 /// first fault.
 fn compare_with_baseline(history: &History, fault_free: &[(u64, u64)], findings: &mut Findings) {
-    let Some(first_fault) = history.faults().possible().next() else { return };
+    let Some(first_fault) = history.all_faults().possible().next() else { return };
     let first_fault_ns = first_fault.requested.time_ns;
     // Avoid copying and sorting every send unless, in some interval, at least half of the sends are
     // slow.

@@ -1,5 +1,13 @@
 //! Checks each `wait` event against its expectation. Checking only the last one is not enough,
 //! because a later restart or election may unblock a stuck cluster.
+//!
+//! - A wait passes if the expected state was observed. It fails if its budget was spent, and never
+//!   as a safety anomaly.
+//! - It is inconclusive if the hard limit was reached, or a broker did not respond.
+//! - A step's failed condition is also inconclusive if the run stalled for a second within 3 s of
+//!   the step's start, because a stall can move leaders and shrink ISRs.
+//! - The check of a rolling restart is skipped if the restart ended early or overlapped another
+//!   fault.
 
 use history::wait::{Expectation, PartitionCondition, Timing, WaitValue};
 use history::{At, Capability, Expiry, History};

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
+use super::causes::CAUSES;
+
 /// The strength of the evidence for a cause.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
@@ -22,7 +24,7 @@ pub enum Basis {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Diagnosis {
     pub anomaly: String,
-    /// A stable id, listed in `docs/explain.md`.
+    /// A stable id, listed in `causes.rs` unless it names only the symptom.
     pub cause: String,
     pub basis: Basis,
     pub partition: Option<String>,
@@ -120,6 +122,10 @@ pub(super) struct Conclusion {
 
 impl Conclusion {
     pub(super) fn new(cause: &'static str, basis: Basis, text: impl Into<String>) -> Self {
+        debug_assert!(
+            basis == Basis::Unknown || CAUSES.iter().any(|(id, _)| *id == cause),
+            "add {cause} to causes.rs"
+        );
         Self { cause, basis, text: text.into(), events: Vec::new() }
     }
 

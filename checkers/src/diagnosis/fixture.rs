@@ -1,4 +1,7 @@
-//! Builds small histories of partition `t-0` for tests.
+//! Builds small histories for tests: of partition `t-0`, and of an application from `in-0` to
+//! `out-0`.
+
+use std::ops::Range;
 
 use history::History;
 use serde_json::{Value, json};
@@ -8,6 +11,9 @@ pub(crate) struct Fixture {
     events: Vec<Value>,
     time_ns: u64,
     faults: u64,
+    /// The ids in `in-0` and in `out-0`, by offset.
+    pub(crate) inputs: Vec<i64>,
+    pub(crate) outputs: Vec<i64>,
 }
 
 impl Fixture {
@@ -121,8 +127,67 @@ impl Fixture {
             .with("epochs", json!([[0, 0]]))
     }
 
+    pub(crate) fn application(&mut self, did: &str, value: Value) -> &mut Self {
+        self.observe("application", value).with("did", json!(did))
+    }
+
+    pub(crate) fn declare(&mut self, mode: &str, guarantee: &str) -> &mut Self {
+        let declaration = json!({
+            "mode": mode, "guarantee": guarantee, "outputs": ["out-0"],
+            "instances": ["app1", "app2"], "services": ["service-db"],
+        });
+        self.send(0, 0).application("declared", declaration)
+    }
+
+    /// Appends acknowledged inputs with the same key.
+    pub(crate) fn inputs(&mut self, ids: Range<i64>) -> &mut Self {
+        for id in ids {
+            let (name, offset) = (id.to_string(), self.inputs.len());
+            self.inputs.push(id);
+            self.application("sending", json!({ "id": name, "key": "k", "partition": "in-0" }));
+            self.application("sent", json!({ "id": name, "result": { "ok": offset } }));
+        }
+        self
+    }
+
+    /// Appends outputs, which the observer sees at once.
+    pub(crate) fn outputs(&mut self, ids: &[i64]) -> &mut Self {
+        let start = self.outputs.len();
+        self.outputs.extend(ids);
+        self.records(&json!({ "output": "out-0" }), start, ids)
+    }
+
+    fn records(&mut self, location: &Value, start: usize, ids: &[i64]) -> &mut Self {
+        let records: Vec<_> = (start..).zip(ids.iter().map(i64::to_string)).collect();
+        self.application("records", json!({ "location": location, "records": records }))
+    }
+
+    pub(crate) fn offsets(&mut self, committed: i64, owner: &str) -> &mut Self {
+        let sample =
+            json!({ "group": "g", "offsets": { "in-0": committed }, "owners": { "in-0": owner } });
+        self.application("offsets", sample)
+    }
+
+    /// Ends the wait for an application that was idle.
+    pub(crate) fn idle(&mut self) -> &mut Self {
+        self.application("settled", json!({ "budget_ms": 30_000, "expiry": "elapsed" }))
+    }
+
+    /// Adds the application's final reads, and reads back the write that `declare` made.
+    pub(crate) fn read_application(&mut self) -> &mut Self {
+        let input = (json!({ "input": "in-0" }), self.inputs.clone());
+        for (location, ids) in [input, (json!({ "output": "out-0" }), self.outputs.clone())] {
+            self.records(&location, 0, &ids).with("is_final", json!(true));
+            self.application("read", json!({ "location": location }));
+        }
+        self.read(&[0])
+    }
+
+    pub(crate) fn text(&self) -> String {
+        self.events.iter().map(|event| event.to_string() + "\n").collect()
+    }
+
     pub(crate) fn history(&self) -> History {
-        let text: String = self.events.iter().map(|event| event.to_string() + "\n").collect();
-        History::read(text.as_bytes()).unwrap()
+        History::read(self.text().as_bytes()).unwrap()
     }
 }

@@ -7,9 +7,11 @@
 //! | evidence about one loss | `case.rs`, `failover.rs`, `probes.rs`, `epochs.rs`, `faults.rs` |
 //! | causes of a loss | `loss_causes.rs`, `acks_one.rs` |
 //! | causes of other anomalies | `patterns.rs`, `divergence.rs`, `transactions.rs` |
+//! | causes of an application's anomalies | `application.rs` |
 //! | causes that the nodes' logs show | `logged_causes.rs` |
 //! | findings from imported broker files alone | `broker_logs.rs`, `survey.rs`, `logged_losses.rs`, `early_deletions.rs`, `replica_files.rs` |
 //! | their summary | `overview/` |
+//! | the ids and meanings of all causes | `causes.rs` |
 //! | ids for known issues | `signatures.rs` |
 #![allow(
     clippy::similar_names,
@@ -18,8 +20,12 @@
 
 mod acks_one;
 pub mod anomaly_order;
+mod application;
+#[cfg(test)]
+mod application_tests;
 mod broker_logs;
 mod case;
+pub mod causes;
 mod client;
 mod divergence;
 mod early_deletions;
@@ -58,6 +64,7 @@ use crate::{Example, Validity, Verdict};
 use history::History;
 
 use anomaly_order::rank;
+pub use application::application_record_fate;
 pub use broker_logs::{BrokerLogs, events_of};
 use case::Case;
 pub use faults::{Fault, faults};
@@ -93,12 +100,14 @@ pub fn diagnose(history: &History, verdict: &Verdict) -> Vec<Diagnosis> {
     let faults = faults(history);
     let logs = BrokerLogs::new(history);
     let mut found = diagnose_losses(history, &logs, verdict, &faults);
+    let losses = found.len();
     add_other_anomalies(history, verdict, &faults, &mut found);
     add_broker_findings(history, &logs, verdict, &mut found);
+    if let Some(name) = &verdict.client {
+        found.iter_mut().for_each(|diagnosis| client::qualify(diagnosis, name));
+    }
+    found.splice(losses..losses, application::diagnose(history, verdict));
     for diagnosis in &mut found {
-        if let Some(name) = &verdict.client {
-            client::qualify(diagnosis, name);
-        }
         diagnosis.events.sort_unstable();
         diagnosis.events.dedup();
         let source = |index: &u64| {
@@ -186,7 +195,7 @@ fn add_other_anomalies(
     violations.sort_by_key(|(name, anomaly)| rank(name, anomaly));
     for (name, anomaly) in violations {
         let mut causes = BTreeSet::new();
-        for example in &anomaly.examples {
+        for example in anomaly.examples.iter().filter(|it| !application::is_of_application(it)) {
             if let Some(loss) = found.iter_mut().find(|it| explains(it, name, example)) {
                 if loss.anomaly != *name {
                     loss.consequences.insert(name.clone(), anomaly.count);

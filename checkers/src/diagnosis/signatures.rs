@@ -3,6 +3,7 @@
 use crate::{Example, MAX_OCCURRENCES, Verdict};
 use history::History;
 
+use super::application::{self, is_of_application};
 use super::broker_logs::BrokerLogs;
 use super::faults::faults;
 use super::finding::{Basis, Diagnosis};
@@ -54,6 +55,12 @@ pub(super) fn of_verdict(
     for loss in &losses {
         add(&loss.anomaly, None, cause(loss), &format!("{}. {}", loss.extent(), loss.summary));
     }
+    for diagnosis in application::diagnose(history, verdict) {
+        let mut examples = verdict.anomalies[&diagnosis.anomaly].examples.iter();
+        let check = examples.find(|it| is_of_application(it)).and_then(|it| it.check.clone());
+        let text = format!("{}. {}", diagnosis.extent(), diagnosis.summary);
+        add(&diagnosis.anomaly, check.clone(), cause(&diagnosis).or(check), &text);
+    }
     let signature = |anomaly: &str, example: &Example| {
         if let Some(loss) = losses.iter().find(|loss| explains(loss, anomaly, example)) {
             return cause(loss);
@@ -65,7 +72,7 @@ pub(super) fn of_verdict(
     };
     for anomaly in verdict.broken() {
         let examples = &verdict.anomalies[anomaly].examples;
-        for example in examples {
+        for example in examples.iter().filter(|example| !is_of_application(example)) {
             add(anomaly, example.check.clone(), signature(anomaly, example), &example.text);
         }
         if examples.len() >= MAX_OCCURRENCES {

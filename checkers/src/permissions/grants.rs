@@ -1,4 +1,38 @@
 //! Derives the permissions that faults, requests and configs grant.
+//!
+//! - `remove-prefix`: `retention.ms`, `retention.bytes` and `DeleteRecords` cover the records of
+//!   that age, distance from the log end or offset, and only below the highest log start offset
+//!   that a replica reported. For `retention.bytes`, the largest possible record size is assumed.
+//! - `compact`: `cleanup.policy=compact` covers superseded records, and tombstones after
+//!   `delete.retention.ms`.
+//! - `delete-topic` covers that incarnation of the topic, and `expire-offsets` the commits older
+//!   than `offsets.retention.minutes`.
+//! - `skew-timers`: a `clock` fault makes data appear older (`skew.rs`).
+//! - `shorten-replica`: after `power-off`, `replace-disk` unless the disk was kept, `corrupt`,
+//!   `reassign` or an unclean election, probes no longer prove what a replica once had.
+//! - `lose-committed`: `power-off`, `disk-full`, `disk-error`, a call that `io-error-at` failed,
+//!   `corrupt`, `spoof`, a scripted `replace-disk` and unclean elections excuse `hw-regression` and
+//!   `lso-regression` across epochs, and `truncation-below-hw`.
+//! - `restore-checkpoint`: until its heal, a fault that restarts the leader excuses those
+//!   regressions within an epoch, as they occur with ZooKeeper.
+//! - `exit`: `power-off`, `corrupt`, a failing or full disk, a `throw` that was reached, or a start
+//!   during 55 s of other faults excuse `node-crash`, `dead-thread` and `fatal-fault` of that node,
+//!   but no panic. It ends 60 s after a disk's heal, and 10 s after that of `throw`.
+//! - `fill-disk`: under `disk-full` or `io-error-at`, a node's lack of disk space is not the
+//!   host's.
+//! - `corrupt` and `damage-response`: a corrupted replica, or an `impair` that corrupts packets
+//!   (until 10 s after its heal), excuses polls that fail on such bytes, but no altered record.
+//! - `lead-while-deposed`: until 10 s after its heal, a fault that can hide an election from a
+//!   leader excuses `OFFSET_OUT_OF_RANGE` before a consumer's first record.
+//! - `repeat-commit`: until their heal, holding `OffsetCommit` requests or a thread, and network
+//!   faults on the clients' links, let a commit that was in flight overwrite a later one.
+//! - `repeat-records`: a producer epoch bump allows one more copy of that producer's pending sends.
+//! - `reorder`: an epoch bump allows one producer's concurrent sends to be reordered. Without
+//!   idempotence, so do retries and any fault, until 10 s after its heal.
+//!
+//! `shorten-replica` and `lose-committed` end at convergence (`convergence.rs`) after `power-off`
+//! and `replace-disk`. That time differs by partition, so `until_ns` omits it. Their other causes
+//! do not end, because a damaged batch may be discarded at any later restart.
 
 use std::collections::{BTreeMap, BTreeSet};
 

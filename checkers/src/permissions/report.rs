@@ -1,4 +1,8 @@
 //! The permissions that a verdict relies on.
+//!
+//! Besides anomalies, a permission can waive comparisons. `uncompared-probes`, `uncompared-fetches`
+//! and `uncompared-disks` count the observations that it kept from being compared with others, and
+//! `sequence-gaps` the gaps in producer sequence numbers that compaction left on a disk.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

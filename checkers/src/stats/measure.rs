@@ -51,7 +51,7 @@ impl PartitionStats {
 
 /// Computes the statistics of a history, except for [`PartitionStats`].
 pub(crate) fn measure(history: &History) -> Stats {
-    let attempts = history.faults().attempts.iter();
+    let attempts = history.all_faults().attempts.iter();
     let mut windows: Vec<&Fault> =
         attempts.filter(|fault| fault.outcome() == Some(FaultOutcome::Installed)).collect();
     windows.sort_by_key(|fault| fault.injected());

@@ -6,6 +6,7 @@
 #![forbid(unsafe_code)]
 
 mod admin;
+mod application;
 pub mod broker;
 pub mod client;
 mod client_error;
@@ -102,6 +103,10 @@ pub mod internal {
     pub use crate::leadership::{AssignmentValue, DeposedLeaderValue};
     pub use crate::observer::{ObserverEvent, ObserverKind, UnknownEvents};
     pub use crate::producer::ProducerValue;
+
+    pub mod application {
+        pub use crate::application::*;
+    }
 
     pub mod client_error {
         pub use crate::client_error::*;

@@ -7,6 +7,7 @@ use crate::admin::{
     ANSWER, AnswerValue, DELETED, DeletedValue, PRODUCER_ID, ProducerIdValue, REASSIGNMENT,
     ReassignmentValue, TOPIC, TopicValue, USER, UserValue,
 };
+use crate::application::{APPLICATION, ApplicationValue};
 use crate::broker::{BROKER_EVENT, BrokerEvent};
 use crate::client::{CLIENT, ClientValue};
 use crate::commits::{
@@ -159,6 +160,7 @@ observer_events! {
     TxnClosing(TxnClosingValue) = TXN_CLOSING, "a closing transaction";
     Producer(ProducerValue) = PRODUCER, "the producer of a process";
     RecordCheck(RecordCheckValue) = RECORD_CHECK, "the result of verifying records";
+    Application(ApplicationValue) = APPLICATION, "an observation of an application";
     BrokerState(Json) = "broker-state", "a broker's state";
     WorkloadStopped(Json) = "workload-stopped", "the end of a watch";
     MetadataChange(Json) = "metadata-change", "a metadata change";

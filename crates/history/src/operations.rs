@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
 
 use crate::admin::{AnswerValue, ProducerIdValue, ReassignmentValue, TopicValue, UserValue};
+use crate::application::{ApplicationValue, Declaration};
 use crate::broker::BrokerEvent;
 use crate::client::ClientValue;
 use crate::client_error::ClientError;
@@ -391,6 +392,9 @@ pub struct History {
     /// `record-check` events.
     #[doc(hidden)]
     pub record_checks: Vec<At<RecordCheckValue>>,
+    /// `application` events.
+    #[doc(hidden)]
+    pub application: Vec<At<ApplicationValue>>,
     /// Observer events that this release does not know, by name.
     #[doc(hidden)]
     pub unknown_events: BTreeMap<String, UnknownEvents>,
@@ -405,10 +409,29 @@ pub struct History {
 }
 
 impl History {
-    /// Returns the faults that [`History::nemesis`] describes at the time of the first call.
+    /// Returns the faults of the cluster. Those that hit only an application's instances and
+    /// services are left out, because they excuse nothing that the cluster does.
     #[doc(hidden)]
     pub fn faults(&self) -> &Faults {
-        self.fault_cache.get(&self.nemesis)
+        match self.declared_application() {
+            Some(application) => self.fault_cache.without(application, &self.nemesis),
+            None => self.all_faults(),
+        }
+    }
+
+    /// Returns the faults that [`History::nemesis`] describes at the time of the first call.
+    #[doc(hidden)]
+    pub fn all_faults(&self) -> &Faults {
+        self.fault_cache.all(&self.nemesis)
+    }
+
+    /// Returns the application under test, if any.
+    #[doc(hidden)]
+    pub fn declared_application(&self) -> Option<&Declaration> {
+        self.application.iter().find_map(|event| match &event.value {
+            ApplicationValue::Declared(declaration) => Some(declaration),
+            _ => None,
+        })
     }
 
     /// Returns the partition name for an id.

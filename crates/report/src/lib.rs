@@ -1,5 +1,6 @@
 //! Presents verdicts and histories: terminal reports, explanations and HTML pages.
 
+mod application_events;
 mod bundle;
 mod document;
 mod explain;

@@ -11,6 +11,7 @@ use history::internal::fault::{FaultEvent, FaultPhase, FaultValue};
 use history::source::Origin;
 use history::{History, Key, KeyLog, Note, OpId, Outcome, Probe, Sent};
 
+use crate::application_events::{Selection, application_events, id_at, is_input};
 use crate::plain_text::sanitized;
 use crate::timeline_event::OffsetEvent;
 use crate::transaction_events::{end_event, log_events};
@@ -51,6 +52,7 @@ pub(crate) fn log<'a>(history: &'a History, partition: &str) -> Option<&'a KeyLo
 pub(crate) fn has_partition(history: &History, name: &str) -> bool {
     history.names.find(name).or(history.probed.find(name)).is_some()
         || history.broker_events.iter().any(|it| it.value.partition.as_deref() == Some(name))
+        || is_input(history, name)
 }
 
 /// Returns the timeline of an offset: its sends and polls, each replica's log end offset and high
@@ -74,6 +76,11 @@ pub fn events_at(history: &History, at: &PartitionOffset) -> Option<Vec<OffsetEv
         events.extend(poll_events(history, log, at.offset, "read_uncommitted poll"));
     }
     events.extend(log_events(history, partition, at.offset));
+    if let Some(id) = id_at(history, partition, at.offset) {
+        let (ids, offset, cited) = ([id].into(), Some(at.offset), &BTreeSet::new());
+        let selection = Selection { partition, ids, offset, window: 0..=0, cited };
+        events.extend(application_events(history, &selection));
+    }
     for disk in history.disks.iter().filter(|disk| history.probed.get(disk.key) == partition) {
         let (start, end) = (disk.value.log_start, disk.value.log_end);
         let has = if (start..end).contains(&at.offset) { "has" } else { "lacks" };

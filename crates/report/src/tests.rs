@@ -1,9 +1,10 @@
 use checkers::internal::diagnosis::diagnose;
 use serde_json::json;
 
-use super::explain::subjects;
+use super::explain::{Context, explain, explanation_report, subjects};
 use super::fixture::Fixture;
 use super::offset_events::events_at;
+use super::verdict_summary::summary_rows;
 
 #[test]
 fn explain_selector_accepts_offset_record_id_anomaly_or_cause() {
@@ -51,4 +52,37 @@ fn offset_timeline_shows_the_transaction_the_lso_and_the_marker() {
     assert_eq!(timeline("t-0@0"), expected);
     let marker = "final log has an abort marker at offset 1 (producer epoch 0) for producer id 7";
     assert_eq!(timeline("t-0@1")[1], marker);
+}
+
+#[test]
+fn explain_shows_the_commit_and_the_kill_that_lost_an_application_record() {
+    let mut fixture = Fixture::default();
+    fixture.declare("processor", "at-least-once").offsets(0, "app1").inputs(10..13).outputs(&[10]);
+    fixture.offsets(3, "app1").fault("kill", "app1").heal().idle().read_application();
+    let history = fixture.history();
+    let verdict = checkers::judge(&history);
+    let diagnoses = diagnose(&history, &verdict);
+    let context = Context {
+        history: &history,
+        verdict: &verdict,
+        history_file: "h",
+        run_dir: None,
+        started_ns: None,
+    };
+    let report = |selector| {
+        let subjects = subjects(&history, &verdict, &diagnoses, selector).unwrap();
+        let explanations: Vec<_> = subjects.into_iter().map(|it| explain(&context, it)).collect();
+        explanation_report(&explanations, None)
+    };
+    for selector in [None, Some("11"), Some("in-0@1"), Some("in-0:11"), Some("missing-output")] {
+        let text = report(selector);
+        for part in
+            ["application.commit-before-output", "committed offset 3, owner app1", "kill app1"]
+        {
+            assert!(text.contains(part), "{selector:?}: {text}");
+        }
+    }
+    assert!(report(Some("10")).contains("Its output is at out-0@0."));
+    let rows = summary_rows(&verdict);
+    assert_eq!(rows[0], ("application", "3 ids: 1 delivered once, 0 repeated, 2 lost".to_owned()));
 }

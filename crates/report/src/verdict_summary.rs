@@ -2,13 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use checkers::{ANOMALIES, CheckStatus, TransactionLedger, Validity, Verdict};
+use checkers::{ANOMALIES, ApplicationLedger, CheckStatus, TransactionLedger, Validity, Verdict};
 
 use crate::permissions::permission_rows;
 
 /// Returns a label and a text for the ledger, for each anomaly class, and for the checks.
 pub fn summary_rows(verdict: &Verdict) -> Vec<(&'static str, String)> {
     let mut rows = Vec::new();
+    let application = verdict.ledger.as_ref().and_then(|ledger| ledger.application.as_ref());
+    rows.extend(application.into_iter().flat_map(application_rows));
     rows.extend(verdict.client.clone().map(|client| ("client", client)));
     if let Some(ledger) = &verdict.ledger {
         let (acknowledged, exposed) = (ledger.acknowledged, ledger.exposed_to_faults);
@@ -61,6 +63,51 @@ pub fn summary_rows(verdict: &Verdict) -> Vec<(&'static str, String)> {
     let skipped = Vec::from_iter(names.filter(is_skipped).collect::<BTreeSet<_>>());
     if !skipped.is_empty() {
         rows.push(("not checked", skipped.join(", ")));
+    }
+    rows
+}
+
+/// Accounts for every id of an application. Omits the states that no id has, except for the usual
+/// three.
+fn application_rows(ledger: &ApplicationLedger) -> Vec<(&'static str, String)> {
+    let list = |counts: &[(u64, &str)]| -> Vec<String> {
+        let present = counts.iter().filter(|(count, _)| *count > 0);
+        present.map(|(count, state)| format!("{count} {state}")).collect()
+    };
+    let usual = [
+        format!("{} ids: {} delivered once", ledger.ids, ledger.delivered),
+        format!("{} repeated", ledger.repeated),
+        format!("{} lost", ledger.lost_by_application),
+    ];
+    let others = list(&[
+        (ledger.lost_by_cluster, "lost by the cluster"),
+        (ledger.lost_by_either, "lost by it or by the cluster"),
+        (ledger.unmirrored, "unmirrored"),
+        (ledger.pending, "not reached"),
+        (ledger.unacknowledged, "not acknowledged"),
+        (ledger.unverified, "unverified"),
+    ]);
+    let mut rows = vec![("application", [&usual[..], &others].concat().join(", "))];
+    let ignored = list(&[
+        (ledger.stored_twice, "inputs that the cluster stored twice"),
+        (ledger.outputs_without_id, "outputs without an id"),
+        (ledger.foreign_outputs, "outputs with an unknown id"),
+    ]);
+    rows.extend((!ignored.is_empty()).then(|| ("tolerated", ignored.join(", "))));
+    if let Some(failover) = ledger.failover {
+        let seconds = failover.lost_ms as f64 / 1e3;
+        let text = format!("{} records lost, the last {seconds:.2} s of writes", ledger.unmirrored);
+        rows.push(("failover", text));
+        if failover.group_partitions > 0 {
+            let text = format!(
+                "translated for {} of {} partitions: {} records skipped, {} read again",
+                failover.translated_partitions,
+                failover.group_partitions,
+                failover.skipped,
+                failover.reread
+            );
+            rows.push(("offsets", text));
+        }
     }
     rows
 }

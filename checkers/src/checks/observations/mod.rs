@@ -9,6 +9,15 @@
 //! | `waits.rs` | liveness, skips and reads that failed |
 //!
 //! `series.rs` groups the events and reports the results.
+//!
+//! - A metadata read fails if a broker with current metadata returns neither the last acknowledged
+//!   value nor that of an indeterminate write. To prove that the metadata is current, the client
+//!   writes the time into a config of the topic `highwater-barrier`, waits until the broker returns
+//!   it, and reads on the same connection.
+//! - A wait fails if its budget elapses on a recovered cluster, without progress or CPU starvation.
+//! - A Produce or Fetch sample fails if all three responses are wrong. Timeouts and retriable
+//!   errors are retried.
+//! - A check that runs only during faults is skipped if none of its attempts completes.
 
 mod rebalances;
 mod recreated_topic;

@@ -9,6 +9,7 @@ use super::final_read::FinalRead;
 use crate::anomaly::AnomalyKind;
 use crate::checks::checker::{Checker, overall};
 use crate::class::Class;
+use crate::delivery::{Delivery, Visibility, delivery};
 use crate::findings::Findings;
 use crate::order::{Orders, PartitionOrder};
 use crate::verdict::Example;
@@ -17,15 +18,6 @@ const CHECK: &str = "transactions.exactly-once";
 
 pub(in crate::checks) const CHECKER: Checker =
     overall("exactly-once", &[AnomalyKind::DuplicateOutput, AnomalyKind::MissingOutput], check);
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Visibility {
-    Read,
-    /// Committed, but retention or a deletion may have removed it before any read.
-    Removed,
-    Absent,
-    Unverified,
-}
 
 /// An attempt to write the output of an input record.
 struct Output<'a> {
@@ -153,6 +145,9 @@ fn check_duplicates(
     findings: &mut Findings,
 ) {
     for attempts in outputs.chunk_by(|a, b| a.input_offset == b.input_offset) {
+        if delivery(attempts.iter().map(|output| output.visibility), 1) != Delivery::Repeated {
+            continue;
+        }
         let mut visible = attempts.iter().filter(|output| output.visibility == Visibility::Read);
         let Some((first, second)) = visible.next().zip(visible.next()) else { continue };
         findings.failed(CHECK, Class::Safety, AnomalyKind::DuplicateOutput, || {
@@ -176,16 +171,15 @@ fn check_missing(order: &PartitionOrder<'_>, input: &Input<'_>, findings: &mut F
         let (value, offset) = (order.at(rank), order.offset(rank));
         let first = input.outputs.partition_point(|output| output.input_offset < offset);
         let attempts = input.outputs[first..].iter().take_while(|it| it.input_offset == offset);
-        let any = |visibility| attempts.clone().any(|output| output.visibility == visibility);
+        let delivery = delivery(attempts.clone().map(|output| output.visibility), 1);
         // An input that no consumer received is lost or unverified, which the ledger reports.
-        if any(Visibility::Read)
-            || any(Visibility::Removed)
+        if matches!(delivery, Delivery::Delivered | Delivery::Repeated)
             || !(order.is_read(value) && order.is_committed(value))
             || may_be_removed(order, offset, order.writer_op(value))
         {
             continue;
         }
-        if any(Visibility::Unverified) {
+        if delivery == Delivery::Unverified {
             let reason = format!("{partition}: no final read covers the output of offset {offset}");
             findings.inconclusive(CHECK, Class::Safety, reason);
             continue;

@@ -4,6 +4,15 @@
 //! |---|---|
 //! | elections, ISR shrinks and offline periods | `activity.rs` |
 //! | configs that permitted a loss | `advice.rs` |
+//!
+//! - Partitions are listed if they had an election, an ISR shrink, a truncation, an offline period
+//!   or an early deletion, in the order `lost`, `at-risk`, `unavailable`, `changed`.
+//! - A deletion is early if it has a `retention.*` or `topic.*` cause, or follows from
+//!   `DeleteRecords`, `retention.bytes` or a `retention.ms` below one hour.
+//! - Replicas are compared at the offsets that they share. In compacted topics, holes and CRCs are
+//!   ignored.
+//! - A transaction without a marker in any segment is hanging if it is 15 minutes older than a
+//!   later record.
 
 mod activity;
 mod advice;

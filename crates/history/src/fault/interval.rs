@@ -10,7 +10,7 @@
 //! - An event without an id is a fault that nobody verifies or heals, such as a scenario's
 //!   reassignment or another tool's fault. It is taken at its word.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
 use serde_json::Value as Json;
@@ -18,6 +18,7 @@ use serde_json::Value as Json;
 use super::event::{
     CrashedValue, FaultEvent, FaultOutcome, FaultPhase, FaultTargets, FaultValue, StepValue,
 };
+use crate::application::Declaration;
 use crate::commits::At;
 use crate::effect::Effect;
 use crate::note::Note;
@@ -191,7 +192,7 @@ const fn is_heal(value: &FaultValue) -> bool {
 }
 
 /// Everything that the nemesis recorded.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Faults {
     /// Every attempt, including skipped ones, in request order.
     pub attempts: Vec<Fault>,
@@ -199,11 +200,13 @@ pub struct Faults {
     pub crashes: Vec<At<CrashedValue>>,
     /// The names and indices of events that are neither in this format nor name a known fault.
     pub unknown: Vec<(String, u64)>,
+    /// The index of the last event that disturbed these nodes, even one in another tool's format.
+    pub last_event: Option<u64>,
 }
 
 impl Faults {
     fn new(notes: &[Note]) -> Self {
-        let mut faults = Self::default();
+        let mut faults = Self { last_event: notes.last().map(|it| it.index), ..Self::default() };
         let mut by_id: BTreeMap<u64, usize> = BTreeMap::new();
         for &Note { index, time_ns, ref function, ref value } in notes {
             let at = Moment { index, time_ns };
@@ -240,6 +243,34 @@ impl Faults {
         faults
     }
 
+    /// Returns the faults and exits that concern the cluster, and not only the nodes of
+    /// `application`.
+    fn without(&self, application: &Declaration, notes: &[Note]) -> Self {
+        let is_its = |node: &str| {
+            application.instances.iter().chain(&application.services).any(|name| name == node)
+        };
+        let has_its_end =
+            |link: &String| link.split(':').next().unwrap_or(link).split("->").any(is_its);
+        let mut faults = self.clone();
+        let mut removed = BTreeSet::new();
+        faults.attempts.retain(|fault| {
+            let is_removed = match fault.targets.links.as_deref() {
+                Some(links @ [_, ..]) => links.iter().all(has_its_end),
+                _ => !fault.nodes().is_empty() && fault.nodes().iter().all(|node| is_its(node)),
+            };
+            if is_removed {
+                let results = fault.injection.iter().chain(&fault.heals).map(|report| report.at);
+                let events = results.chain([fault.requested]).chain(fault.heal_requested);
+                removed.extend(events.map(|at| at.index));
+            }
+            !is_removed
+        });
+        removed.extend(self.crashes.iter().filter(|it| is_its(&it.value.node)).map(|it| it.index));
+        faults.crashes.retain(|crash| !removed.contains(&crash.index));
+        faults.last_event = notes.iter().map(|note| note.index).rfind(|it| !removed.contains(it));
+        faults
+    }
+
     /// Iterates over the faults that took effect or may have.
     pub fn possible(&self) -> impl DoubleEndedIterator<Item = &Fault> + Clone {
         self.attempts.iter().filter(|fault| fault.is_possible())
@@ -267,9 +298,13 @@ impl Faults {
     }
 }
 
-/// The result of [`crate::History::faults`]. It is derived data, so comparisons and clones omit it.
+/// The results of [`crate::History::faults`] and [`crate::History::all_faults`]. They are derived
+/// data, so comparisons and clones omit them.
 #[derive(Debug, Default)]
-pub struct FaultCache(OnceLock<Faults>);
+pub struct FaultCache {
+    all: OnceLock<Faults>,
+    of_cluster: OnceLock<Faults>,
+}
 
 impl Clone for FaultCache {
     fn clone(&self) -> Self {
@@ -284,8 +319,12 @@ impl PartialEq for FaultCache {
 }
 
 impl FaultCache {
-    pub(crate) fn get(&self, notes: &[Note]) -> &Faults {
-        self.0.get_or_init(|| Faults::new(notes))
+    pub(crate) fn all(&self, notes: &[Note]) -> &Faults {
+        self.all.get_or_init(|| Faults::new(notes))
+    }
+
+    pub(crate) fn without(&self, application: &Declaration, notes: &[Note]) -> &Faults {
+        self.of_cluster.get_or_init(|| self.all(notes).without(application, notes))
     }
 }
 

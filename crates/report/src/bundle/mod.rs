@@ -116,6 +116,7 @@ impl<'a> Bundle<'a> {
     pub const fn needs_program(&self) -> bool {
         matches!(self.reproducer.cluster.system, SystemKind::Directory(_))
             || matches!(self.reproducer.client, ClientChoice::Exec(_))
+            || self.reproducer.cluster.app.is_some()
     }
 
     /// Returns the bundle's files as (relative path, contents). `rate` describes how often the
@@ -143,7 +144,8 @@ impl<'a> Bundle<'a> {
         };
         let client =
             if matches!(client, ClientChoice::Exec(_)) { " --client exec:COMMAND" } else { "" };
-        format!("highwater scenario run {SCENARIO_FILE} --system {system}{client}")
+        let app = if cluster.app.is_some() { " --app FILE" } else { "" };
+        format!("highwater scenario run {SCENARIO_FILE} --system {system}{client}{app}")
     }
 
     /// Returns an excerpt for each node that logged something relevant.

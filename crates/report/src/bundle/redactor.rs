@@ -60,6 +60,10 @@ impl Redactor {
         for path in cluster.kafka_home.iter().chain(&cluster.program).chain(upgrade) {
             self.add(&path.to_string_lossy(), PATH);
         }
+        let app_dir = cluster.app.as_ref().and_then(|app| app.file.parent());
+        if let Some(dir) = app_dir.filter(|dir| dir.is_absolute()) {
+            self.add(&dir.to_string_lossy(), PATH);
+        }
         let system = system_text(cluster.system, "");
         if matches!(cluster.system, SystemKind::Directory(_)) && system.starts_with('/') {
             self.add(&system, PATH);

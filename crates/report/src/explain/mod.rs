@@ -18,8 +18,8 @@ mod timeline;
 
 use std::fs::File;
 
-use checkers::internal::diagnosis::record_fate;
 pub use checkers::internal::diagnosis::{Basis, Diagnosis, diagnose};
+use checkers::internal::diagnosis::{application_record_fate, record_fate};
 use checkers::{Validity, Verdict};
 use history::History;
 pub use overview::overview_report;
@@ -90,6 +90,10 @@ pub fn explain(context: &Context, subject: Subject) -> Explanation {
                 (None, Some(cause_of(found).sentence))
             }
             (Some(found), _) => (Some(cause_of(found)), None),
+            (None, _) if subject.application_id.is_some() => {
+                let id = subject.application_id.as_deref().unwrap_or_default();
+                (application_record_fate(context.history, id).as_ref().map(cause_of), None)
+            }
             (None, Some(record)) => {
                 match record_fate(context.history, &record.partition, record.offset, record.value) {
                     Some(fate) => (Some(cause_of(&fate)), None),

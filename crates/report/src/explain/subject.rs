@@ -9,6 +9,7 @@ use checkers::{Example, Verdict};
 use history::{History, Sent};
 use serde::Serialize;
 
+use crate::application_events::{id_at, position_of};
 use crate::offset_events::{has_partition, log};
 
 /// Timelines of whole partitions are shown without being selected only for input within these limits.
@@ -42,6 +43,9 @@ pub struct Subject {
     pub(crate) cited: Vec<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub record: Option<Record>,
+    /// The id of the subject, if it is a record of an application.
+    #[serde(skip)]
+    pub(crate) application_id: Option<String>,
 }
 
 /// Resolves an anomaly name, cause id, partition, `PARTITION@OFFSET`, `PARTITION:ID` or record id.
@@ -107,6 +111,10 @@ impl Resolver<'_> {
             return Ok(vec![self.of_partition(text)]);
         }
         if let Some(subject) = self.of_anomaly(text) {
+            return Ok(vec![subject]);
+        }
+        // The rig's own workload may have a value that reads the same.
+        if let Some(subject) = self.of_application_id(text) {
             return Ok(vec![subject]);
         }
         let causes = self.diagnoses.chunks(1).filter(|one| one[0].cause == text);
@@ -180,7 +188,28 @@ impl Resolver<'_> {
 
     fn of_id(&self, partition: &str, id: &str) -> Vec<Subject> {
         let values = self.history.source.values_of(id).into_iter();
-        values.filter_map(|value| self.of_value(partition, value)).collect()
+        let input =
+            self.of_application_id(id).filter(|it| it.partition.as_deref() == Some(partition));
+        values.filter_map(|value| self.of_value(partition, value)).chain(input).collect()
+    }
+
+    fn of_application_id(&self, id: &str) -> Option<Subject> {
+        let (partition, offset) = position_of(self.history, id)?;
+        let is_named = |it: &Diagnosis| {
+            it.partition.as_deref() == Some(partition)
+                && it.ids.as_ref().is_some_and(|(first, last)| first == id || last == id)
+        };
+        let covers = |it: &Diagnosis| offset.is_some_and(|offset| it.covers(partition, offset));
+        let (name, id) = (partition.to_owned(), Some(id.to_owned()));
+        let record =
+            |offset| Record { partition: name.clone(), offset, value: None, id: id.clone() };
+        Some(Subject {
+            diagnoses: self.matching(|it| is_named(it) || covers(it)),
+            record: offset.map(record),
+            partition: Some(name),
+            application_id: id,
+            ..Subject::default()
+        })
     }
 
     fn of_value(&self, partition: &str, value: i64) -> Option<Subject> {
@@ -189,6 +218,10 @@ impl Resolver<'_> {
     }
 
     fn of_offset(&self, partition: &str, offset: i64) -> Subject {
+        let input = id_at(self.history, partition, offset);
+        if let Some(subject) = input.and_then(|id| self.of_application_id(id)) {
+            return subject;
+        }
         let record = records(self.history, partition).find(|(other, _)| *other == offset);
         self.of_record(partition, offset, record.map(|(_, value)| value))
     }

@@ -15,6 +15,7 @@ use serde::Serialize;
 
 use super::subject::Subject;
 use super::{broker_events, node_logs};
+use crate::application_events::{Selection, application_events};
 use crate::offset_events::{
     PartitionOffset, events_at, fault_event, log, sample_event, send_events,
 };
@@ -94,7 +95,16 @@ pub(super) fn timeline(context: &Context, subject: &Subject) -> Vec<Entry> {
     let sends = sends.filter(|sent| cited.contains(&history.op(sent.op).completed.into()));
     events.extend(sends.filter_map(|sent| send_events(history, sent).pop()));
     events.extend(cited_events(history, partition, &cited));
-    if let Some(record) = &subject.record {
+    if history.declared_application().is_some() && log(history, partition).is_none() {
+        let ends = diagnosis.iter().flat_map(|it| &it.ids).flat_map(|(first, last)| [first, last]);
+        let ids = ends.chain(&subject.application_id).map(String::as_str).collect();
+        let selection =
+            Selection { partition, ids, offset: None, window: window.clone(), cited: &cited };
+        events.extend(application_events(history, &selection));
+    }
+    // The record's own events extend to the final reads, and so would add every later fault.
+    let is_explained = subject.application_id.is_some() && subject.anomaly.is_some();
+    if let Some(record) = subject.record.as_ref().filter(|_| !is_explained) {
         events.extend(
             events_at(history, &PartitionOffset::new(partition, record.offset)).unwrap_or_default(),
         );

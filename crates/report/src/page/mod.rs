@@ -6,6 +6,7 @@
 //! | `rates.rs` | throughput, latency and consumer lag over time | yes |
 //! | `lanes.rs` | timeline of individual operations | yes |
 //! | `partitions.rs` | replicas, leaders, ISRs and consumers per partition | yes |
+//! | `application.rs` | an application's backlog and partition owners | yes |
 //! | `mod.rs` | assembles the page | yes |
 //! | `stored.rs` | the report of a stored run | no |
 //! | `svg.rs` | SVG chart | yes |
@@ -13,6 +14,7 @@
 //!
 //! Charts use uPlot, which is vendored in `uplot/` with its license.
 
+mod application;
 mod lanes;
 mod last_stable;
 mod partitions;
@@ -22,6 +24,7 @@ mod svg;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use application::{Application, application};
 use checkers::internal::diagnosis::anomaly_order::rank;
 use checkers::internal::diagnosis::history_lines::{by_line, source_of};
 use checkers::{CheckReport, Example, SHORTAGE, Validity, times_of};
@@ -87,6 +90,7 @@ struct Data<'a> {
     anomalies: Vec<AnomalyView<'a>>,
     faults: Vec<Fault<'a>>,
     errors: Vec<(String, u64)>,
+    application: Option<Application<'a>>,
     rates: Rates,
     lanes: Lanes,
     partitions: Vec<Partition>,
@@ -193,6 +197,7 @@ fn page(context: &Context, header: &Header) -> Result<String, serde_json::Error>
             })
             .collect(),
         errors: errors.collect(),
+        application: application(history),
         rates: rates(history),
         lanes: lanes(history, &cited),
         partitions: partitions(history, &affected),

@@ -214,6 +214,7 @@ function overview(parent) {
     });
     strip(parent, "Faults", names, items);
   }
+  if (run.application) application(parent, run.application);
   plot(parent, "Operations per second", [rates.t, rates.ok, rates.fail, rates.info], [line("ok", "ok"), line("fail", "fail", [6, 3]), line("indeterminate (may have taken effect)", "info", [2, 3])], { unit: "ops/s" });
   if (rates.p99.some((value) => value !== null)) {
     plot(parent, "Send latency", [rates.t, rates.p50, rates.p99, rates.max], [line("p50", "ok", null, " ms"), line("p99", "fail", [6, 3], " ms"), line("max", "info", [2, 3], " ms")], { unit: "ms", scale: { distr: 3 } });
@@ -236,6 +237,18 @@ function overview(parent) {
     const height = 40 + Math.max(total * 9, 60);
     strip(parent, "Operations (solid: ok, end mark: failed, hollow: indeterminate)" + left, rows, items, height);
   }
+}
+
+function application(parent, { t, undelivered, uncommitted, owners }) {
+  const series = [line("without an output", "ok"), ...(uncommitted.length > 0 ? [line("not committed", "info", [6, 3])] : [])];
+  const data = [t, undelivered, uncommitted].slice(0, series.length + 1);
+  plot(parent, "Application: acknowledged records that are outstanding", data, series, { unit: "records" });
+  const rows = Object.keys(owners);
+  const instances = [...new Set(Object.values(owners).flatMap((spans) => spans.map((span) => span[2])))].sort();
+  const items = rows.flatMap((name, row) => owners[name].map(([from, to, owner]) => [row, from, to, owner, { color: COLORS[instances.indexOf(owner) % COLORS.length], text: true }]));
+  const affected = run.findings.filter((finding) => rows.includes(finding.partition) && finding.acknowledged_ns);
+  items.push(...affected.map((finding) => [rows.indexOf(finding.partition), ...finding.acknowledged_ns.map((ns) => ns / 1e9), finding.extent, { color: "bad" }]));
+  if (items.length > 0) strip(parent, "Application: partition owners" + (affected.length > 0 ? "; solid bars mark the sends of affected records" : ""), rows, items);
 }
 
 function rowName(groups, lane) {

@@ -1,0 +1,16 @@
+//! What happened to the records of a user's application. `checks/application.rs` turns this into
+//! findings, and `diagnosis/application.rs` into causes.
+//!
+//! | file | purpose |
+//! |---|---|
+//! | `observations.rs` | the `application` events, indexed by id and by partition |
+//! | `fate.rs` | the final state of each id |
+//! | `order.rs` | order per key |
+//! | `failover.rs` | a mirror's unmirrored tail and translated offsets |
+//! | `ledger.rs` | the counts in `verdict.json` |
+
+pub(crate) mod failover;
+pub(crate) mod fate;
+pub(crate) mod ledger;
+pub(crate) mod observations;
+pub(crate) mod order;

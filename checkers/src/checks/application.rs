@@ -1,0 +1,365 @@
+//! Checks a user's application against its guarantee: `missing-output`, `duplicate-output`,
+//! `reordered-output`, `stalled-application` and `translated-offset-skip`. An input or output that
+//! the cluster lost is a `lost-write`.
+//!
+//! `application/fate.rs` states the evidence that each finding needs. An example covers a range of
+//! records, and each record counts as one occurrence.
+
+use std::fmt::Write as _;
+
+use history::History;
+use history::internal::application::{Guarantee, Mode, Settled};
+use history::source::printable;
+
+use super::checker::{Checker, overall};
+use crate::anomaly::AnomalyKind;
+use crate::application::failover::{self, Resumption};
+use crate::application::fate::{
+    Fate, Fates, Gap, Loss, Range, stalled_source, unconfirmed_idleness,
+};
+use crate::application::ledger::ApplicationLedger;
+use crate::application::observations::Observations;
+use crate::application::order::{self, Inversion};
+use crate::class::Class;
+use crate::findings::Findings;
+use crate::ledger::counted;
+use crate::order::Orders;
+use crate::verdict::Example;
+
+/// The checker's name, with which the ids of its checks start.
+pub(crate) const NAME: &str = "application";
+
+const DELIVERY: &str = "application.delivery";
+const ORDER: &str = "application.order";
+const PROGRESS: &str = "application.progress";
+const TRANSLATION: &str = "application.translated-offsets";
+
+/// The start of the reason if no output has a known id.
+pub(crate) const NOTHING_PROCESSED: &str = "the application processed no record";
+
+/// The number of lines that a message quotes from the end of a log.
+const LOG_LINES: usize = 5;
+
+pub(super) const CHECKER: Checker = overall(
+    NAME,
+    &[
+        AnomalyKind::DuplicateOutput,
+        AnomalyKind::LostWrite,
+        AnomalyKind::MissingOutput,
+        AnomalyKind::ReorderedOutput,
+        AnomalyKind::StalledApplication,
+        AnomalyKind::TranslatedOffsetSkip,
+    ],
+    check,
+);
+
+fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
+    let Some(fates) = Fates::new(history) else { return };
+    let seen = &fates.seen;
+    for range in fates.ranges() {
+        let Some(anomaly) = anomaly_of(seen, &range) else { continue };
+        let check = if range.fate == Fate::Pending { PROGRESS } else { DELIVERY };
+        findings.failed(check, anomaly.class(), anomaly, || example(seen, &range));
+        findings.count_more(anomaly, range.count - 1);
+    }
+    let resumptions = failover::resumptions(seen);
+    let ledger =
+        ApplicationLedger { failover: failover::ledger(&fates, &resumptions), ..ledger(&fates) };
+    if seen.records.iter().any(|record| record.has_output()) {
+        check_evidence(&fates, &ledger, findings);
+        check_order(seen, findings);
+        check_failover(seen, &resumptions, findings);
+    } else {
+        findings.unknown(Class::Safety, nothing_processed(seen));
+    }
+    findings.ledger.application = Some(ledger);
+}
+
+/// Returns the anomaly that `range` shows under the application's guarantee.
+pub(crate) fn anomaly_of(seen: &Observations<'_>, range: &Range<'_>) -> Option<AnomalyKind> {
+    match (range.fate, seen.declaration.guarantee) {
+        (Fate::Lost(Loss::Input | Loss::Output), _) => Some(AnomalyKind::LostWrite),
+        (Fate::Lost(_), Guarantee::AtMostOnce) | (Fate::Repeated, Guarantee::AtLeastOnce) => None,
+        (Fate::Lost(_), _) => Some(AnomalyKind::MissingOutput),
+        (Fate::Repeated, _) => Some(AnomalyKind::DuplicateOutput),
+        (Fate::Pending, _) => Some(AnomalyKind::StalledApplication),
+        _ => None,
+    }
+}
+
+/// Describes a range for which [`anomaly_of`] returns an anomaly.
+pub(crate) fn example(seen: &Observations<'_>, range: &Range<'_>) -> Example {
+    let Range { first, last, stream, .. } = range;
+    let (records, has) = (range.describe(), if range.count == 1 { "has" } else { "have" });
+    let mut ops = vec![first.completed().index, last.completed().index];
+    let text = match (range.fate, last.offset()) {
+        (Fate::Lost(Loss::Input), _) => {
+            ops.extend(seen.complete_input(first.stream).and_then(|read| read.end));
+            format!("the final read lacks {records}, which the cluster had acknowledged")
+        }
+        (Fate::Lost(Loss::Output | Loss::ExternalOutput), _) => {
+            ops.extend(first.live.first().map(|output| output.at.index));
+            let output = first.live.first().map(|it| it.describe()).unwrap_or_default();
+            format!(
+                "{records} {has} no output in the final read, although {output} had one earlier"
+            )
+        }
+        (Fate::Repeated, _) => {
+            let outputs = first.outputs_in_one_topic();
+            let outputs = || outputs.iter().take(2);
+            ops.extend(outputs().map(|output| output.at.index));
+            let places: Vec<String> = outputs().map(|output| output.describe()).collect();
+            let (id, places) = (printable(first.id), places.join(" and "));
+            format!("{records} {has} more than one output; id {id} is at {places}")
+        }
+        (Fate::Pending, _) => {
+            let wait = seen.wait_before_disaster();
+            ops.extend(wait.map(|(at, _)| at.index));
+            let idle = wait.map(|(_, settled)| idle_time(settled)).unwrap_or_default();
+            format!("{records} {has} no output, and the application made no progress for {idle}")
+        }
+        (_, None) => format!("{records} {has} no output, although the instance reported success"),
+        (_, Some(offset)) => {
+            let sample = stream.passing(offset).filter(|_| stream.committed() > Some(offset));
+            ops.extend(sample.map(|sample| sample.at.index));
+            let proof = match sample.and_then(|sample| sample.committed) {
+                Some(committed) => format!("the group committed offset {committed}"),
+                None => "later records of the partition have one".to_owned(),
+            };
+            format!("{records} {has} no output, although {proof}")
+        }
+    };
+    ops.sort_unstable();
+    ops.dedup();
+    let offsets = first.offset().into_iter().chain(last.offset().filter(|_| range.count > 1));
+    Example { ops, ..Example::new(first.stream, format!("{}: {text}.", first.stream)) }
+        .offsets(offsets)
+}
+
+pub(crate) fn idle_time(settled: &Settled) -> String {
+    let idle_ms = settled.timing.budget_ms.unwrap_or(settled.timing.waited_ms);
+    format!("{:.0} s", idle_ms as f64 / 1e3)
+}
+
+fn ledger(fates: &Fates<'_>) -> ApplicationLedger {
+    let seen = &fates.seen;
+    let mut ledger = ApplicationLedger {
+        mode: seen.declaration.mode.to_string(),
+        guarantee: seen.declaration.guarantee.to_string(),
+        ordered: seen.declaration.ordered,
+        ids: seen.records.len() as u64,
+        outputs_without_id: seen.without_id,
+        foreign_outputs: seen.foreign,
+        ..ApplicationLedger::default()
+    };
+    for (record, fate) in seen.records.iter().zip(&fates.of) {
+        ledger.stored_twice += u64::from(record.copies.len() > 1);
+        *match fate {
+            Fate::Delivered => &mut ledger.delivered,
+            Fate::Repeated => &mut ledger.repeated,
+            Fate::Lost(Loss::Input | Loss::Output | Loss::ReusedOffset) => {
+                &mut ledger.lost_by_cluster
+            }
+            Fate::Lost(Loss::Skipped) if fates.cluster_may_lose(record).is_some() => {
+                &mut ledger.lost_by_either
+            }
+            Fate::Lost(Loss::Skipped | Loss::ExternalOutput) => &mut ledger.lost_by_application,
+            Fate::Unmirrored => &mut ledger.unmirrored,
+            Fate::Unacknowledged => &mut ledger.unacknowledged,
+            Fate::Pending => &mut ledger.pending,
+            Fate::Unverified(_) => &mut ledger.unverified,
+        } += 1;
+    }
+    ledger
+}
+
+/// Passes the checks of delivery and progress if there is evidence for every record.
+fn check_evidence(fates: &Fates<'_>, ledger: &ApplicationLedger, findings: &mut Findings) {
+    let seen = &fates.seen;
+    let gap = seen.records.iter().zip(&fates.of).find_map(|(record, fate)| match fate {
+        Fate::Unverified(gap) => Some((record, *gap)),
+        _ => None,
+    });
+    let unverified = gap.map(|(record, gap)| {
+        let (records, id) = (counted(ledger.unverified, "record"), printable(record.id));
+        let reason = describe_gap(seen, record.stream, gap);
+        format!("{records} could not be verified, starting with id {id}: {reason}")
+    });
+    let pending = (ledger.pending > 0)
+        .then(|| format!("the application had not reached {}", counted(ledger.pending, "record")));
+    match seen.output_problem().or(unverified).or(pending).or_else(|| unexposed(seen)) {
+        Some(reason) => findings.inconclusive(DELIVERY, Class::Safety, reason),
+        None => findings.passed(DELIVERY, Class::Safety),
+    }
+    if let Some(example) = silent_source(seen) {
+        findings.failed(PROGRESS, Class::Liveness, AnomalyKind::StalledApplication, || example);
+    } else if ledger.unverified == 0 {
+        findings.passed(PROGRESS, Class::Liveness);
+    }
+}
+
+/// Describes a source that has stalled.
+pub(crate) fn silent_source(seen: &Observations<'_>) -> Option<Example> {
+    let (report, (at, settled)) = stalled_source(seen).zip(seen.waits.last().copied())?;
+    let text = format!("The source reported no id within {} of the recovery.", idle_time(settled));
+    Some(Example { ops: vec![report.index, at.index], text, ..Example::default() })
+}
+
+fn describe_gap(seen: &Observations<'_>, partition: &str, gap: Gap) -> String {
+    match gap {
+        Gap::OutputRead => "the outputs were not read".to_owned(),
+        Gap::InputRead => format!("the final read of {partition} does not cover it"),
+        Gap::Wait(index) => {
+            let wait = seen.waits.iter().find(|(at, _)| at.index == index);
+            let reason = wait.and_then(|wait| unconfirmed_idleness(seen, *wait));
+            format!("it has no output, but {} (index {index})", reason.unwrap_or_default())
+        }
+        Gap::Unidentified => format!("it has no output, but {}", unidentified(seen)),
+        Gap::Position => {
+            "without committed offsets, it may have been dropped or not yet consumed".to_owned()
+        }
+    }
+}
+
+/// Returns why the run does not test the application under faults, if it had any.
+fn unexposed(seen: &Observations<'_>) -> Option<String> {
+    let last_fault = seen.history.all_faults().last_verified()?;
+    let mut records = seen.records.iter();
+    let first = records.find(|it| it.acknowledged_offset().is_some() || it.reports > 0)?;
+    (first.started.index > last_fault).then(|| {
+        format!("the application got its first record after the last fault (index {last_fault})")
+    })
+}
+
+fn unidentified(seen: &Observations<'_>) -> String {
+    let without_id = (seen.without_id > 0)
+        .then(|| format!("no id was found in {}", counted(seen.without_id, "output")));
+    let foreign = seen.first_foreign.map(|id| {
+        let outputs = counted(seen.foreign, "output");
+        format!("{outputs} had an unknown id, such as `{}`", printable(id))
+    });
+    let parts: Vec<String> = without_id.into_iter().chain(foreign).collect();
+    format!("{}; check the `id` keys of the application's file", parts.join(" and "))
+}
+
+fn nothing_processed(seen: &Observations<'_>) -> String {
+    let mut reason = NOTHING_PROCESSED.to_owned();
+    let detail = if seen.without_id + seen.foreign > 0 {
+        Some(unidentified(seen))
+    } else if seen.records.is_empty() && seen.declaration.mode == Mode::Source {
+        Some("it printed no id".to_owned())
+    } else {
+        seen.output_problem()
+    };
+    let _ = write!(reason, "{}", detail.map(|it| format!(": {it}")).unwrap_or_default());
+    if let Some(state) = seen.waits.last().and_then(|(_, settled)| instance_state(settled)) {
+        let _ = write!(reason, ". {state}");
+    }
+    reason
+}
+
+/// Describes the nodes that were not running, and quotes the end of one log. Prefers the log of
+/// such a node.
+pub(crate) fn instance_state(settled: &Settled) -> Option<String> {
+    let exited = settled.exited.iter();
+    let mut sentences: Vec<String> = exited
+        .map(|(node, state)| format!("{node} was not running: {}", printable(state)))
+        .collect();
+    let logs = settled.logs.iter().filter(|(_, log)| !log.trim().is_empty());
+    if let Some((node, log)) = logs.min_by_key(|(node, _)| !settled.exited.contains_key(*node)) {
+        let lines = log.lines().map(str::trim).filter(|line| !line.is_empty());
+        let mut lines: Vec<String> = lines.rev().take(LOG_LINES).map(printable).collect();
+        lines.reverse();
+        sentences.push(format!("The log of {node} ends with: {}", lines.join(" | ")));
+    }
+    (!sentences.is_empty()).then(|| sentences.join(". "))
+}
+
+fn check_order(seen: &Observations<'_>, findings: &mut Findings) {
+    if !seen.declaration.ordered {
+        return;
+    }
+    // An incomplete read may lack the first output of a record.
+    if let Some(problem) = seen.output_problem() {
+        return findings.inconclusive(ORDER, Class::Safety, problem);
+    }
+    let comparison = order::compare(seen);
+    for inversion in &comparison.inversions {
+        findings.failed(ORDER, Class::Safety, AnomalyKind::ReorderedOutput, || inverted(inversion));
+    }
+    let mut inputs = seen.streams.iter().filter(|(_, stream)| !stream.records.is_empty());
+    if let Some((partition, _)) = inputs.find(|(name, _)| seen.complete_input(name).is_none()) {
+        findings.inconclusive(ORDER, Class::Safety, format!("{partition} was not read back"));
+    } else if comparison.compared == 0 {
+        let reason = "no two records with the same key reached the same output".to_owned();
+        findings.inconclusive(ORDER, Class::Safety, reason);
+    } else {
+        findings.passed(ORDER, Class::Safety);
+    }
+}
+
+pub(crate) fn inverted(inversion: &Inversion<'_>) -> Example {
+    let Inversion { earlier: (earlier, late_output), later: (later, early_output) } = inversion;
+    let offsets = [earlier, later].map(|record| record.offset().unwrap_or_default());
+    let text = format!(
+        "{}: id {} at offset {} precedes id {} at offset {} and has the same key, `{}`, but they \
+         first appear at {} and {}.",
+        earlier.stream,
+        printable(earlier.id),
+        offsets[0],
+        printable(later.id),
+        offsets[1],
+        printable(earlier.key),
+        late_output.describe(),
+        early_output.describe(),
+    );
+    let events = [earlier.completed(), later.completed(), late_output.at, early_output.at];
+    let events = events.into_iter().filter_map(|at| u32::try_from(at.index).ok());
+    Example::new(earlier.stream, text).offsets(offsets).lines(events)
+}
+
+fn check_failover(seen: &Observations<'_>, all: &[Resumption<'_>], findings: &mut Findings) {
+    if !seen.declaration.failover {
+        return;
+    }
+    if seen.disaster.is_none() {
+        let reason = "the run ended before the source cluster was killed".to_owned();
+        return findings.inconclusive(DELIVERY, Class::Safety, reason);
+    }
+    let problem = if seen.translated.is_empty() {
+        let reason = "no consumer group was followed".to_owned();
+        return findings.skipped(TRANSLATION, Class::Safety, reason);
+    } else if all.is_empty() {
+        Some("the target cluster has no offset for the consumer group".to_owned())
+    } else {
+        seen.output_problem()
+    };
+    if let Some(problem) = problem {
+        return findings.inconclusive(TRANSLATION, Class::Safety, problem);
+    }
+    findings.passed(TRANSLATION, Class::Safety);
+    for resumption in all {
+        let Some(example) = skipped(resumption) else { continue };
+        findings.failed(TRANSLATION, Class::Safety, AnomalyKind::TranslatedOffsetSkip, || example);
+        findings.count_more(AnomalyKind::TranslatedOffsetSkip, resumption.skipped.len() as u64 - 1);
+    }
+}
+
+/// Describes the records that a translated offset skips, if any.
+pub(crate) fn skipped(resumption: &Resumption<'_>) -> Option<Example> {
+    let Resumption { at, translated, offset, skipped, .. } = resumption;
+    let (first, last) = skipped.first().zip(skipped.last())?;
+    let text = format!(
+        "{}: group {} had committed at most offset {}, but resumes {} at offset {offset}, which \
+         skips {}, starting with id {}.",
+        translated.input,
+        printable(&translated.group),
+        translated.committed,
+        translated.output,
+        counted(skipped.len() as u64, "unconsumed record"),
+        printable(first.id),
+    );
+    let ops = vec![first.completed().index, at.index];
+    let offsets = first.offset().into_iter().chain(last.offset());
+    Some(Example { ops, ..Example::new(&translated.input, text) }.offsets(offsets))
+}

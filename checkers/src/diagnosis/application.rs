@@ -1,0 +1,502 @@
+//! Determines why an application's records were lost, repeated, reordered or left unprocessed.
+//!
+//! The rig sees an application only from outside: its committed offsets and partition owners a few
+//! times a second, and its outputs. A cause is observed if those samples show it, and inferred if a
+//! fault merely fits in time.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use history::internal::application::Mode;
+use history::internal::fault::Moment;
+use history::{Effect, History};
+
+use super::faults::Fault;
+use super::finding::{Basis, Conclusion, Diagnosis};
+use crate::anomaly::AnomalyKind;
+use crate::application::fate::{Fate, Fates, Loss, Range};
+use crate::application::observations::{Record, Sample};
+use crate::application::order::Inversion;
+use crate::application::{failover, order};
+use crate::checks::application::{NAME, anomaly_of, example, idle_time, instance_state};
+use crate::checks::application::{inverted, silent_source, skipped};
+use crate::verdict::{Example, Verdict};
+
+/// How long a record or an offset may stay in a client's buffer: Kafka's default
+/// `auto.commit.interval.ms`.
+const BUFFER_NS: u64 = 5_000_000_000;
+
+/// Returns true if the application's checker reported `example`.
+pub(super) fn is_of_application(example: &Example) -> bool {
+    example.check.as_ref().and_then(|check| check.split_once('.')).is_some_and(|it| it.0 == NAME)
+}
+
+/// Returns one diagnosis for each range of records that violates the application's guarantee,
+/// starting with losses and with the cause that affects the most records.
+pub(super) fn diagnose(history: &History, verdict: &Verdict) -> Vec<Diagnosis> {
+    let is_broken = |anomaly: AnomalyKind| {
+        verdict.broken().any(|name| name == anomaly.name())
+            && verdict
+                .checkers
+                .get(NAME)
+                .is_some_and(|it| it.anomalies.iter().any(|name| name == anomaly.name()))
+    };
+    let Some(fates) = Fates::new(history) else { return Vec::new() };
+    let (seen, run) = (&fates.seen, Run::new(&fates));
+    let mut found: Vec<(u64, Diagnosis)> = Vec::new();
+    for range in fates.ranges() {
+        if let Some(anomaly) = anomaly_of(seen, &range).filter(|it| is_broken(*it)) {
+            found.push((range.count, run.of_range(&range, anomaly)));
+        }
+    }
+    if is_broken(AnomalyKind::ReorderedOutput) {
+        let inversions = order::compare(seen).inversions;
+        found.extend(inversions.iter().map(|inversion| (1, run.of_inversion(inversion))));
+    }
+    if is_broken(AnomalyKind::TranslatedOffsetSkip) {
+        for example in failover::resumptions(seen).iter().filter_map(skipped) {
+            let text = "The mirror translated the group's offset too far.";
+            let conclusion = Conclusion::new("mirror.offset-too-far", Basis::Observed, text);
+            found.push((1, with_example(conclusion, AnomalyKind::TranslatedOffsetSkip, &example)));
+        }
+    }
+    if let Some(example) =
+        silent_source(seen).filter(|_| is_broken(AnomalyKind::StalledApplication))
+    {
+        found.push((1, with_example(run.stall(""), AnomalyKind::StalledApplication, &example)));
+    }
+    let mut totals: BTreeMap<String, u64> = BTreeMap::new();
+    for (count, diagnosis) in &found {
+        *totals.entry(diagnosis.cause.clone()).or_default() += count;
+    }
+    found.sort_by_cached_key(|(count, it)| {
+        (it.lost_writes == 0, Reverse(totals[&it.cause]), it.cause.clone(), Reverse(*count))
+    });
+    found.into_iter().map(|(_, diagnosis)| diagnosis).collect()
+}
+
+/// Describes what happened to the application's record `id`.
+pub fn application_record_fate(history: &History, id: &str) -> Option<Diagnosis> {
+    let fates = Fates::new(history)?;
+    let position = fates.seen.records.iter().position(|record| record.id == id)?;
+    let record = &fates.seen.records[position];
+    let outputs: Vec<String> = record.outputs.iter().map(|output| output.describe()).collect();
+    let summary = match fates.of[position] {
+        Fate::Delivered | Fate::Repeated if outputs.is_empty() => {
+            "Its output was seen during the run, but the final read is incomplete".to_owned()
+        }
+        Fate::Delivered | Fate::Repeated => format!("Its output is at {}", outputs.join(" and ")),
+        Fate::Lost(_) => "The record was lost".to_owned(),
+        Fate::Unmirrored => "The source cluster was lost before the record was mirrored".to_owned(),
+        Fate::Unacknowledged => "It has no output, but its send was not acknowledged".to_owned(),
+        Fate::Pending => "The application stalled before it reached the record".to_owned(),
+        Fate::Unverified(_) => "The history does not show what happened to the record".to_owned(),
+    };
+    let outputs = record.outputs.iter().map(|output| output.at.index);
+    let events = outputs.chain([record.completed().index]).collect();
+    Some(Diagnosis { summary, events, ..Diagnosis::default() })
+}
+
+/// Returns a diagnosis that states `example` and then `conclusion`.
+fn with_example(conclusion: Conclusion, anomaly: AnomalyKind, example: &Example) -> Diagnosis {
+    let summary = format!("{} {}", example.text, conclusion.text).trim_end().to_owned();
+    let conclusion = conclusion.citing(example.ops.iter().copied());
+    Diagnosis {
+        summary,
+        offsets: example.offsets.first().copied().zip(example.offsets.last().copied()),
+        ..conclusion.into_diagnosis(anomaly.name(), example.key.as_deref())
+    }
+}
+
+/// The end of an instance's process.
+struct Stop<'a> {
+    instance: &'a str,
+    /// The process ended between these events.
+    from: Moment,
+    to: Moment,
+    /// A verb phrase, such as `was killed`.
+    how: &'static str,
+}
+
+struct Run<'a> {
+    fates: &'a Fates<'a>,
+    /// Ordered by `to`.
+    stops: Vec<Stop<'a>>,
+}
+
+impl<'a> Run<'a> {
+    fn new(fates: &'a Fates<'a>) -> Self {
+        let faults = fates.seen.history.all_faults();
+        let mut stops = Vec::new();
+        for fault in faults.with_effects(&[Effect::Crash, Effect::Shutdown]) {
+            let how = if fault.has_any(&[Effect::Crash]) { "was killed" } else { "was stopped" };
+            let (from, to) = (fault.requested, fault.injected());
+            stops.extend(fault.nodes().iter().map(|instance| Stop { instance, from, to, how }));
+        }
+        stops.extend(faults.crashes.iter().map(|crash| {
+            let at = Moment { index: crash.index, time_ns: crash.time_ns };
+            Stop { instance: &crash.value.node, from: at, to: at, how: "exited by itself" }
+        }));
+        let instances = &fates.seen.declaration.instances;
+        stops.retain(|stop| instances.iter().any(|instance| instance == stop.instance));
+        stops.sort_by_key(|stop| stop.to);
+        Self { fates, stops }
+    }
+
+    fn of_range(&self, range: &Range<'_>, anomaly: AnomalyKind) -> Diagnosis {
+        let Range { first, last, .. } = range;
+        let (example, records) = (example(&self.fates.seen, range), range.describe());
+        let observed = |cause, text| Conclusion::new(cause, Basis::Observed, text);
+        let mut conclusion = match range.fate {
+            Fate::Lost(Loss::Input) => observed(
+                "cluster.lost-input",
+                format!(
+                    "The cluster acknowledged {records} and then lost the data. The application \
+                     is not at fault."
+                ),
+            ),
+            Fate::Lost(Loss::Output) => observed(
+                "cluster.lost-output",
+                format!(
+                    "The application delivered {records}, and the cluster then lost its output."
+                ),
+            ),
+            Fate::Lost(Loss::ExternalOutput) => observed(
+                "service.lost-output",
+                format!(
+                    "The application delivered {records}, but its output later disappeared from \
+                     the store or target cluster."
+                ),
+            ),
+            Fate::Lost(Loss::ReusedOffset) => Conclusion::new(
+                "cluster.reused-offsets",
+                Basis::Inferred,
+                format!(
+                    "The cluster lost acknowledged records and reused their offsets, so the \
+                     application may have been past {records} before they were written."
+                ),
+            ),
+            Fate::Lost(Loss::Skipped) => self.skip(range),
+            Fate::Repeated => self.repetition(range),
+            _ => self.stall(&records),
+        };
+        if matches!(range.fate, Fate::Lost(Loss::Skipped) | Fate::Repeated) {
+            conclusion = self.qualified(conclusion, first);
+        }
+        // The first sightings date a repetition better than the final read does.
+        let is_dated = range.fate == Fate::Repeated && first.live.len() > 1;
+        let events =
+            example.ops.into_iter().filter(|it| !is_dated || *it <= last.completed().index);
+        let is_lost = matches!(range.fate, Fate::Lost(_));
+        Diagnosis {
+            offsets: range.offsets(),
+            lost_writes: if is_lost { range.count } else { 0 },
+            ids: Some((first.id.to_owned(), last.id.to_owned())),
+            acknowledged_ns: Some((first.completed().time_ns, last.completed().time_ns)),
+            ..conclusion.citing(events).into_diagnosis(anomaly.name(), Some(first.stream))
+        }
+    }
+
+    /// Keeps a conclusion from blaming the application for what the cluster was permitted to do.
+    fn qualified(&self, mut conclusion: Conclusion, record: &Record<'_>) -> Conclusion {
+        let Some(permission) = self.fates.cluster_may_lose(record) else { return conclusion };
+        if conclusion.basis == Basis::Observed {
+            conclusion.basis = Basis::Inferred;
+        }
+        conclusion.text = format!(
+            "{} The cluster may be at fault instead: {} permits it to lose committed records and \
+             offsets.",
+            conclusion.text, permission.cause
+        );
+        conclusion.citing(permission.evidence)
+    }
+
+    /// Iterates over the stops that may have hit the instance which had the range, after its last
+    /// record was sent.
+    fn stops_after(&self, range: &Range<'_>) -> impl Iterator<Item = &Stop<'a>> {
+        let first = self.stops.partition_point(|stop| stop.to < range.last.started);
+        self.stops[first..].iter().filter(move |stop| {
+            let owner = range.stream.split(stop.from).0.last().and_then(|sample| sample.owner);
+            let reporter = (range.last.reports > 0).then_some(range.last.stream);
+            reporter.or(owner).is_none_or(|owner| owner == stop.instance)
+        })
+    }
+
+    /// Returns a fault that was active in the interval, other than one that only stops instances.
+    /// Prefers one on a service.
+    fn disturbance(&self, from: Moment, to_ns: u64) -> Option<&'a Fault> {
+        let (seen, from_ns) = (&self.fates.seen, from.time_ns);
+        let targets =
+            |fault: &Fault, names: &[String]| fault.nodes().iter().any(|node| names.contains(node));
+        let faults = seen.history.all_faults().possible().filter(|fault| {
+            let stops_instance = fault.has_any(&[Effect::Crash, Effect::Shutdown])
+                && targets(fault, &seen.declaration.instances);
+            !stops_instance && fault.overlaps(from_ns, to_ns.max(from_ns))
+        });
+        faults.min_by_key(|fault| !targets(fault, &seen.declaration.services))
+    }
+
+    fn skip(&self, range: &Range<'_>) -> Conclusion {
+        let (records, mode) = (range.describe(), self.fates.seen.declaration.mode);
+        let found = if mode == Mode::Source {
+            self.early_report(range).or_else(|| self.ignored_failure(range))
+        } else {
+            let early_commit = self.early_commit(range);
+            match early_commit {
+                Some(conclusion) if conclusion.basis == Basis::Observed => Some(conclusion),
+                _ => self
+                    .offset_reset(range)
+                    .or(early_commit)
+                    .or_else(|| self.ignored_failure(range)),
+            }
+        };
+        found.unwrap_or_else(|| {
+            let idle = self.fates.seen.waits.last().map(|(_, settled)| idle_time(settled));
+            let text = match (mode, idle.filter(|_| range.next.is_none())) {
+                (Mode::Source, _) => format!(
+                    "{} reported {records}, but no output has the id. No fault explains it.",
+                    range.last.stream
+                ),
+                (_, Some(idle)) => format!(
+                    "The application consumed {records}, but had delivered nothing for {idle} when \
+                     the run ended. No fault explains it. If it holds records for longer, raise \
+                     `patience`."
+                ),
+                (_, None) => format!(
+                    "The application went past {records} without an output. No fault explains it, \
+                     so it may filter or reject such records."
+                ),
+            };
+            Conclusion::new("missing-output.unexplained", Basis::Unknown, text)
+        })
+    }
+
+    /// Matches an instance that stopped after it had committed past the range.
+    fn early_commit(&self, range: &Range<'_>) -> Option<Conclusion> {
+        const CAUSE: &str = "application.commit-before-output";
+        let (last, records) = (range.last.offset()?, range.describe());
+        let next_output = range.next.and_then(|next| next.live.first());
+        let mut stops = self.stops_after(range).take_while(|stop| {
+            next_output.is_none_or(|it| stop.from.time_ns < it.at.time_ns.saturating_add(BUFFER_NS))
+        });
+        let Some(passing) = range.stream.passing(last) else {
+            let stop = stops.next().filter(|stop| is_soon_after(range.last.started, stop.from))?;
+            let text = format!(
+                "{} {} just after the send of {records}. It had probably stored its position \
+                 before \
+                 it delivered them.",
+                stop.instance, stop.how
+            );
+            return Some(Conclusion::new(CAUSE, Basis::Inferred, text).citing([stop.to.index]));
+        };
+        stops.find_map(|stop| {
+            // The last commit of an instance may be sampled only after its end.
+            let (before, after) = range.stream.split(stop.to);
+            let later =
+                after.iter().find(|it| it.committed != before.last().and_then(|it| it.committed));
+            let mut samples = before.last().into_iter().chain(later);
+            let resumes = |sample: &&Sample<'_>| {
+                let next = range.next.and_then(Record::offset).unwrap_or(i64::MAX);
+                sample.committed.is_some_and(|committed| last < committed && committed <= next)
+            };
+            let (sample, basis) = match samples.find(resumes) {
+                Some(sample) => (sample, Basis::Observed),
+                None if passing.at.time_ns.abs_diff(stop.to.time_ns) < BUFFER_NS => {
+                    (passing, Basis::Inferred)
+                }
+                None => return None,
+            };
+            let text = format!(
+                "{} committed offset {} before it delivered {records}, and then {}. The next \
+                 consumer resumed after them. Commit an offset only once its output is stored.",
+                stop.instance, sample.committed?, stop.how
+            );
+            Some(Conclusion::new(CAUSE, basis, text).citing([sample.at.index, stop.to.index]))
+        })
+    }
+
+    /// Matches a partition that got a new consumer before its group had committed any offset.
+    fn offset_reset(&self, range: &Range<'_>) -> Option<Conclusion> {
+        let samples = &range.stream.samples;
+        let commit = samples.partition_point(|sample| sample.highest.is_none());
+        let first_commit = samples.get(commit).filter(|it| it.committed > range.last.offset())?;
+        let is_restarted = self.stops.first().is_some_and(|stop| stop.to < range.last.started);
+        let is_moved = samples.first()?.owner != first_commit.owner;
+        (is_restarted || is_moved).then(|| {
+            let text = format!(
+                "The partition got a new consumer before the group had committed an offset, and it \
+                 started after {}. Set auto.offset.reset=earliest.",
+                range.describe()
+            );
+            Conclusion::new("application.offset-reset", Basis::Inferred, text)
+                .citing([first_commit.at.index])
+        })
+    }
+
+    /// Matches a source that stopped just after its report.
+    fn early_report(&self, range: &Range<'_>) -> Option<Conclusion> {
+        let stop = self.stops_after(range).next();
+        let stop = stop.filter(|stop| is_soon_after(range.last.started, stop.from))?;
+        // A later id that the same process delivered shows that the stop did not cut this one off.
+        range.next.is_none_or(|next| stop.from < next.started).then(|| {
+            let text = format!(
+                "{} reported {} as written, and {} before the cluster had them. Report a record \
+                 only once it is acknowledged.",
+                stop.instance,
+                range.describe(),
+                stop.how
+            );
+            Conclusion::new("application.report-before-ack", Basis::Inferred, text)
+                .citing([stop.to.index])
+        })
+    }
+
+    fn ignored_failure(&self, range: &Range<'_>) -> Option<Conclusion> {
+        let next_output = range.next.and_then(|next| next.live.first()).map(|output| output.at);
+        let commit = range.last.offset().and_then(|last| range.stream.passing(last));
+        let passed = next_output.or(commit.map(|sample| sample.at));
+        let to_ns =
+            passed.map_or(range.last.started.time_ns.saturating_add(BUFFER_NS), |it| it.time_ns);
+        let fault = self.disturbance(range.first.started, to_ns)?;
+        let text = format!(
+            "The application went past {} during {}. It probably ignored a failed write, or did \
+             not wait for a durable one (acks=all).",
+            range.describe(),
+            describe(fault)
+        );
+        let conclusion = Conclusion::new("application.failed-write-ignored", Basis::Inferred, text);
+        Some(conclusion.citing([fault.injected().index]))
+    }
+
+    fn repetition(&self, range: &Range<'_>) -> Conclusion {
+        let Range { first, last, .. } = range;
+        let records = range.describe();
+        if first.reports > 1 {
+            let text = format!(
+                "The application reported {records} more than once. It wrote them again, or its \
+                 ids \
+                 are not unique across instances and restarts."
+            );
+            return Conclusion::new("application.id-reported-twice", Basis::Observed, text);
+        }
+        let again = last.live.get(1).map_or(Moment::NEVER, |output| output.at);
+        let found =
+            self.replay_after_stop(range, again).or_else(|| replay_after_move(range, again));
+        let found = found.or_else(|| {
+            let fault = self.disturbance(first.started, again.time_ns)?;
+            let text = format!(
+                "The application delivered {records} again after {}. It probably retried a write \
+                 that had succeeded, or could not commit its offsets.",
+                describe(fault)
+            );
+            let conclusion =
+                Conclusion::new("application.retry-after-fault", Basis::Inferred, text);
+            Some(conclusion.citing([fault.injected().index]))
+        });
+        let found = found.unwrap_or_else(|| {
+            let text = format!(
+                "The application delivered {records} more than once. No fault explains it."
+            );
+            Conclusion::new("duplicate-output.unexplained", Basis::Unknown, text)
+        });
+        found.citing(first.live.iter().take(2).map(|output| output.at.index))
+    }
+
+    /// Matches an instance that stopped before it had committed past the range.
+    fn replay_after_stop(&self, range: &Range<'_>, again: Moment) -> Option<Conclusion> {
+        let stop = self.stops_after(range).next().filter(|stop| stop.from < again)?;
+        let sample = range.stream.split(stop.from).0.last();
+        let committed = sample.and_then(|sample| sample.committed);
+        if committed > range.last.offset() {
+            return None;
+        }
+        let position = committed.map(|it| format!(" with its committed offset at {it}"));
+        let text = format!(
+            "{} delivered {}, and then {}{}. The next consumer delivered them again. Exactly-once \
+             needs the output and the offset in one transaction, or an idempotent write.",
+            stop.instance,
+            range.describe(),
+            stop.how,
+            position.unwrap_or_default(),
+        );
+        let basis = if sample.is_some() { Basis::Observed } else { Basis::Inferred };
+        let events = sample.map(|sample| sample.at.index).into_iter().chain([stop.to.index]);
+        Some(Conclusion::new("application.replay-after-stop", basis, text).citing(events))
+    }
+
+    /// `records` describes the pending inputs, or is empty for a source.
+    fn stall(&self, records: &str) -> Conclusion {
+        let wait = self.fates.seen.wait_before_disaster();
+        let pending = wait.filter(|_| !records.is_empty()).map(|(_, settled)| {
+            format!(
+                "All faults were healed, but the application made no progress for {} and did not \
+                 reach {records}. The topic still holds them, so they are not lost.",
+                idle_time(settled)
+            )
+        });
+        let state = wait.and_then(|(_, settled)| instance_state(settled));
+        let text = pending.into_iter().chain(state).collect::<Vec<_>>().join(" ");
+        let healed = self.fates.seen.history.all_faults().last_verified().unwrap_or(0);
+        let restart = self.stops.last().filter(|stop| stop.to.index > healed);
+        if restart.is_some() || wait.is_some_and(|(_, settled)| !settled.exited.is_empty()) {
+            Conclusion::new("application.exited", Basis::Observed, text)
+                .citing(restart.map(|stop| stop.to.index))
+        } else {
+            Conclusion::new("application.stalled", Basis::Observed, text)
+        }
+    }
+
+    fn of_inversion(&self, inversion: &Inversion<'_>) -> Diagnosis {
+        let (earlier, later) = (inversion.earlier.0, inversion.later.0);
+        let delivered = earlier.live.first().map_or(later.completed(), |output| output.at);
+        let mut faults = self.fates.seen.history.all_faults().possible();
+        let conclusion = match faults
+            .find(|it| it.overlaps(earlier.started.time_ns, delivered.time_ns))
+        {
+            Some(fault) => {
+                let text = format!(
+                    "They were in flight during {}. The application probably retried the earlier \
+                     one, or processes a key's records concurrently.",
+                    describe(fault)
+                );
+                Conclusion::new("application.reordered-in-fault", Basis::Inferred, text)
+                    .citing([fault.injected().index])
+            }
+            None => Conclusion::new(
+                "application.concurrent-processing",
+                Basis::Inferred,
+                "No fault was active, so the application probably processes a key's records \
+                 concurrently.",
+            ),
+        };
+        let conclusion = self.qualified(conclusion, earlier);
+        with_example(conclusion, AnomalyKind::ReorderedOutput, &inverted(inversion))
+    }
+}
+
+/// Matches a partition that changed its owner before the group had committed past the range.
+fn replay_after_move(range: &Range<'_>, again: Moment) -> Option<Conclusion> {
+    let (before, after) = range.stream.split(range.last.started);
+    let owner = before.last().or(after.first())?.owner?;
+    let mut uncommitted = after.iter().take_while(|it| it.at < again);
+    let moved =
+        uncommitted.find(|it| it.owner != Some(owner) || it.committed > range.last.offset())?;
+    let successor = moved.owner.filter(|successor| *successor != owner)?;
+    let text = format!(
+        "The partition moved from {owner} to {successor} before the group had committed past {}, \
+         and both delivered them. Exactly-once needs the output and the offset in one transaction, \
+         or an idempotent write.",
+        range.describe()
+    );
+    let conclusion = Conclusion::new("application.replay-after-rebalance", Basis::Inferred, text);
+    Some(conclusion.citing([moved.at.index]))
+}
+
+const fn is_soon_after(earlier: Moment, later: Moment) -> bool {
+    later.time_ns.saturating_sub(earlier.time_ns) < BUFFER_NS
+}
+
+fn describe(fault: &Fault) -> String {
+    let targets = fault.describe_targets().map(|targets| format!(" ({targets})"));
+    format!("the {} fault{}", fault.name, targets.unwrap_or_default())
+}
