@@ -7,6 +7,7 @@ use cluster::no_such;
 use serde::{Deserialize, Serialize};
 
 use crate::faults as f;
+use crate::partition::PartitionKind;
 use crate::spec::{FaultSpec, Victims};
 
 /// All faults, in display order.
@@ -40,6 +41,16 @@ pub(crate) static CATALOG: &[&FaultSpec] = &[
     &f::failpoint::HOLD,
     &f::failpoint::HALT,
     &f::failpoint::THROW,
+];
+
+/// The faults that need only a node's process and network, and so can target an auxiliary node.
+static FOR_AUXILIARY_NODES: [&FaultSpec; 6] = [
+    &f::kill::FAULT,
+    &f::stop::FAULT,
+    &f::pause::FAULT,
+    &f::partition::FAULT,
+    &f::slow::FAULT,
+    &f::impair::FAULT,
 ];
 
 /// Returns the user-facing name of the fault that histories and plans call `name`.
@@ -85,6 +96,21 @@ impl FaultKind {
     #[doc(hidden)]
     pub fn is_failpoint(self) -> bool {
         self.spec().steps.iter().any(|form| form.pattern.contains(" of METHOD"))
+    }
+
+    /// Checks that the fault, with this shape, can target an instance or a service.
+    pub(crate) fn check_auxiliary(self, shape: Option<PartitionKind>) -> Result<(), String> {
+        let (what, known) = match shape {
+            Some(shape) => (
+                shape.to_string(),
+                PartitionKind::FOR_AUXILIARY_NODES.map(|it| it.to_string()).into(),
+            ),
+            None => (self.to_string(), Vec::from(FOR_AUXILIARY_NODES.map(|it| it.name.to_owned()))),
+        };
+        if known.contains(&what) {
+            return Ok(());
+        }
+        Err(format!("`{what}` cannot target an instance or a service; use {}", known.join(", ")))
     }
 
     pub fn has_effect(self, effect: history::Effect) -> bool {

@@ -11,7 +11,7 @@ use crate::fault::Fault;
 use crate::faults::intercept::check_error_is_plausible;
 use crate::faults::intercept_clients::check_error_is_transient;
 use crate::form::{Arguments, StepContext, StepForm};
-use crate::selector::{Names, Selector, endpoints, nodes};
+use crate::selector::{MIXED_NODES, Names, Selector, endpoints, fault_nodes};
 use crate::situation::Situation;
 use crate::spec::{HealedBy, Needs};
 use crate::synonyms::canonical_step;
@@ -36,6 +36,18 @@ fn find_form(verb: &str, names_clients: bool, names_side: bool) -> Option<(Fault
         let takes_side = fault.spec().steps[*form].pattern.contains(" SIDE ");
         (fault.intercepts_clients() != names_clients, takes_side != names_side)
     })
+}
+
+/// Checks a step that names auxiliary nodes. All its nodes, or one end of all its links, must be
+/// such nodes.
+fn check_auxiliary(fault: FaultKind, who: &[Vec<Selector>]) -> Result<(), String> {
+    let is_auxiliary = |selector: &Selector| selector.auxiliary().is_some();
+    if !who.iter().flatten().any(is_auxiliary) {
+        return Ok(());
+    }
+    fault.check_auxiliary(None)?;
+    let is_separate = who.iter().any(|selectors| selectors.iter().all(is_auxiliary));
+    if is_separate { Ok(()) } else { Err(MIXED_NODES.to_owned()) }
 }
 
 /// Tokenizes `text` and parses it with `read`. `kind` names the kind of step in the error message.
@@ -124,6 +136,7 @@ impl FaultStep {
         let form = &fault.spec().steps[index];
         let args = form.args(step).unwrap_or_else(|| Err(format!("expected `{}`", form.pattern)));
         Some(args.and_then(|args| {
+            check_auxiliary(fault, &args.who)?;
             drop((form.read)(&args)?);
             Ok(Self { fault, form: index, args, text: step.join(" ") })
         }))
@@ -247,7 +260,7 @@ impl HealStep {
         let (verb, rest) = step.split_first()?;
         let fault = FaultKind::all().find(|fault| fault.spec().heal_verb() == Some(verb))?;
         let what = match (fault.spec().healed_by, rest) {
-            (HealedBy::Nodes, _) => nodes(rest).map(HealTarget::Nodes),
+            (HealedBy::Nodes, _) => fault_nodes(rest).map(HealTarget::Nodes),
             (_, []) => Ok(HealTarget::All(fault)),
             (_, label) => Ok(HealTarget::Label(label.join(" "))),
         };
@@ -336,7 +349,7 @@ mod tests {
         let delay = step("delay requests EndTxn from clients to L by 1s after 2 first 1").unwrap();
         assert!(delay.kind().intercepts_clients());
         assert_eq!(delay.label(), "requests EndTxn from clients to L by 1s");
-        for other in ["delay L sync of *.log by 1s", "block L from clients"] {
+        for other in ["delay L sync of *.log by 1s", "partition L from clients"] {
             assert!(!step(other).unwrap().kind().intercepts_clients(), "{other}");
         }
     }

@@ -12,7 +12,7 @@ use cluster::network::{Cut, Endpoint};
 use history::Key;
 
 use crate::fault::Fault;
-use crate::selector::{Selector, ends, key_of, nodes};
+use crate::selector::{Selector, ends, fault_nodes, key_of};
 use crate::situation::Situation;
 
 /// The syntax and parser of one fault step.
@@ -188,7 +188,7 @@ fn args(pattern: &str, words: &[&str]) -> Option<Result<Arguments, String>> {
 /// Returns the number of leading tokens that form a list of node selectors.
 fn names(words: &[&str]) -> usize {
     let are_all =
-        |count: &usize| words.get(*count) != Some(&",") && nodes(&words[..*count]).is_ok();
+        |count: &usize| words.get(*count) != Some(&",") && fault_nodes(&words[..*count]).is_ok();
     (1..=words.len()).find(are_all).unwrap_or(1)
 }
 
@@ -196,7 +196,7 @@ fn parse_args(found: &[(&str, &[&str])]) -> Result<Arguments, String> {
     let mut args = Arguments::default();
     for (placeholder, words) in found {
         match *placeholder {
-            "NODES" => args.who.push(nodes(words)?),
+            "NODES" => args.who.push(fault_nodes(words)?),
             "ENDS" => args.who.push(ends(words)?),
             "KEY" => args.key = Some(key_of(&words.join(" "))?),
             _ => {

@@ -12,8 +12,10 @@
 //! | network partition shapes | `partition.rs` | yes |
 //! | programs: their steps, syntax and interpreter | `program/` | partly |
 //! | programs from rhythms, incidents and upgrades | `generators/` | yes |
+//! | descriptions of targets, shapes and steps for users | `reference.rs`, `program/reference.rs` | yes |
 //! | scripted schedules | `script.rs` | yes |
 //! | injecting, healing and recording one fault | `runner.rs` | no |
+//! | recording the exits of instances and services | `supervisor.rs` | no |
 //! | released types, and their conversion to programs | `compat.rs` | no |
 
 mod catalog;
@@ -29,11 +31,13 @@ mod outcome;
 mod partition;
 mod program;
 mod progress;
+mod reference;
 mod runner;
 mod script;
 mod selector;
 mod situation;
 mod spec;
+mod supervisor;
 mod synonyms;
 mod target;
 
@@ -62,6 +66,7 @@ pub mod internal {
     pub use crate::generators::incidents::{
         INCIDENT_FAULTS, INCIDENT_SHAPES, IncidentConfig, incidents,
     };
+    pub use crate::generators::instances::{add_instance_faults, check_auxiliary_targets};
     pub use crate::generators::timed::{pause_track, timed_track, under_load};
     pub use crate::generators::upgrade::upgrade_track;
     pub use crate::hooks::limits::Limits;
@@ -70,6 +75,7 @@ pub mod internal {
     pub use crate::program::parse::{
         configured_values, numbered_steps, offset_groups, parse_steps, transactional_ids,
     };
+    pub use crate::program::reference::step_reference;
     pub use crate::program::scope::Scope;
     pub use crate::program::step::{
         Acks, Action, DEFAULT_TIMEOUT, Injection, LOGGER, Program, RecordKey, Start, Step,
@@ -77,5 +83,7 @@ pub mod internal {
     };
     pub use crate::program::step_error::StepError;
     pub use crate::program::upgrade::RemainingUpgrade;
+    pub use crate::reference::{TARGETS, shape_meaning, step_syntax};
+    pub use crate::supervisor::supervise;
     pub use crate::target::NodeTarget;
 }

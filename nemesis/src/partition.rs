@@ -55,6 +55,9 @@ const KINDS: [(PartitionKind, &str); 10] = [
 ];
 
 impl PartitionKind {
+    /// The shapes that can separate an auxiliary node from its peers.
+    pub(crate) const FOR_AUXILIARY_NODES: [Self; 2] = [Self::IsolateOne, Self::OneWay];
+
     pub fn all() -> impl Iterator<Item = Self> {
         KINDS.iter().map(|(kind, _)| *kind)
     }
@@ -82,7 +85,7 @@ impl PartitionKind {
     ) -> Result<BTreeSet<Cut>, TargetError> {
         let mut nodes: Vec<NodeName> = situation.nodes.keys().copied().collect();
         nodes.shuffle(rng);
-        let everyone: BTreeSet<NodeName> = nodes.iter().copied().collect();
+        let everyone = target.peers(situation);
         let mut isolated = || -> Result<BTreeSet<Cut>, TargetError> {
             let alone = target.resolve(situation, rng)?;
             let others = everyone.difference(&alone).copied().collect();

@@ -169,6 +169,11 @@ impl NemesisRunner {
         &self.cluster
     }
 
+    /// Returns the names of the instances and services.
+    pub(crate) fn auxiliary(&self) -> Vec<NodeName> {
+        self.cluster.auxiliary().iter().map(|node| node.name).collect()
+    }
+
     pub(crate) fn is_active(&self, id: u64) -> bool {
         self.open.borrow().contains_key(&id)
     }
@@ -207,6 +212,11 @@ impl NemesisRunner {
                     warn!(target: "nemesis", "{} was started again: {found}", node.name);
                 }
                 Err(error) => report.problems.push(error),
+            }
+        }
+        for node in self.auxiliary() {
+            if let Err(error) = self.cluster.restore_auxiliary(node).await {
+                report.problems.push(error.to_string());
             }
         }
     }
@@ -418,7 +428,8 @@ impl NemesisRunner {
         let rng = &mut ChaCha8Rng::seed_from_u64(seed);
         let situation = &self.situation().await;
         let nodes = &self.locate(target.as_ref(), rng).await;
-        let located = LocatedTarget { target: target.as_ref(), nodes };
+        let auxiliary = &self.auxiliary();
+        let located = LocatedTarget { target: target.as_ref(), nodes, auxiliary };
         let ids = self.coordinated.get(&CoordinatorKind::Transaction);
         let has_transactions = ids.is_some_and(|ids| !ids.is_empty());
         let mut sampler = Sampler { id, target: located, shape, situation, has_transactions, rng };

@@ -11,8 +11,8 @@
 //! 40s  heal p
 //! ```
 //!
-//! Fault and heal steps in scenario syntax are also accepted: `5s block n1 from clients`, `9s
-//! unblock`. Faults that the script does not heal are healed at the end of the run.
+//! Fault and heal steps in scenario syntax are also accepted: `5s partition n1 from clients`,
+//! `9s heal-partition`. Faults that the script does not heal are healed at the end of the run.
 
 use std::collections::BTreeMap;
 
@@ -83,8 +83,11 @@ fn parse_step(line: &str, number: u64, labels: &mut BTreeMap<String, u64>) -> Re
         (Ok(_), _) => return Err("`or Logger` is valid only in scenarios".into()),
         (_, Some(Ok(Action::FaultStep(step)))) => StepAction::FaultStep(step),
         (_, Some(Ok(Action::HealStep(step)))) => StepAction::HealStep(step),
-        // If the verb also names a fault, the error of that form is more helpful.
-        (_, Some(Err(reason))) if verb.parse::<FaultKind>().is_err() => return Err(reason),
+        // If the verb also names a fault, the error of that form is more helpful, unless the step
+        // names links.
+        (_, Some(Err(reason))) if verb.parse::<FaultKind>().is_err() || words.contains(&"from") => {
+            return Err(reason);
+        }
         (Err(reason), _) => return Err(reason),
     };
     if let Some(label) = label
@@ -133,15 +136,15 @@ mod tests {
             actual.collect::<Vec<_>>(),
             [
                 "inject: kill leader of t-0,n2",
-                "inject: block n1 from clients",
-                "heal: unblock n1 from clients",
+                "inject: partition n1 from clients",
+                "heal: heal-partition n1 from clients",
                 "inject: throttle n1 to 30kbit",
                 "heal: unthrottle n1",
                 "Heal",
             ]
         );
         let invalid = parse_script("1s cut n1").unwrap_err().to_string();
-        assert!(invalid.contains("expected `block ENDS from ENDS"), "{invalid}");
+        assert!(invalid.contains("expected `partition ENDS from ENDS"), "{invalid}");
     }
 
     #[test]
@@ -155,6 +158,7 @@ mod tests {
         assert!(reason("5s heal x").contains("no active fault has the label `x`"));
         assert!(reason("5s kill one as a; 6s kill one as a").contains("not healed yet"));
         assert!(reason("5s partition").contains("followed by a shape"));
+        assert!(reason("5s partition n1 from x9").contains("got `x9`"));
         assert!(reason("5s kill one two").contains("unexpected argument `two`"));
     }
 }

@@ -9,6 +9,10 @@ use history::Key;
 
 use crate::situation::Situation;
 
+/// The checkers decide for a whole fault whether it concerns the cluster.
+pub(crate) const MIXED_NODES: &str =
+    "one fault cannot affect both the cluster and an instance or service; use two";
+
 /// A reference to a set of nodes, or to the clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Selector {
@@ -30,13 +34,21 @@ pub enum Selector {
     Clients,
 }
 
-/// Node sets bound by `let`, by name.
+/// Node sets bound by `let`, and those of the auxiliary nodes, by name.
 pub type Names = BTreeMap<String, BTreeSet<NodeName>>;
 
 impl Selector {
     /// Returns true if resolving the selector requires current cluster metadata.
     pub const fn depends_on_view(&self) -> bool {
         matches!(self, Self::Leader(_) | Self::Followers(_) | Self::Outsiders(_) | Self::Controller)
+    }
+
+    /// Returns the name of the instances or the service that the selector refers to.
+    pub(crate) fn auxiliary(&self) -> Option<NodeName> {
+        match self {
+            Self::Node(node) if node.is_auxiliary() => Some(*node),
+            _ => None,
+        }
     }
 
     /// Resolves the selector to nodes. `Clients` yields an empty set.
@@ -55,7 +67,10 @@ impl Selector {
         };
         Ok(match self {
             Self::Node(node) if situation.nodes.contains_key(node) => [*node].into(),
-            Self::Node(node) => return Err(format!("unknown node {node}")),
+            Self::Node(node) => {
+                let nodes = names.get(&node.to_string()).cloned();
+                nodes.ok_or_else(|| format!("unknown node {node}"))?
+            }
             Self::Named(name) => {
                 let nodes = names.get(name).cloned();
                 nodes.ok_or_else(|| format!("{name} is not defined"))?
@@ -103,7 +118,7 @@ pub struct Known {
     pub keys: BTreeSet<Key>,
     /// Number of nodes, numbered from n1.
     pub nodes: u32,
-    /// Names bound by `let`.
+    /// Names bound by `let`, and those of the auxiliary nodes.
     pub names: BTreeSet<String>,
 }
 
@@ -126,6 +141,11 @@ impl Known {
             Selector::Leader(key) | Selector::Followers(key) | Selector::Outsiders(key) => {
                 self.key(key)
             }
+            Selector::Node(node) if self.names.contains(&node.to_string()) => Ok(()),
+            Selector::Node(node) if node.is_auxiliary() => {
+                let names = self.names.iter().map(String::as_str).filter(|name| !is_name(name));
+                Err(unknown_auxiliary(*node, names))
+            }
             Selector::Node(node) if !(1..=self.nodes).contains(&node.id()) => {
                 Err(format!("unknown node {node}; the cluster has n1 to n{}", self.nodes))
             }
@@ -134,6 +154,17 @@ impl Known {
             }
             _ => Ok(()),
         }
+    }
+}
+
+/// Formats the error for an auxiliary node that is not among `known`.
+pub(crate) fn unknown_auxiliary<'a>(
+    node: NodeName,
+    known: impl Iterator<Item = &'a str>,
+) -> String {
+    match &*known.collect::<Vec<_>>().join(", ") {
+        "" => format!("unknown node {node}; this run has no application and no services"),
+        known => format!("unknown node {node}; this run has {known}"),
     }
 }
 
@@ -154,8 +185,17 @@ pub(crate) fn endpoints(
 /// Parses comma-separated node selectors.
 ///
 /// # Errors
-/// Fails if a selector is invalid or is `clients`.
+/// Fails if a selector is invalid, is `clients`, or names an instance or a service.
 pub fn nodes(words: &[&str]) -> Result<Vec<Selector>, String> {
+    let nodes = fault_nodes(words)?;
+    match nodes.iter().find_map(Selector::auxiliary) {
+        Some(node) => Err(format!("`{node}` is valid only in steps that inject or heal a fault")),
+        None => Ok(nodes),
+    }
+}
+
+/// Like [`nodes`], but accepts instances and services.
+pub(crate) fn fault_nodes(words: &[&str]) -> Result<Vec<Selector>, String> {
     let ends = ends(words)?;
     if ends.contains(&Selector::Clients) {
         return Err("`clients` is valid only in steps that block or impair links".into());

@@ -74,7 +74,8 @@ pub struct FaultSpec {
     pub name: &'static str,
     /// The name of the heal event in histories.
     pub heal_name: &'static str,
-    /// User-facing description of the fault and its heal.
+    /// User-facing description of the fault, its heal and its prerequisites, for `highwater nemeses`
+    /// and `docs/reference/faults.md`.
     pub sentence: &'static str,
     /// Everything that the fault may do. Recorded in its events, where the checkers read it.
     pub effects: &'static [Effect],

@@ -1,10 +1,13 @@
 //! Former words of fault and heal steps. Parsing replaces each with its canonical word.
 
 /// Pairs of a former verb and its canonical verb. Histories keep the former verbs as event names.
-pub(crate) const VERBS: [(&str, &str); 13] = [
-    ("cut", "block"),
-    ("cut-one-way", "block-one-way"),
-    ("reconnect", "unblock"),
+pub(crate) const VERBS: [(&str, &str); 16] = [
+    ("cut", "partition"),
+    ("block", "partition"),
+    ("cut-one-way", "partition-one-way"),
+    ("block-one-way", "partition-one-way"),
+    ("reconnect", "heal-partition"),
+    ("unblock", "heal-partition"),
     ("spoil", "corrupt"),
     ("lose", "drop"),
     ("refuse", "reject"),

@@ -12,6 +12,7 @@ use rand::seq::{IndexedRandom, IteratorRandom};
 use rand::{Rng, RngExt};
 use thiserror::Error;
 
+use crate::selector::MIXED_NODES;
 use crate::situation::{Leadership, Situation};
 
 /// A way to choose nodes; resolved when the fault starts and recorded as node names.
@@ -40,6 +41,13 @@ pub enum NodeTarget {
     Nodes(BTreeSet<NodeName>),
 }
 
+impl NodeTarget {
+    /// Returns true if the target names instances or services.
+    pub(crate) fn is_auxiliary(&self) -> bool {
+        matches!(self, Self::Nodes(nodes) if nodes.iter().any(|node| node.is_auxiliary()))
+    }
+}
+
 /// A target, with what a [`Situation`] does not say about it.
 #[derive(Clone, Copy)]
 pub(crate) struct LocatedTarget<'a> {
@@ -47,11 +55,13 @@ pub(crate) struct LocatedTarget<'a> {
     pub(crate) target: Option<&'a NodeTarget>,
     /// The nodes of a coordinator or zone. Empty if they are unknown.
     pub(crate) nodes: &'a [NodeName],
+    /// The instances and services of the run.
+    pub(crate) auxiliary: &'a [NodeName],
 }
 
 impl<'a> From<Option<&'a NodeTarget>> for LocatedTarget<'a> {
     fn from(target: Option<&'a NodeTarget>) -> Self {
-        Self { target, nodes: &[] }
+        Self { target, nodes: &[], auxiliary: &[] }
     }
 }
 
@@ -124,6 +134,17 @@ impl LocatedTarget<'_> {
             T::Controller => [situation.controller.ok_or(TargetError::NoController)?].into(),
             T::Zone if self.nodes.is_empty() => return Err(TargetError::NobodyLeft),
             T::Zone => self.nodes.iter().copied().collect(),
+            target @ T::Nodes(nodes) if target.is_auxiliary() => {
+                let mut selected = BTreeSet::new();
+                for name in nodes {
+                    let found = auxiliary_nodes(*name, self.auxiliary);
+                    if found.is_empty() {
+                        return Err(TargetError::NoSuchNode(*name));
+                    }
+                    selected.extend(found);
+                }
+                selected
+            }
             T::Nodes(nodes) => {
                 if let Some(missing) = nodes.iter().find(|node| !situation.nodes.contains_key(node))
                 {
@@ -132,6 +153,18 @@ impl LocatedTarget<'_> {
                 nodes.clone()
             }
         })
+    }
+
+    /// Returns the nodes from which a network fault separates the target: the cluster's, and for a
+    /// service also the other auxiliary nodes. An instance that is cut off from the cluster can
+    /// still write to its database, as a zombie does.
+    pub(crate) fn peers(self, situation: &Situation) -> BTreeSet<NodeName> {
+        let is_service = |node: &NodeName| node.service_name().is_some();
+        let others = match self.target {
+            Some(NodeTarget::Nodes(nodes)) if nodes.iter().any(is_service) => self.auxiliary,
+            _ => &[],
+        };
+        situation.nodes.keys().chain(others).copied().collect()
     }
 
     /// Returns the leader and replicas of the target's partition, or of a random one with a leader.
@@ -152,6 +185,12 @@ impl LocatedTarget<'_> {
         let (key, leadership) = choose_partition(situation, requested, rng)?;
         Ok((leadership.leader.ok_or(TargetError::Leaderless(key))?, leadership.replicas.clone()))
     }
+}
+
+/// Returns the nodes among `all` that an auxiliary `name` stands for.
+pub(crate) fn auxiliary_nodes(name: NodeName, all: &[NodeName]) -> BTreeSet<NodeName> {
+    let is_group = name == NodeName::ALL_INSTANCES;
+    all.iter().copied().filter(|node| *node == name || is_group && node.is_instance()).collect()
 }
 
 /// Returns the `requested` partition, or else a random one that has a leader.
@@ -243,6 +282,11 @@ impl FromStr for NodeTarget {
             nodes => {
                 let named: Result<BTreeSet<_>, _> =
                     nodes.split('+').map(|node| NodeName::try_from(node.to_owned())).collect();
+                let kinds: BTreeSet<bool> =
+                    named.iter().flatten().map(|node| node.is_auxiliary()).collect();
+                if kinds.len() > 1 {
+                    return Err(format!("target `{text}`: {MIXED_NODES}"));
+                }
                 named.map(Self::Nodes).map_err(|_| {
                     if let Some(near) = nearest(text, &NAMES) {
                         return format!("unknown target `{text}`; did you mean `{near}`?");
@@ -250,7 +294,8 @@ impl FromStr for NodeTarget {
                     format!(
                         "unknown target `{text}`; expected one, minority, majority, all, \
                          random, leader[:PARTITION], followers[:PARTITION], controller, \
-                         txn-coordinator, group-coordinator, zone, or node names joined by +, such as n1+n3"
+                         txn-coordinator, group-coordinator, zone, app, or node names joined by \
+                         +, such as n1+n3, app1 or service-db"
                     )
                 })
             }

@@ -73,3 +73,61 @@ args = ["-c", 'test -s "$0" && exec "$@"', "{{{{data-dir}}}}/formatted", '{PROGR
     ]);
     assert_eq!(output.status.code(), Some(0), "{}", output_text(&output));
 }
+
+/// A second broker as a service, and a service that has no handler for SIGTERM.
+const SERVICES: &str = r#"
+[services.store]
+command = "'PROGRAM' broker --config {{config-dir}}/store.properties"
+templates = ["store.properties"]
+ready = { port = 9092 }
+setup = ["touch {{data-dir}}/../set-up"]
+
+[services.idle]
+command = "sleep 600"
+"#;
+
+const STORE: &str = "node.id=1
+process.roles=broker,controller
+listeners=CLIENT://{{address}}:9092,CONTROLLER://{{address}}:9093
+inter.broker.listener.name=CLIENT
+controller.listener.names=CONTROLLER
+controller.quorum.voters=1@{{address}}:9093
+log.dirs={{data-dir}}
+";
+
+pub(crate) fn services_start_first_and_are_targets_of_faults() {
+    let dir = TestDir::new();
+    let results = dir.path().display().to_string();
+    let manifest = format!(
+        r#"program = '{PROGRAM}'
+templates = ["store.txt"]
+prepare = [["test", "-e", "../service-store/set-up"]]{MANIFEST}{}"#,
+        SERVICES.replace("PROGRAM", PROGRAM)
+    );
+    for (name, text) in [
+        ("system.toml", manifest.as_str()),
+        ("store.properties", STORE),
+        ("store.txt", "listeners=CLIENT://{{services.store}}:9092"),
+    ] {
+        fs::write(dir.path().join(name), text).expect("write the system's file");
+    }
+    let output = highwater(&[
+        "test",
+        &format!("--system={results}"),
+        &format!("--results={results}"),
+        "--nemesis-script=100ms kill service-store; 100ms stop service-idle; \
+         200ms partition isolate-one service-store",
+        "--time-limit=2s",
+        "--rate=100",
+    ]);
+    assert_eq!(output.status.code(), Some(0), "{}", output_text(&output));
+    let read = |file: &str| fs::read_to_string(format!("{results}/latest/{file}")).expect(file);
+    assert!(read("service-store/config/store.properties").contains(&read("n7/config/store.txt")));
+    let history = read("history.jsonl");
+    let events = |outcome: &str| {
+        let outcome = format!(r#""outcome":"{outcome}""#);
+        history.lines().filter(|line| line.contains(&outcome) && line.contains("service-")).count()
+    };
+    assert!(events("installed") > 0, "{}", output_text(&output));
+    assert_eq!(events("healed"), events("installed"));
+}

@@ -5,8 +5,10 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use tokio::net::TcpSocket;
 
+use crate::auxiliary::launch::AuxiliaryLaunch;
 pub use crate::backend_error::BackendError;
 use crate::file_calls::{AtCall, AwaitedCalls, CallMet, CallSeen};
 use crate::local_nodes::LocalNodes;
@@ -118,6 +120,28 @@ pub trait Backend: Send + Sync {
         launch: &Launch,
         deadline: Duration,
     ) -> Result<Output, BackendError>;
+
+    /// Starts or restarts the process of an auxiliary node.
+    #[doc(hidden)]
+    async fn start_auxiliary(
+        &self,
+        node: NodeName,
+        _launch: &AuxiliaryLaunch,
+    ) -> Result<(), BackendError> {
+        Err(BackendError::state(node, "start", "this backend has no auxiliary nodes"))
+    }
+
+    /// Runs another process in an auxiliary node's network, and returns its exit code. Kills it and
+    /// returns `None` once `cancel` resolves.
+    #[doc(hidden)]
+    async fn run_auxiliary(
+        &self,
+        node: NodeName,
+        _launch: &AuxiliaryLaunch,
+        _cancel: BoxFuture<'_, ()>,
+    ) -> Result<Option<i32>, BackendError> {
+        Err(BackendError::state(node, "run a command", "this backend has no auxiliary nodes"))
+    }
 
     /// Sends a signal to the node's process.
     async fn signal(&self, node: NodeName, signal: Signal) -> Result<(), BackendError>;

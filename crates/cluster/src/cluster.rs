@@ -17,7 +17,9 @@ use tokio::time::sleep;
 use tracing::{debug, info, warn};
 use wire::security::{HIDDEN, is_secret};
 
-use crate::backend::{Backend, BackendError, Signal, Status};
+use crate::auxiliary::node::{AuxiliaryNode, AuxiliarySpec, SERVICE_PREFIX};
+use crate::auxiliary::nodes::AuxiliaryNodes;
+use crate::backend::{Backend, BackendError, Output, Signal, Status};
 use crate::corruption::Corruption;
 use crate::deadline::{hard_limit, watch_process};
 use crate::disk::{DiskFault, Disks};
@@ -37,12 +39,15 @@ pub const KILL_TIMEOUT: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Timeout for formatting a node's storage. Three JVMs may be starting at once on a busy host.
 const FORMAT_TIMEOUT: Duration = Duration::from_secs(120);
+/// Timeout for each step of the startup of an application's instances.
+const INSTANCE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A cluster under test.
 pub struct Cluster {
     system: Box<dyn System>,
     backend: Arc<dyn Backend>,
     nodes: Vec<NodeSpec>,
+    auxiliary: AuxiliaryNodes,
     network: Network,
     keys: Vec<Key>,
     /// The partitions that have replaced `keys`.
@@ -73,7 +78,21 @@ impl Cluster {
         dir: &Path,
         keys: Vec<Key>,
     ) -> Result<Self, SystemError> {
-        let names: Vec<NodeName> = roles.iter().map(|(name, _)| *name).collect();
+        Self::create_with(system, backend, roles, Vec::new(), dir, keys).await
+    }
+
+    /// Like [`Cluster::create`], with auxiliary nodes on the same network.
+    #[doc(hidden)]
+    pub async fn create_with(
+        mut system: Box<dyn System>,
+        backend: Arc<dyn Backend>,
+        roles: &[(NodeName, Role)],
+        others: Vec<AuxiliarySpec>,
+        dir: &Path,
+        keys: Vec<Key>,
+    ) -> Result<Self, SystemError> {
+        let mut names: Vec<NodeName> = roles.iter().map(|(name, _)| *name).collect();
+        names.extend(others.iter().map(|spec| spec.name));
         let (addresses, driver) = backend.create_network(&names).await?;
         let nodes: Vec<NodeSpec> = roles
             .iter()
@@ -85,19 +104,28 @@ impl Cluster {
                 dir: dir.join(name.to_string()),
             })
             .collect();
+        let mut by_name: BTreeMap<_, _> = names.into_iter().zip(addresses.clone()).collect();
+        by_name.remove(&NodeName::QUERY);
+        let mut values = service_addresses(&by_name);
+        system.set_service_addresses(&values);
+        values.insert("bootstrap".to_owned(), bootstrap_of(&nodes));
+        let mut auxiliary = AuxiliaryNodes::empty(Arc::clone(&backend));
+        for (spec, address) in others.into_iter().zip(addresses.into_iter().skip(roles.len())) {
+            auxiliary.add(spec, address, dir, &values)?;
+        }
         for node in &nodes {
             system.write_config(node, &nodes)?;
             if !system.has_observer_listener() {
                 backend.redirect(node.name, OBSERVER_PORT, CLIENT_PORT).await?;
             }
         }
-        let by_name = nodes.iter().map(|node| (node.name, node.address)).collect();
         let network = Network::new(Arc::clone(&backend), by_name, driver);
         let killed_by_others = Mutex::default();
         Ok(Self {
             system,
             backend,
             nodes,
+            auxiliary,
             network,
             keys,
             later_keys: Mutex::default(),
@@ -116,6 +144,7 @@ impl Cluster {
         let killed_by_others = Mutex::default();
         Self {
             system,
+            auxiliary: AuxiliaryNodes::empty(Arc::clone(&backend)),
             backend,
             nodes,
             network,
@@ -425,13 +454,15 @@ impl Cluster {
 
     /// Returns the bootstrap servers as a comma-separated list of `host:port`.
     pub fn bootstrap(&self) -> String {
-        let brokers = self.nodes.iter().filter(|node| node.role.is_broker());
-        brokers.map(NodeSpec::client_endpoint).collect::<Vec<_>>().join(",")
+        bootstrap_of(&self.nodes)
     }
 
     /// Starts or restarts a node. Active network partitions apply before its process runs. Returns
     /// evidence of the start for the history.
     pub async fn start(&self, node: NodeName) -> Result<Value, BackendError> {
+        if node.is_auxiliary() {
+            return self.auxiliary.start(node).await;
+        }
         let spec = self.spec(node)?;
         let starting = self.starting.lock().await;
         self.note_killed_by_others(node).await;
@@ -456,9 +487,19 @@ impl Cluster {
         self.disks.as_ref().map_or(Ok(()), |disks| disks.mount(node))
     }
 
+    /// Sends SIGTERM or SIGKILL to a node. No supervisor restarts it before [`Cluster::start`].
+    #[doc(hidden)]
+    pub async fn terminate(&self, node: NodeName, signal: Signal) -> Result<(), BackendError> {
+        if node.is_auxiliary() {
+            self.auxiliary.terminate(node, signal).await
+        } else {
+            self.backend.signal(node, signal).await
+        }
+    }
+
     /// Sends SIGKILL to a node, waits for it to exit and returns its exit code.
     pub async fn kill(&self, node: NodeName) -> Result<i32, BackendError> {
-        self.backend.signal(node, Signal::Kill).await?;
+        self.terminate(node, Signal::Kill).await?;
         self.backend.wait_exit(node, hard_limit(KILL_TIMEOUT)).await
     }
 
@@ -589,6 +630,7 @@ impl Cluster {
                 warn!("{}: its config files and logs may contain credentials: {error}", node.name);
             }
         }
+        self.auxiliary.erase_secrets();
         let unmounted = self.disks.as_ref().map_or(Ok(()), |disks| disks.unmount_all());
         destroyed.and(unmounted)
     }
@@ -601,4 +643,73 @@ impl Cluster {
             reason: "no such node in this cluster".into(),
         })
     }
+}
+
+/// The auxiliary nodes.
+#[doc(hidden)]
+impl Cluster {
+    /// Returns the instances and the services.
+    pub fn auxiliary(&self) -> &[AuxiliaryNode] {
+        self.auxiliary.all()
+    }
+
+    /// Starts the services `names`, and waits until they are ready and set up. `timeout` applies to
+    /// each step.
+    pub async fn start_services(
+        &self,
+        names: &BTreeSet<NodeName>,
+        timeout: Duration,
+    ) -> Result<(), BackendError> {
+        self.auxiliary.bring_up(|name| names.contains(&name), timeout).await
+    }
+
+    pub async fn start_instances(&self) -> Result<(), BackendError> {
+        self.auxiliary.bring_up(NodeName::is_instance, INSTANCE_TIMEOUT).await
+    }
+
+    /// Kills the instances. Neither the supervisor nor a heal restarts them.
+    pub async fn stop_instances(&self) -> Result<(), BackendError> {
+        let mut kills = Vec::new();
+        for node in self.auxiliary().iter().filter(|node| node.name.is_instance()) {
+            kills.push(self.auxiliary.retire(node.name));
+        }
+        join_all(kills).await.into_iter().collect()
+    }
+
+    /// Resumes or starts an auxiliary node that a fault has left paused or down.
+    pub async fn restore_auxiliary(&self, node: NodeName) -> Result<(), BackendError> {
+        self.auxiliary.restore(node).await
+    }
+
+    /// Restarts each auxiliary node that exits by itself, after reporting its exit code to
+    /// `on_exit`. Runs until it is dropped.
+    pub async fn supervise(&self, on_exit: &(dyn Fn(NodeName, i32) + Sync)) {
+        self.auxiliary.supervise(on_exit).await;
+    }
+
+    /// Runs the declared query, from an address that no fault affects.
+    ///
+    /// # Errors
+    /// Kills it and fails if it exceeds `timeout` or the limit on its output.
+    pub async fn run_query(&self, timeout: Duration) -> Result<Output, BackendError> {
+        self.auxiliary.run_query(timeout).await
+    }
+
+    /// Fills in the placeholders of the application's file.
+    pub fn expand(&self, text: &str) -> String {
+        self.auxiliary.expand(text)
+    }
+}
+
+fn bootstrap_of(nodes: &[NodeSpec]) -> String {
+    let brokers = nodes.iter().filter(|node| node.role.is_broker());
+    brokers.map(NodeSpec::client_endpoint).collect::<Vec<_>>().join(",")
+}
+
+/// Returns the placeholders for the services among `nodes`.
+fn service_addresses(nodes: &BTreeMap<NodeName, Ipv4Addr>) -> BTreeMap<String, String> {
+    let placeholder = |(node, address): (&NodeName, &Ipv4Addr)| {
+        Some(([SERVICE_PREFIX, node.service_name()?].concat(), address.to_string()))
+    };
+    nodes.iter().filter_map(placeholder).collect()
 }

@@ -2,6 +2,7 @@
 //! namespaces or Docker).
 
 mod advertised;
+mod auxiliary;
 pub mod backend;
 mod backend_error;
 mod batches;
@@ -28,6 +29,7 @@ mod netlink;
 mod netns;
 pub mod network;
 pub mod node;
+mod node_name;
 mod node_secrets;
 mod not_done;
 mod on_disk;
@@ -86,6 +88,12 @@ pub use wire::security;
 /// Items that only Highwater's own crates use.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::auxiliary::definition::{
+        AuxiliaryPlan, CommandLine, MAX_INSTANCES, NodeDefinition, Ready,
+    };
+    pub use crate::auxiliary::node::{
+        AuxiliaryNode, AuxiliarySpec, INCOMPLETE_LINE, NODE_PLACEHOLDERS, SERVICE_PREFIX,
+    };
     pub use crate::disk::isolate_mounts;
     pub use crate::docker::run_launcher_if_requested;
     pub use crate::external::groups::list_groups;

@@ -1,53 +1,13 @@
-//! Node names, roles, ports and directories.
+//! Node roles, ports and directories.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
 use crate::advertised;
-
-/// `n1`, `n2`, … The number is the node's id in the cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(into = "String", try_from = "String")]
-pub struct NodeName(u32);
-
-impl NodeName {
-    /// Creates the name for a node id. The rig numbers its own nodes from 1.
-    pub const fn new(id: u32) -> Self {
-        Self(id)
-    }
-
-    /// Returns the node's `node.id` (`broker.id`).
-    pub const fn id(self) -> u32 {
-        self.0
-    }
-}
-
-impl fmt::Display for NodeName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "n{}", self.0)
-    }
-}
-
-impl From<NodeName> for String {
-    fn from(name: NodeName) -> Self {
-        name.to_string()
-    }
-}
-
-impl TryFrom<String> for NodeName {
-    type Error = String;
-
-    fn try_from(text: String) -> Result<Self, Self::Error> {
-        text.strip_prefix('n')
-            .and_then(|digits| digits.parse().ok())
-            .map(Self)
-            .ok_or_else(|| format!("`{text}` is not a node name; expected n1, n2, …"))
-    }
-}
+pub use crate::node_name::NodeName;
 
 /// A node's `process.roles`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]

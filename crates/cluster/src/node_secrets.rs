@@ -13,6 +13,15 @@ const MIN_SECRET_CHARS: usize = 8;
 
 /// Masks the credentials among `configs` in the node's config files and logs.
 pub(crate) fn erase(node: &NodeSpec, configs: &BTreeMap<String, String>) -> io::Result<()> {
+    erase_in(&node.config_dir(), &node.logs_dir(), configs)
+}
+
+/// Like [`erase`], for a node with these directories.
+pub(crate) fn erase_in(
+    config_dir: &Path,
+    logs_dir: &Path,
+    configs: &BTreeMap<String, String>,
+) -> io::Result<()> {
     let secrets = configs.iter().filter(|(name, _)| is_secret(name)).map(|(_, value)| value);
     let secrets: Vec<&String> = secrets.collect();
     if secrets.is_empty() {
@@ -25,8 +34,8 @@ pub(crate) fn erase(node: &NodeSpec, configs: &BTreeMap<String, String>) -> io::
     let by_value =
         |text: &str| parts.iter().fold(text.to_owned(), |text, part| text.replace(*part, HIDDEN));
     let by_name = |text: &str| text.split('\n').map(hide_secret).collect::<Vec<_>>().join("\n");
-    let configs = rewrite(&node.config_dir(), &|text| by_value(&by_name(text)));
-    rewrite(&node.logs_dir(), &by_value).and(configs)
+    let configs = rewrite(config_dir, &|text| by_value(&by_name(text)));
+    rewrite(logs_dir, &by_value).and(configs)
 }
 
 fn rewrite(dir: &Path, change: &dyn Fn(&str) -> String) -> io::Result<()> {

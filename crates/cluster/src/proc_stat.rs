@@ -1,4 +1,4 @@
-//! Reads process state from `/proc/PID/stat`.
+//! Reads process state from `/proc/PID`.
 
 use std::{fmt, fs};
 
@@ -27,6 +27,19 @@ pub(crate) fn is_stopped(pid: i32) -> Option<bool> {
         'Z' | 'X' => None,
         _ => Some(false),
     }
+}
+
+/// Returns the processes in the pid namespace of `member`, by their pids in the driver's.
+pub(crate) fn pids_in_namespace_of(member: i32) -> Vec<i32> {
+    let namespace_of = |pid: i32| fs::read_link(format!("/proc/{pid}/ns/pid")).ok();
+    let (Some(namespace), Ok(entries)) = (namespace_of(member), fs::read_dir("/proc")) else {
+        return vec![member];
+    };
+    entries
+        .flatten()
+        .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
+        .filter(|pid| namespace_of(*pid).as_ref() == Some(&namespace))
+        .collect()
 }
 
 /// Returns true if a thread has exited, or has left its system call and stopped.

@@ -76,6 +76,10 @@ pub trait System: Send + Sync {
         Vec::new()
     }
 
+    /// Passes the placeholders for the addresses of services, before any config is written.
+    #[doc(hidden)]
+    fn set_service_addresses(&mut self, _placeholders: &BTreeMap<String, String>) {}
+
     /// Describes the system for the history.
     fn describe(&self) -> SystemValue {
         SystemValue {

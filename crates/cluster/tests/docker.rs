@@ -67,6 +67,12 @@ fn trials() -> Vec<Trial> {
     trials.push(needs::trial("leftovers_of_a_killed_driver_are_removed", &NEEDS, || {
         runtime().block_on(leftovers());
     }));
+    for (name, image) in [
+        ("auxiliary_nodes_run_on_the_host", None),
+        ("auxiliary_nodes_run_in_an_image", Some(BASE_TAG)),
+    ] {
+        trials.push(needs::trial(name, &NEEDS, move || runtime().block_on(auxiliary_nodes(image))));
+    }
     trials.push(needs::trial("error_names_missing_image", &NEEDS, || {
         runtime().block_on(missing_images());
     }));
@@ -99,6 +105,13 @@ fn run(case: Case) -> Result<(), Failed> {
     destroyed.map_err(|error| error.to_string())?;
     let left = labelled(&format!("highwater.run={run}"));
     if left.is_empty() { Ok(()) } else { Err(format!("leaked resources: {left:?}").into()) }
+}
+
+async fn auxiliary_nodes(image: Option<&str>) {
+    let (engine, run) = (Engine::connect().await.expect("connect to Docker"), fresh_run());
+    let docker = Docker::new(engine, &run, BASE_TAG, Lifetime::Driver).expect("create the backend");
+    contract::auxiliary_nodes(Arc::new(docker), image).await;
+    assert_eq!(labelled(&format!("highwater.run={run}")), [""; 0]);
 }
 
 async fn start(lan: &Lan, script: &str) {

@@ -32,7 +32,11 @@ fn main() {
         .into_iter()
         .chain(own)
         .map(|(name, case)| needs::trial(name, &[Need::Namespaces], move || run(case)));
-    needs::run_in_sandbox(&arguments, trials.collect(), &[Need::Namespaces]);
+    let auxiliary = needs::trial("auxiliary_nodes_are_supervised", &[Need::Namespaces], || {
+        let runtime = tokio::runtime::Runtime::new().expect("create the runtime");
+        runtime.block_on(contract::auxiliary_nodes(Arc::new(Namespaces::new()), None));
+    });
+    needs::run_in_sandbox(&arguments, trials.chain([auxiliary]).collect(), &[Need::Namespaces]);
 }
 
 fn run(case: Case) -> Result<(), Failed> {

@@ -30,8 +30,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "add-partitions",
     heal_name: "partitions-added",
-    sentence: "Add an empty partition to a topic of the workload, which makes its subscribers \
-        rebalance (not part of `all`). Not healed.",
+    sentence: "Add a partition to a topic of the `queue` workload, and verify that it gets a \
+        leader. Not healed, and not part of `all` or `--swarm`. Subscribed consumers rebalance \
+        and receive the partition, but nothing writes to it, and its replicas are not probed, \
+        awaited or read back. All checks continue to cover the original partitions, including \
+        their group offsets.",
     effects: &[Effect::AdminOnly],
     needs: Needs::Nothing,
     victims: Victims::Nobody,

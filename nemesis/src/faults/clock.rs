@@ -29,8 +29,8 @@ const TOLERANCE_MS: i64 = 1_500;
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "clock",
     heal_name: "set-right",
-    sentence: "Shift the node's wall clock forward or backward. Healed by \
-        resetting the clock.",
+    sentence: "Shift the node's wall clock forward or backward by several seconds. Healed by \
+        resetting the clock. Kafka in namespaces needs `libfaketime`.",
     effects: &[Effect::ClockSkew],
     needs: Needs::Clocks,
     victims: Victims::Target,

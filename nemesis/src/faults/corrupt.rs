@@ -17,7 +17,8 @@ use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "spoil",
     heal_name: "leave",
-    sentence: "Corrupt a replica's log or checkpoints on a stopped node (scenarios only). Not healed.",
+    sentence: "Corrupt a replica's log or checkpoints on a stopped node. Not healed. Histories \
+        call this fault `spoil`.",
     effects: &[Effect::ReplicaCorruption],
     needs: Needs::Nothing,
     victims: Victims::Target,

@@ -13,7 +13,11 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "crash-at",
     heal_name: "start",
     sentence: "SIGKILL the node just before or after it creates, syncs, renames, truncates or \
-        unlinks a file. Healed by restarting it.",
+        unlinks a file. Healed by restarting it. A schedule prefers the file types and calls with \
+        the fewest crashes so far in the run. If none of the selected calls recurs, the node is \
+        restarted and killed during startup. To test recovery, one in three crashed nodes is \
+        killed again at a random call during startup. In plans with `power-off`, half of these \
+        crashes also lose power.",
     effects: &[Effect::Crash],
     needs: Needs::FileCalls,
     victims: Victims::Target,

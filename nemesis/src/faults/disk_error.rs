@@ -10,8 +10,8 @@ use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "disk-error",
     heal_name: "mend-disk",
-    sentence: "Fail all I/O on the node's disk, preserving existing data (needs root). \
-        Healed by remounting the disk and restarting the node.",
+    sentence: "Fail all I/O on the node's disk, preserving existing data. Healed by remounting \
+        the disk and restarting the node. Needs root and `mkfs.ext4`.",
     effects: &[Effect::DiskError],
     needs: Needs::Disks,
     victims: Victims::Target,

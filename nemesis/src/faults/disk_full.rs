@@ -10,8 +10,8 @@ use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "disk-full",
     heal_name: "free-disk",
-    sentence: "Fill the node's disk (needs root). Healed by freeing the space and \
-        restarting the node if it exited.",
+    sentence: "Fill the node's disk. Healed by freeing the space and restarting the node if it \
+        exited. Needs root and `mkfs.ext4`.",
     effects: &[Effect::DiskFull],
     needs: Needs::Disks,
     victims: Victims::Target,

@@ -26,7 +26,8 @@ use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 pub(crate) static HOLD: FaultSpec = FaultSpec {
     name: "hold-thread",
     heal_name: "release-thread",
-    sentence: "Hold or delay the threads that enter or leave a method. Healed by releasing them.",
+    sentence: "Hold or delay the threads that enter or leave a method of Kafka. Healed by \
+        releasing them. Needs the capability `failpoints`.",
     effects: &[Effect::ThreadPause],
     needs: Needs::Nothing,
     victims: Victims::Target,
@@ -49,8 +50,8 @@ pub(crate) static HOLD: FaultSpec = FaultSpec {
 pub(crate) static HALT: FaultSpec = FaultSpec {
     name: "halt",
     heal_name: "start",
-    sentence: "End the process at once when a thread enters or leaves a method. Healed by \
-        restarting the node.",
+    sentence: "End the process at once when a thread enters or leaves a method of Kafka. Healed \
+        by restarting the node. Needs the capability `failpoints`.",
     effects: &[Effect::Crash],
     needs: Needs::Nothing,
     victims: Victims::Target,
@@ -66,8 +67,8 @@ pub(crate) static HALT: FaultSpec = FaultSpec {
 pub(crate) static THROW: FaultSpec = FaultSpec {
     name: "throw",
     heal_name: "start",
-    sentence: "Make one call of a method throw the IOException that it declares. Healed by \
-        restarting the node.",
+    sentence: "Make one call of a method of Kafka throw the `IOException` that it declares. \
+        Healed by restarting the node. Needs the capability `failpoints`.",
     effects: &[Effect::IoException, Effect::Crash],
     needs: Needs::Nothing,
     victims: Victims::Target,

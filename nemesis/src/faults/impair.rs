@@ -20,8 +20,8 @@ use crate::target::TargetError;
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "impair",
     heal_name: "repair",
-    sentence: "Delay, drop, duplicate, reorder or corrupt packets. Healed by \
-        removing the impairment.",
+    sentence: "Delay, drop, duplicate, reorder or corrupt packets. Healed by removing the \
+        impairment. Needs `NFQUEUE` in the kernel.",
     effects: &[Effect::DegradedNetwork],
     needs: Needs::Namespaces,
     victims: Victims::Target,
@@ -41,9 +41,9 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
 /// clients.
 fn sample(sampler: &mut Sampler<'_>) -> Result<Box<dyn Fault>, TargetError> {
     let victims = sampler.nodes()?;
-    let (situation, rng) = (sampler.situation, &mut *sampler.rng);
-    let ends = situation.nodes.keys().map(|node| Endpoint::Node(*node)).chain([Endpoint::Clients]);
-    let ends: Vec<Endpoint> = ends.collect();
+    let (peers, rng) = (sampler.target.peers(sampler.situation), &mut *sampler.rng);
+    let mut ends: Vec<Endpoint> = peers.into_iter().map(Endpoint::Node).collect();
+    ends.extend(victims.iter().any(|node| !node.is_auxiliary()).then_some(Endpoint::Clients));
     let mut links = BTreeSet::new();
     for victim in victims.iter().map(|node| Endpoint::Node(*node)) {
         for end in ends.iter().filter(|end| **end != victim) {

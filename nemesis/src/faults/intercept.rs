@@ -20,8 +20,9 @@ use crate::target::TargetError;
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "intercept",
     heal_name: "let-through",
-    sentence: "Hold the requests or responses of one API between nodes. Healed \
-        by releasing them.",
+    sentence: "Hold the requests or responses of one API between nodes, most often Fetch, \
+        AlterPartition, BrokerHeartbeat or BrokerRegistration. Healed by releasing them. Steps \
+        can select any API, and also delay, drop or reject its messages.",
     effects: &[Effect::InterceptedRequests],
     needs: Needs::Relays,
     victims: Victims::Target,

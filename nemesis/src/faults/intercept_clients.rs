@@ -24,8 +24,9 @@ use crate::target::TargetError;
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "intercept-clients",
     heal_name: "let-through",
-    sentence: "Hold, delay, drop or reject the clients' requests of one API, or their \
-        responses. Healed by releasing them.",
+    sentence: "Hold, delay, drop or reject the clients' requests of one API, or their responses: \
+        most often Produce, Fetch, OffsetCommit or, in a run with transactions, their APIs. \
+        Healed by releasing them.",
     effects: &[Effect::InterceptedRequests],
     needs: Needs::Namespaces,
     victims: Victims::Target,

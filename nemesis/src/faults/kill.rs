@@ -53,7 +53,7 @@ impl Fault for Kill {
         let mut results = TargetResults::default();
         // Signal all nodes before waiting, so that none can react to another's failure.
         for node in &self.nodes {
-            match cluster.backend().signal(*node, Signal::Kill).await {
+            match cluster.terminate(*node, Signal::Kill).await {
                 Ok(()) => drop(self.injected.insert(*node)),
                 Err(error) => drop(results.problems.insert(node.to_string(), error.to_string())),
             }

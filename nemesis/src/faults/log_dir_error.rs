@@ -21,8 +21,8 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(7);
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "log-dir-error",
     heal_name: "repair-log-dir",
-    sentence: "Make one of the broker's log directories inaccessible, preserving its data (needs \
-        --log-dirs). Healed by restoring it and restarting the broker.",
+    sentence: "Make one of the broker's log directories inaccessible, preserving its data. Healed \
+        by restoring it and restarting the broker with SIGKILL. Needs `--log-dirs` of 2 or more.",
     effects: &[Effect::LogDirFailure, Effect::Crash],
     needs: Needs::Nothing,
     victims: Victims::Target,

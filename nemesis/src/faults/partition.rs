@@ -21,16 +21,19 @@ use crate::target::TargetError;
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "partition",
     heal_name: "heal",
-    sentence: "Drop all packets on selected links in one or both directions, including those of \
-        established connections. Healed by removing the filters.",
+    sentence: "Drop all packets on selected links between nodes or to clients, in one or both \
+        directions, including those of established connections. Healed by removing the filters.",
     effects: &[Effect::NetworkPartition],
     needs: Needs::Nothing,
     victims: Victims::Shape,
-    healed_by: HealedBy::Words("unblock"),
+    healed_by: HealedBy::Words("heal-partition"),
     steps: &[
-        StepForm { pattern: "block ENDS from ENDS [on LISTENER]", read: |args| cuts(true, args) },
         StepForm {
-            pattern: "block-one-way ENDS from ENDS [on LISTENER]",
+            pattern: "partition ENDS from ENDS [on LISTENER]",
+            read: |args| cuts(true, args),
+        },
+        StepForm {
+            pattern: "partition-one-way ENDS from ENDS [on LISTENER]",
             read: |args| cuts(false, args),
         },
     ],
@@ -45,7 +48,7 @@ fn sample(sampler: &mut Sampler<'_>) -> Result<Box<dyn Fault>, TargetError> {
     Ok(Box::new(Partition::new(sampler.id, cuts)))
 }
 
-/// Parses `block` and `block-one-way`, which may be restricted to one listener.
+/// Parses `partition` and `partition-one-way`, which may be restricted to one listener.
 fn cuts(both: bool, args: &Arguments) -> Result<Constructor, String> {
     let plane = args.words.first().map(|listener| plane(listener, args)).transpose()?;
     Ok(Box::new(move |step| {
@@ -61,8 +64,8 @@ fn cuts(both: bool, args: &Arguments) -> Result<Constructor, String> {
 }
 
 fn plane(listener: &str, args: &Arguments) -> Result<Plane, String> {
-    if args.who.iter().flatten().any(|who| *who == Selector::Clients) {
-        return Err("`on LISTENER` does not apply to clients".into());
+    if args.who.iter().flatten().any(|who| *who == Selector::Clients || who.auxiliary().is_some()) {
+        return Err("`on LISTENER` does not apply to clients, instances or services".into());
     }
     let plane = Plane::ALL.into_iter().find(|plane| plane.to_string() == listener);
     plane.ok_or_else(|| format!("expected `on brokers` or `on controllers`, got `on {listener}`"))

@@ -25,8 +25,11 @@ use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "power-off",
     heal_name: "power-on",
-    sentence: "Kill the node and discard its unsynced data (needs root); during an \
-        fsync, half of the file's new data survives. Healed by restarting it.",
+    sentence: "Kill the node and discard its unsynced data; during an fsync, half of the file's \
+        new data survives. Healed by restarting it. A cluster that acknowledges from the page \
+        cache, as Kafka does by default, may lose acknowledged writes; `--system-config \
+        log.flush.interval.messages=1` makes it sync first. Needs root, to mount a file system \
+        per node, and `mkfs.ext4`.",
     effects: &[Effect::Crash, Effect::UnsyncedDataLoss],
     needs: Needs::Disks,
     victims: Victims::Target,

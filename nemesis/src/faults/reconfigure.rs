@@ -36,8 +36,10 @@ const CHECKED_CONFIGS: [&str; 4] = ["retention", "cleanup.policy", "min.insync",
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "reconfigure",
     heal_name: "reset-config",
-    sentence: "Change a config of the running brokers, such as the number of replica fetchers. \
-        Healed by deleting the dynamic value.",
+    sentence: "Change a dynamic config of the running brokers. Healed by deleting the value. A \
+        schedule sets the cluster-wide default of `num.replica.fetchers`, `log.cleaner.threads`, \
+        `background.threads`, `log.roll.ms`, `log.index.interval.bytes`, `log.flush.interval.ms` \
+        or `log.segment.delete.delay.ms`. Needs the capability `dynamic-broker-configs`.",
     effects: &[Effect::BrokerConfigChange, Effect::AdminOnly],
     needs: Needs::Nothing,
     victims: Victims::Nobody,

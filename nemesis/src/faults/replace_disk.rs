@@ -21,8 +21,10 @@ const FENCING_TIMEOUT: Duration = Duration::from_secs(12);
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "replace-disk",
     heal_name: "start",
-    sentence: "Kill a broker that is not a controller and erase its disk; a schedule first waits \
-        until it has left its ISRs. Healed by restarting it.",
+    sentence: "Kill a broker that is not a controller and erase its disk. Healed by restarting \
+        it. A schedule erases the disk only once the broker is fenced and each of its partitions \
+        has another leader and an ISR without it, and keeps the disk if that takes more than 12 \
+        s. The step erases it immediately. Needs dedicated `--controllers`.",
     effects: &[Effect::Crash, Effect::DiskLoss],
     needs: Needs::Nothing,
     victims: Victims::Target,

@@ -32,7 +32,9 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "restart",
     heal_name: "restarted",
     sentence: "Perform a rolling restart with SIGTERM, waiting for each node to rejoin its ISRs. \
-        Healed by finishing the current node's restart.",
+        Healed by finishing the current node's restart. A shutdown that hangs for a minute \
+        without another fault is a `stuck-shutdown`. Each node has `--recovery-limit` to rejoin \
+        its ISRs; after that the anomaly is `stuck-replica` or `leaderless`.",
     effects: &[Effect::RollingRestart],
     needs: Needs::Nothing,
     victims: Victims::Target,

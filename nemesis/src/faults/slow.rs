@@ -22,7 +22,8 @@ const FREE_KBIT: f64 = 20_000.0;
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "slow",
     heal_name: "hurry",
-    sentence: "Limit the node's outbound bandwidth. Healed by removing the limit.",
+    sentence: "Limit the node's outbound bandwidth, except for responses to the rig's probes. \
+        Healed by removing the limit. Needs `htb`, `u32` and `tbf` in the kernel.",
     effects: &[Effect::DegradedNetwork],
     needs: Needs::Namespaces,
     victims: Victims::Target,

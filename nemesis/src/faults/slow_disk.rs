@@ -10,8 +10,8 @@ use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "slow-disk",
     heal_name: "hurry-disk",
-    sentence: "Add 100 ms of latency to all I/O on the node's disk (needs root and \
-        FUSE). Healed by removing the latency.",
+    sentence: "Add 100 ms of latency to all I/O on the node's disk. Healed by removing the \
+        latency. Needs root, `mkfs.ext4` and `/dev/fuse`.",
     effects: &[Effect::SlowDisk],
     needs: Needs::SlowDisks,
     victims: Victims::Target,

@@ -27,7 +27,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "spoof",
     heal_name: "unspoof",
     sentence: "Impersonate followers in Fetch requests, so that the leader considers them caught \
-        up (scenarios only). Healed by stopping the requests.",
+        up. Healed by stopping the requests, which does not undo their effect.",
     effects: &[Effect::ForgedFetches],
     needs: Needs::Nothing,
     victims: Victims::Target,

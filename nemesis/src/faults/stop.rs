@@ -25,7 +25,8 @@ const HEAL_STOP_TIMEOUT: Duration = Duration::from_secs(20);
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "stop",
     heal_name: "start",
-    sentence: "SIGTERM the node for a controlled shutdown. Healed by restarting it.",
+    sentence: "SIGTERM the node for a controlled shutdown, then SIGKILL it if that hangs. Healed \
+        by restarting it.",
     effects: &[Effect::Shutdown],
     needs: Needs::Nothing,
     victims: Victims::Target,
@@ -86,7 +87,7 @@ impl Fault for Stop {
         let mut results = TargetResults::default();
         for node in &self.nodes {
             self.signaled.extend(process_of(cluster, *node).await.map(|pid| (*node, pid)));
-            match cluster.backend().signal(*node, Signal::Term).await {
+            match cluster.terminate(*node, Signal::Term).await {
                 Ok(()) => drop(self.injected.insert(*node)),
                 Err(error) => drop(results.problems.insert(node.to_string(), error.to_string())),
             }

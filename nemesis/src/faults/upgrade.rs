@@ -20,8 +20,8 @@ const FINALIZE_TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "upgrade",
     heal_name: "upgraded",
-    sentence: "Perform a rolling restart into the release of --upgrade-to, or back to the initial \
-        one (that flag and steps only). Healed by finishing the current node's restart.",
+    sentence: "Perform a rolling restart into another release, or back to the initial one. Healed \
+        by finishing the current node's restart. Needs `--upgrade-to`, which also schedules it.",
     effects: &[Effect::RollingRestart, Effect::ReleaseChange],
     needs: Needs::Namespaces,
     victims: Victims::Target,
@@ -55,8 +55,8 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
 pub(crate) static FINALIZE: FaultSpec = FaultSpec {
     name: "finalize-upgrade",
     heal_name: "finalized",
-    sentence: "Raise metadata.version to the highest level that every broker supports \
-        (--upgrade-to and steps only). Not healed.",
+    sentence: "Raise `metadata.version` to the highest level that every broker supports. Not \
+        healed. Needs `--upgrade-to`, which also schedules it.",
     effects: &[Effect::ReleaseChange, Effect::AdminOnly],
     needs: Needs::Namespaces,
     victims: Victims::Nobody,

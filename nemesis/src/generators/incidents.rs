@@ -634,7 +634,7 @@ mod tests {
     #[test]
     fn network_partitions_have_only_the_configured_shapes() {
         let text = text(&IncidentConfig { shapes: vec![OneWay], ..config(3) }, 300, 1);
-        assert!(text.contains("try block-one-way ") && !text.contains("try block "));
+        assert!(text.contains("try partition-one-way ") && !text.contains("try partition "));
     }
 
     #[test]
@@ -666,7 +666,7 @@ mod tests {
         let count = |verb: &str| lines.clone().filter(|line| line.starts_with(verb)).count();
         assert!(count("try kill") > 50);
         assert_eq!(count("try kill"), count("try start"));
-        assert_eq!(count("try block") + count("try pause") + count("try hold"), 0);
+        assert_eq!(count("try partition") + count("try pause") + count("try hold"), 0);
         assert_eq!(count("heal"), 50);
     }
 
@@ -693,8 +693,8 @@ mod tests {
             let text = text(&config, 500, 5);
             let mut cut_off = false;
             let expectations = text.lines().filter(|line| {
-                let is_healed = *line == "heal" || line.starts_with("try unblock");
-                let of_nodes = line.starts_with("try block") && line.ends_with(" from L");
+                let is_healed = *line == "heal" || line.starts_with("try heal-partition");
+                let of_nodes = line.starts_with("try partition") && line.ends_with(" from L");
                 cut_off = of_nodes || cut_off && !is_healed;
                 cut_off && line.starts_with("then expect hw")
             });

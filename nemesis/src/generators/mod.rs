@@ -1,6 +1,7 @@
 //! Generators of programs. Each is a pure function of its configuration and a seeded stream.
 
 pub(crate) mod incidents;
+pub(crate) mod instances;
 pub(crate) mod rhythm;
 pub(crate) mod timed;
 pub(crate) mod upgrade;

@@ -10,6 +10,7 @@ use crate::catalog::FaultKind;
 use crate::compat::{Inject, Step, StepAction, Target};
 use crate::partition::PartitionKind;
 use crate::spec::{Needs, Victims};
+use crate::target::NodeTarget;
 
 /// The fault configuration of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,6 +62,18 @@ impl NemesisPlan {
         self.faults.contains(&fault) || self.script.iter().any(in_script)
     }
 
+    /// Returns true if the rotation can inject `fault` into an instance or a service.
+    pub(crate) fn fits_auxiliary_nodes(&self, fault: FaultKind) -> bool {
+        fault.check_auxiliary(None).is_ok()
+            && !(fault.has_shape() && self.auxiliary_shapes().is_empty())
+    }
+
+    fn auxiliary_shapes(&self) -> Vec<PartitionKind> {
+        let mut shapes = Vec::from(PartitionKind::FOR_AUXILIARY_NODES);
+        shapes.retain(|shape| self.partitions.is_empty() || self.partitions.contains(shape));
+        shapes
+    }
+
     /// Returns the plan's faults that require a special cluster capability, each with that
     /// capability.
     pub fn needs(&self) -> impl Iterator<Item = (FaultKind, Needs)> {
@@ -102,7 +115,7 @@ pub fn schedule(
     }
     let interval = plan.interval_ms as f64;
     let limit = time_limit_ms as f64;
-    let shapes = shapes(plan, nodes);
+    let (shapes, auxiliary_shapes) = (shapes(plan, nodes), plan.auxiliary_shapes());
     let mut steps = Vec::new();
     let mut round: Vec<FaultKind> = Vec::new();
     let mut begins = interval * LEAD_SHARE;
@@ -126,9 +139,12 @@ pub fn schedule(
             rng.random_range(0.5..0.9)
         };
         let ends = (begins + interval * share).min(limit);
+        let target = choose_target(plan, fault, rng);
+        let shapes =
+            if target.as_ref().is_some_and(is_auxiliary) { &auxiliary_shapes } else { &shapes };
         let inject = StepAction::Inject(Inject {
             fault,
-            target: choose_target(plan, fault, rng),
+            target,
             partition: (fault.has_shape()).then(|| shapes.choose(rng).copied()).flatten(),
             choice: rng.random(),
         });
@@ -144,12 +160,18 @@ pub fn schedule(
     steps
 }
 
+pub(super) fn is_auxiliary(target: &Target) -> bool {
+    NodeTarget::from(target).is_auxiliary()
+}
+
 fn choose_target(plan: &NemesisPlan, fault: FaultKind, rng: &mut impl Rng) -> Option<Target> {
+    let mut targets = plan.targets.clone();
+    targets.retain(|target| !is_auxiliary(target) || plan.fits_auxiliary_nodes(fault));
     match fault.spec().victims {
         Victims::Nobody => None,
-        Victims::Target => plan.targets.choose(rng).or_else(|| Target::USUAL.choose(rng)).cloned(),
+        Victims::Target => targets.choose(rng).or_else(|| Target::USUAL.choose(rng)).cloned(),
         // Without a target the partition's shape alone decides which nodes are cut off.
-        Victims::Shape => plan.targets.choose(rng).cloned(),
+        Victims::Shape => targets.choose(rng).cloned(),
     }
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use crate::compat;
 use crate::program::step::{Action, Program, Start, Step, Trigger};
 use crate::spec::Victims;
+use crate::target::NodeTarget;
 
 /// Time after a heal for its nodes to return and be sampled.
 pub(super) const PAUSE_AFTER_HEAL: Duration = Duration::from_millis(1_500);
@@ -25,8 +26,9 @@ pub fn timed_track(
             (&mut step.start, &mut step.action)
         {
             *early = trigger.cloned();
-            injection.prefers_logger =
-                prefers_logger && injection.fault.spec().victims == Victims::Target;
+            injection.prefers_logger = prefers_logger
+                && injection.fault.spec().victims == Victims::Target
+                && !injection.target.as_ref().is_some_and(NodeTarget::is_auxiliary);
         }
     }
     steps

@@ -27,6 +27,7 @@ pub(crate) mod condition;
 mod display;
 pub(crate) mod interpreter;
 pub(crate) mod parse;
+pub(crate) mod reference;
 pub(crate) mod scope;
 pub(crate) mod step;
 pub(crate) mod step_error;

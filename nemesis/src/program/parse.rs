@@ -17,6 +17,7 @@ use crate::catalog::FaultKind;
 use crate::fault_step::{FaultStep, HealStep, spaced};
 use crate::selector::{key_of, names, nodes};
 use crate::spec::Victims;
+use crate::target::NodeTarget;
 
 impl FromStr for Program {
     type Err = String;
@@ -198,13 +199,16 @@ pub(crate) fn injection(words: &[&str], default_seed: u64) -> Result<Injection, 
         ([target], _) => Some(target.parse()?),
         ([_, extra, ..], _) => return Err(format!("unexpected argument `{extra}`")),
     };
+    if target.as_ref().is_some_and(NodeTarget::is_auxiliary) {
+        fault.check_auxiliary(shape)?;
+    }
     Ok(Injection { fault, shape, target, prefers_logger, seed })
 }
 
 fn upgrade_step(words: &[&str]) -> Result<UpgradeStep, String> {
     let node = |word: &str| {
-        NodeName::try_from(word.to_owned())
-            .map_err(|_| format!("expected a node such as n1, got `{word}`"))
+        let node = NodeName::try_from(word.to_owned()).ok().filter(|node| !node.is_auxiliary());
+        node.ok_or_else(|| format!("expected a node such as n1, got `{word}`"))
     };
     match words {
         ["upgrade", word] => node(word).map(UpgradeStep::Upgrade),
@@ -351,7 +355,7 @@ const VERBS: [&str; 31] = [
     "expect",
 ];
 
-fn verbs() -> Vec<&'static str> {
+pub(super) fn verbs() -> Vec<&'static str> {
     VERBS.into_iter().chain(FaultStep::verbs()).chain(HealStep::verbs()).collect()
 }
 

@@ -14,6 +14,7 @@ use super::step_error::StepError;
 use crate::runner::NemesisRunner;
 use crate::selector::{Names, Selector};
 use crate::situation::Situation;
+use crate::target::auxiliary_nodes;
 
 const RETRY_BACKOFF: Duration = Duration::from_millis(200);
 
@@ -27,7 +28,11 @@ pub struct Scope<'a> {
 
 impl<'a> Scope<'a> {
     pub(super) fn new(runner: &'a NemesisRunner, is_quick: bool) -> Self {
-        Self { runner, names: RefCell::default(), is_quick }
+        let all = runner.auxiliary();
+        let names = all.iter().copied().chain([NodeName::ALL_INSTANCES]);
+        let names = names.map(|name| (name.to_string(), auxiliary_nodes(name, &all)));
+        let names = names.filter(|(_, nodes)| !nodes.is_empty()).collect();
+        Self { runner, names: RefCell::new(names), is_quick }
     }
 
     pub(super) fn names(&self) -> Names {

@@ -1,4 +1,4 @@
-//! The types of a program. `scenarios/README.md` documents each step.
+//! The types of a program. `reference.rs` documents each step.
 
 use std::time::Duration;
 

@@ -103,7 +103,7 @@ fn fault_steps(from: &[Selector], to: &[Selector]) -> Vec<FaultStep> {
         FaultStep::new("kill", one(), &[]),
         FaultStep::new("fill-disk", one(), &[("SIZE", "64KiB")]),
         FaultStep::new("throttle", one(), &[("RATE", "30kbit")]),
-        FaultStep::new("block", both(), &[("LISTENER", "brokers")]),
+        FaultStep::new("partition", both(), &[("LISTENER", "brokers")]),
         FaultStep::new("impair", both(), &[("HOW", "delay = 5ms loss = 1%")]),
         FaultStep::new("drop", both(), &[("SIDE", "responses"), ("MESSAGE", "Fetch"), ("N", "2")]),
     ]

@@ -6,6 +6,15 @@
 //!
 //! - `clock.rs`: that clock, and the thread that drives it
 //! - `scheduler.rs`: scheduler statistics, and the clock rate that follows from them
+//!
+//! The clock is driven twice a second by the scheduler wait time of every thread of the driver and
+//! the nodes (`schedstat`, or the host's run queue length without it), and by the host's steal
+//! time. It runs at full rate while the most delayed thread waits at most 25% of the time, and
+//! stops at 85%, or while the driver is frozen. CPU that the run itself consumes is not starvation,
+//! so a spinning broker cannot stop the clock.
+//!
+//! Progress, such as a first leader or a larger ISR, restarts the budget. Only a state better than
+//! every earlier one counts, so flapping does not.
 
 mod clock;
 mod scheduler;

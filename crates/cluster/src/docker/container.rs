@@ -56,7 +56,7 @@ impl ContainerTemplate {
         body
     }
 
-    fn body(&self, node: NodeName, command: &[String]) -> Value {
+    pub(super) fn body(&self, node: NodeName, command: &[String]) -> Value {
         let mut all_labels = self.labels.clone();
         all_labels.insert(labels::NODE.into(), node.to_string());
         json!({

@@ -11,9 +11,13 @@
 //! The backend mounts the node's disk in the container and opens the gate, and the script execs the
 //! node's program, through the `launcher` if file system calls are intercepted.
 //!
+//! An auxiliary node without an image runs as a host process in the namespace that its idle
+//! container holds. It dies with the driver.
+//!
 //! Every rule and mount is in a namespace of the driver or of a labelled container, so removing the
 //! containers of a killed driver leaves nothing on the host.
 
+mod auxiliary;
 mod base;
 mod container;
 mod context;

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use std::{fs, io};
 
 use async_trait::async_trait;
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 use nix::sys::signal::{self, kill};
 use nix::unistd::{Pid, getegid, geteuid};
 use serde_json::{Value, json};
@@ -22,18 +22,23 @@ use super::engine_error::EngineError;
 use super::labels::{self, Lifetime, Owner};
 use super::launcher::{self, Launcher};
 use super::leftovers::remove_run;
-use super::{gate, namespaces, one_off, subnet};
+use super::{auxiliary, gate, namespaces, one_off, subnet};
+use crate::auxiliary::launch::AuxiliaryLaunch;
 use crate::backend::{Backend, BackendError, Output, Signal, Status};
 use crate::deadline::hard_limit;
 use crate::file_calls::Watched;
 use crate::local_nodes::{LocalNodes, blocking};
+use crate::namespaces::processes::{self, Processes};
 use crate::netns::NetworkNamespace;
 use crate::node::{Launch, NodeName, NodeSpec};
+use crate::node_name::as_members;
 use crate::packets::Dropped;
 
 /// Timeout for each step of a started container's entrypoint.
 const ENTRYPOINT_TIMEOUT: Duration = Duration::from_secs(30);
 const ENTRYPOINT_POLL: Duration = Duration::from_millis(5);
+/// Timeout of the request that waits for an auxiliary node's command, which its caller cancels.
+const MAX_COMMAND_TIME: Duration = Duration::from_secs(24 * 3600);
 /// Name of the socket on which the driver receives a node's seccomp listener.
 const LAUNCHER_SOCKET: &str = "highwater-file-calls";
 
@@ -44,6 +49,8 @@ pub struct Docker {
     template: ContainerTemplate,
     slots: Mutex<BTreeMap<NodeName, Arc<NodeSlot>>>,
     local: LocalNodes,
+    /// The auxiliary nodes that run on the host.
+    processes: Processes,
     /// Set if file system calls are intercepted.
     launcher: Option<Launcher>,
     /// The image of the nodes in `upgraded`.
@@ -96,6 +103,7 @@ impl Docker {
             },
             slots: Mutex::default(),
             local: LocalNodes::default(),
+            processes: Processes::default(),
             launcher: None,
             upgrade_image: None,
             upgraded: Mutex::default(),
@@ -301,6 +309,13 @@ impl Docker {
         }
     }
 
+    /// Starts the container of an auxiliary node.
+    async fn start_image(&self, node: NodeName, id: &str, image: &str) -> Result<(), BackendError> {
+        self.engine.act(&format!("/containers/{id}/start"), &[]).await.map_err(|error| {
+            failed(node, &format!("start {image}, which must contain /bin/sh"), &error.to_string())
+        })
+    }
+
     async fn ended_early(&self, node: NodeName, id: &str) -> BackendError {
         let detail = match container::inspect(&self.engine, id).await {
             Ok(Some(inspection)) => {
@@ -354,8 +369,8 @@ impl Backend for Docker {
         let name = self.network();
         let block = subnet::create(&self.engine, &name, &self.template.labels).await?;
         let mut addresses = Vec::new();
-        for node in nodes {
-            let address = block.node(*node).ok_or_else(|| {
+        for (node, member) in nodes.iter().zip(as_members(nodes)) {
+            let address = block.node(member).ok_or_else(|| {
                 failed(*node, "allocate an address", "the subnet is limited to 244 nodes")
             })?;
             addresses.push(address);
@@ -435,7 +450,55 @@ impl Backend for Docker {
         })
     }
 
+    async fn start_auxiliary(
+        &self,
+        node: NodeName,
+        launch: &AuxiliaryLaunch,
+    ) -> Result<(), BackendError> {
+        let Some(image) = launch.image.as_deref() else {
+            return self.processes.start_auxiliary(&self.local, node, launch).await;
+        };
+        let slot = self.slot(node, "start")?;
+        let (network, process) = ((node, slot.holder.as_str()), (launch, image));
+        let body =
+            auxiliary::create_request(&self.engine, &self.template, network, process).await?;
+        let id = self.container_for(node, &slot, &body).await?;
+        self.start_image(node, &id, image).await
+    }
+
+    async fn run_auxiliary(
+        &self,
+        node: NodeName,
+        launch: &AuxiliaryLaunch,
+        cancel: BoxFuture<'_, ()>,
+    ) -> Result<Option<i32>, BackendError> {
+        let Some(image) = launch.image.as_deref() else {
+            return processes::run_auxiliary(&self.local, node, launch, cancel).await;
+        };
+        let slot = self.slot(node, "run a command")?;
+        let (network, process) = ((node, slot.holder.as_str()), (launch, image));
+        let body =
+            auxiliary::create_request(&self.engine, &self.template, network, process).await?;
+        let number = self.one_offs.fetch_add(1, Ordering::Relaxed);
+        let name = format!("{}-{node}-exec-{number}", self.network());
+        let id = container::create(&self.engine, &name, &body).await?;
+        let exit = async {
+            self.start_image(node, &id, image).await?;
+            Ok(one_off::wait(&self.engine, &id, MAX_COMMAND_TIME).await?)
+        };
+        let code = tokio::select! {
+            biased;
+            code = exit => code,
+            () = cancel => Ok(None),
+        };
+        container::remove(&self.engine, &id).await?;
+        code
+    }
+
     async fn signal(&self, node: NodeName, signal: Signal) -> Result<(), BackendError> {
+        if self.processes.contains(node) {
+            return self.processes.signal(node, signal);
+        }
         let (name, action) = match signal {
             Signal::Term => ("SIGTERM", "send SIGTERM"),
             Signal::Kill => ("SIGKILL", "send SIGKILL"),
@@ -458,6 +521,9 @@ impl Backend for Docker {
     }
 
     async fn pause(&self, node: NodeName) -> Result<(), BackendError> {
+        if self.processes.contains(node) {
+            return self.processes.pause(node).await;
+        }
         match self.alive(node, "pause").await? {
             (id, Status::Running { .. }) => {
                 Ok(self.engine.act(&format!("/containers/{id}/pause"), &[]).await?)
@@ -467,6 +533,9 @@ impl Backend for Docker {
     }
 
     async fn resume(&self, node: NodeName) -> Result<(), BackendError> {
+        if self.processes.contains(node) {
+            return self.processes.resume(node).await;
+        }
         match self.alive(node, "resume").await? {
             (id, Status::Paused { .. }) => {
                 Ok(self.engine.act(&format!("/containers/{id}/unpause"), &[]).await?)
@@ -476,10 +545,16 @@ impl Backend for Docker {
     }
 
     async fn status(&self, node: NodeName) -> Result<Status, BackendError> {
+        if self.processes.contains(node) {
+            return self.processes.status(node);
+        }
         self.status_of(node, &*self.slot(node, "get its status")?).await
     }
 
     async fn wait_exit(&self, node: NodeName, deadline: Duration) -> Result<i32, BackendError> {
+        if self.processes.contains(node) {
+            return self.processes.wait_exit(node, deadline).await;
+        }
         let action = "wait for its exit";
         let slot = self.slot(node, action)?;
         let container = slot
@@ -517,10 +592,12 @@ impl Backend for Docker {
     }
 
     async fn destroy(&self) -> Result<(), BackendError> {
+        let killed = self.processes.kill_all().await;
+        self.processes.clear();
         remove_run(&self.engine, &self.run).await?;
         lock(&self.slots).clear();
         self.local.clear();
-        Ok(())
+        killed
     }
 }
 

@@ -32,7 +32,7 @@ const fn fixed(
     Default { key, kafka, rig, is_timeout: false, why }
 }
 
-/// All overrides. `docs/kafka.md` shows the same table.
+/// All overrides. `docs/reference/kafka-configs.md` is generated from them.
 pub const FAULT_FRIENDLY: &[Default] = &[
     timeout(
         "broker.session.timeout.ms",
@@ -135,15 +135,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_config_is_unique_and_documented() {
-        let book = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/kafka.md");
-        let book = std::fs::read_to_string(book).expect("the book is in the checkout");
+    fn each_config_is_unique() {
         let names: BTreeSet<_> = FAULT_FRIENDLY.iter().map(|default| default.key).collect();
         assert_eq!(names.len(), FAULT_FRIENDLY.len());
-        for Default { key, kafka, rig, is_timeout, why } in FAULT_FRIENDLY {
-            let stays = if *is_timeout { "Kafka's" } else { "the rig's" };
-            let row = format!("| `{key}` | {kafka} | {rig} | {stays} | {why} |");
-            assert!(book.contains(&row), "docs/kafka.md lacks the row\n{row}");
-        }
     }
 }

@@ -1,6 +1,7 @@
 //! Unmodified Apache Kafka in KRaft mode as a system under test.
 
 mod agent;
+mod application_jars;
 mod archive;
 mod bounded;
 mod cache;
@@ -31,6 +32,7 @@ pub use crate::compat::{can_have_clocks, java_for};
 #[doc(hidden)]
 pub mod internal {
     pub use super::agent::FailpointAgent;
+    pub use super::application_jars::application_jars;
     pub use super::failpoints::{Edge, Failpoint, FailpointAction, FailpointJournal, MethodName};
 }
 

@@ -5,8 +5,10 @@
 //! When the sandbox's pid 1 exits, the kernel kills every process and removes every interface,
 //! firewall rule and mount.
 
+mod isolation;
 mod nodes;
 mod process;
+pub(crate) mod processes;
 pub mod sandbox;
 pub mod visit;
 

@@ -4,8 +4,8 @@ use std::fs::{self, OpenOptions};
 use std::io;
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, ExitStatus, Stdio};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::Duration;
 
@@ -14,11 +14,13 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use tokio::sync::watch;
 
+use super::isolation;
+use crate::auxiliary::launch::AuxiliaryLaunch;
 use crate::backend::Output;
 use crate::file_calls::{FileCallWatcher, Watched, install_seccomp_filter};
 use crate::netns::NetworkNamespace;
 use crate::node::{Launch, NodeSpec};
-use crate::proc_stat::is_stopped;
+use crate::proc_stat::{is_stopped, pids_in_namespace_of};
 
 /// A spawned process, which may have exited. It is pid 1 of its namespace, so its descendants die
 /// with it.
@@ -68,6 +70,25 @@ impl NodeProcess {
         Ok(Self { pid, exit, killed })
     }
 
+    /// Spawns a host command of an auxiliary node.
+    pub(super) fn start_auxiliary(
+        namespace: Arc<NetworkNamespace>,
+        launch: AuxiliaryLaunch,
+    ) -> io::Result<Self> {
+        let ((report_pid, pid), (report_exit, exit)) = (mpsc::channel(), watch::channel(None));
+        // The process dies with the thread that spawned it, so that thread also waits for it.
+        thread::Builder::new().name("auxiliary".into()).spawn(move || {
+            match namespace.inside_here(|| isolation::spawn(&launch)) {
+                Ok(mut child) => {
+                    let _ = report_pid.send(Ok(child.id().cast_signed()));
+                    let _ = report_exit.send(Some(child.wait().map_or(-1, code_of)));
+                }
+                Err(error) => drop(report_pid.send(Err(error))),
+            }
+        })?;
+        Ok(Self { pid: pid.recv().map_err(io::Error::other)??, exit, killed: Arc::default() })
+    }
+
     /// Sends a signal to the node's main process.
     pub(super) fn signal(&self, signal: Signal) -> io::Result<()> {
         if signal == Signal::SIGKILL {
@@ -82,25 +103,9 @@ impl NodeProcess {
             && !self.killed.load(Ordering::Acquire)
     }
 
-    /// Returns the pids of all the node's processes, in the driver's pid namespace.
-    pub(super) fn pids(&self) -> Vec<i32> {
-        let space_of = |pid: i32| fs::read_link(format!("/proc/{pid}/ns/pid")).ok();
-        let Some(space) = space_of(self.pid) else {
-            return vec![self.pid];
-        };
-        let Ok(entries) = fs::read_dir("/proc") else {
-            return vec![self.pid];
-        };
-        entries
-            .flatten()
-            .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
-            .filter(|pid| space_of(*pid).as_ref() == Some(&space))
-            .collect()
-    }
-
     /// Sends a signal to every process of the node.
     pub(super) fn signal_all(&self, signal: Signal) -> io::Result<()> {
-        for pid in self.pids() {
+        for pid in pids_in_namespace_of(self.pid) {
             match kill(Pid::from_raw(pid), signal) {
                 Ok(()) | Err(nix::errno::Errno::ESRCH) => {}
                 Err(error) => return Err(error.into()),
@@ -111,7 +116,7 @@ impl NodeProcess {
 
     /// Returns true if every process of the node is stopped.
     pub(super) fn is_stopped(&self) -> bool {
-        self.pids().into_iter().all(|pid| is_stopped(pid).unwrap_or(true))
+        pids_in_namespace_of(self.pid).into_iter().all(|pid| is_stopped(pid).unwrap_or(true))
     }
 }
 
@@ -129,7 +134,7 @@ pub(super) fn run_to_end(
         command(node, launch).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()
     })?;
     let pid = Pid::from_raw(child.id().cast_signed());
-    let (sender, receiver) = std::sync::mpsc::channel();
+    let (sender, receiver) = mpsc::channel();
     thread::Builder::new().name(format!("exec-{}", node.name)).spawn(move || {
         let _ = sender.send(child.wait_with_output());
     })?;

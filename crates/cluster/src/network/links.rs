@@ -352,6 +352,10 @@ impl Network {
         for from in &ends {
             links.extend(ends.iter().filter(|to| *to != from).map(|to| Cut::one_way(*from, *to)));
         }
+        // Omit the links between instances. Their number is quadratic, and each takes entries in
+        // the kernel's neighbor table.
+        let is_instance = |end| matches!(end, Endpoint::Node(node) if node.is_instance());
+        links.retain(|link| !(is_instance(link.from) && is_instance(link.to)));
         links
     }
 }

@@ -3,6 +3,12 @@
 //! Each range starts at the oldest version with the fields that its users rely on, because the codec
 //! silently omits some fields, such as a leader epoch, from older versions. Requests use the newest
 //! common version. Only the workloads also exercise older ones, within `wire::versions`.
+//!
+//! An existing cluster must support Metadata 5, Produce 3, Fetch 4, `ListOffsets` 1 (4 with
+//! Metadata 7), `FindCoordinator` 1 and the classic group APIs, and for new topics `CreateTopics` 2
+//! and `DeleteTopics` 1. Other evidence is left out if a broker lacks its version: Fetch probes
+//! need Fetch 9, replica probes also Metadata 7, static members `JoinGroup` 5, and leader epoch
+//! caches Fetch 12.
 
 use wire::versions::Versions;
 

@@ -1,10 +1,12 @@
 //! The tests that every backend must pass.
 
+mod auxiliary;
 mod file_calls;
 mod impairments;
 mod links;
 mod processes;
 
+pub(crate) use auxiliary::auxiliary_nodes;
 pub(crate) use links::{Lan, play_role};
 pub(crate) use processes::Case;
 

@@ -1,5 +1,6 @@
 //! Detects the host prerequisites of tests.
 
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
@@ -39,12 +40,16 @@ pub(crate) enum Need {
     /// kcat, a librdkafka-based client.
     Kcat,
     Chromium,
+    /// Python with confluent-kafka and psycopg.
+    Python,
+    /// PostgreSQL's server and client programs.
+    Postgres,
     /// Exclusive use of the host, for a test that runs several clusters and is sensitive to load.
     Alone,
 }
 
 impl Need {
-    const ALL: [Self; 12] = [
+    const ALL: [Self; 14] = [
         Self::Namespaces,
         Self::Root,
         Self::Disks,
@@ -56,6 +61,8 @@ impl Need {
         Self::Maven,
         Self::Kcat,
         Self::Chromium,
+        Self::Python,
+        Self::Postgres,
         Self::Alone,
     ];
 
@@ -70,6 +77,8 @@ impl Need {
             Self::Faketime => "faketime",
             Self::Kcat => "kcat",
             Self::Chromium => "chromium",
+            Self::Python => "python",
+            Self::Postgres => "postgres",
         }
     }
 
@@ -103,6 +112,8 @@ impl Need {
             Self::Maven => works("mvn", "--version", "maven"),
             Self::Kcat => works("kcat", "-V", "kcat"),
             Self::Chromium => works("chromium", "--version", "chromium"),
+            Self::Python => python_dir().map(drop),
+            Self::Postgres => postgres_dir().map(drop),
         }
     }
 
@@ -134,7 +145,7 @@ fn is_named(variable: &str, need: Need) -> bool {
 pub(crate) fn distribution() -> &'static Result<Distribution, String> {
     static FOUND: OnceLock<Result<Distribution, String>> = OnceLock::new();
     FOUND.get_or_init(|| {
-        let home = std::env::var_os("KAFKA_HOME").map(std::path::PathBuf::from);
+        let home = std::env::var_os("KAFKA_HOME").map(PathBuf::from);
         Distribution::resolve(&kafka_version(), home.as_deref(), &mut |text| eprintln!("{text}"))
             .map_err(|error| error.to_string())
     })
@@ -143,6 +154,29 @@ pub(crate) fn distribution() -> &'static Result<Distribution, String> {
 /// Returns the Kafka version to test.
 pub(crate) fn kafka_version() -> String {
     std::env::var("HIGHWATER_KAFKA").unwrap_or_else(|_| DEFAULT_VERSION.to_owned())
+}
+
+/// Returns the directory of the first `python3` on the `PATH` that meets [`Need::Python`].
+pub(crate) fn python_dir() -> Result<PathBuf, String> {
+    let has_modules = |dir: &PathBuf| {
+        let mut python = Command::new(dir.join("python3"));
+        python.args(["-c", "import confluent_kafka, psycopg"]).stdin(Stdio::null());
+        python.output().is_ok_and(|output| output.status.success())
+    };
+    let remedy = "apt-get install python3-confluent-kafka python3-psycopg";
+    std::env::split_paths(&sandbox::search_path())
+        .find(has_modules)
+        .ok_or_else(|| format!("no `python3` can import confluent_kafka and psycopg; {remedy}"))
+}
+
+/// Returns the directory of PostgreSQL's programs, which Debian keeps off the `PATH`.
+pub(crate) fn postgres_dir() -> Result<PathBuf, String> {
+    let versions = Path::new("/usr/lib/postgresql").read_dir().into_iter().flatten().flatten();
+    let programs = ["initdb", "postgres", "pg_isready", "psql"];
+    std::env::split_paths(&sandbox::search_path())
+        .chain(versions.map(|version| version.path().join("bin")))
+        .find(|dir| programs.iter().all(|program| dir.join(program).exists()))
+        .ok_or_else(|| "cannot find `initdb`; apt-get install postgresql".to_owned())
 }
 
 fn works(program: &str, flag: &str, package: &str) -> Result<(), String> {

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use cluster::docker::{
     Docker, Engine, ImageChoice, Lifetime, Sweep, ensure_image, remove_leftovers,
 };
+use cluster::internal::AuxiliarySpec;
 use cluster::namespaces::Namespaces;
 use cluster::probe::{self, TopicSpec};
 use cluster::{Backend, BackendError, Cluster};
@@ -14,6 +15,7 @@ use history::{Capability, Key};
 use nemesis::Needs;
 use tracing::{info, warn};
 
+use super::auxiliary::{Auxiliary, start_services};
 use super::extensions::Extensions;
 use crate::plan::ClusterPlan;
 use crate::plan::preflight;
@@ -53,6 +55,7 @@ pub fn prepare(plan: &ClusterPlan) -> Result<Prepared, Failure> {
         return Err(Failure::usage(format!("{} needs --backend namespaces", plan.system)));
     }
     let upgrade = plan.upgraded().map(|plan| plan.install()).transpose()?;
+    Auxiliary::locate(plan)?;
     Ok(Prepared { installation, upgrade, image, extensions: Extensions::default() })
 }
 
@@ -82,6 +85,10 @@ pub async fn bring_up(
     on_created: impl FnOnce(&Arc<Cluster>) -> Result<(), Failure>,
 ) -> Result<(Arc<Cluster>, Duration), Failure> {
     let BringUp { plan, topics, .. } = *params;
+    let auxiliary = Auxiliary::locate(plan)?;
+    if plan.backend == BackendKind::Docker {
+        auxiliary.prepare_docker(params.lifetime).await?;
+    }
     let backend: Arc<dyn Backend> = match &prepared.image {
         None if plan.node_needs.contains(&Needs::FileCalls) => {
             Arc::new(Namespaces::new().watching_file_calls())
@@ -90,7 +97,7 @@ pub async fn bring_up(
         Some(choice) => Arc::new(containers(params, choice, prepared.upgrade.as_deref()).await?),
     };
     let started_at = Instant::now();
-    let cluster = match create(params, prepared, Arc::clone(&backend)).await {
+    let cluster = match create(params, prepared, auxiliary.specs(), Arc::clone(&backend)).await {
         Ok(cluster) => Arc::new(cluster),
         Err(failure) => {
             if let Err(error) = backend.destroy().await {
@@ -100,6 +107,8 @@ pub async fn bring_up(
         }
     };
     on_created(&cluster)?;
+    let limit = Duration::from_millis(plan.ready_limit_ms);
+    start_services(&cluster, &auxiliary.of_system, limit).await?;
     info!(
         "starting {} nodes of {} {} ({})",
         cluster.nodes().len(),
@@ -108,13 +117,13 @@ pub async fn bring_up(
         cluster.backend().name()
     );
     cluster.start_all().await.map_err(|error| Failure::unavailable(error.to_string()))?;
-    let limit = Duration::from_millis(plan.ready_limit_ms);
     tokio::select! {
         biased;
         ready = await_ready(&cluster, cluster.keys(), topics, plan.placement(), limit) => ready?,
         // Fail fast if a node exits.
         died = cluster.first_exit() => return Err(Failure::unavailable(died)),
     }
+    start_services(&cluster, &auxiliary.of_application, limit).await?;
     let took = started_at.elapsed();
     info!("ready after {:.1} s", took.as_secs_f64());
     Ok((cluster, took))
@@ -124,6 +133,7 @@ pub async fn bring_up(
 async fn create(
     params: &BringUp<'_>,
     prepared: Prepared,
+    auxiliary: Vec<AuxiliarySpec>,
     backend: Arc<dyn Backend>,
 ) -> Result<Cluster, Failure> {
     let BringUp { plan, seed, dir, topics, .. } = *params;
@@ -132,9 +142,10 @@ async fn create(
     // The two capability lists must agree: planning uses the definition's, and the checkers use the
     // system's.
     debug_assert_eq!(system.capabilities(), definition.capabilities_of(system.version()));
-    let mut cluster = Cluster::create(system, backend, &plan.roles(), dir, partitions_of(topics))
-        .await
-        .map_err(|error| Failure::unavailable(error.to_string()))?;
+    let mut cluster =
+        Cluster::create_with(system, backend, &plan.roles(), auxiliary, dir, partitions_of(topics))
+            .await
+            .map_err(|error| Failure::unavailable(error.to_string()))?;
     for (node, config) in cluster.settings() {
         check_log_dirs(config.get("log.dirs").map_or("", String::as_str), dir)?;
         let checked = definition.check_node_config(config);
@@ -236,7 +247,7 @@ async fn await_ready(
     Ok(())
 }
 
-fn partitions_of(topics: &[TopicSpec]) -> Vec<Key> {
+pub(super) fn partitions_of(topics: &[TopicSpec]) -> Vec<Key> {
     topics
         .iter()
         .flat_map(|topic| (0..topic.partitions).map(|partition| Key::new(&topic.name, partition)))

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use cluster::docker::{ImageChoice, ImageInfo};
+use cluster::internal::AuxiliaryPlan;
 use cluster::{NodeName, Role, System, SystemOptions};
 use history::Capability;
 use nemesis::Needs;
@@ -37,6 +38,11 @@ pub trait Definition: Sync {
     /// downloading.
     fn check_download(&self, _software: Software<'_>) -> Result<bool, Failure> {
         Ok(false)
+    }
+
+    /// Returns the services that must run before the nodes start.
+    fn services(&self) -> Option<AuxiliaryPlan> {
+        None
     }
 
     /// Returns the system-specific flags that apply.

@@ -39,9 +39,7 @@ impl Definition for ApacheKafka {
     }
 
     fn install(&self, software: Software<'_>) -> Result<Arc<dyn Installation>, Failure> {
-        // Logging is not initialized outside the sandbox.
-        let is_logged = tracing::dispatcher::has_been_set();
-        let mut log = |text: &str| if is_logged { info!("{text}") } else { print_notice(text) };
+        let mut log = report_progress;
         let agent = software.failpoints.then(|| FailpointAgent::resolve(&mut log)).transpose();
         let agent = agent.map_err(|error| Failure::unavailable(format!("failpoints: {error}")))?;
         if software.backend == BackendKind::Docker {
@@ -124,6 +122,11 @@ impl Definition for ApacheKafka {
         let engine = runtime.block_on(Engine::connect()).map_err(BackendError::from)?;
         Ok(runtime.block_on(build_images(&engine, &version, &libs, &print_notice))?)
     }
+}
+
+/// Reports a slow step of an installation. Logging is not initialized outside the sandbox.
+pub(super) fn report_progress(text: &str) {
+    if tracing::dispatcher::has_been_set() { info!("{text}") } else { print_notice(text) }
 }
 
 fn failure(error: &DistributionError) -> Failure {

@@ -3,16 +3,22 @@
 //! Everything that the driver knows about a system is in that system's module. Other code uses its
 //! capabilities and [`Tuning`], and never compares names.
 
+pub(crate) mod auxiliary;
 mod definition;
 mod directory;
 mod highwater;
 mod kafka;
 pub(crate) mod kafka_configs;
 mod software;
+mod source;
+mod template;
 mod tuning;
 
+use std::collections::BTreeSet;
 use std::fmt;
 
+use cluster::NodeName;
+use cluster::internal::AuxiliaryPlan;
 use history::Capability;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
@@ -108,6 +114,13 @@ impl SystemKind {
     #[doc(hidden)]
     pub fn accepts(self, flag: SystemFlag) -> bool {
         self.definition().flags().contains(&flag)
+    }
+
+    /// Returns the names by which faults can target this system's services, and the instances and
+    /// services of `application`.
+    pub(crate) fn auxiliary_names(self, application: Option<&AuxiliaryPlan>) -> BTreeSet<NodeName> {
+        let own = self.definition().services();
+        own.iter().chain(application).flat_map(auxiliary::targets).collect()
     }
 
     /// Fails unless the system accepts `flag`, naming the systems that do.

@@ -115,10 +115,10 @@ pub(super) fn down_at_once(nodes: impl Nodes) -> [Candidate; 3] {
 /// Returns a network partition. Its shape decides the direction and the listener.
 pub(super) fn block(shape: PartitionKind, from: impl Nodes, to: impl Nodes) -> Candidate {
     let (verb, listener): (_, &[_]) = match shape {
-        OneWay => ("block-one-way", &[]),
-        BrokerOnly => ("block", &[("LISTENER", "brokers")]),
-        ControllerOnly | LeaderFromControllers => ("block", &[("LISTENER", "controllers")]),
-        _ => ("block", &[]),
+        OneWay => ("partition-one-way", &[]),
+        BrokerOnly => ("partition", &[("LISTENER", "brokers")]),
+        ControllerOnly | LeaderFromControllers => ("partition", &[("LISTENER", "controllers")]),
+        _ => ("partition", &[]),
     };
     let ends = vec![from.selectors(), to.selectors()];
     Candidate { shape: Some(shape), ..Candidate::new(verb, ends, listener) }

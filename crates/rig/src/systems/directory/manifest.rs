@@ -3,18 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU32;
 use std::path::{Component, Path, PathBuf};
-use std::{fs, io};
 
 use cluster::highwater::Highwater;
+use cluster::internal::{AuxiliaryPlan, NodeDefinition};
 use cluster::kafka::Kafka;
 use cluster::no_such;
 use cluster::node::{BROKER_PORT, CLIENT_PORT, CONTROLLER_PORT, OBSERVER_PORT};
 use history::Capability;
 use serde::{Deserialize, Deserializer, de};
-use thiserror::Error;
 
-use super::template::{CONFIG_PREFIX, Template};
 use crate::process::toml_error;
+use crate::systems::auxiliary::{self, Owner};
+use crate::systems::source::{Source, SourceError};
+use crate::systems::template::{CONFIG_PREFIX, Template};
 
 pub(super) const FILE: &str = "system.toml";
 /// A node's address is derived from its ID, and a subnet has room for 244.
@@ -62,6 +63,7 @@ pub(super) struct Manifest {
     pub(super) capabilities: Vec<Capability>,
     pub(super) first_id: Option<u32>,
     pub(super) max_brokers: Option<NonZeroU32>,
+    services: BTreeMap<String, NodeDefinition>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -93,51 +95,23 @@ impl TryFrom<u16> for Port {
     }
 }
 
-#[derive(Debug, Error)]
-pub(super) enum ManifestError {
-    #[error("cannot read {}: {source}", path.display())]
-    Read { path: PathBuf, source: io::Error },
-    #[error("{}{}: {reason}", path.display(), line.map(|line| format!(":{line}")).unwrap_or_default())]
-    Invalid { path: PathBuf, line: Option<usize>, reason: String },
-}
-
-/// A text file in the system's directory.
-struct Source {
-    path: PathBuf,
-    text: String,
-}
-
-impl Source {
-    fn read(path: PathBuf) -> Result<Self, ManifestError> {
-        match fs::read(&path) {
-            Ok(bytes) => Ok(Self { path, text: import::decode(&bytes).replace("\r\n", "\n") }),
-            Err(source) => Err(ManifestError::Read { path, source }),
-        }
-    }
-
-    /// Creates an error for the first line that contains `text`.
-    fn error_at(&self, text: &str, reason: String) -> ManifestError {
-        let line = self.text.lines().position(|line| line.contains(text)).map(|index| index + 1);
-        ManifestError::Invalid { path: self.path.clone(), line, reason }
-    }
-
-    fn check(&self, template: &Template, known: &[&str]) -> Result<(), ManifestError> {
-        template.check(known).map_err(|error| self.error_at(&error.source_text, error.to_string()))
-    }
-}
-
 impl Manifest {
-    pub(super) fn read(dir: &Path) -> Result<Self, ManifestError> {
+    pub(super) fn read(dir: &Path) -> Result<Self, SourceError> {
         let source = Source::read(dir.join(FILE))?;
         let mut manifest: Self = toml::from_str(&source.text).map_err(|error| {
             let (line, reason) = toml_error::describe(&source.text, &error);
-            ManifestError::Invalid { path: source.path.clone(), line, reason }
+            SourceError::Invalid { path: source.path.clone(), line, reason }
         })?;
         manifest.validate(&source)?;
         let configs: Vec<_> =
             manifest.config.keys().map(|name| [CONFIG_PREFIX, name].concat()).collect();
-        let known: Vec<&str> = configs.iter().map(String::as_str).chain(PLACEHOLDERS).collect();
-        manifest.config.values().try_for_each(|value| source.check(value, &PLACEHOLDERS))?;
+        let services = manifest.services(dir);
+        auxiliary::check_in(&services, Owner::System, &source)?;
+        let services = auxiliary::service_placeholders(&services);
+        let mut known: Vec<&str> =
+            services.iter().map(String::as_str).chain(PLACEHOLDERS).collect();
+        manifest.config.values().try_for_each(|value| source.check(value, &known))?;
+        known.extend(configs.iter().map(String::as_str));
         manifest.all_templates().try_for_each(|template| source.check(template, &known))?;
         for name in &manifest.templates {
             let file = Source::read(dir.join(name))?;
@@ -151,7 +125,7 @@ impl Manifest {
         Ok(manifest)
     }
 
-    fn validate(&self, source: &Source) -> Result<(), ManifestError> {
+    fn validate(&self, source: &Source) -> Result<(), SourceError> {
         let invalid = |key, reason: &str| Err(source.error_at(key, format!("`{key}` {reason}")));
         let mut parts = self.templates.iter().flat_map(|path| path.components());
         if self.program.is_none() && self.image.is_none() {
@@ -169,6 +143,12 @@ impl Manifest {
         } else {
             Ok(())
         }
+    }
+
+    /// Returns the services, given the manifest's directory.
+    pub(super) fn services(&self, dir: &Path) -> AuxiliaryPlan {
+        let (dir, services) = (dir.to_owned(), self.services.clone());
+        AuxiliaryPlan { dir, services, ..AuxiliaryPlan::default() }
     }
 
     pub(super) fn version(&self) -> &str {

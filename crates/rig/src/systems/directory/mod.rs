@@ -2,7 +2,6 @@
 
 mod manifest;
 mod nodes;
-mod template;
 #[cfg(test)]
 mod tests;
 
@@ -13,14 +12,16 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::{env, fmt};
 
+use cluster::internal::AuxiliaryPlan;
 use cluster::node::{BROKER_PORT, CONTROLLER_PORT};
 use history::Capability;
 use nemesis::Needs;
 
-use self::manifest::{FILE, Manifest, ManifestError, unused_config};
+use self::manifest::{FILE, Manifest, unused_config};
 use self::nodes::Located;
 use super::definition::{Definition, Installation, Topology};
 use super::kafka_configs::ConfigError;
+use super::source::SourceError;
 use crate::process::exit::Failure;
 use crate::systems::software::{BackendKind, Software};
 
@@ -29,7 +30,7 @@ use crate::systems::software::{BackendKind, Software};
 pub struct SystemDir {
     path: String,
     name: &'static str,
-    manifest: OnceLock<Result<&'static Manifest, ManifestError>>,
+    manifest: OnceLock<Result<&'static Manifest, SourceError>>,
 }
 
 impl SystemDir {
@@ -130,6 +131,10 @@ impl Definition for SystemDir {
             max_brokers: manifest.max_brokers.map_or(u32::MAX, NonZeroU32::get),
             has_controllers: manifest.listens_on(CONTROLLER_PORT),
         })
+    }
+
+    fn services(&self) -> Option<AuxiliaryPlan> {
+        Some(self.manifest().ok()?.services(self.path.as_ref()))
     }
 
     fn install(&self, software: Software<'_>) -> Result<Arc<dyn Installation>, Failure> {

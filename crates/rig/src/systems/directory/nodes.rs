@@ -13,9 +13,9 @@ use cluster::{
 use history::Capability;
 
 use super::manifest::Manifest;
-use super::template::{CONFIG_PREFIX, Template};
 use crate::process::exit::Failure;
 use crate::systems::definition::{Installation, Setup};
+use crate::systems::template::{CONFIG_PREFIX, Template};
 
 /// Has its own name so that a template can be called `server.properties`.
 const PROPERTIES_FILE: &str = "highwater.properties";
@@ -36,6 +36,7 @@ impl Installation for Located {
             system: self.clone(),
             overrides: setup.options.overrides,
             cluster_id: cluster::kafka::cluster_id(setup.seed),
+            services: BTreeMap::new(),
         }))
     }
 
@@ -48,6 +49,8 @@ struct Configured {
     system: Located,
     overrides: BTreeMap<String, String>,
     cluster_id: String,
+    /// The placeholders for the addresses of services.
+    services: BTreeMap<String, String>,
 }
 
 impl Configured {
@@ -75,7 +78,8 @@ impl Configured {
             ("program", self.system.program.clone()),
             ("properties", path(&node.config_dir().join(PROPERTIES_FILE))),
         ];
-        values.map(|(name, value)| (name.to_owned(), value)).into()
+        let values = values.into_iter().map(|(name, value)| (name.to_owned(), value));
+        values.chain(self.services.clone()).collect()
     }
 
     fn values(&self, node: &NodeSpec, all: &[NodeSpec]) -> BTreeMap<String, String> {
@@ -143,6 +147,10 @@ impl System for Configured {
 
     fn capabilities(&self) -> &[Capability] {
         &self.system.manifest.capabilities
+    }
+
+    fn set_service_addresses(&mut self, placeholders: &BTreeMap<String, String>) {
+        self.services.clone_from(placeholders);
     }
 
     fn has_observer_listener(&self) -> bool {

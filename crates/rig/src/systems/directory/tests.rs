@@ -30,6 +30,12 @@ fn mistakes_are_reported_with_their_line() {
         ("ports = [19092]", "expected port 9092"),
         ("ports = [9094]", "must include 9092"),
         ("templates = ['../a']", "without `..`"),
+        ("args = ['{{services.db}}']", "unknown placeholder"),
+        ("[services.DB]", "invalid service name"),
+        ("[services.db]", "needs a `command` or an `image`"),
+        ("services.db.command = 'a | b'", "needs a shell"),
+        ("services.db.command = 'a {{instance}}'", "unknown placeholder"),
+        ("services.db = { command = 'a', templates = ['b.conf'] }", "cannot read"),
         ("image = 'acme:1'", "`name` and `program`"),
     ] {
         let error = Manifest::read(directory(manifest).path()).unwrap_err().to_string();

@@ -1,0 +1,141 @@
+//! The declaration of auxiliary nodes, as in an `app.toml` or a `system.toml`.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::num::NonZeroU16;
+use std::path::PathBuf;
+
+use serde::de::{self, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize};
+
+/// Every instance takes an address of the subnet, and entries in the kernel's neighbor table.
+pub const MAX_INSTANCES: u32 = 32;
+
+const SHELL_OPERATORS: [&str; 9] = ["|", "||", "&", "&&", ";", "<", ">", ">>", "2>&1"];
+
+/// The auxiliary nodes that one file declares.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AuxiliaryPlan {
+    /// The file's directory, as an absolute path.
+    pub dir: PathBuf,
+    pub instances: u32,
+    /// The definition that all instances share.
+    pub instance: NodeDefinition,
+    pub services: BTreeMap<String, NodeDefinition>,
+    /// A command that the driver runs on demand, on a node of its own.
+    pub query: Option<NodeDefinition>,
+}
+
+/// The way to run one auxiliary node. Commands, environment values and templates may contain
+/// placeholders.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct NodeDefinition {
+    /// Defaults to the image's entrypoint and command.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub command: Option<CommandLine>,
+    /// The container image in which all commands run. Without one they run on the host.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub image: Option<String>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub env: BTreeMap<String, String>,
+    /// Files to render into the node's config directory.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub templates: Vec<PathBuf>,
+    /// Commands that run once before the first start.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub prepare: Vec<CommandLine>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ready: Option<Ready>,
+    /// Commands that run once after the node has become ready.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub setup: Vec<CommandLine>,
+}
+
+impl NodeDefinition {
+    /// Returns every command.
+    pub fn commands(&self) -> impl Iterator<Item = &CommandLine> {
+        let check = self.ready.iter().filter_map(|ready| match ready {
+            Ready::Command(command) => Some(command),
+            Ready::Port(_) => None,
+        });
+        self.prepare.iter().chain(&self.command).chain(check).chain(&self.setup)
+    }
+}
+
+/// A condition that shows that an auxiliary node has started.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Ready {
+    /// The node accepts TCP connections on this port of its address.
+    Port(NonZeroU16),
+    /// This command succeeds.
+    Command(CommandLine),
+}
+
+/// A program and its arguments. Written as an array, or as a string that is split into words with
+/// a shell's quoting rules.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct CommandLine(pub Vec<String>);
+
+impl CommandLine {
+    fn new(words: Vec<String>) -> Result<Self, String> {
+        match words.first() {
+            Some(program) if !program.is_empty() => Ok(Self(words)),
+            _ => Err("the command is empty".to_owned()),
+        }
+    }
+
+    fn split(text: &str) -> Result<Self, String> {
+        let words = shlex::split(text).ok_or("the command has an unclosed quote")?;
+        // An operator in quotes is either not a word, or not surrounded by whitespace.
+        let is_used = |operator: &&str| {
+            text.split_whitespace().any(|word| word == *operator)
+                && words.iter().any(|word| word == operator)
+        };
+        match SHELL_OPERATORS.into_iter().find(is_used) {
+            Some(operator) => {
+                Err(format!("`{operator}` needs a shell; write [\"sh\", \"-c\", \"COMMAND\"]"))
+            }
+            None => Self::new(words),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for CommandLine {
+    fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
+        input.deserialize_any(CommandVisitor)
+    }
+}
+
+struct CommandVisitor;
+
+impl<'de> Visitor<'de> for CommandVisitor {
+    type Value = CommandLine;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("a command, as a string or an array of strings")
+    }
+
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<CommandLine, E> {
+        CommandLine::split(text).map_err(E::custom)
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, words: A) -> Result<CommandLine, A::Error> {
+        let words = Vec::deserialize(de::value::SeqAccessDeserializer::new(words))?;
+        CommandLine::new(words).map_err(de::Error::custom)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shell_operator_is_rejected_unless_quoted() {
+        assert!(CommandLine::split("a | b").unwrap_err().contains("needs a shell"));
+        assert_eq!(CommandLine::split("psql -F '|'").unwrap().0, ["psql", "-F", "|"]);
+        assert_eq!(CommandLine::split("sh -c 'a | b'").unwrap().0, ["sh", "-c", "a | b"]);
+        assert!(CommandLine::split("a 'b").is_err() && CommandLine::split(" ").is_err());
+    }
+}

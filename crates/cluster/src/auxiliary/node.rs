@@ -1,0 +1,184 @@
+//! The files and commands of one auxiliary node.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
+use std::net::Ipv4Addr;
+use std::path::{Path, PathBuf};
+use std::{env, fmt};
+
+use super::definition::{CommandLine, NodeDefinition};
+use super::launch::AuxiliaryLaunch;
+use crate::log_excerpt::excerpt;
+use crate::node::NodeName;
+use crate::node_secrets;
+use crate::placeholders::Syntax;
+
+/// Appended to a line of a log that its process did not finish.
+pub const INCOMPLETE_LINE: &str = " [incomplete line]";
+/// Prefix of the placeholders for the addresses of services.
+pub const SERVICE_PREFIX: &str = "services.";
+/// The placeholders that every auxiliary node has, besides those in [`AuxiliarySpec::values`].
+pub const NODE_PLACEHOLDERS: [&str; 5] =
+    ["bootstrap", "address", "data-dir", "config-dir", "log-dir"];
+/// The part of a log in which an excerpt is searched.
+const TAIL_BYTES: u64 = 64 * 1024;
+
+/// An auxiliary node that has no address yet.
+#[derive(Clone)]
+pub struct AuxiliarySpec {
+    pub name: NodeName,
+    pub definition: NodeDefinition,
+    /// The directory of the file that declares the node.
+    pub work_dir: PathBuf,
+    /// The contents of the definition's templates.
+    pub files: BTreeMap<PathBuf, String>,
+    /// The values of placeholders.
+    pub values: BTreeMap<String, String>,
+    /// The host directories that those values refer to.
+    pub read_only: Vec<PathBuf>,
+}
+
+/// Omits the environment, which may hold credentials.
+impl fmt::Debug for AuxiliarySpec {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(&self.name, formatter)
+    }
+}
+
+/// An instance of an application, or a service.
+#[derive(Clone, Debug)]
+pub struct AuxiliaryNode {
+    pub name: NodeName,
+    pub address: Ipv4Addr,
+    /// Absolute path of the directory that contains `config`, `data` and `logs`.
+    pub dir: PathBuf,
+    spec: AuxiliarySpec,
+}
+
+impl AuxiliaryNode {
+    /// Places the node under `run_dir`. `shared` has the values of the cluster's placeholders.
+    pub(super) fn new(
+        spec: AuxiliarySpec,
+        address: Ipv4Addr,
+        run_dir: &Path,
+        shared: &BTreeMap<String, String>,
+    ) -> Self {
+        let (name, dir) = (spec.name, run_dir.join(spec.name.to_string()));
+        let mut node = Self { name, address, dir, spec };
+        let [config, data, logs] = node.directories().map(|dir| dir.display().to_string());
+        let own = [
+            ("address", address.to_string()),
+            ("config-dir", config),
+            ("data-dir", data),
+            ("log-dir", logs),
+        ];
+        node.spec.values.extend(shared.clone());
+        node.spec.values.extend(own.map(|(name, value)| (name.to_owned(), value)));
+        node
+    }
+
+    pub(super) const fn definition(&self) -> &NodeDefinition {
+        &self.spec.definition
+    }
+
+    fn directories(&self) -> [PathBuf; 3] {
+        ["config", "data", "logs"].map(|name| self.dir.join(name))
+    }
+
+    /// Returns the file that collects stdout across restarts.
+    pub fn stdout_log(&self) -> PathBuf {
+        self.dir.join("logs/stdout.log")
+    }
+
+    /// Returns the files for stdout and stderr whose names start with `prefix`.
+    pub(super) fn logs(&self, prefix: &str) -> [PathBuf; 2] {
+        ["stdout", "stderr"].map(|stream| self.dir.join(format!("logs/{prefix}{stream}.log")))
+    }
+
+    /// Returns the end of the node's output. Starts with a line break, to follow a message.
+    pub fn log_tail(&self) -> String {
+        let tails = self.logs("").map(|path| {
+            let lines = indented_excerpt(&read_tail(&path).unwrap_or_default());
+            (!lines.is_empty()).then(|| format!("\nlast lines of {}:{lines}", path.display()))
+        });
+        let tails: String = tails.into_iter().flatten().collect();
+        if tails.is_empty() { format!("\n{} has printed nothing", self.name) } else { tails }
+    }
+
+    pub(super) fn expand(&self, text: &str) -> String {
+        Syntax::BRACES.expand(text, |name| self.spec.values.get(name))
+    }
+
+    /// Creates the node's directories and renders its templates.
+    pub(super) fn write_files(&self) -> io::Result<()> {
+        let directories = self.directories();
+        directories.iter().try_for_each(fs::create_dir_all)?;
+        for (name, text) in &self.spec.files {
+            let path = directories[0].join(name);
+            fs::create_dir_all(path.with_file_name(""))?;
+            fs::write(path, self.expand(text))?;
+        }
+        Ok(())
+    }
+
+    /// Describes a process that runs `command`, and makes `logs` ready for its output.
+    pub(super) fn launch(
+        &self,
+        command: Option<&CommandLine>,
+        logs: [PathBuf; 2],
+    ) -> io::Result<AuxiliaryLaunch> {
+        logs.iter().try_for_each(|log| end_last_line(log))?;
+        // Python buffers its output to a file, and a kill would discard the end of the log.
+        let mut env = BTreeMap::from([("PYTHONUNBUFFERED".to_owned(), "1".to_owned())]);
+        let declared = self.definition().env.iter();
+        env.extend(declared.map(|(name, value)| (name.clone(), self.expand(value))));
+        Ok(AuxiliaryLaunch {
+            argv: command.iter().flat_map(|it| &it.0).map(|word| self.expand(word)).collect(),
+            image: self.definition().image.clone(),
+            env,
+            work_dir: self.spec.work_dir.clone(),
+            writable: self.directories(),
+            read_only: self.spec.read_only.clone(),
+            logs,
+            drops_root: self.name.service_name().is_some(),
+        })
+    }
+
+    /// Masks the credentials from the node's environment and templates in its files.
+    pub(super) fn erase_secrets(&self) -> io::Result<()> {
+        let lines = self.spec.files.values().flat_map(|text| text.lines());
+        let pairs = lines.filter_map(|line| line.split_once(['=', ':']));
+        let mut configs: BTreeMap<String, String> =
+            pairs.map(|(name, value)| (name.trim().to_owned(), value.trim().to_owned())).collect();
+        let inherited = env::vars_os()
+            .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+        configs.extend(inherited.chain(self.definition().env.clone()));
+        let [config, _, logs] = self.directories();
+        node_secrets::erase_in(&config, &logs, &configs)
+    }
+}
+
+/// Returns the most informative lines of `output`, each after a line break.
+pub(super) fn indented_excerpt(output: &str) -> String {
+    excerpt(output).into_iter().flat_map(|line| ["\n  ", line]).collect()
+}
+
+fn read_tail(path: &Path) -> io::Result<String> {
+    let (mut file, mut bytes) = (File::open(path)?, Vec::new());
+    file.seek(SeekFrom::Start(file.metadata()?.len().saturating_sub(TAIL_BYTES)))?;
+    file.take(TAIL_BYTES).read_to_end(&mut bytes)?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+/// Creates `log` if necessary, and marks an unfinished last line. The next process would otherwise
+/// continue it, and the two halves could read as a record ID that nobody printed.
+fn end_last_line(log: &Path) -> io::Result<()> {
+    let mut file = OpenOptions::new().create(true).append(true).read(true).open(log)?;
+    let mut last = [b'\n'];
+    if file.metadata()?.len() > 0 {
+        file.seek(SeekFrom::End(-1))?;
+        file.read_exact(&mut last)?;
+    }
+    if last == [b'\n'] { Ok(()) } else { file.write_all(format!("{INCOMPLETE_LINE}\n").as_bytes()) }
+}

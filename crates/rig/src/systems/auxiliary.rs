@@ -1,0 +1,233 @@
+//! Validates the auxiliary nodes of an `app.toml` or `system.toml`, and locates what they run.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Component, Path, PathBuf};
+
+use cluster::internal::{
+    AuxiliaryPlan, AuxiliarySpec, MAX_INSTANCES, NODE_PLACEHOLDERS, NodeDefinition, SERVICE_PREFIX,
+};
+use cluster::kafka::find_java;
+use cluster::kafka::internal::application_jars;
+use cluster::{NodeName, is_executable};
+
+use super::kafka::report_progress;
+use super::software::BackendKind;
+use super::source::{Source, SourceError};
+use super::template::Template;
+use crate::process::exit::Failure;
+
+const MAX_SERVICES: usize = 16;
+const INSTANCE: &str = "instance";
+const JAVA: &str = "java";
+const CLASSPATH: &str = "kafka-classpath";
+
+/// The kind of file that declares auxiliary nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Owner {
+    Application,
+    System,
+}
+
+impl Owner {
+    const fn dir_placeholder(self) -> &'static str {
+        match self {
+            Self::Application => "app-dir",
+            Self::System => "system-dir",
+        }
+    }
+}
+
+/// Validates the auxiliary nodes of an application's `file`, which contains `text`.
+pub(crate) fn check(plan: &AuxiliaryPlan, file: &Path, text: &str) -> Result<(), Failure> {
+    let source = Source { path: file.to_owned(), text: text.to_owned() };
+    Ok(check_in(plan, Owner::Application, &source)?)
+}
+
+/// Validates the names, commands, placeholders and templates that `source` declares.
+pub(super) fn check_in(
+    plan: &AuxiliaryPlan,
+    owner: Owner,
+    source: &Source,
+) -> Result<(), SourceError> {
+    if plan.instances > MAX_INSTANCES {
+        let reason = format!("`instances` must be at most {MAX_INSTANCES}");
+        return Err(source.error_at("instances", reason));
+    }
+    for (index, (name, service)) in plan.services.iter().enumerate() {
+        let error = |reason| source.error_at(&[SERVICE_PREFIX, name, "]"].concat(), reason);
+        NodeName::service(name).map_err(error)?;
+        if index == MAX_SERVICES {
+            return Err(error(format!("a file may declare at most {MAX_SERVICES} services")));
+        }
+        if service.command.is_none() && service.image.is_none() {
+            return Err(error(format!("the service `{name}` needs a `command` or an `image`")));
+        }
+    }
+    let services = service_placeholders(plan);
+    // One instance stands for all.
+    for (name, definition) in definitions(plan, plan.instances.min(1)) {
+        let mut known: Vec<&str> = services.iter().map(String::as_str).collect();
+        known.extend(NODE_PLACEHOLDERS.into_iter().chain([
+            owner.dir_placeholder(),
+            JAVA,
+            CLASSPATH,
+        ]));
+        known.extend(name.is_instance().then_some(INSTANCE));
+        check_definition(definition, &plan.dir, source, &known)?;
+    }
+    Ok(())
+}
+
+fn check_definition(
+    definition: &NodeDefinition,
+    dir: &Path,
+    source: &Source,
+    known: &[&str],
+) -> Result<(), SourceError> {
+    texts_of(definition).try_for_each(|text| source.check(&Template(text.clone()), known))?;
+    if let Some(name) = definition.env.keys().find(|it| it.is_empty() || it.contains(['=', '\0'])) {
+        return Err(source.error_at(name, format!("`{name}` is not a name of a variable")));
+    }
+    let is_legal = |c: char| c.is_ascii_alphanumeric() || "._-/:@".contains(c);
+    if let Some(image) = &definition.image
+        && (image.is_empty() || !image.chars().all(is_legal))
+    {
+        return Err(source.error_at(image, format!("`{image}` is not the name of an image")));
+    }
+    for name in &definition.templates {
+        let error = |reason| source.error_at(&name.to_string_lossy(), reason);
+        if !name.components().all(|part| matches!(part, Component::Normal(_) | Component::CurDir)) {
+            return Err(error("`templates` must be relative paths without `..`".to_owned()));
+        }
+        let file = Source::read(dir.join(name)).map_err(|reason| error(reason.to_string()))?;
+        file.check(&Template(file.text.clone()), known)?;
+    }
+    Ok(())
+}
+
+/// Returns the placeholders for the addresses of the plan's services.
+pub(super) fn service_placeholders(plan: &AuxiliaryPlan) -> Vec<String> {
+    plan.services.keys().map(|name| [SERVICE_PREFIX, name].concat()).collect()
+}
+
+/// Returns the names by which faults can target the plan's nodes.
+pub(super) fn targets(plan: &AuxiliaryPlan) -> BTreeSet<NodeName> {
+    let names = definitions(plan, plan.instances.min(MAX_INSTANCES)).map(|(name, _)| name);
+    let names = names.filter(|name| *name != NodeName::QUERY);
+    names.chain((plan.instances > 0).then_some(NodeName::ALL_INSTANCES)).collect()
+}
+
+/// Returns the first `instances` instances, then the services and the query.
+fn definitions(
+    plan: &AuxiliaryPlan,
+    instances: u32,
+) -> impl Iterator<Item = (NodeName, &NodeDefinition)> {
+    let instances = (1..=instances).map(|number| (NodeName::instance(number), &plan.instance));
+    let services = plan.services.iter();
+    let services = services.filter_map(|(name, it)| Some((NodeName::service(name).ok()?, it)));
+    instances.chain(services).chain(plan.query.iter().map(|query| (NodeName::QUERY, query)))
+}
+
+/// Returns the words of the commands and the values of the environment.
+fn texts_of(definition: &NodeDefinition) -> impl Iterator<Item = &String> {
+    definition.commands().flat_map(|command| &command.0).chain(definition.env.values())
+}
+
+/// Finds the programs, templates and jars of auxiliary nodes.
+pub(crate) struct Locator<'a> {
+    pub(crate) backend: BackendKind,
+    /// The Kafka release on the class path.
+    pub(crate) kafka_version: &'a str,
+    pub(crate) kafka_home: Option<&'a Path>,
+}
+
+impl Locator<'_> {
+    /// Describes each node of `plan`. Blocks to download the jars if they are used and not cached.
+    pub(crate) fn specs(
+        &self,
+        plan: &AuxiliaryPlan,
+        owner: Owner,
+    ) -> Result<Vec<AuxiliarySpec>, Failure> {
+        let mut specs: Vec<AuxiliarySpec> = Vec::new();
+        // The instances come first, so a node's position is also an instance's number.
+        for (number, (name, definition)) in
+            (1..).zip(definitions(plan, plan.instances.min(MAX_INSTANCES)))
+        {
+            let mut spec = match specs.first().filter(|_| name.is_instance()) {
+                Some(first) => AuxiliarySpec { name, ..first.clone() },
+                None => self.spec(name, definition, &plan.dir)?,
+            };
+            spec.values.insert(owner.dir_placeholder().to_owned(), plan.dir.display().to_string());
+            spec.values.extend(name.is_instance().then(|| (INSTANCE.into(), format!("{number}"))));
+            specs.push(spec);
+        }
+        Ok(specs)
+    }
+
+    fn spec(
+        &self,
+        name: NodeName,
+        definition: &NodeDefinition,
+        dir: &Path,
+    ) -> Result<AuxiliarySpec, Failure> {
+        self.check_can_run(name, definition, dir)?;
+        let read = |file: &PathBuf| Source::read(dir.join(file)).map(|it| (file.clone(), it.text));
+        let files: BTreeMap<_, _> =
+            definition.templates.iter().map(read).collect::<Result<_, _>>()?;
+        let uses = |placeholder: &str| {
+            let mut texts = texts_of(definition).chain(files.values());
+            texts.any(|text| Template(text.clone()).names().any(|it| it == placeholder))
+        };
+        let missing = |placeholder: &str, reason: String| {
+            Failure::unavailable(format!("{name}: {{{{{placeholder}}}}}: {reason}"))
+        };
+        let (mut values, mut read_only) = (BTreeMap::new(), vec![dir.to_owned()]);
+        if uses(JAVA) {
+            let java = match definition.image {
+                Some(_) => PathBuf::from(JAVA),
+                None => find_java().map_err(|error| missing(JAVA, error.to_string()))?.0,
+            };
+            values.insert(JAVA.to_owned(), java.display().to_string());
+        }
+        if uses(CLASSPATH) {
+            let jars = application_jars(self.kafka_version, self.kafka_home, &mut report_progress);
+            let jars = jars.map_err(|reason| missing(CLASSPATH, reason))?;
+            values.insert(CLASSPATH.to_owned(), format!("{}/*", jars.display()));
+            read_only.push(jars);
+        }
+        let (definition, work_dir) = (definition.clone(), dir.to_owned());
+        Ok(AuxiliarySpec { name, definition, work_dir, files, values, read_only })
+    }
+
+    fn check_can_run(
+        &self,
+        name: NodeName,
+        definition: &NodeDefinition,
+        dir: &Path,
+    ) -> Result<(), Failure> {
+        match &definition.image {
+            Some(_) if self.backend == BackendKind::Docker => return Ok(()),
+            Some(image) => {
+                return Err(Failure::usage(format!(
+                    "{name} runs the image {image}; use --backend docker, or replace `image` with \
+                     a `command` that runs on this host"
+                )));
+            }
+            None => {}
+        }
+        // Check only the first command, which may create the programs of the others.
+        let program = definition.commands().next().and_then(|command| command.0.first());
+        let is_known = |it: &&String| !it.contains("{{") && !definition.env.contains_key("PATH");
+        let Some(program) = program.filter(is_known).filter(|it| !is_executable(it, dir)) else {
+            return Ok(());
+        };
+        let remedy = if is_executable(&format!("./{program}"), dir) {
+            format!("write ./{program} for the one in {}", dir.display())
+        } else {
+            "build or install it".to_owned()
+        };
+        Err(Failure::unavailable(format!(
+            "{name}: the program `{program}` is missing or not executable; {remedy}"
+        )))
+    }
+}

@@ -1,0 +1,48 @@
+//! Reads manifests and templates, and locates errors in them.
+
+use std::path::PathBuf;
+use std::{fs, io};
+
+use thiserror::Error;
+
+use super::template::Template;
+use crate::process::exit::Failure;
+
+#[derive(Debug, Error)]
+pub(super) enum SourceError {
+    #[error("cannot read {}: {source}", path.display())]
+    Read { path: PathBuf, source: io::Error },
+    #[error("{}{}: {reason}", path.display(), line.map(|line| format!(":{line}")).unwrap_or_default())]
+    Invalid { path: PathBuf, line: Option<usize>, reason: String },
+}
+
+/// A text file that a user has written.
+pub(super) struct Source {
+    pub(super) path: PathBuf,
+    pub(super) text: String,
+}
+
+impl Source {
+    pub(super) fn read(path: PathBuf) -> Result<Self, SourceError> {
+        match fs::read(&path) {
+            Ok(bytes) => Ok(Self { path, text: import::decode(&bytes).replace("\r\n", "\n") }),
+            Err(source) => Err(SourceError::Read { path, source }),
+        }
+    }
+
+    /// Creates an error for the first line that contains `text`.
+    pub(super) fn error_at(&self, text: &str, reason: String) -> SourceError {
+        let line = self.text.lines().position(|line| line.contains(text)).map(|index| index + 1);
+        SourceError::Invalid { path: self.path.clone(), line, reason }
+    }
+
+    pub(super) fn check(&self, template: &Template, known: &[&str]) -> Result<(), SourceError> {
+        template.check(known).map_err(|error| self.error_at(&error.source_text, error.to_string()))
+    }
+}
+
+impl From<SourceError> for Failure {
+    fn from(error: SourceError) -> Self {
+        Self::bad_data(error.to_string())
+    }
+}

@@ -1,0 +1,22 @@
+//! Records the exits of auxiliary nodes that no fault caused.
+
+use std::sync::Arc;
+
+use cluster::{Cluster, NodeName};
+use history::Record;
+use history::internal::fault::{CrashedValue, FaultEvent};
+use tracing::warn;
+
+/// Records and restarts each instance or service that exits by itself. Runs until it is dropped.
+pub async fn supervise(cluster: Arc<Cluster>, recorder: Arc<dyn Record>) {
+    let on_exit = |node: NodeName, code: i32| {
+        warn!(target: "nemesis", "{node} exited with code {code}; restarting it");
+        let crash = CrashedValue {
+            node: node.to_string(),
+            found: format!("its process had exited with code {code}"),
+            done: "started again".to_owned(),
+        };
+        recorder.record(FaultEvent::Crashed(crash).into());
+    };
+    cluster.supervise(&on_exit).await;
+}
