@@ -19,6 +19,7 @@ mod conversion;
 mod detect;
 mod entry;
 mod error;
+mod ids;
 mod incident;
 #[cfg(test)]
 mod incident_tests;
@@ -48,6 +49,7 @@ pub use times::time as time_of;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::conversion::convert_with_progress;
+    pub use crate::ids::json_ids;
     pub use crate::incident::SKIPPED;
 }
 
