@@ -1,11 +1,13 @@
 //! Runs each phase on the clients of all workloads. The caller decides the order of the phases.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use tokio::sync::Mutex;
 
+use crate::app::{Application, Pace};
 use crate::context::Context;
 use crate::queue::summary::QueueSummary;
 use crate::stop::Stop;
@@ -21,11 +23,19 @@ pub struct ClientSet {
     clients: Mutex<Vec<Box<dyn Clients>>>,
     /// Whether any consumer failed to close and may still be a group member.
     has_stuck_consumers: AtomicBool,
+    application: Option<Arc<Application>>,
 }
 
 impl ClientSet {
     pub fn new(workloads: Vec<&'static dyn Workload>) -> Self {
-        Self { workloads, clients: Mutex::default(), has_stuck_consumers: false.into() }
+        let (clients, has_stuck_consumers) = (Mutex::default(), false.into());
+        Self { workloads, clients, has_stuck_consumers, application: None }
+    }
+
+    /// Makes each [`run`](Self::run) also send the inputs of `application`.
+    #[must_use]
+    pub fn with_application(self, application: Option<Arc<Application>>) -> Self {
+        Self { application, ..self }
     }
 
     /// Returns the groups in which the workloads commit offsets of the `queue` topics.
@@ -50,7 +60,8 @@ impl ClientSet {
         let starting = self.workloads.iter().filter(|it| earlier == 0 || it.repeats());
         clients.extend(starting.map(|workload| workload.clients(context, seed)));
         let duration = Duration::from_millis(context.plan.time_limit_ms);
-        join_all(clients[earlier..].iter_mut().map(|it| it.run(duration, stop))).await;
+        let running = join_all(clients[earlier..].iter_mut().map(|it| it.run(duration, stop)));
+        tokio::join!(running, Box::pin(self.send_inputs(context, duration, stop)));
         context.failure.lock().await.take().map_or(Ok(()), Err)?;
         let summary = *context.summary.lock().await;
         let closing = context.closing.clone();
@@ -61,6 +72,17 @@ impl ClientSet {
         let is_stuck = unclosed > 0 || summary.lost_consumers > 0;
         self.has_stuck_consumers.fetch_or(is_stuck, Ordering::Relaxed);
         Ok(summary)
+    }
+
+    async fn send_inputs(&self, context: &Context, duration: Duration, stop: &Stop) {
+        let Some(application) = &self.application else { return };
+        let started = Instant::now();
+        let pace = || match context.writes_paused.load(Ordering::Relaxed) {
+            _ if stop.is_stopped() || started.elapsed() >= duration => Pace::Stop,
+            true => Pace::Skip,
+            false => Pace::Send,
+        };
+        application.send_inputs(&pace).await;
     }
 
     /// Adds clients that ran on their own, after the last call to [`run`](Self::run).
@@ -100,7 +122,6 @@ impl ClientSet {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
     use std::sync::atomic::AtomicU32;
 
     use super::*;

@@ -5,6 +5,7 @@
 #![forbid(unsafe_code)]
 
 mod admin;
+mod app;
 #[doc(hidden)]
 pub mod background_close;
 mod client_set;
@@ -67,6 +68,10 @@ pub use workload::{Clients, ClusterControl, Recovered, Setup, Workload};
 #[doc(hidden)]
 pub mod internal {
     pub use crate::admin::scram_users::ScriptedUsers;
+    pub use crate::app::{
+        AppSpec, Application, Extract, Failover, INPUT_PLACEHOLDERS, IdRule, Input, Interrupted,
+        MAX_ID_BYTES, Output, RecordPart,
+    };
     pub use crate::client_set::ClientSet;
     pub use crate::codec::Codec;
     pub use crate::compat::{set_codec, take_codec};

@@ -136,10 +136,10 @@ macro_rules! apis {
 
 apis! {
     read_only: true, throttle_ms: |response| response.throttle_time_ms;
-    ApiVersionsRequest, DescribeClusterRequest, DescribeGroupsRequest, DescribeLogDirsRequest,
-    DescribeProducersRequest, DescribeUserScramCredentialsRequest, FindCoordinatorRequest,
-    ListConfigResourcesRequest, ListGroupsRequest, ListPartitionReassignmentsRequest,
-    OffsetFetchRequest, OffsetForLeaderEpochRequest,
+    ApiVersionsRequest, ConsumerGroupDescribeRequest, DescribeClusterRequest, DescribeGroupsRequest,
+    DescribeLogDirsRequest, DescribeProducersRequest, DescribeUserScramCredentialsRequest,
+    FindCoordinatorRequest, ListConfigResourcesRequest, ListGroupsRequest,
+    ListPartitionReassignmentsRequest, OffsetFetchRequest, OffsetForLeaderEpochRequest,
     DescribeConfigsRequest => denials::describe_configs,
     DescribeTopicPartitionsRequest => denials::describe_topic_partitions,
     FetchRequest => denials::fetch,
