@@ -31,7 +31,9 @@ impl Timeout {
 
     /// Returns the hang timeout for a run of `plan`.
     pub fn of_plan(plan: &Plan) -> Self {
-        Self::expecting(plan.duration_ms() + 2 * plan.recovery_limit_ms)
+        let patience_ms = plan.cluster.app.as_ref().map_or(0, |app| app.patience_ms);
+        // A run waits for an application at its start, after the faults and in the final read.
+        Self::expecting(plan.duration_ms() + 2 * plan.recovery_limit_ms + 3 * patience_ms)
     }
 
     /// Returns the wall-clock limit. A starved run extends each wait up to its hard limit, and

@@ -26,8 +26,8 @@ pub fn blocked_cells(cells: &[Cell], dry_run: bool) -> Result<BTreeMap<usize, St
     let mut checked = Vec::new();
     let mut blocked = BTreeMap::new();
     for (index, cell) in cells.iter().enumerate().filter(|it| it.1.info.unsupported.is_none()) {
-        let ClusterPlan { backend, kafka_home, node_needs, .. } = &cell.cluster;
-        let key = (&cell.info.system, backend, kafka_home, node_needs, &cell.client);
+        let ClusterPlan { backend, kafka_home, node_needs, app, .. } = &cell.cluster;
+        let key = (&cell.info.system, backend, kafka_home, node_needs, app, &cell.client);
         let position = checked.iter().position(|(other, _)| *other == key).unwrap_or_else(|| {
             checked.push((key, check(cell, dry_run)));
             checked.len() - 1

@@ -1,7 +1,7 @@
 //! Parses a nightly suite file and expands it into runnable cells.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use cluster::no_such;
 use cluster::security::hide_secret;
@@ -68,12 +68,16 @@ impl Flags {
         Ok(())
     }
 
-    /// Returns the value of `--client`, the only flag that also applies to scenarios.
-    fn client(&self) -> Result<ClientChoice, Failure> {
+    fn value_of(&self, flag: &str) -> Option<String> {
         let words = self.words();
-        let joined = words.iter().find_map(|word| word.strip_prefix("--client="));
-        let separate = words.iter().map(String::as_str).skip_while(|it| *it != "--client").nth(1);
-        let Some(text) = joined.or(separate) else { return Ok(ClientChoice::default()) };
+        let joined = words.iter().find_map(|word| word.strip_prefix(flag)?.strip_prefix('='));
+        let separate = words.iter().map(String::as_str).skip_while(|it| *it != flag).nth(1);
+        joined.or(separate).map(str::to_owned)
+    }
+
+    /// Returns the value of `--client`, the only flag that applies to all scenarios too.
+    fn client(&self) -> Result<ClientChoice, Failure> {
+        let Some(text) = self.value_of("--client") else { return Ok(ClientChoice::default()) };
         text.parse::<ClientChoice>().map_err(|error| Failure::usage(format!("--client: {error}")))
     }
 }
@@ -291,7 +295,7 @@ fn scenario_cells(file: &File) -> Result<Vec<Labelled>, Failure> {
             let stem = name.split('/').next().filter(|_| is_built_in).unwrap_or(name);
             let labels = ["all", stem, name].map(|name| (Axis::Scenario, name.to_owned()));
             for system in &file.systems {
-                let cell = scenario_cell(name, variants, system, &file.flags.client()?)?;
+                let cell = scenario_cell(name, variants, system, &file.flags)?;
                 cells.push(Labelled { cell, labels: labels.to_vec() });
             }
         }
@@ -303,9 +307,14 @@ fn scenario_cell(
     name: &str,
     variants: &[Scenario],
     system: &str,
-    client: &ClientChoice,
+    of_suite: &Flags,
 ) -> Result<Cell, Failure> {
+    let client = &of_suite.client()?;
+    // `--app` applies only to the scenarios that were written for an application.
+    let has_app = variants.iter().any(|variant| variant.options.workload.app.is_some());
+    let app = of_suite.value_of("--app").filter(|_| has_app);
     let mut flags = PlanPatch::default();
+    flags.workload.app = app.as_ref().map(PathBuf::from);
     flags.cluster.system = Some(system.to_owned());
     flags.workload.client = Some(client.clone()).filter(|client| !client.is_built_in());
     let mut cluster = ClusterPlan::default();
@@ -315,6 +324,7 @@ fn scenario_cell(
     for variant in variants {
         let plan = variant.plan(&flags);
         let plan = plan.map_err(|error| Failure::bad_data(format!("{}: {error}", info.name)))?;
+        cluster.app.clone_from(&plan.cluster.app);
         match variant.expectation(&plan.cluster, &plan.client) {
             Expectation::Unsupported(reason) => unsupported.push(reason),
             _ => cluster.node_needs.extend(plan.cluster.node_needs),
@@ -326,6 +336,7 @@ fn scenario_cell(
     }
     let mut words = ["scenario", "run", name, "--system", system].map(str::to_owned).to_vec();
     words.extend((!client.is_built_in()).then(|| format!("--client={client}")));
+    words.extend(app.map(|path| format!("--app={path}")));
     Ok(Cell {
         info,
         kind: Kind::Scenario,

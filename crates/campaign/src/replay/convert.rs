@@ -17,6 +17,8 @@ pub fn to_scenario(plan: &Plan, program: &Program) -> Scenario {
         "system" => !matches!(plan.cluster.system, SystemKind::Directory(_)),
         name => program.has_load() || !LOAD_OPTIONS.contains(&name),
     });
+    // The file's name makes `scenario run` ask for `--app`.
+    scenario.options.workload.app = plan.cluster.app.map(|app| app.file);
     if !program.has_load() {
         scenario.load = LoadShape::default();
     }

@@ -50,7 +50,7 @@ pub(super) fn fault_nodes(history: &History) -> impl Iterator<Item = u32> {
 pub(super) fn timeline(history: &History, aliases: &Aliases) -> Timeline {
     let mut timeline = Timeline::default();
     let mut all = Vec::new();
-    for fault in history.faults().possible() {
+    for fault in history.all_faults().possible() {
         let steps = fault.id.and_then(|_| convert(fault, aliases)).unwrap_or_default();
         if steps.is_empty() {
             timeline.unsupported.insert(fault.name.clone());
@@ -73,7 +73,7 @@ fn convert(fault: &Fault, aliases: &Aliases) -> Option<Vec<FaultStep>> {
         FaultStep::checked(verb, vec![aliases.all(fault.nodes())?], words)
     };
     let step = match fault.name.as_str() {
-        "partition" => return on_links(targets, aliases, ["block", "block-one-way"]),
+        "partition" => return on_links(targets, aliases, ["partition", "partition-one-way"]),
         "impair" => return on_links(targets, aliases, ["impair", "impair-one-way"]),
         "intercept-clients" => {
             let rule = FaultStep::try_from(targets.messages.clone()?).ok()?;

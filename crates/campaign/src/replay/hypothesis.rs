@@ -1,6 +1,15 @@
 //! Derives a candidate scenario from a diagnosis and from broker logs.
 //!
 //! Logs record the effects of faults and not the faults, so the result is only a hypothesis.
+//!
+//! - `acks-1.*`: isolate the leader, write to it, and wait for a new leader.
+//! - An election from outside the ISR: stop the followers, write, stop the in-sync replicas, and
+//!   restart the followers.
+//! - A lost disk or an unclean restart: power off all replicas, or replace their disks. If a
+//!   follower still had the records, do so only to the last ISR member, with the ELR disabled.
+//! - A known bug with a scenario: run that scenario's steps and configs on the logged release.
+//! - Anything else: repeat the shutdowns, crashes and fencings in the broker logs under load, at
+//!   most 10 s apart.
 
 use std::time::Duration;
 
@@ -187,8 +196,12 @@ impl Hypothesis {
             Self::IsolatedLeader => {
                 let others = vec![Selector::Followers(key()), Selector::Controllers];
                 steps.extend([
-                    Action::FaultStep(FaultStep::new("block", vec![leader.clone(), others], &[]))
-                        .into(),
+                    Action::FaultStep(FaultStep::new(
+                        "partition",
+                        vec![leader.clone(), others],
+                        &[],
+                    ))
+                    .into(),
                     write,
                     Action::Await(Condition::LeaderIsNot(key(), leader), DEFAULT_TIMEOUT).into(),
                 ]);

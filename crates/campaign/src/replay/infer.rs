@@ -1,4 +1,15 @@
 //! Infers a plan from a history that carries none.
+//!
+//! - The system is the Kafka release in the broker logs, or the nearest that can be started.
+//!   Otherwise it is the in-repo broker, or Kafka for a known bug.
+//! - Brokers and the replication factor come from replica samples, broker logs and fault targets,
+//!   and default to 3.
+//! - Topics come from the operations or the diagnosis, for up to 256 partitions.
+//! - `acks`, `min.insync.replicas` and unclean elections come from recorded or logged configs, or
+//!   the diagnosis. They default to `all`, 2 (1 with fewer than 3 replicas or an unclean election)
+//!   and false.
+//! - Clients, rate and duration come from the operations, and default to 2 producers, 4 consumers
+//!   and 200 operations per second.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;

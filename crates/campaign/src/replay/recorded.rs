@@ -45,11 +45,16 @@ pub fn recorded_steps(plan: &Plan, history: &History, partition: &Key) -> Record
             let is_last = |number: &usize| Some(&steps[number - 1].action) == action.as_ref();
             steps.truncate((first.max(1)..=steps.len()).find(is_last).unwrap_or(first));
         }
-        // The executed incidents need no time limit.
-        steps.retain(|step| {
-            plan.scenario.is_some()
-                || !matches!(step.action, Action::Track | Action::End | Action::AwaitProgress(_))
-        });
+        if plan.scenario.is_none() {
+            // The executed incidents need no time limit, and no track unless an application's
+            // faults run beside them.
+            steps.retain(|step| match step.action {
+                Action::End | Action::AwaitProgress(_) => false,
+                Action::Track => plan.cluster.app.is_some(),
+                _ => true,
+            });
+            steps.dedup_by(|a, b| a.action == Action::Track && b.action == Action::Track);
+        }
         steps
     } else {
         let started = executed.filter(|step| step.phase == Some(FaultPhase::Started));
@@ -206,8 +211,8 @@ mod tests {
                 "try kill C",
                 "try await isr of t-0 lacks C within 10s",
                 "sleep 500ms",
-                "try block A from B",
-                "try block-one-way A from clients",
+                "try partition A from B",
+                "try partition-one-way A from clients",
                 "sleep 500ms",
                 "try start C",
                 "sleep 2s",
@@ -246,7 +251,10 @@ mod tests {
                 fault(3000, "heal", r#""id":1,"phase":"asked","of":"partition""#),
             ]);
             let text = recorded.program.to_string();
-            assert!(text.contains("try block") && text.contains("try unblock"), "{shape}: {text}");
+            assert!(
+                text.contains("try partition") && text.contains("try heal-partition"),
+                "{shape}: {text}"
+            );
             assert_eq!(text.parse(), Ok(recorded.program), "{shape}");
         }
     }

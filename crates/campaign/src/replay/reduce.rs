@@ -1,6 +1,7 @@
 //! Generates reduced candidates of a scenario for `shrink`.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use history::Key;
 use nemesis::internal::{Action, Program, Step};
@@ -8,7 +9,7 @@ use nemesis::{HealTarget, Selector};
 use rig::internal::scenario::{LoadShape, Scenario, partitions_of, selectors_of};
 
 /// The options that select the software and the host of every candidate.
-pub(super) const HOST_OPTIONS: [&str; 10] = [
+pub(super) const HOST_OPTIONS: [&str; 11] = [
     "system",
     "backend",
     "kafka-home",
@@ -17,12 +18,17 @@ pub(super) const HOST_OPTIONS: [&str; 10] = [
     "program",
     "upgrade-to",
     "client",
+    "app",
     "ready-limit",
     "seed",
 ];
 /// The options that decide how a run is observed and checked, not what happens in it.
 const CHECKING_OPTIONS: [&str; 5] =
     ["allow", "slo", "recovery-limit", "probe-interval", "probe-jitter"];
+
+/// The time for which an application runs before and after its only fault. The first exceeds the
+/// default `auto.commit.interval.ms`.
+const WAITS_AROUND_FAULT: [Duration; 2] = [Duration::from_secs(6), Duration::from_secs(2)];
 
 fn is_reducible(option: &str) -> bool {
     !HOST_OPTIONS.contains(&option) && !CHECKING_OPTIONS.contains(&option)
@@ -93,12 +99,36 @@ fn without(steps: &[Step], removed: &BTreeSet<usize>) -> Program {
     Program { steps: kept }
 }
 
+/// Returns a program for each distinct fault on an instance or a service, with only that fault.
+///
+/// A run with an application is slow, and one crash exposes most of their bugs. Trying these first
+/// saves most attempts. The end of the run heals the fault.
+fn single_application_faults(program: &Program) -> Vec<Program> {
+    let is_auxiliary = |it: Selector| matches!(it, Selector::Node(node) if node.is_auxiliary());
+    let [before, after] = WAITS_AROUND_FAULT.map(|time| Step::from(Action::Wait(time)));
+    let mut programs = Vec::new();
+    for step in program.steps.iter().filter(|it| is_fault(it) && selectors_of(it).any(is_auxiliary))
+    {
+        let fault = step.action.clone().may_fail();
+        let steps = vec![Action::Load(true).into(), before.clone(), fault, after.clone()];
+        let single = Program { steps };
+        if single.steps.len() < program.steps.len() && !programs.contains(&single) {
+            programs.push(single);
+        }
+    }
+    programs
+}
+
 /// Returns reduced candidates, largest step removals first, each with a description of what was
 /// removed.
 pub(crate) fn reductions(scenario: &Scenario) -> Vec<(String, Scenario)> {
     let program = Program { steps: scenario.parsed_steps().unwrap_or_default() };
     let units = units(&program.steps);
     let mut found: Vec<(String, Scenario)> = Vec::new();
+    for single in single_application_faults(&program) {
+        let description = format!("all faults but `{}`", single.steps[2].action);
+        found.push((description, Scenario { steps: single.to_string(), ..scenario.clone() }));
+    }
     let mut size = units.len() / 2;
     while size > 0 {
         for part in units.chunks(size) {
@@ -186,6 +216,17 @@ mod tests {
             left.to_string(),
             "let A = leader of t-0\nload on\nsleep 1s\ntry kill A\nsleep 500ms"
         );
+    }
+
+    #[test]
+    fn each_fault_of_an_application_is_first_tried_alone() {
+        let steps = "load on\nkill n1\npause app2\nresume app2\nkill app1\nstart app1\nkill app1";
+        let found = reductions(&scenario(steps));
+        let steps: Vec<&str> = found.iter().map(|(_, one)| one.steps.as_str()).collect();
+        let alone = |fault| format!("load on\nsleep 6s\ntry {fault}\nsleep 2s");
+        assert_eq!(steps[..2], ["pause app2", "kill app1"].map(alone));
+        assert!(!steps[2].contains("sleep"), "{}", steps[2]);
+        assert!(single_application_faults(&steps[1].parse().unwrap()).is_empty());
     }
 
     #[test]

@@ -150,7 +150,7 @@ mod tests {
     use super::super::fixtures::scenario;
     use super::*;
 
-    const RECORDED: &str = "load on\nblock n1 from n2\npause n3\nkill n1";
+    const RECORDED: &str = "load on\npartition n1 from n2\npause n3\nkill n1";
 
     /// Maps steps to the percentage of attempts that reproduce, or to an interrupt.
     struct Model(fn(&str, Purpose) -> Option<u32>);
@@ -181,9 +181,10 @@ mod tests {
 
     #[test]
     fn reliable_scenario_is_not_reduced_to_a_flaky_one() {
-        let found =
-            search(&[RECORDED], |steps, _| Some(if steps.contains("block") { 100 } else { 50 }));
-        assert_eq!(found.unwrap().scenario.steps, "load on\nblock n1 from n2");
+        let found = search(&[RECORDED], |steps, _| {
+            Some(if steps.contains("partition") { 100 } else { 50 })
+        });
+        assert_eq!(found.unwrap().scenario.steps, "load on\npartition n1 from n2");
     }
 
     #[test]

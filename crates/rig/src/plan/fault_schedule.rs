@@ -5,8 +5,8 @@ use std::time::Duration;
 use broker::topic_settings::find;
 use history::Key;
 use nemesis::internal::{
-    Action, INCIDENT_SHAPES, IncidentConfig, NodeTarget, Program, Start, Step, Trigger, incidents,
-    pause_track, timed_track, under_load, upgrade_track,
+    Action, INCIDENT_SHAPES, IncidentConfig, NodeTarget, Program, Start, Step, Trigger,
+    add_instance_faults, incidents, pause_track, timed_track, under_load, upgrade_track,
 };
 use nemesis::{Rhythm, Target};
 use workloads::rng::stream;
@@ -47,7 +47,14 @@ impl Plan {
     pub fn schedule(&self) -> Vec<nemesis::Step> {
         let nodes = self.cluster.roles().len();
         let mut rng = stream(self.seed, "nemesis");
-        let mut steps = nemesis::schedule(&self.nemesis, nodes, self.time_limit_ms, &mut rng);
+        self.completed(nemesis::schedule(&self.nemesis, nodes, self.time_limit_ms, &mut rng))
+    }
+
+    /// Adds the faults on an application's instances to `steps`, and delays all by the warm-up.
+    fn completed(&self, mut steps: Vec<nemesis::Step>) -> Vec<nemesis::Step> {
+        let instances = self.cluster.app.as_ref().map_or(0, |app| app.instances);
+        let mut rng = stream(self.seed, "instance-faults");
+        add_instance_faults(&mut steps, &self.nemesis, instances, self.time_limit_ms, &mut rng);
         for step in &mut steps {
             step.at_ms = step.at_ms.saturating_add(self.warm_up_ms);
         }
@@ -106,6 +113,7 @@ impl Plan {
         let mut program = Program { steps: start.map(Step::from).into() };
         let limit = Start::At(Duration::from_millis(self.duration_ms()), None);
         program.add_track(vec![Step { start: limit, ..Action::End.into() }]);
+        program.add_track(timed_track(&self.completed(Vec::new()), None, false));
         program.add_track(steps);
         program
     }
@@ -118,8 +126,8 @@ impl Plan {
         }
         if let Some(shape) = nemesis.partitions.iter().find(|it| !INCIDENT_SHAPES.contains(it)) {
             return Err(Failure::usage(format!(
-                "--partition {shape} splits the whole cluster, but incidents block only the links \
-                 of one partition's replicas; use {}, or another --nemesis-rhythm",
+                "--network-partition {shape} splits the whole cluster, but incidents block only \
+                 the links of one partition's replicas; use {}, or another --nemesis-rhythm",
                 INCIDENT_SHAPES.map(|shape| shape.to_string()).join(", ")
             )));
         }
@@ -243,12 +251,12 @@ mod tests {
         }
         for (flags, excluded) in [
             ("--target leader:orders-1,followers:orders-1", "of orders-0"),
-            ("--partition one-way", "try block "),
+            ("--network-partition one-way", "try partition "),
         ] {
             assert!(!incident_steps(flags).unwrap().contains(excluded), "{flags}");
             assert!(incident_steps("").unwrap().contains(excluded), "{flags}");
         }
-        for flags in ["--target n2", "--target leader:orders-0", "--partition halves"] {
+        for flags in ["--target n2", "--target leader:orders-0", "--network-partition halves"] {
             assert!(incident_steps(flags).unwrap_err().starts_with(flags), "{flags}");
         }
     }

@@ -1,5 +1,6 @@
 //! The plan of a run: one serializable value, stored before the run starts.
 
+pub mod app;
 mod backend;
 pub mod client;
 pub(crate) mod config_validation;
@@ -36,6 +37,7 @@ use nemesis::{FaultKind, Needs, NemesisPlan, Rhythm};
 use serde::{Deserialize, Serialize};
 use workloads::{ProducerPlan, QueuePlan, Workload, registry};
 
+use crate::plan::app::AppPlan;
 use crate::plan::client::ClientChoice;
 use crate::plan::existing::ExistingPlan;
 use crate::plan::features::{Features, UpgradePlan};
@@ -107,6 +109,10 @@ pub struct ClusterPlan {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
     pub upgrade: Option<UpgradePlan>,
+    /// The application whose instances and services run on the cluster's network.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub app: Option<AppPlan>,
 }
 
 /// The complete description of a run.
@@ -327,6 +333,7 @@ impl Default for ClusterPlan {
             features: Features::default(),
             program: None,
             upgrade: None,
+            app: None,
         }
     }
 }

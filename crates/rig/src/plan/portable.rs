@@ -6,6 +6,7 @@
 
 use cluster::security::is_secret;
 
+use super::app::AppPlan;
 use super::client::ClientChoice;
 use super::features::UpgradePlan;
 use super::system::BackendKind;
@@ -49,6 +50,7 @@ impl Plan {
             failpoints: original.failpoints,
             features: original.features,
             upgrade: original.upgrade.map(|upgrade| UpgradePlan { path: None, ..upgrade }),
+            app: original.app.map(AppPlan::portable),
             backend: BackendKind::default(),
             ..ClusterPlan::default()
         };

@@ -19,6 +19,9 @@ pub fn plan_text(plan: &Plan) -> String {
     if !plan.client.is_built_in() {
         let _ = writeln!(text, "client {}", plan.client);
     }
+    if let Some(app) = &plan.cluster.app {
+        let _ = writeln!(text, "application {}, {} instances", app.file.display(), app.instances);
+    }
     text.push_str(&drawn_text(&plan.drawn));
     if let Some(steps) = plan.steps() {
         let _ = write!(

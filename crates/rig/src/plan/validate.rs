@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use cluster::probe::CoordinatorKind;
 use cluster::{NodeName, no_such};
 use history::Capability;
-use nemesis::internal::NodeTarget;
+use nemesis::internal::{NodeTarget, check_auxiliary_targets};
 use nemesis::{FaultKind, Known, Rhythm, Selector, Step, StepAction, Target};
 use workloads::QueuePlan;
 use workloads::registry::{REGISTRY, with_queue};
@@ -80,6 +80,7 @@ impl Plan {
                 "--vary-records {bytes}: must be at most {MAX_VARIED_BYTES}"
             )));
         }
+        self.check_app()?;
         self.validate_faults()?;
         self.validate_isr_use()?;
         self.check_transactions().map_err(Failure::usage)?;
@@ -110,6 +111,7 @@ impl Plan {
 
     fn validate_faults(&self) -> Result<(), Failure> {
         let Self { nemesis, cluster, queue, time_limit_ms, .. } = self;
+        check_auxiliary_targets(nemesis, &cluster.auxiliary_names()).map_err(Failure::usage)?;
         check_script(&nemesis.script, cluster, queue)?;
         if let Some(late) = nemesis.script.iter().find(|step| step.at_ms > *time_limit_ms) {
             return Err(Failure::usage(format!(
@@ -137,12 +139,14 @@ impl Plan {
         let nodes = cluster.roles().len();
         if let Some(shape) = nemesis.partitions.iter().find(|shape| shape.min_nodes() > nodes) {
             return Err(Failure::usage(format!(
-                "--partition {shape}: needs at least {} nodes, this cluster has {nodes}",
+                "--network-partition {shape}: needs at least {} nodes, this cluster has {nodes}",
                 shape.min_nodes()
             )));
         }
         if !nemesis.partitions.is_empty() && !nemesis.faults.iter().any(|fault| fault.has_shape()) {
-            return Err(Failure::usage("--partition is set, but `partition` is not in --nemesis"));
+            return Err(Failure::usage(
+                "--network-partition is set, but `partition` is not in --nemesis",
+            ));
         }
         check_targets(&nemesis.targets, cluster, queue)?;
         let scripted = nemesis.script.iter().filter_map(|step| match &step.action {
@@ -234,7 +238,7 @@ fn check_script(script: &[Step], cluster: &ClusterPlan, queue: &QueuePlan) -> Re
 fn check_node(node: NodeName, cluster: &ClusterPlan) -> Result<(), String> {
     let names: Vec<NodeName> = cluster.roles().into_iter().map(|(name, _)| name).collect();
     match names.first().zip(names.last()) {
-        Some((first, last)) if !names.contains(&node) => {
+        Some((first, last)) if !node.is_auxiliary() && !names.contains(&node) => {
             Err(format!("unknown node {node}; the cluster has {first} to {last}"))
         }
         _ => Ok(()),
@@ -261,8 +265,8 @@ fn check_targets(
                 )));
             }
             Target::Nodes(named) => {
-                let unknown =
-                    named.iter().find(|node| !nodes.iter().any(|(name, _)| name == *node));
+                let mut members = named.iter().filter(|node| !node.is_auxiliary());
+                let unknown = members.find(|node| !nodes.iter().any(|(name, _)| name == *node));
                 if let Some(unknown) = unknown {
                     return Err(Failure::usage(format!(
                         "--target {target}: this cluster has no node {unknown}; it has {} to {}",

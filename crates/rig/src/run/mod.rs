@@ -1,6 +1,8 @@
 //! One run, from the plan to the verdict.
 
+mod application;
 mod attachment;
+mod auxiliary;
 mod bring_up;
 pub mod client_driver;
 mod compatibility;

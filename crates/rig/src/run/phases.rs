@@ -1,11 +1,11 @@
 //! The phases of a run.
 //!
-//! 1. Start the cluster.
+//! 1. Start the cluster, and then any [application](super::application).
 //! 2. Run the plan's program: the clients, the faults and any upgrade. The first fault waits for
 //!    the clients' [progress](super::progress).
 //! 3. Heal all faults and wait for recovery. Complete the upgrade.
 //! 4. Apply `--final-restart` and `--final-election`, and wait for recovery after each. Every
-//!    recovery is [audited](super::hidden_losses).
+//!    recovery is [audited](super::hidden_losses). Wait for the application to finish.
 //! 5. Let the workloads finish, restart nodes and resolve their pending writes.
 //! 6. Wait for open transactions to end, and send the closing transactions and writes.
 //! 7. Do the final reads.
@@ -29,16 +29,17 @@ use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use history::internal::ObserverEvent;
 use history::{Capability, Key, PromiseValue, Record, Resource, ShortageValue};
-use nemesis::internal::{Interpreter, Mode, RemainingUpgrade};
+use nemesis::internal::{Interpreter, Mode, Program, RemainingUpgrade, supervise};
 use nemesis::{ActiveFaults, NemesisRunner};
 use serde_json::json;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tracing::{info, warn};
-use workloads::internal::{ClientSet, RecordVerifier};
+use workloads::internal::{Application, ClientSet, RecordVerifier};
 use workloads::registry::with_queue;
 use workloads::{ClientDriver, ClusterControl as _, QueueClients, QueuePlan, Setup, Workload};
 
+use super::application;
 use super::attachment::Attachment;
 use super::bring_up::{BringUp, Prepared, bring_up, replace_topics};
 use super::client_driver;
@@ -182,31 +183,35 @@ impl Run<'_> {
             clients.set_client_driver(Arc::clone(driver));
             clients.warm_up().await?;
         }
-        let workloads = Arc::new(ClientSet::new(self.workloads.clone()));
+        let app = application::create(self.plan, &cluster, Arc::clone(&recorder)).await?;
+        let workloads =
+            Arc::new(ClientSet::new(self.workloads.clone()).with_application(app.clone()));
         let faults = Arc::new(ActiveFaults::default());
-        let (phase, watched_phase) = watch::channel("running");
-        let time_limit = Duration::from_millis(self.plan.duration_ms());
-        let panel = console.watch(Watched {
-            live: Arc::clone(clients.live()),
-            faults: Arc::clone(&faults),
-            phase: watched_phase,
-            limit: self.plan.scenario.is_none().then_some(time_limit),
-        });
         recorder.record(ObserverEvent::System(cluster.system().describe()).into());
         let promise = promise(self.plan, &cluster);
         self.record_promises(promise.as_ref());
         let node_logs = self.host.node_logs(&cluster, Arc::clone(&recorder));
-        let mut nemesis_runner = self.nemesis_runner(&cluster, faults)?;
+        let mut nemesis_runner = self.nemesis_runner(&cluster, Arc::clone(&faults))?;
         let rounds = Rounds::new();
         let mut watching = self.observe(&cluster, &verifier, &rounds);
         watching.spawn(Arc::clone(&node_logs).follow());
+        let program = self.start_application(app.as_ref(), &mut watching).await?;
+        let (phase, watched_phase) = watch::channel("running");
+        let time_limit = Duration::from_millis(self.plan.duration_ms());
+        let panel = console.watch(Watched {
+            live: Arc::clone(clients.live()),
+            faults,
+            phase: watched_phase,
+            limit: self.plan.scenario.is_none().then_some(time_limit),
+        });
         let await_progress = |due| progress.schedule_start(due).boxed_local();
         let load = (&clients, &workloads, Duration::from_millis(self.queue_plan().time_limit_ms));
         let player = Player::new(self.plan, &cluster, load, recorder, promise, &await_progress);
         if self.plan.record_states {
             player.record_states(&mut watching, self.plan.has_transactions());
         }
-        let upgrade = Box::pin(self.run_program(player, &nemesis_runner, &node_logs)).await?;
+        let upgrade =
+            Box::pin(self.run_program(&program, player, &nemesis_runner, &node_logs)).await?;
         if self.interrupts.is_stopped() {
             self.recorder.record(ObserverEvent::Interrupted(json!({})).into());
         }
@@ -224,8 +229,17 @@ impl Run<'_> {
             is_recovered: false,
         };
         self.recover_after_faults(&mut recovery, upgrade).await;
+        if let Some(app) = &app {
+            phase.send_replace("waiting for the application");
+            let interrupted = || self.interrupts.is_stopped();
+            Box::pin(application::finish(app, &mut recovery, &interrupted)).await?;
+        }
         phase.send_replace("reading back");
         let result = self.read_back(&clients, &workloads, &mut recovery).await;
+        if let Some(app) = &app {
+            Box::pin(app.read_back(recovery.is_recovered)).await;
+            cluster.stop_instances().await?;
+        }
         client_driver::finish(driver).await?;
         drop(watching);
         node_logs.poll();
@@ -236,6 +250,22 @@ impl Run<'_> {
         self.record_shortages(&cluster).await;
         drop(panel);
         result
+    }
+
+    /// Starts the application, if there is one, and returns the program to run. The program is empty
+    /// if the application does not work even without faults.
+    async fn start_application(
+        &self,
+        app: Option<&Arc<Application>>,
+        watching: &mut JoinSet<()>,
+    ) -> Result<Program, Failure> {
+        if let Some(app) = app {
+            watching.spawn(Arc::clone(app).observe());
+            if !Box::pin(app.start(&|| self.interrupts.is_stopped())).await? {
+                return Ok(Program::default());
+            }
+        }
+        self.plan.program()
     }
 
     /// Returns the clients' plan. If the faults may be delayed, so may the end of the workload, and
@@ -385,6 +415,7 @@ impl Run<'_> {
     ) -> JoinSet<()> {
         let mut watching = JoinSet::new();
         watching.spawn(watch_starvation(Arc::clone(&self.recorder) as Arc<dyn Record>));
+        watching.spawn(supervise(Arc::clone(cluster), self.recorder.clone()));
         let probing = &self.plan.probing;
         if probing.interval_ms == 0 {
             return watching;
@@ -437,6 +468,7 @@ impl Run<'_> {
 
     async fn run_program(
         &self,
+        program: &Program,
         player: Player<'_>,
         runner: &NemesisRunner,
         node_logs: &NodeLogs,
@@ -455,7 +487,7 @@ impl Run<'_> {
             }
         };
         let interpreter = Interpreter::new(runner, &player, &logged, mode, plan.seed);
-        let upgrade = interpreter.run(&plan.program()?, stopped).await;
+        let upgrade = interpreter.run(program, stopped).await;
         // Stopping the load waits for pending sends, which must not prolong a user's outage.
         let healing = async {
             if self.hooks.is_some() {

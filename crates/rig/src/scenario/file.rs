@@ -35,7 +35,7 @@ pub struct Scenario {
     /// Description of the incident and the expected behavior.
     #[serde(alias = "description")]
     pub about: String,
-    /// The steps; see `scenarios/README.md`. Empty if `options` selects the faults.
+    /// The steps; see `docs/reference/steps.md`. Empty if `options` selects the faults.
     #[serde(default)]
     pub steps: String,
     #[serde(default)]
@@ -284,9 +284,10 @@ impl Scenario {
     }
 }
 
-/// Returns the guide to writing scenarios.
-pub fn guide() -> &'static str {
-    BUILT_IN.get_file("README.md").and_then(include_dir::File::contents_utf8).unwrap_or_default()
+/// Returns the guide to writing scenarios, followed by the reference for steps.
+pub fn guide() -> String {
+    let page = BUILT_IN.get_file("README.md").and_then(include_dir::File::contents_utf8);
+    format!("{}\n{}", page.unwrap_or_default(), nemesis::internal::step_reference())
 }
 
 /// Returns the built-in scenarios, sorted by name.
@@ -328,10 +329,6 @@ pub fn source_of(name: &str) -> Option<&'static str> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
-    use nemesis::{FaultStep, HealStep};
-
     use super::*;
 
     #[test]
@@ -344,32 +341,12 @@ mod tests {
         }
     }
 
-    /// Returns the code spans in the first column of the guide's tables under `heading`.
-    fn examples(heading: &str) -> Vec<&'static str> {
-        let section = guide().split("\n## ").find(|section| section.starts_with(heading)).unwrap();
-        let rows = section.lines().filter(|line| line.starts_with("| `"));
-        let cells = rows.filter_map(|row| row.split(" | ").next());
-        cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).collect()
-    }
-
     #[test]
     fn guide_examples_parse_and_match_defaults() {
-        let (steps, conditions) = (examples("Steps"), examples("Conditions"));
-        assert!(steps.len() > 40 && conditions.len() > 10);
-        for step in &steps {
-            parse_steps(step).unwrap();
-        }
-        let documented: BTreeSet<&str> =
-            steps.iter().filter_map(|step| step.split(' ').next()).collect();
-        let verbs = FaultStep::verbs().into_iter().chain(HealStep::verbs());
-        let missing: Vec<&str> = verbs.filter(|verb| !documented.contains(verb)).collect();
-        assert!(missing.is_empty(), "scenarios/README.md does not document {missing:?}");
-        for condition in conditions {
-            parse_steps(&format!("await {condition}")).unwrap();
-        }
-        let toml = guide().split("```toml\n").nth(1).unwrap().split("```").next().unwrap();
+        let guide = guide();
+        let toml = guide.split("```toml\n").nth(1).unwrap().split("```").next().unwrap();
         Scenario::parse("s", toml).unwrap();
-        let toml = guide().split("```toml\n").nth(2).unwrap().split("```").next().unwrap();
+        let toml = guide.split("```toml\n").nth(2).unwrap().split("```").next().unwrap();
         let defaults = format!("title='x'\nabout='y'\nsteps='read t-0'\n{toml}");
         let (documented, mut actual) = (
             Scenario::parse("s", &defaults).unwrap(),

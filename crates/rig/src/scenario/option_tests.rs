@@ -18,15 +18,15 @@ const SAMPLES: &str = "system=kafka backend=docker brokers=4 controllers=3 stock
     topics=x partitions=7 replication-factor=2 topic-config=flush.ms=7 producers=7 consumers=7 \
     pipelined-producers=1 vary-records=99 extra-topics client=java acks=1 idempotence=false \
     linger=7ms retries=7 max-in-flight=2 delivery-timeout=7s value-bytes=99 compression=lz4 \
-    producer-config=batch.size=777 consumer-mode=subscribe commits=false reassign-every=7s \
+    producer-config=batch.size=777 consumer-mode=subscribe commits=false resubscribe-every=7s \
     crash-every=7s static-members=false consumer-config=fetch.min.bytes=7 nemesis=stop \
     nemesis=kill,pause,partition,restart nemesis-interval=7s nemesis-rhythm=bursts \
     nemesis-trigger=election pause-writes target=leader:orders-0,followers:orders-0 \
-    nemesis=restart+target=n1 partition=isolate-one nemesis-script=7s~stop~n1 final-restart \
+    nemesis=restart+target=n1 network-partition=isolate-one nemesis-script=7s~stop~n1 final-restart \
     final-election compare-after-restart recovery-limit=7s slo=gap~<~1s allow=liveness seed=7 swarm \
     name=x keep-data probe-interval=7s probe-jitter=7";
 /// The flags whose values must exist on the host.
-const WITHOUT_SAMPLE: [&str; 3] = ["kafka-home", "kafka-image", "program"];
+const WITHOUT_SAMPLE: [&str; 4] = ["kafka-home", "kafka-image", "program", "app"];
 
 /// The flags of a run, or the steps of a scenario.
 const SOURCES: [(&str, &str); 7] = [
@@ -35,7 +35,7 @@ const SOURCES: [(&str, &str); 7] = [
     ("--nemesis-rhythm bursts --time-limit 90s", ""),
     ("--nemesis none", ""),
     ("--nemesis-script=1s~kill~one~as~a;2s~heal~a;3s~kill~one~as~b;4s~heal~b", ""),
-    ("--nemesis-script=1s~block~n1~from~n2;2s~unblock", ""),
+    ("--nemesis-script=1s~partition~n1~from~n2;2s~heal-partition", ""),
     ("", "load on\nkill n1"),
 ];
 

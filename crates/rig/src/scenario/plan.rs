@@ -13,6 +13,7 @@ use workloads::ProducerPlan;
 
 use super::file::Scenario;
 use super::support::unsupported;
+use super::validate::selectors_of;
 use crate::plan::client::ClientChoice;
 use crate::plan::patch::PlanPatch;
 use crate::plan::patch::options::Config;
@@ -47,6 +48,7 @@ fn programs(patch: &PlanPatch) -> impl Iterator<Item = &'static str> {
         ("kafka-home", cluster.kafka_home.is_some()),
         ("kafka-image", cluster.kafka_image.is_some()),
         ("program", cluster.program.is_some()),
+        ("app", patch.workload.app.is_some()),
         ("client", matches!(patch.workload.client, Some(ClientChoice::Exec(_)))),
     ];
     named.into_iter().filter_map(|(name, is_named)| is_named.then_some(name))
@@ -107,6 +109,16 @@ impl Scenario {
     /// Returns a usage error for invalid flags, and a bad-data error if the scenario is invalid
     /// for the system.
     pub fn plan(&self, flags: &PlanPatch) -> Result<Plan, Failure> {
+        let plan = self.plan_for_any_app(flags)?;
+        for step in self.parsed_steps().map_err(Failure::bad_data)? {
+            let checked = selectors_of(&step).try_for_each(|it| plan.cluster.check_auxiliary(&it));
+            checked.map_err(|reason| Failure::usage(format!("`{step}`: {reason}")))?;
+        }
+        Ok(plan)
+    }
+
+    /// Like [`Self::plan`], but accepts steps on instances and services that the plan lacks.
+    pub(super) fn plan_for_any_app(&self, flags: &PlanPatch) -> Result<Plan, Failure> {
         self.check_flags(flags)?;
         let given = self.options.clone().then(flags);
         let is_from_file = !self.options.is_empty();

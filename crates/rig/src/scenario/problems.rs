@@ -70,12 +70,15 @@ pub fn system_problems(
     let on_system = |name: String| {
         let (system, _) = parse_system(&name)?;
         let check = |variant: &Scenario| {
+            // Only `--app` locates an application, and checking a file takes no flags.
+            let mut variant = variant.clone();
+            variant.options.workload.app = None;
             let mut flags = variant.options.clone();
             flags.cluster.system = Some(name.clone());
             if variant.needs_java_client && flags.workload.client.is_none() {
                 flags.workload.client = "java".parse().ok();
             }
-            match variant.plan(&flags) {
+            match variant.plan_for_any_app(&flags) {
                 Err(failure) => Some(failure.message),
                 Ok(_) if matches!(variant.expected(system), Expectation::Unsupported(_)) => None,
                 Ok(plan) => {

@@ -52,7 +52,7 @@ pub(super) fn check(scenario: &Scenario, steps: &[Step]) -> Result<(), String> {
         ));
     }
     check_topic_settings(None, &topic.settings)
-        .map_err(|reason| format!("`topic.settings`: {reason}"))?;
+        .map_err(|reason| format!("`topic.config`: {reason}"))?;
     for expected in scenario.expect.values() {
         let Expectation::Anomalies(names) = expected else { continue };
         if let Some(name) = names.iter().find(|name| !ANOMALIES.contains(&name.as_str())) {
@@ -168,7 +168,8 @@ impl<'a> Known<'a> {
         let Selector::Node(node) = selector else { return self.scope.who(selector) };
         let first = self.first_id;
         let last = first.saturating_add(self.scope.nodes).saturating_sub(1);
-        if (first..=last).contains(&node.id()) {
+        // Instances and services depend on the flags, so the plan checks them.
+        if node.is_auxiliary() || (first..=last).contains(&node.id()) {
             return Ok(());
         }
         Err(format!("unknown node {node}; the cluster has n{first} to n{last}"))
@@ -446,7 +447,7 @@ mod tests {
             ("kill L", "", "L is not defined"),
             ("kill L\nlet L = n1", "", "L is not defined"),
             (
-                "block n1 from n2\nunblock n1 from n3",
+                "partition n1 from n2\nheal-partition n1 from n3",
                 "",
                 "no earlier fault step has the arguments `n1 from n3`",
             ),

@@ -9,6 +9,7 @@ use campaign::internal::{cpus, default_jobs};
 use checkers::ANOMALIES;
 use cluster::no_such;
 use history::Key;
+use history::source::printable;
 use nemesis::internal::Program;
 use report::internal::explain::{Diagnosis, diagnose};
 use rig::internal::plan::client::ClientChoice;
@@ -27,7 +28,7 @@ const SCHEDULE_FLAGS: [&str; 7] = [
     "nemesis-interval",
     "nemesis-rhythm",
     "target",
-    "partition",
+    "network-partition",
     "time-limit",
 ];
 
@@ -135,6 +136,16 @@ impl<'a> Incident<'a> {
                 "{} was recorded with --client exec:COMMAND, and stored commands are never run; \
                  pass --client with that command or with another client",
                 input.name
+            )));
+        }
+        if let Some(app) = &original.cluster.app
+            && args.test.patch.workload.app.is_none()
+        {
+            return Err(Failure::usage(format!(
+                "{} tested an application, and stored commands are never run; confirm it with \
+                 --app {}",
+                input.name,
+                printable(&app.file.to_string_lossy())
             )));
         }
         Ok(Self { args, given, input, target, diagnosis, original, parameters, unsupported, notes })

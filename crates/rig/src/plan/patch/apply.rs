@@ -14,6 +14,7 @@ use super::options::{
     ClusterOptions, Config, ConsumerOptions, NemesisOptions, ProducerOptions, WorkloadOptions,
     allowed,
 };
+use crate::plan::app::AppPlan;
 use crate::plan::durations::{millis, millis_or_zero, small_millis};
 use crate::plan::features::{UpgradePlan, executable};
 use crate::plan::system::{KafkaHome, SystemChoice};
@@ -153,6 +154,9 @@ impl WorkloadOptions {
             self.replication_factor.unwrap_or(plan.replication_factor.min(plan.cluster.brokers));
         plan.vary_records = self.vary_records.or(plan.vary_records);
         set(&mut plan.client, self.client.as_ref());
+        if let Some(path) = &self.app {
+            plan.cluster.app = Some(AppPlan::new(path)?);
+        }
         let queue = &mut plan.queue;
         set(&mut queue.topics, self.topics.as_ref());
         set(&mut queue.partitions_per_topic, self.partitions.as_ref());
@@ -196,8 +200,8 @@ impl ConsumerOptions {
         set(&mut plan.mode, self.consumer_mode.as_ref());
         set(&mut plan.commits, self.commits.as_ref());
         set(&mut plan.static_membership, self.static_members.as_ref());
-        let reassign = self.reassign_every;
-        set_ms(&mut plan.reassign_every_ms, "--reassign-every", reassign, millis_or_zero)?;
+        let resubscribe = self.resubscribe_every;
+        set_ms(&mut plan.reassign_every_ms, "--resubscribe-every", resubscribe, millis_or_zero)?;
         set_ms(&mut plan.crash_every_ms, "--crash-every", self.crash_every, millis_or_zero)?;
         extend(&mut plan.extra, "--consumer-config", self.consumer_config.as_deref())
     }
@@ -229,7 +233,7 @@ impl NemesisOptions {
         if let Some(targets) = &self.target {
             nemesis.targets = parse_all(targets)?;
         }
-        if let Some(shapes) = &self.partition {
+        if let Some(shapes) = &self.network_partition {
             nemesis.partitions = parse_all(shapes)?;
         }
         let interval_ms =

@@ -32,6 +32,7 @@ use nemesis::Rhythm;
 use serde::de::{self, DeserializeSeed, MapAccess};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use toml::{Table, Value};
+use workloads::registry::EXTRA_TOPICS;
 
 use self::options::{
     AllowOptions, ClusterOptions, ConsumerOptions, NemesisOptions, ProducerOptions, RunOptions,
@@ -41,10 +42,15 @@ pub use self::unused::LOAD_OPTIONS;
 pub(crate) use self::unused::is_replaced_by_steps;
 use self::value::Slot;
 pub use self::value::texts;
+use super::app::{QUEUE_RATE_PER_S, QUEUE_TOPIC};
 use super::flag::GivenFlag;
 use super::swarm::{Environment, draw};
 use super::{ClusterPlan, Plan, all_faults, fresh_seed};
 use crate::process::exit::Failure;
+
+/// The former and the current key of each renamed option. Its flag has the former as an alias.
+const FORMER_NAMES: [(&str, &str); 2] =
+    [("partition", "network-partition"), ("reassign-every", "resubscribe-every")];
 
 /// The options that one source sets.
 #[derive(Clone, Debug, Default, PartialEq, Args)]
@@ -70,12 +76,20 @@ pub struct PlanPatch {
 /// Builds and validates the plan that `patches` describe. Later patches take precedence.
 pub fn resolve(patches: &[&PlanPatch]) -> Result<Plan, Failure> {
     let mut patch = patches.iter().fold(PlanPatch::default(), |all, patch| all.then(patch));
+    let has_app = patch.workload.app.is_some();
+    if has_app {
+        patch.workload.topics.get_or_insert_with(|| vec![QUEUE_TOPIC.to_owned()]);
+    }
     if patch.run.swarm == Some(true) {
         patch = patch.randomized()?.then(&patch);
     }
+    if has_app {
+        patch.workload.rate.get_or_insert(QUEUE_RATE_PER_S);
+    }
     let mut plan = patch.draft()?;
     if patch.run.name.is_none() {
-        plan.name = format!("{}-{}", plan.cluster.system, plan.workload.replace(',', "-"));
+        let subject = if has_app { "app".to_owned() } else { plan.workload.replace(',', "-") };
+        plan.name = format!("{}-{subject}", plan.cluster.system);
     }
     plan.resolve()
 }
@@ -151,9 +165,13 @@ impl PlanPatch {
     }
 
     fn set(&mut self, name: &str, value: &Value) -> Result<(), String> {
+        let current = FORMER_NAMES.iter().find(|(former, _)| *former == name).map(|it| it.1);
         let mut names = Vec::new();
         for (known, slot) in self.slots() {
-            if known == name {
+            if known == current.unwrap_or(name) {
+                if slot.get().is_some() {
+                    return Err(format!("`{known}` is set twice, once under its former name"));
+                }
                 return slot.set(value).map_err(|reason| format!("`{name}`: {reason}"));
             }
             names.push(known);
@@ -186,10 +204,19 @@ impl PlanPatch {
         }
         let mut patch = Self::from_flags(&drawn)?;
         patch.run.seed = Some(seed);
-        patch.run.drawn = Some(drawn.iter().flat_map(GivenFlag::words).collect());
+        patch.run.drawn = Some(drawn.iter().flat_map(documented_words).collect());
         // No drawn combination permits data loss.
         patch.run.keeps_acknowledged = Some(true);
         Ok(patch)
+    }
+}
+
+/// Formats a flag, replacing the hidden ones that add workloads with a repeated `--workload`.
+fn documented_words(flag: &GivenFlag) -> Vec<String> {
+    match flag.name.as_str() {
+        "extra-topics" => vec![format!("--workload={}", EXTRA_TOPICS.join(","))],
+        "compare-after-restart" => vec!["--workload=restart".to_owned()],
+        _ => flag.words(),
     }
 }
 

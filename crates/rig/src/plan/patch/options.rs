@@ -61,7 +61,7 @@ options! {
         /// Unpacked Kafka distribution to use.
         ///
         /// The directory must contain libs/. Defaults to `KAFKA_HOME`, unless `kafka:VERSION`
-        /// selects a different version.
+        /// selects a different version. With this flag, a different version is an error.
         #[arg(long, value_name = "DIR")]
         kafka_home: PathBuf,
         /// Image for the docker backend, e.g. apache/kafka:4.1.1.
@@ -91,8 +91,8 @@ options! {
         /// Release to upgrade the nodes to, one at a time.
         ///
         /// Takes kafka:VERSION, highwater (this build), or the path of an unpacked Kafka
-        /// distribution or of a highwater executable. A test then raises metadata.version. In a
-        /// scenario, steps control the upgrade.
+        /// distribution or of a highwater executable. A path must contain a slash. A test then
+        /// raises metadata.version. In a scenario, steps control the upgrade.
         #[arg(long, value_name = "NAME[:VERSION]|PATH")]
         upgrade_to: String,
         /// Run the in-repo broker from this highwater executable.
@@ -105,7 +105,7 @@ options! {
         ///
         /// The cluster is ready when every broker is registered and every test partition has a
         /// leader and, if the system has ISRs, a full one.
-        #[arg(long, visible_alias = "startup-timeout", value_name = "TIME", value_parser = duration)]
+        #[arg(long, alias = "startup-timeout", value_name = "TIME", value_parser = duration)]
         ready_limit: Duration,
         /// Assign replicas round-robin.
         #[arg(skip)]
@@ -174,8 +174,8 @@ options! {
         /// 990000.
         #[arg(long, value_name = "BYTES")]
         vary_records: u32,
-        /// Add the log, groups, admin and conformance workloads.
-        #[arg(long, num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
+        /// Add the log, groups, admin and conformance workloads to --workload.
+        #[arg(long, hide = true, num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
         extra_topics: bool,
         /// Number of consumers.
         #[arg(long, value_name = "N")]
@@ -187,6 +187,12 @@ options! {
         /// shell. Closing writes and final reads always use librdkafka.
         #[arg(long, value_name = "CLIENT")]
         client: ClientChoice,
+        /// Test the application that this file describes.
+        ///
+        /// Checks whether it loses, repeats or reorders records. Faults also hit its instances. The
+        /// queue workload runs beside it, by default on one topic at 100 operations per second.
+        #[arg(long, value_name = "FILE")]
+        app: PathBuf,
     }
 }
 
@@ -227,7 +233,7 @@ options! {
         #[arg(long, value_name = "N")]
         value_bytes: u32,
         /// Compression codec.
-        #[arg(long, value_parser = one_of::<Codec>(&Codec::ALL.map(Codec::as_str)))]
+        #[arg(long, value_name = "CODEC", value_parser = one_of::<Codec>(&Codec::ALL.map(Codec::as_str)))]
         compression: Codec,
         /// Set a producer config of the client library (repeatable).
         #[arg(long, value_name = "KEY=VALUE")]
@@ -243,16 +249,16 @@ options! {
         ///
         /// With assign, each consumer picks its own partitions. With subscribe, all join one
         /// consumer group. With mixed, half use each mode.
-        #[arg(long, value_parser = one_of::<ConsumerMode>(&["assign", "subscribe", "mixed"]))]
+        #[arg(long, value_name = "MODE", value_parser = one_of::<ConsumerMode>(&["assign", "subscribe", "mixed"]))]
         consumer_mode: ConsumerMode,
         /// Commit offsets after each poll.
         #[arg(long, value_name = "BOOL")]
         commits: bool,
-        /// Mean time between a consumer's assignment changes.
+        /// Mean time until a consumer changes its subscription or its assigned partitions.
         ///
-        /// Use 0s to disable them.
-        #[arg(long, value_name = "TIME", value_parser = duration)]
-        reassign_every: Duration,
+        /// Use 0s to disable these changes.
+        #[arg(long, alias = "reassign-every", value_name = "TIME", value_parser = duration)]
+        resubscribe_every: Duration,
         /// Mean time between crashes of a consumer.
         ///
         /// Use 0s to disable them.
@@ -291,7 +297,7 @@ options! {
         /// With steady, one fault starts per interval. With bursts, several start almost at once,
         /// followed by a quiet period. With incidents, faults target the replicas of one partition,
         /// and each starts as soon as the previous one has taken effect.
-        #[arg(long, visible_alias = "nemesis-pattern", value_parser = one_of::<Rhythm>(&["steady", "bursts", "incidents"]))]
+        #[arg(long, alias = "nemesis-pattern", value_name = "RHYTHM", value_parser = one_of::<Rhythm>(&["steady", "bursts", "incidents"]))]
         nemesis_rhythm: Rhythm,
         /// Comma-separated events that start the next fault early.
         ///
@@ -311,19 +317,19 @@ options! {
         /// Defaults to any of the first eight.
         #[arg(long, value_delimiter = ',', value_name = "TARGETS")]
         target: Vec<String>,
-        /// Comma-separated network partition shapes.
+        /// Comma-separated shapes for the fault `partition`.
         ///
         /// Each is isolate-one, halves, majorities-ring, bridge, one-way, leader-from-followers,
         /// leader-from-controllers, clients-from-leader, broker-only or controller-only. Defaults
         /// to all shapes that fit the cluster.
-        #[arg(long, visible_alias = "network-partition", value_delimiter = ',', value_name = "SHAPES")]
-        partition: Vec<String>,
+        #[arg(long, alias = "partition", value_delimiter = ',', value_name = "SHAPES")]
+        network_partition: Vec<String>,
         /// Inject faults from a script instead of a rotation.
         ///
         /// Example: `5s kill followers:orders-0 as f; 15s heal f`. Use @FILE to read the script
-        /// from a file. Scenario steps that inject or heal a fault also work: `5s cut n1 from
-        /// clients; 9s reconnect`.
-        #[arg(long, value_name = "STEPS|@FILE", conflicts_with_all = ["nemesis", "nemesis_interval", "nemesis_rhythm", "target", "partition"])]
+        /// from a file. Scenario steps that inject or heal a fault also work: `5s partition n1 from
+        /// clients; 9s heal-partition`.
+        #[arg(long, value_name = "STEPS|@FILE", conflicts_with_all = ["nemesis", "nemesis_interval", "nemesis_rhythm", "target", "network_partition"])]
         nemesis_script: String,
         /// Kill and restart all nodes at once before the final read.
         #[arg(long, num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
@@ -331,14 +337,11 @@ options! {
         /// Run a preferred leader election before the final read.
         #[arg(long, num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
         final_election: bool,
-        /// Add the restart workload.
-        ///
-        /// Restarts all nodes before the final read, and compares the topics, configs, users,
-        /// groups and logs that brokers report before and after.
-        #[arg(long, num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
+        /// Add the restart workload to --workload.
+        #[arg(long, hide = true, num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
         compare_after_restart: bool,
         /// Timeout for recovery after all faults are healed.
-        #[arg(long, visible_alias = "recovery-timeout", value_name = "TIME", value_parser = duration)]
+        #[arg(long, alias = "recovery-timeout", value_name = "TIME", value_parser = duration)]
         recovery_limit: Duration,
         /// Performance objective, e.g. `send p99 < 250ms`.
         ///

@@ -81,8 +81,8 @@ fn invalid_flags_are_rejected_with_a_hint() {
     assert!(rejection("--system-config a=1 --system-config a=2").contains("given twice"));
     assert!(rejection("--target leader:nope-0").contains("its first is `orders-0`"));
     assert!(rejection("--target n9").contains("it has n1 to n3"));
-    assert!(rejection("--partition majorities-ring").contains("at least 5 nodes"));
-    assert!(rejection("--nemesis kill --partition halves").contains("not in --nemesis"));
+    assert!(rejection("--network-partition majorities-ring").contains("at least 5 nodes"));
+    assert!(rejection("--nemesis kill --network-partition halves").contains("not in --nemesis"));
     assert!(rejection("--time-limit 5s").contains("no fault fits"));
     assert!(rejection("--time-limit 0s").contains("at least 1ms"));
     assert!(rejection("--topic-config retnetion.ms=5").contains("`retention.ms`?"));
@@ -189,4 +189,28 @@ fn user_configs_override_those_of_a_workload() {
     let plan = plan("--workload log --system-config log.cleaner.backoff.ms=9").unwrap();
     assert_eq!(plan.cluster.system_config["log.cleaner.backoff.ms"], "9");
     assert_eq!(plan.cluster.system_config["log.retention.check.interval.ms"], "500");
+}
+
+#[test]
+fn former_keys_set_the_renamed_options() {
+    let read = |text: &str| toml::from_str::<PlanPatch>(text).map_err(|error| error.to_string());
+    let current = read("network-partition = 'halves'\nresubscribe-every = '2s'").unwrap();
+    assert_eq!(read("partition = 'halves'\nreassign-every = '2s'"), Ok(current));
+    let error = read("partition = 'halves'\nnetwork-partition = 'bridge'").unwrap_err();
+    assert!(error.contains("`network-partition` is set twice"), "{error}");
+}
+
+#[test]
+fn target_is_reported_if_no_shape_uses_it() {
+    for (flags, is_unused) in [
+        ("partition --network-partition halves --target leader", true),
+        ("partition --network-partition leader-from-followers --target n1", true),
+        ("partition --network-partition leader-from-followers --target leader:orders-0", false),
+        ("partition --network-partition isolate-one --target n1", false),
+        ("partition,kill --network-partition halves --target n1", false),
+    ] {
+        let patch = patch(&format!("--seed 1 --nemesis {flags}"));
+        let plan = resolve(&[&patch]).unwrap();
+        assert_eq!(patch.unused_by(&plan).any(|it| it.name == "target"), is_unused, "{flags}");
+    }
 }

@@ -4,7 +4,8 @@
 //! conflict with its source of faults. It must accept the others, since any run can be printed as a
 //! scenario.
 
-use nemesis::internal::INCIDENT_FAULTS;
+use nemesis::PartitionKind;
+use nemesis::internal::{Action, INCIDENT_FAULTS, NodeTarget, Program};
 use toml::Value;
 
 use super::PlanPatch;
@@ -13,7 +14,7 @@ use crate::process::console::print_notice;
 
 /// The options that shape a rotation of faults.
 const ROTATION_OPTIONS: [&str; 5] =
-    ["nemesis", "nemesis-interval", "nemesis-rhythm", "target", "partition"];
+    ["nemesis", "nemesis-interval", "nemesis-rhythm", "target", "network-partition"];
 /// The options that need faults, whether from a rotation or from a script.
 const FAULT_OPTIONS: [&str; 3] = ["nemesis-script", "nemesis-trigger", "pause-writes"];
 /// The other options that a scenario's steps replace.
@@ -26,7 +27,7 @@ pub const LOAD_OPTIONS: [&str; 8] = [
     "compare-after-restart",
     "pipelined-producers",
     "commits",
-    "reassign-every",
+    "resubscribe-every",
     "crash-every",
 ];
 
@@ -84,11 +85,32 @@ impl PlanPatch {
             }
             "nemesis-trigger" => without.triggers.clear(),
             "pause-writes" => without.pause_writes = false,
+            "target" if shapes_ignore_targets(&plan.program().ok()?) => {
+                return Some("on these network partition shapes".to_owned());
+            }
             "target" => without.nemesis.targets.clear(),
             _ => return None,
         }
         (without.program().ok()? == plan.program().ok()?).then(|| "on these faults".to_owned())
     }
+}
+
+/// Returns true if `program` has targets, but only on shapes that choose their own nodes.
+fn shapes_ignore_targets(program: &Program) -> bool {
+    use {NodeTarget as T, PartitionKind as P};
+    let targeted = program.steps.iter().filter_map(|step| match &step.action {
+        Action::Inject(injection) => Some((injection.shape, injection.target.as_ref()?)),
+        _ => None,
+    });
+    let mut targeted = targeted.peekable();
+    targeted.peek().is_some()
+        && targeted.all(|(shape, target)| match shape {
+            Some(P::Halves | P::Bridge | P::MajoritiesRing) => true,
+            Some(P::LeaderFromFollowers | P::LeaderFromControllers | P::ClientsFromLeader) => {
+                !matches!(target, T::Leader(_) | T::Followers(_) | T::Coordinator(_))
+            }
+            _ => false,
+        })
 }
 
 fn conflict(name: &str, plan: &Plan) -> Option<&'static str> {

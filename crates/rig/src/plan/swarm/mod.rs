@@ -52,7 +52,7 @@ const CHOICES: &[Choice] = &[
     ("delivery-timeout", &["5s", "10s"]),
     ("compression", &["gzip", "snappy", "lz4"]),
     ("consumer-mode", &["assign", "subscribe"]),
-    ("reassign-every", &["0s", "2s"]),
+    ("resubscribe-every", &["0s", "2s"]),
     ("crash-every", &["0s", "4s"]),
     ("target", &["leader", "followers", "n2", "all", "majority", "controller"]),
 ];
@@ -182,7 +182,7 @@ fn draw_with(
         draw.flag("rate", rate);
     }
     let rhythm = *RHYTHMS.choose(&mut draw.rng).unwrap_or(&"steady");
-    let schedule_flags = ["upgrade-to", "nemesis-trigger", "target", "partition"];
+    let schedule_flags = ["upgrade-to", "nemesis-trigger", "target", "network-partition"];
     let needs_schedule = schedule_flags.iter().any(|name| has_flag(given, name));
     let rhythm = if needs_schedule && rhythm == "incidents" { "steady" } else { rhythm };
     if rhythm != "steady" {
@@ -283,7 +283,8 @@ fn is_given(drawn: &GivenFlag, given: &[GivenFlag]) -> bool {
     let setting = |value: &String| value.split('=').next().map(str::to_owned);
     let names: BTreeSet<_> = drawn.values.iter().map(setting).collect();
     given.iter().any(|given| {
-        let of_nemesis = ["nemesis", "nemesis-interval", "nemesis-rhythm", "target", "partition"];
+        let of_nemesis =
+            ["nemesis", "nemesis-interval", "nemesis-rhythm", "target", "network-partition"];
         if given.name == "nemesis-script" && of_nemesis.contains(&drawn.name.as_str()) {
             return true;
         }

@@ -1,5 +1,8 @@
 //! Randomizes the shapes of records, and adds the codec that the other choices lack. Each choice
 //! has its own random stream, so that it does not change a seed's other choices.
+//!
+//! A run has one value size up to 200 kB, or `--vary-records`, which goes up to 990 kB unless the
+//! run has incidents or small segments.
 
 use rand::RngExt as _;
 use workloads::rng::stream;

@@ -1,0 +1,127 @@
+//! The application under test: the value of `--app`.
+//!
+//! A plan holds only the path of the application's file and the facts that planning needs. A run
+//! reads the file again, so no stored plan has a command or a credential. A path in a stored run or
+//! in a scenario is used only if `--app` confirms it.
+
+mod file;
+mod ids;
+mod tables;
+#[cfg(test)]
+mod tests;
+mod validate;
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use cluster::NodeName;
+use cluster::internal::AuxiliaryPlan;
+use nemesis::Selector;
+use serde::{Deserialize, Serialize};
+use workloads::Setup;
+
+pub(crate) use self::file::AppFile;
+use super::durations::as_millis;
+use super::{ClusterPlan, Plan};
+use crate::process::exit::Failure;
+
+/// The default topic and rate of the `queue` workload, which must leave names and CPU time to the
+/// application.
+pub(super) const QUEUE_TOPIC: &str = "highwater-queue";
+pub(super) const QUEUE_RATE_PER_S: f64 = 100.0;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AppPlan {
+    /// An absolute path, or only the file's name in a plan that is embedded in a history.
+    pub file: PathBuf,
+    pub instances: u32,
+    pub services: Vec<NodeName>,
+    /// The application's topics on the tested cluster.
+    pub topics: BTreeSet<String>,
+    /// The time without progress after which a wait for the application ends.
+    pub patience_ms: u64,
+}
+
+impl AppPlan {
+    pub(super) fn new(path: &Path) -> Result<Self, Failure> {
+        Ok(Self::of(path, &AppFile::read(path)?))
+    }
+
+    fn of(path: &Path, file: &AppFile) -> Self {
+        Self {
+            file: file.nodes.dir.join(path.file_name().unwrap_or_default()),
+            instances: file.nodes.instances,
+            services: file.spec.services.clone(),
+            topics: file.topics.keys().cloned().collect(),
+            patience_ms: as_millis(file.spec.patience),
+        }
+    }
+
+    /// Reads the application's file.
+    pub(crate) fn read(&self) -> Result<AppFile, Failure> {
+        let path = self.file.display();
+        if self.file.is_relative() {
+            return Err(Failure::usage(format!("name the application `{path}` with --app FILE")));
+        }
+        let file = AppFile::read(&self.file)?;
+        if Self::of(&self.file, &file) != *self {
+            return Err(Failure::usage(format!(
+                "{path} has changed since this run was planned; start it again with --app"
+            )));
+        }
+        Ok(file)
+    }
+
+    /// Returns the plan without the file's directory.
+    pub(super) fn portable(self) -> Self {
+        Self { file: self.file.file_name().unwrap_or_default().into(), ..self }
+    }
+}
+
+impl ClusterPlan {
+    /// Returns the definitions of the application's nodes, with their credentials.
+    pub(crate) fn auxiliary_plan(&self) -> Result<Option<AuxiliaryPlan>, Failure> {
+        self.app.as_ref().map(|app| Ok(app.read()?.nodes)).transpose()
+    }
+
+    /// Returns the names by which faults can target instances and services.
+    pub(super) fn auxiliary_names(&self) -> BTreeSet<NodeName> {
+        let mut names = self.system.auxiliary_names(None);
+        if let Some(app) = &self.app {
+            names.extend((1..=app.instances).map(NodeName::instance));
+            names.extend(app.services.iter().copied().chain([NodeName::ALL_INSTANCES]));
+        }
+        names
+    }
+
+    /// Fails if a selector names an instance or a service that the run does not have.
+    pub(crate) fn check_auxiliary(&self, selector: &Selector) -> Result<(), String> {
+        let Selector::Node(node) = selector else { return Ok(()) };
+        let known = self.auxiliary_names();
+        if !node.is_auxiliary() || known.contains(node) {
+            return Ok(());
+        }
+        let known: Vec<String> = known.iter().map(ToString::to_string).collect();
+        Err(match self.app {
+            Some(_) => format!("unknown node {node}; this run has {}", known.join(", ")),
+            None => format!("the node {node} needs --app FILE"),
+        })
+    }
+}
+
+impl Plan {
+    /// Rejects an application that shares a topic with a workload.
+    pub(super) fn check_app(&self) -> Result<(), Failure> {
+        let Some(app) = &self.cluster.app else { return Ok(()) };
+        let capabilities = self.cluster.system.definition().capabilities_of(&self.cluster.version);
+        let setup = Setup { seed: self.seed, replication_factor: 1, capabilities };
+        let others = self.workloads().into_iter().flat_map(|workload| workload.topics(&setup));
+        let mut names = self.queue.topics.iter().cloned().chain(others.map(|topic| topic.name));
+        names.find(|name| app.topics.contains(name)).map_or(Ok(()), |name| {
+            Err(Failure::usage(format!(
+                "the application's topic `{name}` is also a topic of the rig's workloads; choose \
+                 other --topics or --workload"
+            )))
+        })
+    }
+}

@@ -1,0 +1,112 @@
+//! Tests `--app` with a processor that is this test binary.
+
+use std::time::Duration;
+use std::{env, fs};
+
+use libtest_mimic::Trial;
+use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer as _};
+use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _};
+use rdkafka::{ClientConfig, Message as _};
+use serde_json::Value;
+
+use crate::driver::{highwater, json, output_text};
+use crate::evidence::TestDir;
+use crate::needs::{Need, trial};
+
+/// The first argument that makes this binary the processor.
+const PROCESSOR: &str = "--processor";
+
+pub(crate) fn trials() -> Vec<Trial> {
+    vec![
+        trial(
+            "app_runs::killed_processor_is_valid",
+            &[Need::Namespaces],
+            killed_processor_is_valid,
+        ),
+        trial(
+            "app_runs::dropped_records_are_lost_and_not_replayed_implicitly",
+            &[Need::Namespaces],
+            dropped_records_are_lost_and_not_replayed_implicitly,
+        ),
+    ]
+}
+
+fn killed_processor_is_valid() {
+    let ledger = run(&TestDir::new(), "never", 0);
+    assert!(ledger["delivered"].as_u64() > Some(0), "{ledger}");
+    assert_eq!([&ledger["lost_by_application"], &ledger["unverified"]], [0, 0], "{ledger}");
+}
+
+fn dropped_records_are_lost_and_not_replayed_implicitly() {
+    let dir = TestDir::new();
+    let ledger = run(&dir, "0", 1);
+    assert!(ledger["lost_by_application"].as_u64() > Some(0), "{ledger}");
+    assert_eq!(ledger["lost_by_cluster"], 0, "{ledger}");
+
+    let (results, file) = (dir.path().to_string_lossy(), dir.path().join("app.toml"));
+    let replay = ["replay", "latest", "--print-scenario", "--results", &results];
+    let refused = highwater(&replay);
+    assert!(!refused.status.success() && output_text(&refused).contains("confirm it with --app"));
+    let confirmed = highwater(&[&replay[..], &["--app", &file.to_string_lossy()]].concat());
+    let scenario = output_text(&confirmed);
+    assert!(
+        scenario.contains("kill app1") && scenario.contains("app = \"app.toml\""),
+        "{scenario}"
+    );
+}
+
+/// Tests a processor that drops the ids with this suffix, and returns the application's ledger.
+fn run(dir: &TestDir, dropped_suffix: &str, exit_code: i32) -> Value {
+    let file = dir.path().join("app.toml");
+    let program = env::current_exe().unwrap();
+    let text = format!(
+        "command = ['{}', '{PROCESSOR}', '{{{{bootstrap}}}}', '{dropped_suffix}']\n\
+         instances = 1\nordered = true\noutput-delay = '1s'\n\
+         input = {{ topic = 'in', partitions = 2, value = '{{{{id}}}}' }}\n\
+         output = {{ topic = 'out', id = {{ regex = 'id=(\\d+)' }} }}\n",
+        program.display()
+    );
+    fs::write(&file, text).unwrap();
+    let output = highwater(&[
+        "test",
+        &format!("--app={}", file.display()),
+        &format!("--results={}", dir.path().display()),
+        "--time-limit=2s",
+        "--nemesis-script=1s kill app1 as k; 1200ms heal k",
+    ]);
+    assert_eq!(output.status.code(), Some(exit_code), "{}", output_text(&output));
+    assert!(dir.path().join("latest/app1/logs/stdout.log").is_file());
+    json(dir.path(), "verdict.json")["ledger"]["application"].take()
+}
+
+/// If the arguments ask for it, copies records at least once until the process is killed.
+pub(crate) fn run_processor_if_requested() {
+    let arguments: Vec<String> = env::args().skip(1).collect();
+    let [PROCESSOR, bootstrap, dropped_suffix] =
+        arguments.iter().map(String::as_str).collect::<Vec<_>>()[..]
+    else {
+        return;
+    };
+    let mut config = ClientConfig::new();
+    config.set("bootstrap.servers", bootstrap);
+    let producer: BaseProducer =
+        config.clone().set("enable.idempotence", "true").set("linger.ms", "0").create().unwrap();
+    // A static member gets its partitions back without waiting for its old session to expire.
+    config.set("group.id", "copier").set("group.instance.id", "only");
+    config.set("enable.auto.commit", "false").set("auto.offset.reset", "earliest");
+    let consumer: BaseConsumer = config.create().unwrap();
+    consumer.subscribe(&["in"]).unwrap();
+    loop {
+        let Some(Ok(message)) = consumer.poll(Duration::from_secs(1)) else { continue };
+        let id = String::from_utf8_lossy(message.payload().unwrap());
+        if !id.ends_with(dropped_suffix) {
+            let value = format!("id={id}");
+            let record = BaseRecord::<(), _>::to("out").partition(message.partition());
+            producer.send(record.payload(&value)).unwrap();
+            while producer.in_flight_count() > 0 {
+                producer.poll(Duration::from_millis(1));
+            }
+        }
+        while consumer.commit_message(&message, CommitMode::Sync).is_err() {}
+    }
+}
