@@ -43,7 +43,7 @@ pub enum NodeTarget {
 
 impl NodeTarget {
     /// Returns true if the target names instances or services.
-    pub(crate) fn is_auxiliary(&self) -> bool {
+    pub fn is_auxiliary(&self) -> bool {
         matches!(self, Self::Nodes(nodes) if nodes.iter().any(|node| node.is_auxiliary()))
     }
 }

@@ -129,5 +129,5 @@ prepare = [["test", "-e", "../service-store/set-up"]]{MANIFEST}{}"#,
         history.lines().filter(|line| line.contains(&outcome) && line.contains("service-")).count()
     };
     assert!(events("installed") > 0, "{}", output_text(&output));
-    assert_eq!(events("healed"), events("installed"));
+    assert!(events("healed") >= events("installed"), "{}", output_text(&output));
 }

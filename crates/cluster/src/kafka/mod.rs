@@ -32,7 +32,7 @@ pub use crate::compat::{can_have_clocks, java_for};
 #[doc(hidden)]
 pub mod internal {
     pub use super::agent::FailpointAgent;
-    pub use super::application_jars::application_jars;
+    pub use super::application_jars::ApplicationJars;
     pub use super::failpoints::{Edge, Failpoint, FailpointAction, FailpointJournal, MethodName};
 }
 

@@ -7,7 +7,7 @@ use cluster::internal::{
     AuxiliaryPlan, AuxiliarySpec, MAX_INSTANCES, NODE_PLACEHOLDERS, NodeDefinition, SERVICE_PREFIX,
 };
 use cluster::kafka::find_java;
-use cluster::kafka::internal::application_jars;
+use cluster::kafka::internal::ApplicationJars;
 use cluster::{NodeName, is_executable};
 
 use super::kafka::report_progress;
@@ -19,7 +19,10 @@ use crate::process::exit::Failure;
 const MAX_SERVICES: usize = 16;
 const INSTANCE: &str = "instance";
 const JAVA: &str = "java";
-const CLASSPATH: &str = "kafka-classpath";
+const CLASSPATHS: [(&str, ApplicationJars); 2] = [
+    ("kafka-classpath", ApplicationJars::Streams),
+    ("mirror-classpath", ApplicationJars::MirrorMaker),
+];
 
 /// The kind of file that declares auxiliary nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,11 +70,8 @@ pub(super) fn check_in(
     // One instance stands for all.
     for (name, definition) in definitions(plan, plan.instances.min(1)) {
         let mut known: Vec<&str> = services.iter().map(String::as_str).collect();
-        known.extend(NODE_PLACEHOLDERS.into_iter().chain([
-            owner.dir_placeholder(),
-            JAVA,
-            CLASSPATH,
-        ]));
+        known.extend(NODE_PLACEHOLDERS.into_iter().chain([owner.dir_placeholder(), JAVA]));
+        known.extend(CLASSPATHS.map(|(placeholder, _)| placeholder));
         known.extend(name.is_instance().then_some(INSTANCE));
         check_definition(definition, &plan.dir, source, &known)?;
     }
@@ -189,11 +189,11 @@ impl Locator<'_> {
             };
             values.insert(JAVA.to_owned(), java.display().to_string());
         }
-        if uses(CLASSPATH) {
-            let jars = application_jars(self.kafka_version, self.kafka_home, &mut report_progress);
-            let jars = jars.map_err(|reason| missing(CLASSPATH, reason))?;
-            values.insert(CLASSPATH.to_owned(), format!("{}/*", jars.display()));
-            read_only.push(jars);
+        for (placeholder, jars) in CLASSPATHS.into_iter().filter(|(it, _)| uses(it)) {
+            let jars = jars.resolve(self.kafka_version, self.kafka_home, &mut report_progress);
+            let jars = jars.map_err(|reason| missing(placeholder, reason))?;
+            values.insert(placeholder.to_owned(), format!("{}/*", jars.display()));
+            read_only.extend((!read_only.contains(&jars)).then_some(jars));
         }
         let (definition, work_dir) = (definition.clone(), dir.to_owned());
         Ok(AuxiliarySpec { name, definition, work_dir, files, values, read_only })
