@@ -122,7 +122,7 @@ fn stored_broker_events_keep_their_timeline_and_citations() {
 #[test]
 fn broker_logs_alone_give_an_overview_and_a_scenario() {
     for (name, cause, step) in [
-        ("acks1", "acks-1.unreplicated-writes", "block L from"),
+        ("acks1", "acks-1.unreplicated-writes", "partition L from"),
         ("unclean", "unclean-election", "await isr of orders-0 lacks"),
     ] {
         let nodes = ["n1", "n2", "n3", "n4"].map(|node| incident(name).join(node));

@@ -46,8 +46,8 @@ pub(crate) enum ClusterCommand {
         nodes: Vec<String>,
     },
     /// Create a network partition.
-    #[command(name = "block", alias = "cut")]
-    Cut {
+    #[command(aliases = ["block", "cut"])]
+    Partition {
         /// Nodes to disconnect.
         #[arg(required = true, value_name = "NODE")]
         nodes: Vec<String>,
@@ -57,11 +57,13 @@ pub(crate) enum ClusterCommand {
         #[arg(long, value_delimiter = ',', value_name = "NODES")]
         from: Vec<String>,
     },
-    /// Heal all manually injected faults.
+    /// Heal all faults of the cluster that `cluster up` started.
+    ///
+    /// For the faults that a killed run left on an existing cluster, use `highwater heal`.
     Heal,
     /// Run a scenario step that injects or heals a fault.
     ///
-    /// Example: `highwater cluster step slow n1 to 30kbit`.
+    /// Example: `highwater cluster step throttle n1 to 30kbit`.
     Step {
         /// Step in scenario syntax.
         #[arg(

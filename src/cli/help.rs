@@ -8,7 +8,7 @@ use rig::internal::plan::patch::{PlanPatch, texts};
 
 use super::Cli;
 
-const GROUPS: &[(&str, &[&str])] = &[
+pub(super) const GROUPS: &[(&str, &[&str])] = &[
     ("Run tests", &["test", "scenario", "hunt", "nightly"]),
     ("Work with an existing cluster", &["watch", "heal"]),
     ("Compare systems", &["compare", "bench"]),
@@ -27,6 +27,7 @@ const COMMON_FLAGS: &[&str] = &[
     "bootstrap-server",
     "brokers",
     "workload",
+    "app",
     "time-limit",
     "rate",
     "topic-config",
@@ -45,10 +46,12 @@ Examples:
   Kill and isolate the partition leaders of Apache Kafka:
     highwater test --system kafka --nemesis kill,partition --target leader
   Lose acknowledged writes, then find the cause:
-    highwater test --acks 1 --nemesis partition --partition leader-from-followers
+    highwater test --acks 1 --nemesis partition --network-partition leader-from-followers
     highwater explain
   Test your own cluster, without faults:
     highwater test --bootstrap-server kafka:9093 --command-config client.properties
+  Check that your application loses no records:
+    highwater test --app app.toml
   Print a randomized plan without running it:
     highwater test --swarm --seed 7 --print-plan";
 
@@ -68,7 +71,20 @@ pub(super) fn with_defaults() -> Command {
         // clap requires a `'static` value.
         (takes_value && !text.is_empty()).then(|| (option, &*text.leak()))
     });
-    add_defaults(Cli::command(), &defaults.collect::<Vec<_>>())
+    add_defaults(Cli::command(), &defaults.collect::<Vec<_>>()).mut_subcommands(hide_rejected)
+}
+
+/// Hides the flags for existing clusters from the commands that inherit them from `test`, but
+/// always start their own clusters.
+fn hide_rejected(command: Command) -> Command {
+    let inherits = command.get_arguments().any(|flag| flag.get_id() == "print_plan");
+    if !inherits || command.get_name() == "test" {
+        return command;
+    }
+    command.mut_args(|flag| match flag.get_help_heading() {
+        Some("Existing cluster") => flag.hide(true),
+        _ => flag,
+    })
 }
 
 fn add_defaults(command: Command, defaults: &[(&Arg, &'static str)]) -> Command {
@@ -121,11 +137,8 @@ fn shorten(command: Command, test_flags: &[String]) -> Command {
     if command.get_arguments().filter(|flag| is_test_flag(flag)).count() < test_flags.len() {
         return command;
     }
-    let can_attach = command.get_name() == "test";
     command.after_help("Use --help for all options.").after_long_help("").mut_args(|flag| {
-        if !can_attach && flag.get_help_heading() == Some("Existing cluster") {
-            flag.hide(true)
-        } else if flag.get_long().is_some_and(|name| COMMON_FLAGS.contains(&name)) {
+        if flag.get_long().is_some_and(|name| COMMON_FLAGS.contains(&name)) {
             flag.help_heading(None)
         } else if is_test_flag(&flag) {
             flag.hide_short_help(true)
@@ -147,6 +160,20 @@ mod tests {
         defined.sort_unstable();
         grouped.sort_unstable();
         assert_eq!(grouped, defined);
+    }
+
+    #[test]
+    fn help_omits_former_names_and_flags_that_duplicate_workload() {
+        let mut root = command();
+        root.build();
+        for command in root.get_subcommands_mut() {
+            let help = command.render_long_help().to_string();
+            for old in
+                ["[alias", "--partition ", "--reassign-", "--extra-topics", "--compare-after"]
+            {
+                assert!(!help.contains(old), "{old}: {help}");
+            }
+        }
     }
 
     #[test]

@@ -22,7 +22,7 @@ pub(crate) struct HookArgs {
     /// TOML file with the commands or HTTP requests that inject faults into an existing cluster.
     ///
     /// --nemesis then defaults to all faults in the file. They affect one broker at a time, unless
-    /// --target, --partition or --nemesis-script selects others. See docs/hooks.md.
+    /// --target, --network-partition or --nemesis-script selects others. See docs/hooks.md.
     #[arg(long, value_name = "FILE", requires = "bootstrap_server")]
     hooks: Option<PathBuf>,
     /// Copy the output of hooks to standard error.

@@ -22,7 +22,7 @@ pub(crate) struct NightlyArgs {
     /// Create one with `highwater nightly init`.
     #[arg(value_name = "SUITE.toml")]
     pub(crate) suite: Option<PathBuf>,
-    /// Time budget. No run starts after it has ended.
+    /// Time budget. Runs that have not ended by then are stopped.
     #[arg(long, default_value = "6h", value_name = "TIME", value_parser = rig::internal::plan::durations::duration)]
     pub(crate) budget: Duration,
     /// Maximum number of concurrent runs.
@@ -55,7 +55,7 @@ pub(crate) struct NightlyArgs {
     pub(crate) new: bool,
     /// Print the planned runs and the cells that cannot run on this host, then exit.
     ///
-    /// Shows the reason for each run and its estimated duration. Downloads missing Kafka versions.
+    /// Shows the reason for each run and its estimated duration. Downloads nothing.
     #[arg(long)]
     pub(crate) dry_run: bool,
     /// Store the results in DIR/nightly.

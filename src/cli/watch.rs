@@ -52,7 +52,7 @@ pub(crate) struct WatchArgs {
     #[arg(long, conflicts_with = "metrics")]
     pub(crate) no_metrics: bool,
     /// Timeout for each step after Ctrl-C: recovery, closing writes and a stalled final read.
-    #[arg(long, visible_alias = "recovery-timeout", default_value = "30s", value_name = "TIME", value_parser = duration)]
+    #[arg(long, alias = "recovery-timeout", default_value = "30s", value_name = "TIME", value_parser = duration)]
     recovery_limit: Duration,
     /// Amount of history to check at a time, which bounds the memory of the final check.
     #[arg(long, default_value = "32MiB", value_name = "SIZE", value_parser = size)]

@@ -28,12 +28,12 @@ record() {
 }
 
 calm="--nemesis none --topics orders"
-record assign $calm --time-limit 4s --consumer-mode assign --reassign-every 500ms --crash-every 2s
+record assign $calm --time-limit 4s --consumer-mode assign --resubscribe-every 500ms --crash-every 2s
 record subscribe $calm --time-limit 6s --consumer-mode subscribe --static-members false \
-  --reassign-every 0s --crash-every 2s
+  --resubscribe-every 0s --crash-every 2s
 record failover --topics orders --time-limit 7s \
   --nemesis-script '2s kill leader:orders-0 as f; 5s heal f'
-record retention $calm --time-limit 4s --consumer-mode assign --reassign-every 700ms \
+record retention $calm --time-limit 4s --consumer-mode assign --resubscribe-every 700ms \
   --topic-config retention.ms=3000 --topic-config segment.ms=300 \
   --system-config log.retention.check.interval.ms=200
 record compaction $calm --time-limit 3s --topic-config cleanup.policy=compact \
@@ -56,7 +56,7 @@ faults() {
 
 if is_wanted faults; then
   {
-    faults --nemesis all --target n4 --partition isolate-one --nemesis-interval 3s --time-limit 66s
+    faults --nemesis all --target n4 --network-partition isolate-one --nemesis-interval 3s --time-limit 66s
     faults --replication-factor 4 --upgrade-to highwater --time-limit 14s --nemesis-script \
       '3s kill n4; 4s corrupt spare-0 on n4 by flip-bit; 5s spoof n4 at spare-0; 7s start n4;
       10s replace-disk n4; 12s start n4'

@@ -42,7 +42,7 @@ pub(super) fn dispatch(command: ClusterCommand) -> Result<Exit, Failure> {
         ClusterCommand::Resume { nodes } => {
             control::send_step(&format!("resume {}", nodes.join(",")))
         }
-        ClusterCommand::Cut { nodes, from } => block(&nodes, &from),
+        ClusterCommand::Partition { nodes, from } => partition(&nodes, &from),
         ClusterCommand::Heal => control::send_step("heal"),
         ClusterCommand::Step { words } => control::send_step(&words.join(" ")),
     }
@@ -56,7 +56,7 @@ fn current() -> Result<ClusterState, Failure> {
 }
 
 /// Disconnects `nodes` from `from`, or from all other nodes if `from` is empty.
-fn block(nodes: &[String], from: &[String]) -> Result<Exit, Failure> {
+fn partition(nodes: &[String], from: &[String]) -> Result<Exit, Failure> {
     let others = || {
         let all = current()?.nodes.into_iter().map(|node| node.spec.name.to_string());
         Ok::<Vec<String>, Failure>(all.filter(|node| !nodes.contains(node)).collect())
@@ -64,11 +64,11 @@ fn block(nodes: &[String], from: &[String]) -> Result<Exit, Failure> {
     if let ([one, other], []) = (nodes, from) {
         print_notice(&format!(
             "{one} and {other} can still reach each other; to separate them, run `highwater \
-             cluster block {one} --from {other}`"
+             cluster partition {one} --from {other}`"
         ));
     }
     let from = if from.is_empty() { others()? } else { from.to_vec() };
-    control::send_step(&format!("block {} from {}", nodes.join(","), from.join(",")))
+    control::send_step(&format!("partition {} from {}", nodes.join(","), from.join(",")))
 }
 
 /// Stops the cluster and cleans up after killed runs.
