@@ -46,7 +46,7 @@ pub(crate) struct ShowArgs {
     /// Results directory.
     #[arg(long, default_value = "results", value_name = "DIR")]
     pub(crate) results: PathBuf,
-    /// Show all stored examples instead of two per anomaly.
+    /// Show every stored example, fault, stalled partition and randomized option.
     #[arg(long, conflicts_with = "at")]
     pub(crate) all: bool,
     /// Show the events for one offset, e.g. orders-0@123.

@@ -1,17 +1,20 @@
 //! Formats a timestamp relative to the active or nearest fault.
 
 use checkers::FaultWindow;
+use nemesis::internal::display_name;
 
 /// Longest time between a fault and an event that is reported with it.
 const NEAR_NS: u64 = 10_000_000_000;
 
+/// Formats a fault with its target, as in `kill n1`.
+pub(crate) fn name(window: &FaultWindow) -> String {
+    let fault = display_name(&window.fault);
+    window.target.as_ref().map_or_else(|| fault.to_owned(), |target| format!("{fault} {target}"))
+}
+
 /// Formats a time as in `28.8 s, 0.3 s before kill n1`. Without faults, returns only the time.
 pub(crate) fn time_with_fault(time_ns: u64, faults: &[FaultWindow]) -> String {
     let seconds = |ns: u64| ns as f64 / 1e9;
-    let name = |fault: &FaultWindow| match &fault.target {
-        Some(target) => format!("{} {target}", fault.fault),
-        None => fault.fault.clone(),
-    };
     let active = faults.iter().filter(|fault| (fault.start_ns..=fault.end_ns).contains(&time_ns));
     let active: Vec<String> = active.map(name).collect();
     let next = faults.iter().filter(|fault| fault.start_ns > time_ns);

@@ -1,42 +1,74 @@
 //! Formats a verdict for the terminal.
 
+mod brief;
+mod stats;
+#[cfg(test)]
+mod tests;
+
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use checkers::internal::diagnosis::anomaly_order::rank;
 use checkers::internal::diagnosis::history_lines::by_line;
-use checkers::{
-    Anomaly, CheckerReport, Class, Example, FaultWindow, Latency, SHORTAGE, Stats, Validity,
-    Verdict,
-};
+use checkers::{Anomaly, CheckerReport, Class, Example, FaultWindow, SHORTAGE, Validity, Verdict};
 use nemesis::FaultKind;
 use rig::internal::plan::text::drawn_text;
 use rig::internal::run::store::{RunDir, TestFile, near};
 
+use self::brief::brief_report;
+use self::stats::stats_report;
 use crate::explain::{Diagnosis, diagnose_run, diagnosis_report};
 use crate::fault_context::time_with_fault;
 use crate::plain_text::{sanitized, shell_path, wrapped};
 use crate::verdict_summary::summary_rows;
 
-/// Width of the column for a fault's name and target.
-const FAULT_WIDTH: usize = 30;
+/// Maximum length of the report of a valid verdict, unless all details are requested.
+const MAX_VALID_LINES: usize = 30;
 /// Number of examples shown per anomaly; `verdict.json` has more.
 const EXAMPLES_SHOWN: usize = 2;
 
 /// Maximum number of reasons shown for one checker; `verdict.json` has all.
 const MAX_REASONS: usize = 8;
 
-/// Selects the examples to show for each anomaly.
+/// Selects how much of a verdict to show.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shown<'a> {
-    /// The first few, followed by this command or flag for showing the rest.
+    /// A summary of a valid verdict, or else the first examples of each anomaly. The value is the
+    /// command or flag that shows the rest.
     FirstOf(&'a str),
-    /// All stored examples.
+    /// All stored examples, faults and stalled partitions.
     All,
 }
 
-/// Formats the report of a stored run. Shows every example if `all` is set.
+/// Formats the report of a stored run. Shows every detail if `all` is set.
 pub fn run_report(run: &RunDir, test: &TestFile, verdict: &Verdict, all: bool) -> String {
+    let is_brief = !all && verdict.valid == Validity::True;
+    let header = run_header(test, is_brief);
+    let path = near(run.path());
+    let argument = shell_path(&path);
+    let show_all = format!("highwater show {argument} --all");
+    let mut footer = format!("\nfiles    {}\n", path.display());
+    if run.path().join("report.html").exists() {
+        let _ = writeln!(footer, "report   {}/report.html", path.display());
+    }
+    if verdict.valid == Validity::False {
+        let _ = writeln!(footer, "explain  highwater explain {argument}");
+    }
+    if is_brief {
+        let _ = writeln!(footer, "details  {show_all}");
+    }
+    let _ = writeln!(footer, "recheck  highwater check {argument}");
+    let body = if is_brief {
+        valid_report(verdict, header.lines().count() + footer.lines().count())
+    } else {
+        let shown = if all { Shown::All } else { Shown::FirstOf(&show_all) };
+        verdict_report(verdict, &diagnose_run(run, verdict), shown)
+    };
+    header + &body + &footer
+}
+
+/// Describes what was tested.
+fn run_header(test: &TestFile, is_brief: bool) -> String {
     let mut report = String::new();
     let plan = &test.plan;
     let cluster = &plan.cluster;
@@ -58,6 +90,9 @@ pub fn run_report(run: &RunDir, test: &TestFile, verdict: &Verdict, all: bool) -
         plan.workload,
         plan.seed
     );
+    if let Some(app) = &cluster.app {
+        let _ = writeln!(report, "application {}", sanitized(&near(&app.file).to_string_lossy()));
+    }
     if cluster.existing.is_some() {
         report
             .push_str("not observed: broker exits, logs and disks, and traffic between brokers\n");
@@ -65,28 +100,26 @@ pub fn run_report(run: &RunDir, test: &TestFile, verdict: &Verdict, all: bool) -
     if !plan.nemesis.left_out.is_empty() {
         let _ = writeln!(report, "{}", skipped_faults(&plan.nemesis.left_out));
     }
-    report.push_str(&drawn_text(&plan.drawn));
-    let path = near(run.path());
-    let argument = shell_path(&path);
-    let show_all = format!("highwater show {argument} --all");
-    let shown = if all { Shown::All } else { Shown::FirstOf(&show_all) };
-    report.push_str(&verdict_report(verdict, &diagnose_run(run, verdict), shown));
-    let _ = writeln!(report, "\nfiles    {}", path.display());
-    if run.path().join("report.html").exists() {
-        let _ = writeln!(report, "report   {}/report.html", path.display());
+    if !is_brief {
+        report.push_str(&drawn_text(&plan.drawn));
+    } else if !plan.drawn.is_empty() {
+        let _ = writeln!(report, "options drawn from the seed: {}", plan.drawn.len());
     }
-    if verdict.valid == Validity::False {
-        let _ = writeln!(report, "explain  highwater explain {argument}");
-    }
-    let _ = writeln!(report, "recheck  highwater check {argument}");
     report
+}
+
+/// Summarizes a valid verdict in the lines that `other_lines` leave.
+fn valid_report(verdict: &Verdict, other_lines: usize) -> String {
+    let top = format!("\n{}\n\n", headline(verdict));
+    let max_lines = MAX_VALID_LINES.saturating_sub(other_lines + top.lines().count());
+    top + &brief_report(verdict, max_lines)
 }
 
 /// Formats the unavailable faults on one line, grouped by reason.
 fn skipped_faults(faults: &BTreeMap<FaultKind, String>) -> String {
-    let mut by_reason: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    let mut by_reason: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for (fault, reason) in faults {
-        by_reason.entry(reason).or_default().push(fault.spec().name);
+        by_reason.entry(reason).or_default().push(fault.to_string());
     }
     let groups = by_reason
         .iter()
@@ -96,6 +129,10 @@ fn skipped_faults(faults: &BTreeMap<FaultKind, String>) -> String {
 
 /// Formats a verdict without run metadata, as needed for a standalone history.
 pub fn verdict_report(verdict: &Verdict, diagnoses: &[Diagnosis], shown: Shown) -> String {
+    // Imported broker logs can have findings although the clients' records are valid.
+    if let (Shown::FirstOf(rest), Validity::True, []) = (shown, verdict.valid, diagnoses) {
+        return format!("{}\n  more details: {rest}\n", valid_report(verdict, 2));
+    }
     let mut text = format!("\n{}\n", headline(verdict));
     let open = verdict.checkers.iter().filter(|(_, result)| result.valid != Validity::True);
     let (first, rest): (Vec<_>, Vec<_>) = open.partition(|(name, _)| *name == SHORTAGE);
@@ -136,7 +173,7 @@ pub fn verdict_report(verdict: &Verdict, diagnoses: &[Diagnosis], shown: Shown) 
     }
     text.push_str(&warnings(verdict));
     if verdict.stats.operations > 0 || !verdict.stats.fault_windows.is_empty() {
-        text.push_str(&stats_report(&verdict.stats));
+        text.push_str(&stats_report(&verdict.stats, shown == Shown::All));
     }
     text
 }
@@ -193,118 +230,4 @@ fn example_line(example: &Example, faults: &[FaultWindow]) -> String {
     let sources = example.sources.iter().filter(|source| !text.contains(*source)).cloned();
     let more: Vec<String> = when.into_iter().chain(lines).chain(sources).collect();
     if more.is_empty() { text } else { format!("{text} [{}]", more.join("; ")) }
-}
-
-fn stats_report(stats: &Stats) -> String {
-    let mut text = String::from(
-        "\n  operations          ok      fail      info       p50       p99       max\n",
-    );
-    for (f, function) in &stats.by_f {
-        let outcomes = &function.outcomes;
-        let _ =
-            write!(text, "  {f:<12} {:>9} {:>9} {:>9}", outcomes.ok, outcomes.fail, outcomes.info);
-        let _ = match &function.latency {
-            Some(latency) => writeln!(text, " {}", quantiles(latency)),
-            None => writeln!(text),
-        };
-    }
-    if !stats.fault_windows.is_empty() {
-        let _ = writeln!(
-            text,
-            "\n  {:<30} {:>7} {:>7} {:>6} {:>5} {:>6} {:>9}",
-            "faults", "from", "to", "ok", "fail", "info", "send p99"
-        );
-        for window in &stats.fault_windows {
-            text.push_str(&window_line(window));
-        }
-    }
-    if let Some(gap) = &stats.availability {
-        let _ = writeln!(
-            text,
-            "\n  longest stall of pending sends   {} (from {:.1} s)",
-            duration(gap.longest_gap_ns),
-            seconds(gap.start_ns)
-        );
-    }
-    text.push_str(&partition_stalls(stats));
-    if let Some(lag) = &stats.realtime_lag {
-        let _ = writeln!(
-            text,
-            "  max consumer lag (time)          {} ({})",
-            duration(lag.max_ns),
-            sanitized(&lag.key)
-        );
-    }
-    text
-}
-
-/// Formats the longest stalls of single partitions, which acknowledgements elsewhere would hide.
-fn partition_stalls(stats: &Stats) -> String {
-    const LONG_NS: u64 = 1_000_000_000;
-    const MAX_LISTED: usize = 8;
-    let all = &stats.partition_availability;
-    let Some((name, gap)) = stats.least_available().filter(|_| all.len() > 1) else {
-        return String::new();
-    };
-    let mut text = format!(
-        "  longest stall of one partition   {} ({}, from {:.1} s)\n",
-        duration(gap.longest_gap_ns),
-        sanitized(name),
-        seconds(gap.start_ns)
-    );
-    let mut long: Vec<_> = all.iter().filter(|(_, gap)| gap.longest_gap_ns > LONG_NS).collect();
-    long.sort_by_key(|(_, gap)| std::cmp::Reverse(gap.longest_gap_ns));
-    if long.len() > 1 {
-        let _ =
-            writeln!(text, "  partitions stalled for over 1 s  {} of {}", long.len(), all.len());
-        for (name, gap) in long.iter().take(MAX_LISTED) {
-            let (length, start) = (duration(gap.longest_gap_ns), seconds(gap.start_ns));
-            let _ = writeln!(text, "    {:<30} {length} (from {start:.1} s)", sanitized(name));
-        }
-        if long.len() > MAX_LISTED {
-            let _ = writeln!(text, "    {} more with --format json", long.len() - MAX_LISTED);
-        }
-    }
-    text
-}
-
-fn window_line(window: &FaultWindow) -> String {
-    let mut name = match &window.target {
-        Some(target) => format!("{} {target}", window.fault),
-        None => window.fault.clone(),
-    };
-    name = sanitized(&name);
-    if name.chars().count() > FAULT_WIDTH {
-        name = name.chars().take(FAULT_WIDTH - 1).chain(['…']).collect();
-    }
-    let until = format!("{:.1} s", seconds(window.end_ns));
-    let until = if window.healed { until } else { "open".into() };
-    let p99 = window.latency.get("send").map_or(String::new(), |latency| millis(latency.p99_ns));
-    let outcomes = &window.outcomes;
-    format!(
-        "  {name:<FAULT_WIDTH$} {:>5.1} s {until:>7} {:>6} {:>5} {:>6} {p99:>9}\n",
-        seconds(window.start_ns),
-        outcomes.ok,
-        outcomes.fail,
-        outcomes.info
-    )
-}
-
-fn quantiles(latency: &Latency) -> String {
-    let [p50, p99, max] = [latency.p50_ns, latency.p99_ns, latency.max_ns].map(millis);
-    format!("{p50:>9} {p99:>9} {max:>9}")
-}
-
-fn seconds(ns: u64) -> f64 {
-    ns as f64 / 1e9
-}
-
-/// Formats a duration in milliseconds or seconds, depending on its size.
-fn duration(ns: u64) -> String {
-    if ns < 1_000_000_000 { millis(ns) } else { format!("{:.1} s", seconds(ns)) }
-}
-
-fn millis(ns: u64) -> String {
-    let ms = ns as f64 / 1e6;
-    if ms < 10.0 { format!("{ms:.1} ms") } else { format!("{ms:.0} ms") }
 }

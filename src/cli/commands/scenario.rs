@@ -34,7 +34,7 @@ pub(super) fn dispatch(command: &ScenarioCommand) -> Result<Exit, Failure> {
             Some(text) => print(text).map(|()| Exit::Valid),
             None => find(std::slice::from_ref(name)).map(|_| Exit::Valid),
         },
-        ScenarioCommand::Guide => print(guide()).map(|()| Exit::Valid),
+        ScenarioCommand::Guide => print(&guide()).map(|()| Exit::Valid),
         ScenarioCommand::Run(args) => start(args),
     }
 }
@@ -296,7 +296,8 @@ impl Batch<'_> {
                 && !output.quiet
                 && (self.plans.len() == 1 || !is_expected)
             {
-                self.console.print(&run_report(run_dir, &run_dir.read_test()?, &verdict, false))?;
+                let (test, all) = (run_dir.read_test()?, output.verbose > 0);
+                self.console.print(&run_report(run_dir, &test, &verdict, all))?;
             }
         }
         if output.format == Format::Human {

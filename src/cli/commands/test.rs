@@ -163,7 +163,9 @@ async fn run_in(
             verdict: &verdict,
         })?,
         Format::Human if options.output.quiet => console.print(&format!("{}", verdict.valid))?,
-        Format::Human => console.print(&run_report(run_dir, &test, &verdict, false))?,
+        Format::Human => {
+            console.print(&run_report(run_dir, &test, &verdict, options.output.verbose > 0))?;
+        }
     }
     Ok(verdict.valid.into())
 }

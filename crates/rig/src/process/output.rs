@@ -19,7 +19,7 @@ pub struct OutputArgs {
     /// Print only the verdict.
     #[arg(long, short, conflicts_with = "verbose")]
     pub quiet: bool,
-    /// Print more progress details (-vv for all).
+    /// Print more progress details (-vv for all), and a run's full report.
     #[arg(long, short, action = clap::ArgAction::Count)]
     pub verbose: u8,
     /// Output format.

@@ -1,0 +1,171 @@
+//! Summarizes a valid verdict in a limited number of lines.
+//!
+//! The summary is formatted with one [`Omission`] after another, each including those before it,
+//! until it fits. After the last one, its length does not depend on the size of the run. Lines are
+//! dropped or replaced by a count, and never cut short.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+
+use checkers::internal::diagnosis::history_lines::by_line;
+use checkers::{Class, FaultWindow, Verdict};
+use cluster::NodeName;
+use nemesis::internal::display_name;
+
+use super::stats::{millis, operation_table, stalls};
+use crate::plain_text::{sanitized, wrapped};
+use crate::verdict_summary::summary_rows;
+
+/// The column at which a list continues on the next line.
+const MAX_LIST_WIDTH: usize = 100;
+
+/// What a summary leaves out, least important first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Omission {
+    Nothing,
+    /// The outcomes under each kind of fault. The kinds are still listed.
+    FaultOutcomes,
+    Operations,
+    /// All but the first.
+    Permissions,
+    Stalls,
+    /// All but the first.
+    Warnings,
+    /// The names of the faults and allowed anomalies, and the first warning.
+    Names,
+}
+
+pub(super) fn brief_report(verdict: &Verdict, max_lines: usize) -> String {
+    use Omission as O;
+    [O::Nothing, O::FaultOutcomes, O::Operations, O::Permissions, O::Stalls, O::Warnings]
+        .into_iter()
+        .map(|omitted| summary(verdict, omitted))
+        .find(|text| text.lines().count() <= max_lines)
+        .unwrap_or_else(|| summary(verdict, O::Names))
+}
+
+fn summary(verdict: &Verdict, omitted: Omission) -> String {
+    let stats = &verdict.stats;
+    let mut text = rows(verdict, omitted);
+    let list = |label: &str, counts: Vec<(&String, u64)>| match counts.len() {
+        0 => String::new(),
+        kinds if omitted >= Omission::Names => {
+            let total: u64 = counts.iter().map(|(_, count)| count).sum();
+            row(label, &format!("{total} (kinds: {kinds})"))
+        }
+        _ => list_row(label, counts.iter().map(|(name, count)| format!("{name} x {count}"))),
+    };
+    text += &list("allowed", verdict.anomalies.iter().map(|(name, it)| (name, it.count)).collect());
+    let faults = by_kind(&stats.fault_windows);
+    if omitted >= Omission::FaultOutcomes {
+        text += &list("faults", faults.iter().map(|(kind, it)| (kind, it.len() as u64)).collect());
+    }
+    let max_warnings = match omitted {
+        Omission::Names => 0,
+        Omission::Warnings => 1,
+        _ => usize::MAX,
+    };
+    for warning in stats.warnings.iter().take(max_warnings) {
+        let _ = writeln!(text, "{}", wrapped(&format!("warning: {}", by_line(warning)), 2));
+    }
+    if stats.warnings.len() > max_warnings {
+        text += &row("warnings", &format!("{} not shown", stats.warnings.len() - max_warnings));
+    }
+    if omitted < Omission::Operations {
+        text += &operation_table(stats, |f| matches!(f, "send" | "poll" | "txn"));
+    }
+    if omitted < Omission::FaultOutcomes {
+        text += &fault_table(&faults);
+    }
+    if omitted < Omission::Stalls {
+        text += &stalls(stats, false);
+    }
+    text
+}
+
+/// Formats the rows of the verdict, with one row for all classes without violations.
+fn rows(verdict: &Verdict, omitted: Omission) -> String {
+    let (clean, mut rows): (Vec<_>, Vec<_>) =
+        summary_rows(verdict).into_iter().partition(|(label, text)| {
+            text == "no violations" && Class::ALL.iter().any(|class| class.name() == *label)
+        });
+    let is_permission = |(label, _): &(&str, String)| *label == "permitted";
+    let permissions = rows.iter().filter(|it| is_permission(it)).count();
+    if let Some(first) = rows.iter().position(is_permission)
+        && omitted >= Omission::Permissions
+        && permissions > 1
+    {
+        rows.drain(first + 1..first + permissions);
+        let _ = write!(rows[first].1, "; {} more", permissions - 1);
+    }
+    if !clean.is_empty() {
+        let classes: Vec<&str> = clean.iter().map(|(class, _)| *class).collect();
+        let at = rows.iter().position(|(label, _)| *label == "checks").unwrap_or(rows.len());
+        rows.insert(at, ("guarantees", format!("{}: no violations", classes.join(", "))));
+    }
+    rows.iter().map(|(label, text)| row(label, text)).collect()
+}
+
+fn row(label: &str, text: &str) -> String {
+    format!("  {label:<12} {text}\n")
+}
+
+/// Formats a row of comma-separated items, which is wrapped only between them.
+fn list_row(label: &str, items: impl Iterator<Item = String>) -> String {
+    let mut lines: Vec<String> = Vec::new();
+    for item in items.map(|item| sanitized(&item)) {
+        let fits = |line: &str| row(label, line).len() + ", ".len() + item.len() <= MAX_LIST_WIDTH;
+        match lines.last_mut() {
+            Some(line) if fits(line) => *line = format!("{line}, {item}"),
+            Some(line) => {
+                line.push(',');
+                lines.push(item);
+            }
+            None => lines.push(item),
+        }
+    }
+    let labels = [label].into_iter().chain(std::iter::repeat(""));
+    labels.zip(&lines).map(|(label, line)| row(label, line)).collect()
+}
+
+/// Groups the faults by name. Those on an application's instances are a kind of their own.
+fn by_kind(windows: &[FaultWindow]) -> BTreeMap<String, Vec<&FaultWindow>> {
+    let is_instance =
+        |word: &str| NodeName::try_from(word.to_owned()).is_ok_and(NodeName::is_instance);
+    let mut kinds: BTreeMap<String, Vec<_>> = BTreeMap::new();
+    for window in windows {
+        let target = window.target.as_deref().unwrap_or_default();
+        let mut words = target.split(|letter: char| !letter.is_ascii_alphanumeric());
+        let suffix = if words.any(is_instance) { " app" } else { "" };
+        let name = sanitized(display_name(&window.fault));
+        kinds.entry(format!("{name}{suffix}")).or_default().push(window);
+    }
+    kinds
+}
+
+/// Formats the outcomes of the operations that completed under each kind of fault.
+fn fault_table(faults: &BTreeMap<String, Vec<&FaultWindow>>) -> String {
+    let Some(longest) = faults.keys().map(|kind| kind.chars().count()).max() else {
+        return String::new();
+    };
+    let width = longest.max(12);
+    let mut text = format!(
+        "\n  {:<width$}        ok      fail      info     times  worst send p99\n",
+        "faults"
+    );
+    for (kind, windows) in faults {
+        let total =
+            |count: fn(&FaultWindow) -> u64| windows.iter().map(|it| count(it)).sum::<u64>();
+        let p99_ns = windows.iter().filter_map(|it| Some(it.latency.get("send")?.p99_ns)).max();
+        let _ = writeln!(
+            text,
+            "  {kind:<width$} {:>9} {:>9} {:>9} {:>9}{}",
+            total(|it| it.outcomes.ok),
+            total(|it| it.outcomes.fail),
+            total(|it| it.outcomes.info),
+            windows.len(),
+            p99_ns.map(|ns| format!(" {:>15}", millis(ns))).unwrap_or_default()
+        );
+    }
+    text
+}

@@ -1,0 +1,94 @@
+use rig::internal::plan::Plan;
+use serde_json::json;
+
+use super::*;
+use crate::fixture::Fixture;
+
+const LINKS: &str = "n1->clients, clients->n1, n1->n2, n2->n1, n1->n3, n3->n1";
+
+/// Returns a valid verdict with ten faults of each of the first `kinds` kinds, and 200 stalled
+/// partitions.
+fn verdict(kinds: usize) -> Verdict {
+    let mut verdict = checkers::judge(&Fixture::default().send(0, 10).read(&[10]).history());
+    verdict.valid = Validity::True;
+    let faults = FaultKind::all().take(kinds).flat_map(|kind| [kind; 10]);
+    let window = |kind: FaultKind| FaultWindow {
+        fault: kind.spec().name.to_owned(),
+        target: Some(LINKS.to_owned()),
+        ..FaultWindow::default()
+    };
+    verdict.stats.fault_windows = faults.map(window).collect();
+    let mut stall = verdict.stats.availability.unwrap();
+    stall.longest_gap_ns = 2_000_000_000;
+    verdict.stats.partition_availability = (0..200).map(|n| (format!("t-{n}"), stall)).collect();
+    verdict
+}
+
+fn report(verdict: &Verdict, all: bool) -> String {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("report.html"), "").unwrap();
+    let mut plan = Plan::default();
+    plan.drawn = vec!["--linger=1ms".to_owned(); 40];
+    let app = json!({
+        "file": "app.toml", "instances": 2, "services": [], "topics": [], "patience_ms": 1,
+    });
+    plan.cluster.app = serde_json::from_value(app).unwrap();
+    plan.nemesis.left_out.insert("power-off".parse().unwrap(), "needs root".to_owned());
+    let test = TestFile::begin(plan, BTreeMap::new());
+    run_report(&RunDir::open(dir.path().to_owned()), &test, verdict, all)
+}
+
+#[test]
+fn valid_report_fits_the_limit_and_names_every_kind_of_fault() {
+    for kinds in 0..=FaultKind::all().count() {
+        let text = report(&verdict(kinds), false);
+        assert!(text.lines().count() <= MAX_VALID_LINES, "{text}");
+        assert!(text.contains("200 of 200 stalled") && text.contains(" --all\n"), "{text}");
+        for kind in FaultKind::all().take(kinds) {
+            assert!(text.contains(&format!(" {kind} ")), "{kind}: {text}");
+        }
+    }
+}
+
+#[test]
+fn valid_report_fits_the_limit_with_an_application_and_many_warnings_and_permissions() {
+    let mut verdict = verdict(usize::MAX);
+    let application = json!({ "stored_twice": 1, "failover": { "group_partitions": 1 } });
+    verdict.ledger.as_mut().unwrap().application = serde_json::from_value(application).unwrap();
+    verdict.stats.warnings = vec!["a long warning ".repeat(100); 40];
+    let permission = |n| {
+        json!({
+            "permits": "exit", "cause": format!("cause {n}"), "evidence": 1, "scope": "n1",
+            "from_ns": 0, "until_ns": 1, "waived": { "node-crash": 1 },
+        })
+    };
+    verdict.permissions = serde_json::from_value((0..40).map(permission).collect()).unwrap();
+    let allowed = Anomaly { count: 1, valid: Validity::True, ..Anomaly::default() };
+    verdict.anomalies =
+        checkers::ANOMALIES.iter().map(|name| ((*name).to_owned(), allowed.clone())).collect();
+    for text in [report(&verdict, false), verdict_report(&verdict, &[], Shown::FirstOf("--all"))] {
+        assert!(text.lines().count() <= MAX_VALID_LINES, "{text}");
+        assert!(text.contains("  application ") && text.contains("  failover "), "{text}");
+        assert!(text.contains("40 not shown") && text.contains("; 39 more"), "{text}");
+    }
+}
+
+#[test]
+fn faults_on_an_application_are_listed_apart_from_those_on_brokers() {
+    let mut verdict = verdict(1);
+    verdict.stats.fault_windows[0].target = Some("app1".to_owned());
+    let text = report(&verdict, false);
+    let times = |kind: &str| {
+        let row = text.lines().find_map(|line| line.strip_prefix(kind));
+        row.and_then(|row| row.split_whitespace().last())
+    };
+    assert_eq!((times("  kill  "), times("  kill app")), (Some("9"), Some("1")), "{text}");
+}
+
+#[test]
+fn full_report_has_every_fault_with_all_its_links_and_every_stalled_partition() {
+    let text = report(&verdict(4), true);
+    assert_eq!(text.matches(LINKS).count(), 40, "{text}");
+    assert_eq!(text.matches("\n    t-").count(), 200, "{text}");
+    assert_eq!(text.matches("--linger=1ms").count(), 40, "{text}");
+}
