@@ -1,4 +1,4 @@
-//! Checks the project structure: crate dependencies, import cycles, licences and doc tables.
+//! Checks the project structure: crate dependencies, import cycles, licences and links.
 #![allow(clippy::expect_used, reason = "tests panic on failure")]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,7 +8,7 @@ use std::process::Command;
 
 use broker::config::entry::Described;
 use broker::config::settings::described;
-use nemesis::FaultKind;
+use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd};
 
 /// Allowed dependencies between workspace crates. See `ARCHITECTURE.md`.
 const EDGES: &[(&str, &[&str])] = &[
@@ -286,14 +286,122 @@ fn doc_comments_have_only_text_code_blocks() {
 }
 
 #[test]
-fn documentation_table_lists_every_fault() {
-    let table = fs::read_to_string(root().join("docs/faults.md")).expect("the table");
-    let head = table.lines().skip_while(|line| !line.starts_with("| fault | what it does"));
-    let rows = head.skip(2).take_while(|line| line.starts_with('|'));
-    let documented: BTreeSet<&str> = rows.filter_map(|row| row.split('`').nth(1)).collect();
-    let known: BTreeSet<String> = FaultKind::all().map(|fault| fault.to_string()).collect();
-    let changes = changes(&documented, &known.iter().map(String::as_str).collect());
-    assert!(changes.is_empty(), "the rows of docs/faults.md should change:\n{changes}");
+fn relative_links_in_markdown_resolve() {
+    let pages: Vec<PathBuf> = files().into_iter().filter(|file| is_markdown(file)).collect();
+    assert!(pages.len() > 10, "the pages were not found");
+    let mut broken = Vec::new();
+    for page in &pages {
+        let text = fs::read_to_string(page).expect("a page");
+        for event in Parser::new_ext(&text, Options::ENABLE_TABLES) {
+            if let Event::Start(Tag::Link { dest_url, .. } | Tag::Image { dest_url, .. }) = event
+                && !dest_url.contains(':')
+                && !resolves(page, &dest_url)
+            {
+                broken.push(format!("{}: {dest_url}", page.display()));
+            }
+        }
+    }
+    assert!(broken.is_empty(), "broken links:\n{}", broken.join("\n"));
+}
+
+#[test]
+fn documentation_paths_in_sources_resolve() {
+    let is_data = |file: &Path| {
+        let extension = file.extension().unwrap_or_default();
+        ["json", "jsonl", "log", "txt"].iter().any(|data| extension == *data)
+    };
+    let (mut count, mut broken) = (0, Vec::new());
+    for file in files().iter().filter(|file| !is_markdown(file) && !is_data(file)) {
+        // Binary files name no pages.
+        let text = fs::read_to_string(file).unwrap_or_default();
+        for path in documentation_paths(&text) {
+            count += 1;
+            if !resolves(&root().join("README.md"), path) {
+                broken.push(format!("{}: {path}", file.display()));
+            }
+        }
+    }
+    assert!(count > 20, "the paths were not found");
+    assert!(broken.is_empty(), "missing pages or anchors:\n{}", broken.join("\n"));
+}
+
+#[test]
+fn link_to_a_missing_page_or_anchor_does_not_resolve() {
+    let page = root().join("docs/reference/faults.md");
+    let links =
+        ["#network-partition-shapes", "steps.md#steps", "#gone", "gone.md", "steps.md#gone"];
+    assert_eq!(links.map(|link| resolves(&page, link)), [true, true, false, false, false]);
+}
+
+/// Returns the words of `text` that name a file in the manual or a README of this repository.
+/// Patterns and templates are not paths.
+fn documentation_paths(text: &str) -> impl Iterator<Item = &str> {
+    let words = text.split(|c: char| !c.is_ascii_alphanumeric() && !"_./#-*{$".contains(c));
+    let paths = words.map(|word| word.rsplit("../").next().unwrap_or(word).trim_end_matches('.'));
+    paths.filter(|path| !path.contains(['*', '{', '$'])).filter(|path| {
+        path.split_once('/').is_some_and(|(first, _)| {
+            let is_ours = !first.is_empty() && root().join(first).is_dir();
+            first == "docs" || (is_ours && path.contains("/README.md"))
+        })
+    })
+}
+
+/// Returns true if `link`, which is relative to `page`, names an existing file and heading.
+fn resolves(page: &Path, link: &str) -> bool {
+    let (path, anchor) = link.split_once('#').unwrap_or((link, ""));
+    let target = if path.is_empty() { page.to_owned() } else { page.with_file_name(path) };
+    target.exists() && (anchor.is_empty() || !is_markdown(&target) || has_anchor(&target, anchor))
+}
+
+/// Derives anchors from headings as GitHub does: lowercase, without punctuation, and numbered if
+/// they repeat.
+fn has_anchor(page: &Path, anchor: &str) -> bool {
+    let text = fs::read_to_string(page).expect("a page");
+    let (mut title, mut counts) = (String::new(), BTreeMap::<String, u32>::new());
+    Parser::new(&text).any(|event| {
+        match event {
+            Event::Start(Tag::Heading { .. }) => title.clear(),
+            Event::Text(text) | Event::Code(text) => title.push_str(&text),
+            Event::End(TagEnd::Heading(_)) => {
+                let slug = title.to_lowercase().replace(' ', "-");
+                let slug = slug.replace(|c: char| !c.is_alphanumeric() && !"-_".contains(c), "");
+                let count = counts.entry(slug.clone()).or_default();
+                let numbered = if *count == 0 { slug } else { format!("{slug}-{count}") };
+                *count += 1;
+                return numbered == anchor;
+            }
+            _ => {}
+        }
+        false
+    })
+}
+
+fn is_markdown(file: &Path) -> bool {
+    file.extension().is_some_and(|extension| extension == "md")
+}
+
+/// Returns the project's files, without build output, stored runs and symbolic links.
+fn files() -> Vec<PathBuf> {
+    let is_ours = |name: &str| match name {
+        ".cargo" | ".ci" | ".github" => true,
+        "target" | "node_modules" => false,
+        _ => !name.starts_with('.'),
+    };
+    let (mut found, mut directories) = (Vec::new(), vec![root().to_owned()]);
+    while let Some(directory) = directories.pop() {
+        for entry in fs::read_dir(&directory).expect("a folder").flatten() {
+            let kind = entry.file_type().expect("a file type");
+            if kind.is_file() {
+                found.push(entry.path());
+            } else if kind.is_dir()
+                && is_ours(&entry.file_name().to_string_lossy())
+                && !directory.ends_with("results")
+            {
+                directories.push(entry.path());
+            }
+        }
+    }
+    found
 }
 
 /// Lists the rows to add (`+`) and remove (`-`) to turn `found` into `wanted`.
@@ -303,25 +411,9 @@ fn changes(found: &BTreeSet<&str>, wanted: &BTreeSet<&str>) -> String {
     missing.chain(unknown).collect::<Vec<_>>().join("\n")
 }
 
-/// `checkers/tests/cases.rs` checks that each anomaly has test cases.
-#[test]
-fn documentation_table_lists_every_anomaly() {
-    let table = fs::read_to_string(root().join("docs/anomalies.md")).expect("the table");
-    let head = table.lines().skip_while(|line| !line.starts_with("| name | it holds when"));
-    let rows = head.skip(2).take_while(|line| line.starts_with('|'));
-    let names = rows.flat_map(|row| {
-        let names = row.split('|').nth(1).unwrap_or_default();
-        names.split('`').skip(1).step_by(2)
-    });
-    let documented: BTreeSet<&str> = names.collect();
-    let known: BTreeSet<&str> = checkers::ANOMALIES.iter().copied().collect();
-    let changes = changes(&documented, &known);
-    assert!(changes.is_empty(), "the rows of docs/anomalies.md should change:\n{changes}");
-}
-
 #[test]
 fn documented_broker_configs_match_code() {
-    let table = fs::read_to_string(root().join("docs/broker.md")).expect("the table");
+    let table = fs::read_to_string(root().join("crates/broker/README.md")).expect("the table");
     let head = table.lines().skip_while(|line| !line.starts_with("| setting | default | what"));
     let rows: Vec<&str> = head.skip(2).take_while(|line| line.starts_with('|')).collect();
     let row = |(setting, default): (Described, Option<String>)| {
@@ -333,25 +425,17 @@ fn documented_broker_configs_match_code() {
         changes(&rows.iter().copied().collect(), &wanted.iter().map(String::as_str).collect());
     assert!(
         rows == wanted,
-        "the rows of docs/broker.md should be in the order of crates/broker/src/config/settings.rs, and change:\n{changes}"
+        "the rows of crates/broker/README.md should be in the order of crates/broker/src/config/settings.rs, and change:\n{changes}"
     );
 }
 
 /// Returns the Rust files under each crate's `src/`.
 fn sources() -> Vec<PathBuf> {
-    let mut found = Vec::new();
-    let mut directories: Vec<PathBuf> =
-        EDGES.iter().map(|(name, _)| crate_dir(name).join("src")).collect();
-    while let Some(directory) = directories.pop() {
-        for entry in fs::read_dir(&directory).expect("a folder").flatten() {
-            let path = entry.path();
-            if path.is_dir() {
-                directories.push(path);
-            } else if path.extension().is_some_and(|extension| extension == "rs") {
-                found.push(path);
-            }
-        }
-    }
+    let is_source = |file: &PathBuf| {
+        file.extension().is_some_and(|extension| extension == "rs")
+            && EDGES.iter().any(|(name, _)| file.starts_with(crate_dir(name).join("src")))
+    };
+    let found: Vec<PathBuf> = files().into_iter().filter(is_source).collect();
     assert!(found.len() > 40, "the sources were not found");
     found
 }

@@ -269,8 +269,9 @@ anomalies! {
         WrongAssignment = "wrong-assignment",
         /// A scenario expected a different leader.
         WrongLeader = "wrong-leader",
-        /// In the `log` workload, a read by offset or timestamp started at the wrong position or
-        /// returned the wrong record, or the reported log end precedes an acknowledged record.
+        /// In the `log` workload or a scenario, a read by offset or timestamp started at the wrong
+        /// position or returned the wrong record, or the reported log end precedes an acknowledged
+        /// record.
         WrongLookup = "wrong-lookup",
         /// A broker with current metadata returns other configs or replicas, or fewer partitions,
         /// than requested, or does not enforce a topic's record limits.

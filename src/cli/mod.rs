@@ -19,6 +19,8 @@ mod input;
 mod nightly;
 mod prove;
 #[cfg(test)]
+mod reference;
+#[cfg(test)]
 mod released;
 mod replay;
 mod report;
@@ -75,15 +77,18 @@ pub(crate) enum Command {
     /// Heal the faults that a killed run left on an existing cluster.
     ///
     /// Runs the heal hook of each fault in the run's journal. With --cleanup, also removes the
-    /// run's topics and groups. See docs/hooks.md.
+    /// run's topics and groups. See docs/hooks.md. For a cluster that `cluster up` started, use
+    /// `highwater cluster heal`.
     Heal(hooks::HealArgs),
-    /// Check a stored history.
+    /// Compute the verdict of a history or of logs, and exit with its code.
     ///
-    /// Computes the same verdict as the original run, from the history file alone.
+    /// Runs this release's checkers on the history alone. To print the verdict that a run stored,
+    /// use `show`.
     Check(CheckArgs),
-    /// Explain how a record was lost.
+    /// Explain the cause of a lost record or another anomaly, with a timeline.
     ///
-    /// Shows which replicas had the record, which faults were active, and the root cause.
+    /// `check` and `show` say what went wrong. This command says why: which replicas had the
+    /// record, which faults were active, and the root cause.
     Explain(ExplainArgs),
     /// Rerun an incident and report how often its anomalies reproduce.
     Replay(Box<ReplayArgs>),
@@ -99,9 +104,14 @@ pub(crate) enum Command {
     /// List stored runs with their verdicts.
     #[command(aliases = ["list", "ls"])]
     Runs(RunsArgs),
-    /// Print the report of a stored run.
+    /// Print a run's stored verdict again, without rechecking it.
+    ///
+    /// Exits with 0 whatever the verdict. A history or logs have no stored verdict, so they are
+    /// checked first, as by `check`.
     Show(ShowArgs),
-    /// Generate the HTML report or an SVG chart of a stored run.
+    /// Write a run's HTML report, SVG chart or bug report to files.
+    ///
+    /// For the terminal, use `show` or `explain`.
     Report(ReportArgs),
     /// Browse runs, nightlies, comparisons and live progress over HTTP.
     Serve(ServeArgs),
@@ -129,7 +139,9 @@ pub(crate) enum Command {
     /// Search for violations with many short, randomized runs.
     ///
     /// Runs execute concurrently, and each derives its configs, clients and faults from its seed.
-    /// Accepts all flags of `test`. Options you set stay fixed; the rest are randomized.
+    /// Accepts all flags of `test`. Options you set stay fixed; the rest are randomized. The
+    /// defaults change to --time-limit 15s (60s with --upgrade-to), --probe-interval 200ms and a
+    /// shorter --recovery-limit.
     Hunt(Box<HuntArgs>),
     /// Run a test suite within a time budget and report what changed.
     ///
@@ -188,7 +200,7 @@ pub(crate) enum ImageCommand {
 pub(crate) struct BrokerArgs {
     /// Properties file with Kafka config names.
     ///
-    /// See docs/broker.md.
+    /// See crates/broker/README.md.
     #[arg(long, value_name = "FILE")]
     pub(crate) config: PathBuf,
 }

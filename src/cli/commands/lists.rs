@@ -2,7 +2,9 @@
 
 use std::fmt::Write as _;
 
+use nemesis::internal::{TARGETS, shape_meaning, step_syntax};
 use nemesis::{FaultKind, PartitionKind, Target, Victims};
+use report::internal::plain_text::wrapped;
 use rig::internal::plan::preflight;
 use rig::internal::plan::system::{BackendKind, SystemKind, parse_system};
 use rig::internal::process::console::print;
@@ -10,6 +12,8 @@ use rig::internal::process::exit::{Exit, Failure};
 use workloads::registry::{REGISTRY, with_queue};
 
 use crate::cli::NemesesArgs;
+
+const INDENT: &str = "    ";
 
 /// Lists the faults and their availability on this host.
 pub(crate) fn nemeses(args: &NemesesArgs) -> Result<Exit, Failure> {
@@ -22,10 +26,12 @@ pub(crate) fn nemeses(args: &NemesesArgs) -> Result<Exit, Failure> {
     let mut text = String::new();
     for kind in FaultKind::all() {
         let fault = kind.spec();
-        let _ = writeln!(text, "{:<10} {}", fault.name, fault.sentence);
-        if kind.has_shape() {
-            let shapes: Vec<String> = PartitionKind::all().map(|shape| shape.to_string()).collect();
-            let _ = writeln!(text, "{:<10} shapes: {}", "", shapes.join(", "));
+        let _ = writeln!(text, "{kind}\n{}", wrapped(fault.sentence, INDENT.len()));
+        if let Some(limit) = scheduling(kind) {
+            let _ = writeln!(text, "{INDENT}{limit}");
+        }
+        for syntax in step_syntax(kind) {
+            let _ = writeln!(text, "{INDENT}step: {syntax}");
         }
         let can_be_had = |system| {
             let prerequisite =
@@ -33,24 +39,35 @@ pub(crate) fn nemeses(args: &NemesesArgs) -> Result<Exit, Failure> {
             backend.clone().and(availability(prerequisite))
         };
         if let Err(why) = can_be_had(chosen.unwrap_or_default()) {
-            let _ = writeln!(text, "{:<10} NOT HERE: {why}", "");
+            let _ = writeln!(text, "{INDENT}NOT HERE: {why}");
             continue;
         }
         for system in SystemKind::ALL.into_iter().filter(|_| chosen.is_none()) {
             if let Err(why) = can_be_had(system) {
-                let _ = writeln!(text, "{:<10} NOT HERE with --system {system}: {why}", "");
+                let _ = writeln!(text, "{INDENT}NOT HERE with --system {system}: {why}");
             }
         }
     }
-    let targets: Vec<String> = Target::USUAL.iter().map(ToString::to_string).collect();
-    let targeted = FaultKind::scheduled().map(FaultKind::spec);
-    let targeted = targeted.filter(|fault| fault.victims != Victims::Nobody);
-    let targeted: Vec<&str> = targeted.map(|fault| fault.name).collect();
-    let _ = writeln!(text, "\ntargets of {}: {}", targeted.join(", "), targets.join(", "));
-    text.push_str("only with --target: txn-coordinator, group-coordinator\n");
+    let _ = writeln!(text, "\n--target (the first {} are the default)", Target::USUAL.len());
+    for (target, meaning) in TARGETS {
+        let _ = writeln!(text, "{INDENT}{target:<24} {meaning}");
+    }
+    text.push_str("\n--network-partition separates\n");
+    for shape in PartitionKind::all() {
+        let _ = writeln!(text, "{INDENT}{:<24} {}", shape.to_string(), shape_meaning(shape));
+    }
     text.push_str(&here(&namespaces));
     print(&text)?;
     Ok(Exit::Valid)
+}
+
+/// Returns the limit on selecting `fault` with `--nemesis` and `--target`, if it has one.
+pub(crate) fn scheduling(fault: FaultKind) -> Option<&'static str> {
+    match fault.spec() {
+        spec if !spec.is_scheduled() => Some("Never chosen at random; use a step."),
+        spec if spec.victims == Victims::Nobody => Some("Takes no target."),
+        _ => None,
+    }
 }
 
 /// Converts a failed preflight check to its message.

@@ -11,7 +11,7 @@ mod heal;
 mod histories;
 mod hunt;
 mod image;
-mod lists;
+pub(super) mod lists;
 mod nightly;
 mod packaging;
 mod prove;

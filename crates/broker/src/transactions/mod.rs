@@ -1,4 +1,5 @@
-//! The transaction coordinator (KIP-98, KIP-360, KIP-890). `docs/rules.md` lists its rules.
+//! The transaction coordinator (KIP-98, KIP-360, KIP-890). `crates/replication/README.md` lists its
+//! rules.
 //!
 //! A transaction is a two-phase commit whose only vote is the producer's. Each transactional ID
 //! hashes to a partition of `__transaction_state`, and that partition's leader coordinates it:

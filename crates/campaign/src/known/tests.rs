@@ -1,5 +1,6 @@
 use std::path::Path;
 
+use checkers::internal::diagnosis::causes::CAUSES;
 use checkers::{Class, Validity};
 
 use super::file::parse;
@@ -148,9 +149,8 @@ fn built_in_issues_cover_the_documented_defects() {
         assert!(source.contains("kafka.anomalies"), "{scenario}");
     }
     let has_cause = |it: &&Issue| it.anomaly.is_none() && !crate::crash::is_crash_id(&it.signature);
-    let causes = include_str!("../../../../docs/explain.md");
     for Issue { signature, .. } in issues.iter().filter(has_cause) {
-        assert!(causes.contains(&format!("`{signature}` *")), "{signature}");
+        assert!(CAUSES.iter().any(|(id, _)| id == signature), "{signature}");
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use checkers::internal::definition_of;
 use rig::internal::plan::is_portable_config;
 
 use super::Bundle;
@@ -10,26 +11,8 @@ use crate::explain::Basis;
 use crate::offset_events::fault_event;
 use crate::table::{Format, Table, Text};
 
-/// The table in this page defines each anomaly.
-const ANOMALIES_PAGE: &str = include_str!("../../anomalies.md");
 /// The number of timeline rows besides the evidence.
 const MAX_CONTEXT_ROWS: usize = 40;
-
-/// Returns the first sentence of the definition of `anomaly`, without its links.
-pub(super) fn definition(anomaly: &str) -> Option<String> {
-    let name = format!("`{anomaly}`");
-    let mut rows =
-        ANOMALIES_PAGE.lines().filter_map(|row| row.strip_prefix("| ")?.split_once(" | "));
-    let (_, text) = rows.find(|(names, _)| names.contains(&name))?;
-    let sentence = text.trim_end_matches([' ', '|']).split(". ").next()?;
-    let mut parts = sentence.split("](");
-    let start = parts.next()?.to_owned();
-    Some(
-        parts
-            .fold(start, |text, part| text + part.split_once(')').map_or(part, |it| it.1))
-            .replace('[', ""),
-    )
-}
 
 impl Bundle<'_> {
     pub(super) fn summary(&self, rate: &str, logs: &[&str]) -> String {
@@ -67,10 +50,8 @@ impl Bundle<'_> {
         let prose = |text: &str| Text::Prose(self.redactor.clean(text));
         let anomaly = &diagnosis.anomaly;
         page.section("expected behavior");
-        page.line(prose(&match definition(anomaly) {
-            Some(definition) => {
-                format!("The run has no `{anomaly}`. That anomaly means: {definition}.")
-            }
+        page.line(prose(&match definition_of(anomaly) {
+            Some(meaning) => format!("The run has no `{anomaly}`. That anomaly means: {meaning}"),
             None => format!("The run has no `{anomaly}`."),
         }));
         page.section("actual behavior");

@@ -100,11 +100,3 @@ fn paths_and_credentials_are_recognized_without_knowing_their_values() {
         assert_eq!(Redactor::default().clean(text), expected);
     }
 }
-
-#[test]
-fn every_anomaly_has_a_definition_without_links() {
-    for anomaly in checkers::ANOMALIES.iter() {
-        let definition = summary::definition(anomaly);
-        assert!(definition.is_some_and(|text| !text.contains("](")), "{anomaly}");
-    }
-}
