@@ -1,4 +1,8 @@
 //! Posts new findings to a webhook. The URL is a credential, so no message or file contains it.
+//!
+//! A request times out after 10 s. Connection errors, timeouts and the statuses 408, 429 and 5xx
+//! are retried twice, after `Retry-After` (at most 30 s) if given. A Slack message has the first
+//! ten findings, or 10 kB of them.
 
 use std::error::Error;
 use std::time::Duration;

@@ -1,4 +1,7 @@
 //! Executes one run in a child process, so that a crash does not affect the other runs.
+//!
+//! A run is killed as hung only after four times its expected duration plus about 12 minutes, so
+//! that it can extend its waits on a busy host. A run that ignores an abort is killed after 5 s.
 
 use std::convert::Infallible;
 use std::fs::{self, File};

@@ -7,6 +7,9 @@
 //!   until a backoff has passed. Such a response has no data, so it cannot be stale evidence.
 //!
 //! Until either has happened, each check is one atomic load.
+//!
+//! The backoff after a denied probe or rejected credentials is 1 s, doubling up to 4 s. It grows to
+//! ten minutes for `DescribeConfigs`, and is at least an hour for `DescribeQuorum`.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;

@@ -2,6 +2,12 @@
 //!
 //! They detect broker state that faults have corrupted, and bugs that need no fault. Each suite
 //! uses its own topics and groups.
+//!
+//! A suite with an unexpected outcome is repeated with new topics and groups, for up to twice
+//! `--recovery-limit` or four disturbed attempts. `retention` and `compaction` need small segments,
+//! which Kafka 4 rejects. `session` replays 8 of the request sequences that were recorded with
+//! Kafka 4.4, and is skipped on other Kafka releases. Under `--swarm`, `interrupted-session` starts
+//! 5 of them before the faults and resumes them afterwards.
 
 pub(crate) mod attempt;
 pub(crate) mod batches;

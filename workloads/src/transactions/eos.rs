@@ -1,4 +1,9 @@
 //! The `eos` workload: a group copies the first `queue` topic to the last one, exactly once.
+//!
+//! A member writes one output per input, and commits the input offsets in the same transaction. Of
+//! the transactions, 10% abort, and the member processes the same inputs again. In 1% the member
+//! crashes before its commit. In 0.4% it stalls until the group evicts it, and then tries to commit
+//! with its old generation. After any error, a new consumer resumes from the committed offsets.
 
 use std::time::Duration;
 

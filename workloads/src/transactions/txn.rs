@@ -1,4 +1,18 @@
 //! The `txn` workload: transactions of sends and polls, with aborts, crashes and zombies.
+//!
+//! Each producer runs transactions of up to eight sends and polls. Together they start at most one
+//! per 20 operations of `--rate`, or 20 per second if that is more. Two poll with `read_committed`
+//! and one with `read_uncommitted`. Of the transactions:
+//!
+//! - 61% commit;
+//! - 20% add their polled offsets, if those were read with `read_committed`, and then commit, or
+//!   abort one time in five;
+//! - 15% abort, sometimes with sends still in flight;
+//! - 2% crash, and a new producer with the same transactional ID replaces the old one;
+//! - 2% become zombies: a new producer takes the ID over and begins a transaction, and then the old
+//!   one tries to commit.
+//!
+//! One producer leaves its last transaction open, so the coordinator must abort it on timeout.
 
 use std::time::Duration;
 

@@ -1,4 +1,11 @@
 //! The base operations, and the scenarios that trace them or add a fault to them.
+//!
+//! Roles name the nodes as of the start of an operation: `L`, `F` and `G` are the leader of the
+//! topic's first partition and the other two brokers, `C` is the active controller, and `X` and `Y`
+//! are the transaction and the group coordinator.
+//!
+//! On Kafka, a method is a point if it is in the replication, log, coordinator or controller
+//! packages, is no accessor, and takes a lock, completes a future or declares `IOException`.
 
 use std::ops::Range;
 use std::time::Duration;

@@ -1,4 +1,8 @@
 //! Abstracts a history to the state transitions that its replicas went through.
+//!
+//! A transition is a change between two probes of a replica (role, ISR size, uncommitted tail,
+//! leader epoch or truncation), combined with an active fault. Transitions are only reported. They
+//! do not guide the search, because one hunt has too few runs to build a useful corpus.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,11 @@
 //! Known issues, and the rule for matching findings against them.
+//!
+//! - A run is known only if every occurrence of every anomaly matches, not just the verdict's
+//!   examples. An anomaly with 10,000 occurrences or more stays new.
+//! - A finding with neither a cause nor a check id never matches.
+//! - A run that has a known finding and also lacks evidence is unknown.
+//! - An entry with `fixed` and `anomaly` may omit `signature`. It then never matches, and is named
+//!   next to new findings with that anomaly in earlier releases.
 
 use chrono::NaiveDate;
 use semver::{Version, VersionReq};

@@ -1,4 +1,10 @@
 //! Decides which runs of which shard attempts make up a merged night.
+//!
+//! - Of a retried shard, the newest finished attempt counts, plus the runs of other attempts that
+//!   had new findings.
+//! - A shard with another seed, suite, config, version or list of known issues is reported and
+//!   ignored.
+//! - A missing, unfinished or partly copied shard is reported, and the night cannot pass.
 
 use std::path::PathBuf;
 

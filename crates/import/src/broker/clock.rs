@@ -1,4 +1,8 @@
 //! The time zones of broker logs. Kafka's default log4j layout prints local time without a zone.
+//!
+//! The first of these that exists is used: a zone in the timestamp, `--log-timezone`, the zone
+//! implied by the node's nearest message with a Unix time (`startTimeMs` or `lastCaughtUpTimeMs`)
+//! or else by another node's, and UTC. Clock skew is not corrected.
 
 use chrono::FixedOffset;
 

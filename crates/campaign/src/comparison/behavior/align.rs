@@ -1,4 +1,16 @@
 //! Aligns two runs of a scenario by step, and classifies each pair of values.
+//!
+//! Every broker is sampled after each step and every 200 ms. To remove noise:
+//!
+//! - Topics get the same assignment on every system, and nodes are named by their first `let` name.
+//!   If the systems elect different replicas that were both in the ISR, or both outside it, those
+//!   roles become interchangeable.
+//! - Only the highest leader epoch counts, as reported by the leader or by all brokers in that
+//!   epoch.
+//! - The high watermark is not compared during `load on`. Afterwards, or once sends have timed out
+//!   on both systems, it is compared with the log end offset.
+//! - A send that times out differs from one that succeeds only with a timeout of at least 5 s and
+//!   no background load.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -2,6 +2,11 @@
 //!
 //! A step does not wait for its effects, so one run is often ahead of the other. Only waiting steps
 //! bring the runs back in line, so the search for a common state extends to the nearest of those.
+//!
+//! - Unequal values are attributed to timing if one is changing and they meet by the next wait, or
+//!   if they agree before the next action.
+//! - So is a run that merely lags, unless it had 10 s to catch up (2 s for the high watermark)
+//!   since the last action or election.
 
 use nemesis::internal::{Action, Step};
 
