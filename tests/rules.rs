@@ -1,4 +1,5 @@
-//! Checks that the functions and tests that `docs/rules.md` lists for each rule exist.
+//! Checks that the functions and tests that `crates/replication/README.md` lists for each rule
+//! exist.
 #![allow(clippy::expect_used, reason = "tests panic on failure")]
 
 use std::fs;
@@ -11,7 +12,7 @@ struct Row {
     tested: Vec<Place>,
 }
 
-/// `path/of/file.rs:function`.
+/// `path/of/file.rs:function`, relative to `crates/`.
 struct Place {
     file: String,
     function: String,
@@ -21,23 +22,27 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-fn places(cell: &str) -> Vec<Place> {
-    cell.split('`')
+fn places(line: &str) -> Vec<Place> {
+    line.split('`')
         .filter_map(|code| {
             let (file, function) = code.split_once(".rs:")?;
-            Some(Place { file: format!("{file}.rs"), function: function.to_owned() })
+            Some(Place { file: format!("crates/{file}.rs"), function: function.to_owned() })
         })
         .collect()
 }
 
+/// Parses the entries, each of which starts with its rule in bold: `**R1.**`.
 fn rows() -> Vec<Row> {
-    let text = fs::read_to_string(root().join("docs/rules.md")).expect("docs/rules.md");
-    text.lines()
-        .filter(|line| ["| R", "| T", "| G"].iter().any(|prefix| line.starts_with(prefix)))
-        .map(|line| {
-            let cells: Vec<&str> = line.trim_matches('|').split('|').map(str::trim).collect();
-            assert_eq!(cells.len(), 4, "a row has four cells: {line}");
-            Row { rule: cells[0].to_owned(), held: places(cells[2]), tested: places(cells[3]) }
+    let page = fs::read_to_string(root().join("crates/replication/README.md")).expect("the rules");
+    let entries = page.split("\n**").filter_map(|entry| entry.split_once(".** "));
+    entries
+        .map(|(rule, text)| {
+            let listed = |label| text.lines().find(|line| line.starts_with(label)).map(places);
+            Row {
+                rule: rule.to_owned(),
+                held: listed("- Code:").unwrap_or_default(),
+                tested: listed("- Tests:").unwrap_or_default(),
+            }
         })
         .collect()
 }
@@ -57,14 +62,14 @@ fn declares(place: &Place) -> Result<String, String> {
 }
 
 #[test]
-fn every_rule_has_a_row_with_code_and_tests() {
+fn every_rule_lists_code_and_tests() {
     let rows = rows();
     let rules: Vec<&str> = rows.iter().map(|row| row.rule.as_str()).collect();
     let replication = (1..=36).map(|number| format!("R{number}"));
     let transactions = (1..=16).map(|number| format!("T{number}"));
     let groups = (1..=9).map(|number| format!("G{number}"));
     let expected: Vec<String> = replication.chain(transactions).chain(groups).collect();
-    assert_eq!(rules, expected, "one row per rule, in order");
+    assert_eq!(rules, expected, "one entry per rule, in order");
     for row in &rows {
         assert!(!row.held.is_empty(), "{}: no code", row.rule);
         assert!(!row.tested.is_empty(), "{}: no test", row.rule);
