@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"highwater/drivers/protocol"
 )
 
 type offsets = map[string]map[int32]kgo.Offset
@@ -34,19 +36,19 @@ type consumer struct {
 	everAssigned map[partition]bool
 }
 
-func openConsumer(r request) *consumer {
-	cfg := &config{unused: r.Config}
-	c := &consumer{group: cfg.take("group.id"), requests: make(chan request, 8), everAssigned: map[partition]bool{}}
+func openConsumer(r request) protocol.Client {
+	cfg := protocol.NewConfig(r)
+	c := &consumer{group: cfg.Take("group.id"), requests: make(chan request, 8), everAssigned: map[partition]bool{}}
 	reset := map[string]kgo.Offset{"none": kgo.NoResetOffset().AtStart()}
-	c.options = append(cfg.commonOptions(),
-		kgo.ConsumeResetOffset(choose(cfg, "auto.offset.reset", reset)),
-		kgo.FetchIsolationLevel(choose(cfg, "isolation.level", isolationLevels)),
-		kgo.FetchMinBytes(int32(cfg.number("fetch.min.bytes"))),
-		kgo.FetchMaxWait(max(cfg.duration("fetch.max.wait.ms"), 10*time.Millisecond)), // The library's minimum.
+	c.options = append(commonOptions(cfg),
+		kgo.ConsumeResetOffset(protocol.Choose(cfg, "auto.offset.reset", reset)),
+		kgo.FetchIsolationLevel(protocol.Choose(cfg, "isolation.level", isolationLevels)),
+		kgo.FetchMinBytes(int32(cfg.Number("fetch.min.bytes"))),
+		kgo.FetchMaxWait(max(cfg.Duration("fetch.max.wait.ms"), 10*time.Millisecond)), // The library's minimum.
 	)
 	c.groupOptions = []kgo.Opt{
 		kgo.ConsumerGroup(c.group),
-		choose(cfg, "enable.auto.commit", map[string]kgo.Opt{"false": kgo.DisableAutoCommit()}),
+		protocol.Choose(cfg, "enable.auto.commit", map[string]kgo.Opt{"false": kgo.DisableAutoCommit()}),
 		kgo.Balancers(kgo.RangeBalancer()),
 		kgo.AdjustFetchOffsetsFn(c.onAssigned),
 		kgo.OnPartitionsRevoked(c.onRevoked),
@@ -56,38 +58,38 @@ func openConsumer(r request) *consumer {
 		r.Config["session.timeout.ms"], r.Config["heartbeat.interval.ms"] = "6000", "1500"
 	}
 	c.groupOptions = append(c.groupOptions,
-		kgo.SessionTimeout(cfg.duration("session.timeout.ms")),
-		kgo.HeartbeatInterval(cfg.duration("heartbeat.interval.ms")),
+		kgo.SessionTimeout(cfg.Duration("session.timeout.ms")),
+		kgo.HeartbeatInterval(cfg.Duration("heartbeat.interval.ms")),
 	)
-	if id := cfg.take("group.instance.id"); id != "" {
+	if id := cfg.Take("group.instance.id"); id != "" {
 		c.groupOptions = append(c.groupOptions, kgo.InstanceID(id))
 	}
-	c.admin = kadm.NewClient(cfg.open(r, c.options))
+	c.admin = kadm.NewClient(open(cfg, c.options))
 	go c.serve()
 	return c
 }
 
-func (c *consumer) handle(r request) { c.requests <- r }
+func (c *consumer) Handle(r request) { c.requests <- r }
 
 func (c *consumer) serve() {
 	for r := range c.requests {
 		switch r.Op {
 		case "assign":
-			r.respond(object{}, c.assign(r))
+			r.Respond(object{}, c.assign(r))
 		case "subscribe":
-			r.respond(object{}, c.subscribe(r))
+			r.Respond(object{}, c.subscribe(r))
 		case "poll":
-			r.respond(c.poll(r))
+			r.Respond(c.poll(r))
 		case "commit":
 			c.commit(r)
 		case "committed":
-			r.respond(c.committed(r))
+			r.Respond(c.committed(r))
 		case "close":
 			if c.kafka != nil {
 				c.kafka.Close()
 			}
 			c.admin.Close()
-			r.respond(object{}, nil)
+			r.Respond(object{}, nil)
 			return
 		}
 	}
@@ -203,7 +205,7 @@ func (c *consumer) commit(r request) {
 		put(ofMember, p, kgo.EpochOffset{Epoch: -1, Offset: p.Offset})
 	}
 	if c.topics == nil {
-		go func() { r.respond(object{}, c.admin.CommitAllOffsets(context.Background(), c.group, next)) }()
+		go func() { r.Respond(object{}, c.admin.CommitAllOffsets(context.Background(), c.group, next)) }()
 		return
 	}
 	go c.kafka.CommitOffsetsSync(context.Background(), ofMember,
@@ -211,7 +213,7 @@ func (c *consumer) commit(r request) {
 			if err == nil {
 				err = commitError(response, len(r.Partitions))
 			}
-			r.respond(object{}, err)
+			r.Respond(object{}, err)
 		})
 }
 
@@ -237,7 +239,7 @@ func (c *consumer) committed(r request) (object, error) {
 	var partitions []partition
 	for _, p := range r.Partitions {
 		if offset, ok := found.Lookup(p.Topic, p.Partition); ok {
-			partitions = append(partitions, partition{p.Topic, p.Partition, offset.At})
+			partitions = append(partitions, partition{Topic: p.Topic, Partition: p.Partition, Offset: offset.At})
 		}
 	}
 	return object{"partitions": partitions}, errors.Join(err, found.Error())

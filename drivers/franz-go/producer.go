@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"highwater/drivers/protocol"
 )
 
 var acks = map[string]kgo.Acks{"0": kgo.NoAck(), "1": kgo.LeaderAck(), "all": kgo.AllISRAcks()}
@@ -24,47 +26,40 @@ type producer struct {
 	inFlight sync.WaitGroup
 }
 
-func openProducer(r request) *producer {
-	c := &config{unused: r.Config}
-	options := append(c.commonOptions(),
+func openProducer(r request) protocol.Client {
+	c := protocol.NewConfig(r)
+	options := append(commonOptions(c),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.MaxBufferedRecords(math.MaxInt32), // The rig limits in-flight sends.
-		kgo.RequiredAcks(choose(c, "acks", acks)),
-		kgo.ProducerBatchCompression(choose(c, "compression.type", codecs)),
-		kgo.ProducerLinger(c.duration("linger.ms")),
-		kgo.ProduceRequestTimeout(c.duration("request.timeout.ms")),
-		kgo.RecordDeliveryTimeout(c.duration("delivery.timeout.ms")),
+		kgo.RequiredAcks(protocol.Choose(c, "acks", acks)),
+		kgo.ProducerBatchCompression(protocol.Choose(c, "compression.type", codecs)),
+		kgo.ProducerLinger(c.Duration("linger.ms")),
+		kgo.ProduceRequestTimeout(c.Duration("request.timeout.ms")),
+		kgo.RecordDeliveryTimeout(c.Duration("delivery.timeout.ms")),
 	)
-	if c.take("enable.idempotence") == "false" {
-		options = append(options, kgo.DisableIdempotentWrite(), kgo.RecordRetries(c.number("retries")))
+	if c.Take("enable.idempotence") == "false" {
+		options = append(options, kgo.DisableIdempotentWrite(), kgo.RecordRetries(c.Number("retries")))
 	}
-	return &producer{kafka: c.open(r, options)}
+	return &producer{kafka: open(c, options)}
 }
 
-func (p *producer) handle(r request) {
+func (p *producer) Handle(r request) {
 	if r.Op == "close" {
 		go func() {
 			p.kafka.Close()
 			p.inFlight.Wait()
-			r.respond(object{}, nil)
+			r.Respond(object{}, nil)
 		}()
 		return
 	}
-	record := &kgo.Record{Topic: r.Topic, Partition: r.Partition, Key: toBytes(r.Key), Value: toBytes(r.Value)}
+	record := &kgo.Record{Topic: r.Topic, Partition: r.Partition, Key: protocol.Bytes(r.Key), Value: protocol.Bytes(r.Value)}
 	record.Timestamp = time.UnixMilli(r.Timestamp)
 	for _, header := range r.Headers {
-		record.Headers = append(record.Headers, kgo.RecordHeader{Key: *header[0], Value: toBytes(header[1])})
+		record.Headers = append(record.Headers, kgo.RecordHeader{Key: *header[0], Value: protocol.Bytes(header[1])})
 	}
 	p.inFlight.Add(1)
 	p.kafka.Produce(context.Background(), record, func(record *kgo.Record, err error) {
-		r.respond(object{"offset": record.Offset}, err)
+		r.Respond(object{"offset": record.Offset}, err)
 		p.inFlight.Done()
 	})
-}
-
-func toBytes(text *string) []byte {
-	if text == nil {
-		return nil
-	}
-	return []byte(*text)
 }

@@ -1,0 +1,3 @@
+module highwater/drivers/protocol
+
+go 1.26.0
