@@ -80,7 +80,7 @@ const SERVICES: &str = r#"
 command = "'PROGRAM' broker --config {{config-dir}}/store.properties"
 templates = ["store.properties"]
 ready = { port = 9092 }
-setup = ["touch {{data-dir}}/../set-up"]
+setup = "touch {{data-dir}}/../set-up"
 
 [services.idle]
 command = "sleep 600"

@@ -3,22 +3,32 @@
 //!
 //! The instances have a rotation and a random stream of their own, so a seed gives the brokers the
 //! same faults with and without an application.
+//!
+//! During another fault an application is often stalled, with no record in flight that a crash could
+//! lose. Each longer period without faults therefore ends with a brief kill. The first one kills all
+//! instances, because one may still hold every partition.
 
 use std::collections::BTreeSet;
 
 use cluster::NodeName;
-use rand::Rng;
+use rand::seq::IndexedRandom as _;
+use rand::{Rng, RngExt as _};
 
 use super::rhythm::{NemesisPlan, Rhythm, is_auxiliary, schedule};
 use crate::catalog::FaultKind;
-use crate::compat::{Step, StepAction, Target};
+use crate::compat::{Inject, Step, StepAction, Target};
 use crate::fault_step::HealTarget;
+use crate::faults::kill;
 use crate::selector::{Selector, unknown_auxiliary};
 use crate::spec::Victims;
 
 /// Delay of the instances' rotation, in percent of the interval. An instance then often fails while
 /// it is handling a broker's fault.
 const DELAY_PERCENT: u64 = 30;
+/// The shortest period without faults that gets a kill. The period before the first fault is longer.
+const MIN_GAP_PERCENT: u64 = 35;
+/// The duration of that kill, and the time between its heal and the next fault.
+const KILL_PERCENT: u64 = 10;
 
 /// Adds a rotation of faults for the instances to `steps`, unless the plan names its own targets or
 /// has a script.
@@ -40,7 +50,7 @@ pub fn add_instance_faults(
         ..plan.clone()
     };
     own.faults.retain(|fault| plan.fits_auxiliary_nodes(*fault));
-    let delay_ms = plan.interval_ms.saturating_mul(DELAY_PERCENT) / 100;
+    let delay_ms = share_of_interval(plan, DELAY_PERCENT);
     let last_id = steps.iter().map(|step| step.id).max().unwrap_or(0);
     let added = schedule(&own, 0, time_limit_ms.saturating_sub(delay_ms), rng).into_iter();
     steps.extend(added.map(|step| Step {
@@ -49,6 +59,45 @@ pub fn add_instance_faults(
         action: step.action,
     }));
     steps.sort_by_key(|step| (step.at_ms, step.id));
+    add_kills_in_gaps(steps, &own, time_limit_ms, rng);
+    steps.sort_by_key(|step| (step.at_ms, step.id));
+}
+
+const fn share_of_interval(plan: &NemesisPlan, percent: u64) -> u64 {
+    plan.interval_ms.saturating_mul(percent) / 100
+}
+
+/// Appends kills of the plan's targets to the time-ordered `steps`, if the plan has that fault.
+fn add_kills_in_gaps(
+    steps: &mut Vec<Step>,
+    plan: &NemesisPlan,
+    time_limit_ms: u64,
+    rng: &mut impl Rng,
+) {
+    let Some(&fault) = plan.faults.iter().find(|it| it.spec().name == kill::FAULT.name) else {
+        return;
+    };
+    let (mut gaps, mut active, mut idle_since) = (Vec::new(), 0_usize, 0);
+    for step in &*steps {
+        if step.action == StepAction::Heal {
+            (active, idle_since) = (active.saturating_sub(1), step.at_ms);
+        } else {
+            gaps.extend((active == 0).then_some(idle_since..step.at_ms));
+            active += 1;
+        }
+    }
+    gaps.push(idle_since..time_limit_ms);
+    gaps.retain(|gap| gap.end.saturating_sub(gap.start) > share_of_interval(plan, MIN_GAP_PERCENT));
+    let length_ms = share_of_interval(plan, KILL_PERCENT).max(1);
+    let last_id = steps.iter().map(|step| step.id).max().unwrap_or(0);
+    for (id, gap) in (last_id + 1..).zip(gaps) {
+        let target = if gap.start == 0 { plan.targets.last() } else { plan.targets.choose(rng) };
+        let inject =
+            Inject { fault, target: target.cloned(), partition: None, choice: rng.random() };
+        let at_ms = gap.end.saturating_sub(2 * length_ms);
+        steps.push(Step { at_ms, id, action: StepAction::Inject(inject) });
+        steps.push(Step { at_ms: at_ms + length_ms, id, action: StepAction::Heal });
+    }
 }
 
 /// Checks that the auxiliary nodes in the plan's targets and script are among `names`, and that its
@@ -106,7 +155,6 @@ mod tests {
     use rand_chacha::ChaCha8Rng;
 
     use super::*;
-    use crate::compat::Inject;
     use crate::script::parse_script;
 
     fn plan(faults: &str, targets: &str) -> NemesisPlan {
@@ -149,6 +197,14 @@ mod tests {
             with.retain(|step| without.iter().any(|other| other.id == step.id));
             assert_eq!(with, without);
         }
+    }
+
+    #[test]
+    fn all_instances_are_killed_and_restarted_before_any_other_fault() {
+        let with_kill = steps(&plan("kill pause", ""), 2, 1);
+        assert_eq!(auxiliary_faults(&with_kill[..1])[0].to_string(), "kill app");
+        assert_eq!((with_kill[1].id, &with_kill[1].action), (with_kill[0].id, &StepAction::Heal));
+        assert!(auxiliary_faults(&steps(&plan("pause", ""), 2, 1)[..1]).is_empty());
     }
 
     #[test]

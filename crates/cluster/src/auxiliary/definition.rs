@@ -43,12 +43,12 @@ pub struct NodeDefinition {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub templates: Vec<PathBuf>,
     /// Commands that run once before the first start.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "commands")]
     pub prepare: Vec<CommandLine>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ready: Option<Ready>,
     /// Commands that run once after the node has become ready.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "commands")]
     pub setup: Vec<CommandLine>,
 }
 
@@ -65,12 +65,28 @@ impl NodeDefinition {
 
 /// A condition that shows that an auxiliary node has started.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
+#[serde(rename_all = "lowercase", try_from = "ReadyTable")]
 pub enum Ready {
     /// The node accepts TCP connections on this port of its address.
     Port(NonZeroU16),
     /// This command succeeds.
     Command(CommandLine),
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, expecting = "a table with `port` or `command`")]
+struct ReadyTable {
+    port: Option<NonZeroU16>,
+    command: Option<CommandLine>,
+}
+
+impl TryFrom<ReadyTable> for Ready {
+    type Error = &'static str;
+
+    fn try_from(table: ReadyTable) -> Result<Self, Self::Error> {
+        let condition = table.port.map(Self::Port).xor(table.command.map(Self::Command));
+        condition.ok_or("`ready` takes either `port` or `command`")
+    }
 }
 
 /// A program and its arguments. Written as an array, or as a string that is split into words with
@@ -124,6 +140,29 @@ impl<'de> Visitor<'de> for CommandVisitor {
     fn visit_seq<A: SeqAccess<'de>>(self, words: A) -> Result<CommandLine, A::Error> {
         let words = Vec::deserialize(de::value::SeqAccessDeserializer::new(words))?;
         CommandLine::new(words).map_err(de::Error::custom)
+    }
+}
+
+/// Accepts an array of commands, or one command as a string.
+fn commands<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<CommandLine>, D::Error> {
+    input.deserialize_any(CommandsVisitor)
+}
+
+struct CommandsVisitor;
+
+impl<'de> Visitor<'de> for CommandsVisitor {
+    type Value = Vec<CommandLine>;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("a command, or an array of commands")
+    }
+
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<Self::Value, E> {
+        Ok(vec![CommandVisitor.visit_str(text)?])
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, commands: A) -> Result<Self::Value, A::Error> {
+        Vec::deserialize(de::value::SeqAccessDeserializer::new(commands))
     }
 }
 

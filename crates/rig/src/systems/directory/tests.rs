@@ -33,6 +33,7 @@ fn mistakes_are_reported_with_their_line() {
         ("args = ['{{services.db}}']", "unknown placeholder"),
         ("[services.DB]", "invalid service name"),
         ("[services.db]", "needs a `command` or an `image`"),
+        ("services.db.ready = { port = 1, command = 'a' }", "either `port` or `command`"),
         ("services.db.command = 'a | b'", "needs a shell"),
         ("services.db.command = 'a {{instance}}'", "unknown placeholder"),
         ("services.db = { command = 'a', templates = ['b.conf'] }", "cannot read"),
