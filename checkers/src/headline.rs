@@ -29,7 +29,10 @@ impl Verdict {
     fn application_summary(&self, ledger: &ApplicationLedger) -> Option<String> {
         let report = self.checkers.get(APPLICATION).filter(|it| it.valid == self.valid)?;
         let order = if ledger.ordered { " with order per key" } else { "" };
-        let (guarantee, records) = (&ledger.guarantee, counted(ledger.ids, "record"));
+        let (guarantee, records) = (
+            &ledger.guarantee,
+            counted(ledger.ids.saturating_sub(ledger.unacknowledged), "record"),
+        );
         let found = |name: &str| report.anomalies.iter().any(|anomaly| anomaly == name);
         let is_broken = |name: &str| found(name) && self.broken().any(|broken| broken == name);
         // A loss in the cluster's own workload comes first.

@@ -62,6 +62,8 @@ pub(crate) enum Gap {
     Wait(u64),
     /// Outputs without a known id could account for every missing record.
     Unidentified,
+    /// The application went past a record that is in the input although its send was indeterminate.
+    Indeterminate,
     /// At most once, and without committed offsets, a lost record looks like an unprocessed one.
     Position,
 }
@@ -141,7 +143,7 @@ impl<'a> Fates<'a> {
             let start = ranges.len();
             for position in &stream.records {
                 let (record, fate) = (&self.seen.records[*position], self.of[*position]);
-                if fate == Fate::Unacknowledged {
+                if matches!(fate, Fate::Unacknowledged | Fate::Unverified(Gap::Indeterminate)) {
                     continue;
                 }
                 if let Some(range) = ranges[start..].last_mut() {
@@ -273,6 +275,13 @@ impl<'a> Judge<'a> {
         match delivery(read.chain([unread]), copies) {
             Delivery::Delivered => Fate::Delivered,
             Delivery::Repeated => self.repeated(record),
+            Delivery::Missing if !is_owed && !record.copies.is_empty() => {
+                let may_lose = self.seen.declaration.guarantee == Guarantee::AtMostOnce;
+                match self.missing(record) {
+                    Fate::Lost(Loss::Skipped) if !may_lose => Fate::Unverified(Gap::Indeterminate),
+                    _ => Fate::Unacknowledged,
+                }
+            }
             Delivery::Missing | Delivery::Unverified if !is_owed => Fate::Unacknowledged,
             Delivery::Missing => self.missing(record),
             Delivery::Unverified => Fate::Unverified(Gap::OutputRead),

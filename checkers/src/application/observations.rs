@@ -162,6 +162,9 @@ pub(crate) struct Observations<'a> {
     /// By partition. `None` is a sink's store.
     pub(crate) output_reads: BTreeMap<Option<&'a str>, FinalRead<'a>>,
     pub(crate) waits: Vec<(Moment, &'a Settled)>,
+    /// The samples in which a group's assignment differs from its last one.
+    pub(crate) rebalances: Vec<Moment>,
+    assignments: BTreeMap<&'a str, &'a BTreeMap<String, String>>,
     pub(crate) last_report: Option<Moment>,
     pub(crate) disaster: Option<Moment>,
     pub(crate) translated: Vec<(Moment, &'a Translated)>,
@@ -186,6 +189,8 @@ impl<'a> Observations<'a> {
             input_reads: BTreeMap::new(),
             output_reads: outputs.map(|output| (output, FinalRead::default())).collect(),
             waits: Vec::new(),
+            rebalances: Vec::new(),
+            assignments: BTreeMap::new(),
             last_report: None,
             disaster: None,
             translated: Vec::new(),
@@ -246,6 +251,9 @@ impl<'a> Observations<'a> {
                 }
             }
             ApplicationValue::Offsets { group, offsets, owners } => {
+                if self.assignments.insert(group, owners).is_some_and(|last| last != owners) {
+                    self.rebalances.push(at);
+                }
                 for partition in offsets.keys().chain(owners.keys()) {
                     let owner = owners.get(partition).map(String::as_str);
                     let stream = self.streams.entry(partition).or_default();

@@ -38,7 +38,7 @@ const TRANSLATION: &str = "application.translated-offsets";
 pub(crate) const NOTHING_PROCESSED: &str = "the application processed no record";
 
 /// The number of lines that a message quotes from the end of a log.
-const LOG_LINES: usize = 5;
+const LOG_LINES: usize = 3;
 
 pub(super) const CHECKER: Checker = overall(
     NAME,
@@ -215,6 +215,9 @@ fn describe_gap(seen: &Observations<'_>, partition: &str, gap: Gap) -> String {
             format!("it has no output, but {} (index {index})", reason.unwrap_or_default())
         }
         Gap::Unidentified => format!("it has no output, but {}", unidentified(seen)),
+        Gap::Indeterminate => {
+            "its send was indeterminate, but the input has it and no output does".to_owned()
+        }
         Gap::Position => {
             "without committed offsets, it may have been dropped or not yet consumed".to_owned()
         }
@@ -270,7 +273,7 @@ pub(crate) fn instance_state(settled: &Settled) -> Option<String> {
         let lines = log.lines().map(str::trim).filter(|line| !line.is_empty());
         let mut lines: Vec<String> = lines.rev().take(LOG_LINES).map(printable).collect();
         lines.reverse();
-        sentences.push(format!("The log of {node} ends with: {}", lines.join(" | ")));
+        sentences.push(format!("The log in {node}/logs ends with: {}", lines.join(" | ")));
     }
     (!sentences.is_empty()).then(|| sentences.join(". "))
 }

@@ -26,6 +26,9 @@ use crate::verdict::{Example, Verdict};
 /// `auto.commit.interval.ms`.
 const BUFFER_NS: u64 = 5_000_000_000;
 
+const EXACTLY_ONCE: &str =
+    "Exactly-once needs the output and the offset in one transaction, or an idempotent write.";
+
 /// Returns true if the application's checker reported `example`.
 pub(super) fn is_of_application(example: &Example) -> bool {
     example.check.as_ref().and_then(|check| check.split_once('.')).is_some_and(|it| it.0 == NAME)
@@ -50,8 +53,7 @@ pub(super) fn diagnose(history: &History, verdict: &Verdict) -> Vec<Diagnosis> {
         }
     }
     if is_broken(AnomalyKind::ReorderedOutput) {
-        let inversions = order::compare(seen).inversions;
-        found.extend(inversions.iter().map(|inversion| (1, run.of_inversion(inversion))));
+        found.extend(run.of_inversions(&order::compare(seen).inversions));
     }
     if is_broken(AnomalyKind::TranslatedOffsetSkip) {
         for example in failover::resumptions(seen).iter().filter_map(skipped) {
@@ -380,8 +382,9 @@ impl<'a> Run<'a> {
             return Conclusion::new("application.id-reported-twice", Basis::Observed, text);
         }
         let again = last.live.get(1).map_or(Moment::NEVER, |output| output.at);
-        let found =
-            self.replay_after_stop(range, again).or_else(|| replay_after_move(range, again));
+        let found = self
+            .replay_after_stop(range, again)
+            .or_else(|| self.replay_after_rebalance(range, again));
         let found = found.or_else(|| {
             let fault = self.disturbance(first.started, again.time_ns)?;
             let text = format!(
@@ -412,8 +415,7 @@ impl<'a> Run<'a> {
         }
         let position = committed.map(|it| format!(" with its committed offset at {it}"));
         let text = format!(
-            "{} delivered {}, and then {}{}. The next consumer delivered them again. Exactly-once \
-             needs the output and the offset in one transaction, or an idempotent write.",
+            "{} delivered {}, and then {}{}. The next consumer delivered them again. {EXACTLY_ONCE}",
             stop.instance,
             range.describe(),
             stop.how,
@@ -422,6 +424,25 @@ impl<'a> Run<'a> {
         let basis = if sample.is_some() { Basis::Observed } else { Basis::Inferred };
         let events = sample.map(|sample| sample.at.index).into_iter().chain([stop.to.index]);
         Some(Conclusion::new("application.replay-after-stop", basis, text).citing(events))
+    }
+
+    /// Matches a group that rebalanced before it had committed past the range.
+    fn replay_after_rebalance(&self, range: &Range<'_>, again: Moment) -> Option<Conclusion> {
+        let rebalances = &self.fates.seen.rebalances;
+        let rebalance =
+            *rebalances.get(rebalances.partition_point(|at| *at < range.last.started))?;
+        let sample = range.stream.split(rebalance).0.last();
+        // The repeated outputs may be read before the next sample of the group.
+        let is_in_time = is_soon_after(again, rebalance);
+        (is_in_time && sample.and_then(|it| it.committed) <= range.last.offset()).then(|| {
+            let text = format!(
+                "The group rebalanced before it had committed past {}, so they were consumed and \
+                 delivered again. {EXACTLY_ONCE}",
+                range.describe()
+            );
+            Conclusion::new("application.replay-after-rebalance", Basis::Inferred, text)
+                .citing([rebalance.index])
+        })
     }
 
     /// `records` describes the pending inputs, or is empty for a source.
@@ -446,50 +467,47 @@ impl<'a> Run<'a> {
         }
     }
 
-    fn of_inversion(&self, inversion: &Inversion<'_>) -> Diagnosis {
-        let (earlier, later) = (inversion.earlier.0, inversion.later.0);
-        let delivered = earlier.live.first().map_or(later.completed(), |output| output.at);
-        let mut faults = self.fates.seen.history.all_faults().possible();
-        let conclusion = match faults
-            .find(|it| it.overlaps(earlier.started.time_ns, delivered.time_ns))
-        {
-            Some(fault) => {
-                let text = format!(
-                    "They were in flight during {}. The application probably retried the earlier \
-                     one, or processes a key's records concurrently.",
-                    describe(fault)
-                );
-                Conclusion::new("application.reordered-in-fault", Basis::Inferred, text)
-                    .citing([fault.injected().index])
-            }
-            None => Conclusion::new(
-                "application.concurrent-processing",
-                Basis::Inferred,
-                "No fault was active, so the application probably processes a key's records \
-                 concurrently.",
-            ),
+    /// Returns one diagnosis for each input partition, with its number of inversions. A single
+    /// inversion without a fault shows that the application needs none to reorder records.
+    fn of_inversions(&self, all: &[Inversion<'_>]) -> Vec<(u64, Diagnosis)> {
+        let fault_of = |Inversion { earlier: (earlier, _), later: (later, _) }: &Inversion<'_>| {
+            let delivered = earlier.live.first().map_or(later.completed(), |output| output.at);
+            let mut faults = self.fates.seen.history.all_faults().possible();
+            faults.find(|fault| fault.overlaps(earlier.started.time_ns, delivered.time_ns))
         };
-        let conclusion = self.qualified(conclusion, earlier);
-        with_example(conclusion, AnomalyKind::ReorderedOutput, &inverted(inversion))
+        let needs_fault = all.iter().all(|inversion| fault_of(inversion).is_some());
+        let partitions = all.chunk_by(|a, b| a.earlier.0.stream == b.earlier.0.stream);
+        let found = partitions.map(|inversions| {
+            let inversion = inversions.iter().find(|it| fault_of(it).is_none());
+            let inversion = inversion.unwrap_or(&inversions[0]);
+            let conclusion = match fault_of(inversion).filter(|_| needs_fault) {
+                Some(fault) => {
+                    let text = format!(
+                        "They were in flight during {}. The application probably retried the \
+                         earlier one, or processes a key's records concurrently.",
+                        describe(fault)
+                    );
+                    Conclusion::new("application.reordered-in-fault", Basis::Inferred, text)
+                        .citing([fault.injected().index])
+                }
+                None => Conclusion::new(
+                    "application.concurrent-processing",
+                    Basis::Inferred,
+                    "This also happened without a fault, so the application probably processes a \
+                     key's records concurrently.",
+                ),
+            };
+            let (earlier, later) = (inversion.earlier.0, inversion.later.0);
+            let conclusion = self.qualified(conclusion, earlier);
+            let diagnosis = Diagnosis {
+                ids: Some((earlier.id.to_owned(), later.id.to_owned())),
+                acknowledged_ns: Some((earlier.completed().time_ns, later.completed().time_ns)),
+                ..with_example(conclusion, AnomalyKind::ReorderedOutput, &inverted(inversion))
+            };
+            (inversions.len() as u64, diagnosis)
+        });
+        found.collect()
     }
-}
-
-/// Matches a partition that changed its owner before the group had committed past the range.
-fn replay_after_move(range: &Range<'_>, again: Moment) -> Option<Conclusion> {
-    let (before, after) = range.stream.split(range.last.started);
-    let owner = before.last().or(after.first())?.owner?;
-    let mut uncommitted = after.iter().take_while(|it| it.at < again);
-    let moved =
-        uncommitted.find(|it| it.owner != Some(owner) || it.committed > range.last.offset())?;
-    let successor = moved.owner.filter(|successor| *successor != owner)?;
-    let text = format!(
-        "The partition moved from {owner} to {successor} before the group had committed past {}, \
-         and both delivered them. Exactly-once needs the output and the offset in one transaction, \
-         or an idempotent write.",
-        range.describe()
-    );
-    let conclusion = Conclusion::new("application.replay-after-rebalance", Basis::Inferred, text);
-    Some(conclusion.citing([moved.at.index]))
 }
 
 const fn is_soon_after(earlier: Moment, later: Moment) -> bool {
@@ -497,6 +515,10 @@ const fn is_soon_after(earlier: Moment, later: Moment) -> bool {
 }
 
 fn describe(fault: &Fault) -> String {
-    let targets = fault.describe_targets().map(|targets| format!(" ({targets})"));
+    let targets = match fault.targets.links.as_deref() {
+        Some([first, _, _, ..]) => Some(format!("{first} and other links")),
+        _ => fault.describe_targets(),
+    };
+    let targets = targets.map(|targets| format!(" ({targets})"));
     format!("the {} fault{}", fault.name, targets.unwrap_or_default())
 }

@@ -180,15 +180,19 @@ fn application_without_any_output_is_unknown_with_its_log() {
     assert_eq!(run.result(), "unknown");
     let verdict = judge(&run.history());
     assert_eq!(verdict.headline(), "nothing was tested (the application processed no record)");
-    assert!(verdict.reasons()[0].ends_with("app1 ends with: a | ImportError"), "{verdict:?}");
+    assert!(verdict.reasons()[0].ends_with("app1/logs ends with: a | ImportError"), "{verdict:?}");
 }
 
 #[test]
-fn indeterminate_input_needs_no_output() {
-    let mut run = lossy();
-    run.inputs(1..2).with("result", json!("info")).offsets(2, "app1");
-    assert_eq!(run.finish(), "valid");
-    assert_eq!(run.ledger().unacknowledged, 1);
+fn application_is_not_blamed_for_an_indeterminate_input() {
+    let indeterminate = |is_stored: bool, committed| {
+        let mut run = lossy();
+        run.inputs(1..2).with("result", json!("info")).inputs.truncate(1 + usize::from(is_stored));
+        run.offsets(committed, "app1").finish()
+    };
+    assert_eq!(indeterminate(false, 1), "valid");
+    assert_eq!(indeterminate(true, 1), "valid", "it may have arrived after the wait");
+    assert_eq!(indeterminate(true, 2), "unknown");
 }
 
 #[test]
@@ -234,6 +238,8 @@ fn repetition_is_attributed_to_a_stop_a_rebalance_or_a_retry() {
         repeating(|it| it.offsets(2, "app1").offsets(2, "app2")),
         "duplicate-output.unexplained"
     );
+    let revoked = repeating(|it| it.offsets(1, "app1").with("owners", json!({})));
+    assert_eq!(revoked, "application.replay-after-rebalance");
     assert_eq!(repeating(|it| it.fault("kill", "n1").heal()), "application.retry-after-fault");
 }
 

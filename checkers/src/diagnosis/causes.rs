@@ -203,7 +203,7 @@ pub const CAUSES: &[(&str, &str)] = &[
     ),
     (
         "application.replay-after-rebalance",
-        "A partition changed its owner between an output and its commit.",
+        "The group rebalanced between an output and its commit.",
     ),
     (
         "application.retry-after-fault",

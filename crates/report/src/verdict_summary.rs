@@ -19,7 +19,8 @@ pub fn summary_rows(verdict: &Verdict) -> Vec<(&'static str, String)> {
         } else {
             format!("{acknowledged} acknowledged, {exposed} exposed to faults")
         };
-        rows.push(("writes", writes));
+        let origin = if application.is_some() { " (the rig's own workload)" } else { "" };
+        rows.push(("writes", writes + origin));
         let states = format!(
             "{} read back, {} removed on purpose, {} lost, {} unverified",
             ledger.read_back, ledger.removed, ledger.lost, ledger.unverified
@@ -88,10 +89,12 @@ fn application_rows(ledger: &ApplicationLedger) -> Vec<(&'static str, String)> {
         (ledger.unverified, "unverified"),
     ]);
     let mut rows = vec![("application", [&usual[..], &others].concat().join(", "))];
+    // A source keeps writing after the last id that the rig waits for.
+    let foreign = if ledger.mode == "source" { 0 } else { ledger.foreign_outputs };
     let ignored = list(&[
         (ledger.stored_twice, "inputs that the cluster stored twice"),
         (ledger.outputs_without_id, "outputs without an id"),
-        (ledger.foreign_outputs, "outputs with an unknown id"),
+        (foreign, "outputs with an unknown id"),
     ]);
     rows.extend((!ignored.is_empty()).then(|| ("tolerated", ignored.join(", "))));
     if let Some(failover) = ledger.failover {

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 
 use checkers::internal::diagnosis::history_lines::source_of;
-use checkers::internal::diagnosis::{events_of, probes_of};
+use checkers::internal::diagnosis::{Basis, events_of, probes_of};
 use checkers::{FaultWindow, Verdict, times_of};
 use history::History;
 use history::source::Origin;
@@ -87,7 +87,12 @@ pub(super) fn timeline(context: &Context, subject: &Subject) -> Vec<Entry> {
         .and_then(|_| window(history, decisive, &context.verdict.stats.fault_windows));
     let window = window.unwrap_or(0..=u64::MAX);
 
+    // The state of replicas does not bear on what an application did.
+    let is_of_application = diagnosis.map_or(subject.application_id.is_some(), |it| {
+        it.cause.starts_with("application.") && it.basis == Basis::Observed
+    });
     let mut events = leader_changes(history, partition, &window, &cited);
+    events.retain(|_| !is_of_application);
     events.extend(
         history.nemesis.iter().filter(|it| window.contains(&it.time_ns)).filter_map(fault_event),
     );
@@ -141,8 +146,10 @@ pub(super) fn timeline(context: &Context, subject: &Subject) -> Vec<Entry> {
         cited: cited.contains(&index),
     });
     let node_window = if subject.record.is_some() { &log_window } else { &window };
-    let mut entries: Vec<_> =
-        entries.chain(node_log_entries(context, partition, node_window)).collect();
+    let mut entries: Vec<_> = entries.collect();
+    if !is_of_application {
+        entries.extend(node_log_entries(context, partition, node_window));
+    }
     entries.sort_by_key(|entry| entry.time_ns);
     entries
 }

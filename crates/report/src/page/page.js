@@ -206,11 +206,13 @@ function strip(parent, title, rows, items, height) {
 
 function overview(parent) {
   const rates = run.rates;
-  const names = [...new Set(run.faults.map((fault) => fault.name))];
+  // Faults on an application overlap those on the cluster, so they have rows of their own.
+  const rowOf = (fault) => (run.application && /\b(app\d|service-)/.test(fault.target) ? "app: " : "") + fault.name;
+  const names = [...new Set(run.faults.map(rowOf))];
   if (names.length > 0) {
     const items = run.faults.map((fault) => {
       const text = fault.name + " " + (fault.target || "") + (fault.healed ? "" : " (not healed)");
-      return [names.indexOf(fault.name), fault.from, fault.to, text, { color: "fail", text: true }];
+      return [names.indexOf(rowOf(fault)), fault.from, fault.to, text, { color: "fail", text: true }];
     });
     strip(parent, "Faults", names, items);
   }
