@@ -26,6 +26,9 @@ use crate::verdict::{Example, Verdict};
 /// `auto.commit.interval.ms`.
 const BUFFER_NS: u64 = 5_000_000_000;
 
+/// How long after a source has printed an id the rig may record it.
+const REPORT_DELAY_NS: u64 = 2_000_000_000;
+
 const EXACTLY_ONCE: &str =
     "Exactly-once needs the output and the offset in one transaction, or an idempotent write.";
 
@@ -337,8 +340,11 @@ impl<'a> Run<'a> {
 
     /// Matches a source that stopped just after its report.
     fn early_report(&self, range: &Range<'_>) -> Option<Conclusion> {
-        let stop = self.stops_after(range).next();
-        let stop = stop.filter(|stop| is_soon_after(range.last.started, stop.from))?;
+        let reported = range.last.started;
+        let mut stops = self.stops.iter().filter(|stop| stop.instance == range.last.stream);
+        let stop =
+            stops.find(|it| reported.time_ns <= it.to.time_ns.saturating_add(REPORT_DELAY_NS));
+        let stop = stop.filter(|stop| is_soon_after(reported, stop.from))?;
         // A later id that the same process delivered shows that the stop did not cut this one off.
         range.next.is_none_or(|next| stop.from < next.started).then(|| {
             let text = format!(

@@ -291,6 +291,12 @@ fn source_must_deliver_what_it_reported_and_keep_reporting() {
         run
     };
     assert_eq!(killed(&[2]).finish(), "application.report-before-ack");
+    let reported_after = |ms| {
+        let mut run = source("at-least-once");
+        run.fault("kill", "app1").wait_ms(ms).report(1).heal().report(2).outputs(&[2]).finish()
+    };
+    assert_eq!(reported_after(200), "application.report-before-ack");
+    assert_eq!(reported_after(9_000), "missing-output.unexplained");
     assert_eq!(killed(&[1, 2, 3]).done().result(), "valid");
     assert_eq!(killed(&[1, 2]).finish(), "application.stalled");
     assert_eq!(source("at-least-once").done().report(1).result(), "valid");

@@ -129,7 +129,8 @@ impl Fault {
 /// catalog as text, because this crate must not depend on the nemesis.
 pub(crate) fn check_completeness() -> Result<(), Failed> {
     let names: BTreeSet<&str> = FAULTS.iter().map(|fault| fault.name.as_str()).collect();
-    let listed = crate::source("nemesis/src/catalog.rs").matches("    &f::").count();
+    let source = crate::source("nemesis/src/catalog.rs");
+    let listed = source.split("\n];").next().unwrap_or_default().matches("    &f::").count();
     if names.len() != listed {
         return Err(
             format!("the catalog has {listed} faults, but record.sh injected {names:?}").into()
