@@ -136,7 +136,8 @@ impl Plan {
             }
         }
         self.check_incidents()?;
-        let nodes = cluster.roles().len();
+        let is_outside = !nemesis.targets.is_empty() && nemesis.targets.iter().all(is_auxiliary);
+        let nodes = cluster.roles().len() + usize::from(is_outside);
         if let Some(shape) = nemesis.partitions.iter().find(|shape| shape.min_nodes() > nodes) {
             return Err(Failure::usage(format!(
                 "--network-partition {shape}: needs at least {} nodes, this cluster has {nodes}",
@@ -225,6 +226,7 @@ fn check_script(script: &[Step], cluster: &ClusterPlan, queue: &QueuePlan) -> Re
             StepAction::Heal | StepAction::HealStep(_) => continue,
         };
         check_targets(inject.target.as_slice(), cluster, queue)?;
+        let nodes = nodes + usize::from(inject.target.iter().any(is_auxiliary));
         if let Some(shape) = inject.partition.filter(|shape| shape.min_nodes() > nodes) {
             return Err(Failure::usage(format!(
                 "--nemesis-script: {shape} needs at least {} nodes, this cluster has {nodes}",
@@ -233,6 +235,10 @@ fn check_script(script: &[Step], cluster: &ClusterPlan, queue: &QueuePlan) -> Re
         }
     }
     Ok(())
+}
+
+fn is_auxiliary(target: &Target) -> bool {
+    NodeTarget::from(target).is_auxiliary()
 }
 
 fn check_node(node: NodeName, cluster: &ClusterPlan) -> Result<(), String> {
