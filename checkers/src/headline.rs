@@ -45,6 +45,10 @@ impl Verdict {
             Validity::True if self.anomalies.keys().any(|it| self.allowed.contains(it)) => {
                 format!("{guarantee}{order} held for {records}; the cluster had {}", self.summary())
             }
+            Validity::True if ledger.unmirrored > 0 => format!(
+                "{guarantee}{order} held until the failover, which lost the last {} of {records}",
+                ledger.unmirrored
+            ),
             Validity::True => format!("{guarantee}{order} held for the application's {records}"),
             Validity::Unknown
                 if self.checkers.get(SHORTAGE).is_some_and(|it| it.valid != Validity::True) =>

@@ -311,6 +311,7 @@ fn unmirrored_tail_is_a_figure_but_a_gap_is_a_loss() {
     run.inputs(2..4).wait_ms(500).inputs(4..5).outputs(&[2]).disaster();
     assert_eq!(run.result(), "valid");
     assert_eq!((run.ledger().unmirrored, run.ledger().failover.unwrap().lost_ms), (2, 503));
+    assert!(judge(&run.history()).headline().ends_with("lost the last 2 of 5 records"));
     let gap = mirror().inputs(2..4).outputs(&[3]).disaster().result();
     assert_eq!(gap, "missing-output.unexplained");
     assert_eq!(mirror().result(), "unknown", "the disaster never happened");
@@ -377,7 +378,8 @@ fn ledger_matches_a_simulated_consumer() {
                 }
             }
         }
-        let result = run.outputs(&Vec::from_iter(position..end)).offsets(end, "app1").finish();
+        let result =
+            run.outputs(&(position..end).collect::<Vec<_>>()).offsets(end, "app1").finish();
         let outputs = |id: i64| run.outputs.iter().filter(|output| **output == id).count();
         let count =
             |wanted: usize| (0..end).filter(|id| outputs(*id).min(2) == wanted).count() as u64;
