@@ -6,6 +6,8 @@
 
 mod final_checks;
 mod samples;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -459,6 +461,22 @@ impl LogTopics {
     /// Fetches one partition. `OFFSET_OUT_OF_RANGE` is returned in the result, because lookups
     /// also sample deleted offsets.
     async fn fetch(
+        &mut self,
+        tp: &TopicPartition,
+        from: i64,
+    ) -> Result<FetchedPartition, WireError> {
+        let served = self.fetch_once(tp, from).await?;
+        if served.error != 0 || from < served.next || served.high_watermark <= from {
+            return Ok(served);
+        }
+        // One empty response below the high watermark does not show that records are missing. It
+        // may be throttled, or come from a former leader that is truncating. Only the leader
+        // responds to ListOffsets.
+        self.list_offset(tp, LATEST).await?;
+        self.fetch_once(tp, from).await
+    }
+
+    async fn fetch_once(
         &mut self,
         tp: &TopicPartition,
         from: i64,
