@@ -1,6 +1,7 @@
 """Every published claim: its command, its table, and how to read its output."""
 import dataclasses
 import functools
+import itertools
 import random
 import tomllib
 from collections.abc import Callable
@@ -19,6 +20,18 @@ SEARCH_BUDGETS = {
     "kafka:4.0.0": "45m",
     "kafka:4.4.0": "2h",
 }
+# The anomaly that each example must show, if any.
+APPLICATIONS = {
+    "postgres-sink/auto-commit": "missing-output",
+    "postgres-sink/commit-after-insert": None,
+    "kafka-streams/at-least-once": None,
+    "kafka-streams/overclaimed": "duplicate-output",
+    "kafka-streams/exactly-once": None,
+    "mirror-maker/app": None,
+}
+# Whether each release reorders records when it retries without idempotence.
+SARAMA_REORDERS = {"v1.50.3": True, "v1.60.0": False}
+SEEDS = (1, 2, 3)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -79,6 +92,26 @@ def seeded_bug_claims() -> list[Claim]:
     return claims
 
 
+def application_claims() -> list[Claim]:
+    claims = []
+    for (name, anomaly), seed in itertools.product(APPLICATIONS.items(), SEEDS):
+        run = f"test --app examples/apps/{name}.toml --nemesis-script @examples/apps/faults.txt"
+        run += f" --time-limit 45s --rate 100 --seed {seed}"
+        read = functools.partial(results.application, name, anomaly)
+        setup = "drivers/check" if name.startswith("postgres") else ""
+        claims.append(Claim("applications", f"{name}-{seed}", run, read, setup))
+    for (version, reorders), seed in itertools.product(SARAMA_REORDERS.items(), SEEDS):
+        work = "target/evidence/sarama"
+        run = f"test --client exec:{work}/sarama --idempotence false --retries 10 --linger 0ms"
+        run += " --allow duplicate --consumers 1 --time-limit 8s"
+        run += f" --nemesis-script @drivers/sarama/retries.txt --seed {seed}"
+        setup = f"rm -rf {work}; cp -R drivers/sarama drivers/go-protocol target/evidence"
+        setup += f" && go -C {work} get github.com/IBM/sarama@{version} && go -C {work} build"
+        read = functools.partial(results.reordering, version, reorders)
+        claims.append(Claim("sarama", f"{version}-{seed}", run, read, setup))
+    return claims
+
+
 def measurements() -> list[Claim]:
     bench = "bench --stock-jvm --warm-up auto --rounds 3"
     claims = [Claim("bench", "kafka", bench, results.bench)]
@@ -96,4 +129,4 @@ def measurements() -> list[Claim]:
 
 def all_claims() -> list[Claim]:
     """Lists the long claims next to each other, so that they go to different shards."""
-    return scenario_claims() + measurements() + seeded_bug_claims()
+    return scenario_claims() + application_claims() + measurements() + seeded_bug_claims()

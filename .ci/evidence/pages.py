@@ -1,5 +1,6 @@
 """Renders the records as the Markdown pages in docs/data."""
 import dataclasses
+import re
 
 from claims import Claim
 from records import Record, Row
@@ -66,6 +67,23 @@ PAGES = {
             "scenario|behavior|differences",
         )
     ],
+    "applications.md": [
+        Table(
+            "applications",
+            "The example applications",
+            "Three runs of each [example](../../examples/apps/) on the in-repo broker, with seeds "
+            "1 to 3.",
+            "example|guarantee|verdict|ids|lost|repeated|failover",
+        ),
+        Table(
+            "sarama",
+            "Retries in sarama",
+            "Produce requests are dropped, and the producer retries without idempotence and with "
+            "one request in flight. Both anomalies are permitted with that config, so they are "
+            "counted but leave the verdict valid.",
+            "sarama|`producer-reorder`|`duplicate`|verdict",
+        ),
+    ],
     "search.md": [
         Table(
             "search",
@@ -99,7 +117,12 @@ def line(cells: Row) -> str:
 def command(subject: str, record: Record) -> str:
     """Returns a form of the command that the rows of a table can share."""
     program, *arguments = record.command.split(" ")
-    return " ".join([program, *("NAME" if word == subject else word for word in arguments)])
+    words = [program, *("NAME" if word == subject else word for word in arguments)]
+    if seeded := re.fullmatch(r"(.*)-(\d)", subject):
+        name, seed = seeded.groups()
+        if words[-2:] == ["--seed", seed] and words[1] == "test":
+            return " ".join([*words[:-1], "N"]).replace(name, "NAME")
+    return " ".join(words)
 
 
 def section(table: Table, claims: list[Claim], records: dict[str, Record]) -> list[str]:

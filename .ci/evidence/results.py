@@ -98,6 +98,33 @@ def comparison(output: Output) -> Result:
     return Result(holds, [[f"`{line['scenario']}`", line["outcome"], notes]])
 
 
+VERDICTS = {True: "VALID", False: "INVALID", "unknown": "UNKNOWN"}
+
+
+def application(name: str, anomaly: str | None, output: Output) -> Result:
+    verdict = output.json()
+    found = [anomaly for anomaly, it in verdict["anomalies"].items() if it["valid"] is False]
+    ledger = verdict["ledger"]["application"]
+    lost = sum(ledger[f"lost_by_{who}"] for who in ("application", "cluster", "either"))
+    row = [f"`{name}`", ledger["guarantee"], f"{VERDICTS[verdict['valid']]} {names(found)}"]
+    row += [str(count) for count in (ledger["ids"], lost, ledger["repeated"])]
+    if failover := ledger.get("failover"):
+        tail = f"{ledger['unmirrored']} records in {failover['lost_ms']} ms not mirrored"
+        row.append(f"{tail}; translated offsets skip {failover['skipped']}")
+    else:
+        row.append("")
+    return Result(found == [anomaly] if anomaly else verdict["valid"] is True, [row])
+
+
+def reordering(version: str, is_expected: bool, output: Output) -> Result:
+    verdict = output.json()
+    found = verdict["anomalies"]
+    reordered = found.get("producer-reorder", {}).get("count", 0)
+    repeated = found.get("duplicate", {}).get("count", 0)
+    row = [version, str(reordered), str(repeated), VERDICTS[verdict["valid"]]]
+    return Result(verdict["valid"] is True and (reordered > 0) == is_expected, [row])
+
+
 def search(system: str, output: Output) -> Result:
     hunt = output.json()
     experiments = hunt["experiments"]

@@ -34,6 +34,9 @@ class Runner:
         self.is_release = is_release
         self.programs: dict[bool, Path] = {}
         WORK.mkdir(parents=True, exist_ok=True)
+        # The example sink needs the Python packages of drivers/check, and Debian's PostgreSQL.
+        paths = [ROOT / "target/drivers/venv/bin", *Path("/usr/lib/postgresql").glob("*/bin")]
+        self.env = os.environ | {"PATH": ":".join([*map(str, paths), os.environ["PATH"]])}
 
     def program(self, has_seeded_bugs: bool) -> Path:
         if has_seeded_bugs not in self.programs:
@@ -58,7 +61,7 @@ class Runner:
         stdout, stderr = directory / "output.json", directory / "stderr.log"
         with stdout.open("w") as out, stderr.open("w") as err:
             start = time.monotonic()
-            process = subprocess.Popen(command, cwd=ROOT, stdout=out, stderr=err)
+            process = subprocess.Popen(command, cwd=ROOT, env=self.env, stdout=out, stderr=err)
             _, status, usage = os.wait4(process.pid, 0)
         seconds, code = time.monotonic() - start, os.waitstatus_to_exitcode(status)
         # Other exit codes mean that nothing was tested, as on a host that lacks a prerequisite.
