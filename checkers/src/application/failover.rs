@@ -49,9 +49,9 @@ pub(crate) fn ledger(fates: &Fates<'_>, resumptions: &[Resumption<'_>]) -> Optio
     let first_ns = tail.map(|(record, _)| record.started.time_ns).min();
     let acknowledged = seen.records.iter().filter(|it| it.acknowledged_offset().is_some());
     let last_ns = acknowledged.map(|record| record.completed().time_ns).max();
-    let lost_ns = first_ns.zip(last_ns).map_or(0, |(first, last)| last.saturating_sub(first));
+    let span_ns = first_ns.zip(last_ns).map_or(0, |(first, last)| last.saturating_sub(first));
     Some(FailoverLedger {
-        lost_ms: lost_ns.div_ceil(1_000_000),
+        lost_ms: span_ns.div_ceil(1_000_000),
         group_partitions: seen.translated.len() as u64,
         translated_partitions: resumptions.len() as u64,
         skipped: resumptions.iter().map(|it| it.skipped.len() as u64).sum(),

@@ -136,18 +136,24 @@ impl<'a> Fates<'a> {
         Some(Self { seen, of, permissions: Permissions::new(history) })
     }
 
-    /// Returns the ranges of every stream, in stream and offset order.
+    /// Returns the ranges of every stream, and then those of the inputs that the cluster lost. The
+    /// latter are kept apart because other records may have the same offsets.
     pub(crate) fn ranges(&self) -> Vec<Range<'_>> {
-        let mut ranges: Vec<Range<'_>> = Vec::new();
+        let (mut ranges, mut lost): (Vec<Range<'_>>, Vec<Range<'_>>) = Default::default();
         for stream in self.seen.streams.values() {
-            let start = ranges.len();
+            let (start, lost_start) = (ranges.len(), lost.len());
             for position in &stream.records {
                 let (record, fate) = (&self.seen.records[*position], self.of[*position]);
                 if matches!(fate, Fate::Unacknowledged | Fate::Unverified(Gap::Indeterminate)) {
                     continue;
                 }
+                let is_lost = fate == Fate::Lost(Loss::Input);
+                let (ranges, start) =
+                    if is_lost { (&mut lost, lost_start) } else { (&mut ranges, start) };
                 if let Some(range) = ranges[start..].last_mut() {
-                    if range.fate == fate {
+                    let is_adjacent =
+                        record.offset() == range.last.offset().map(|it| it.saturating_add(1));
+                    if range.fate == fate && (is_adjacent || !is_lost) {
                         (range.last, range.count) = (record, range.count + 1);
                         continue;
                     }
@@ -157,6 +163,7 @@ impl<'a> Fates<'a> {
                 ranges.push(Range { fate, stream, first, last, count: 1, next: None });
             }
         }
+        ranges.append(&mut lost);
         ranges
     }
 

@@ -18,7 +18,7 @@ use crate::application::fate::{
     Fate, Fates, Gap, Loss, Range, stalled_source, unconfirmed_idleness,
 };
 use crate::application::ledger::ApplicationLedger;
-use crate::application::observations::Observations;
+use crate::application::observations::{Observations, Record, Sighting};
 use crate::application::order::{self, Inversion};
 use crate::class::Class;
 use crate::findings::Findings;
@@ -65,7 +65,7 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     let resumptions = failover::resumptions(seen);
     let ledger =
         ApplicationLedger { failover: failover::ledger(&fates, &resumptions), ..ledger(&fates) };
-    if seen.records.iter().any(|record| record.has_output()) {
+    if seen.records.iter().any(Record::has_output) {
         check_evidence(&fates, &ledger, findings);
         check_order(seen, findings);
         check_failover(seen, &resumptions, findings);
@@ -99,7 +99,7 @@ pub(crate) fn example(seen: &Observations<'_>, range: &Range<'_>) -> Example {
         }
         (Fate::Lost(Loss::Output | Loss::ExternalOutput), _) => {
             ops.extend(first.live.first().map(|output| output.at.index));
-            let output = first.live.first().map(|it| it.describe()).unwrap_or_default();
+            let output = first.live.first().map(Sighting::describe).unwrap_or_default();
             format!(
                 "{records} {has} no output in the final read, although {output} had one earlier"
             )
@@ -108,7 +108,7 @@ pub(crate) fn example(seen: &Observations<'_>, range: &Range<'_>) -> Example {
             let outputs = first.outputs_in_one_topic();
             let outputs = || outputs.iter().take(2);
             ops.extend(outputs().map(|output| output.at.index));
-            let places: Vec<String> = outputs().map(|output| output.describe()).collect();
+            let places: Vec<String> = outputs().map(Sighting::describe).collect();
             let (id, places) = (printable(first.id), places.join(" and "));
             format!("{records} {has} more than one output; id {id} is at {places}")
         }

@@ -15,7 +15,7 @@ use super::faults::Fault;
 use super::finding::{Basis, Conclusion, Diagnosis};
 use crate::anomaly::AnomalyKind;
 use crate::application::fate::{Fate, Fates, Loss, Range};
-use crate::application::observations::{Record, Sample};
+use crate::application::observations::{Record, Sample, Sighting};
 use crate::application::order::Inversion;
 use crate::application::{failover, order};
 use crate::checks::application::{NAME, anomaly_of, example, idle_time, instance_state};
@@ -85,7 +85,7 @@ pub fn application_record_fate(history: &History, id: &str) -> Option<Diagnosis>
     let fates = Fates::new(history)?;
     let position = fates.seen.records.iter().position(|record| record.id == id)?;
     let record = &fates.seen.records[position];
-    let outputs: Vec<String> = record.outputs.iter().map(|output| output.describe()).collect();
+    let outputs: Vec<String> = record.outputs.iter().map(Sighting::describe).collect();
     let summary = match fates.of[position] {
         Fate::Delivered | Fate::Repeated if outputs.is_empty() => {
             "Its output was seen during the run, but the final read is incomplete".to_owned()

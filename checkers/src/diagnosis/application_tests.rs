@@ -210,6 +210,12 @@ fn cluster_is_blamed_for_the_inputs_and_outputs_that_it_lost() {
     assert_eq!(causes, ["cluster.lost-input", "cluster.reused-offsets"]);
     assert_eq!((run.ledger().lost_by_cluster, run.ledger().lost_by_application), (2, 0));
 
+    let mut run = lossy();
+    run.inputs(1..3).inputs.truncate(1);
+    run.inputs(3..5).outputs(&[3, 4]).finish();
+    let anomaly = &judge(&run.history()).anomalies["lost-write"];
+    assert_eq!((anomaly.count, anomaly.examples.len()), (2, 1), "reused offsets split the range");
+
     for (mode, cause) in [("processor", "cluster.lost-output"), ("mirror", "service.lost-output")] {
         let mut run = Fixture::default();
         run.declare(mode, "at-least-once").inputs(0..2).outputs(&[0]).outputs.pop();

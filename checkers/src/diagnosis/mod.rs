@@ -104,7 +104,9 @@ pub fn diagnose(history: &History, verdict: &Verdict) -> Vec<Diagnosis> {
     add_other_anomalies(history, verdict, &faults, &mut found);
     add_broker_findings(history, &logs, verdict, &mut found);
     if let Some(name) = &verdict.client {
-        found.iter_mut().for_each(|diagnosis| client::qualify(diagnosis, name));
+        for diagnosis in &mut found {
+            client::qualify(diagnosis, name);
+        }
     }
     found.splice(losses..losses, application::diagnose(history, verdict));
     for diagnosis in &mut found {

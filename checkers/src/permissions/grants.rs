@@ -14,7 +14,7 @@
 //!   `corrupt`, `spoof`, a scripted `replace-disk` and unclean elections excuse `hw-regression` and
 //!   `lso-regression` across epochs, and `truncation-below-hw`.
 //! - `restore-checkpoint`: until its heal, a fault that restarts the leader excuses those
-//!   regressions within an epoch, as they occur with ZooKeeper.
+//!   regressions within an epoch, as they occur with `ZooKeeper`.
 //! - `exit`: `power-off`, `corrupt`, a failing or full disk, a `throw` that was reached, or a start
 //!   during 55 s of other faults excuse `node-crash`, `dead-thread` and `fatal-fault` of that node,
 //!   but no panic. It ends 60 s after a disk's heal, and 10 s after that of `throw`.
