@@ -15,6 +15,8 @@ use crate::needs::{Need, trial};
 
 /// The first argument that makes this binary the processor.
 const PROCESSOR: &str = "--processor";
+/// A credential that the processor prints.
+const PASSWORD: &str = "hunter2hunter2";
 
 pub(crate) fn trials() -> Vec<Trial> {
     vec![
@@ -61,7 +63,7 @@ fn run(dir: &TestDir, dropped_suffix: &str, exit_code: i32) -> Value {
     let program = env::current_exe().unwrap();
     let text = format!(
         "command = ['{}', '{PROCESSOR}', '{{{{bootstrap}}}}', '{dropped_suffix}']\n\
-         instances = 1\nordered = true\noutput-delay = '1s'\n\
+         instances = 1\nordered = true\noutput-delay = '1s'\nenv.PASSWORD = '{PASSWORD}'\n\
          input = {{ topic = 'in', partitions = 2, value = '{{{{id}}}}' }}\n\
          output = {{ topic = 'out', id = {{ regex = 'id=(\\d+)' }} }}\n",
         program.display()
@@ -75,7 +77,10 @@ fn run(dir: &TestDir, dropped_suffix: &str, exit_code: i32) -> Value {
         "--nemesis-script=1s kill app1 as k; 1200ms heal k",
     ]);
     assert_eq!(output.status.code(), Some(exit_code), "{}", output_text(&output));
-    assert!(dir.path().join("latest/app1/logs/stdout.log").is_file());
+    for name in ["app1/logs/stdout.log", "history.jsonl"] {
+        let text = fs::read_to_string(dir.path().join("latest").join(name)).unwrap();
+        assert!(text.contains("using [hidden]") && !text.contains(PASSWORD), "{name}");
+    }
     json(dir.path(), "verdict.json")["ledger"]["application"].take()
 }
 
@@ -87,6 +92,7 @@ pub(crate) fn run_processor_if_requested() {
     else {
         return;
     };
+    println!("using {}", env::var("PASSWORD").unwrap());
     let mut config = ClientConfig::new();
     config.set("bootstrap.servers", bootstrap);
     let producer: BaseProducer =

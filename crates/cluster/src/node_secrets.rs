@@ -22,20 +22,23 @@ pub(crate) fn erase_in(
     logs_dir: &Path,
     configs: &BTreeMap<String, String>,
 ) -> io::Result<()> {
-    let secrets = configs.iter().filter(|(name, _)| is_secret(name)).map(|(_, value)| value);
-    let secrets: Vec<&String> = secrets.collect();
-    if secrets.is_empty() {
+    if !configs.keys().any(|name| is_secret(name)) {
         return Ok(());
     }
-    // A log may quote only the password of a JAAS config.
-    let quoted = secrets.iter().flat_map(|value| value.split(['"', '\'']).skip(1).step_by(2));
-    let mut parts: Vec<&str> = secrets.iter().flat_map(|it| it.lines()).chain(quoted).collect();
-    parts.retain(|part| part.len() >= MIN_SECRET_CHARS);
-    let by_value =
-        |text: &str| parts.iter().fold(text.to_owned(), |text, part| text.replace(*part, HIDDEN));
+    let by_value = |text: &str| hide_values(text, configs);
     let by_name = |text: &str| text.split('\n').map(hide_secret).collect::<Vec<_>>().join("\n");
     let configs = rewrite(config_dir, &|text| by_value(&by_name(text)));
     rewrite(logs_dir, &by_value).and(configs)
+}
+
+/// Masks the credentials among `configs` wherever `text` has them.
+pub(crate) fn hide_values(text: &str, configs: &BTreeMap<String, String>) -> String {
+    let secrets = configs.iter().filter(|(name, _)| is_secret(name)).map(|(_, value)| value);
+    // A log may quote only the password of a JAAS config.
+    let quoted = secrets.clone().flat_map(|value| value.split(['"', '\'']).skip(1).step_by(2));
+    let parts = secrets.flat_map(|it| it.lines()).chain(quoted);
+    let parts = parts.filter(|part| part.len() >= MIN_SECRET_CHARS);
+    parts.fold(text.to_owned(), |text, part| text.replace(part, HIDDEN))
 }
 
 fn rewrite(dir: &Path, change: &dyn Fn(&str) -> String) -> io::Result<()> {

@@ -97,7 +97,9 @@ impl Application {
     pub(super) async fn query_store(&self) -> Result<Vec<Entry>, String> {
         let output = self.cluster.run_query(QUERY_TIMEOUT).await.map_err(|it| it.to_string())?;
         if output.code != 0 {
-            let lines: Vec<&str> = output.stderr.trim().lines().collect();
+            let nodes = self.cluster.auxiliary().iter();
+            let stderr = nodes.fold(output.stderr, |text, node| node.hide_secrets(&text));
+            let lines: Vec<&str> = stderr.trim().lines().collect();
             let last = lines[lines.len().saturating_sub(3)..].iter().map(|it| printable(it.trim()));
             let last = last.collect::<Vec<_>>().join(" ");
             return Err(format!("the sink's command exited with code {}: {last}", output.code));

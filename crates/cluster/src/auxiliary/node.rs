@@ -99,7 +99,7 @@ impl AuxiliaryNode {
     /// Returns the end of the node's output. Starts with a line break, to follow a message.
     pub fn log_tail(&self) -> String {
         let tails = self.logs("").map(|path| {
-            let lines = indented_excerpt(&read_tail(&path).unwrap_or_default());
+            let lines = indented_excerpt(&self.hide_secrets(&read_tail(&path).unwrap_or_default()));
             (!lines.is_empty()).then(|| format!("\nlast lines of {}:{lines}", path.display()))
         });
         let tails: String = tails.into_iter().flatten().collect();
@@ -147,6 +147,16 @@ impl AuxiliaryNode {
 
     /// Masks the credentials from the node's environment and templates in its files.
     pub(super) fn erase_secrets(&self) -> io::Result<()> {
+        let [config, _, logs] = self.directories();
+        node_secrets::erase_in(&config, &logs, &self.configs())
+    }
+
+    /// Masks those credentials in something that the node has printed.
+    pub fn hide_secrets(&self, text: &str) -> String {
+        node_secrets::hide_values(text, &self.configs())
+    }
+
+    fn configs(&self) -> BTreeMap<String, String> {
         let lines = self.spec.files.values().flat_map(|text| text.lines());
         let pairs = lines.filter_map(|line| line.split_once(['=', ':']));
         let mut configs: BTreeMap<String, String> =
@@ -154,8 +164,7 @@ impl AuxiliaryNode {
         let inherited = env::vars_os()
             .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
         configs.extend(inherited.chain(self.definition().env.clone()));
-        let [config, _, logs] = self.directories();
-        node_secrets::erase_in(&config, &logs, &configs)
+        configs
     }
 }
 
