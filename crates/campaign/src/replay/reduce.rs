@@ -27,8 +27,9 @@ const CHECKING_OPTIONS: [&str; 5] =
     ["allow", "slo", "recovery-limit", "probe-interval", "probe-jitter"];
 
 /// The time for which an application runs before and after its only fault. The first exceeds the
-/// default `auto.commit.interval.ms`.
-const WAITS_AROUND_FAULT: [Duration; 2] = [Duration::from_secs(6), Duration::from_secs(2)];
+/// default `auto.commit.interval.ms`. It is not a round number, because the load starts just after
+/// an output, and a periodic flush would leave nothing to lose at a multiple of its period.
+const WAITS_AROUND_FAULT: [Duration; 2] = [Duration::from_millis(6_700), Duration::from_secs(2)];
 
 fn is_reducible(option: &str) -> bool {
     !HOST_OPTIONS.contains(&option) && !CHECKING_OPTIONS.contains(&option)
@@ -223,7 +224,7 @@ mod tests {
         let steps = "load on\nkill n1\npause app2\nresume app2\nkill app1\nstart app1\nkill app1";
         let found = reductions(&scenario(steps));
         let steps: Vec<&str> = found.iter().map(|(_, one)| one.steps.as_str()).collect();
-        let alone = |fault| format!("load on\nsleep 6s\ntry {fault}\nsleep 2s");
+        let alone = |fault| format!("load on\nsleep 6700ms\ntry {fault}\nsleep 2s");
         assert_eq!(steps[..2], ["pause app2", "kill app1"].map(alone));
         assert!(!steps[2].contains("sleep"), "{}", steps[2]);
         assert!(single_application_faults(&steps[1].parse().unwrap()).is_empty());

@@ -14,6 +14,9 @@ use super::reduce::reductions;
 
 /// The fraction of the initial reproduction rate that a reduction must keep.
 const RETAINED_RATE: f64 = 0.9;
+/// The same with an application. A crash loses nothing just after a flush, so one crash never
+/// reaches the rate of a run with many.
+const RETAINED_RATE_WITH_APP: f64 = 0.7;
 
 /// The attempt counts and the minimum reproduction rate for accepting a candidate.
 #[derive(Clone, Copy, Debug)]
@@ -94,7 +97,9 @@ pub async fn minimize(
             continue;
         }
         let initial_rate = f64::from(tally.reproduced) / f64::from(screening_attempts);
-        let rate = min_rate.max(RETAINED_RATE * initial_rate);
+        let has_app = start.options.workload.app.is_some();
+        let retained = if has_app { RETAINED_RATE_WITH_APP } else { RETAINED_RATE };
+        let rate = min_rate.max(retained * initial_rate);
         let screening = Trial::new(Purpose::Screening, screening_attempts, rate);
         let mut accepted = reduce(start, screening, trials).await?;
         while let Some(scenario) = accepted.pop() {
@@ -185,6 +190,16 @@ mod tests {
             Some(if steps.contains("partition") { 100 } else { 50 })
         });
         assert_eq!(found.unwrap().scenario.steps, "load on\npartition n1 from n2");
+    }
+
+    #[test]
+    fn one_crash_of_an_application_is_kept_although_it_sometimes_loses_nothing() {
+        let mut start = scenario("load on\nkill app1\nstart app1\nkill app2\nstart app2");
+        start.options.workload.app = Some("app.toml".into());
+        let mut model = Model(|steps, _| Some([0, 80, 100][steps.matches("kill").count()]));
+        let criteria = Criteria { screening_attempts: 4, confirming_attempts: 10, min_rate: 0.5 };
+        let found = minimize(vec![start], criteria, &mut model).now_or_never().unwrap().unwrap();
+        assert_eq!(found.unwrap().scenario.steps.matches("kill").count(), 1);
     }
 
     #[test]
