@@ -21,6 +21,8 @@ pub(crate) const TRIGGERS: [&str; 4] = ["election", "isr-expansion", "truncation
 const STOCK_TIMEOUT_MS: u64 = 30_000;
 /// Typical minimum duration of an incident.
 const MIN_INCIDENT_MS: u64 = 500;
+/// Time between two faults on an application's instances while incidents follow each other directly.
+const INSTANCE_INTERVAL_MS: u64 = 4_000;
 
 /// Byte configs that limit the size of a follower's Fetch response. Segment configs count because a
 /// read stops at the end of a segment, and a segment rolls when its index is full.
@@ -54,7 +56,11 @@ impl Plan {
     fn completed(&self, mut steps: Vec<nemesis::Step>) -> Vec<nemesis::Step> {
         let instances = self.cluster.app.as_ref().map_or(0, |app| app.instances);
         let mut rng = stream(self.seed, "instance-faults");
-        add_instance_faults(&mut steps, &self.nemesis, instances, self.time_limit_ms, &mut rng);
+        let mut nemesis = self.nemesis.clone();
+        if self.has_incidents() {
+            nemesis.interval_ms = self.incident_interval_ms.unwrap_or(INSTANCE_INTERVAL_MS);
+        }
+        add_instance_faults(&mut steps, &nemesis, instances, self.time_limit_ms, &mut rng);
         for step in &mut steps {
             step.at_ms = step.at_ms.saturating_add(self.warm_up_ms);
         }

@@ -25,9 +25,9 @@ pub fn promise(plan: &Plan, cluster: &Cluster) -> Option<PromiseValue> {
             promise = with_setting(promise, name, value)?;
         }
     }
-    Some(PromiseValue {
-        topics: plan.queue.topics.iter().map(|topic| (topic.clone(), promise)).collect(),
-    })
+    let of_app = plan.cluster.app.iter().flat_map(|app| &app.topics);
+    let topics = plan.queue.topics.iter().chain(of_app);
+    Some(PromiseValue { topics: topics.map(|topic| (topic.clone(), promise)).collect() })
 }
 
 /// Returns the guarantee for the topic of partition `key` after config `name` is set to `value`, or

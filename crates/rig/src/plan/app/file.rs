@@ -67,20 +67,17 @@ impl AppFile {
         let mut topics: BTreeMap<_, _> =
             file.topics.0.into_iter().map(|it| (it, partitions)).collect();
         topics.extend(input.iter().map(|input| (input.topic.clone(), input.partitions)));
-        let (output, ids) = match file.output {
-            Some(OutputTable { topic, id, bootstrap, .. }) => {
-                let output = if let Some(bootstrap) = bootstrap {
-                    Output::Mirrored { topics: topic.0, bootstrap }
-                } else {
-                    topics.extend(topic.0.iter().map(|name| (name.clone(), partitions)));
-                    Output::Topics(topic.0, partitions)
-                };
-                (output, id.unwrap_or_else(|| IdKey::json("id")))
-            }
-            None => {
-                let id = file.sink.as_ref().and_then(|sink| sink.id.clone());
-                (Output::Store, id.unwrap_or_else(|| IdKey::whole(RecordPart::Value)))
-            }
+        let (output, ids) = if let Some(OutputTable { topic, id, bootstrap, .. }) = file.output {
+            let output = if let Some(bootstrap) = bootstrap {
+                Output::Mirrored { topics: topic.0, bootstrap }
+            } else {
+                topics.extend(topic.0.iter().map(|name| (name.clone(), partitions)));
+                Output::Topics(topic.0, partitions)
+            };
+            (output, id.unwrap_or_else(|| IdKey::json("id")))
+        } else {
+            let id = file.sink.as_ref().and_then(|sink| sink.id.clone());
+            (Output::Store, id.unwrap_or_else(|| IdKey::whole(RecordPart::Value)))
         };
         let spec = AppSpec {
             guarantee: file.guarantee,

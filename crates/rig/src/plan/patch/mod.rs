@@ -202,6 +202,10 @@ impl PlanPatch {
             // An interval would only leave room for fewer incidents.
             drawn.retain(|flag| flag.name != "nemesis-interval");
         }
+        if self.workload.app.is_some() {
+            // A target among the brokers would spare the application's instances.
+            drawn.retain(|flag| flag.name != "target");
+        }
         let mut patch = Self::from_flags(&drawn)?;
         patch.run.seed = Some(seed);
         patch.run.drawn = Some(drawn.iter().flat_map(documented_words).collect());
