@@ -111,6 +111,15 @@ fn every_rhythm_has_faults_on_the_instances() {
 }
 
 #[test]
+fn swarm_draws_no_broker_workload_or_target() {
+    let (_dir, flag) = saved(PROCESSOR.as_bytes());
+    for seed in 0..8 {
+        let plan = plan(&format!("{flag} --swarm --seed {seed}")).unwrap();
+        assert!(plan.workloads().is_empty() && plan.nemesis.targets.is_empty(), "seed {seed}");
+    }
+}
+
+#[test]
 fn unknown_nodes_shared_topics_and_unconfirmed_files_are_rejected() {
     let (dir, flag) = saved(PROCESSOR.as_bytes());
     for (flags, expected) in [("--target app3", "app3"), ("--topics out", "also a topic")] {

@@ -32,7 +32,7 @@ use nemesis::Rhythm;
 use serde::de::{self, DeserializeSeed, MapAccess};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use toml::{Table, Value};
-use workloads::registry::EXTRA_TOPICS;
+use workloads::registry::{EXTRA_TOPICS, QUEUE};
 
 use self::options::{
     AllowOptions, ClusterOptions, ConsumerOptions, NemesisOptions, ProducerOptions, RunOptions,
@@ -79,6 +79,10 @@ pub fn resolve(patches: &[&PlanPatch]) -> Result<Plan, Failure> {
     let has_app = patch.workload.app.is_some();
     if has_app {
         patch.workload.topics.get_or_insert_with(|| vec![QUEUE_TOPIC.to_owned()]);
+        // Keep `--swarm` from adding workloads, which test only the brokers.
+        patch.workload.workload.get_or_insert_with(|| vec![QUEUE.to_owned()]);
+        patch.workload.extra_topics.get_or_insert(false);
+        patch.nemesis.compare_after_restart.get_or_insert(false);
     }
     if patch.run.swarm == Some(true) {
         patch = patch.randomized()?.then(&patch);
