@@ -58,7 +58,11 @@ impl Verdict {
             Validity::Unknown
                 if report.reasons.iter().any(|it| it.starts_with(NOTHING_PROCESSED)) =>
             {
-                format!("nothing was tested ({NOTHING_PROCESSED})")
+                if ledger.outputs_without_id + ledger.foreign_outputs > 0 {
+                    "nothing was tested (no output matches an input of this run)".to_owned()
+                } else {
+                    format!("nothing was tested ({NOTHING_PROCESSED})")
+                }
             }
             Validity::Unknown if ledger.unverified > 0 => {
                 format!(

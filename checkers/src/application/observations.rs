@@ -173,6 +173,8 @@ pub(crate) struct Observations<'a> {
     /// The number of final outputs with an id that was neither sent nor reported.
     pub(crate) foreign: u64,
     pub(crate) first_foreign: Option<&'a str>,
+    /// The first id that was among the outputs before it was sent.
+    pub(crate) first_leftover: Option<&'a str>,
 }
 
 impl<'a> Observations<'a> {
@@ -197,11 +199,15 @@ impl<'a> Observations<'a> {
             without_id: 0,
             foreign: 0,
             first_foreign: None,
+            first_leftover: None,
         };
         // A source's output can be read before its id is reported, so ids need a pass of their own.
         let ids = all.add_ids();
         for event in &history.application {
             all.add(event, &ids);
+        }
+        if declaration.mode != Mode::Source {
+            all.discard_leftovers();
         }
         for (position, record) in all.records.iter().enumerate() {
             if record.offset().is_some() || record.reports > 0 {
@@ -212,6 +218,18 @@ impl<'a> Observations<'a> {
             stream.records.sort_by_key(|position| all.records[*position].offset());
         }
         Some(all)
+    }
+
+    /// An output that precedes its input is left from an earlier run. It could hide a loss or look
+    /// like a duplicate, so no output with that id is evidence.
+    fn discard_leftovers(&mut self) {
+        for record in &mut self.records {
+            if record.live.first().is_some_and(|output| output.at < record.started) {
+                self.first_leftover.get_or_insert(record.id);
+                record.live.clear();
+                record.outputs.clear();
+            }
+        }
     }
 
     fn add_ids(&mut self) -> FxHashMap<&'a str, usize> {
@@ -339,6 +357,12 @@ impl<'a> Observations<'a> {
 
     /// Returns why the final reads may lack an output that the application wrote.
     pub(crate) fn output_problem(&self) -> Option<String> {
+        if let Some(id) = self.first_leftover {
+            return Some(format!(
+                "id {} had an output before it was sent; remove the outputs of earlier runs",
+                printable(id)
+            ));
+        }
         let Some((settled, _)) = self.waits.last() else {
             return Some("the run ended before the application's outputs were read".to_owned());
         };

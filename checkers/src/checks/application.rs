@@ -247,7 +247,7 @@ fn unidentified(seen: &Observations<'_>) -> String {
 
 fn nothing_processed(seen: &Observations<'_>) -> String {
     let mut reason = NOTHING_PROCESSED.to_owned();
-    let detail = if seen.without_id + seen.foreign > 0 {
+    let detail = if seen.first_leftover.is_none() && seen.without_id + seen.foreign > 0 {
         Some(unidentified(seen))
     } else if seen.records.is_empty() && seen.declaration.mode == Mode::Source {
         Some("it printed no id".to_owned())

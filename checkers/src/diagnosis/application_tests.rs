@@ -174,6 +174,22 @@ fn unidentified_outputs_excuse_only_as_many_missing_records() {
 }
 
 #[test]
+fn output_that_precedes_its_input_is_no_evidence() {
+    let with_output = |is_left_over: bool| {
+        let mut run = strict();
+        if is_left_over {
+            run.outputs(&[1]).inputs(1..2);
+        } else {
+            run.inputs(1..2).outputs(&[1]);
+        }
+        run
+    };
+    assert_eq!(with_output(false).offsets(2, "app1").finish(), "valid");
+    assert_eq!(with_output(true).offsets(2, "app1").finish(), "unknown");
+    assert_eq!(with_output(true).outputs(&[1]).offsets(2, "app1").finish(), "unknown");
+}
+
+#[test]
 fn application_without_any_output_is_unknown_with_its_log() {
     let mut run = processor("at-least-once");
     run.inputs(0..2).offsets(2, "app1").idle().with("logs", json!({ "app1": "a\nImportError\n" }));

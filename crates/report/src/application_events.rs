@@ -82,7 +82,10 @@ pub(crate) fn application_events(history: &History, selection: &Selection<'_>) -
                 (is_cited || is_passed || (is_moved && window.contains(&event.time_ns))).then(
                     || {
                         let group = printable(group);
-                        ("group", format!("{group}: committed offset {committed}, owner {owner}"))
+                        (
+                            "group",
+                            format!("{group}: sampled committed offset {committed}, owner {owner}"),
+                        )
                     },
                 )
             }
