@@ -7,6 +7,8 @@
     reason = "tests panic on failure and print what they skipped"
 )]
 
+mod app_runs;
+mod applications;
 mod bad_input;
 mod bench;
 mod client_drivers;
@@ -20,7 +22,9 @@ mod every_version;
 mod evidence;
 mod existing_cluster;
 mod failpoints;
+mod features;
 mod gateway;
+mod guide;
 mod harmless;
 mod histories;
 mod hooks;
@@ -62,6 +66,7 @@ const LONG: [&str; 5] = [
 ];
 
 fn main() {
+    app_runs::run_processor_if_requested();
     let arguments = needs::arguments(3);
     let trials: Vec<Trial> = [
         bad_input::trials(),
@@ -73,9 +78,13 @@ fn main() {
     ]
     .into_iter()
     .flatten()
+    .chain(app_runs::trials())
+    .chain(applications::trials())
     .chain(client_drivers::trials())
     .chain(existing_cluster::trials())
     .chain(failpoints::trials())
+    .chain(features::trials())
+    .chain(guide::trials())
     .chain(harmless::trials())
     .chain(hooks::trials())
     .chain(kafka_home::trials())
@@ -280,6 +289,11 @@ fn others() -> Vec<Trial> {
             "system_directory::described_system_runs_but_is_not_replayed_implicitly",
             &here,
             system_directory::described_system_runs_but_is_not_replayed_implicitly,
+        ),
+        trial(
+            "system_directory::services_start_first_and_are_targets_of_faults",
+            &here,
+            system_directory::services_start_first_and_are_targets_of_faults,
         ),
         trial("clients::kcat", &[Namespaces, Kcat], clients::kcat),
         trial("clients::compaction", &[Namespaces, Kcat], clients::compaction),
