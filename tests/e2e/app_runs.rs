@@ -20,6 +20,7 @@ const PASSWORD: &str = "hunter2hunter2";
 
 pub(crate) fn trials() -> Vec<Trial> {
     vec![
+        trial("app_runs::application_that_cannot_start_is_rejected", &[Need::Namespaces], rejected),
         trial(
             "app_runs::killed_processor_is_valid",
             &[Need::Namespaces],
@@ -31,6 +32,22 @@ pub(crate) fn trials() -> Vec<Trial> {
             dropped_records_are_lost_and_not_replayed_implicitly,
         ),
     ]
+}
+
+fn rejected() {
+    let dir = TestDir::new();
+    let [script, file] = ["run.sh", "app.toml"].map(|name| dir.path().join(name));
+    fs::write(&script, "#!/bin/sh\r\n").unwrap();
+    for (command, cause) in
+        [("./run.sh {{bootstrap}}", "Windows line endings"), ("sh {bootstrap}", "{{bootstrap}}")]
+    {
+        let text = format!("command = '{command}'\ninput.topic = 'in'\noutput.topic = 'out'\n");
+        fs::write(&file, text).unwrap();
+        let (app, results) = (file.to_string_lossy(), dir.path().to_string_lossy());
+        let output = highwater(&["test", "--app", &app, "--results", &results]);
+        assert!(output_text(&output).contains(cause), "{}", output_text(&output));
+        assert!(output.status.code() > Some(2));
+    }
 }
 
 fn killed_processor_is_valid() {

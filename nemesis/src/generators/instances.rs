@@ -106,9 +106,9 @@ pub fn check_auxiliary_targets(
     plan: &NemesisPlan,
     names: &BTreeSet<NodeName>,
 ) -> Result<(), String> {
-    let mut named =
+    let mut targets =
         plan.targets.iter().flat_map(nodes_of).chain(plan.script.iter().flat_map(nodes_in));
-    if let Some(node) = named.find(|node| node.is_auxiliary() && !names.contains(node)) {
+    if let Some(node) = targets.find(|node| node.is_auxiliary() && !names.contains(node)) {
         let names: Vec<String> = names.iter().map(ToString::to_string).collect();
         return Err(unknown_auxiliary(node, names.iter().map(String::as_str)));
     }

@@ -8,6 +8,7 @@ use history::Key;
 use history::internal::application::{ApplicationValue, Location};
 use history::source::printable;
 use kafka_protocol::records::Record;
+use tracing::info;
 use wire::{TopicPartition, WireError};
 
 use super::reader::{Reader, count_partitions};
@@ -38,7 +39,14 @@ impl Application {
         } else {
             self.sample_topics(&mut outputs.readers).await.map_err(|error| error.to_string())
         };
-        outputs.error = sampled.as_ref().err().cloned();
+        let error = sampled.as_ref().err().cloned();
+        // During the faults, errors are expected.
+        if let Some(error) = error.as_ref().filter(|_| !self.has_started())
+            && outputs.error.as_ref() != Some(error)
+        {
+            info!("cannot read the application's output yet: {error}");
+        }
+        outputs.error = error;
         sampled.unwrap_or(false)
     }
 
@@ -99,9 +107,7 @@ impl Application {
         if output.code != 0 {
             let nodes = self.cluster.auxiliary().iter();
             let stderr = nodes.fold(output.stderr, |text, node| node.hide_secrets(&text));
-            let lines: Vec<&str> = stderr.trim().lines().collect();
-            let last = lines[lines.len().saturating_sub(3)..].iter().map(|it| printable(it.trim()));
-            let last = last.collect::<Vec<_>>().join(" ");
+            let last = last_error_lines(&stderr);
             return Err(format!("the sink's command exited with code {}: {last}", output.code));
         }
         let lines = output.stdout.lines().filter(|line| !line.trim().is_empty());
@@ -141,5 +147,28 @@ impl Application {
             let (location, records) = (location.clone(), chunk.to_vec());
             self.record(ApplicationValue::Records { location, is_final, records });
         }
+    }
+}
+
+/// Returns the last two lines with words. The first is shortened, so that reports, which limit the
+/// length of a message, still show the second.
+fn last_error_lines(stderr: &str) -> String {
+    const MAX_CONTEXT_CHARS: usize = 70;
+    let mut lines = stderr.lines().rev().map(str::trim);
+    let mut previous = || lines.find(|line| line.contains(char::is_alphabetic)).unwrap_or_default();
+    let last = previous();
+    let context: String = previous().chars().take(MAX_CONTEXT_CHARS).collect();
+    printable(format!("{context} {last}").trim())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn error_keeps_its_last_line_after_a_long_one() {
+        let stderr = format!("Traceback\n  {}\n  ^^^^\nno such table\n", "x".repeat(300));
+        assert_eq!(last_error_lines(&stderr), format!("{} no such table", "x".repeat(70)));
+        assert_eq!(last_error_lines("failed\n"), "failed");
     }
 }

@@ -28,8 +28,13 @@ impl Application {
         self.record(ApplicationValue::Declared(self.declaration()));
         self.create_failover_group().await;
         self.cluster.start_instances().await?;
-        info!("waiting for the application's first output");
         let input = self.spec.input.as_ref();
+        let from = input.map(|it| format!(" from topic {}", it.topic)).unwrap_or_default();
+        let to = match self.spec.output.topics() {
+            [] => "the store".to_owned(),
+            topics => format!("topic {}", topics.join(", ")),
+        };
+        info!("waiting for the application's first record{from} to reach {to}");
         let goal = input.map_or(Goal::FirstDelivery, |it| Goal::Probes(it.used_partitions()));
         let is_over = AtomicBool::new(false);
         let pace = || if is_over.load(Ordering::Relaxed) { Pace::Stop } else { Pace::Probe };

@@ -37,7 +37,7 @@ pub struct AuxiliaryLaunch {
     /// The working directory on the host. A container keeps that of its image.
     pub(crate) work_dir: PathBuf,
     /// The directories that the process may write to.
-    pub(crate) writable: [PathBuf; 3],
+    pub(crate) writable: [PathBuf; 4],
     /// Other host directories that a container can read.
     pub(crate) read_only: Vec<PathBuf>,
     /// The existing files to which stdout and stderr are appended.

@@ -19,8 +19,8 @@ pub const INCOMPLETE_LINE: &str = " [incomplete line]";
 /// Prefix of the placeholders for the addresses of services.
 pub const SERVICE_PREFIX: &str = "services.";
 /// The placeholders that every auxiliary node has, besides those in [`AuxiliarySpec::values`].
-pub const NODE_PLACEHOLDERS: [&str; 5] =
-    ["bootstrap", "address", "data-dir", "config-dir", "log-dir"];
+pub const NODE_PLACEHOLDERS: [&str; 6] =
+    ["bootstrap", "address", "data-dir", "config-dir", "log-dir", "shared-dir"];
 /// The part of a log in which an excerpt is searched.
 const TAIL_BYTES: u64 = 64 * 1024;
 
@@ -66,12 +66,14 @@ impl AuxiliaryNode {
     ) -> Self {
         let (name, dir) = (spec.name, run_dir.join(spec.name.to_string()));
         let mut node = Self { name, address, dir, spec };
-        let [config, data, logs] = node.directories().map(|dir| dir.display().to_string());
+        let [config, data, logs, shared_dir] =
+            node.directories().map(|dir| dir.display().to_string());
         let own = [
             ("address", address.to_string()),
             ("config-dir", config),
             ("data-dir", data),
             ("log-dir", logs),
+            ("shared-dir", shared_dir),
         ];
         node.spec.values.extend(shared.clone());
         node.spec.values.extend(own.map(|(name, value)| (name.to_owned(), value)));
@@ -82,8 +84,10 @@ impl AuxiliaryNode {
         &self.spec.definition
     }
 
-    fn directories(&self) -> [PathBuf; 3] {
-        ["config", "data", "logs"].map(|name| self.dir.join(name))
+    /// Returns the node's own directories, and the one that all auxiliary nodes share.
+    fn directories(&self) -> [PathBuf; 4] {
+        let [config, data, logs] = ["config", "data", "logs"].map(|name| self.dir.join(name));
+        [config, data, logs, self.dir.with_file_name("shared").join("data")]
     }
 
     /// Returns the file that collects stdout across restarts.
@@ -147,7 +151,7 @@ impl AuxiliaryNode {
 
     /// Masks the credentials from the node's environment and templates in its files.
     pub(super) fn erase_secrets(&self) -> io::Result<()> {
-        let [config, _, logs] = self.directories();
+        let [config, _, logs, _] = self.directories();
         node_secrets::erase_in(&config, &logs, &self.configs())
     }
 

@@ -13,7 +13,7 @@ use crate::deadline::Deadline;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
-/// A server may listen before it serves requests, as PostgreSQL does.
+/// A server may listen before it serves requests, as `postgres` does.
 const SETUP_ATTEMPTS: u32 = 5;
 const SETUP_BACKOFF: Duration = Duration::from_secs(1);
 

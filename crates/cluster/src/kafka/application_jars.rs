@@ -6,7 +6,7 @@ use super::cache::{self, Missing, Project};
 
 const POM: &str = include_str!("../../docker/kafka/applications-pom.xml");
 /// Pairs of a release for which Maven did not find `connect-mirror`, and the one to use instead.
-/// MirrorMaker does not run on the client jars of another release.
+/// `MirrorMaker` does not run on the client jars of another release.
 const MIRROR_SUBSTITUTES: [(&str, &str); 1] = [("4.4.0", "4.3.2")];
 
 /// A class path with the broker, the clients, Connect, the tools and one more component.

@@ -3,7 +3,7 @@
 //! Unlike a broker, a user's program may read `/proc` or use shared memory. It therefore also gets
 //! its own `/proc`, `/dev/shm` and IPC namespace, which the kernel removes with its last process.
 //!
-//! Servers such as PostgreSQL refuse to run as root, and the sandbox may have no other user. A
+//! Servers such as `postgres` refuse to run as root, and the sandbox may have no other user. A
 //! service therefore runs in a nested user namespace, in which the driver's user is `nobody`.
 
 use std::fs::{self, OpenOptions};

@@ -42,7 +42,7 @@ pub(crate) enum Need {
     Chromium,
     /// Python with confluent-kafka and psycopg.
     Python,
-    /// PostgreSQL's server and client programs.
+    /// The programs `initdb`, `postgres` and `psql`.
     Postgres,
     /// Exclusive use of the host, for a test that runs several clusters and is sensitive to load.
     Alone,
@@ -169,7 +169,7 @@ pub(crate) fn python_dir() -> Result<PathBuf, String> {
         .ok_or_else(|| format!("no `python3` can import confluent_kafka and psycopg; {remedy}"))
 }
 
-/// Returns the directory of PostgreSQL's programs, which Debian keeps off the `PATH`.
+/// Returns the directory of `initdb` and `postgres`, which Debian keeps off the `PATH`.
 pub(crate) fn postgres_dir() -> Result<PathBuf, String> {
     let versions = Path::new("/usr/lib/postgresql").read_dir().into_iter().flatten().flatten();
     let programs = ["initdb", "postgres", "pg_isready", "psql"];

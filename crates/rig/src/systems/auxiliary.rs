@@ -1,6 +1,8 @@
 //! Validates the auxiliary nodes of an `app.toml` or `system.toml`, and locates what they run.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::io::{BufRead as _, BufReader, Read as _};
 use std::path::{Component, Path, PathBuf};
 
 use cluster::internal::{
@@ -133,6 +135,24 @@ fn texts_of(definition: &NodeDefinition) -> impl Iterator<Item = &String> {
     definition.commands().flat_map(|command| &command.0).chain(definition.env.values())
 }
 
+fn is_used(
+    placeholder: &str,
+    definition: &NodeDefinition,
+    files: &BTreeMap<PathBuf, String>,
+) -> bool {
+    let mut texts = texts_of(definition).chain(files.values());
+    texts.any(|text| Template(text.clone()).names().any(|it| it == placeholder))
+}
+
+/// The kernel takes the carriage return for a part of the interpreter's command line.
+fn has_windows_shebang(path: &Path) -> bool {
+    const MAX_SHEBANG_BYTES: u64 = 256;
+    let mut line = Vec::new();
+    let read = File::open(path)
+        .and_then(|file| BufReader::new(file.take(MAX_SHEBANG_BYTES)).read_until(b'\n', &mut line));
+    read.is_ok() && line.starts_with(b"#!") && line.ends_with(b"\r\n")
+}
+
 /// Finds the programs, templates and jars of auxiliary nodes.
 pub(crate) struct Locator<'a> {
     pub(crate) backend: BackendKind,
@@ -161,6 +181,14 @@ impl Locator<'_> {
             spec.values.extend(name.is_instance().then(|| (INSTANCE.into(), format!("{number}"))));
             specs.push(spec);
         }
+        // An instance may also reach the cluster through a service, such as a proxy.
+        let connects = |it: &AuxiliarySpec| is_used("bootstrap", &it.definition, &it.files);
+        if plan.instances > 0 && !specs.iter().any(connects) {
+            return Err(Failure::usage(
+                "the application cannot find the cluster; pass {{bootstrap}} in `command`, `env` \
+                 or a template",
+            ));
+        }
         Ok(specs)
     }
 
@@ -174,10 +202,7 @@ impl Locator<'_> {
         let read = |file: &PathBuf| Source::read(dir.join(file)).map(|it| (file.clone(), it.text));
         let files: BTreeMap<_, _> =
             definition.templates.iter().map(read).collect::<Result<_, _>>()?;
-        let uses = |placeholder: &str| {
-            let mut texts = texts_of(definition).chain(files.values());
-            texts.any(|text| Template(text.clone()).names().any(|it| it == placeholder))
-        };
+        let uses = |placeholder: &str| is_used(placeholder, definition, &files);
         let missing = |placeholder: &str, reason: String| {
             Failure::unavailable(format!("{name}: {{{{{placeholder}}}}}: {reason}"))
         };
@@ -218,9 +243,15 @@ impl Locator<'_> {
         // Check only the first command, which may create the programs of the others.
         let program = definition.commands().next().and_then(|command| command.0.first());
         let is_known = |it: &&String| !it.contains("{{") && !definition.env.contains_key("PATH");
-        let Some(program) = program.filter(is_known).filter(|it| !is_executable(it, dir)) else {
+        let Some(program) = program.filter(is_known) else { return Ok(()) };
+        if program.contains('/') && has_windows_shebang(&dir.join(program)) {
+            return Err(Failure::unavailable(format!(
+                "{name}: the script `{program}` has Windows line endings; convert them to LF"
+            )));
+        }
+        if is_executable(program, dir) {
             return Ok(());
-        };
+        }
         let remedy = if is_executable(&format!("./{program}"), dir) {
             format!("write ./{program} for the one in {}", dir.display())
         } else {
