@@ -139,9 +139,9 @@ impl<'a> Fates<'a> {
     /// Returns the ranges of every stream, and then those of the inputs that the cluster lost. The
     /// latter are kept apart because other records may have the same offsets.
     pub(crate) fn ranges(&self) -> Vec<Range<'_>> {
-        let (mut ranges, mut lost): (Vec<Range<'_>>, Vec<Range<'_>>) = Default::default();
+        let (mut ranges, mut losses): (Vec<Range<'_>>, Vec<Range<'_>>) = Default::default();
         for stream in self.seen.streams.values() {
-            let (start, lost_start) = (ranges.len(), lost.len());
+            let (start, lost_start) = (ranges.len(), losses.len());
             for position in &stream.records {
                 let (record, fate) = (&self.seen.records[*position], self.of[*position]);
                 if matches!(fate, Fate::Unacknowledged | Fate::Unverified(Gap::Indeterminate)) {
@@ -149,7 +149,7 @@ impl<'a> Fates<'a> {
                 }
                 let is_lost = fate == Fate::Lost(Loss::Input);
                 let (ranges, start) =
-                    if is_lost { (&mut lost, lost_start) } else { (&mut ranges, start) };
+                    if is_lost { (&mut losses, lost_start) } else { (&mut ranges, start) };
                 if let Some(range) = ranges[start..].last_mut() {
                     let is_adjacent =
                         record.offset() == range.last.offset().map(|it| it.saturating_add(1));
@@ -163,7 +163,7 @@ impl<'a> Fates<'a> {
                 ranges.push(Range { fate, stream, first, last, count: 1, next: None });
             }
         }
-        ranges.append(&mut lost);
+        ranges.append(&mut losses);
         ranges
     }
 
