@@ -29,7 +29,7 @@ APPLICATIONS = {
     "kafka-streams/exactly-once": None,
     "mirror-maker/app": None,
 }
-# Whether each release reorders records when it retries without idempotence.
+# Whether each release may reorder records when it retries without idempotence.
 SARAMA_REORDERS = {"v1.50.3": True, "v1.60.0": False}
 SEEDS = (1, 2, 3)
 

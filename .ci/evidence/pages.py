@@ -80,7 +80,8 @@ PAGES = {
             "Retries in sarama",
             "Produce requests are dropped, and the producer retries without idempotence and with "
             "one request in flight. Both anomalies are permitted with that config, so they are "
-            "counted but leave the verdict valid.",
+            "counted but leave the verdict valid. v1.50.3 has reordered records only while the "
+            "host's CPUs were contended, so runs on an idle host need not show it.",
             "sarama|`producer-reorder`|`duplicate`|verdict",
         ),
     ],

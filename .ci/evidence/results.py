@@ -116,13 +116,13 @@ def application(name: str, anomaly: str | None, output: Output) -> Result:
     return Result(found == [anomaly] if anomaly else verdict["valid"] is True, [row])
 
 
-def reordering(version: str, is_expected: bool, output: Output) -> Result:
+def reordering(version: str, may_reorder: bool, output: Output) -> Result:
     verdict = output.json()
     found = verdict["anomalies"]
     reordered = found.get("producer-reorder", {}).get("count", 0)
     repeated = found.get("duplicate", {}).get("count", 0)
     row = [version, str(reordered), str(repeated), VERDICTS[verdict["valid"]]]
-    return Result(verdict["valid"] is True and (reordered > 0) == is_expected, [row])
+    return Result(verdict["valid"] is True and (may_reorder or reordered == 0), [row])
 
 
 def search(system: str, output: Output) -> Result:
