@@ -29,6 +29,11 @@ impl Fatal {
         });
     }
 
+    /// Returns the reason of the fatal error, if one has occurred.
+    pub(crate) fn current(&self) -> Option<String> {
+        self.0.borrow().clone()
+    }
+
     /// Waits for a fatal error and returns its reason.
     pub async fn reason(&self) -> String {
         let mut first = self.0.subscribe();

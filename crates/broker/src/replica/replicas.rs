@@ -10,7 +10,7 @@ use replication::metadata::{Image, PartitionState, Resource, Topic};
 use replication::partition::{Assignment, BrokerState};
 use replication::types::{BrokerEpoch, LeaderEpoch, NodeId, PartitionId, TopicId};
 use tokio::sync::{mpsc, watch};
-use tracing::{error, info, warn};
+use tracing::{info, warn};
 
 use crate::admin::metrics::Summary;
 use crate::blocking;
@@ -229,8 +229,9 @@ impl Replicas {
                 None => match self.open_partition(id, topic, settings.clone()) {
                     Ok(partition) => partition,
                     Err(reason) => {
-                        // Leave this replica offline and continue with the others.
-                        error!(partition = format!("{}-{index}", topic.name), %reason, "cannot open log");
+                        // The controller moves leadership only away from a node that is gone.
+                        let name = &topic.name;
+                        self.context.fatal.stop(format!("cannot open {name}-{index}: {reason}"));
                         continue;
                     }
                 },
@@ -362,6 +363,10 @@ impl Replicas {
         let work = move || -> Result<(), StoreError> {
             for partition in replicas.all() {
                 partition.close_log()?;
+            }
+            // The node can fail during its shutdown, and leave a log that needs recovery.
+            if let Some(reason) = replicas.context.fatal.current() {
+                return Err(StoreError::broken(reason));
             }
             housekeeping::checkpoint(&replicas)?;
             let directory = &replicas.context.directory;

@@ -119,6 +119,29 @@ async fn topic_recreated_in_one_image_gets_fresh_persistent_log() {
     assert_eq!(node.partition().progress().log_end, Offset(3));
 }
 
+/// Otherwise the node would remain the leader of a partition that it cannot serve.
+#[tokio::test]
+async fn log_that_cannot_be_created_stops_the_node() {
+    let disk = tempfile::tempdir().unwrap();
+    let mut node = Node::with(&disk, 1);
+    assert_eq!(node.replicas.context().fatal.current(), None);
+    fs::write(disk.path().join("t-1"), "not a directory").unwrap();
+    node.note_partition(1, |_| {});
+    node.apply();
+    let reason = node.replicas.context().fatal.current().unwrap();
+    assert!(reason.starts_with("cannot open t-1: "), "{reason}");
+}
+
+#[tokio::test]
+async fn shutdown_is_not_clean_if_a_log_could_not_be_recovered() {
+    let disk = tempfile::tempdir().unwrap();
+    Node::with(&disk, 1).append(5);
+    fs::write(disk.path().join("t-0/partition.metadata"), "corrupt").unwrap();
+    let node = Node::with(&disk, 1);
+    assert!(node.replicas.close(Some(BrokerEpoch(7))).await.is_err());
+    assert!(!disk.path().join(".kafka_cleanshutdown").exists());
+}
+
 /// Writes 200 records, deletes the first 100 and restarts. Then recreates the topic and writes 50
 /// records.
 #[tokio::test]
