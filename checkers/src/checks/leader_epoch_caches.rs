@@ -5,6 +5,9 @@
 //! must have it in the same leader epoch. This holds for probes taken at any two times, until
 //! committed records may have been lost (`losses.rs`). The check compares offsets rather than cache
 //! entries, because an epoch without records may be in only some caches.
+//!
+//! Compacted partitions are not compared. A replica that copies a compacted log starts an epoch at
+//! its first remaining record, so its cache assigns the removed ones to an earlier epoch.
 
 use std::collections::BTreeMap;
 
@@ -12,8 +15,10 @@ use history::{Capability, History, NameId, Probe};
 
 use super::checker::{Checker, gray_box};
 use crate::anomaly::AnomalyKind;
+use crate::compaction::may_rewrite;
 use crate::findings::Findings;
 use crate::order::Orders;
+use crate::permissions::{Act, Subject};
 use crate::topic_ids::attributable_probes;
 use crate::verdict::{Example, Validity};
 
@@ -42,8 +47,14 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     history.probes.iter().for_each(|probe| own_epoch(history, probe, findings));
     // Group by topic id, because epochs and offsets restart in a recreated topic.
     let mut by_partition: BTreeMap<(NameId, NameId), Vec<&Probe>> = BTreeMap::new();
+    let mut compactions = BTreeMap::new();
     for probe in attributable_probes(history) {
-        match orders.losses.before(probe) {
+        let compaction = *compactions.entry(probe.key).or_insert_with(|| {
+            let key = history.probed.get(probe.key);
+            let permission = orders.permissions.all(Act::Compact, Subject::Partition(key)).next();
+            permission.filter(|_| may_rewrite(history, key))
+        });
+        match orders.losses.before(probe).or(compaction) {
             Some(permission) => findings.waivers.add(permission, UNCOMPARED_PROBES, 1),
             None => by_partition.entry((probe.key, probe.topic_id)).or_default().push(probe),
         }
