@@ -13,7 +13,7 @@ use wire::{TopicPartition, WireError, requests, versions};
 use crate::node::{NodeName, NodeSpec};
 use crate::not_done::NotDone;
 use crate::probe::client::send;
-use crate::probe::retries::Retries;
+use crate::probe::retries::{Retries, should_retry_write};
 
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Broker-side request timeout.
@@ -186,7 +186,7 @@ async fn until_accepted<'a, F: Future<Output = Result<Vec<i16>, WireError>>>(
     while let Some(node) = retries.next_broker().await {
         retries.last_error = match attempt(node).await.map(first_error) {
             Ok(None) => return Ok(()),
-            Ok(Some(error)) if error.is_retriable() => format!("{}: {error}", node.name),
+            Ok(Some(error)) if should_retry_write(error) => format!("{}: {error}", node.name),
             Ok(Some(error)) => return Err(NotDone::Refused(format!("{}: {error}", node.name))),
             Err(error) => error.to_string(),
         };
@@ -198,4 +198,27 @@ async fn until_accepted<'a, F: Future<Output = Result<Vec<i16>, WireError>>>(
 fn first_error(codes: Vec<i16>) -> Option<ResponseError> {
     let mut errors = codes.into_iter().filter_map(ResponseError::try_from_code);
     errors.find(|error| *error != ResponseError::ElectionNotNeeded)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+    use std::future::ready;
+    use std::path::Path;
+
+    use super::*;
+
+    /// Returns the outcome of a request whose first attempt fails with `error`.
+    async fn after(error: ResponseError) -> Result<(), NotDone> {
+        let (nodes, codes) =
+            ([NodeSpec::sample(1, Path::new("/r"))], Cell::new(vec![error.code()]));
+        until_accepted(&nodes, Duration::from_secs(60), |_| ready(Ok(codes.take()))).await
+    }
+
+    #[tokio::test]
+    async fn failure_to_forward_is_retried_but_a_rejection_is_not() {
+        assert!(after(ResponseError::UnknownServerError).await.is_ok());
+        let rejected = after(ResponseError::InvalidReplicaAssignment).await;
+        assert!(matches!(rejected, Err(NotDone::Refused(_))));
+    }
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use kafka_protocol::ResponseError;
 use tokio::time::sleep;
 use wire::requests;
 
@@ -13,6 +14,12 @@ use crate::not_done::NotDone;
 
 const BACKOFF: Duration = Duration::from_millis(200);
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Returns true if an admin write that failed with `error` needs another attempt. Kafka returns
+/// `UNKNOWN_SERVER_ERROR` if forwarding to the controller fails, although the write may be applied.
+pub(crate) fn should_retry_write(error: ResponseError) -> bool {
+    error.is_retriable() || error == ResponseError::UnknownServerError
+}
 
 pub(crate) struct Retries<'a> {
     brokers: Vec<&'a NodeSpec>,

@@ -10,7 +10,7 @@ use wire::requests::topic_name;
 use wire::{WireError, requests};
 
 use super::client::send;
-use super::retries::Retries;
+use super::retries::{Retries, should_retry_write};
 use super::versions;
 use super::view::REQUEST_TIMEOUT;
 use crate::node::NodeSpec;
@@ -75,7 +75,7 @@ pub async fn create_topics_with(
                         // INVALID_REPLICATION_FACTOR is transient while brokers are still
                         // registering.
                         Some(error)
-                            if error.is_retriable()
+                            if should_retry_write(error)
                                 || error == ResponseError::InvalidReplicationFactor =>
                         {
                             wait = true;
@@ -145,7 +145,7 @@ pub async fn delete_topic(nodes: &[NodeSpec], name: &str, timeout: Duration) -> 
                     None | Some(ResponseError::UnknownTopicOrPartition) => return Ok(()),
                     // UNKNOWN_TOPIC_ID means that the broker's metadata was stale. Retry to get the
                     // current id, if any.
-                    Some(error) if error.is_retriable() || error == UnknownTopicId => {
+                    Some(error) if should_retry_write(error) || error == UnknownTopicId => {
                         retries.last_error = format!("{}: {error}", node.name);
                     }
                     Some(error) => return Err(format!("{}: {error}", node.name)),
