@@ -93,8 +93,8 @@ impl Symptom<'_> {
         })
     }
 
-    /// Matches only if no sample shows the truncated records as committed before the replica began
-    /// to follow, so that it must have taken its high watermark from the new leader.
+    /// Matches only if the replica had not committed the truncated records when it began to follow,
+    /// so that it must have taken its high watermark from the new leader.
     pub(super) fn adopted_high_watermark(&self) -> Option<Conclusion> {
         let Self { history, example, .. } = *self;
         let partition = example.key.as_deref()?;
@@ -108,9 +108,12 @@ impl Symptom<'_> {
             ) && it.value.offset == *offset
         });
         let following = own.next().filter(|it| it.value.event == NodeEvent::Following)?;
-        let (id, probes) = (history.probed.find(node)?, probes_of(history, partition));
-        let sampled = probes.iter().filter(|it| it.node == id && it.index < following.index);
-        let high_watermark = sampled.map(|probe| probe.state.high_watermark).max()?;
+        // Older histories have only samples, which do not cover every partition.
+        let high_watermark = following.value.offset.or_else(|| {
+            let (id, probes) = (history.probed.find(node)?, probes_of(history, partition));
+            let sampled = probes.iter().filter(|it| it.node == id && it.index < following.index);
+            sampled.map(|probe| probe.state.high_watermark).max()
+        })?;
         let text = "the follower adopted the leader's high watermark before it truncated its \
                     divergent records";
         (high_watermark <= (*offset)?)

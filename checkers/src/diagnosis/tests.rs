@@ -462,16 +462,22 @@ fn lookup_after_truncation_must_be_empty_and_follow_a_clean_restart_of_that_node
 
 #[test]
 fn high_watermark_is_adopted_only_if_the_replica_had_not_committed_the_records() {
-    for (high_watermark, role, cause) in [
-        (1, "following", "follower.hw-adopted-before-truncation"),
-        (3, "following", "truncation-below-hw.unexplained"),
-        (1, "election", "truncation-below-hw.unexplained"),
+    let (adopted, other) =
+        ("follower.hw-adopted-before-truncation", "truncation-below-hw.unexplained");
+    for (sampled, logged, role, cause) in [
+        (Some(1), None, "following", adopted),
+        (Some(3), None, "following", other),
+        (Some(1), None, "election", other),
+        (None, Some(1), "following", adopted),
+        (Some(1), Some(3), "following", other),
     ] {
         let mut fixture = start("all", false);
-        fixture.write(&[1, 2]).with("high_watermark", json!(high_watermark));
-        fixture.log("n1", role, 0).log("n1", "truncation", 1);
+        if let Some(high_watermark) = sampled {
+            fixture.write(&[1, 2]).with("high_watermark", json!(high_watermark));
+        }
+        fixture.log("n1", role, 0).with("offset", json!(logged)).log("n1", "truncation", 1);
         fixture.log("n1", "high-watermark-decrease", 1);
-        assert_eq!(fixture.cause_of("truncation-below-hw"), cause, "{high_watermark} {role}");
+        assert_eq!(fixture.cause_of("truncation-below-hw"), cause, "{sampled:?} {logged:?} {role}");
     }
 }
 

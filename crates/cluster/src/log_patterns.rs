@@ -56,7 +56,10 @@ fn events(messages: &[(&str, NodeEvent)]) -> Vec<LogPattern> {
 pub fn kafka_events() -> Vec<LogPattern> {
     events(&[
         ("] Leader {partition} {}starts at leader epoch", NodeEvent::Election),
-        ("] Follower {partition} {}starts at leader epoch", NodeEvent::Following),
+        (
+            "] Follower {partition} {}starts at leader epoch {}high watermark {offset}",
+            NodeEvent::Following,
+        ),
         ("[Partition {partition} {}Shrinking ISR", NodeEvent::IsrShrink),
         ("[Partition {partition} {}ISR updated to", NodeEvent::IsrExpansion),
         ("Log partition={partition}, {}Truncating to offset {offset}", NodeEvent::Truncation),

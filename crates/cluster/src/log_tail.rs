@@ -142,5 +142,8 @@ mod tests {
         let shrink = format!("INFO [Partition a.b-0 broker=2] Shrinking ISR from 1,2,3\n{update}");
         assert_eq!(append(&shrink), event(NodeEvent::IsrShrink, 4, None));
         assert_eq!(append(update), event(NodeEvent::IsrExpansion, 6, None));
+        let following = "INFO [Broker id=2] Follower a.b-0 starts at leader epoch 3 from offset 21 with \
+                         partition epoch 4 and high watermark 20. Current leader is 1.\n";
+        assert_eq!(append(following), event(NodeEvent::Following, 7, Some(20)));
     }
 }

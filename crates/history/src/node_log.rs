@@ -14,7 +14,7 @@ pub const NODE_LOG: &str = "node-log";
 pub enum NodeEvent {
     /// The node became a partition's leader.
     Election,
-    /// The node became a follower, or its leader epoch changed.
+    /// The node became a follower, or its leader epoch changed. `offset` is its high watermark.
     Following,
     /// The leader requested a smaller ISR.
     IsrShrink,
