@@ -122,10 +122,17 @@ impl<T: Send + 'static> Runner<T> {
         self.cancel.cancel();
     }
 
-    /// Stops the runs in progress, waits for them to exit and discards their records.
+    /// Stops the runs in progress, waits for them to exit and discards their records. A run that
+    /// has no result is deleted, because nothing refers to it and its disks can be large.
     pub async fn shutdown(mut self) {
         self.cancel();
-        while self.running.join_next().await.is_some() {}
+        while let Some(joined) = self.running.join_next().await {
+            if let Ok((task, Ok(record))) = joined
+                && record.is_stopped()
+            {
+                let _ = fs::remove_dir_all(&task.job.dir);
+            }
+        }
     }
 
     fn spawn(&mut self, task: Task<T>) {
@@ -178,8 +185,26 @@ pub async fn run_one(job: &Job, interrupts: &Interrupts) -> Result<RunRecord, Fa
 #[cfg(test)]
 mod tests {
     use super::super::job::Timeout;
+    use super::super::record::Outcome;
     use super::super::record::fixtures::record;
     use super::*;
+
+    #[tokio::test]
+    async fn shutdown_deletes_only_the_runs_without_a_result() {
+        let root = tempfile::tempdir().unwrap();
+        let mut runner = Runner::fixed(2, &Interrupts::watch().unwrap());
+        let stopped = RunRecord { interrupted: true, outcome: Outcome::Unknown, ..record(&[]) };
+        for (name, record) in [("stopped", stopped), ("invalid", record(&["lost-write"]))] {
+            let dir = root.path().join(name);
+            fs::create_dir(&dir).unwrap();
+            let job = || Some(((), Job::new(Vec::new(), dir.clone(), Timeout::expecting(0))));
+            let task = runner.scheduler.admit(2, job).unwrap();
+            runner.running.spawn(async { (task, Ok(record)) });
+        }
+        runner.shutdown().await;
+        assert!(!root.path().join("stopped").exists());
+        assert!(root.path().join("invalid").exists());
+    }
 
     #[tokio::test]
     async fn neither_a_rerun_nor_a_job_starts_after_the_budget() {

@@ -10,6 +10,7 @@ use checkers::is_gray_box;
 use rig::internal::plan::durations::as_millis;
 use rig::internal::process::exit::Failure;
 use rig::internal::process::interrupt::Interrupts;
+use rig::internal::run::store::newest;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
@@ -127,6 +128,10 @@ async fn trial(
         let found = describe(&record, context.black_box_only);
         let anomalies = anomalies(&record, context.black_box_only);
         info!("{}: {} with seed {seed}: {found}", case.bug, course.words());
+        // Most random runs end at the budget, and would each keep the disks of a cluster.
+        if let Some(run) = newest(&record.dir).filter(|_| !record.has_findings()) {
+            run.remove_data();
+        }
         let took_ms = as_millis(record.took);
         line.tries.push(Attempt { course, seed, took_ms, found, run: record.dir });
         if anomalies.is_empty() {
