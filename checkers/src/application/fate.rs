@@ -168,7 +168,7 @@ impl<'a> Fates<'a> {
     }
 
     /// Returns a permission under which the cluster may have dropped an output of `record`, or the
-    /// group's offsets, before anybody read them.
+    /// group's offsets, before they were read.
     pub(crate) fn cluster_may_lose(&self, record: &Record<'_>) -> Option<&Permission> {
         let since_ns = record.started.time_ns;
         self.permissions
@@ -274,7 +274,7 @@ impl<'a> Judge<'a> {
             None => Visibility::Unverified,
         };
         let copies = (record.copies.len() + usize::from(has_moved)).max(1);
-        let is_owed = match self.seen.declaration.mode {
+        let is_required = match self.seen.declaration.mode {
             // The final read need not include what was reported after the wait.
             Mode::Source => self.waits[1].is_none_or(|(at, _)| record.started < at),
             _ => record.acknowledged_offset().is_some(),
@@ -282,14 +282,14 @@ impl<'a> Judge<'a> {
         match delivery(read.chain([unread]), copies) {
             Delivery::Delivered => Fate::Delivered,
             Delivery::Repeated => self.repeated(record),
-            Delivery::Missing if !is_owed && !record.copies.is_empty() => {
+            Delivery::Missing if !is_required && !record.copies.is_empty() => {
                 let may_lose = self.seen.declaration.guarantee == Guarantee::AtMostOnce;
                 match self.missing(record) {
                     Fate::Lost(Loss::Skipped) if !may_lose => Fate::Unverified(Gap::Indeterminate),
                     _ => Fate::Unacknowledged,
                 }
             }
-            Delivery::Missing | Delivery::Unverified if !is_owed => Fate::Unacknowledged,
+            Delivery::Missing | Delivery::Unverified if !is_required => Fate::Unacknowledged,
             Delivery::Missing => self.missing(record),
             Delivery::Unverified => Fate::Unverified(Gap::OutputRead),
         }

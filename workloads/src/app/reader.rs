@@ -9,6 +9,7 @@ use wire::requests::{self, EARLIEST, LATEST};
 use wire::{Router, TopicPartition, WireError, check_code, versions};
 
 use crate::protocol::client::REQUEST_TIMEOUT;
+use crate::protocol::observe::omitted;
 use crate::protocol::reads::find_partition;
 
 const READ_COMMITTED: i8 = 1;
@@ -42,7 +43,7 @@ impl Reader {
             self.router.send_to_leader(tp, versions::LIST_OFFSETS, &request, REQUEST_TIMEOUT);
         let response = sent.await?;
         let listed = response.topics.first().and_then(|topic| topic.partitions.first());
-        let listed = listed.ok_or_else(|| self.omitted())?;
+        let listed = listed.ok_or_else(|| omitted(&self.tp.0))?;
         self.check_code(listed.error_code).map(|()| listed.offset)
     }
 
@@ -54,7 +55,7 @@ impl Reader {
         let sent = self.router.send_to_leader(&self.tp, versions::FETCH, &request, REQUEST_TIMEOUT);
         let response = sent.await?;
         self.check_code(response.error_code)?;
-        let data = find_partition(&response, &self.tp).ok_or_else(|| self.omitted())?;
+        let data = find_partition(&response, &self.tp).ok_or_else(|| omitted(&self.tp.0))?;
         if data.error_code == ResponseError::OffsetOutOfRange.code() {
             let (start, end) = self.bounds().await?;
             self.next = self.next.min(end).max(start);
@@ -73,10 +74,6 @@ impl Reader {
 
     fn check_code(&mut self, code: i16) -> Result<(), WireError> {
         check_code(&self.tp.0, code).inspect_err(|_| self.router.invalidate_leaders())
-    }
-
-    fn omitted(&self) -> WireError {
-        WireError::malformed(&self.tp.0, &"no partition in the response")
     }
 }
 
@@ -99,8 +96,7 @@ fn committed(mut records: Vec<Record>, mut aborted: BTreeSet<(i64, i64)>) -> Vec
 /// Returns the number of partitions of `topic`.
 pub(super) async fn count_partitions(mut router: Router, topic: &str) -> Result<i32, WireError> {
     let response = router.send_to_any(versions::METADATA, &requests::metadata(&[topic])).await?;
-    let found = response.topics.first();
-    let found = found.ok_or_else(|| WireError::malformed(topic, &"no topic in the response"))?;
+    let found = response.topics.first().ok_or_else(|| omitted(topic))?;
     check_code(topic, found.error_code)?;
     Ok(i32::try_from(found.partitions.len()).unwrap_or(i32::MAX))
 }

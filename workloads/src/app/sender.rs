@@ -17,6 +17,7 @@ use wire::{Router, TopicPartition, WireError, check_code, requests, versions};
 
 use super::Application;
 use super::inputs::{Content, InputRecord};
+use crate::protocol::observe::omitted;
 use crate::protocol::produce::now_ms;
 
 const TICK: Duration = Duration::from_millis(20);
@@ -153,7 +154,6 @@ async fn produce(
     let request = requests::produce([(tp.0.as_str(), vec![(tp.1, bytes)])], ACK_TIMEOUT_MS);
     let response = router.send_to_leader(tp, versions::PRODUCE, &request, PRODUCE_TIMEOUT).await?;
     let result = response.responses.first().and_then(|topic| topic.partition_responses.first());
-    let result =
-        result.ok_or_else(|| WireError::malformed(&tp.0, &"no partition in the response"))?;
+    let result = result.ok_or_else(|| omitted(&tp.0))?;
     check_code(&tp.0, result.error_code).map(|()| result.base_offset)
 }

@@ -185,7 +185,7 @@ fn read_tail(path: &Path) -> io::Result<String> {
 }
 
 /// Creates `log` if necessary, and marks an unfinished last line. The next process would otherwise
-/// continue it, and the two halves could read as a record ID that nobody printed.
+/// continue it, and the two halves could read as a record ID that was never printed.
 fn end_last_line(log: &Path) -> io::Result<()> {
     let mut file = OpenOptions::new().create(true).append(true).read(true).open(log)?;
     let mut last = [b'\n'];

@@ -1,7 +1,7 @@
 //! Starts, signals and supervises the auxiliary nodes of a cluster.
 //!
 //! The supervisor restarts a node that exits by itself, but must leave one down that a fault has
-//! terminated. Each node therefore has a [`Desired`] state. Whoever starts or terminates a node
+//! terminated. Each node therefore has a [`Desired`] state. The task that starts or ends a node
 //! holds the lock on that state until both agree, and the supervisor reads the process's status
 //! under the same lock.
 
