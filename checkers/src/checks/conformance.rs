@@ -13,7 +13,7 @@
 //!   error.
 //! - Any other unexpected outcome of the last attempt is inconclusive.
 //! - `interrupted-session`, `restart` and `failover` cannot be repeated, so one undisturbed attempt
-//!   decides them.
+//!   decides them. They may change the offsets of a group that has an `apply-commit` permission.
 //!
 //! An attempt is disturbed, and no evidence against the cluster, if a leader epoch of the canary
 //! topic changed (`broker-fenced`) or that topic was unavailable (`unverified`); if a response took
@@ -33,10 +33,14 @@ use crate::check_report::CheckStatus;
 use crate::class::Class;
 use crate::findings::Findings;
 use crate::order::Orders;
+use crate::permissions::{Act, Permissions, Subject};
 use crate::verdict::Example;
 
 pub(super) const CHECKER: Checker =
     overall("conformance", &[AnomalyKind::WrongAnswer, AnomalyKind::Unavailable], check);
+
+/// The check that compares a group's offsets before and after a restart or a failover.
+const GROUP_OFFSETS: &str = "group-offsets";
 
 type Attempt = At<AttemptValue>;
 
@@ -47,13 +51,13 @@ struct Failure {
     evidence: Vec<u64>,
 }
 
-fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
+fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     let mut suites: BTreeMap<_, Vec<&Attempt>> = BTreeMap::new();
     for attempt in &history.conformance {
         suites.entry((&attempt.value.suite, attempt.value.session)).or_default().push(attempt);
     }
     for attempts in suites.values() {
-        check_suite(history, attempts, findings);
+        check_suite(history, &orders.permissions, attempts, findings);
     }
     note_intermittent_mismatches(history, findings);
     // Older histories hold only the mismatches that the client had confirmed.
@@ -67,7 +71,12 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
 
 /// Reports the result of each check in the suite's last attempt. Earlier attempts are used only to
 /// confirm a failure.
-fn check_suite(history: &History, attempts: &[&Attempt], findings: &mut Findings) {
+fn check_suite(
+    history: &History,
+    permissions: &Permissions<'_>,
+    attempts: &[&Attempt],
+    findings: &mut Findings,
+) {
     let Some(last) = attempts.last() else { return };
     let excuse = unhealthy_reason(history, last.index);
     for observation in &last.value.observations {
@@ -76,6 +85,11 @@ fn check_suite(history: &History, attempts: &[&Attempt], findings: &mut Findings
             findings.skipped(&id, Class::Conformance, reason.clone());
         } else if observation.actual == observation.expected {
             findings.passed(&id, Class::Conformance);
+        } else if observation.check == GROUP_OFFSETS
+            && let Some(permission) =
+                permissions.at(Act::ApplyCommit, Subject::Group(&observation.subject), last.time_ns)
+        {
+            findings.waive(permission, AnomalyKind::WrongAnswer);
         } else if let (None, Some(failure)) = (&excuse, confirm(attempts, observation)) {
             findings.failed(&id, failure.anomaly.class(), failure.anomaly, || {
                 let broker = &observation.broker;

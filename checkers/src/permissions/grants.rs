@@ -26,6 +26,8 @@
 //!   leader excuses `OFFSET_OUT_OF_RANGE` before a consumer's first record.
 //! - `repeat-commit`: until their heal, holding `OffsetCommit` requests or a thread, and network
 //!   faults on the clients' links, let a commit that was in flight overwrite a later one.
+//! - `apply-commit`: an indeterminate commit lets a restart or a failover change the offsets of
+//!   its group, until a later commit is acknowledged (`open_commits.rs`).
 //! - `repeat-records`: a producer epoch bump allows one more copy of that producer's pending sends.
 //! - `reorder`: an epoch bump allows one producer's concurrent sends to be reordered. Without
 //!   idempotence, so do retries and any fault, until 10 s after its heal.
@@ -39,6 +41,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use history::internal::fault::{Fault, FaultOutcome, Faults, Moment};
 use history::{At, Effect, ExtraValue, History, Retention};
 
+use super::open_commits;
 use super::permission::{Act, Permission, Scope, Size};
 
 /// How long after its heal a failing disk can still make a node stop. Kafka handles a failed log
@@ -66,6 +69,7 @@ pub(super) fn all(history: &History) -> Vec<Permission> {
     unclean_elections(history, &mut permissions);
     retention(history, &mut permissions);
     deletions(history, &mut permissions);
+    permissions.extend(open_commits::permissions(history));
     permissions
 }
 

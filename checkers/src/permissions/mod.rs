@@ -15,6 +15,7 @@
 
 mod convergence;
 mod grants;
+mod open_commits;
 mod permission;
 mod report;
 mod skew;
@@ -35,6 +36,7 @@ pub(crate) use skew::{Skew, due_ns};
 pub(crate) enum Subject<'a> {
     Partition(&'a str),
     Node(&'a str),
+    Group(&'a str),
     /// Something that cannot be attributed to a partition or node. Every scope covers it.
     Cluster,
 }
@@ -128,7 +130,10 @@ impl<'a> Permissions<'a> {
             (Scope::Replicas(name), Subject::Partition(partition)) => {
                 name == partition || is_recreated(partition, name)
             }
-            (Scope::Topic(_) | Scope::Partition(_) | Scope::Replicas(_), Subject::Node(_)) => false,
+            (Scope::Group(name), Subject::Group(group)) => name == group,
+            (Scope::Topic(_) | Scope::Partition(_) | Scope::Replicas(_), Subject::Node(_))
+            | (Scope::Group(_), _)
+            | (_, Subject::Group(_)) => false,
         }
     }
 }

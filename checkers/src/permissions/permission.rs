@@ -33,6 +33,8 @@ pub(crate) enum Act {
     SkewTimers,
     /// Apply an offset commit again after a later one.
     RepeatCommit,
+    /// Apply an earlier offset commit when a coordinator loads its log.
+    ApplyCommit,
     /// Append a producer's pending records again.
     RepeatRecords,
     /// Append a producer's concurrent sends in another order.
@@ -57,6 +59,7 @@ impl Act {
             Self::FillDisk => "fill-disk",
             Self::SkewTimers => "skew-timers",
             Self::RepeatCommit => "repeat-commit",
+            Self::ApplyCommit => "apply-commit",
             Self::RepeatRecords => "repeat-records",
             Self::Reorder => "reorder",
         }
@@ -74,6 +77,8 @@ pub(crate) enum Scope {
     Replicas(String),
     /// These nodes, and the partitions of which they hold a replica.
     Nodes(Vec<String>),
+    /// A consumer group.
+    Group(String),
 }
 
 impl fmt::Display for Scope {
@@ -83,6 +88,7 @@ impl fmt::Display for Scope {
             Self::Topic(topic) => write!(f, "topic {topic}"),
             Self::Partition(partition) | Self::Replicas(partition) => f.write_str(partition),
             Self::Nodes(nodes) => f.write_str(&nodes.join(", ")),
+            Self::Group(group) => write!(f, "group {group}"),
         }
     }
 }
