@@ -76,6 +76,10 @@ impl Scenario {
 /// set.
 pub fn scenario_file(plan: &Plan) -> Result<String, Failure> {
     let mut stored = json!(plan);
+    if let Some(steps) = &plan.scenario {
+        // An experiment's cluster also has the proxies and disks that its series needed.
+        stored["cluster"] = json!(plan.clone().with_scenario(steps.clone())?.cluster);
+    }
     if plan.has_incidents() {
         // Earlier releases stored an interval that incidents did not use.
         stored["nemesis"]["interval_ms"] = json!(Plan::default().nemesis.interval_ms);
@@ -151,6 +155,16 @@ mod tests {
             let plan = scenario.plan(&patch("--stock-timeouts")).unwrap();
             assert_round_trip(&plan, &scenario.name);
         }
+    }
+
+    #[test]
+    fn cluster_features_that_no_step_needs_are_omitted() {
+        let scenario = Scenario::parse("s", "title='x'\nabout='y'\nsteps='heal'").unwrap();
+        let mut plan = scenario.plan(&PlanPatch::default()).unwrap();
+        let alone = scenario_file(&plan).unwrap();
+        plan.cluster.client_proxies = true;
+        plan.cluster.node_needs.insert(nemesis::Needs::Relays);
+        assert_eq!(scenario_file(&plan).unwrap(), alone);
     }
 
     #[test]
